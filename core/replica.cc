@@ -429,6 +429,19 @@ class Replica::Impl {
     requests_.SnapshotApplied(applied());
   }
 
+  // A follower answers requests and watches from what it has applied. While it has any, the next
+  // heartbeat is too late to hear of a commit.
+  void AskForCommits(std::vector<raft::Message>& messages) const {
+    if (requests_.size() == 0 && watches_.size() == 0) {
+      return;
+    }
+    for (raft::Message& message : messages) {
+      if (auto* reply = std::get_if<raft::AppendEntriesReply>(&message.body)) {
+        reply->awaits_commit = reply->success && reply->match > node_.commit_index();
+      }
+    }
+  }
+
   // What a node that has diverged still says: why, once.
   Effects TellDivergence() {
     Effects effects;
@@ -475,6 +488,7 @@ Effects Replica::Impl::TakeEffects() {
     effects_.state_writes.emplace_back(ForgetParts{});
   }
   digests_.AddTo(from_node.messages, node_);
+  AskForCommits(from_node.messages);
   forwarding_.AddTo(from_node.messages);
   Effects effects = Take(effects_);
   effects.replies = requests_.TakeReplies();

@@ -72,6 +72,7 @@ void Encode(const raft::AppendEntriesReply& body, v1::PeerMessage* message) {
   out->set_round(body.round);
   out->set_promise_ns(static_cast<std::uint64_t>(body.promise.ns));
   out->set_short_of_space(body.short_of_space);
+  out->set_awaits_commit(body.awaits_commit);
 }
 
 void Encode(const raft::InstallSnapshot& body, v1::PeerMessage* message) {
@@ -289,7 +290,8 @@ absl::StatusOr<raft::Body> Decode(const v1::AppendEntriesReply& body, Term term)
                                   *hint,
                                   body.round(),
                                   {static_cast<std::int64_t>(body.promise_ns())},
-                                  body.short_of_space()};
+                                  body.short_of_space(),
+                                  body.awaits_commit()};
 }
 
 absl::StatusOr<raft::Body> Decode(v1::InstallSnapshot* body, Term term) {

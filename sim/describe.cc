@@ -181,7 +181,8 @@ void Add(Trace& trace, const raft::AppendEntries& body) {
 }
 
 void Add(Trace& trace, const raft::AppendEntriesReply& body) {
-  trace.Add((body.success ? 1U : 0U) | (body.short_of_space ? 2U : 0U));
+  trace.Add((body.success ? 1U : 0U) | (body.short_of_space ? 2U : 0U) |
+            (body.awaits_commit ? 4U : 0U));
   trace.Add(body.match.value);
   Add(trace, body.hint);
   trace.Add(body.round);

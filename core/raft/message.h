@@ -97,6 +97,9 @@ struct AppendEntriesReply {
   Duration promise;
   // The sender's disk has no room for more data.
   bool short_of_space = false;
+  // Clients of the sender wait for the entries up to `match`: the leader is to tell it at once when it
+  // commits any of them. Other followers learn that from the next append or heartbeat.
+  bool awaits_commit = false;
 
   friend bool operator==(const AppendEntriesReply&, const AppendEntriesReply&) = default;
 };

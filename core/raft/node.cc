@@ -264,7 +264,12 @@ void Node::Proceed() {
       HeartbeatAll();
     }
     for (auto& [peer, progress] : leader->peers) {
+      const std::size_t messages = effects_.messages.size();
       Replicate(peer, progress);
+      // An append tells the commit index too.
+      if (progress.NoteCommit(commit_index_) && effects_.messages.size() == messages) {
+        Heartbeat(peer, progress);
+      }
     }
   }
   ReadSnapshots();
@@ -670,6 +675,9 @@ void Node::Handle(NodeId from, const AppendEntriesReply& reply, Term) {
       if (progress.awaits_snapshot() && progress.match_index() >= log_.base().index) {
         progress.Lost();  // what had counted as lost was only late: entries do
       }
+      if (reply.awaits_commit) {
+        progress.AwaitsCommit(reply.match);
+      }
       AdvanceLeaderCommit();
     }
   } else if (progress.HasForgotten(reply.match, reply.round)) {
@@ -729,18 +737,23 @@ void Node::HeartbeatAll() {
     effects_.messages.reserve(leader.peers.size());
   }
   for (const auto& [peer, progress] : leader.peers) {
-    // From where the follower surely agrees, so that a heartbeat that overtakes an append is not
-    // refused; a compacted position is committed, and the beginning says the same.
-    const std::optional<Term> term = log_.TermAt(progress.match_index());
-    const LogPosition previous = term ? LogPosition{progress.match_index(), *term} : LogPosition{};
-    SendNow(peer, current_term(),
-            AppendEntries{.previous = previous,
-                          .entries = {},
-                          .leader_commit = commit_index_,
-                          .round = leader.round,
-                          .previous_time = TimeAt(log_, previous.index)});
+    Heartbeat(peer, progress);
   }
   ConfirmReads();  // a lone voter is its own quorum
+}
+
+void Node::Heartbeat(NodeId peer, const Progress& progress) {
+  const auto& leader = std::get<Leader>(role_);
+  // From where the follower surely agrees, so that a heartbeat that overtakes an append is not
+  // refused; a compacted position is committed, and the beginning says the same.
+  const std::optional<Term> term = log_.TermAt(progress.match_index());
+  const LogPosition previous = term ? LogPosition{progress.match_index(), *term} : LogPosition{};
+  SendNow(peer, current_term(),
+          AppendEntries{.previous = previous,
+                        .entries = {},
+                        .leader_commit = commit_index_,
+                        .round = leader.round,
+                        .previous_time = TimeAt(log_, previous.index)});
 }
 
 void Node::Replicate(NodeId peer, Progress& progress) {

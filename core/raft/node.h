@@ -381,6 +381,7 @@ class Node {
 
   void Proceed();
   void HeartbeatAll();
+  void Heartbeat(NodeId peer, const Progress& progress);
 
   // ---- node_reads.cc
   void ConfirmReads();

@@ -205,6 +205,17 @@ void Progress::BecomeProbe() {
   told_lost_ = false;
 }
 
+void Progress::AwaitsCommit(Index index) { awaited_commit_ = std::max(awaited_commit_, index); }
+
+bool Progress::NoteCommit(Index commit) {
+  const Index awaited = std::min(commit, awaited_commit_);
+  if (awaited <= told_commit_) {
+    return false;
+  }
+  told_commit_ = awaited;
+  return true;
+}
+
 void Progress::TellState(const Config& config, Instant now, StateSink& sink) const {
   const auto ago = [&](Instant then, Duration matters) {
     sink.Number(static_cast<std::uint64_t>(std::min(now - then, matters).ns));
@@ -233,6 +244,8 @@ void Progress::TellState(const Config& config, Instant now, StateSink& sink) con
   sink.Number(told_lost_ ? 1 : 0);
   sink.Number(acknowledged_round_);
   sink.Number(short_of_space_ ? 1 : 0);
+  sink.Number(awaited_commit_.value);
+  sink.Number(told_commit_.value);
   ago(last_contact_, config.election_timeout);
   sink.Number(promised_until_ > now ? static_cast<std::uint64_t>((promised_until_ - now).ns) : 0);
   if (state_ == State::kSnapshot) {

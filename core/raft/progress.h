@@ -42,6 +42,12 @@ class Progress {
   bool short_of_space() const { return short_of_space_; }
   void ToldSpace(bool is_short) { short_of_space_ = is_short; }
 
+  // The follower wants to hear at once of commits up to `index`, which it has acknowledged.
+  void AwaitsCommit(Index index);
+  // Whether `commit` is news that the follower waits for. If so, the caller must tell it: no commit
+  // is news twice, and heartbeats make up for a message that is lost.
+  [[nodiscard]] bool NoteCommit(Index commit);
+
   // Whether an append may leave now, and how many bytes its entries may have; one is always
   // allowed.
   bool MaySend(const Config& config) const;
@@ -145,6 +151,8 @@ class Progress {
   std::uint64_t acknowledged_round_ = 0;
   Instant promised_until_;
   bool short_of_space_ = false;
+  Index awaited_commit_;
+  Index told_commit_;  // at most awaited_commit_
   std::optional<Duration> replication_time_;
 };
 

@@ -46,7 +46,7 @@ void Tell(const AppendEntriesReply& body, StateSink& sink) {
   Tell(body.hint, sink);
   sink.Number(body.round);
   sink.Number(static_cast<std::uint64_t>(body.promise.ns));
-  sink.Number(body.short_of_space ? 1 : 0);
+  sink.Number((body.short_of_space ? 1U : 0U) | (body.awaits_commit ? 2U : 0U));
 }
 
 void Tell(const InstallSnapshot& body, StateSink& sink) {

@@ -1,5 +1,5 @@
 sim_oracles_src = files('acknowledgements.cc', 'bounded_reads.cc', 'bounds.cc', 'campaign_rule.cc',
-  'canonical_log.cc', 'catching_up.cc', 'check_quorum.cc', 'digests.cc', 'election_safety.cc',
+  'canonical_log.cc', 'catching_up.cc', 'check_quorum.cc', 'commit_news.cc', 'digests.cc', 'election_safety.cc',
   'exactly_once.cc', 'fresh_reads.cc', 'judge.cc', 'kept_replies.cc', 'leader_completeness.cc',
   'leadership.cc', 'lease_ends.cc', 'lease_reads.cc', 'leftovers.cc', 'liveness.cc', 'log_matching.cc',
   'log_shadow.cc', 'majorities.cc', 'node_oracles.cc', 'overdue_requests.cc', 'pace.cc', 'plain_store.cc',

@@ -92,6 +92,7 @@ void NodeOracles::Started(const SimNode& node) {
   stalled_disk_.Started();
   space_rule_.Started();
   traffic_.Started();
+  commit_news_ = {};
   if (node.config().raft.lease_reads && raft.current_term() != Term()) {
     campaign_rule_.Now(node.LocalTime());
     campaign_rule_.Heard();  // it keeps what it may have promised before
@@ -188,6 +189,7 @@ void NodeOracles::MessageDone(const SimNode& node, const raft::Message& message)
     if (const auto* reply = std::get_if<raft::AppendEntriesReply>(&message.body)) {
       space_rule_.Heard(message.term, message.from, reply->short_of_space);
     }
+    commit_news_.Heard(raft, message);
     traffic_.Heard(message);
   }
   judge_.Heard(id_, message.from, node.replica());
@@ -370,6 +372,7 @@ void NodeOracles::NoticeMembership(const SimNode& node) {
 
 void NodeOracles::Sends(const SimNode& node, const raft::Message& message, std::uint64_t) {
   judge_.Sent(message);
+  commit_news_.Sends(node.replica(), message);
   // What overtakes another makes a gap, and is sent again.
   traffic_.Sent(message, node.config().raft, settings_.in_order != 0 && IsQuiet(node));
   if (const auto* ask = std::get_if<raft::RequestVote>(&message.body)) {
@@ -396,6 +399,7 @@ void NodeOracles::Answers(const SimNode& node, const Reply& reply) {
 void NodeOracles::Rested(const SimNode& node) {
   const raft::Node& raft = node.replica().node();
   const bool stores_state = node.storing_state() != nullptr;
+  commit_news_.Rested(raft);
   overdue_requests_.Rested(id_, node.replica().machine().applied_index());
   judge_.Rested(id_, node.replica(), node.config(), stores_state);
   leftovers_.Rested(raft.role(), raft.commit_index(), node.reads_parts(), stores_state);

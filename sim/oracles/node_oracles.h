@@ -14,6 +14,7 @@
 #include "core/types.h"
 #include "sim/oracles/campaign_rule.h"
 #include "sim/oracles/check_quorum.h"
+#include "sim/oracles/commit_news.h"
 #include "sim/oracles/judge.h"
 #include "sim/oracles/leftovers.h"
 #include "sim/oracles/overdue_requests.h"
@@ -105,6 +106,7 @@ class NodeOracles : public NodeListener {
   StalledDisk stalled_disk_;
   SpaceRule space_rule_;
   OverdueRequests overdue_requests_;
+  CommitNews commit_news_;
   Traffic traffic_;
   Reign reign_;
   Promotions promotions_;

@@ -39,6 +39,13 @@ class ForwardingTest : public testing::Test {
     return found.has_value() ? found->version : 0;
   }
 
+  // Delivers messages while no time passes, and returns how many they were.
+  int DeliverAll() {
+    int messages = 0;
+    while (replicas_.DeliverNext()) ++messages;
+    return messages;
+  }
+
   Replicas replicas_{3, [](ReplicaConfig& config) { config.raft.incarnation = {1}; }};
   std::uint64_t leader_;
   std::uint64_t other_;
@@ -49,6 +56,26 @@ TEST_F(ForwardingTest, AMemberThatDoesNotLeadAnswersWithWhatItsOwnReplicaHasAppl
   replicas_.Run(Milliseconds(300));
   ASSERT_NE(DoneOf(id), nullptr);
   EXPECT_EQ(replicas_.replica(other_).machine().Find("k")->mod_revision, DoneOf(id)->revision);
+}
+
+TEST_F(ForwardingTest, TheAnswerWaitsForNoHeartbeat) {
+  const RequestId first = PutThroughOther("k");
+  const RequestId second = PutThroughOther("l");
+  DeliverAll();
+  EXPECT_NE(DoneOf(first), nullptr);
+  EXPECT_NE(DoneOf(second), nullptr);
+}
+
+TEST_F(ForwardingTest, AFollowerWithAWatchWaitsForNoHeartbeat) {
+  replicas_.replica(other_).Watch({1}, CreateWatch{.keys = {"k", ""}}, replicas_.now());
+  replicas_.Submit(leader_, PutCommand("k", "v"));
+  DeliverAll();
+  EXPECT_TRUE(replicas_.replica(other_).machine().Find("k").has_value());
+}
+
+TEST_F(ForwardingTest, FollowersWithoutClientsGetNoMessageForACommit) {
+  replicas_.Submit(leader_, PutCommand("k", "v"));
+  EXPECT_EQ(DeliverAll(), 4) << "an append to each of two, and their answers";
 }
 
 TEST_F(ForwardingTest, WithoutThatItNamesTheLeader) {

@@ -95,8 +95,10 @@ raft::Body SomeBody(Term term) {
       const std::uint64_t round = Number(0, std::numeric_limits<std::uint64_t>::max());
       const std::uint64_t promise = Number(0, static_cast<std::uint64_t>(Seconds(3600).ns));
       const bool short_of_space = *rc::gen::arbitrary<bool>();
+      const bool awaits_commit = *rc::gen::arbitrary<bool>();
       return raft::AppendEntriesReply{
-          success, {match}, hint, round, {static_cast<std::int64_t>(promise)}, short_of_space};
+          success,        {match},      hint, round, {static_cast<std::int64_t>(promise)},
+          short_of_space, awaits_commit};
     }
     case 4: {
       const std::uint64_t index = Number(1, kMax63);

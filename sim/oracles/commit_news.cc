@@ -1,0 +1,66 @@
+#include "sim/oracles/commit_news.h"
+
+#include <algorithm>
+#include <string>
+#include <variant>
+
+#include "sim/violation.h"
+
+namespace lockstep::sim {
+namespace {
+
+Violation CommitUntold(NodeId node, const std::string& what) {
+  return Violation("who waits hears of commits", "node " + std::to_string(node.value) + " " + what,
+                   {{.kind = Evidence::Kind::kSent, .node = node}});
+}
+
+}  // namespace
+
+CommitNews::Follower& CommitNews::FollowerIn(Term term, NodeId id) {
+  if (term != term_) {
+    term_ = term;
+    followers_.clear();
+  }
+  return followers_[id];
+}
+
+void CommitNews::Heard(const raft::Node& node, const raft::Message& message) {
+  const auto* reply = std::get_if<raft::AppendEntriesReply>(&message.body);
+  if (reply == nullptr || !reply->awaits_commit) {
+    return;
+  }
+  // A leader owes nothing for an acknowledgement that it has not counted.
+  const raft::Progress* const progress = node.progress(message.from);
+  if (progress != nullptr && progress->match_index() >= reply->match) {
+    Index& awaited = FollowerIn(message.term, message.from).awaited;
+    awaited = std::max(awaited, reply->match);
+  }
+}
+
+void CommitNews::Sends(const Replica& replica, const raft::Message& message) {
+  if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
+    FollowerIn(message.term, message.to).told = append->leader_commit;
+  }
+  const auto* reply = std::get_if<raft::AppendEntriesReply>(&message.body);
+  if (reply != nullptr && reply->success && !reply->awaits_commit &&
+      reply->match > replica.node().commit_index() && replica.pending_requests() > 0) {
+    throw CommitUntold(message.from, "holds requests, and does not ask to hear when entry " +
+                                         std::to_string(reply->match.value) + " is committed");
+  }
+}
+
+void CommitNews::Rested(const raft::Node& node) const {
+  if (node.current_term() != term_) {
+    return;
+  }
+  for (const auto& [id, follower] : followers_) {
+    const Index owed = std::min(follower.awaited, node.commit_index());
+    if (follower.told < owed && node.progress(id) != nullptr) {
+      throw CommitUntold(node.config().id, "has committed entry " + std::to_string(owed.value) +
+                                               ", and does not tell node " +
+                                               std::to_string(id.value));
+    }
+  }
+}
+
+}  // namespace lockstep::sim
