@@ -103,6 +103,7 @@ class Comparer {
       comparison_.versions.at(store) = *version;
     }
     comparison_.space = command_.series.load.space;
+    comparison_.to_follower = command_.to_follower;
     comparison_.tls = command_.tls;
     comparison_.speaks_etcd = command_.contenders.front().speaks_etcd;
     comparison_.nodes = clusters_.front()->size();
@@ -151,12 +152,15 @@ class Comparer {
       return leader.status();
     }
     const std::string& name = cluster.contender().name;
-    const std::string what = options.requests != 0 ? "fill" : options.mix.ToString();
+    const bool fills = options.requests != 0;
+    const std::string what = fills ? "fill" : options.mix.ToString();
     Progress progress(absl::StrCat(name, ", ", what, ", ", options.concurrency, " at once"));
     options.progress = [&progress](int percent) { progress.Show(percent); };
     options.sessions = options.sessions && !cluster.contender().speaks_etcd;
+    const std::size_t asked =
+        command_.to_follower && !fills ? (*leader + 1) % cluster.size() : *leader;
     absl::StatusOr<LoadResult> result =
-        RunLoad(cluster.api(), {cluster.endpoints()[*leader]}, options, cluster.servers());
+        RunLoad(cluster.api(), {cluster.endpoints()[asked]}, options, cluster.servers());
     progress.Clear();
     if (!result.ok()) {
       return result.status();

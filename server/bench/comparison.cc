@@ -139,7 +139,8 @@ std::string Comparison::Title() const {
                       nodes == 1 ? " node" : " nodes", " each on this machine, ",
                       WithCommas(space.keys), " keys of ", space.key_size, " bytes, values of ",
                       WithCommas(space.value_size), " bytes", tls ? ", over TLS" : "",
-                      speaks_etcd ? ", through etcd's API" : "");
+                      speaks_etcd ? ", through etcd's API" : "",
+                      to_follower ? ", at a follower" : "");
 }
 
 std::string Short(double number) {

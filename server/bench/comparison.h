@@ -51,6 +51,7 @@ struct Comparison {
   KeySpace space;
   bool tls = false;
   bool speaks_etcd = false;  // both were asked through etcd's API
+  bool to_follower = false;  // the load went to one
   std::size_t nodes = 3;     // of each
   std::vector<ComparedLoad> loads;
   std::vector<ComparedScenario> scenarios;

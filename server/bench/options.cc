@@ -39,7 +39,7 @@ void AddRun(CLI::App& app, RunArguments* a) {
       ->envname("LOCKSTEP_ENDPOINTS");
   app.add_option(
          "--to", a->to,
-         "Ask the endpoint that leads, or all in turn. Only Lockstep's leader takes writes.")
+         "Ask the endpoint that leads, or all in turn. Followers take writes with --api etcd.")
       ->type_name("leader|all")
       ->default_str(a->to);
   app.add_flag("--fill", a->fill, "Put each key once before all else. Reads need that.");
@@ -107,10 +107,11 @@ absl::Status CheckSessions(bool etcd, const Series& series) {
   return etcd && series.load.sessions ? Invalid("--sessions: etcd has none") : absl::OkStatus();
 }
 
-absl::Status CheckEndpoints(const RunCommand& command) {
-  for (const Mix& mix : command.series.mixes) {
-    if (!command.etcd && command.all_endpoints && mix.Writes()) {
-      return Invalid("--to all: only Lockstep's leader takes writes");
+absl::Status CheckWrites(const std::string& to, bool etcd, const Series& series) {
+  for (const Mix& mix : series.mixes) {
+    if (!etcd && to != "leader" && mix.Writes()) {
+      return Invalid(
+          absl::StrCat("--to ", to, ": without --api etcd, only Lockstep's leader takes writes"));
     }
   }
   return absl::OkStatus();
@@ -139,7 +140,7 @@ absl::StatusOr<Command> MakeRun(const RunArguments& a) {
       TakeEndpoints(a.endpoints.empty() ? standard : a.endpoints, &command.endpoints);
   status.Update(TakeServers(a.pids, &command.servers));
   status.Update(CheckHas(command.etcd, command.series.mixes));
-  status.Update(CheckEndpoints(command));
+  status.Update(CheckWrites(a.to, command.etcd, command.series));
   status.Update(CheckSessions(command.etcd, command.series));
   if (!status.ok()) {
     return status;
@@ -150,6 +151,7 @@ absl::StatusOr<Command> MakeRun(const RunArguments& a) {
 struct CompareArguments {
   SeriesArguments series = {.operations = "put,get", .concurrency = "1,64,256"};
   std::string api = "lockstep";
+  std::string to = "leader";
   std::string lockstepd;
   std::string lockstepd_flags;
   std::string etcd = "etcd";
@@ -173,6 +175,10 @@ void AddCompare(CLI::App& app, CompareArguments* a) {
   app.add_option("--api", a->api, "What lockstepd is asked through: its own API, or etcd's.")
       ->type_name("lockstep|etcd")
       ->default_str(a->api);
+  app.add_option("--to", a->to,
+                 "Which node gets the load. A follower takes writes with --api etcd.")
+      ->type_name("leader|follower")
+      ->default_str(a->to);
   app.add_option("--etcd", a->etcd, "What to compare it with. Default: the one in PATH.")
       ->type_name("PATH");
   app.add_option("--against", a->against, "Another lockstepd, in the place of etcd.")
@@ -206,6 +212,18 @@ void AddCompare(CLI::App& app, CompareArguments* a) {
       "--op asks for it.");
 }
 
+absl::Status CheckComparedNode(const std::string& to, std::size_t nodes, bool etcd,
+                               const Series& series) {
+  if (to == "leader") {
+    return absl::OkStatus();
+  }
+  if (to != "follower") {
+    return Invalid(absl::StrCat("--to: '", to, "' is neither leader nor follower"));
+  }
+  return nodes < 2 ? Invalid("--to follower takes at least two --nodes")
+                   : CheckWrites(to, etcd, series);
+}
+
 absl::StatusOr<Command> MakeCompare(const CompareArguments& a, bool asks_for_load) {
   absl::StatusOr<Series> series = MakeSeries(a.series);
   if (!series.ok()) {
@@ -215,6 +233,7 @@ absl::StatusOr<Command> MakeCompare(const CompareArguments& a, bool asks_for_loa
                          .scenarios = a.scenarios,
                          .folder = a.folder,
                          .html = a.html,
+                         .to_follower = a.to == "follower",
                          .tls = a.tls};
   if (!asks_for_load && !a.scenarios.empty()) {
     command.series.mixes.clear();
@@ -247,6 +266,7 @@ absl::StatusOr<Command> MakeCompare(const CompareArguments& a, bool asks_for_loa
     }
   }
   status.Update(CheckSessions(*speaks_etcd, command.series));
+  status.Update(CheckComparedNode(a.to, nodes, *speaks_etcd, command.series));
   for (Contender& contender : command.contenders) {
     contender.nodes = nodes;
     contender.max_age = command.series.max_age;

@@ -42,8 +42,9 @@ struct CompareCommand {
   int rounds = 0;
   std::vector<std::string> scenarios;  // names of kScenarios
   std::string folder;
-  std::string html;  // empty: no page
-  bool tls = false;  // with certificates that are made for it
+  std::string html;          // empty: no page
+  bool to_follower = false;  // the load goes to one, and not to the leader
+  bool tls = false;          // with certificates that are made for it
 };
 
 using Command = std::variant<RunCommand, CompareCommand>;

@@ -132,6 +132,15 @@ TEST(BenchTest, ComparesAndLeavesNothingBehind) {
   EXPECT_EQ(Running(folder / "data"), 0);
 }
 
+TEST(BenchTest, ComparesAtAFollower) {
+  const storage::TemporaryFolder folder;
+  const Result result =
+      Bench({"compare", "--against", Program("lockstepd"), "--api", "etcd", "--to", "follower",
+             "--rounds", "1", "--op", "put", "--concurrency", "1", "--dir", folder.path()});
+  EXPECT_EQ(result.exit_code, 0) << result.err;
+  EXPECT_NE(result.out.find("at a follower"), std::string::npos) << result.out;
+}
+
 TEST(BenchTest, ComparesOverTls) {
   const storage::TemporaryFolder folder;
   const Result result =

@@ -175,6 +175,9 @@ TEST(BenchOptionsTest, WhatIsWrongIsNamed) {
       {{"run", "--api", "etcd", "--op", "get-lease"}, "etcd has no get-lease"},
       {{"run", "--api", "etcd", "--sessions"}, "etcd has none"},
       {{"run", "--to", "all"}, "only Lockstep's leader takes writes"},
+      {{"compare", "--to", "follower"}, "only Lockstep's leader takes writes"},
+      {{"compare", "--to", "all"}, "neither leader nor follower"},
+      {{"compare", "--to", "follower", "--nodes", "1"}, "at least two --nodes"},
       {{"run", "--pids", "x"}, "--pids: 'x'"},
   };
   for (const auto& [arguments, text] : cases) {
