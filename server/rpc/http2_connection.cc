@@ -330,7 +330,11 @@ void Http2Connection::TakeMessage(Stream& stream) {
     RespondError(stream, Failure(absl::StatusCode::kUnimplemented,
                                  "this method takes one message, and there are more"));
   } else {
-    stream.call->request = std::move(message);
+    // A request may wait here for long, and then counts with what it has been inflated to.
+    ReleaseReceived(stream, stream.prefix.length);
+    if (Receiving(stream, message.size())) {
+      stream.call->request = std::move(message);
+    }
   }
 }
 
@@ -374,7 +378,7 @@ bool Http2Connection::ServeWaiting() {
   while (CanServe() && !waiting_.empty()) {
     Stream* const stream = Find(waiting_.front());
     waiting_.pop_front();  // it may be answered, and this called again, before Serve() returns
-    if (stream != nullptr) {
+    if (stream != nullptr && !stream->answered) {
       Serve(*stream);
     }
     served = true;

@@ -139,10 +139,13 @@ void Http2Connection::RespondHttpError(Stream& stream, int status) {
 // Without a message, all that is to be said goes into one frame.
 void Http2Connection::RespondError(Stream& stream, Status status) {
   stream.answered = true;
+  // What counts no more must go: the stream stays for as long as the client keeps its half open.
   ReleaseReceived(stream, stream.receiving);
+  stream.call.reset();
+  std::string().swap(stream.message);
+  std::string().swap(stream.untaken);
   if (stream.exchange != nullptr) {
     stream.exchange.reset();
-    stream.untaken.clear();
     stream.Finish(std::move(status));
     return;
   }

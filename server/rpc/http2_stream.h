@@ -76,9 +76,9 @@ struct Http2Connection::Stream final : public Client {
 
   template <class Message>
   void SendOne(const Message& next) {
-    if (sent == out.size()) {
-      out.clear();
-      sent = 0;
+    // A slow client never has all. What it has goes once that is as much as the rest, which moves.
+    if (sent >= out.size() - sent) {
+      out.erase(0, std::exchange(sent, 0));
     }
     AppendMessage(next, &out);
     CountUntaken();

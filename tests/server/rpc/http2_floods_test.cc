@@ -1,6 +1,8 @@
 // Clients that mean harm, or have gone wrong: each costs its own connection, and no memory that grows.
 
 #include <gtest/gtest.h>
+#include <malloc.h>
+#include <zlib.h>
 
 #include <array>
 #include <cstdint>
@@ -14,6 +16,11 @@ namespace lockstep::server::rpc {
 namespace {
 
 constexpr int kFlood = 30'000;
+
+std::size_t AllocatedBytes() {
+  const struct mallinfo2 heap = mallinfo2();
+  return heap.uordblks + heap.hblkhd;
+}
 
 class Http2FloodTest : public Http2ConnectionTest {
  protected:
@@ -177,6 +184,39 @@ TEST_F(Http2FloodTest, CallsThatAreOpenedAndForgottenAreBounded) {
   connection_->Tick(now_ + Seconds(61));
   Talk();
   EXPECT_EQ(surroundings_.streams, 0u);
+}
+
+TEST_F(Http2FloodTest, CompressedRequestsCountAsWhatTheyBecome) {
+  const std::string plain(1'000'000, 'x');
+  std::string packed(10'000, '\0');
+  uLongf size = packed.size();
+  ASSERT_EQ(compress(reinterpret_cast<Bytef*>(packed.data()), &size,
+                     reinterpret_cast<const Bytef*>(plain.data()), plain.size()),
+            Z_OK);
+  packed.resize(size);
+  for (int i = 0; i < 10; ++i) {
+    const std::int32_t stream = client_.Open(kUnary, {{"grpc-encoding", "deflate"}});
+    client_.Write(stream, Framed(packed, true), false);
+    ASSERT_TRUE(Talk());
+    EXPECT_EQ(StatusOf(stream), i < 3 ? "" : "8") << "3 MiB may be on their way";
+  }
+}
+
+TEST_F(Http2FloodTest, WhatASlowClientHasTakenIsNotKept) {
+  const std::string message = Framed(Message(std::string(100'000, 'x')));
+  const std::int32_t stream = client_.Open(kEcho);
+  client_.Write(stream, message, false);
+  const std::size_t before = AllocatedBytes();
+  for (int i = 0; i < 300; ++i) {
+    client_.Write(stream, message, false);
+    ASSERT_TRUE(Talk());
+    client_.response(stream).body.clear();
+    client_.ReadOn(stream, static_cast<std::int32_t>(message.size()));
+    ASSERT_TRUE(Talk());
+    ASSERT_EQ(client_.response(stream).body.size(), message.size());
+    ASSERT_GT(connection_->untaken_bytes(), 0u) << "the client is always a little behind";
+  }
+  EXPECT_LT(AllocatedBytes(), before + 5'000'000);
 }
 
 }  // namespace
