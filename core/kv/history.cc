@@ -47,9 +47,8 @@ class RowsAhead {
       if (!has_ended_) Keep(*row);
     }
     if (given_ == read_) return nullptr;
-    if (const Kept& later = At(given_ + kRows / 2); given_ + kRows / 2 < read_) {
-      history_.ExpectKey(later.hash);
-    }
+    history_.ExpectKey(At(given_ + kRows / 2).hash);
+    history_.ExpectVersion(At(given_ + kRows / 4).hash);
     const Kept& kept = At(given_++);
     view_ = {kept.id, kept.content};
     return &view_;
@@ -98,7 +97,6 @@ History& History::operator=(History&& other) noexcept {
   turns_ = std::exchange(other.turns_, {});
   past_bytes_ = other.past_bytes_;
   digest_ = other.digest_;
-  counted_id_ = other.counted_id_;
   delta_id_ = other.delta_id_;
   removed_ = std::exchange(other.removed_, {});
   return *this;
@@ -151,8 +149,15 @@ const Version* History::Append(Key* key, const RowId& id, Revision create_revisi
                                std::uint64_t version, LeaseId lease, std::string_view value,
                                const Bytes* source) {
   if (key->newest != nullptr && !key->newest->is_delete()) past_bytes_ += key->newest->bytes();
-  const Version* const added =
+  Version* const added =
       versions_.Append(key, RowIdOf(id), create_revision, version, lease, value, source);
+  added->digest = DigestOf(KeyRowView{.id = id,
+                                      .key = key->key(),
+                                      .create_revision = create_revision,
+                                      .version = version,
+                                      .lease = lease,
+                                      .value = value});
+  digest_ += added->digest;
   if (added->is_delete()) past_bytes_ += added->bytes();
   if (keeps_history_ && IsTurn(*added)) turns_.push_back(added);
   return added;
@@ -160,7 +165,7 @@ const Version* History::Append(Key* key, const RowId& id, Revision create_revisi
 
 void History::Erase(Version* version) {
   const std::uint64_t id = version->row_id();
-  if (id <= counted_id_) digest_ -= version->digest;
+  digest_ -= version->digest;
   if (id <= delta_id_) removed_.push_back(id);
   if (version->newer != nullptr || version->is_delete()) past_bytes_ -= version->bytes();
   versions_.Erase(version);
@@ -208,9 +213,8 @@ void History::Sweep(std::size_t versions) {
 }
 
 std::uint64_t History::SettledBefore() const {
-  const std::uint64_t stored = std::min(delta_id_, counted_id_);
-  if (!keeps_history_) return stored;
-  return std::min(stored, sweep_ != 0 ? std::min(sweep_, KeptFrom()) : KeptFrom());
+  if (!keeps_history_) return delta_id_;
+  return std::min(delta_id_, sweep_ != 0 ? std::min(sweep_, KeptFrom()) : KeptFrom());
 }
 
 // The first row that is still looked at once more is compacted. No row has an id below 1.
@@ -395,16 +399,6 @@ void History::TakeDelta(Revision revision, Delta& delta) {
     delta.added.push_back(ToRow(version->view()));
   }
   delta_id_ = LastIdOf(revision);
-}
-
-std::uint64_t History::digest() const {
-  for (Version* version = const_cast<Versions&>(versions_).First(counted_id_ + 1);
-       version != nullptr; version = Versions::Next(version)) {
-    version->digest = DigestOf(version->view());
-    digest_ += version->digest;
-    counted_id_ = version->row_id();
-  }
-  return digest_;
 }
 
 }  // namespace lockstep::kv

@@ -21,6 +21,7 @@
 #include "core/bytes.h"
 #include "core/kv/key_index.h"
 #include "core/kv/key_tree.h"
+#include "core/kv/prefetch.h"
 #include "core/kv/rows.h"
 #include "core/kv/types.h"
 #include "core/kv/versions.h"
@@ -103,20 +104,27 @@ class History {
   std::optional<HistoryRow> Kept() const;
   // Appends what happened since the last call, or since construction. `revision` is the newest.
   void TakeDelta(Revision revision, Delta& delta);
-  std::uint64_t digest() const;  // sum of the digests of all rows
+  std::uint64_t digest() const { return digest_; }  // sum of the digests of all rows
 
   std::size_t size() const { return tree_.living(); }  // keys that are there
   std::size_t bytes() const { return versions_.bytes(); }
   // Of versions that are only history.
   std::uint64_t past_bytes() const { return past_bytes_; }
 
-  // Soon there will be changes to the key with this hash. Its place is fetched from memory, and with
-  // the second call the key.
+  // Soon there will be changes to the key with this hash. Each of these calls has fetched from memory
+  // what the next one reads: its place in the index, the key, and its newest version.
   void Expect(std::uint64_t hash) const { index_.FetchBucket(hash); }
-  void ExpectKey(std::uint64_t hash) const { index_.FetchRow(hash); }
+  void ExpectKey(std::uint64_t hash) const {
+    if (Key* const* const key = index_.Guess(hash)) Prefetch(*key, sizeof(Key) + kKeyBytesFetched);
+  }
+  void ExpectVersion(std::uint64_t hash) const {
+    if (Key* const* const key = index_.Guess(hash)) Prefetch((*key)->newest, sizeof(Version));
+  }
   static std::uint64_t HashOf(std::string_view key);
 
  private:
+  static constexpr std::size_t kKeyBytesFetched = 32;
+
   struct Hash {
     std::uint64_t operator()(std::string_view key) const { return HashOf(key); }
   };
@@ -145,10 +153,9 @@ class History {
   std::deque<const Version*> turns_;
   std::uint64_t past_bytes_ = 0;
 
-  mutable std::uint64_t digest_ = 0;
-  mutable std::uint64_t counted_id_ = 0;  // digest_ has the versions up to this id
-  std::uint64_t delta_id_ = 0;            // rows up to this id are stored by earlier deltas
-  std::vector<std::uint64_t> removed_;    // of those, the ones that are gone; each once
+  std::uint64_t digest_ = 0;
+  std::uint64_t delta_id_ = 0;          // rows up to this id are stored by earlier deltas
+  std::vector<std::uint64_t> removed_;  // of those, the ones that are gone; each once
 };
 
 template <class Visit>

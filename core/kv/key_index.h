@@ -18,6 +18,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/kv/prefetch.h"
+
 namespace lockstep::kv {
 
 // `Place` leads to a row, as a pointer does; the row's key() must not move while it is here. `Hash`
@@ -39,17 +41,18 @@ class KeyIndex {
     return found == others_.end() ? nullptr : &found->second;
   }
 
-  // Has fetched from memory what Find() will look at: first the bucket, and once that is there, the
-  // row.
+  // Has fetched from memory what Find() will look at: the bucket.
   void FetchBucket(std::uint64_t hash) const {
-    if (buckets_ != 0) __builtin_prefetch(&At(NumberOf(hash)));
+    if (buckets_ != 0) Prefetch(&At(NumberOf(hash)), sizeof(Bucket));
   }
-  void FetchRow(std::uint64_t hash) const {
-    if (buckets_ == 0) return;
+  // The row that most likely has this hash, by the bucket alone; null if it has none.
+  const Place* Guess(std::uint64_t hash) const {
+    if (buckets_ == 0) return nullptr;
     const Bucket& bucket = At(NumberOf(hash));
     for (std::size_t i = 0; i < bucket.size; ++i) {
-      if (bucket.tags[i] == TagOf(hash)) __builtin_prefetch(&*bucket.rows[i]);
+      if (bucket.tags[i] == TagOf(hash)) return &bucket.rows[i];
     }
+    return nullptr;
   }
 
   // Makes room for so many rows. Without it, rows are read again each time their bucket is divided.
@@ -106,7 +109,8 @@ class KeyIndex {
     std::array<std::uint8_t, kRowsMax> tags{};
     std::array<Place, kRowsMax> rows{};
   };
-  static constexpr std::size_t kRowsAverage = 3;
+  // Buckets that are not divided yet have up to twice as many.
+  static constexpr std::size_t kRowsAverage = 2;
   static constexpr std::size_t kChunk = 64;
   using Chunk = std::array<Bucket, kChunk>;
   // The bits of the hash from the last to the first, and the key. A bucket's rows have the last bits
@@ -116,9 +120,10 @@ class KeyIndex {
   static std::uint8_t TagOf(std::uint64_t hash) { return static_cast<std::uint8_t>(hash >> 56); }
 
   static std::uint64_t Reversed(std::uint64_t bits) {
-    std::uint64_t reversed = 0;
-    for (int i = 0; i < 64; ++i, bits >>= 1) reversed = reversed << 1 | (bits & 1);
-    return reversed;
+    bits = (bits & 0x5555555555555555) << 1 | (bits >> 1 & 0x5555555555555555);
+    bits = (bits & 0x3333333333333333) << 2 | (bits >> 2 & 0x3333333333333333);
+    bits = (bits & 0x0f0f0f0f0f0f0f0f) << 4 | (bits >> 4 & 0x0f0f0f0f0f0f0f0f);
+    return __builtin_bswap64(bits);
   }
 
   Bucket& At(std::size_t number) { return (*chunks_[number / kChunk])[number % kChunk]; }
@@ -169,7 +174,7 @@ class KeyIndex {
   std::size_t size_ = 0;
   std::size_t buckets_ = 0;
   std::vector<std::unique_ptr<Chunk>> chunks_;
-  std::map<Other, Place> others_;  // a few in a hundred
+  std::map<Other, Place> others_;  // less than one in a hundred
 };
 
 }  // namespace lockstep::kv

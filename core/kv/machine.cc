@@ -95,6 +95,13 @@ void Machine::Expect(const raft::Entry& entry) {
   }
 }
 
+const TransactionView* Machine::TransactionAhead(std::size_t entries) {
+  const Expected& ahead = ExpectedAt({applied_index_.value + entries});
+  const auto* transact = std::get_if<TransactView>(&ahead.command);
+  return ahead.entry != nullptr && ahead.is_read && transact != nullptr ? &transact->transaction
+                                                                        : nullptr;
+}
+
 std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_awaited) {
   CORE_ASSERT(entry.index == applied_index_.Next());
   CORE_ASSERT(entry.term >= applied_term_);
@@ -122,12 +129,8 @@ std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_aw
   Expected& expected = ExpectedAt(entry.index);
   if (expected.entry != &entry) Expect(entry);
   expected.entry = nullptr;
-  const Expected& later = ExpectedAt({entry.index.value + kExpectedMax / 2});
-  if (later.entry != nullptr && later.is_read) {
-    if (const auto* transact = std::get_if<TransactView>(&later.command)) {
-      store_.ExpectRows(transact->transaction);
-    }
-  }
+  if (const auto* later = TransactionAhead(kExpectedMax / 2)) store_.ExpectKeys(*later);
+  if (const auto* sooner = TransactionAhead(kExpectedMax / 4)) store_.ExpectVersions(*sooner);
   const CommandView& command = expected.command;
   if (!expected.is_read || VersionOf(command) > rules()) return CommandError::kUndecodable;
   return Execute(command, is_awaited);

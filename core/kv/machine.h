@@ -50,7 +50,7 @@ class Machine {
   // what that needs is fetched from memory while others are applied. The entry must stay where it
   // is. Of more than kExpectedMax the first are forgotten.
   void Expect(const raft::Entry& entry);
-  static constexpr std::size_t kExpectedMax = 4;
+  static constexpr std::size_t kExpectedMax = 8;
 
   // The key as it stands; nullopt if absent.
   std::optional<KeyValue> Find(std::string_view key) const { return store_.Find(key); }
@@ -108,6 +108,8 @@ class Machine {
     CommandView command;
   };
   Expected& ExpectedAt(Index index) { return expected_[index.value % kExpectedMax]; }
+  // The transaction of the entry so far after the applied one; null if none is expected there.
+  const TransactionView* TransactionAhead(std::size_t entries);
 
   std::array<Expected, kExpectedMax> expected_;
   // Of the last entry applied.

@@ -143,8 +143,12 @@ void Store::Expect(TransactionView& transaction) const {
   }
 }
 
-void Store::ExpectRows(const TransactionView& transaction) const {
+void Store::ExpectKeys(const TransactionView& transaction) const {
   for (const OperationView& operation : transaction.then) history_.ExpectKey(operation.hash);
+}
+
+void Store::ExpectVersions(const TransactionView& transaction) const {
+  for (const OperationView& operation : transaction.then) history_.ExpectVersion(operation.hash);
 }
 
 // ---- Whether a transaction can be executed, and which way it takes

@@ -45,9 +45,10 @@ class Store {
   void KeepHistory() { history_.KeepHistory(revision_); }
 
   // `transaction` will be executed soon. What that needs is fetched from memory meanwhile: keys by
-  // the first call, their rows by the second, which is to come later.
+  // the first call, the keys by the second and their versions by the third, each a little later.
   void Expect(TransactionView& transaction) const;
-  void ExpectRows(const TransactionView& transaction) const;
+  void ExpectKeys(const TransactionView& transaction) const;
+  void ExpectVersions(const TransactionView& transaction) const;
 
   // Why the transaction cannot be executed: it then has no effect at all. Nullopt if it can.
   std::optional<CommandError> Refuses(const TransactionView& transaction) const;

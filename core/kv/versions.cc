@@ -1,5 +1,7 @@
 #include "core/kv/versions.h"
 
+#include <algorithm>
+#include <array>
 #include <cstring>
 #include <iterator>
 #include <new>
@@ -12,6 +14,8 @@ namespace {
 // What malloc adds to this leaves a whole number of pages.
 constexpr std::size_t kSegmentBytes = (256 << 10) - 64;
 constexpr std::size_t kWord = 8;
+// A search for an id walks through about so much of a segment.
+constexpr std::size_t kMarkBytes = 4096;
 
 // Moving what lives in a segment costs as much as it frees where this share of it lives.
 constexpr std::size_t kWorthKeepingPercent = 60;
@@ -78,9 +82,19 @@ struct Versions::Segment {
   std::uint32_t living = 0;              // the same, of versions that are not erased
   bool is_ordered = false;
   bool is_sparse = false;  // it is in sparse_
+  // Of ordered_ alone: the places of a version in each kMarkBytes, in words.
+  std::uint16_t mark_count = 0;
+  std::array<std::uint16_t, kSegmentBytes / kMarkBytes + 1> marks{};
 
   Version* At(std::size_t place) {
     return reinterpret_cast<Version*>(reinterpret_cast<char*>(this) + place);
+  }
+  // A place before which all versions have lower ids. Erased versions keep theirs.
+  std::size_t PlaceBefore(std::uint64_t row_id) {
+    const auto after = std::partition_point(
+        marks.begin(), marks.begin() + mark_count,
+        [&](std::uint16_t mark) { return At(mark * kWord)->row_id() <= row_id; });
+    return after == marks.begin() ? sizeof(Segment) : *std::prev(after) * kWord;
   }
   Sparse sparse() const { return {is_ordered ? last_id : 0, number}; }
 };
@@ -136,6 +150,9 @@ Version* Versions::Append(Key* key, std::uint64_t row_id, Revision create_revisi
     by_first_id_.emplace_hint(by_first_id_.end(), row_id, segment);
   }
   segment->last_id = row_id;
+  if (to->place_ * kWord >= segment->mark_count * kMarkBytes) {
+    segment->marks[segment->mark_count++] = static_cast<std::uint16_t>(to->place_);
+  }
 
   shape.place_ = to->place_;
   new (to) Version(shape);
@@ -180,7 +197,7 @@ Version* Versions::First(std::uint64_t row_id) {
   Segment* segment = after == by_first_id_.begin() ? ordered_.first : std::prev(after)->second;
   for (; segment != nullptr; segment = segment->next) {
     if (segment->last_id < row_id) continue;
-    Version* version = LivingFrom(segment, sizeof(Segment));
+    Version* version = LivingFrom(segment, segment->PlaceBefore(row_id));
     while (version != nullptr && version->row_id_ < row_id) {
       version = LivingFrom(segment, version->place_ * kWord + version->room());
     }

@@ -54,7 +54,7 @@ void Forwarding::GiveUp(const char* why, Requests& requests) {
 
 std::vector<Forwarding::Command> Forwarding::TakeOwn(const raft::Node& node, Requests& requests) {
   std::vector<Command> own;
-  if (node.role() != raft::Role::kLeader) {
+  if (unsent_.empty() || node.role() != raft::Role::kLeader) {
     return own;
   }
   for (Command& command : std::exchange(unsent_, {})) {

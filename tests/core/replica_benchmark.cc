@@ -13,6 +13,7 @@
 #include <variant>
 
 #include "core/assert.h"
+#include "core/kv/machine.h"
 #include "core/kv/requests.h"
 #include "core/raft/membership.h"
 #include "core/random.h"
@@ -31,13 +32,14 @@ class Cluster {
     config.checkpoint_entries = config.checkpoint_bytes = std::uint64_t{1} << 60;
     for (std::uint64_t id = 1; id <= replicas_.size(); ++id) {
       config.raft.id = {id};
+      config.raft.incarnation = {id};  // members that do not tell theirs keep no history
       StoredState files;
       files.image.membership.membership = raft::MembershipOf({{1}, {2}, {3}});
       std::string error;
       replicas_[id - 1] = Replica::Start(config, std::move(files), Random(id), now_, &error);
       CORE_ASSERT(replicas_[id - 1].has_value());
     }
-    while (leader_ == nullptr) {
+    while (leader_ == nullptr || leader_->machine().rules() < raft::kRulesKnown) {
       now_ = now_ + Milliseconds(10);
       for (std::optional<Replica>& replica : replicas_) {
         replica->Advance(now_);
