@@ -435,7 +435,7 @@ std::optional<KeyValue> Store::Find(std::string_view key) const {
 
 std::variant<RangeResult, CommandError> Store::Read(const Range& range) const {
   if (const std::optional<CommandError> error = Refuses(range)) return *error;
-  return Select(range);
+  return Select(range, /*shares=*/true);
 }
 
 std::variant<TransactionResult, CommandError> Store::Read(const Transaction& transaction) const {
@@ -446,7 +446,7 @@ std::variant<TransactionResult, CommandError> Store::Read(const Transaction& tra
 }
 
 // Without an order, a limit cuts before it is sorted by what is no key, as etcd does it.
-RangeResult Store::Select(const Range& range) const {
+RangeResult Store::Select(const Range& range, bool shares) const {
   RangeResult result;
   result.count = history_.Count(range.keys, range.revision);
   if (range.count_only) return result;
@@ -461,6 +461,10 @@ RangeResult Store::Select(const Range& range) const {
   Sort(chosen, range);
   result.more = range.limit != 0 && chosen.size() > range.limit;
   if (result.more) chosen.resize(range.limit);
+  if (shares && !range.keys_only) {
+    result.found = Versions::Share(chosen);
+    return result;
+  }
   result.found.reserve(chosen.size());
   for (const Version* version : chosen) {
     result.found.push_back(version->ToKeyValue(!range.keys_only));

@@ -120,7 +120,8 @@ class Store {
   void Put(const OperationView& put, const Bytes* source, Changes& changes, PutResult* result);
   void Delete(const Version& version, const History::Place& at, Changes& changes);
   DeleteRangeResult Delete(const KeyRange& keys, bool wants_previous, Changes& changes);
-  RangeResult Select(const Range& range) const;
+  // `shares`: the result is not kept for long, so that it may hold memory of the store.
+  RangeResult Select(const Range& range, bool shares = false) const;
   // Why the range cannot be read; nullopt if it can.
   std::optional<CommandError> Refuses(const Range& range) const;
   void End(LeaseId lease);

@@ -4,6 +4,7 @@
 #include <array>
 #include <cstring>
 #include <iterator>
+#include <memory>
 #include <new>
 
 #include "core/assert.h"
@@ -16,6 +17,9 @@ constexpr std::size_t kSegmentBytes = (256 << 10) - 64;
 constexpr std::size_t kWord = 8;
 // A search for an id walks through about so much of a segment.
 constexpr std::size_t kMarkBytes = 4096;
+
+// An answer keeps at most eight times the memory that copies of its values would take.
+constexpr std::size_t kWorthSharingBytes = kSegmentBytes / 8;
 
 // Moving what lives in a segment costs as much as it frees where this share of it lives.
 constexpr std::size_t kWorthKeepingPercent = 60;
@@ -73,6 +77,17 @@ std::size_t Version::room() const {
 
 // Versions follow it.
 struct Versions::Segment {
+  static Segment* Make() {
+    std::shared_ptr<char[]> memory(new char[kSegmentBytes]);
+    char* const begin = memory.get();
+    return new (begin) Segment{.memory = std::move(memory)};
+  }
+  static void Release(Segment* segment) {
+    const std::shared_ptr<char[]> memory = std::move(segment->memory);
+    segment->~Segment();
+  }
+
+  std::shared_ptr<char[]> memory;  // that this lies in; values may share it
   Segment* previous = nullptr;
   Segment* next = nullptr;
   std::uint64_t number = 0;
@@ -80,6 +95,7 @@ struct Versions::Segment {
   std::uint64_t last_id = 0;
   std::uint32_t used = sizeof(Segment);  // bytes
   std::uint32_t living = 0;              // the same, of versions that are not erased
+  std::uint32_t wanted = 0;              // the same, of the values that Share() is asked for
   bool is_ordered = false;
   bool is_sparse = false;  // it is in sparse_
   // Of ordered_ alone: the places of a version in each kMarkBytes, in words.
@@ -126,7 +142,7 @@ void Versions::FreeAll() {
            version = LivingFrom(segment, version->place_ * kWord + version->room())) {
         if (version->is_outside_ != 0) version->outside().~Bytes();
       }
-      ::operator delete(std::exchange(segment, segment->next));
+      Segment::Release(std::exchange(segment, segment->next));
     }
   }
 }
@@ -217,6 +233,26 @@ Version* Versions::Next(Version* version) {
   return next;
 }
 
+std::vector<KeyValue> Versions::Share(const std::vector<const Version*>& versions) {
+  std::size_t inside_bytes = 0;
+  for (const Version* version : versions) inside_bytes += version->size_;
+  const bool may_share = inside_bytes >= kWorthSharingBytes;
+  if (may_share) {
+    for (const Version* version : versions) SegmentOf(version)->wanted = 0;
+    for (const Version* version : versions) SegmentOf(version)->wanted += version->size_;
+  }
+  std::vector<KeyValue> shared;
+  shared.reserve(versions.size());
+  for (const Version* version : versions) {
+    const Segment* const segment = SegmentOf(version);
+    const bool shares =
+        may_share && version->is_outside_ == 0 && segment->wanted >= kWorthSharingBytes;
+    shared.push_back(version->ToKeyValue(!shares));
+    if (shares) shared.back().value = Bytes::Within(segment->memory, version->value());
+  }
+  return shared;
+}
+
 // The first version that is not erased, from this place in the segment on.
 Version* Versions::LivingFrom(Segment* segment, std::size_t place) {
   while (place < segment->used) {
@@ -231,7 +267,7 @@ Version* Versions::Room(List& list, std::size_t bytes) {
   Segment* segment = list.last;
   if (segment == nullptr || segment->used + bytes > kSegmentBytes) {
     Segment* const full = segment;
-    segment = new (::operator new(kSegmentBytes)) Segment();
+    segment = Segment::Make();
     bytes_ += kSegmentBytes;
     segment->number = ++last_number_;
     segment->is_ordered = &list == &ordered_;
@@ -264,7 +300,7 @@ void Versions::Free(Segment* segment) {
   if (segment->is_ordered) by_first_id_.erase(segment->first_id);
   if (segment->is_sparse) sparse_.erase(segment->sparse());
   bytes_ -= kSegmentBytes;
-  ::operator delete(segment);
+  Segment::Release(segment);
 }
 
 void Versions::Tidy(std::uint64_t row_id) {

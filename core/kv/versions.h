@@ -12,6 +12,7 @@
 #include <map>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "core/bytes.h"
 #include "core/kv/tables.h"
@@ -106,6 +107,10 @@ class Versions {
   }
   static Version* Next(Version* version);
   static const Version* Next(const Version* version) { return Next(const_cast<Version*>(version)); }
+
+  // As ToKeyValue() of each, but values that together fill an eighth of their segment are not copied:
+  // they keep the segment's memory, whatever becomes of the versions. Any thread may read and drop them.
+  static std::vector<KeyValue> Share(const std::vector<const Version*>& versions);
 
   // Gives a mostly empty segment back, if there is one. It may move versions whose ids are below
   // `row_id`: they have no order from then on.

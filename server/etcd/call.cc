@@ -8,8 +8,8 @@
 namespace lockstep::server::etcd {
 
 void EtcdCall::Succeed(const google::protobuf::MessageLite& answer,
-                       const std::function<void(std::string* message)>& append) {
-  SetMessage(answer, append);
+                       std::unique_ptr<rpc::MessageTail> rest) {
+  SetMessage(answer, std::move(rest));
   Count();
 }
 

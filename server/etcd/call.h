@@ -32,9 +32,8 @@ inline constexpr Duration kRequestTimeout = Seconds(7);
 // Ends with one of Succeed() and Fail(), which count it.
 class EtcdCall : public rpc::Call {
  public:
-  // `append` as of SetMessage().
   void Succeed(const google::protobuf::MessageLite& answer,
-               const std::function<void(std::string* message)>& append = nullptr);
+               std::unique_ptr<rpc::MessageTail> rest = nullptr);
   void Fail(const absl::Status& error);
 
   // Set by whoever serves it, first of all.
@@ -70,8 +69,8 @@ class Desk {
     RequestBody body;
     std::function<void(ReplyResult&, Response*)> encode;
     std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
-    // Adds further fields, as SetMessage() takes them.
-    void (*append)(const ReplyResult&, std::string* message) = nullptr;
+    // Takes what further fields are made of out of the reply.
+    std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&) = nullptr;
   };
   // A method with one request and one answer. `ask` makes an Asked of a request, or says what is wrong with
   // it.
@@ -109,16 +108,14 @@ class ReplicaCall final : public EtcdCall {
       Response response;
       FillHeader(*node, RevisionOf(*reply), response.mutable_header());
       encode(*reply, &response);
-      Succeed(
-          response, append == nullptr ? std::function<void(std::string*)>()
-                                      : [this](std::string* to) { append(*reply, to); });
+      Succeed(response, take_tail == nullptr ? nullptr : take_tail(*reply));
     }
     reply.reset();  // its values may be large, and are encoded
   }
 
   std::function<void(ReplyResult&, Response*)> encode;
   std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
-  void (*append)(const ReplyResult&, std::string* message) = nullptr;
+  std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&) = nullptr;
   std::optional<ReplyResult> reply;
   AnswerBytes::Hold hold;  // for as long as the client does not have all of the answer
 };
@@ -146,7 +143,7 @@ rpc::Method Desk::Unary(Method method,
     }
     call->encode = std::move(asked->encode);
     call->why_failed = asked->why_failed;
-    call->append = asked->append;
+    call->take_tail = asked->take_tail;
     const Instant deadline = std::min(call->deadline, call->began + kRequestTimeout);
     // The callback is called exactly once, and owns the call until then.
     Submit(std::move(asked->body), deadline,

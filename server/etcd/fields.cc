@@ -52,7 +52,21 @@ class Header {
   std::uint8_t* end_ = bytes_.data();
 };
 
+// What a field takes, with its tag. Protobuf leaves out what is 0 or empty.
+std::size_t NumberFieldBytes(std::uint64_t number) {
+  return number == 0 ? 0 : 1 + CodedOutputStream::VarintSize64(number);
+}
+std::size_t TextFieldBytes(std::size_t length) { return NumberFieldBytes(length) + length; }
+
 }  // namespace
+
+std::size_t KeyValueFieldBytes(const kv::KeyValue& key_value) {
+  const std::size_t length =
+      TextFieldBytes(key_value.key.size()) + NumberFieldBytes(key_value.create_revision.value) +
+      NumberFieldBytes(key_value.mod_revision.value) + NumberFieldBytes(key_value.version) +
+      TextFieldBytes(key_value.value.size()) + NumberFieldBytes(key_value.lease.value);
+  return 1 + CodedOutputStream::VarintSize64(length) + length;
+}
 
 void AppendMessage(int field, std::string_view message, std::string* to) {
   CORE_ASSERT(field <= kFieldMax);

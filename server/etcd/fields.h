@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_SERVER_ETCD_FIELDS_H_
 #define LOCKSTEP_SERVER_ETCD_FIELDS_H_
 
+#include <cstddef>
 #include <string>
 #include <string_view>
 
@@ -17,6 +18,8 @@ namespace lockstep::server::etcd {
 void AppendMessage(int field, std::string_view message, std::string* to);
 // Of one that holds an mvccpb.KeyValue.
 void AppendKeyValue(int field, const kv::KeyValue& key_value, std::string* to);
+// How many bytes that adds.
+std::size_t KeyValueFieldBytes(const kv::KeyValue& key_value);
 
 }  // namespace lockstep::server::etcd
 

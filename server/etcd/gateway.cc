@@ -381,6 +381,9 @@ class Gateway::UnaryAnswer final : public HttpAnswer {
     if (!call.status.ok()) {
       return ErrorPart(call.status);
     }
+    while (call.tail != nullptr) {
+      call.ContinueMessage(&call.message);
+    }
     const std::string message = std::exchange(call.message, {}).substr(rpc::Prefix::kBytes);
     absl::StatusOr<std::string> json = WriteJson(types, route.response, message);
     return json.ok() ? Part{.text = *std::move(json)} : ErrorPart(ToStatus(json.status()));

@@ -233,6 +233,43 @@ void EncodeCount(const kv::RangeResult& result, pb::RangeResponse* out) {
   out->set_count(static_cast<std::int64_t>(result.count));
 }
 
+class RangeTail final : public rpc::MessageTail {
+ public:
+  explicit RangeTail(kv::RangeResult result) {
+    pb::RangeResponse end;
+    EncodeCount(result, &end);
+    end_ = end.SerializeAsString();
+    keys_ = std::move(result.found);
+    bytes_ = end_.size();
+    for (const kv::KeyValue& key_value : keys_) {
+      bytes_ += KeyValueFieldBytes(key_value);
+    }
+  }
+
+  std::size_t bytes() const override { return bytes_; }
+
+  void AppendPiece(std::string* message) override {
+    const std::size_t begin = message->size();
+    message->reserve(begin + std::min(bytes_, 2 * kPieceBytes));
+    while (next_ < keys_.size() && message->size() - begin < kPieceBytes) {
+      const kv::KeyValue key_value = std::move(keys_[next_++]);  // its memory goes here
+      AppendKeyValue(pb::RangeResponse::kKvsFieldNumber, key_value, message);
+    }
+    if (next_ == keys_.size()) {
+      message->append(end_);
+    }
+    bytes_ -= message->size() - begin;
+  }
+
+ private:
+  static constexpr std::size_t kPieceBytes = 64 << 10;  // until one more key is added
+
+  std::vector<kv::KeyValue> keys_;
+  std::size_t next_ = 0;  // of keys_
+  std::string end_;       // the fields after them
+  std::size_t bytes_ = 0;
+};
+
 }  // namespace
 
 absl::StatusOr<kv::Range> Decode(const pb::RangeRequest& request) {
@@ -320,19 +357,8 @@ void Encode(const kv::RangeResult& result, pb::RangeResponse* out) {
   EncodeCount(result, out);
 }
 
-void AppendRange(const kv::RangeResult& result, std::string* response) {
-  constexpr std::size_t kNumbersBytes = 32;  // of a key, mostly
-  std::size_t bytes = response->size();
-  for (const kv::KeyValue& key_value : result.found) {
-    bytes += key_value.key.size() + key_value.value.size() + kNumbersBytes;
-  }
-  response->reserve(bytes);
-  for (const kv::KeyValue& key_value : result.found) {
-    AppendKeyValue(pb::RangeResponse::kKvsFieldNumber, key_value, response);
-  }
-  pb::RangeResponse end;
-  EncodeCount(result, &end);
-  end.AppendToString(response);
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::RangeResult result) {
+  return std::make_unique<RangeTail>(std::move(result));
 }
 
 void Encode(const kv::PutResult& result, pb::PutResponse* out) {

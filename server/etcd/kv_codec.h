@@ -3,11 +3,12 @@
 #ifndef LOCKSTEP_SERVER_ETCD_KV_CODEC_H_
 #define LOCKSTEP_SERVER_ETCD_KV_CODEC_H_
 
-#include <string>
+#include <memory>
 
 #include "absl/status/statusor.h"
 #include "core/kv/types.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/rpc/call.h"
 
 namespace lockstep::server::etcd {
 
@@ -21,8 +22,8 @@ absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request);
 
 void Encode(const kv::KeyValue& key_value, mvccpb::KeyValue* out);
 void Encode(const kv::RangeResult& result, pb::RangeResponse* out);
-// The same, added to a response that is encoded already and has only a header: for answers with many keys.
-void AppendRange(const kv::RangeResult& result, std::string* response);
+// The same, to follow a response that has only a header: for answers with many keys.
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::RangeResult result);
 void Encode(const kv::PutResult& result, pb::PutResponse* out);
 void Encode(const kv::DeleteRangeResult& result, pb::DeleteRangeResponse* out);
 // Of a transaction that Decode() has made. The response's own header is left to the caller.

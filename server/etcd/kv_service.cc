@@ -51,9 +51,9 @@ absl::StatusOr<Desk::Asked<pb::RangeResponse>> AskRange(const pb::RangeRequest& 
                    .consistency = ConsistencyOf(request.serializable()),
                    .range = *std::move(range)},
       .encode = [](ReplyResult&, pb::RangeResponse*) {},
-      .append =
-          [](const ReplyResult& reply, std::string* response) {
-            AppendRange(std::get<ReadResult>(reply).range, response);
+      .take_tail =
+          [](ReplyResult& reply) {
+            return EncodeInPieces(std::move(std::get<ReadResult>(reply).range));
           }};
 }
 

@@ -78,6 +78,17 @@ struct CallOrigin {
   std::int32_t stream = 0;
 };
 
+// The last fields of an answer. They are encoded piece by piece as the client takes them, so that a
+// large answer is never in memory whole.
+class MessageTail {
+ public:
+  virtual ~MessageTail() = default;
+  // How many bytes are still to come.
+  virtual std::size_t bytes() const = 0;
+  // Adds at least one of them to `message`. REQUIRES: bytes() > 0.
+  virtual void AppendPiece(std::string* message) = 0;
+};
+
 class Call {
  public:
   virtual ~Call() {
@@ -97,11 +108,13 @@ class Call {
 
   // What the client gets: a message if the status is OK, and the status alone otherwise.
   Status status;
-  std::string message;  // with its prefix, as SetMessage() makes it
+  std::string message;                // with its prefix, as SetMessage() makes it
+  std::unique_ptr<MessageTail> tail;  // of the message; null if that is whole
 
-  // `append` adds more fields of the answer to it, in protobuf's encoding.
   void SetMessage(const google::protobuf::MessageLite& answer,
-                  const std::function<void(std::string* message)>& append = nullptr);
+                  std::unique_ptr<MessageTail> rest = nullptr);
+  // Adds the next piece of the tail to `to`, and drops the tail after its last. REQUIRES: there is one.
+  void ContinueMessage(std::string* to);
 
   // Makes `status` and `message` of what the method has left in the object. Called once after the
   // call was returned, and not on the thread that returned it.

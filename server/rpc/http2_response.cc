@@ -95,9 +95,9 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
     } else {
       stream->out = std::move(call->message);
       stream->finished = true;
-      stream->CountUntaken();
       call->request = {};
       stream->call = std::move(call);  // with what it holds until the client has its answer
+      stream->CountUntaken();
       StartResponse(*stream);
     }
   }
@@ -180,6 +180,11 @@ std::size_t Http2Connection::FillData(Stream& stream, char* to, std::size_t leng
   const std::size_t filled = std::min(length, stream.out.size() - stream.sent);
   std::memcpy(to, stream.out.data() + stream.sent, filled);
   stream.sent += filled;
+  if (stream.sent == stream.out.size() && stream.has_tail()) {
+    stream.out.clear();
+    stream.sent = 0;
+    stream.call->ContinueMessage(&stream.out);
+  }
   stream.moved = now_;
   stream.CountUntaken();
   stream.HoldUntaken();

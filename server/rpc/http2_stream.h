@@ -63,7 +63,9 @@ struct Http2Connection::Stream final : public Client {
     moved = connection.now_;
     Resume();
   }
-  std::size_t waiting_bytes() const override { return out.size() - sent; }
+  std::size_t waiting_bytes() const override {
+    return out.size() - sent + (has_tail() ? call->tail->bytes() : 0);
+  }
   const std::string& peer() const override { return *connection.peer_; }
   std::string_view Header(std::string_view name) const override {
     const auto found = std::find_if(headers.begin(), headers.end(),
@@ -86,6 +88,7 @@ struct Http2Connection::Stream final : public Client {
     Resume();
   }
 
+  bool has_tail() const { return call != nullptr && call->tail != nullptr; }
   bool is_exchange() const { return method != nullptr && method->open != nullptr; }
   std::size_t& untaken_total() {
     return is_exchange() ? connection.untaken_messages_ : connection.untaken_answers_;
@@ -154,7 +157,7 @@ struct Http2Connection::Stream final : public Client {
   std::string out;
   std::size_t sent = 0;
   std::size_t counted = 0;  // in untaken_total()
-  bool finished = false;    // nothing follows `out` but `status`
+  bool finished = false;    // nothing follows `out` and the call's tail but `status`
   bool deferred = false;
   bool is_page = false;
   Status status;

@@ -317,5 +317,38 @@ TEST(HistoryTest, ADeleteOfMoreKeysThanARevisionHoldsTakesSeveral) {
   EXPECT_EQ(store.size(), 0u);
 }
 
+TEST(HistoryMemoryTest, ALargeRangeSharesItsValuesAndOutlivesThem) {
+  constexpr std::size_t kKeys = 3000;
+  const auto value_of = [](const std::string& key) { return key + std::string(300, 'v'); };
+  RangeResult all;
+  {
+    Store store;
+    for (std::size_t i = 0; i < kKeys; ++i) {
+      store.Execute(PutTransaction(std::to_string(i), value_of(std::to_string(i))));
+    }
+    const void* const stored = store.history().Find("0")->value().data();
+    all = std::get<RangeResult>(store.Read(Range{.keys = {"0", "a"}}));
+    EXPECT_EQ(stored, all.found.front().value.view().data());
+    const auto few = std::get<RangeResult>(store.Read(Range{.keys = {"0", "a"}, .limit = 10}));
+    EXPECT_NE(stored, few.found.front().value.view().data()) << "they would keep a whole segment";
+    for (std::size_t i = 0; i < 2 * kKeys; ++i) {
+      store.Execute(PutTransaction(std::to_string(i), std::string(300, 'x')));
+    }
+  }
+  ASSERT_EQ(all.found.size(), kKeys);
+  for (const KeyValue& each : all.found) ASSERT_EQ(each.value.view(), value_of(each.key));
+}
+
+TEST(HistoryMemoryTest, EachChangeIsFoundInSegmentsOfMany) {
+  Store store;
+  store.KeepHistory();
+  for (std::size_t i = 0; i < 2000; ++i) {
+    store.Execute(PutTransaction("key", std::string(i * i % 5000, 'v')));
+  }
+  for (Revision revision{2}; revision <= store.revision(); revision = revision.Next()) {
+    ASSERT_EQ(store.history().ChangeFrom({revision, 0})->revision(), revision);
+  }
+}
+
 }  // namespace
 }  // namespace lockstep::kv

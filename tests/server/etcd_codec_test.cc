@@ -35,13 +35,20 @@ std::vector<kv::KeyValue> KeysOfAllSizes() {
 // Clients that read fields in their order are served, too.
 TEST(EtcdCodecTest, RangesAreWrittenAsProtobufWritesThem) {
   kv::RangeResult result{.found = KeysOfAllSizes()};
+  result.found.resize(result.found.size() + 1000, {.key = "key", .value = std::string(200, 'v')});
   for (const bool more : {false, true}) {
     result.more = more;
     result.count = more ? 1'000'000 : 0;
     pb::RangeResponse expected;
     Encode(result, &expected);
     std::string written;
-    AppendRange(result, &written);
+    const auto tail = EncodeInPieces(result);
+    ASSERT_EQ(tail->bytes(), expected.ByteSizeLong());
+    tail->AppendPiece(&written);
+    EXPECT_LT(written.size(), expected.ByteSizeLong());
+    while (tail->bytes() > 0) {
+      tail->AppendPiece(&written);
+    }
     EXPECT_TRUE(written == expected.SerializeAsString());
   }
 }

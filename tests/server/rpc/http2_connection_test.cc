@@ -372,5 +372,36 @@ TEST_F(Http2ConnectionTest, WhatIsNoHttp2EndsIt) {
   EXPECT_FALSE(connection_->Receive(std::string(100, 'x'), now_));
 }
 
+// So many pieces of 10,000 bytes as a test says, and sees.
+class CountedTail final : public MessageTail {
+ public:
+  explicit CountedTail(std::size_t* pieces) : pieces_(*pieces) {}
+  std::size_t bytes() const override { return pieces_ * 10'000; }
+  void AppendPiece(std::string* message) override {
+    message->append(10'000, 'x');
+    --pieces_;
+  }
+
+ private:
+  std::size_t& pieces_;
+};
+
+TEST_F(Http2ConnectionTest, ATailIsEncodedAsTheClientTakesIt) {
+  const std::int32_t stream = client_.Call(kUnary, "");
+  ASSERT_TRUE(Talk());
+  std::size_t pieces = 100;
+  served_.front()->SetMessage(grpc::health::v1::HealthCheckRequest(),
+                              std::make_unique<CountedTail>(&pieces));
+  Return(std::move(served_.front()));
+  ASSERT_TRUE(Talk());
+  EXPECT_EQ(pieces, 93u) << "the client's window has 65,535 bytes";
+  EXPECT_GT(connection_->untaken_bytes(), 930'000u);
+  client_.ReadOn(stream, 1'000'000);
+  ASSERT_TRUE(Talk());
+  EXPECT_TRUE(client_.response(stream).body == Framed(std::string(1'000'000, 'x')));
+  EXPECT_EQ(StatusOf(stream), "0");
+  EXPECT_EQ(connection_->untaken_bytes(), 0u);
+}
+
 }  // namespace
 }  // namespace lockstep::server::rpc
