@@ -21,6 +21,9 @@ using Clock = std::chrono::steady_clock;
 // heartbeat does not wait for a whole queue of requests.
 constexpr std::size_t kInputsPerBatch = 512;
 
+// More inputs are worth waking the core thread for: their bringer can fetch the next ones meanwhile.
+constexpr std::size_t kInputsOfStandInMax = 32;
+
 constexpr Duration kSampleInterval = Milliseconds(50);
 
 std::optional<Clock::time_point> ToTimePoint(Instant instant) {
@@ -103,7 +106,7 @@ Driver::~Driver() {
   }
 }
 
-void Driver::Submit(std::vector<ClientRequest> requests) {
+void Driver::Submit(std::vector<ClientRequest> requests, Caller caller) {
   std::vector<Input> inputs;
   inputs.reserve(requests.size());
   for (ClientRequest& request : requests) {
@@ -111,7 +114,7 @@ void Driver::Submit(std::vector<ClientRequest> requests) {
       inputs.emplace_back(std::move(request));
     }
   }
-  if (inputs.empty() || inbox_.PutAll(&inputs)) {
+  if (inputs.empty() || HandIn(&inputs, caller)) {
     return;
   }
   for (Input& input : inputs) {
@@ -126,6 +129,16 @@ void Driver::Submit(RequestBody body, Instant deadline, ReplyCallback done) {
   std::vector<ClientRequest> one;
   one.push_back({std::move(body), deadline, std::move(done)});
   Submit(std::move(one));
+}
+
+bool Driver::HandIn(std::vector<Input>* inputs, Caller caller) {
+  if (caller != Caller::kMayStandIn || inputs->size() > kInputsOfStandInMax || !inbox_.StandIn()) {
+    return inbox_.PutAll(inputs);
+  }
+  HandleAll(std::exchange(*inputs, {}));
+  // Only the core thread itself sees whether a stop has come to its end.
+  inbox_.StandDown(ToTimePoint(drain_ ? Instant() : deadline_));
+  return true;
 }
 
 bool Driver::LetIn(ClientRequest& request) {
@@ -156,7 +169,7 @@ bool Driver::LetIn(ClientRequest& request) {
   return true;
 }
 
-void Driver::Receive(std::vector<raft::Message> messages) {
+void Driver::Receive(std::vector<raft::Message> messages, Caller caller) {
   std::vector<Input> inputs;
   inputs.reserve(messages.size());
   for (raft::Message& message : messages) {
@@ -170,7 +183,7 @@ void Driver::Receive(std::vector<raft::Message> messages) {
       peer_dropped_.fetch_add(1);
     }
   }
-  if (inputs.empty() || inbox_.PutAll(&inputs)) {
+  if (inputs.empty() || HandIn(&inputs, caller)) {
     return;
   }
   for (const Input& input : inputs) {
@@ -510,7 +523,9 @@ void Driver::RunLog() {
       entries += write.entries.size();
     }
     observer_->OnLogSync(Now() - begin, writes.size(), entries);
-    inbox_.Put(LogPersisted{writes.back().id, disk_->Space()});
+    std::vector<Input> persisted;
+    persisted.emplace_back(LogPersisted{writes.back().id, disk_->Space()});
+    HandIn(&persisted, log_queue_.size() == 0 ? Caller::kMayStandIn : Caller::kOnlyHandsIn);
     writes.clear();
   }
 }

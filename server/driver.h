@@ -12,6 +12,10 @@
 //
 // A checkpoint has its own thread and its own file, so that it never stands in the way of a commit.
 // The log thread takes all writes that wait and makes one transaction of them.
+//
+// To wake a thread costs more than a few inputs do. So while the core thread sleeps, a thread that
+// brings a few may stand in for it (Mailbox::StandIn()). "On the core thread" includes such a thread:
+// there is never more than one at a time.
 
 #ifndef LOCKSTEP_SERVER_DRIVER_H_
 #define LOCKSTEP_SERVER_DRIVER_H_
@@ -148,8 +152,12 @@ class Driver {
     std::size_t bytes = 0;  // the driver's own
   };
 
+  // Whether a caller may stand in for the core thread. If so, it must hold no lock that a callback,
+  // the sender or the observer takes: any of them may be called before it gets control back.
+  enum class Caller : std::uint8_t { kOnlyHandsIn, kMayStandIn };
+
   // Hands in requests, all in one step. Any thread.
-  void Submit(std::vector<ClientRequest> requests);
+  void Submit(std::vector<ClientRequest> requests, Caller caller = Caller::kOnlyHandsIn);
   void Submit(RequestBody body, Instant deadline, ReplyCallback done);
 
   // Streams of watches (core/watch.h). What is said on a stream goes to the `sink` of its requests, which
@@ -161,7 +169,7 @@ class Driver {
 
   // Hands in messages of other members, in one step, but for those for which too much is queued: they
   // are dropped. Any thread.
-  void Receive(std::vector<raft::Message> messages);
+  void Receive(std::vector<raft::Message> messages, Caller caller = Caller::kOnlyHandsIn);
 
   // Messages to `peer` were dropped, or the connection that carried them has ended. Any thread.
   void MessagesLost(NodeId peer);
@@ -238,6 +246,8 @@ class Driver {
 
   // Whether there is room for a request, which is refused otherwise.
   bool LetIn(ClientRequest& request);
+  // Handles the inputs, or queues them. False, and they are left as they were, if the inbox is closed.
+  bool HandIn(std::vector<Input>* inputs, Caller caller);
 
   // The core thread.
   void RunCore();

@@ -124,7 +124,7 @@ void KvService::AddTo(rpc::Methods* methods) {
 
 void KvService::HandOn() {
   if (!gathered_.empty()) {
-    context_.driver->Submit(std::exchange(gathered_, {}));
+    context_.driver->Submit(std::exchange(gathered_, {}), Driver::Caller::kMayStandIn);
   }
 }
 

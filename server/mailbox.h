@@ -30,8 +30,8 @@ class Mailbox {
         return false;
       }
       items_.push_back(std::move(item));
-      if (items_.size() > 1) {
-        return true;  // whoever put the first has woken the taker
+      if (items_.size() > 1 || has_stand_in_) {
+        return true;  // whoever put the first has woken the taker, or the stand-in will
       }
     }
     changed_.notify_one();
@@ -66,14 +66,46 @@ class Mailbox {
   // REQUIRES: taken->empty().
   bool TakeAll(std::optional<Clock::time_point> deadline, std::vector<Item>* taken) {
     std::unique_lock<std::mutex> lock(mutex_);
-    const auto ready = [this] { return closed_ || !items_.empty(); };
+    const auto ready = [this] { return !has_stand_in_ && MustWake(); };
+    waits_until_ = deadline.value_or(Clock::time_point::max());
     if (deadline) {
       changed_.wait_until(lock, *deadline, ready);
     } else {
       changed_.wait(lock, ready);
     }
+    if (has_stand_in_) {  // the time has come meanwhile
+      is_roused_ = true;
+      changed_.wait(lock, ready);
+    }
+    waits_until_.reset();
+    is_roused_ = false;
     items_.swap(*taken);
     return !closed_ || !taken->empty();
+  }
+
+  // Lets the caller do the taker's work in its place, which spares waking it. False unless the taker
+  // waits in TakeAll() with nothing to take. If true, the taker stays there until StandDown(), and
+  // each of the two sees all that the other has written.
+  [[nodiscard]] bool StandIn() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (!waits_until_ || has_stand_in_ || MustWake()) {
+      return false;
+    }
+    has_stand_in_ = true;
+    return true;
+  }
+
+  // Ends what StandIn() began. If the taker would wait beyond `deadline`, its wait ends now.
+  void StandDown(std::optional<Clock::time_point> deadline) {
+    {
+      const std::lock_guard<std::mutex> lock(mutex_);
+      has_stand_in_ = false;
+      is_roused_ = is_roused_ || (deadline && deadline < waits_until_);
+      if (!MustWake()) {
+        return;
+      }
+    }
+    changed_.notify_one();
   }
 
   // Lets no more in. What is there can still be taken.
@@ -91,10 +123,15 @@ class Mailbox {
   }
 
  private:
+  bool MustWake() const { return closed_ || is_roused_ || !items_.empty(); }
+
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   std::vector<Item> items_;
   bool closed_ = false;
+  std::optional<Clock::time_point> waits_until_;  // while the taker is in TakeAll()
+  bool has_stand_in_ = false;
+  bool is_roused_ = false;  // the taker's wait is to end, even without an item
 };
 
 }  // namespace lockstep::server

@@ -25,6 +25,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/synchronization/mutex.h"
 #include "server/driver.h"
 #include "server/etcd/program/command_line.h"
 #include "server/joining/repair.h"
@@ -374,5 +375,7 @@ const char* malloc_conf = "background_thread:true,dirty_decay_ms:3000,muzzy_deca
     &lockstep::storage::TakeStandardDescriptors;
 
 int main(int argc, char** argv) {
+  // Debian's Abseil otherwise keeps a graph of all locks that gRPC takes, as debug builds do.
+  absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   return lockstep::server::Main(argv[0], std::vector<std::string>(argv + 1, argv + argc));
 }

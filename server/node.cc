@@ -423,7 +423,7 @@ class Node::Impl {
     peer_service_ = std::make_unique<PeerService>(
         settings_.cluster_id(), settings_.node_id,
         [driver = driver_.get()](std::vector<raft::Message> messages) {
-          driver->Receive(std::move(messages));
+          driver->Receive(std::move(messages), Driver::Caller::kMayStandIn);
         },
         [directory = directory_.get()](const net::PeerAddress& peer, bool here) {
           directory->SetPresent(peer, here);

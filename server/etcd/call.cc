@@ -73,7 +73,7 @@ void Desk::Submit(RequestBody body, Instant deadline, ReplyCallback done) {
 
 void Desk::HandOn() {
   if (!gathered_.empty()) {
-    context_.driver->Submit(std::exchange(gathered_, {}));
+    context_.driver->Submit(std::exchange(gathered_, {}), Driver::Caller::kMayStandIn);
   }
 }
 

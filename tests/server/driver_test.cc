@@ -91,6 +91,85 @@ TEST(MailboxTest, NothingIsLostBetweenManyThreads) {
   EXPECT_EQ(sum, kThreads * kItems);
 }
 
+TEST(MailboxTest, TheTakerWaitsForWhoStandsIn) {
+  Mailbox<int> mailbox;
+  EXPECT_FALSE(mailbox.StandIn()) << "the taker is at work";
+  std::vector<int> taken;
+  auto taker = std::async(std::launch::async, [&] { mailbox.TakeAll(std::nullopt, &taken); });
+  ASSERT_TRUE(Eventually([&] { return mailbox.StandIn(); }));
+  EXPECT_FALSE(mailbox.StandIn());
+  mailbox.Put(1);
+  mailbox.Close();
+  EXPECT_EQ(taker.wait_for(std::chrono::milliseconds(50)), std::future_status::timeout);
+  mailbox.StandDown(std::nullopt);
+  taker.get();
+  EXPECT_EQ(taken, std::vector<int>{1});
+}
+
+TEST(MailboxTest, AStandInWithAnEarlierDeadlineEndsTheWait) {
+  Mailbox<int> mailbox;
+  const auto later = Mailbox<int>::Clock::now() + std::chrono::hours(1);
+  std::vector<int> taken;
+  auto taker = std::async(std::launch::async, [&] { mailbox.TakeAll(later, &taken); });
+  ASSERT_TRUE(Eventually([&] { return mailbox.StandIn(); }));
+  mailbox.StandDown(later);
+  EXPECT_TRUE(mailbox.StandIn()) << "the taker sleeps on";
+  mailbox.StandDown(later - std::chrono::minutes(1));
+  EXPECT_EQ(taker.wait_for(std::chrono::seconds(30)), std::future_status::ready);
+  mailbox.Close();
+}
+
+TEST(MailboxTest, TakerAndStandInsNeverWorkTogether) {
+  Mailbox<int> mailbox;
+  std::atomic<int> working = 0;
+  std::size_t done = 0;
+  const auto work = [&](std::size_t items) {
+    EXPECT_EQ(++working, 1);
+    done += items;
+    std::this_thread::sleep_for(std::chrono::microseconds(50));
+    --working;
+  };
+  std::thread taker([&] {
+    const auto soon = [] { return Mailbox<int>::Clock::now() + std::chrono::microseconds(100); };
+    for (std::vector<int> taken; mailbox.TakeAll(soon(), &taken); taken.clear()) {
+      work(taken.size());
+    }
+  });
+  const auto bring = [&] {
+    for (int i = 0; i < 500; ++i) {
+      if (mailbox.StandIn()) {
+        work(1);
+        mailbox.StandDown(std::nullopt);
+      } else {
+        mailbox.Put(1);
+      }
+      std::this_thread::sleep_for(std::chrono::microseconds(i));
+    }
+  };
+  std::thread other(bring);
+  bring();
+  other.join();
+  mailbox.Close();
+  taker.join();
+  EXPECT_EQ(done, 1000u);
+}
+
+TEST(DriverTest, ACallerMayStandInForACoreThreadThatSleeps) {
+  LoneNode node(std::make_unique<FakeDisk>());
+  node.WaitUntilItLeads();
+  const auto is_answered_here = [&](Driver::Caller caller) {
+    const auto thread = std::make_shared<std::promise<std::thread::id>>();
+    std::vector<Driver::ClientRequest> one;
+    one.push_back({GetRequest("a"), Instant::Never(), [thread](ReplyResult, AnswerBytes::Hold) {
+                     thread->set_value(std::this_thread::get_id());
+                   }});
+    node.driver->Submit(std::move(one), caller);
+    return thread->get_future().get() == std::this_thread::get_id();
+  };
+  EXPECT_TRUE(Eventually([&] { return is_answered_here(Driver::Caller::kMayStandIn); }));
+  EXPECT_FALSE(is_answered_here(Driver::Caller::kOnlyHandsIn));
+}
+
 // Group commit: what arrives while the disk is busy shares the next transaction.
 TEST(DriverTest, WritesThatWaitShareOneTransaction) {
   auto disk = std::make_unique<FakeDisk>();
