@@ -6,23 +6,7 @@ server_driver_dep = declare_dependency(link_with : server_driver_lib,
   dependencies : [storage_dep, core_dep, absl_dep, threads_dep])
 
 if with_grpc
-  # gRPC as clients speak it, on a port of our own.
-  nghttp2_dep = dependency('libnghttp2')
-  openssl_dep = dependency('openssl')
-  zlib_dep = dependency('zlib')
-  # Debian has it in all supported releases; the library's version does not tell.
-  rpc_args = []
-  if cpp.has_function('nghttp2_option_set_stream_reset_rate_limit', dependencies : nghttp2_dep)
-    rpc_args += '-DLOCKSTEP_NGHTTP2_LIMITS_RESETS'
-  endif
-  rpc_lib = static_library('rpc', files('rpc/call.cc', 'rpc/certificate.cc', 'rpc/frame_filter.cc', 'rpc/health.cc',
-      'rpc/http2_connection.cc', 'rpc/http2_response.cc', 'rpc/port.cc', 'rpc/reflection.cc',
-      'rpc/relay.cc', 'rpc/socket.cc', 'rpc/tls.cc', 'rpc/wire.cc'), standard_pb,
-    cpp_args : rpc_args, include_directories : root_inc,
-    dependencies : [core_dep, absl_dep, protobuf_dep, nghttp2_dep, openssl_dep, zlib_dep,
-      threads_dep])
-  rpc_dep = declare_dependency(link_with : rpc_lib,
-    dependencies : [core_dep, absl_dep, protobuf_dep, nghttp2_dep, openssl_dep, zlib_dep, threads_dep])
+  subdir('rpc')
 
   cli11_dep = dependency('CLI11')
   toml_dep = dependency('tomlplusplus')

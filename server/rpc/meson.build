@@ -1,0 +1,21 @@
+# gRPC as clients speak it, on a port of our own.
+nghttp2_dep = dependency('libnghttp2')
+openssl_dep = dependency('openssl')
+zlib_dep = dependency('zlib')
+# Debian has it in all supported releases; the library's version does not tell.
+rpc_args = []
+if cpp.has_function('nghttp2_option_set_stream_reset_rate_limit', dependencies : nghttp2_dep)
+  rpc_args += '-DLOCKSTEP_NGHTTP2_LIMITS_RESETS'
+endif
+rpc_src = files('call.cc', 'certificate.cc', 'frame_filter.cc', 'health.cc',
+  'http2_connection.cc', 'http2_response.cc', 'port.cc', 'reflection.cc',
+  'relay.cc', 'socket.cc', 'tls.cc', 'wire.cc')
+if grouped
+  rpc_src = custom_target('rpc_groups', input : rpc_src, kwargs : few_in_groups)
+endif
+rpc_lib = static_library('rpc', rpc_src, standard_pb,
+  cpp_args : rpc_args, include_directories : root_inc, implicit_include_directories : false,
+  dependencies : [core_dep, absl_dep, protobuf_dep, nghttp2_dep, openssl_dep, zlib_dep,
+    threads_dep])
+rpc_dep = declare_dependency(link_with : rpc_lib,
+  dependencies : [core_dep, absl_dep, protobuf_dep, nghttp2_dep, openssl_dep, zlib_dep, threads_dep])
