@@ -457,7 +457,8 @@ std::uint64_t EncodedBytesBound(const raft::Message& message) {
 bool GoesInSequence(const raft::Message& message) {
   const auto* append = std::get_if<raft::AppendEntries>(&message.body);
   return append != nullptr ? !append->entries.empty()
-                           : std::holds_alternative<raft::InstallSnapshot>(message.body);
+                           : std::holds_alternative<raft::InstallSnapshot>(message.body) ||
+                                 std::holds_alternative<raft::ForwardReply>(message.body);
 }
 
 std::string EncodeMessage(const raft::Message& message) {

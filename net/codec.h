@@ -25,7 +25,8 @@ inline constexpr std::uint64_t kPeerMessageBytesMax = 1 << 30;
 std::uint64_t EncodedBytesBound(const raft::Message& message);
 
 // Whether it is of use only after those before it, as appends with entries and parts of snapshots
-// are. They go over a connection of their own, where nothing waits behind them.
+// are. They go over a connection of their own, where nothing waits behind them. Word of where a
+// forwarded command is goes there too: it is of no use once the entry has overtaken it.
 bool GoesInSequence(const raft::Message& message);
 
 // REQUIRES: EncodedBytesBound(message) <= kPeerMessageBytesMax.

@@ -79,15 +79,17 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // REQUIRES: target.id is that of before.
   [[nodiscard]] bool Retarget(const PeerTarget& target);
 
-  void Send(raft::Message message) {
+  // Pump() is to follow.
+  void Queue(raft::Message message) {
     const std::uint64_t bytes = EncodedBytesBound(message);
     if (bytes > kPeerMessageBytesMax || stopped()) {
       outbox_.CountDropped(1);
       return;
     }
     outbox_.Push(std::move(message), bytes);
-    Pump();
   }
+  // Starts a write if there is something to write and none is in flight.
+  void Pump();
 
   // Begins to end the link. WaitUntilStopped() is true once gRPC has let go of it.
   void Stop();
@@ -109,9 +111,6 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     const std::lock_guard<std::mutex> lock(mutex_);
     return stopped_;
   }
-
-  // Starts a write if there is something to write and none is in flight.
-  void Pump();
 
   // Ends the stream, if it is up, so that the next one gets a new connection.
   void Reconnect();

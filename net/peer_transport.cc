@@ -4,6 +4,7 @@
 #include <chrono>
 #include <iterator>
 #include <mutex>
+#include <span>
 #include <utility>
 
 #include "core/assert.h"
@@ -77,18 +78,23 @@ class PeerTransport::Impl {
     former_.erase(first, former_.end());
   }
 
-  void Send(raft::Message message) {
-    std::shared_ptr<Peer> peer;
-    {
-      const std::lock_guard<std::mutex> lock(mutex_);
-      peer = Find(peers_, message.to);
+  void Send(std::span<raft::Message> messages) {
+    const std::vector<std::shared_ptr<Peer>> all = peers();
+    std::vector<PeerLink*> links;
+    for (raft::Message& message : messages) {
+      const std::shared_ptr<Peer> peer = Find(all, message.to);
+      if (peer == nullptr) {
+        continue;
+      }
+      PeerLink* const link = (GoesInSequence(message) ? peer->sequence : peer->messages).get();
+      link->Queue(std::move(message));
+      if (std::find(links.begin(), links.end(), link) == links.end()) {
+        links.push_back(link);
+      }
     }
-    if (peer == nullptr) {
-      return;
+    for (PeerLink* const link : links) {
+      link->Pump();
     }
-    const std::shared_ptr<PeerLink>& link =
-        GoesInSequence(message) ? peer->sequence : peer->messages;
-    link->Send(std::move(message));
   }
 
   std::vector<PeerLinkStats> Stats() const {
@@ -198,7 +204,9 @@ void PeerTransport::SetPeers(const std::vector<PeerTarget>& peers) { impl_->SetP
 
 void PeerTransport::Tidy() { impl_->Tidy(); }
 
-void PeerTransport::Send(raft::Message message) { impl_->Send(std::move(message)); }
+void PeerTransport::Send(raft::Message message) { impl_->Send({&message, 1}); }
+
+void PeerTransport::SendAll(std::vector<raft::Message> messages) { impl_->Send(messages); }
 
 std::vector<PeerLinkStats> PeerTransport::Stats() const { return impl_->Stats(); }
 

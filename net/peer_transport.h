@@ -102,6 +102,8 @@ class PeerTransport {
   // to one peer by the same stream arrives in order while that lasts.
   // Thread-safe.
   void Send(raft::Message message);
+  // The same for each. Those for one stream leave together.
+  void SendAll(std::vector<raft::Message> messages);
 
   // In the order of the last SetPeers(), or the constructor's. Thread-safe.
   std::vector<PeerLinkStats> Stats() const;

@@ -91,9 +91,7 @@ class TransportSender final : public PeerSender {
                   MemberFileKeeper* keeper)
       : transport_(*transport), directory_(*directory), metrics_(*metrics), keeper_(*keeper) {}
   void Send(std::vector<raft::Message> messages) override {
-    for (raft::Message& message : messages) {
-      transport_.Send(std::move(message));
-    }
+    transport_.SendAll(std::move(messages));
   }
   void SetMembership(const raft::Membership& membership) override {
     directory_.SetMembership(membership);
@@ -387,6 +385,8 @@ class Node::Impl {
 
   Failure StartDriver() {
     net::PeerTransportOptions options;
+    // Each request that is forwarded is a message, and so is the answer to it.
+    options.outbox.messages_max += settings_.core.limits.pending_requests_max;
     options.credentials = net::MakeCredentials(FilesToPeers(settings_));
     options.cluster = settings_.cluster_id();
     options.self = {settings_.node_id, settings_.advertised_peer_address().ToString()};

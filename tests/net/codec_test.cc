@@ -397,5 +397,11 @@ TEST(CodecTest, ANodeThatNeverVotedMayRefuseAPreVote) {
   EXPECT_EQ(*decoded, message);
 }
 
+TEST(SequenceTest, NoEntryOvertakesWordOfWhereItIs) {
+  EXPECT_TRUE(GoesInSequence({.body = raft::ForwardReply{}}));
+  EXPECT_TRUE(GoesInSequence({.body = raft::AppendEntries{.entries = {raft::Entry{}}}}));
+  EXPECT_FALSE(GoesInSequence({.body = raft::AppendEntries{}})) << "a heartbeat must not wait";
+}
+
 }  // namespace
 }  // namespace lockstep::net
