@@ -451,7 +451,8 @@ RangeResult Store::Select(const Range& range, bool shares) const {
   result.count = history_.Count(range.keys, range.revision);
   if (range.count_only) return result;
 
-  const bool needs_all = range.limit == 0 || NeedsAll(range);
+  const bool is_by_key = range.target == SortTarget::kKey && range.order != SortOrder::kDescending;
+  const bool needs_all = range.limit == 0 || (NeedsAll(range) && !is_by_key);
   std::vector<const Version*> chosen;
   chosen.reserve(needs_all ? result.count : std::min(result.count, range.limit + 1));
   history_.Walk(range.keys, range.revision, [&](const Version& version) {
