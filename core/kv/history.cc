@@ -320,6 +320,7 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
     }
   }
   history.index_.Reserve(rows);
+  std::vector<std::pair<Key*, bool>> keys;
   bool is_read = true;
   std::uint64_t last_id = 0;
   RowsAhead ahead(history, next);
@@ -328,7 +329,7 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
     if (!read.has_value()) {
       *error = "row " + std::to_string(row->id) + " cannot be read";
     } else if (const char* const why = row->id <= last_id ? "is out of order or twice there"
-                                                          : history.Load(*read, revision)) {
+                                                          : history.Load(*read, revision, keys)) {
       *error = "key row " + std::to_string(read->id.revision.value) + "." +
                std::to_string(read->id.sub) + " " + why;
     } else {
@@ -342,20 +343,18 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
     history.turns_.pop_front();
   }
 
-  std::vector<std::pair<Key*, bool>> keys;
-  for (Version* version = history.versions_.First(0); version != nullptr;
-       version = Versions::Next(version)) {
-    if (version->newer == nullptr) keys.emplace_back(version->key, !version->is_delete());
-  }
-  std::sort(keys.begin(), keys.end(),
-            [](const auto& a, const auto& b) { return a.first->key() < b.first->key(); });
+  for (auto& [key, is_living] : keys) is_living = !key->newest->is_delete();
+  // A merge sort compares less, and first of all keys that are neighbours in memory.
+  std::stable_sort(keys.begin(), keys.end(),
+                   [](const auto& a, const auto& b) { return a.first->key() < b.first->key(); });
   history.tree_.Build(keys);
   history.delta_id_ = LastIdOf(revision);
   return is_read ? std::optional(std::move(history)) : std::nullopt;
 }
 
-// What is wrong with the row; null if nothing is.
-const char* History::Load(const KeyRowView& row, Revision revision) {
+// What is wrong with the row; null if nothing is. A new key is added to `keys`.
+const char* History::Load(const KeyRowView& row, Revision revision,
+                          std::vector<std::pair<Key*, bool>>& keys) {
   if (row.id.revision > revision) return "is newer than the state's revision";
   const Key* const found = FindKey({row.key});
   if (found != nullptr && !keeps_history_) return "has the key of another row";
@@ -366,7 +365,10 @@ const char* History::Load(const KeyRowView& row, Revision revision) {
 
   Key* const key = found == nullptr ? Key::Make(row.key) : const_cast<Key*>(found);
   Append(key, row.id, row.create_revision, row.version, row.lease, row.value, nullptr);
-  if (found == nullptr) index_.Insert(key);
+  if (found == nullptr) {
+    index_.Insert(key);
+    keys.emplace_back(key, true);
+  }
   return nullptr;
 }
 

@@ -16,6 +16,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "core/bytes.h"
@@ -139,7 +140,8 @@ class History {
   // Versions with lower ids need no order any more.
   std::uint64_t SettledBefore() const;
   std::uint64_t KeptFrom() const;
-  const char* Load(const KeyRowView& row, Revision revision);
+  const char* Load(const KeyRowView& row, Revision revision,
+                   std::vector<std::pair<Key*, bool>>& keys);
 
   Versions versions_;
   KeyIndex<Key*, Hash> index_;
