@@ -75,7 +75,9 @@ std::string TextOf(const RunResult& result) {
 
 TEST(ClientTest, CommandsOfASessionOvertakeEachOther) {
   history::History history;
-  const RunResult result = RunPlan(BusyPlan(16, 1), {.history = &history});
+  Plan plan = BusyPlan(16, 1);
+  plan.settings.loss_permille = 100;  // a saved reply is needed where an answer was lost
+  const RunResult result = RunPlan(plan, {.history = &history});
   EXPECT_EQ(TextOf(result), "");
   EXPECT_EQ(result.operations.ok + result.operations.failed + result.operations.unknown, 600u);
   EXPECT_EQ(MostAtOnce(history), 16u);
