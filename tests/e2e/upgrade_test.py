@@ -95,7 +95,7 @@ def upgrades(programs: str, old: str) -> None:
         with Writer(nodes) as writer:
             for node in MEMBERS:
                 replace(nodes, node, writer)
-                assert 'event=format-raised file=state.db from=3 to=5' in nodes.log(node), nodes.log(node)
+                assert 'event=format-raised file=state.db from=3 to=6' in nodes.log(node), nodes.log(node)
             time.sleep(2)  # an entry raises the cluster's rules
         expect_all(nodes, writer)
         nodes.stop(1)
