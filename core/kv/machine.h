@@ -62,7 +62,7 @@ class Machine {
   }
   const Store& store() const { return store_; }
 
-  // Hashes each row that has changed since the last call: the digest is not kept by every change.
+  // Hashes the replies that sessions have saved since the last call: most go before that is needed.
   Summary summary() const;
   // Alone it costs nothing: the rest of the summary has to be hashed.
   Index applied_index() const { return applied_index_; }
