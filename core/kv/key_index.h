@@ -174,7 +174,7 @@ class KeyIndex {
   std::size_t size_ = 0;
   std::size_t buckets_ = 0;
   std::vector<std::unique_ptr<Chunk>> chunks_;
-  std::map<Other, Place> others_;  // less than one in a hundred
+  std::map<Other, Place> others_;  // rows that their buckets have no room for
 };
 
 }  // namespace lockstep::kv

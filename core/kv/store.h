@@ -44,7 +44,7 @@ class Store {
   // From now on all revisions can be read, until they are compacted (history.h).
   void KeepHistory() { history_.KeepHistory(revision_); }
 
-  // `transaction` will be executed soon. What that needs is fetched from memory meanwhile: keys by
+  // `transaction` will be executed soon. What that needs is fetched from memory meanwhile: the index by
   // the first call, the keys by the second and their versions by the third, each a little later.
   void Expect(TransactionView& transaction) const;
   void ExpectKeys(const TransactionView& transaction) const;
