@@ -284,4 +284,13 @@ void LetFaultsLast(Random random, Plan& plan) {
   }
 }
 
+void ShortenQueues(Random random, Plan& plan) {
+  const bool narrows = std::any_of(plan.faults.begin(), plan.faults.end(), [](const Fault& fault) {
+    return fault.kind == FaultKind::kNarrowLink;
+  });
+  if (narrows && random.Chance(1, 3)) {
+    plan.settings.link_queue_bytes = Pick(random, {500, 5'000});
+  }
+}
+
 }  // namespace lockstep::sim

@@ -54,6 +54,10 @@ void OvertakeLeaders(Random random, Plan& plan);
 // while, and a majority is not concerned. It must get on, and nobody may work in vain.
 void LetFaultsLast(Random random, Plan& plan);
 
+// Gives some runs in which faults narrow links a queue with room for a few messages only. Senders
+// then lose appends by their own doing, and must begin again where the hole is.
+void ShortenQueues(Random random, Plan& plan);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_PLAN_SCENARIOS_H_

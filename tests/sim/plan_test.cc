@@ -115,6 +115,7 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     expected.nodes = 5;
     expected.spares = 0;
     expected.repair = 0;
+    expected.link_queue_bytes = plan.settings.link_queue_bytes;  // ShortenQueues
     if (expected.attempt_timeout_us == 20 * expected.election_timeout_us) {
       // It may be about overtaken leaders, which nobody measures with (OvertakeLeaders).
       expected.entries_retained = plan.settings.entries_retained;
