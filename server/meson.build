@@ -15,7 +15,7 @@ if with_grpc
   microhttpd_dep = dependency('libmicrohttpd')
   version_arg = '-DLOCKSTEP_VERSION="@0@"'.format(meson.project_version())
 
-  server_src = files('address.cc', 'address_keeper.cc', 'call.cc', 'certificates.cc', 'cluster_service.cc', 'contact.cc',
+  server_src = files('address_keeper.cc', 'call.cc', 'certificates.cc', 'cluster_service.cc', 'contact.cc',
     'etcd/auto_compaction.cc', 'etcd/call.cc',
     'etcd/election_service.cc', 'etcd/errand.cc', 'etcd/errors.cc', 'etcd/fields.cc', 'etcd/gateway.cc', 'etcd/key_hash.cc', 'etcd/key_queue.cc', 'etcd/key_walk.cc', 'etcd/kv_codec.cc',
     'etcd/leader_guard.cc',

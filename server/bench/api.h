@@ -15,8 +15,8 @@
 #include "absl/status/statusor.h"
 #include "core/types.h"
 #include "server/address.h"
-#include "server/bench/client_tls.h"
-#include "server/bench/connection.h"
+#include "server/rpc/client_connection.h"
+#include "server/rpc/tls.h"
 
 namespace lockstep::server::bench {
 
@@ -92,15 +92,15 @@ struct NodeStatus {
 class Api {
  public:
   // Null: the servers are spoken to in the clear.
-  explicit Api(std::shared_ptr<const ClientTls> tls) : tls_(std::move(tls)) {}
+  explicit Api(std::shared_ptr<const rpc::TlsClient> tls) : tls_(std::move(tls)) {}
   virtual ~Api() = default;
 
-  const ClientTls* tls() const { return tls_.get(); }
+  const rpc::TlsClient* tls() const { return tls_.get(); }
 
   virtual const char* name() const = 0;
 
   // The path of the method that serves it, and the message.
-  virtual std::string_view Encode(const Request& request, Call* call) = 0;
+  virtual std::string_view Encode(const Request& request, rpc::ClientCall* call) = 0;
   // Nullopt: `message` is not what the method answers to `request`.
   virtual std::optional<Answer> Decode(const Request& request, std::string_view message) = 0;
 
@@ -111,13 +111,13 @@ class Api {
   virtual void CloseSession(const Address& address, SessionId session, Duration timeout) = 0;
 
  private:
-  const std::shared_ptr<const ClientTls> tls_;
+  const std::shared_ptr<const rpc::TlsClient> tls_;
 };
 
 // `max_age` is that of kGetBounded.
 std::unique_ptr<Api> MakeLockstepApi(Duration max_age,
-                                     std::shared_ptr<const ClientTls> tls = nullptr);
-std::unique_ptr<Api> MakeEtcdApi(std::shared_ptr<const ClientTls> tls = nullptr);
+                                     std::shared_ptr<const rpc::TlsClient> tls = nullptr);
+std::unique_ptr<Api> MakeEtcdApi(std::shared_ptr<const rpc::TlsClient> tls = nullptr);
 
 }  // namespace lockstep::server::bench
 

@@ -23,7 +23,7 @@ void Client::Next(std::uint64_t keys, Request* request) {
   }
 }
 
-std::string Client::Judge(const Request& request, const Call& call, Api& api) {
+std::string Client::Judge(const Request& request, const rpc::ClientCall& call, Api& api) {
   if (!call.error().empty()) {
     knows_revision_ = false;
     lease_ = 0;

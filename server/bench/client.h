@@ -23,7 +23,7 @@ class Client {
   void Next(std::uint64_t keys, Request* request);
 
   // What is wrong with the answer, in words; empty if it is as it should be. `call` has ended.
-  std::string Judge(const Request& request, const Call& call, Api& api);
+  std::string Judge(const Request& request, const rpc::ClientCall& call, Api& api);
 
  private:
   std::string JudgeAnswer(const Request& request, const Answer& answer);

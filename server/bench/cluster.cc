@@ -60,7 +60,7 @@ std::string LastLines(const std::filesystem::path& file) {
 }  // namespace
 
 Cluster::Cluster(Contender contender, std::filesystem::path folder,
-                 std::shared_ptr<const ClientTls> tls)
+                 std::shared_ptr<const rpc::TlsClient> tls)
     : contender_(std::move(contender)),
       folder_(std::move(folder)),
       tls_(std::move(tls)),
@@ -74,7 +74,7 @@ Cluster::Cluster(Contender contender, std::filesystem::path folder,
 
 absl::StatusOr<std::unique_ptr<Cluster>> Cluster::Start(const Contender& contender,
                                                         const std::filesystem::path& folder) {
-  absl::StatusOr<std::shared_ptr<const ClientTls>> tls = ClientTls::Load(contender.tls);
+  absl::StatusOr<std::shared_ptr<const rpc::TlsClient>> tls = rpc::TlsClient::Load(contender.tls);
   if (!tls.ok()) {
     return tls.status();
   }

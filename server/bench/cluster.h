@@ -41,7 +41,7 @@ class Cluster {
   const Contender& contender() const { return contender_; }
   Api& api() { return *api_; }
   // Null: it is spoken to in the clear.
-  const std::shared_ptr<const ClientTls>& tls() const { return tls_; }
+  const std::shared_ptr<const rpc::TlsClient>& tls() const { return tls_; }
   // As the program itself says it, whatever API it is asked through.
   absl::StatusOr<std::string> Version();
   const std::vector<Address>& endpoints() const { return endpoints_; }
@@ -58,7 +58,8 @@ class Cluster {
   absl::Status WaitForCatchUp(std::size_t node);
 
  private:
-  Cluster(Contender contender, std::filesystem::path folder, std::shared_ptr<const ClientTls> tls);
+  Cluster(Contender contender, std::filesystem::path folder,
+          std::shared_ptr<const rpc::TlsClient> tls);
 
   std::vector<std::string> CommandOf(std::size_t node) const;
   // Unavailable if one has ended by itself.
@@ -66,7 +67,7 @@ class Cluster {
 
   const Contender contender_;
   const std::filesystem::path folder_;
-  const std::shared_ptr<const ClientTls> tls_;
+  const std::shared_ptr<const rpc::TlsClient> tls_;
   const std::unique_ptr<Api> api_;
   std::vector<Address> endpoints_;  // for clients
   std::vector<Address> peers_;

@@ -31,7 +31,7 @@ class EtcdApi : public Api {
 
   const char* name() const override { return "etcd"; }
 
-  std::string_view Encode(const Request& request, Call* call) override {
+  std::string_view Encode(const Request& request, rpc::ClientCall* call) override {
     switch (request.operation) {
       case Operation::kPut:
         if (!request.more.empty()) {
@@ -91,7 +91,7 @@ class EtcdApi : public Api {
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
     const absl::StatusOr<std::string> answer =
-        Ask(address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls());
+        rpc::Ask(address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls());
     if (!answer.ok()) {
       return answer.status();
     }
@@ -149,7 +149,7 @@ class EtcdApi : public Api {
                   .mod_revision = static_cast<std::uint64_t>(now)};
   }
 
-  static std::string_view EncodeLease(const Request& request, Call* call) {
+  static std::string_view EncodeLease(const Request& request, rpc::ClientCall* call) {
     const auto lease = static_cast<std::int64_t>(request.lease);
     if (request.operation == Operation::kKeepAlive) {
       pb::LeaseKeepAliveRequest renewal;
@@ -198,7 +198,7 @@ class EtcdApi : public Api {
 
 }  // namespace
 
-std::unique_ptr<Api> MakeEtcdApi(std::shared_ptr<const ClientTls> tls) {
+std::unique_ptr<Api> MakeEtcdApi(std::shared_ptr<const rpc::TlsClient> tls) {
   return std::make_unique<EtcdApi>(std::move(tls));
 }
 

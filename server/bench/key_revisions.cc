@@ -5,14 +5,14 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
-#include "server/bench/connection.h"
 #include "server/bench/interrupt.h"
+#include "server/rpc/client_connection.h"
 
 namespace lockstep::server::bench {
 
 absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
                                                          const KeySpace& space, Duration timeout,
-                                                         const ClientTls* tls) {
+                                                         const rpc::TlsClient* tls) {
   constexpr std::int64_t kPage = 10'000;
   std::vector<std::uint64_t> revisions;
   revisions.reserve(space.keys);
@@ -23,7 +23,7 @@ absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
   while (revisions.size() < space.keys) {
     request.set_key(KeyOf(revisions.size(), space.key_size));
     const absl::StatusOr<std::string> answer =
-        Ask(address, "/etcdserverpb.KV/Range", request, timeout, tls);
+        rpc::Ask(address, "/etcdserverpb.KV/Range", request, timeout, tls);
     absl::Status status = answer.status();
     status.Update(CheckInterrupted());
     if (!status.ok()) {

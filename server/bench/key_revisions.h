@@ -9,8 +9,8 @@
 #include "absl/status/statusor.h"
 #include "core/types.h"
 #include "server/address.h"
-#include "server/bench/client_tls.h"
 #include "server/bench/workload.h"
+#include "server/rpc/tls.h"
 
 namespace lockstep::server::bench {
 
@@ -18,7 +18,7 @@ namespace lockstep::server::bench {
 // `timeout` for each of the answers. NotFound: a key is missing.
 absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
                                                          const KeySpace& space, Duration timeout,
-                                                         const ClientTls* tls);
+                                                         const rpc::TlsClient* tls);
 
 }  // namespace lockstep::server::bench
 

@@ -17,10 +17,10 @@
 #include "net/client_session.h"
 #include "server/bench/client.h"
 #include "server/bench/clock.h"
-#include "server/bench/connection.h"
 #include "server/bench/interrupt.h"
 #include "server/bench/key_revisions.h"
 #include "server/bench/watches.h"
+#include "server/rpc/client_connection.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -32,7 +32,7 @@ constexpr std::size_t kReasonsMax = 20;
 struct Channel;
 
 // One of the requests that are outstanding at a time, and after its answer the next one.
-struct Slot : Call {
+struct Slot : rpc::ClientCall {
   Slot(std::uint64_t place, Channel* to, Client who) : number(place), channel(to), client(who) {}
 
   const std::uint64_t number;
@@ -53,7 +53,7 @@ struct PutStamp {
 
 struct Channel {
   Address address;
-  std::unique_ptr<Connection> connection;
+  std::unique_ptr<rpc::ClientConnection> connection;
   std::unique_ptr<net::ClientSession> session;
   std::deque<Slot*> held_back;  // until the session takes more
   bool watches_for_room = false;
@@ -148,9 +148,9 @@ absl::Status Load::Connect(const std::vector<Address>& addresses) {
   for (int i = 0; i < options_.connections; ++i) {
     auto channel = std::make_unique<Channel>();
     channel->address = addresses[static_cast<std::size_t>(i) % addresses.size()];
-    absl::StatusOr<std::unique_ptr<Connection>> connection =
-        Connection::Open(channel->address, options_.timeout, api_.tls(),
-                         [this](Call& call) { OnEnded(static_cast<Slot*>(&call)); });
+    absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection = rpc::ClientConnection::Open(
+        channel->address, options_.timeout, api_.tls(),
+        [this](rpc::ClientCall& call) { OnEnded(static_cast<Slot*>(&call)); });
     if (!connection.ok()) {
       return connection.status();
     }
@@ -354,7 +354,7 @@ absl::Status Load::FlushAll() {
 }
 
 absl::Status Load::Flush(Channel* channel) {
-  Connection& connection = *channel->connection;
+  rpc::ClientConnection& connection = *channel->connection;
   const absl::Status status = connection.Flush();
   if (connection.blocked() != channel->watches_for_room) {
     channel->watches_for_room = connection.blocked();

@@ -7,12 +7,12 @@ namespace {
 
 class LockstepApi : public Api {
  public:
-  LockstepApi(Duration max_age, std::shared_ptr<const ClientTls> tls)
+  LockstepApi(Duration max_age, std::shared_ptr<const rpc::TlsClient> tls)
       : Api(std::move(tls)), max_age_(max_age) {}
 
   const char* name() const override { return "lockstep"; }
 
-  std::string_view Encode(const Request& request, Call* call) override {
+  std::string_view Encode(const Request& request, rpc::ClientCall* call) override {
     switch (request.operation) {
       case Operation::kPut:
         if (!request.more.empty()) {
@@ -71,7 +71,7 @@ class LockstepApi : public Api {
 
   absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
     const absl::StatusOr<std::string> answer =
-        Ask(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls());
+        rpc::Ask(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls());
     if (!answer.ok()) {
       return answer.status();
     }
@@ -89,7 +89,7 @@ class LockstepApi : public Api {
     request.set_time_to_live_ms(60'000);
     request.set_owner("lockstep-bench");
     const absl::StatusOr<std::string> answer =
-        Ask(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls());
+        rpc::Ask(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls());
     if (!answer.ok()) {
       return answer.status();
     }
@@ -104,7 +104,7 @@ class LockstepApi : public Api {
   void CloseSession(const Address& address, SessionId session, Duration timeout) override {
     v1::CloseSessionRequest request;
     request.set_session_id(session.value);
-    (void)Ask(address, "/lockstep.v1.Kv/CloseSession", request, timeout, tls());
+    (void)rpc::Ask(address, "/lockstep.v1.Kv/CloseSession", request, timeout, tls());
   }
 
  private:
@@ -173,7 +173,7 @@ class LockstepApi : public Api {
 
 }  // namespace
 
-std::unique_ptr<Api> MakeLockstepApi(Duration max_age, std::shared_ptr<const ClientTls> tls) {
+std::unique_ptr<Api> MakeLockstepApi(Duration max_age, std::shared_ptr<const rpc::TlsClient> tls) {
   return std::make_unique<LockstepApi>(max_age, std::move(tls));
 }
 

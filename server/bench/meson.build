@@ -1,7 +1,7 @@
 # lockstep-bench speaks gRPC by itself and links no more of the project than it needs: that builds fast.
 
-bench_src = files('../address.cc', 'certificates.cc', 'child.cc', 'client.cc', 'client_tls.cc', 'cluster.cc',
-  'compare_command.cc', 'comparison.cc', 'connection.cc', 'etcd_api.cc', 'find_leader.cc', 'histogram.cc',
+bench_src = files('certificates.cc', 'child.cc', 'client.cc', 'cluster.cc',
+  'compare_command.cc', 'comparison.cc', 'etcd_api.cc', 'find_leader.cc', 'histogram.cc',
   'interrupt.cc', 'key_revisions.cc', 'load.cc', 'lockstep_api.cc', 'memory.cc', 'options.cc', 'page.cc',
   'progress.cc', 'report.cc', 'run_command.cc', 'scenarios.cc', 'series.cc', 'series_flags.cc', 'usage.cc',
   'watches.cc', 'workload.cc')

@@ -20,7 +20,7 @@ ExitCode Fail(const absl::Status& status) {
 
 class Runner {
  public:
-  Runner(const RunCommand& command, bool json, std::shared_ptr<const ClientTls> tls)
+  Runner(const RunCommand& command, bool json, std::shared_ptr<const rpc::TlsClient> tls)
       : command_(command),
         json_(json),
         api_(command.etcd ? MakeEtcdApi(std::move(tls))
@@ -106,7 +106,7 @@ class Runner {
 }  // namespace
 
 ExitCode Run(const RunCommand& command, bool json) {
-  absl::StatusOr<std::shared_ptr<const ClientTls>> tls = ClientTls::Load(command.tls);
+  absl::StatusOr<std::shared_ptr<const rpc::TlsClient>> tls = rpc::TlsClient::Load(command.tls);
   if (!tls.ok()) {
     return Fail(tls.status());
   }

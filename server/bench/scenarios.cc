@@ -8,9 +8,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/bench/clock.h"
-#include "server/bench/connection.h"
 #include "server/bench/interrupt.h"
 #include "server/bench/memory.h"
+#include "server/rpc/client_connection.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -46,8 +46,8 @@ class Attempt {
  private:
   void Begin(Instant now) {
     begun_ = now;
-    absl::StatusOr<std::unique_ptr<Connection>> connection =
-        Connection::Open(address_, kPatienceWithOne, api_.tls(), [this](Call&) { ended_ = true; });
+    absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection = rpc::ClientConnection::Open(
+        address_, kPatienceWithOne, api_.tls(), [this](rpc::ClientCall&) { ended_ = true; });
     if (!connection.ok()) {
       next_ = now + kPause;
       return;
@@ -68,8 +68,8 @@ class Attempt {
   Api& api_;
   const Address address_;
   Request request_;
-  Call call_;
-  std::unique_ptr<Connection> connection_;
+  rpc::ClientCall call_;
+  std::unique_ptr<rpc::ClientConnection> connection_;
   Instant begun_;
   Instant next_;
   bool ended_ = false;

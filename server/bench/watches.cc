@@ -40,8 +40,8 @@ std::optional<std::string_view> ValueOf(std::string_view event) {
 
 struct Watches::Stream {
   Address address;
-  Call call;
-  std::unique_ptr<Connection> connection;
+  rpc::ClientCall call;
+  std::unique_ptr<rpc::ClientConnection> connection;
   std::string ended;  // why; empty if it has not
 };
 
@@ -50,7 +50,7 @@ Watches::Watches(Heard heard) : heard_(std::move(heard)), epoll_(epoll_create1(E
 Watches::~Watches() { close(epoll_); }
 
 absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address>& addresses,
-                                                       const ClientTls* tls,
+                                                       const rpc::TlsClient* tls,
                                                        const std::vector<WatchedKeys>& keys,
                                                        std::size_t streams, Duration timeout,
                                                        Heard heard) {
@@ -60,8 +60,8 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
     stream.address = addresses[i % addresses.size()];
     stream.call.Listen(
         [all = watches.get(), &stream](std::string_view message) { all->Take(stream, message); });
-    absl::StatusOr<std::unique_ptr<Connection>> connection =
-        Connection::Open(stream.address, timeout, tls, [&stream](Call& call) {
+    absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection =
+        rpc::ClientConnection::Open(stream.address, timeout, tls, [&stream](rpc::ClientCall& call) {
           stream.ended =
               call.error().empty() ? "the server has ended the stream of watches" : call.error();
         });

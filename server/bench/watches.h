@@ -14,8 +14,8 @@
 #include "absl/status/statusor.h"
 #include "core/types.h"
 #include "server/address.h"
-#include "server/bench/client_tls.h"
-#include "server/bench/connection.h"
+#include "server/rpc/client_connection.h"
+#include "server/rpc/tls.h"
 
 namespace lockstep::server::bench {
 
@@ -34,7 +34,7 @@ class Watches {
   // The connections go to `addresses` in turn. Unavailable: one was refused or lost, or it took longer than
   // `timeout`. Cancelled: CheckInterrupted().
   static absl::StatusOr<std::unique_ptr<Watches>> Open(const std::vector<Address>& addresses,
-                                                       const ClientTls* tls,
+                                                       const rpc::TlsClient* tls,
                                                        const std::vector<WatchedKeys>& keys,
                                                        std::size_t streams, Duration timeout,
                                                        Heard heard);

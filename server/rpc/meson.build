@@ -1,4 +1,4 @@
-# gRPC as clients speak it, on a port of our own.
+# gRPC without its library: a port for all clients, and a client for peers and for benchmarks.
 nghttp2_dep = dependency('libnghttp2')
 openssl_dep = dependency('openssl')
 zlib_dep = dependency('zlib')
@@ -7,7 +7,7 @@ rpc_args = []
 if cpp.has_function('nghttp2_option_set_stream_reset_rate_limit', dependencies : nghttp2_dep)
   rpc_args += '-DLOCKSTEP_NGHTTP2_LIMITS_RESETS'
 endif
-rpc_src = files('call.cc', 'certificate.cc', 'frame_filter.cc', 'health.cc',
+rpc_src = files('../address.cc', 'call.cc', 'certificate.cc', 'client_connection.cc', 'frame_filter.cc', 'health.cc',
   'http2_connection.cc', 'http2_response.cc', 'port.cc', 'reflection.cc',
   'relay.cc', 'socket.cc', 'tls.cc', 'wire.cc')
 if grouped

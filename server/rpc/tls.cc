@@ -1,7 +1,7 @@
 #include "server/rpc/tls.h"
 
 #include <openssl/err.h>
-#include <openssl/x509.h>
+#include <openssl/x509v3.h>
 #include <sys/stat.h>
 
 #include <array>
@@ -59,12 +59,47 @@ int ChooseProtocol(SSL*, const unsigned char** chosen, unsigned char* chosen_len
   return SSL_TLSEXT_ERR_OK;
 }
 
+// A text that changes when one of the files does.
+std::string StampOf(const std::vector<std::string>& paths) {
+  std::string stamp;
+  for (const std::string& path : paths) {
+    struct stat file {};
+    stat(path.c_str(), &file);
+    absl::StrAppend(&stamp, file.st_ino, " ", file.st_size, " ", file.st_mtim.tv_sec, ".",
+                    file.st_mtim.tv_nsec, ";");
+  }
+  return stamp;
+}
+
+// Makes this certificate the one that the other end is shown.
+absl::Status Show(SSL_CTX* tls, const std::string& cert_file, const std::string& key_file) {
+  if (SSL_CTX_use_certificate_chain_file(tls, cert_file.c_str()) != 1) {
+    return Invalid(cert_file);
+  }
+  if (SSL_CTX_use_PrivateKey_file(tls, key_file.c_str(), SSL_FILETYPE_PEM) != 1 ||
+      SSL_CTX_check_private_key(tls) != 1) {
+    return Invalid(key_file);
+  }
+  return absl::OkStatus();
+}
+
+// Without a file, those are trusted whom the system trusts.
+bool Trust(SSL_CTX* tls, const std::string& ca_file) {
+  return (ca_file.empty() ? SSL_CTX_set_default_verify_paths(tls)
+                          : SSL_CTX_load_verify_locations(tls, ca_file.c_str(), nullptr)) == 1;
+}
+
+// Certificates have neither the zone of an IPv6 address nor the dot that may end a name.
+std::string AsCertified(const std::string& host) {
+  return host.substr(0, host.ends_with('.') ? host.size() - 1 : host.find('%'));
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings settings) {
   std::unique_ptr<TlsServer> server(new TlsServer(std::move(settings)));
   server->stamp_ = server->Stamp();
-  absl::StatusOr<Context> context = server->Read();
+  absl::StatusOr<TlsContext> context = server->Read();
   if (!context.ok()) {
     return context.status();
   }
@@ -72,9 +107,9 @@ absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings set
   return server;
 }
 
-absl::StatusOr<TlsServer::Context> TlsServer::Read() const {
+absl::StatusOr<TlsContext> TlsServer::Read() const {
   ERR_clear_error();
-  Context context(SSL_CTX_new(TLS_server_method()));
+  TlsContext context(SSL_CTX_new(TLS_server_method()));
   if (context == nullptr) {
     return Invalid("TLS");
   }
@@ -107,18 +142,13 @@ absl::StatusOr<TlsServer::Context> TlsServer::Read() const {
     }
     return context;
   }
-  if (SSL_CTX_use_certificate_chain_file(tls, settings_.cert_file.c_str()) != 1) {
-    return Invalid(settings_.cert_file);
-  }
-  if (SSL_CTX_use_PrivateKey_file(tls, settings_.key_file.c_str(), SSL_FILETYPE_PEM) != 1 ||
-      SSL_CTX_check_private_key(tls) != 1) {
-    return Invalid(settings_.key_file);
+  if (absl::Status shown = Show(tls, settings_.cert_file, settings_.key_file); !shown.ok()) {
+    return shown;
   }
   if (settings_.demands_client_cert) {
     SSL_CTX_set_verify(tls, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
     const std::string& ca = settings_.client_ca_file;
-    if ((ca.empty() ? SSL_CTX_set_default_verify_paths(tls)
-                    : SSL_CTX_load_verify_locations(tls, ca.c_str(), nullptr)) != 1) {
+    if (!Trust(tls, ca)) {
       return Invalid(ca);
     }
     if (!ca.empty()) {
@@ -129,15 +159,7 @@ absl::StatusOr<TlsServer::Context> TlsServer::Read() const {
 }
 
 std::string TlsServer::Stamp() const {
-  std::string stamp;
-  for (const std::string& path :
-       {settings_.cert_file, settings_.key_file, settings_.client_ca_file}) {
-    struct stat file {};
-    stat(path.c_str(), &file);
-    absl::StrAppend(&stamp, file.st_ino, " ", file.st_size, " ", file.st_mtim.tv_sec, ".",
-                    file.st_mtim.tv_nsec, ";");
-  }
-  return stamp;
+  return StampOf({settings_.cert_file, settings_.key_file, settings_.client_ca_file});
 }
 
 Socket::Tls TlsServer::Start(int descriptor) {
@@ -164,7 +186,7 @@ absl::StatusOr<bool> TlsServer::Renew() {
     }
     stamp_ = stamp;
   }
-  absl::StatusOr<Context> context = Read();
+  absl::StatusOr<TlsContext> context = Read();
   if (!context.ok()) {
     return context.status();
   }
@@ -178,6 +200,83 @@ std::chrono::system_clock::time_point TlsServer::expires() const {
   std::tm time{};
   ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(context_.get())), &time);
   return std::chrono::system_clock::from_time_t(timegm(&time));
+}
+
+absl::StatusOr<std::shared_ptr<const TlsClient>> TlsClient::Load(const net::TlsFiles& files) {
+  if (!files.enabled) {
+    return nullptr;
+  }
+  const std::shared_ptr<const TlsClient> client(new TlsClient(files));
+  const std::lock_guard<std::mutex> lock(client->mutex_);
+  if (absl::Status read = client->Renew(); !read.ok()) {
+    return read;
+  }
+  return client;
+}
+
+absl::StatusOr<TlsContext> TlsClient::Read() const {
+  ERR_clear_error();
+  TlsContext context(SSL_CTX_new(TLS_client_method()));
+  SSL_CTX* const tls = context.get();
+  if (tls == nullptr) {
+    return Invalid("TLS");
+  }
+  SSL_CTX_set_min_proto_version(tls, TLS1_2_VERSION);
+  SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
+  SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+  static constexpr std::array<unsigned char, 3> kHttp2 = {2, 'h', '2'};
+  SSL_CTX_set_alpn_protos(tls, kHttp2.data(), kHttp2.size());
+  if (!files_.takes_any_certificate) {
+    SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, nullptr);
+    if (!Trust(tls, files_.ca_file)) {
+      return Invalid(files_.ca_file);
+    }
+  }
+  if (!files_.cert_file.empty()) {
+    if (absl::Status shown = Show(tls, files_.cert_file, files_.key_file); !shown.ok()) {
+      return shown;
+    }
+  }
+  return context;
+}
+
+absl::Status TlsClient::Renew() const {
+  const std::string stamp = StampOf({files_.cert_file, files_.key_file, files_.ca_file});
+  if (std::exchange(stamp_, stamp) == stamp) {
+    return absl::OkStatus();
+  }
+  absl::StatusOr<TlsContext> context = Read();
+  if (!context.ok()) {
+    return context.status();
+  }
+  context_ = *std::move(context);
+  return absl::OkStatus();
+}
+
+Socket::Tls TlsClient::Start(int descriptor, const std::string& host) const {
+  Socket::Tls tls;
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    Renew().IgnoreError();
+    tls.reset(SSL_new(context_.get()));
+  }
+  if (tls == nullptr) {
+    return nullptr;
+  }
+  std::string name = AsCertified(host);
+  if (name.empty()) {
+    return nullptr;  // OpenSSL would check no name at all
+  }
+  if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(tls.get()), name.c_str()) != 1) {
+    if (SSL_set1_host(tls.get(), name.c_str()) != 1) {
+      return nullptr;
+    }
+    // What the macro SSL_set_tlsext_host_name() does, with a cast that compilers warn of.
+    SSL_ctrl(tls.get(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name.data());
+  }
+  SSL_set_fd(tls.get(), descriptor);
+  SSL_set_connect_state(tls.get());
+  return tls;
 }
 
 }  // namespace lockstep::server::rpc

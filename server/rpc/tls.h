@@ -1,4 +1,4 @@
-// The server's end of TLS: certificates from files that may be renewed at any time.
+// Both ends of TLS: certificates from files that may be renewed at any time.
 
 #ifndef LOCKSTEP_SERVER_RPC_TLS_H_
 #define LOCKSTEP_SERVER_RPC_TLS_H_
@@ -11,10 +11,16 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "net/tls.h"
 #include "server/rpc/socket.h"
 #include "server/rpc/tls_version.h"
 
 namespace lockstep::server::rpc {
+
+struct FreeTlsContext {
+  void operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
+};
+using TlsContext = std::unique_ptr<SSL_CTX, FreeTlsContext>;
 
 struct TlsServerSettings {
   // Paths of PEM files: the server's certificate with those that lead to its issuer, and its key.
@@ -51,20 +57,37 @@ class TlsServer {
   std::chrono::system_clock::time_point expires() const;
 
  private:
-  struct FreeContext {
-    void operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
-  };
-  using Context = std::unique_ptr<SSL_CTX, FreeContext>;
-
   explicit TlsServer(TlsServerSettings settings) : settings_(std::move(settings)) {}
-  absl::StatusOr<Context> Read() const;
-  // What changes when a file does.
+  absl::StatusOr<TlsContext> Read() const;
   std::string Stamp() const;
 
   const TlsServerSettings settings_;
   mutable std::mutex mutex_;
-  Context context_;    // guarded by mutex_, as all below
-  std::string stamp_;  // of the files that context_ has, or that were refused
+  TlsContext context_;  // guarded by mutex_, as all below
+  std::string stamp_;   // of the files that context_ has, or that were refused
+};
+
+// Thread-safe.
+class TlsClient {
+ public:
+  // InvalidArgument names the file that is wrong, and why. Null if TLS is not enabled.
+  static absl::StatusOr<std::shared_ptr<const TlsClient>> Load(const net::TlsFiles& files);
+
+  // The client's end of a new connection to `host`, whose certificate must name it; null if there is
+  // no memory for it. Files that have changed are read first. If they are wrong, the last good ones
+  // stay in use.
+  Socket::Tls Start(int descriptor, const std::string& host) const;
+
+ private:
+  explicit TlsClient(net::TlsFiles files) : files_(std::move(files)) {}
+  absl::StatusOr<TlsContext> Read() const;
+  // With mutex_ held.
+  absl::Status Renew() const;
+
+  const net::TlsFiles files_;
+  mutable std::mutex mutex_;
+  mutable TlsContext context_;  // guarded by mutex_, as all below
+  mutable std::string stamp_;   // of the files that context_ has, or that were refused
 };
 
 }  // namespace lockstep::server::rpc

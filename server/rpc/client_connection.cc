@@ -1,4 +1,4 @@
-#include "server/bench/connection.h"
+#include "server/rpc/client_connection.h"
 
 #include <fcntl.h>
 #include <netdb.h>
@@ -12,13 +12,13 @@
 #include <array>
 #include <cerrno>
 #include <charconv>
+#include <chrono>
 #include <cstring>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "server/bench/clock.h"
 
-namespace lockstep::server::bench {
+namespace lockstep::server::rpc {
 namespace {
 
 constexpr std::int32_t kStreamWindow = 1 << 22;
@@ -66,12 +66,12 @@ std::string PercentDecoded(std::string_view text) {
 
 // Whole, and not compressed: we never asked for that.
 bool IsOneMessage(const std::string& body) {
-  std::array<char, rpc::Prefix::kBytes> bytes;
+  std::array<char, Prefix::kBytes> bytes;
   if (body.size() < bytes.size()) {
     return false;
   }
   std::copy_n(body.begin(), bytes.size(), bytes.begin());
-  const rpc::Prefix prefix = rpc::Prefix::Read(bytes);
+  const Prefix prefix = Prefix::Read(bytes);
   return !prefix.compressed && prefix.length == body.size() - bytes.size();
 }
 
@@ -137,21 +137,21 @@ absl::StatusOr<int> Connect(const Address& address, Duration timeout) {
 
 }  // namespace
 
-void Call::SetRequest(const google::protobuf::MessageLite& message) {
+void ClientCall::SetRequest(const google::protobuf::MessageLite& message) {
   request_.clear();
   AddRequest(message);
 }
 
-void Call::AddRequest(const google::protobuf::MessageLite& message) {
-  rpc::AppendMessage(message, &request_);
+void ClientCall::AddRequest(const google::protobuf::MessageLite& message) {
+  AppendMessage(message, &request_);
 }
 
-void Call::TellHeard() {
+void ClientCall::TellHeard() {
   std::size_t told = 0;
-  std::array<char, rpc::Prefix::kBytes> bytes;
+  std::array<char, Prefix::kBytes> bytes;
   while (response_.size() - told >= bytes.size()) {
     std::copy_n(response_.data() + told, bytes.size(), bytes.begin());
-    const std::size_t length = rpc::Prefix::Read(bytes).length;
+    const std::size_t length = Prefix::Read(bytes).length;
     if (response_.size() - told - bytes.size() < length) {
       break;
     }
@@ -161,11 +161,11 @@ void Call::TellHeard() {
   response_.erase(0, told);
 }
 
-struct Connection::Callbacks {
+struct ClientConnection::Callbacks {
   static ssize_t ReadRequest(nghttp2_session*, std::int32_t, std::uint8_t* buffer,
                              std::size_t length, std::uint32_t* flags, nghttp2_data_source* source,
                              void*) {
-    Call& call = *static_cast<Call*>(source->ptr);
+    ClientCall& call = *static_cast<ClientCall*>(source->ptr);
     const std::size_t size = std::min(length, call.request_.size() - call.sent_);
     std::memcpy(buffer, call.request_.data() + call.sent_, size);
     call.sent_ += size;
@@ -178,8 +178,8 @@ struct Connection::Callbacks {
   static int OnHeader(nghttp2_session* session, const nghttp2_frame* frame,
                       const std::uint8_t* name, std::size_t name_size, const std::uint8_t* value,
                       std::size_t value_size, std::uint8_t, void*) {
-    auto* const call =
-        static_cast<Call*>(nghttp2_session_get_stream_user_data(session, frame->hd.stream_id));
+    auto* const call = static_cast<ClientCall*>(
+        nghttp2_session_get_stream_user_data(session, frame->hd.stream_id));
     if (call == nullptr) {
       return 0;
     }
@@ -202,7 +202,7 @@ struct Connection::Callbacks {
   static int OnData(nghttp2_session* session, std::uint8_t, std::int32_t stream,
                     const std::uint8_t* data, std::size_t size, void*) {
     if (auto* const call =
-            static_cast<Call*>(nghttp2_session_get_stream_user_data(session, stream));
+            static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, stream));
         call != nullptr) {
       call->response_.append(reinterpret_cast<const char*>(data), size);
       if (call->heard_ != nullptr) {
@@ -217,7 +217,7 @@ struct Connection::Callbacks {
       const nghttp2_goaway& goaway = frame->goaway;
       const std::string text(reinterpret_cast<const char*>(goaway.opaque_data),
                              goaway.opaque_data_len);
-      static_cast<Connection*>(user)->going_away_ = absl::StrCat(
+      static_cast<ClientConnection*>(user)->going_away_ = absl::StrCat(
           "the server ends the connection (", nghttp2_http2_strerror(goaway.error_code),
           text.empty() ? "" : ": ", text, ")");
     }
@@ -226,18 +226,19 @@ struct Connection::Callbacks {
 
   static int OnClose(nghttp2_session* session, std::int32_t stream, std::uint32_t code,
                      void* user) {
-    auto* const call = static_cast<Call*>(nghttp2_session_get_stream_user_data(session, stream));
+    auto* const call =
+        static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, stream));
     if (call == nullptr) {
       return 0;
     }
     call->stream_ = 0;
     Judge(code, call);
-    static_cast<Connection*>(user)->ended_(*call);
+    static_cast<ClientConnection*>(user)->ended_(*call);
     return 0;
   }
 
   // Sets the error of a call whose stream was closed with `code`.
-  static void Judge(std::uint32_t code, Call* call) {
+  static void Judge(std::uint32_t code, ClientCall* call) {
     if (call->grpc_status_ > 0) {
       call->error_ = absl::StrCat(StatusName(call->grpc_status_), call->error_.empty() ? "" : ": ",
                                   call->error_);
@@ -268,23 +269,24 @@ struct Connection::Callbacks {
   }
 };
 
-absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const Address& address,
-                                                             Duration timeout, const ClientTls* tls,
-                                                             Ended ended) {
+absl::StatusOr<std::unique_ptr<ClientConnection>> ClientConnection::Open(const Address& address,
+                                                                         Duration timeout,
+                                                                         const TlsClient* tls,
+                                                                         Ended ended) {
   const absl::StatusOr<int> fd = Connect(address, timeout);
   if (!fd.ok()) {
     return fd.status();
   }
-  rpc::Socket::Tls session = tls == nullptr ? nullptr : tls->Start(*fd, address.host);
+  Socket::Tls session = tls == nullptr ? nullptr : tls->Start(*fd, address.host);
   if (tls != nullptr && session == nullptr) {
     close(*fd);
     return absl::UnavailableError(absl::StrCat(address.ToString(), ": no memory for TLS"));
   }
-  return std::unique_ptr<Connection>(
-      new Connection(*fd, std::move(session), address, std::move(ended)));
+  return std::unique_ptr<ClientConnection>(
+      new ClientConnection(*fd, std::move(session), address, std::move(ended)));
 }
 
-Connection::Connection(int fd, rpc::Socket::Tls tls, const Address& address, Ended ended)
+ClientConnection::ClientConnection(int fd, Socket::Tls tls, const Address& address, Ended ended)
     : socket_(fd, std::move(tls)), name_(address.ToString()), ended_(std::move(ended)) {
   static nghttp2_session_callbacks* const callbacks = Callbacks::Make();
   nghttp2_option* options = nullptr;
@@ -299,9 +301,9 @@ Connection::Connection(int fd, rpc::Socket::Tls tls, const Address& address, End
   nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kConnectionWindow);
 }
 
-Connection::~Connection() { nghttp2_session_del(session_); }
+ClientConnection::~ClientConnection() { nghttp2_session_del(session_); }
 
-void Connection::Begin(std::string_view path, Call* call) {
+void ClientConnection::Begin(std::string_view path, ClientCall* call) {
   call->sent_ = 0;
   call->response_.clear();
   call->http_status_.clear();
@@ -321,17 +323,17 @@ void Connection::Begin(std::string_view path, Call* call) {
   }
 }
 
-void Connection::Cancel(Call* call, const std::string& why) {
+void ClientConnection::Cancel(ClientCall* call, const std::string& why) {
   call->grpc_status_ = -1;
   call->error_ = why;
   nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, call->stream_, NGHTTP2_CANCEL);
 }
 
-absl::Status Connection::Lost(const std::string& why) const {
+absl::Status ClientConnection::Lost(const std::string& why) const {
   return absl::UnavailableError(absl::StrCat(name_, ": ", going_away_.empty() ? why : going_away_));
 }
 
-absl::Status Connection::Closed() const {
+absl::Status ClientConnection::Closed() const {
   if (!socket_.tls_error().empty()) {
     return Lost("TLS: " + socket_.tls_error());
   }
@@ -340,12 +342,12 @@ absl::Status Connection::Closed() const {
               (socket_.is_tls() && !was_heard_ ? "; does it want a certificate (--cert)?" : ""));
 }
 
-absl::Status Connection::Receive() {
+absl::Status ClientConnection::Receive() {
   static std::array<char, 1 << 18> buffer;
   absl::Status status;
   do {
     const ssize_t size = socket_.Read(buffer.data(), buffer.size());
-    if (size == rpc::Socket::kLater) {
+    if (size == Socket::kLater) {
       break;
     }
     status = size < 0 ? Closed() : Take(buffer.data(), static_cast<std::size_t>(size));
@@ -353,7 +355,7 @@ absl::Status Connection::Receive() {
   return status;
 }
 
-absl::Status Connection::Take(const char* bytes, std::size_t size) {
+absl::Status ClientConnection::Take(const char* bytes, std::size_t size) {
   was_heard_ = true;
   const ssize_t taken =
       nghttp2_session_mem_recv(session_, reinterpret_cast<const std::uint8_t*>(bytes), size);
@@ -365,7 +367,7 @@ absl::Status Connection::Take(const char* bytes, std::size_t size) {
   return over ? Lost("not HTTP/2 as gRPC speaks it") : absl::OkStatus();
 }
 
-absl::Status Connection::Flush() {
+absl::Status ClientConnection::Flush() {
   if (!going_away_.empty()) {
     return Lost("");
   }
@@ -383,7 +385,7 @@ absl::Status Connection::Flush() {
     }
     const ssize_t written = socket_.Write(unsent_);
     if (written < 0) {
-      return written == rpc::Socket::kLater ? absl::OkStatus() : Closed();
+      return written == Socket::kLater ? absl::OkStatus() : Closed();
     }
     unsent_.erase(0, static_cast<std::size_t>(written));
   }
@@ -391,13 +393,13 @@ absl::Status Connection::Flush() {
 
 absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
                                 const google::protobuf::MessageLite& request, Duration timeout,
-                                const ClientTls* tls) {
+                                const TlsClient* tls) {
   bool ended = false;
-  Call call;
+  ClientCall call;
   call.SetRequest(request);
-  const Instant deadline = Now() + timeout;
-  absl::StatusOr<std::unique_ptr<Connection>> connection =
-      Connection::Open(address, timeout, tls, [&ended](Call&) { ended = true; });
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::nanoseconds(timeout.ns);
+  absl::StatusOr<std::unique_ptr<ClientConnection>> connection =
+      ClientConnection::Open(address, timeout, tls, [&ended](ClientCall&) { ended = true; });
   if (!connection.ok()) {
     return connection.status();
   }
@@ -406,7 +408,8 @@ absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
     if (const absl::Status status = (*connection)->Flush(); !status.ok()) {
       return status;
     }
-    const Duration left = deadline - Now();
+    const Duration left{(deadline - std::chrono::steady_clock::now()) /
+                        std::chrono::nanoseconds(1)};
     if (left.ns <= 0) {
       return absl::UnavailableError(absl::StrCat(address.ToString(), ": no answer in time"));
     }
@@ -425,4 +428,4 @@ absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
   return std::string(call.response());
 }
 
-}  // namespace lockstep::server::bench
+}  // namespace lockstep::server::rpc

@@ -1,8 +1,8 @@
 // A client's end of one gRPC connection, at the least cost: nghttp2 on a socket that never blocks, no
 // threads, and all calls that one read brought about leave with one write.
 
-#ifndef LOCKSTEP_SERVER_BENCH_CONNECTION_H_
-#define LOCKSTEP_SERVER_BENCH_CONNECTION_H_
+#ifndef LOCKSTEP_SERVER_RPC_CLIENT_CONNECTION_H_
+#define LOCKSTEP_SERVER_RPC_CLIENT_CONNECTION_H_
 
 #include <cstdint>
 #include <functional>
@@ -16,16 +16,16 @@
 #include "core/types.h"
 #include "google/protobuf/message_lite.h"
 #include "server/address.h"
-#include "server/bench/client_tls.h"
 #include "server/rpc/socket.h"
+#include "server/rpc/tls.h"
 #include "server/rpc/wire.h"
 
 struct nghttp2_session;
 
-namespace lockstep::server::bench {
+namespace lockstep::server::rpc {
 
 // A request and what became of it. It can be used again once it has ended.
-class Call {
+class ClientCall {
  public:
   void SetRequest(const google::protobuf::MessageLite& message);
   // One more message, for methods that take several. They all leave at once.
@@ -39,12 +39,10 @@ class Call {
   // somebody listens.
   const std::string& error() const { return error_; }
   // The answer's message. REQUIRES: error() is empty.
-  std::string_view response() const {
-    return std::string_view(response_).substr(rpc::Prefix::kBytes);
-  }
+  std::string_view response() const { return std::string_view(response_).substr(Prefix::kBytes); }
 
  private:
-  friend class Connection;
+  friend class ClientConnection;
 
   // Hands on the messages that are whole.
   void TellHeard();
@@ -59,28 +57,29 @@ class Call {
   std::string error_;
 };
 
-class Connection {
+class ClientConnection {
  public:
   // Hears of each call that has ended. It may begin others, and must do nothing else with the
   // connection.
-  using Ended = std::function<void(Call&)>;
+  using Ended = std::function<void(ClientCall&)>;
 
   // In the clear, if `tls` is null. Unavailable says what the system answered; what TLS does not like
   // is told by Receive() and Flush().
-  static absl::StatusOr<std::unique_ptr<Connection>> Open(const Address& address, Duration timeout,
-                                                          const ClientTls* tls, Ended ended);
-  ~Connection();
-  Connection(const Connection&) = delete;
-  Connection& operator=(const Connection&) = delete;
+  static absl::StatusOr<std::unique_ptr<ClientConnection>> Open(const Address& address,
+                                                                Duration timeout,
+                                                                const TlsClient* tls, Ended ended);
+  ~ClientConnection();
+  ClientConnection(const ClientConnection&) = delete;
+  ClientConnection& operator=(const ClientConnection&) = delete;
 
   int fd() const { return socket_.descriptor(); }
   // Whether Flush() could not write all, so that it is to be called again once fd() takes more.
   bool blocked() const { return !unsent_.empty(); }
 
   // Sends it with the next Flush(). `path` is the method's, and outlives the call, as `call` does.
-  void Begin(std::string_view path, Call* call);
+  void Begin(std::string_view path, ClientCall* call);
   // Ends a call that was begun, with `why` as its error, with the next Flush().
-  void Cancel(Call* call, const std::string& why);
+  void Cancel(ClientCall* call, const std::string& why);
 
   // Takes what has arrived. Unavailable: the connection is lost, for the reason given; calls that had
   // no answer never end.
@@ -90,13 +89,13 @@ class Connection {
  private:
   struct Callbacks;
 
-  Connection(int fd, rpc::Socket::Tls tls, const Address& address, Ended ended);
+  ClientConnection(int fd, Socket::Tls tls, const Address& address, Ended ended);
   absl::Status Lost(const std::string& why) const;
   // The system, or TLS, has ended it.
   absl::Status Closed() const;
   absl::Status Take(const char* bytes, std::size_t size);
 
-  rpc::Socket socket_;
+  Socket socket_;
   const std::string name_;
   const Ended ended_;
   nghttp2_session* session_ = nullptr;
@@ -108,8 +107,8 @@ class Connection {
 // One call over a connection of its own. The status says in words what went wrong.
 absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
                                 const google::protobuf::MessageLite& request, Duration timeout,
-                                const ClientTls* tls);
+                                const TlsClient* tls);
 
-}  // namespace lockstep::server::bench
+}  // namespace lockstep::server::rpc
 
-#endif  // LOCKSTEP_SERVER_BENCH_CONNECTION_H_
+#endif  // LOCKSTEP_SERVER_RPC_CLIENT_CONNECTION_H_
