@@ -44,7 +44,7 @@ if with_grpc
   net_threads_dep = declare_dependency(link_with : net_threads_lib, dependencies : [core_dep, threads_dep])
 
   net_src = files('client.cc', 'client_impl.cc', 'cluster_codec.cc', 'endpoints.cc', 'error.cc', 'introduction.cc',
-    'kv_codec.cc', 'peer_link.cc', 'peer_transport.cc', 'retry.cc', 'srv.cc', 'status.cc', 'tls.cc')
+    'kv_codec.cc', 'retry.cc', 'srv.cc', 'status.cc', 'tls.cc')
   if grouped
     net_src = custom_target('net_groups', input : net_src, kwargs : in_groups)
   endif

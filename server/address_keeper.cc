@@ -46,7 +46,7 @@ bool IsLoopback(const std::string& address) {
 }  // namespace
 
 AddressKeeper::AddressKeeper(const Settings* settings, Incarnation incarnation, Driver* driver,
-                             net::PeerTransport* transport, PeerDirectory* directory, NodeLog* log)
+                             PeerTransport* transport, PeerDirectory* directory, NodeLog* log)
     : settings_(*settings),
       incarnation_(incarnation),
       driver_(*driver),
@@ -101,7 +101,7 @@ void AddressKeeper::Run() {
 bool AddressKeeper::LookForMembers() {
   const auto missing = [this] {
     std::set<NodeId> nodes;
-    for (const net::PeerLinkStats& link : transport_.Stats()) {
+    for (const PeerLinkStats& link : transport_.Stats()) {
       if (!link.connected) {
         nodes.insert(link.peer);
       }
@@ -156,7 +156,7 @@ std::vector<AddressKeeper::Place> AddressKeeper::PlacesToAsk() const {
     }
   }
   // Members that are there know others.
-  for (const net::PeerLinkStats& link : transport_.Stats()) {
+  for (const PeerLinkStats& link : transport_.Stats()) {
     if (link.connected) {
       places.push_back({link.address, true});
     }
@@ -277,7 +277,7 @@ void AddressKeeper::FindClientAddress(const std::string& listed, const std::stri
 
 std::set<std::string> AddressKeeper::ReachedAt() {
   std::set<std::string> reached;
-  for (const net::PeerLinkStats& link : transport_.Stats()) {
+  for (const PeerLinkStats& link : transport_.Stats()) {
     const std::optional<v1::StatusResponse> status =
         link.connected ? AskStatus(link.address, Port::kPeers) : std::nullopt;
     if (!status) {
@@ -306,7 +306,7 @@ std::string AddressKeeper::Update(const Status& status, const Correction& correc
   if (correction.client) {
     request.set_client_address(*correction.client);
   }
-  for (const net::PeerLinkStats& link : transport_.Stats()) {
+  for (const PeerLinkStats& link : transport_.Stats()) {
     if (link.peer == status.leader && link.connected) {
       const grpc::Status answer = Call(link.address, Port::kPeers, kUpdateWithin,
                                        [&request](auto* stub, grpc::ClientContext* context) {

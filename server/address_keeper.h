@@ -26,12 +26,12 @@
 #include <vector>
 
 #include "core/raft/membership_change.h"
-#include "net/peer_transport.h"
 #include "net/proto/cluster.grpc.pb.h"
 #include "net/tls.h"
 #include "server/driver.h"
 #include "server/log.h"
-#include "server/peer_directory.h"
+#include "server/peers/directory.h"
+#include "server/peers/transport.h"
 #include "server/settings/settings.h"
 
 namespace lockstep::server {
@@ -40,7 +40,7 @@ class AddressKeeper {
  public:
   // All must outlive the keeper, which has a thread of its own.
   AddressKeeper(const Settings* settings, Incarnation incarnation, Driver* driver,
-                net::PeerTransport* transport, PeerDirectory* directory, NodeLog* log);
+                PeerTransport* transport, PeerDirectory* directory, NodeLog* log);
   // Ends a call that is under way.
   ~AddressKeeper();
 
@@ -97,7 +97,7 @@ class AddressKeeper {
   const Settings& settings_;
   const Incarnation incarnation_;
   Driver& driver_;
-  net::PeerTransport& transport_;
+  PeerTransport& transport_;
   PeerDirectory& directory_;
   NodeLog& log_;
   const std::shared_ptr<grpc::ChannelCredentials> to_peers_;

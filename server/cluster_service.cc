@@ -23,7 +23,7 @@ namespace {
 template <class Response>
 void AddMembers(const ServiceContext& node, const raft::Membership& membership,
                 Response* response) {
-  const std::vector<net::PeerLinkStats> links = node.links();
+  const std::vector<PeerLinkStats> links = node.links();
   for (const auto& [id, member] : membership.members) {
     v1::Member& added = *response->add_members();
     net::EncodeMember(id, member, &added);

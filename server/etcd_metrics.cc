@@ -184,7 +184,7 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
   for (const auto& [name, help, value] : kCounts) {
     scrape.Count(name, help, value);
   }
-  for (const net::PeerLinkStats& link : sample.links) {
+  for (const PeerLinkStats& link : sample.links) {
     scrape.Count("etcd_network_peer_sent_failures_total",
                  "As lockstep_peer_dropped_messages_total.", ToDouble(link.dropped_messages),
                  {{"To", Hex(link.peer)}});

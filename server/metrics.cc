@@ -387,7 +387,7 @@ void AddPeers(const Status& status, Scrape& scrape) {
 }
 
 void AddLinks(const NodeSample& sample, Scrape& scrape) {
-  using Link = net::PeerLinkStats;
+  using Link = PeerLinkStats;
   struct Row {
     const char* name;
     const char* help;

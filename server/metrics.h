@@ -16,9 +16,9 @@
 
 #include "core/replica.h"
 #include "core/types.h"
-#include "net/peer_transport.h"
 #include "server/driver.h"
-#include "server/peer_service.h"
+#include "server/peers/service.h"
+#include "server/peers/transport.h"
 #include "server/rpc/call.h"
 
 namespace lockstep::server {
@@ -56,9 +56,9 @@ struct NodeSample {
   std::optional<Status> status;  // empty if the core thread did not answer in time
   bool other_cluster = false;    // Belonging (server/trouble.h) is not kToThem
   QueueLengths queues;
-  std::size_t waiting_answers = 0;        // that nobody has encoded yet
-  std::vector<net::PeerLinkStats> links;  // to the other members
-  PeerServiceStats incoming;              // from the other members
+  std::size_t waiting_answers = 0;   // that nobody has encoded yet
+  std::vector<PeerLinkStats> links;  // to the other members
+  PeerServiceStats incoming;         // from the other members
   std::uint64_t log_db_bytes = 0;
   std::uint64_t state_db_bytes = 0;
   std::uint64_t quota_bytes = 0;          // ServiceContext::quota_bytes()

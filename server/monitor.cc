@@ -24,7 +24,7 @@ constexpr std::chrono::seconds kTroublesEvery(60);
 
 }  // namespace
 
-Monitor::Monitor(const Settings* settings, Driver* driver, net::PeerTransport* transport,
+Monitor::Monitor(const Settings* settings, Driver* driver, PeerTransport* transport,
                  PeerService* peer_service, NodeLog* log, Certificates* certificates,
                  Callbacks callbacks)
     : settings_(settings),
@@ -49,7 +49,7 @@ void Monitor::Look() {
 void Monitor::LookAtLinks() {
   transport_->Tidy();
   const auto now = std::chrono::steady_clock::now();
-  for (const net::PeerLinkStats& link : transport_->Stats()) {
+  for (const PeerLinkStats& link : transport_->Stats()) {
     const Field peer("peer", link.peer);
     Link& known = links_.try_emplace(link.peer, Link{.since = now}).first->second;
     if (link.connected != known.connected) {

@@ -12,11 +12,11 @@
 #include <string>
 #include <vector>
 
-#include "net/peer_transport.h"
 #include "server/certificates.h"
 #include "server/driver.h"
 #include "server/log.h"
-#include "server/peer_service.h"
+#include "server/peers/service.h"
+#include "server/peers/transport.h"
 #include "server/repeated.h"
 
 namespace lockstep::server {
@@ -34,7 +34,7 @@ class Monitor {
   };
 
   // All must outlive the monitor.
-  Monitor(const Settings* settings, Driver* driver, net::PeerTransport* transport,
+  Monitor(const Settings* settings, Driver* driver, PeerTransport* transport,
           PeerService* peer_service, NodeLog* log, Certificates* certificates, Callbacks callbacks);
 
  private:
@@ -57,7 +57,7 @@ class Monitor {
   const Settings* const settings_;
   const std::chrono::nanoseconds election_timeout_;
   Driver* const driver_;
-  net::PeerTransport* const transport_;
+  PeerTransport* const transport_;
   PeerService* const peer_service_;
   NodeLog* const log_;
   Certificates* const certificates_;

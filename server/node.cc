@@ -16,7 +16,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
-#include "net/peer_transport.h"
 #include "server/address_keeper.h"
 #include "server/certificates.h"
 #include "server/cluster_service.h"
@@ -40,8 +39,9 @@
 #include "server/metrics.h"
 #include "server/monitor.h"
 #include "server/observer.h"
-#include "server/peer_directory.h"
-#include "server/peer_service.h"
+#include "server/peers/directory.h"
+#include "server/peers/service.h"
+#include "server/peers/transport.h"
 #include "server/port_watch.h"
 #include "server/rpc/health.h"
 #include "server/rpc/port.h"
@@ -87,7 +87,7 @@ std::uint64_t RandomSeed() {
 
 class TransportSender final : public PeerSender {
  public:
-  TransportSender(net::PeerTransport* transport, PeerDirectory* directory, Metrics* metrics,
+  TransportSender(PeerTransport* transport, PeerDirectory* directory, Metrics* metrics,
                   MemberFileKeeper* keeper)
       : transport_(*transport), directory_(*directory), metrics_(*metrics), keeper_(*keeper) {}
   void Send(std::vector<raft::Message> messages) override {
@@ -97,14 +97,14 @@ class TransportSender final : public PeerSender {
     directory_.SetMembership(membership);
     keeper_.Keep(membership);
     std::vector<NodeId> peers;
-    for (const net::PeerTarget& peer : directory_.Peers()) {
+    for (const PeerTarget& peer : directory_.Peers()) {
       peers.push_back(peer.id);
     }
     metrics_.AddPeers(peers);
   }
 
  private:
-  net::PeerTransport& transport_;
+  PeerTransport& transport_;
   PeerDirectory& directory_;
   Metrics& metrics_;
   MemberFileKeeper& keeper_;
@@ -384,7 +384,7 @@ class Node::Impl {
   }
 
   Failure StartDriver() {
-    net::PeerTransportOptions options;
+    PeerTransportOptions options;
     // Each request that is forwarded is a message, and so is the answer to it.
     options.outbox.messages_max += settings_.core.limits.pending_requests_max;
     options.credentials = net::MakeCredentials(FilesToPeers(settings_));
@@ -396,7 +396,7 @@ class Node::Impl {
         driver->MessagesLost(peer);
       }
     };
-    transport_ = std::make_unique<net::PeerTransport>(options, std::vector<net::PeerTarget>());
+    transport_ = std::make_unique<PeerTransport>(options, std::vector<PeerTarget>());
     keeper_.emplace(settings_.data_dir, settings_.cluster_id(), settings_.node_id, &log_);
     sender_.emplace(transport_.get(), directory_.get(), &metrics_, &*keeper_);
     // The driver tells of changes only.
@@ -579,7 +579,7 @@ class Node::Impl {
   std::optional<storage::NodeStore> store_;
   std::optional<SqliteDisk> disk_;
   std::optional<Replica> replica_;  // until the driver has it
-  std::unique_ptr<net::PeerTransport> transport_;
+  std::unique_ptr<PeerTransport> transport_;
   std::optional<MemberFileKeeper> keeper_;
   std::optional<TransportSender> sender_;
   std::unique_ptr<Driver> driver_;

@@ -9,11 +9,11 @@
 #include <vector>
 
 #include "core/types.h"
-#include "net/peer_transport.h"
 #include "net/proto/cluster.pb.h"
 #include "server/driver.h"
 #include "server/metrics.h"
-#include "server/peer_directory.h"
+#include "server/peers/directory.h"
+#include "server/peers/transport.h"
 #include "server/settings/settings.h"
 
 namespace lockstep::server {
@@ -26,7 +26,7 @@ struct ServiceContext {
   const PeerDirectory* directory = nullptr;
   Incarnation incarnation;  // of the node's files
   // The connections to the other members. Thread-safe.
-  std::function<std::vector<net::PeerLinkStats>()> links;
+  std::function<std::vector<PeerLinkStats>()> links;
   // Sizes of a node's files with all that belongs to them, in bytes. Thread-safe.
   std::function<std::uint64_t()> log_db_bytes;
   std::function<std::uint64_t()> state_db_bytes;

@@ -90,7 +90,7 @@ Trouble OtherCluster(const Settings& settings, const Status& status, Belonging b
                        ". If this node's data is of no use, empty its folder instead")};
 }
 
-Trouble NoMajority(const Status& status, const std::vector<net::PeerLinkStats>& links) {
+Trouble NoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
   const raft::Membership& membership = status.membership.membership;
   if (membership.members.empty()) {
     return {kNoMajority, "no leader: this node has joined, and no member has sent it anything yet"};
@@ -118,7 +118,7 @@ Trouble NoMajority(const Status& status, const std::vector<net::PeerLinkStats>& 
 
 }  // namespace
 
-std::string DescribeMissing(const net::PeerLinkStats& link) {
+std::string DescribeMissing(const PeerLinkStats& link) {
   return absl::StrCat("node ", link.peer.value, " at ", absl::StrJoin(link.addresses, " or "),
                       link.error.empty() ? "" : absl::StrCat(" (", link.error, ")"));
 }
@@ -139,7 +139,7 @@ Belonging BelongingOf(const Settings& settings, const Status& status) {
 }
 
 std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
-                                const std::vector<net::PeerLinkStats>& links) {
+                                const std::vector<PeerLinkStats>& links) {
   std::vector<Trouble> troubles;
   const Belonging belonging = BelongingOf(settings, status);
   if (!status.waits.empty()) {

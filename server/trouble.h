@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "core/replica.h"
-#include "net/peer_transport.h"
+#include "server/peers/transport.h"
 #include "server/settings/settings.h"
 
 namespace lockstep::server {
@@ -23,7 +23,7 @@ struct Trouble {
 
 // `links` are those to the other members.
 std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
-                                const std::vector<net::PeerLinkStats>& links);
+                                const std::vector<PeerLinkStats>& links);
 
 // Where the data of a node belongs, as far as the nodes that it was started with go.
 enum class Belonging : std::uint8_t {
@@ -34,7 +34,7 @@ enum class Belonging : std::uint8_t {
 Belonging BelongingOf(const Settings& settings, const Status& status);
 
 // "node 2 at 10.0.0.2:7101 (Connection refused)", for a peer that is not connected.
-std::string DescribeMissing(const net::PeerLinkStats& link);
+std::string DescribeMissing(const PeerLinkStats& link);
 
 }  // namespace lockstep::server
 

@@ -11,7 +11,7 @@ if with_grpc
     dependencies : [net_threads_dep, gtest_main_dep])
   test('net threads', net_threads_test, protocol : 'gtest')
 
-  net_test_src = files('client_test.cc', 'cluster_codec_test.cc', 'fake_kv.cc', 'kv_codec_test.cc', 'name_server.cc', 'peer_transport_test.cc',
+  net_test_src = files('client_test.cc', 'cluster_codec_test.cc', 'fake_kv.cc', 'kv_codec_test.cc', 'name_server.cc',
       'retry_test.cc', 'srv_test.cc', 'status_test.cc', '../e2e/process.cc')
   if grouped_tests
     net_test_src = custom_target('net_test_groups', input : net_test_src, kwargs : test_groups['net'])

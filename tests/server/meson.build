@@ -18,7 +18,7 @@ if with_grpc
     include_directories : root_inc,
     dependencies : [rpc_dep, net_dep, dependency('benchmark')])
 
-  server_test_src = files('config_test.cc', 'ctl_commands_test.cc', 'ctl_options_test.cc', 'etcd_client_test.cc', 'etcd_codec_test.cc', 'etcd_program_test.cc', 'forming_test.cc', 'health_pages_test.cc', 'join_test.cc', 'lapsed_settings_test.cc', 'listener_test.cc', 'log_test.cc', 'node_test.cc', 'peer_directory_test.cc', 'transaction_text_test.cc', 'trouble_test.cc')
+  server_test_src = files('config_test.cc', 'ctl_commands_test.cc', 'ctl_options_test.cc', 'etcd_client_test.cc', 'etcd_codec_test.cc', 'etcd_program_test.cc', 'forming_test.cc', 'health_pages_test.cc', 'join_test.cc', 'lapsed_settings_test.cc', 'listener_test.cc', 'log_test.cc', 'node_test.cc', 'peers/directory_test.cc', 'transaction_text_test.cc', 'trouble_test.cc')
   if grouped_tests
     server_test_src = custom_target('server_test_groups', input : server_test_src, kwargs : test_groups['server'])
   endif
@@ -27,6 +27,10 @@ if with_grpc
     include_directories : root_inc,
     dependencies : [ctl_dep, e2e_dep, gtest_main_dep])
   test('server', server_test, protocol : 'gtest', timeout : 120)
+
+  peers_test = executable('peers_test', files('peers/transport_test.cc'),
+    include_directories : root_inc, dependencies : [server_dep, gtest_main_dep])
+  test('peers', peers_test, protocol : 'gtest', timeout : 120)
 
   recover_test = executable('recover_test',
     files('recover_test.cc'),

@@ -44,7 +44,7 @@ struct Case {
 
   Settings settings;
   Status status;
-  std::vector<net::PeerLinkStats> links;
+  std::vector<PeerLinkStats> links;
 };
 
 using Events = std::vector<std::string>;

@@ -2,7 +2,7 @@
 // for what must not wait (heartbeats, votes, answers), one for what is large and comes in sequence
 // (appends with entries, parts of snapshots). Each has a connection of its own, since all that one
 // connection carries waits behind what was written to it before. The receiving half is
-// server/peer_service.h.
+// server/peers/service.h.
 //
 // A stream that ends is opened again after a back-off, forever. Nothing is sent twice by the
 // transport, and what was on its way when a stream broke is lost: the sender is told, and Raft
@@ -11,8 +11,8 @@
 // A peer may have several addresses. They are tried in turns until it answers at one of them: it
 // itself, as far as it says who it is (net/introduction.h).
 
-#ifndef LOCKSTEP_NET_PEER_TRANSPORT_H_
-#define LOCKSTEP_NET_PEER_TRANSPORT_H_
+#ifndef LOCKSTEP_SERVER_PEERS_TRANSPORT_H_
+#define LOCKSTEP_SERVER_PEERS_TRANSPORT_H_
 
 #include <cstdint>
 #include <functional>
@@ -26,7 +26,7 @@
 #include "net/outbox.h"
 #include "net/tls.h"
 
-namespace lockstep::net {
+namespace lockstep::server {
 
 // A peer, and where it may be.
 struct PeerTarget {
@@ -42,8 +42,8 @@ struct PeerTransportOptions {
   std::shared_ptr<grpc::ChannelCredentials> credentials;
   // What each stream says of this node (net/introduction.h); an empty address: nothing.
   ClusterId cluster;
-  PeerAddress self;
-  Outbox::Limits outbox;
+  net::PeerAddress self;
+  net::Outbox::Limits outbox;
   // Of messages that waited while a peer could not be reached, so many are kept for its return; of
   // appends and snapshots the last.
   std::uint64_t kept_while_down = 64;
@@ -117,6 +117,6 @@ class PeerTransport {
   std::unique_ptr<Impl> impl_;
 };
 
-}  // namespace lockstep::net
+}  // namespace lockstep::server
 
-#endif  // LOCKSTEP_NET_PEER_TRANSPORT_H_
+#endif  // LOCKSTEP_SERVER_PEERS_TRANSPORT_H_

@@ -1,7 +1,7 @@
-// One of the two connections to a peer (net/peer_transport.h).
+// One of the two connections to a peer (server/peers/transport.h).
 
-#ifndef LOCKSTEP_NET_PEER_LINK_H_
-#define LOCKSTEP_NET_PEER_LINK_H_
+#ifndef LOCKSTEP_SERVER_PEERS_LINK_H_
+#define LOCKSTEP_SERVER_PEERS_LINK_H_
 
 #include <grpcpp/alarm.h>
 
@@ -21,10 +21,10 @@
 #include "net/codec.h"
 #include "net/introduction.h"
 #include "net/outbox.h"
-#include "net/peer_transport.h"
 #include "net/proto/peer.grpc.pb.h"
+#include "server/peers/transport.h"
 
-namespace lockstep::net {
+namespace lockstep::server {
 
 // What a link carries.
 enum class PeerLoad : std::uint8_t {
@@ -52,7 +52,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     std::vector<std::string> addresses;
     bool connected = false;
     std::string error;
-    Outbox::Stats outbox;
+    net::Outbox::Stats outbox;
     std::uint64_t sent_messages = 0;
     std::uint64_t sent_batches = 0;
     std::uint64_t streams_opened = 0;
@@ -60,7 +60,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
 
   // `behind` goes the same way: once this link's stream has broken, it begins anew, too.
   PeerLink(PeerTarget target, PeerLoad load, const PeerTransportOptions& options,
-           Outbox::Limits limits, std::shared_ptr<PeerLink> behind = nullptr)
+           net::Outbox::Limits limits, std::shared_ptr<PeerLink> behind = nullptr)
       : peer_(target.id),
         load_(load),
         options_(options),
@@ -81,8 +81,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
 
   // Pump() is to follow.
   void Queue(raft::Message message) {
-    const std::uint64_t bytes = EncodedBytesBound(message);
-    if (bytes > kPeerMessageBytesMax || stopped()) {
+    const std::uint64_t bytes = net::EncodedBytesBound(message);
+    if (bytes > net::kPeerMessageBytesMax || stopped()) {
       outbox_.CountDropped(1);
       return;
     }
@@ -122,7 +122,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   }
 
   // With mutex_ held: who has answered, if that is not the peer; else empty.
-  std::string StrangerIn(const std::optional<Answerer>& answerer) const;
+  std::string StrangerIn(const std::optional<net::Answerer>& answerer) const;
   static std::optional<std::size_t> TurnOf(const std::string& address, const PeerTarget& target) {
     const auto found = std::find(target.addresses.begin(), target.addresses.end(), address);
     return found == target.addresses.end()
@@ -132,7 +132,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   bool HasOtherAddresses() const { return target_.addresses.size() > 1; }
 
   // Of the live stream.
-  void Accepted(const std::optional<Answerer>& answerer);
+  void Accepted(const std::optional<net::Answerer>& answerer);
   // True if the stream's hold is to be released.
   [[nodiscard]] bool WriteEnded(bool ok, std::uint64_t messages);
   [[nodiscard]] bool ReadEnded();
@@ -143,7 +143,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   const PeerLoad load_;
   const PeerTransportOptions options_;
   const std::shared_ptr<PeerLink> behind_;
-  Outbox outbox_;
+  net::Outbox outbox_;
 
   mutable std::mutex mutex_;
   std::condition_variable ended_;
@@ -170,6 +170,6 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   std::uint64_t streams_opened_ = 0;
 };
 
-}  // namespace lockstep::net
+}  // namespace lockstep::server
 
-#endif  // LOCKSTEP_NET_PEER_LINK_H_
+#endif  // LOCKSTEP_SERVER_PEERS_LINK_H_

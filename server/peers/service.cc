@@ -1,4 +1,4 @@
-#include "server/peer_service.h"
+#include "server/peers/service.h"
 
 #include <algorithm>
 #include <memory>

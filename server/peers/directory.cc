@@ -1,4 +1,4 @@
-#include "server/peer_directory.h"
+#include "server/peers/directory.h"
 
 #include <algorithm>
 #include <set>
@@ -8,7 +8,7 @@
 
 namespace lockstep::server {
 
-void PeerDirectory::Serve(net::PeerTransport* transport) {
+void PeerDirectory::Serve(PeerTransport* transport) {
   const std::lock_guard<std::mutex> lock(mutex_);
   transport_ = transport;
   TellTransport();
@@ -43,7 +43,7 @@ void PeerDirectory::SetPresent(const net::PeerAddress& peer, bool here) {
   TellTransport();
 }
 
-std::vector<net::PeerTarget> PeerDirectory::Peers() const {
+std::vector<PeerTarget> PeerDirectory::Peers() const {
   const std::lock_guard<std::mutex> lock(mutex_);
   return PeersNow();
 }
@@ -67,7 +67,7 @@ std::string PeerDirectory::ClientAddressOf(NodeId node) const {
 
 std::string PeerDirectory::ReachedAt(NodeId node) const {
   if (transport_ != nullptr) {
-    for (const net::PeerLinkStats& link : transport_->Stats()) {
+    for (const PeerLinkStats& link : transport_->Stats()) {
       if (link.peer == node && link.connected) {
         return link.address;
       }
@@ -112,7 +112,7 @@ std::vector<std::string> PeerDirectory::AddressesNow(NodeId node) const {
   return addresses;
 }
 
-std::vector<net::PeerTarget> PeerDirectory::PeersNow() const {
+std::vector<PeerTarget> PeerDirectory::PeersNow() const {
   std::set<NodeId> ids;
   for (const auto& [id, member] : membership_.members) {
     ids.insert(id);
@@ -121,7 +121,7 @@ std::vector<net::PeerTarget> PeerDirectory::PeersNow() const {
     ids.insert(peer.id);
   }
   ids.erase(self_);
-  std::vector<net::PeerTarget> peers;
+  std::vector<PeerTarget> peers;
   for (const NodeId id : ids) {
     if (std::vector<std::string> addresses = AddressesNow(id); !addresses.empty()) {
       const raft::Member* member = membership_.Find(id);

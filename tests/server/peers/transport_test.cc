@@ -1,4 +1,4 @@
-#include "net/peer_transport.h"
+#include "server/peers/transport.h"
 
 #include <grpcpp/create_channel.h>
 #include <grpcpp/generic/generic_stub.h>
@@ -21,10 +21,10 @@
 #include "net/codec.h"
 #include "net/proto/peer.grpc.pb.h"
 #include "server/listener.h"
-#include "server/peer_service.h"
+#include "server/peers/service.h"
 #include "server/rpc/port.h"
 
-namespace lockstep::net {
+namespace lockstep::server {
 namespace {
 
 using std::chrono::milliseconds;
@@ -110,17 +110,17 @@ class Receiver {
                 inbox->Put(std::move(message));
               }
             },
-            [this](const PeerAddress& peer, bool here) { Note(peer, here); }, incarnation) {
-    absl::StatusOr<std::unique_ptr<server::Listener>> bound =
-        server::Listener::Bind(*server::ParseAddress(address));
+            [this](const net::PeerAddress& peer, bool here) { Note(peer, here); }, incarnation) {
+    absl::StatusOr<std::unique_ptr<Listener>> bound =
+        Listener::Bind(*server::ParseAddress(address));
     if (!bound.ok()) {
       return;
     }
     listener_ = *std::move(bound);
-    server::rpc::PortOptions options = server::PeerPortOptions(Milliseconds(1000));
+    rpc::PortOptions options = PeerPortOptions(Milliseconds(1000));
     service_.AddTo(&options.methods);
     options.after_turn = [this] { service_.HandOn(); };
-    port_ = std::make_unique<server::rpc::Port>(std::move(options));
+    port_ = std::make_unique<rpc::Port>(std::move(options));
     EXPECT_TRUE(listener_->Start(0, [this](int connection) { port_->Serve(connection); }).ok());
     address_ = listener_->address().ToString();
   }
@@ -135,17 +135,17 @@ class Receiver {
 
   bool started() const { return port_ != nullptr; }
   const std::string& address() const { return address_; }
-  server::PeerService& service() { return service_; }
-  server::PeerServiceStats service_stats() const { return service_.stats(); }
+  PeerService& service() { return service_; }
+  PeerServiceStats service_stats() const { return service_.stats(); }
 
   // Those whose streams are open and who have said who they are, once for each stream.
-  std::vector<PeerAddress> present() const {
+  std::vector<net::PeerAddress> present() const {
     const std::lock_guard<std::mutex> lock(mutex_);
     return present_;
   }
 
  private:
-  void Note(const PeerAddress& peer, bool here) {
+  void Note(const net::PeerAddress& peer, bool here) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (here) {
       present_.push_back(peer);
@@ -155,10 +155,10 @@ class Receiver {
   }
 
   mutable std::mutex mutex_;
-  std::vector<PeerAddress> present_;
-  server::PeerService service_;
-  std::unique_ptr<server::Listener> listener_;
-  std::unique_ptr<server::rpc::Port> port_;
+  std::vector<net::PeerAddress> present_;
+  PeerService service_;
+  std::unique_ptr<Listener> listener_;
+  std::unique_ptr<rpc::Port> port_;
   std::string address_;
 };
 
@@ -620,12 +620,13 @@ TEST(PeerServiceTest, OneMangledMessageCostsOnlyItself) {
   raft::Message termless = Numbered(5);
   termless.term = {0};
   RawPeer peer(receiver.address());
-  peer.Send({EncodeMessage(Numbered(1)), "\xff\xff garbage", EncodeMessage(foreign), "",
-             EncodeMessage(astray), EncodeMessage(Numbered(2)), EncodeMessage(termless)});
+  peer.Send({net::EncodeMessage(Numbered(1)), "\xff\xff garbage", net::EncodeMessage(foreign), "",
+             net::EncodeMessage(astray), net::EncodeMessage(Numbered(2)),
+             net::EncodeMessage(termless)});
   ASSERT_TRUE(inbox.WaitForCount(2));
   ASSERT_TRUE(Eventually([&] { return receiver.service().stats().mangled == 3; }));
   EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
-  const server::PeerServiceStats stats = receiver.service().stats();
+  const PeerServiceStats stats = receiver.service().stats();
   EXPECT_EQ(stats.streams, 1u) << "the stream lives on";
   EXPECT_EQ(stats.delivered, 2u);
   EXPECT_EQ(stats.foreign, 2u);
@@ -663,7 +664,7 @@ TEST(PeerServiceTest, AFrameThatIsNoBatchEndsItsStreamOnly) {
   Inbox inbox;
   Receiver receiver(&inbox);
   RawPeer other(receiver.address());
-  other.Send({EncodeMessage(Numbered(1))});
+  other.Send({net::EncodeMessage(Numbered(1))});
   ASSERT_TRUE(inbox.WaitForCount(1));
   RawFrames frames;
   EXPECT_EQ(frames.Send(receiver.address(), "\x0a\xff\xff\xff\xff\x0f cut off").error_code(),
@@ -678,11 +679,11 @@ TEST(PeerServiceTest, RefusesStreamsWhenItIsShutDown) {
   Inbox inbox;
   Receiver receiver(&inbox);
   RawPeer before(receiver.address());
-  before.Send({EncodeMessage(Numbered(1))});
+  before.Send({net::EncodeMessage(Numbered(1))});
   ASSERT_TRUE(inbox.WaitForCount(1));
   receiver.service().Refuse();
   RawPeer after(receiver.address());
-  after.Send({EncodeMessage(Numbered(2))});
+  after.Send({net::EncodeMessage(Numbered(2))});
   EXPECT_EQ(after.Wait().error_code(), grpc::StatusCode::UNAVAILABLE);
   receiver.Stop();
   EXPECT_FALSE(before.Wait().ok());
@@ -696,4 +697,4 @@ TEST(PeerServiceTest, ASecondServerOnThePortDoesNotStart) {
 }
 
 }  // namespace
-}  // namespace lockstep::net
+}  // namespace lockstep::server

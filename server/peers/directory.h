@@ -8,8 +8,8 @@
 // knows. A node that joins, or was away while all others were replaced, must answer a leader that
 // it has never heard of; and a member that was removed must be told so when it knocks.
 
-#ifndef LOCKSTEP_SERVER_PEER_DIRECTORY_H_
-#define LOCKSTEP_SERVER_PEER_DIRECTORY_H_
+#ifndef LOCKSTEP_SERVER_PEERS_DIRECTORY_H_
+#define LOCKSTEP_SERVER_PEERS_DIRECTORY_H_
 
 #include <map>
 #include <mutex>
@@ -19,7 +19,7 @@
 #include "core/raft/membership.h"
 #include "core/types.h"
 #include "net/introduction.h"
-#include "net/peer_transport.h"
+#include "server/peers/transport.h"
 #include "server/settings/settings.h"
 
 namespace lockstep::server {
@@ -32,7 +32,7 @@ class PeerDirectory {
       : self_(self), configured_(configured) {}
 
   // Tells `transport` the peers, now and at each change, until told of another or of null.
-  void Serve(net::PeerTransport* transport);
+  void Serve(PeerTransport* transport);
 
   void SetMembership(const raft::Membership& membership);
 
@@ -43,7 +43,7 @@ class PeerDirectory {
   void SetPresent(const net::PeerAddress& peer, bool here);
 
   // Whom to be connected to, in the order of ids.
-  std::vector<net::PeerTarget> Peers() const;
+  std::vector<PeerTarget> Peers() const;
 
   // Where clients reach `node`; empty if that is not known. That is so of a member that has moved,
   // until the membership says where to: another cluster may be at its old address by now.
@@ -56,7 +56,7 @@ class PeerDirectory {
   static constexpr std::size_t kPresentMax = 2 * raft::kMembersMax;
 
   // With mutex_ held:
-  std::vector<net::PeerTarget> PeersNow() const;
+  std::vector<PeerTarget> PeersNow() const;
   std::vector<std::string> AddressesNow(NodeId node) const;
   // Where other members reach it now; empty if that is not known.
   std::string ReachedAt(NodeId node) const;
@@ -65,7 +65,7 @@ class PeerDirectory {
   const NodeId self_;
   const std::map<NodeId, Member> configured_;
   mutable std::mutex mutex_;
-  net::PeerTransport* transport_ = nullptr;
+  PeerTransport* transport_ = nullptr;
   raft::Membership membership_;
   std::map<NodeId, std::string> found_;  // of members
   // What members said last, also when they are gone: this node may be connected to them there.
@@ -75,4 +75,4 @@ class PeerDirectory {
 
 }  // namespace lockstep::server
 
-#endif  // LOCKSTEP_SERVER_PEER_DIRECTORY_H_
+#endif  // LOCKSTEP_SERVER_PEERS_DIRECTORY_H_

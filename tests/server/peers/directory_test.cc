@@ -1,6 +1,6 @@
 // Where peers are reached: by the membership, by the configuration, by what they say themselves.
 
-#include "server/peer_directory.h"
+#include "server/peers/directory.h"
 
 #include <gtest/gtest.h>
 
@@ -11,7 +11,7 @@ namespace {
 
 using net::PeerAddress;
 using Peers = std::vector<PeerAddress>;
-using Targets = std::vector<net::PeerTarget>;
+using Targets = std::vector<PeerTarget>;
 
 constexpr NodeId kSelf{1};
 

@@ -1,4 +1,4 @@
-#include "net/peer_link.h"
+#include "server/peers/link.h"
 
 #include <grpcpp/channel.h>
 #include <grpcpp/client_context.h>
@@ -9,7 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 
-namespace lockstep::net {
+namespace lockstep::server {
 namespace {
 
 int ToMilliseconds(Duration duration) {
@@ -61,7 +61,7 @@ class PeerLink::Stream final : public grpc::ClientBidiReactor<v1::PeerBatch, v1:
       : link_(std::move(link)), stub_(stub) {
     // It fails at once where nobody answers: perhaps the peer is at another address.
     if (!link_->options_.self.address.empty()) {
-      Introduce(link_->options_.cluster, link_->options_.self, context_);
+      net::Introduce(link_->options_.cluster, link_->options_.self, context_);
     }
   }
 
@@ -76,7 +76,7 @@ class PeerLink::Stream final : public grpc::ClientBidiReactor<v1::PeerBatch, v1:
   void Write(const std::vector<raft::Message>& messages) {
     batch_ = v1::PeerBatch();  // a cleared one would hold on to a snapshot's memory
     for (const raft::Message& message : messages) {
-      batch_.add_messages(EncodeMessage(message));
+      batch_.add_messages(net::EncodeMessage(message));
     }
     StartWrite(&batch_);
   }
@@ -85,7 +85,7 @@ class PeerLink::Stream final : public grpc::ClientBidiReactor<v1::PeerBatch, v1:
 
   void OnReadInitialMetadataDone(bool ok) override {
     if (ok) {
-      link_->Accepted(AnswererOf(context_));
+      link_->Accepted(net::AnswererOf(context_));
     }
   }
 
@@ -165,7 +165,7 @@ bool PeerLink::Retarget(const PeerTarget& target) {
   return true;
 }
 
-std::string PeerLink::StrangerIn(const std::optional<Answerer>& answerer) const {
+std::string PeerLink::StrangerIn(const std::optional<net::Answerer>& answerer) const {
   if (!answerer || options_.cluster == ClusterId()) {
     return "";
   }
@@ -205,7 +205,7 @@ void PeerLink::Pump() {
   stream->Write(messages);
 }
 
-void PeerLink::Accepted(const std::optional<Answerer>& answerer) {
+void PeerLink::Accepted(const std::optional<net::Answerer>& answerer) {
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (stopped_ || read_ended_) {
@@ -331,4 +331,4 @@ bool PeerLink::WaitUntilStopped(std::chrono::steady_clock::time_point deadline) 
                            [this] { return stopped_ && stream_ == nullptr && !ending_; });
 }
 
-}  // namespace lockstep::net
+}  // namespace lockstep::server

@@ -1,12 +1,12 @@
 // The receiving half of a node's connections to its peers: decodes and checks what arrives and
-// hands it on. The sending half is net/peer_transport.h.
+// hands it on. The sending half is server/peers/transport.h.
 //
 // A message that is mangled, of another cluster or for another node is counted and dropped; the
 // messages around it and the stream live on. A stream whose batches cannot be read ends with
 // INVALID_ARGUMENT. Nothing that arrives can do more than that.
 
-#ifndef LOCKSTEP_SERVER_PEER_SERVICE_H_
-#define LOCKSTEP_SERVER_PEER_SERVICE_H_
+#ifndef LOCKSTEP_SERVER_PEERS_SERVICE_H_
+#define LOCKSTEP_SERVER_PEERS_SERVICE_H_
 
 #include <atomic>
 #include <cstdint>
@@ -89,4 +89,4 @@ rpc::PortOptions PeerPortOptions(Duration election_timeout);
 
 }  // namespace lockstep::server
 
-#endif  // LOCKSTEP_SERVER_PEER_SERVICE_H_
+#endif  // LOCKSTEP_SERVER_PEERS_SERVICE_H_

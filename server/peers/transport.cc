@@ -1,4 +1,4 @@
-#include "net/peer_transport.h"
+#include "server/peers/transport.h"
 
 #include <algorithm>
 #include <chrono>
@@ -8,15 +8,15 @@
 #include <utility>
 
 #include "core/assert.h"
-#include "net/peer_link.h"
+#include "server/peers/link.h"
 
-namespace lockstep::net {
+namespace lockstep::server {
 namespace {
 
 // What gRPC needs to end a cancelled stream is far less; a hang is worse than a leak.
 constexpr std::chrono::seconds kShutdownWait(5);
 
-Outbox::Limits InSequence(Outbox::Limits limits) {
+net::Outbox::Limits InSequence(net::Outbox::Limits limits) {
   limits.in_sequence = true;
   return limits;
 }
@@ -86,7 +86,7 @@ class PeerTransport::Impl {
       if (peer == nullptr) {
         continue;
       }
-      PeerLink* const link = (GoesInSequence(message) ? peer->sequence : peer->messages).get();
+      PeerLink* const link = (net::GoesInSequence(message) ? peer->sequence : peer->messages).get();
       link->Queue(std::move(message));
       if (std::find(links.begin(), links.end(), link) == links.end()) {
         links.push_back(link);
@@ -212,4 +212,4 @@ std::vector<PeerLinkStats> PeerTransport::Stats() const { return impl_->Stats();
 
 void PeerTransport::Shutdown() { impl_->Shutdown(); }
 
-}  // namespace lockstep::net
+}  // namespace lockstep::server
