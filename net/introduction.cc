@@ -23,9 +23,8 @@ std::optional<std::uint64_t> TakeNumber(std::string_view* text) {
 
 }  // namespace
 
-void Introduce(ClusterId cluster, const PeerAddress& self, grpc::ClientContext& context) {
-  context.AddMetadata(kIntroductionKey,
-                      absl::StrCat(cluster.value, " ", self.id.value, " ", self.address));
+std::string DescribeSender(ClusterId cluster, const PeerAddress& self) {
+  return absl::StrCat(cluster.value, " ", self.id.value, " ", self.address);
 }
 
 std::optional<PeerAddress> ParseIntroduction(std::string_view text, ClusterId cluster) {
@@ -47,13 +46,7 @@ std::string DescribeAnswerer(const Answerer& self) {
       self.incarnation == Incarnation() ? "" : absl::StrCat(self.incarnation.value, " "), ".");
 }
 
-std::optional<Answerer> AnswererOf(const grpc::ClientContext& context) {
-  const auto& metadata = context.GetServerInitialMetadata();
-  const auto found = metadata.find(kAnswerKey);
-  if (found == metadata.end()) {
-    return std::nullopt;
-  }
-  std::string_view text(found->second.data(), found->second.size());
+std::optional<Answerer> ParseAnswerer(std::string_view text) {
   const std::optional<std::uint64_t> cluster = TakeNumber(&text);
   const std::optional<std::uint64_t> id = TakeNumber(&text);
   if (!cluster || !id) {

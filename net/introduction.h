@@ -5,8 +5,6 @@
 #ifndef LOCKSTEP_NET_INTRODUCTION_H_
 #define LOCKSTEP_NET_INTRODUCTION_H_
 
-#include <grpcpp/client_context.h>
-
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,13 +15,13 @@ namespace lockstep::net {
 
 struct PeerAddress {
   NodeId id;
-  std::string address;  // "host:port", or any other target that gRPC knows
+  std::string address;  // "host:port"
 
   friend bool operator==(const PeerAddress&, const PeerAddress&) = default;
 };
 
-// REQUIRES: the call has not begun.
-void Introduce(ClusterId cluster, const PeerAddress& self, grpc::ClientContext& context);
+// As the header of the stream.
+std::string DescribeSender(ClusterId cluster, const PeerAddress& self);
 
 // The headers of a stream: the one that its sender says it with, and the one of the answer.
 inline constexpr char kIntroductionKey[] = "lockstep-peer";
@@ -46,8 +44,7 @@ struct Answerer {
 std::string DescribeAnswerer(const Answerer& self);
 
 // What was said; nullopt if it was nothing, or nothing readable.
-// REQUIRES: the initial metadata has arrived.
-std::optional<Answerer> AnswererOf(const grpc::ClientContext& context);
+std::optional<Answerer> ParseAnswerer(std::string_view header);
 
 }  // namespace lockstep::net
 

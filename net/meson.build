@@ -21,12 +21,15 @@ if with_grpc
   grpcpp_dep = dependency('grpc++')
   cares_dep = dependency('libcares')
 
-  service_headers = [peer_grpc_pb[1], service_pb[1][1], service_pb[1][3], service_pb[2][1],
-    service_pb[2][3], service_pb[3][1], service_pb[3][3]]
+  service_headers = []
+  service_sources = []
+  foreach generated : service_pb
+    service_sources += [generated[0], generated[2]]
+    service_headers += [generated[1], generated[3]]
+  endforeach
   if grouped
-    service_pb = [custom_target('service_groups', kwargs : few_in_groups,
-      input : [peer_grpc_pb[0], service_pb[1][0], service_pb[1][2], service_pb[2][0], service_pb[2][2],
-        service_pb[3][0], service_pb[3][2]]), service_headers]
+    service_pb = [custom_target('service_groups', kwargs : few_in_groups, input : service_sources),
+      service_headers]
   endif
   net_proto_lib = static_library('net_proto', service_pb, peer_pb[1],
     include_directories : root_inc, dependencies : [grpcpp_dep, protobuf_dep],

@@ -71,6 +71,11 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
       return loaded.status();
     }
     certificates->peers_.tls = *std::move(loaded);
+    auto client = rpc::TlsClient::Load(FilesToPeers(settings));
+    if (!client.ok()) {
+      return client.status();
+    }
+    certificates->to_peers_ = *std::move(client);
   }
   return certificates;
 }

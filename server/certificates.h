@@ -31,6 +31,9 @@ class Certificates {
   // Makes the ports speak TLS, if the settings say so. The certificates must outlive them.
   void Secure(rpc::PortOptions* clients, rpc::PortOptions* peers);
 
+  // For the connections that this node opens to its peers; null if they are in the clear.
+  std::shared_ptr<const rpc::TlsClient> to_peers() const { return to_peers_; }
+
   // To be called now and then, by one thread.
   void Look();
 
@@ -47,6 +50,7 @@ class Certificates {
   NodeLog& log_;
   Port clients_{.setting = "cert-file", .tls = nullptr};
   Port peers_{.setting = "peer-cert-file", .tls = nullptr};
+  std::shared_ptr<const rpc::TlsClient> to_peers_;
   std::chrono::steady_clock::time_point next_;
 };
 

@@ -27,7 +27,7 @@ if with_grpc
     'etcd_metrics.cc', 'exit_codes.cc',
     'health_pages.cc', 'http_server.cc', 'kv_service.cc', 'line_writer.cc', 'listener.cc',
     'log.cc', 'metrics.cc', 'monitor.cc', 'node.cc', 'notify.cc', 'observer.cc', 'peers/directory.cc', 'peers/link.cc',
-    'peers/service.cc', 'peers/transport.cc', 'port_watch.cc', 'process_stats.cc', 'read_file.cc', 'repeated.cc', 'text.cc', 'trouble.cc',
+    'peers/service.cc', 'peers/stream.cc', 'peers/transport.cc', 'port_watch.cc', 'process_stats.cc', 'read_file.cc', 'repeated.cc', 'text.cc', 'trouble.cc',
     'version.cc', 'joining/folder.cc',
     'joining/form.cc', 'joining/forming.cc', 'joining/forming_service.cc', 'joining/join.cc',
     'joining/member_file.cc', 'joining/place.cc', 'joining/recover.cc', 'joining/repair.cc', 'joining/sealed_text.cc',

@@ -47,7 +47,6 @@ void Monitor::Look() {
 }
 
 void Monitor::LookAtLinks() {
-  transport_->Tidy();
   const auto now = std::chrono::steady_clock::now();
   for (const PeerLinkStats& link : transport_->Stats()) {
     const Field peer("peer", link.peer);

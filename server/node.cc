@@ -90,9 +90,7 @@ class TransportSender final : public PeerSender {
   TransportSender(PeerTransport* transport, PeerDirectory* directory, Metrics* metrics,
                   MemberFileKeeper* keeper)
       : transport_(*transport), directory_(*directory), metrics_(*metrics), keeper_(*keeper) {}
-  void Send(std::vector<raft::Message> messages) override {
-    transport_.SendAll(std::move(messages));
-  }
+  void Send(std::vector<raft::Message> messages) override { transport_.Send(std::move(messages)); }
   void SetMembership(const raft::Membership& membership) override {
     directory_.SetMembership(membership);
     keeper_.Keep(membership);
@@ -387,7 +385,7 @@ class Node::Impl {
     PeerTransportOptions options;
     // Each request that is forwarded is a message, and so is the answer to it.
     options.outbox.messages_max += settings_.core.limits.pending_requests_max;
-    options.credentials = net::MakeCredentials(FilesToPeers(settings_));
+    options.tls = certificates_->to_peers();
     options.cluster = settings_.cluster_id();
     options.self = {settings_.node_id, settings_.advertised_peer_address().ToString()};
     options.election_timeout = settings_.replica().raft.election_timeout;

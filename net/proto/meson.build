@@ -13,11 +13,12 @@ if with_grpc
   grpc_args = ['--grpc_out=' + proto_build,
     '--plugin=protoc-gen-grpc=' + grpc_cpp_plugin.full_path()]
 
+  # For tests, in which gRPC's library stands for a member of an earlier release.
   peer_grpc_pb = custom_target('peer_grpc_pb', input : 'peer.proto',
     output : ['peer.grpc.pb.cc', 'peer.grpc.pb.h'], depfile : 'peer.grpc.pb.d',
     command : [protoc, '--proto_path=' + proto_root, '--dependency_out=@DEPFILE@', grpc_args,
       'net/proto/peer.proto'])
-  service_pb = [peer_grpc_pb]
+  service_pb = []
   foreach base : ['kv', 'cluster', 'forming']
     # What a client speaks is installed with the library.
     is_public = base != 'forming'

@@ -1,157 +1,48 @@
 #include "server/peers/link.h"
 
-#include <grpcpp/channel.h>
-#include <grpcpp/client_context.h>
-#include <grpcpp/create_channel.h>
+#include <pthread.h>
 
-#include <limits>
-#include <variant>
+#include <algorithm>
+#include <random>
+#include <thread>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "net/codec.h"
 
 namespace lockstep::server {
 namespace {
 
-int ToMilliseconds(Duration duration) {
-  return static_cast<int>(std::clamp<std::int64_t>(duration.ns / Milliseconds(1).ns, 1,
-                                                   std::numeric_limits<int>::max()));
-}
+// More is worth waking the link's thread for: who brings it has the core to run.
+constexpr std::uint64_t kBytesWrittenByBringerMax = 256 << 10;
 
-// gRPC says the cause last, after all that it was the cause of.
-std::string Why(const grpc::Status& status) {
-  const std::string& text = status.error_message();
-  const std::size_t colon = text.rfind(": ");
-  return colon == std::string::npos ? text : text.substr(colon + 2);
-}
+// In election timeouts. A ping waits behind what is large, and a connection that carries all it can
+// is not dead. If the peer is, the stream of messages notices it for both.
+constexpr std::int64_t kPatienceInSequence = 10;
 
-std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address, PeerLoad load,
-                                           const PeerTransportOptions& options) {
-  grpc::ChannelArguments arguments;
-  arguments.SetMaxSendMessageSize(-1);
-  // Without keepalive, a partition shows only when TCP gives up, many seconds later. A ping waits
-  // behind what is large: a connection that carries all it can is not dead. If the peer is, the
-  // stream of messages notices it for both.
-  const std::int64_t patience = load == PeerLoad::kSequence ? 10 : 1;
-  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, ToMilliseconds(options.election_timeout));
-  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS,
-                   ToMilliseconds(options.election_timeout * patience));
-  arguments.SetInt(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
-  arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
-  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, ToMilliseconds(options.backoff_min));
-  // Also how long one attempt to connect may take.
-  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, ToMilliseconds(options.backoff_max));
-  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, ToMilliseconds(options.backoff_max));
-  // A node that comes back under another address should not be missed for half a minute.
-  arguments.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, 1000);
-  // A proxy in the environment is for the web, not for members of a cluster.
-  arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-  // Connections are not shared with other transports of this process.
-  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-  return grpc::CreateCustomChannel(
-      address,
-      options.credentials != nullptr ? options.credentials : grpc::InsecureChannelCredentials(),
-      arguments);
+std::optional<std::size_t> TurnOf(const std::string& address, const PeerTarget& target) {
+  const auto found = std::find(target.addresses.begin(), target.addresses.end(), address);
+  return found == target.addresses.end()
+             ? std::nullopt
+             : std::optional(static_cast<std::size_t>(found - target.addresses.begin()));
 }
 
 }  // namespace
 
-class PeerLink::Stream final : public grpc::ClientBidiReactor<v1::PeerBatch, v1::PeerNotice> {
- public:
-  Stream(std::shared_ptr<PeerLink> link, v1::Peer::Stub* stub)
-      : link_(std::move(link)), stub_(stub) {
-    // It fails at once where nobody answers: perhaps the peer is at another address.
-    if (!link_->options_.self.address.empty()) {
-      net::Introduce(link_->options_.cluster, link_->options_.self, context_);
-    }
-  }
-
-  void Start() {
-    stub_->async()->Exchange(&context_, this);
-    AddHold();
-    StartRead(&notice_);
-    StartCall();
-  }
-
-  // REQUIRES: PeerLink::writing_ was set for this call.
-  void Write(const std::vector<raft::Message>& messages) {
-    batch_ = v1::PeerBatch();  // a cleared one would hold on to a snapshot's memory
-    for (const raft::Message& message : messages) {
-      batch_.add_messages(net::EncodeMessage(message));
-    }
-    StartWrite(&batch_);
-  }
-
-  void Cancel() { context_.TryCancel(); }
-
-  void OnReadInitialMetadataDone(bool ok) override {
-    if (ok) {
-      link_->Accepted(net::AnswererOf(context_));
-    }
-  }
-
-  void OnReadDone(bool ok) override {
-    if (ok) {
-      StartRead(&notice_);
-      return;
-    }
-    Cancel();  // whatever write is in flight ends
-    if (link_->ReadEnded()) {
-      RemoveHold();
-    }
-  }
-
-  void OnWriteDone(bool ok) override {
-    const auto messages = static_cast<std::uint64_t>(batch_.messages_size());
-    if (!ok) {
-      Cancel();  // the read ends
-    }
-    if (link_->WriteEnded(ok, messages)) {
-      RemoveHold();
-    } else if (ok) {
-      link_->Pump();
-      if (link_->outbox_.NoticedLoss()) {
-        link_->TellLoss();
-      }
-    }
-  }
-
-  void OnDone(const grpc::Status& status) override {
-    const std::shared_ptr<PeerLink> link = link_;
-    const std::string why = Why(status);
-    link->Ending();
-    delete this;  // with the context, which holds the channel: invariant (5)
-    link->Ended(why);
-  }
-
- private:
-  const std::shared_ptr<PeerLink> link_;
-  v1::Peer::Stub* const stub_;  // for as long as this stream lives
-  grpc::ClientContext context_;
-  v1::PeerBatch batch_;  // gRPC's while a write is in flight
-  v1::PeerNotice notice_;
-};
+PeerLink::PeerLink(PeerTarget target, PeerLoad load, const PeerTransportOptions& options,
+                   net::Outbox::Limits limits, std::shared_ptr<PeerLink> behind)
+    : peer_(target.id),
+      load_(load),
+      options_(options),
+      behind_(std::move(behind)),
+      outbox_(limits),
+      target_(std::move(target)),
+      address_(target_.addresses.front()),
+      backoff_(options.backoff_min),
+      random_(std::random_device()()) {}
 
 void PeerLink::Open() {
-  Stream* stream = nullptr;
-  {
-    std::unique_ptr<v1::Peer::Stub> last;  // freed without the mutex
-    const std::lock_guard<std::mutex> lock(mutex_);
-    alarm_.reset();  // it has fired, and holds this link
-    if (stopped_) {
-      return;
-    }
-    address_ = target_.addresses[turn_];
-    last = std::exchange(stub_, v1::Peer::NewStub(MakeChannel(address_, load_, options_)));
-    stream = new Stream(shared_from_this(), stub_.get());
-    stream_ = stream;
-    accepted_ = false;
-    stranger_.clear();
-    ready_ = false;
-    writing_ = false;
-    read_ended_ = false;
-  }
-  // A Stop() from here on cancels the context, which ends the call as soon as it has begun.
-  stream->Start();
+  std::thread([link = shared_from_this()] { link->Run(); }).detach();
 }
 
 bool PeerLink::Retarget(const PeerTarget& target) {
@@ -181,117 +72,153 @@ std::string PeerLink::StrangerIn(const std::optional<net::Answerer>& answerer) c
   return other_files ? "a node with this number and the files of another one answers there" : "";
 }
 
-void PeerLink::Pump() {
-  std::vector<raft::Message> messages;
-  Stream* stream = nullptr;
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    if (!ready_ || writing_) {
-      return;
-    }
-    if (!stranger_.empty() && HasOtherAddresses() &&
-        std::chrono::steady_clock::now() >=
-            accepted_at_ + std::chrono::nanoseconds(options_.election_timeout.ns)) {
-      stream_->Cancel();
-      return;
-    }
-    messages = outbox_.TakeBatch();
-    if (messages.empty()) {
-      return;
-    }
-    writing_ = true;
-    stream = stream_;
+void PeerLink::Queue(raft::Message message) {
+  const std::uint64_t bytes = net::EncodedBytesBound(message);
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (bytes > net::kPeerMessageBytesMax || stopped_) {
+    outbox_.CountDropped(1);
+    return;
   }
-  stream->Write(messages);
+  outbox_.Push(std::move(message), bytes);
 }
 
-void PeerLink::Accepted(const std::optional<net::Answerer>& answerer) {
+void PeerLink::Pump() {
+  const std::unique_lock<std::mutex> writing(writing_, std::try_to_lock);
+  PeerStream* stream = nullptr;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (stopped_ || read_ended_) {
+    if (!ready_) {
       return;
     }
-    if (!TurnOf(address_, target_)) {
-      stream_->Cancel();  // the address was taken away meanwhile
+    if (!writing || outbox_.stats().queued_bytes > kBytesWrittenByBringerMax) {
+      stream_->Wake();
       return;
     }
-    stranger_ = StrangerIn(answerer);
-    if (!stranger_.empty()) {
-      error_ = stranger_;
-      if (HasOtherAddresses() && (answerer->cluster != options_.cluster || answerer->id != peer_)) {
-        stream_->Cancel();
-        return;
-      }
-      // One that has the peer's number must be told what it is: it stays for an election timeout.
-      // Without another address this is the best there is, and the stranger refuses by itself.
-    } else {
-      backoff_ = options_.backoff_min;
-    }
-    accepted_at_ = std::chrono::steady_clock::now();
-    ready_ = true;
-    accepted_ = true;
-    ++streams_opened_;
-    outbox_.KeepNewest(load_ == PeerLoad::kMessages ? options_.kept_while_down : 1);
+    stream = stream_;
   }
-  Pump();
+  if (stream->takes_more() && (WriteBatch(*stream) || !stream->takes_more())) {
+    stream->Wake();
+  }
+}
+
+bool PeerLink::WriteBatch(PeerStream& stream) {
+  if (!stream.takes_more()) {
+    return false;
+  }
+  const std::vector<raft::Message> messages = outbox_.TakeBatch();
+  if (!messages.empty()) {
+    stream.Write(messages);
+  }
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (!stream.failure().empty()) {
+    outbox_.CountDropped(messages.size());
+    return false;
+  }
+  sent_messages_ += messages.size();
+  sent_batches_ += messages.empty() ? 0 : 1;
   if (outbox_.NoticedLoss()) {
     TellLoss();
   }
+  return stream.takes_more() && outbox_.stats().queued_messages > 0;
+}
+
+void PeerLink::Run() {
+  pthread_setname_np(pthread_self(), "peer-link");
+  std::unique_lock<std::mutex> lock(mutex_);
+  while (!stopped_) {
+    const std::string address = address_ = target_.addresses[turn_];
+    accepted_ = false;
+    stranger_.clear();
+    lock.unlock();
+    const std::string why = Serve(address);
+    lock.lock();
+    changed_.wait_for(lock, std::chrono::nanoseconds(Ended(why).ns), [this] { return stopped_; });
+  }
+  done_ = true;
+  changed_.notify_all();
+}
+
+std::string PeerLink::Serve(const std::string& address) {
+  const std::int64_t patience = load_ == PeerLoad::kSequence ? kPatienceInSequence : 1;
+  PeerStream stream(address, options_, options_.election_timeout * patience);
+  std::unique_lock<std::mutex> writing(writing_);
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    stream_ = &stream;
+  }
+  while (stream.failure().empty() && GoesOn(stream)) {
+    if (WriteBatch(stream)) {
+      stream.Wake();
+    }
+    stream.Tend(writing);
+  }
+  const std::lock_guard<std::mutex> lock(mutex_);
+  stream_ = nullptr;
+  ready_ = false;
+  return stream.failure().empty() ? "the connection was given up" : stream.failure();
+}
+
+bool PeerLink::GoesOn(const PeerStream& stream) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (stopped_) {
+    return false;
+  }
+  if (!accepted_) {
+    return !stream.accepted() || Accept(stream.answerer());
+  }
+  const bool leaves_stranger =
+      !stranger_.empty() && HasOtherAddresses() &&
+      Clock::now() >= accepted_at_ + std::chrono::nanoseconds(options_.election_timeout.ns);
+  return ready_ && !leaves_stranger;
+}
+
+bool PeerLink::Accept(const std::optional<net::Answerer>& answerer) {
+  if (!TurnOf(address_, target_)) {
+    return false;  // the address was taken away meanwhile
+  }
+  stranger_ = StrangerIn(answerer);
+  if (!stranger_.empty()) {
+    error_ = stranger_;
+    if (HasOtherAddresses() && (answerer->cluster != options_.cluster || answerer->id != peer_)) {
+      return false;
+    }
+    // One that has the peer's number must be told what it is: it stays for an election timeout.
+    // Without another address this is the best there is, and the stranger refuses by itself.
+  } else {
+    backoff_ = options_.backoff_min;
+  }
+  accepted_at_ = Clock::now();
+  ready_ = true;
+  accepted_ = true;
+  ++streams_opened_;
+  outbox_.KeepNewest(load_ == PeerLoad::kMessages ? options_.kept_while_down : 1);
+  return true;
 }
 
 void PeerLink::Reconnect() {
   const std::lock_guard<std::mutex> lock(mutex_);
-  if (stream_ != nullptr && ready_) {
-    stream_->Cancel();
+  if (std::exchange(ready_, false)) {
+    stream_->Wake();
   }
 }
 
-bool PeerLink::WriteEnded(bool ok, std::uint64_t messages) {
-  const std::lock_guard<std::mutex> lock(mutex_);
-  writing_ = false;
-  if (ok) {
-    sent_messages_ += messages;
-    ++sent_batches_;
-  } else {
-    ready_ = false;
-    outbox_.CountDropped(messages);
+void PeerLink::TellLoss() const {
+  if (options_.on_lost && !stopped_) {
+    options_.on_lost(peer_);
   }
-  return read_ended_;
 }
 
-bool PeerLink::ReadEnded() {
-  const std::lock_guard<std::mutex> lock(mutex_);
-  read_ended_ = true;
-  ready_ = false;
-  return !writing_;
-}
-
-void PeerLink::Ending() {
-  const std::lock_guard<std::mutex> lock(mutex_);
-  stream_ = nullptr;
-  ending_ = true;
-  ready_ = false;
-}
-
-void PeerLink::Ended(const std::string& why) {
-  bool broke = false;
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    broke = accepted_ && !stopped_;
+Duration PeerLink::Ended(const std::string& why) {
+  if (stopped_) {
+    return {};
   }
-  if (broke && behind_ != nullptr) {
+  if (accepted_ && behind_ != nullptr) {
     behind_->Reconnect();
   }
-  if (broke && load_ == PeerLoad::kSequence) {
+  if (accepted_ && load_ == PeerLoad::kSequence) {
     outbox_.KeepNewest(0);  // what follows a hole
     static_cast<void>(outbox_.NoticedLoss());
     TellLoss();
-  }
-  const std::lock_guard<std::mutex> lock(mutex_);
-  ending_ = false;
-  if (stopped_) {
-    ended_.notify_all();
-    return;
   }
   if (stranger_.empty()) {
     error_ = why;
@@ -305,30 +232,30 @@ void PeerLink::Ended(const std::string& why) {
   if (turn_ == 0 || accepted_) {
     backoff_ = std::min(backoff_ * 2, options_.backoff_max);
   }
-  const std::int64_t less = random_.Between(0, backoff.ns / 2);
-  const auto wait = std::chrono::nanoseconds(backoff.ns - less);
-  alarm_ = std::make_unique<grpc::Alarm>();
-  alarm_->Set(std::chrono::system_clock::now() + wait,
-              [link = shared_from_this()](bool /*ok*/) { link->Open(); });
+  return {backoff.ns - random_.Between(0, backoff.ns / 2)};
 }
 
 void PeerLink::Stop() {
-  std::unique_ptr<grpc::Alarm> alarm;  // ends, and so calls Open(), without the mutex
   const std::lock_guard<std::mutex> lock(mutex_);
   stopped_ = true;
   ready_ = false;
   outbox_.KeepNewest(0);
-  alarm = std::move(alarm_);
   if (stream_ != nullptr) {
-    stream_->Cancel();
+    stream_->Wake();
   }
+  changed_.notify_all();
 }
 
-bool PeerLink::WaitUntilStopped(std::chrono::steady_clock::time_point deadline) {
+void PeerLink::WaitUntilStopped(Clock::time_point deadline) {
   std::unique_lock<std::mutex> lock(mutex_);
-  // Not before Stop(): an alarm may be about to open a stream, which needs the stub.
-  return ended_.wait_until(lock, deadline,
-                           [this] { return stopped_ && stream_ == nullptr && !ending_; });
+  changed_.wait_until(lock, deadline, [this] { return done_; });
+}
+
+PeerLink::Stats PeerLink::stats() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return {address_,      target_.addresses, ready_ && stranger_.empty(),
+          error_,        outbox_.stats(),   sent_messages_,
+          sent_batches_, streams_opened_};
 }
 
 }  // namespace lockstep::server

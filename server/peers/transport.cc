@@ -2,19 +2,19 @@
 
 #include <algorithm>
 #include <chrono>
-#include <iterator>
 #include <mutex>
 #include <span>
 #include <utility>
 
 #include "core/assert.h"
+#include "net/codec.h"
 #include "server/peers/link.h"
 
 namespace lockstep::server {
 namespace {
 
-// What gRPC needs to end a cancelled stream is far less; a hang is worse than a leak.
-constexpr std::chrono::seconds kShutdownWait(5);
+// A link that takes longer is still connecting, and ends by itself.
+constexpr std::chrono::milliseconds kShutdownWait(200);
 
 net::Outbox::Limits InSequence(net::Outbox::Limits limits) {
   limits.in_sequence = true;
@@ -23,7 +23,6 @@ net::Outbox::Limits InSequence(net::Outbox::Limits limits) {
 
 }  // namespace
 
-// INVARIANT: a peer stays until both of its links have stopped.
 class PeerTransport::Impl {
  public:
   Impl(PeerTransportOptions options, const std::vector<PeerTarget>& peers)
@@ -35,7 +34,6 @@ class PeerTransport::Impl {
 
   void SetPeers(const std::vector<PeerTarget>& targets) {
     std::vector<std::shared_ptr<Peer>> added;
-    std::vector<std::shared_ptr<Peer>> removed;
     {
       const std::lock_guard<std::mutex> lock(mutex_);
       if (shut_down_) {
@@ -54,28 +52,14 @@ class PeerTransport::Impl {
       }
       for (const std::shared_ptr<Peer>& peer : peers_) {
         if (std::find(peers.begin(), peers.end(), peer) == peers.end()) {
-          removed.push_back(peer);
-          former_.push_back(peer);
+          peer->Stop();
         }
       }
       peers_ = std::move(peers);
     }
-    for (const std::shared_ptr<Peer>& peer : removed) {
-      peer->Stop();
-    }
     for (const std::shared_ptr<Peer>& peer : added) {
       peer->Open();
     }
-  }
-
-  void Tidy() {
-    std::vector<std::shared_ptr<Peer>> ended;  // freed without the mutex
-    const std::lock_guard<std::mutex> lock(mutex_);
-    const auto first = std::partition(former_.begin(), former_.end(), [](const auto& peer) {
-      return !peer->WaitUntilStopped(std::chrono::steady_clock::time_point());
-    });
-    ended.assign(std::make_move_iterator(first), std::make_move_iterator(former_.end()));
-    former_.erase(first, former_.end());
   }
 
   void Send(std::span<raft::Message> messages) {
@@ -127,16 +111,14 @@ class PeerTransport::Impl {
       const std::lock_guard<std::mutex> lock(mutex_);
       shut_down_ = true;
       all = peers_;
-      all.insert(all.end(), former_.begin(), former_.end());
     }
     for (const std::shared_ptr<Peer>& peer : all) {
       peer->Stop();
     }
     const auto deadline = std::chrono::steady_clock::now() + kShutdownWait;
     for (const std::shared_ptr<Peer>& peer : all) {
-      if (!peer->WaitUntilStopped(deadline)) {
-        new std::shared_ptr<Peer>(peer);  // leaked: what gRPC still uses must stay
-      }
+      peer->messages->WaitUntilStopped(deadline);
+      peer->sequence->WaitUntilStopped(deadline);
     }
   }
 
@@ -148,12 +130,6 @@ class PeerTransport::Impl {
                                               InSequence(options.outbox))),
           messages(std::make_shared<PeerLink>(target, PeerLoad::kMessages, options, options.outbox,
                                               sequence)) {}
-    ~Peer() {
-      messages->FreeChannel();
-      sequence->FreeChannel();
-    }
-    Peer(const Peer&) = delete;
-    Peer& operator=(const Peer&) = delete;
 
     void Open() const {
       messages->Open();
@@ -165,10 +141,6 @@ class PeerTransport::Impl {
     void Stop() const {
       messages->Stop();
       sequence->Stop();
-    }
-    [[nodiscard]] bool WaitUntilStopped(std::chrono::steady_clock::time_point deadline) const {
-      const bool messages_stopped = messages->WaitUntilStopped(deadline);
-      return sequence->WaitUntilStopped(deadline) && messages_stopped;
     }
 
     const NodeId id;
@@ -191,7 +163,6 @@ class PeerTransport::Impl {
   mutable std::mutex mutex_;
   // Guarded by mutex_:
   std::vector<std::shared_ptr<Peer>> peers_;
-  std::vector<std::shared_ptr<Peer>> former_;  // stopped; gRPC may still hold their streams
   bool shut_down_ = false;
 };
 
@@ -202,11 +173,7 @@ PeerTransport::~PeerTransport() { Shutdown(); }
 
 void PeerTransport::SetPeers(const std::vector<PeerTarget>& peers) { impl_->SetPeers(peers); }
 
-void PeerTransport::Tidy() { impl_->Tidy(); }
-
-void PeerTransport::Send(raft::Message message) { impl_->Send({&message, 1}); }
-
-void PeerTransport::SendAll(std::vector<raft::Message> messages) { impl_->Send(messages); }
+void PeerTransport::Send(std::vector<raft::Message> messages) { impl_->Send(messages); }
 
 std::vector<PeerLinkStats> PeerTransport::Stats() const { return impl_->Stats(); }
 

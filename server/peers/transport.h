@@ -24,9 +24,12 @@
 #include "core/types.h"
 #include "net/introduction.h"
 #include "net/outbox.h"
-#include "net/tls.h"
 
 namespace lockstep::server {
+
+namespace rpc {
+class TlsClient;
+}
 
 // A peer, and where it may be.
 struct PeerTarget {
@@ -38,8 +41,8 @@ struct PeerTarget {
 };
 
 struct PeerTransportOptions {
-  // Of all connections (net/tls.h); null: in the clear.
-  std::shared_ptr<grpc::ChannelCredentials> credentials;
+  // Of all connections (server/rpc/tls.h); null: in the clear. With it, the process must ignore SIGPIPE.
+  std::shared_ptr<const rpc::TlsClient> tls;
   // What each stream says of this node (net/introduction.h); an empty address: nothing.
   ClusterId cluster;
   net::PeerAddress self;
@@ -49,13 +52,13 @@ struct PeerTransportOptions {
   std::uint64_t kept_while_down = 64;
   // The wait before a broken stream is opened again: doubles from min to max, less a random part of
   // up to a half (never less than half of min); starts over once the peer has answered. Between the
-  // addresses of one peer it is min.
+  // addresses of one peer it is min. One attempt to connect may take max.
   Duration backoff_min = Milliseconds(100);
   Duration backoff_max = Milliseconds(500);
   // A peer that answers no ping for so long is cut off. Pings leave as often, when idle too.
   Duration election_timeout = Milliseconds(1000);
   // Appends or a snapshot to this peer were lost or dropped, and others may be sent. Called by
-  // gRPC's threads, several at once: it must be thread-safe and only enqueue. Not called any more
+  // any thread, also inside Send(): it must be thread-safe and only enqueue. Not called any more
   // once Shutdown() has returned.
   std::function<void(NodeId peer)> on_lost;
 };
@@ -93,23 +96,17 @@ class PeerTransport {
   // REQUIRES: no two peers have the same id.
   void SetPeers(const std::vector<PeerTarget>& peers);
 
-  // Frees what former peers held, once gRPC has let go of it. Thread-safe; to be called now and
-  // then. Not to be called by a gRPC callback.
-  void Tidy();
-
-  // Queues `message` for message.to. Never blocks. Drops (and counts) what is not within the
+  // Sends each message to message.to. Never blocks. Drops (and counts) what is not within the
   // limits, longer than kPeerMessageBytesMax, or after Shutdown(); ignores unknown peers. What goes
   // to one peer by the same stream arrives in order while that lasts.
-  // Thread-safe.
-  void Send(raft::Message message);
-  // The same for each. Those for one stream leave together.
-  void SendAll(std::vector<raft::Message> messages);
+  // Those for one stream leave together. Thread-safe.
+  void Send(std::vector<raft::Message> messages);
 
   // In the order of the last SetPeers(), or the constructor's. Thread-safe.
   std::vector<PeerLinkStats> Stats() const;
 
-  // Ends all streams and waits until gRPC has let go of them, at most a few seconds. What is queued
-  // is dropped. Thread-safe; later calls do nothing. Not to be called by a gRPC callback.
+  // Ends all streams, within a fraction of a second. What is queued is dropped. Thread-safe; later
+  // calls do nothing.
   void Shutdown();
 
  private:

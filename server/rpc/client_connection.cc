@@ -16,6 +16,7 @@
 #include <cstring>
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 
 namespace lockstep::server::rpc {
@@ -24,6 +25,8 @@ namespace {
 constexpr std::int32_t kStreamWindow = 1 << 22;
 constexpr std::int32_t kConnectionWindow = 1 << 26;
 constexpr std::size_t kWriteSize = 1 << 17;
+// An open call keeps so much memory for its next request.
+constexpr std::size_t kRequestBytesKept = 4 << 20;
 
 std::string StatusName(int status) {
   static constexpr std::array<const char*, 17> kNames = {"OK",
@@ -167,10 +170,16 @@ struct ClientConnection::Callbacks {
                              void*) {
     ClientCall& call = *static_cast<ClientCall*>(source->ptr);
     const std::size_t size = std::min(length, call.request_.size() - call.sent_);
+    if (call.is_open_ && !call.has_unsent()) {
+      return NGHTTP2_ERR_DEFERRED;
+    }
     std::memcpy(buffer, call.request_.data() + call.sent_, size);
     call.sent_ += size;
-    if (call.sent_ == call.request_.size()) {
+    if (!call.has_unsent() && !call.is_open_) {
       *flags |= NGHTTP2_DATA_FLAG_EOF;
+    } else if (!call.has_unsent() && call.request_.capacity() > kRequestBytesKept) {
+      std::string().swap(call.request_);
+      call.sent_ = 0;
     }
     return static_cast<ssize_t>(size);
   }
@@ -195,6 +204,8 @@ struct ClientConnection::Callbacks {
       call->error_ = PercentDecoded(text);
     } else if (key == ":status" && text != "200") {
       call->http_status_ = text;
+    } else if (key == call->wanted_name_) {
+      call->wanted_value_ = text;
     }
     return 0;
   }
@@ -203,7 +214,7 @@ struct ClientConnection::Callbacks {
                     const std::uint8_t* data, std::size_t size, void*) {
     if (auto* const call =
             static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, stream));
-        call != nullptr) {
+        call != nullptr && !call->is_open_) {
       call->response_.append(reinterpret_cast<const char*>(data), size);
       if (call->heard_ != nullptr) {
         call->TellHeard();
@@ -212,8 +223,25 @@ struct ClientConnection::Callbacks {
     return 0;
   }
 
-  static int OnFrame(nghttp2_session*, const nghttp2_frame* frame, void* user) {
-    if (frame->hd.type == NGHTTP2_GOAWAY) {
+  // HTTP/2 keeps a stream until both have ended it; a call is over when the server has.
+  static void OnAnswer(nghttp2_session* session, const nghttp2_frame_hd& frame) {
+    auto* const call =
+        static_cast<ClientCall*>(nghttp2_session_get_stream_user_data(session, frame.stream_id));
+    if (call == nullptr || !call->is_open_) {
+      return;
+    }
+    call->accepted_ = (frame.flags & NGHTTP2_FLAG_END_STREAM) == 0 && call->http_status_.empty();
+    if (!call->accepted_) {
+      nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame.stream_id, NGHTTP2_NO_ERROR);
+    }
+  }
+
+  static int OnFrame(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
+    if (static_cast<ClientConnection*>(user)->has_open_call_) {
+      if (frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) {
+        OnAnswer(session, frame->hd);
+      }
+    } else if (frame->hd.type == NGHTTP2_GOAWAY) {
       const nghttp2_goaway& goaway = frame->goaway;
       const std::string text(reinterpret_cast<const char*>(goaway.opaque_data),
                              goaway.opaque_data_len);
@@ -251,6 +279,8 @@ struct ClientConnection::Callbacks {
           absl::StrCat("the server broke the call off (", nghttp2_http2_strerror(code), ")");
     } else if (call->grpc_status_ < 0) {
       call->error_ = "the answer has no status";
+    } else if (call->is_open_) {
+      call->error_ = "the server has ended the call";
     } else {
       const bool is_whole =
           call->heard_ != nullptr ? call->response_.empty() : IsOneMessage(call->response_);
@@ -280,7 +310,7 @@ absl::StatusOr<std::unique_ptr<ClientConnection>> ClientConnection::Open(const A
   Socket::Tls session = tls == nullptr ? nullptr : tls->Start(*fd, address.host);
   if (tls != nullptr && session == nullptr) {
     close(*fd);
-    return absl::UnavailableError(absl::StrCat(address.ToString(), ": no memory for TLS"));
+    return absl::UnavailableError(absl::StrCat(address.ToString(), ": TLS cannot begin"));
   }
   return std::unique_ptr<ClientConnection>(
       new ClientConnection(*fd, std::move(session), address, std::move(ended)));
@@ -309,10 +339,15 @@ void ClientConnection::Begin(std::string_view path, ClientCall* call) {
   call->http_status_.clear();
   call->grpc_status_ = -1;
   call->error_.clear();
-  const std::array<nghttp2_nv, 6> headers = {
+  call->accepted_ = false;
+  has_open_call_ = has_open_call_ || call->is_open_;
+  absl::InlinedVector<nghttp2_nv, 8> headers = {
       Header(":method", "POST"), Header(":scheme", socket_.is_tls() ? "https" : "http"),
       Header(":path", path),     Header(":authority", name_),
       Header("te", "trailers"),  Header("content-type", "application/grpc")};
+  for (const auto& [name, value] : call->headers_) {
+    headers.push_back(Header(name, value));
+  }
   nghttp2_data_provider body{};
   body.source.ptr = call;
   body.read_callback = &Callbacks::ReadRequest;
@@ -322,6 +357,15 @@ void ClientConnection::Begin(std::string_view path, ClientCall* call) {
     going_away_ = nghttp2_strerror(call->stream_);  // such as: there were a billion calls
   }
 }
+
+void ClientConnection::Send(const google::protobuf::MessageLite& request, ClientCall* call) {
+  call->SetRequest(request);
+  call->sent_ = 0;
+  // This fails, and is not needed, if nghttp2 has not asked for more since the last request.
+  nghttp2_session_resume_data(session_, call->stream_);
+}
+
+void ClientConnection::Ping() { nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr); }
 
 void ClientConnection::Cancel(ClientCall* call, const std::string& why) {
   call->grpc_status_ = -1;
@@ -338,12 +382,13 @@ absl::Status ClientConnection::Closed() const {
     return Lost("TLS: " + socket_.tls_error());
   }
   // A server that refuses a client's certificate may be gone before it has said so.
-  return Lost(SystemError(ECONNRESET) +
-              (socket_.is_tls() && !was_heard_ ? "; does it want a certificate (--cert)?" : ""));
+  return Lost(SystemError(ECONNRESET) + (socket_.is_tls() && received_bytes_ == 0
+                                             ? "; does it want a certificate, or another one?"
+                                             : ""));
 }
 
 absl::Status ClientConnection::Receive() {
-  static std::array<char, 1 << 18> buffer;
+  std::array<char, 1 << 18> buffer;
   absl::Status status;
   do {
     const ssize_t size = socket_.Read(buffer.data(), buffer.size());
@@ -356,7 +401,7 @@ absl::Status ClientConnection::Receive() {
 }
 
 absl::Status ClientConnection::Take(const char* bytes, std::size_t size) {
-  was_heard_ = true;
+  received_bytes_ += size;
   const ssize_t taken =
       nghttp2_session_mem_recv(session_, reinterpret_cast<const std::uint8_t*>(bytes), size);
   if (taken < 0) {

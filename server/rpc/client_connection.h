@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -24,6 +25,9 @@ struct nghttp2_session;
 
 namespace lockstep::server::rpc {
 
+// Headers of a call, by their names in lower case.
+using Metadata = std::map<std::string, std::string, std::less<>>;
+
 // A request and what became of it. It can be used again once it has ended.
 class ClientCall {
  public:
@@ -34,6 +38,21 @@ class ClientCall {
   // For methods that answer with any number of messages: `heard` gets each as it comes, and response()
   // has none. It must not begin or end calls.
   void Listen(std::function<void(std::string_view message)> heard) { heard_ = std::move(heard); }
+
+  // Makes it an open call: ClientConnection::Send() adds requests for as long as the server lets it
+  // last, and the server's messages are dropped. It begins with `headers`. Of the server's headers it
+  // keeps the one that is named `wanted`.
+  void KeepOpen(Metadata headers, std::string wanted) {
+    is_open_ = true;
+    headers_ = std::move(headers);
+    wanted_name_ = std::move(wanted);
+  }
+  // Whether the server has sent its headers without ending the call.
+  bool accepted() const { return accepted_; }
+  // Empty if the server has not sent it.
+  const std::string& wanted_header() const { return wanted_value_; }
+  // Whether requests wait for the next Flush(), or for the server to make room.
+  bool has_unsent() const { return sent_ < request_.size(); }
 
   // Why it failed, in words; empty if it was answered with status 0, and with one whole message unless
   // somebody listens.
@@ -48,6 +67,11 @@ class ClientCall {
   void TellHeard();
 
   std::function<void(std::string_view message)> heard_;
+  bool is_open_ = false;
+  bool accepted_ = false;
+  Metadata headers_;
+  std::string wanted_name_;
+  std::string wanted_value_;
   std::string request_;
   std::size_t sent_ = 0;
   std::int32_t stream_ = 0;
@@ -57,6 +81,7 @@ class ClientCall {
   std::string error_;
 };
 
+// Used by one thread at a time. The text of each error begins with the address and ": ".
 class ClientConnection {
  public:
   // Hears of each call that has ended. It may begin others, and must do nothing else with the
@@ -74,10 +99,18 @@ class ClientConnection {
 
   int fd() const { return socket_.descriptor(); }
   // Whether Flush() could not write all, so that it is to be called again once fd() takes more.
-  bool blocked() const { return !unsent_.empty(); }
+  // TLS may also wait for the server's part of the handshake, so Flush() follows each Receive().
+  bool blocked() const { return socket_.is_tls() ? socket_.waits_to_write() : !unsent_.empty(); }
+  // Of HTTP/2, since the start.
+  std::uint64_t received_bytes() const { return received_bytes_; }
 
   // Sends it with the next Flush(). `path` is the method's, and outlives the call, as `call` does.
   void Begin(std::string_view path, ClientCall* call);
+  // Sends one more request with the next Flush().
+  // REQUIRES: `call` is open, was begun and has not ended; !call->has_unsent().
+  void Send(const google::protobuf::MessageLite& request, ClientCall* call);
+  // Asks the server for a sign of life, with the next Flush().
+  void Ping();
   // Ends a call that was begun, with `why` as its error, with the next Flush().
   void Cancel(ClientCall* call, const std::string& why);
 
@@ -99,7 +132,8 @@ class ClientConnection {
   const std::string name_;
   const Ended ended_;
   nghttp2_session* session_ = nullptr;
-  bool was_heard_ = false;
+  std::uint64_t received_bytes_ = 0;
+  bool has_open_call_ = false;  // it goes on when the server takes no new calls
   std::string unsent_;
   std::string going_away_;  // why the connection takes no more calls, if it does not
 };

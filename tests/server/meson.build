@@ -28,7 +28,10 @@ if with_grpc
     dependencies : [ctl_dep, e2e_dep, gtest_main_dep])
   test('server', server_test, protocol : 'gtest', timeout : 120)
 
-  peers_test = executable('peers_test', files('peers/transport_test.cc'),
+  peer_stubs_lib = static_library('peer_stubs', peer_grpc_pb, peer_pb[1], include_directories : root_inc,
+    dependencies : grpcpp_dep, override_options : generated_options)
+  peers_test = executable('peers_test', files('../../server/bench/certificates.cc', 'peers/transport_test.cc'),
+    peer_grpc_pb[1], link_with : peer_stubs_lib,
     include_directories : root_inc, dependencies : [server_dep, gtest_main_dep])
   test('peers', peers_test, protocol : 'gtest', timeout : 120)
 

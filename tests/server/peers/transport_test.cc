@@ -2,13 +2,16 @@
 
 #include <grpcpp/create_channel.h>
 #include <grpcpp/generic/generic_stub.h>
+#include <grpcpp/server_builder.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <csignal>
 #include <cstdlib>
+#include <fstream>
 #include <functional>
 #include <future>
 #include <memory>
@@ -20,9 +23,12 @@
 
 #include "net/codec.h"
 #include "net/proto/peer.grpc.pb.h"
+#include "server/bench/certificates.h"
 #include "server/listener.h"
 #include "server/peers/service.h"
 #include "server/rpc/port.h"
+#include "server/rpc/tls.h"
+#include "tests/storage/temporary_folder.h"
 
 namespace lockstep::server {
 namespace {
@@ -102,7 +108,8 @@ class Inbox {
 class Receiver {
  public:
   explicit Receiver(Inbox* inbox, const std::string& address = "127.0.0.1:0",
-                    NodeId self = kReceiver, Incarnation incarnation = {})
+                    NodeId self = kReceiver, Incarnation incarnation = {},
+                    rpc::TlsServer* tls = nullptr)
       : service_(
             kCluster, self,
             [inbox](std::vector<raft::Message> messages) {
@@ -120,6 +127,10 @@ class Receiver {
     rpc::PortOptions options = PeerPortOptions(Milliseconds(1000));
     service_.AddTo(&options.methods);
     options.after_turn = [this] { service_.HandOn(); };
+    if (tls != nullptr) {
+      options.start_tls = [tls](int connection) { return tls->Start(connection); };
+      options.on_tls_error = [](const std::string&, const std::string&) {};
+    }
     port_ = std::make_unique<rpc::Port>(std::move(options));
     EXPECT_TRUE(listener_->Start(0, [this](int connection) { port_->Serve(connection); }).ok());
     address_ = listener_->address().ToString();
@@ -131,6 +142,18 @@ class Receiver {
     if (port_ != nullptr) {
       port_->Stop(Seconds(5));
     }
+  }
+
+  // The port reads nothing until the result is gone.
+  std::unique_ptr<std::promise<void>> Hang() {
+    auto over = std::make_unique<std::promise<void>>();
+    std::promise<void> hangs;
+    port_->Run([&hangs, until = over->get_future().share()] {
+      hangs.set_value();
+      until.wait();
+    });
+    hangs.get_future().wait();
+    return over;
   }
 
   bool started() const { return port_ != nullptr; }
@@ -183,8 +206,8 @@ TEST(PeerTransportTest, DeliversEveryMessageInOrderOnAHealthyLink) {
   PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
   ASSERT_TRUE(Connected(transport));
   constexpr std::uint64_t kCount = 3000;
-  for (std::uint64_t i = 0; i < kCount; ++i) {
-    transport.Send(Numbered(i));
+  for (std::uint64_t i = 0; i < kCount; i += 2) {
+    transport.Send({Numbered(i), Numbered(i + 1)});
   }
   ASSERT_TRUE(inbox.WaitForCount(kCount));
   const std::vector<raft::Message> messages = inbox.messages();
@@ -196,15 +219,15 @@ TEST(PeerTransportTest, DeliversEveryMessageInOrderOnAHealthyLink) {
   const PeerLinkStats stats = transport.Stats().front();
   EXPECT_EQ(stats.dropped_messages, 0u);
   EXPECT_EQ(stats.queued_messages, 0u);
-  EXPECT_LT(stats.sent_batches, kCount) << "what waits behind a write leaves in one batch";
+  EXPECT_LT(stats.sent_batches, kCount) << "what is sent together leaves in one batch";
 }
 
 TEST(PeerTransportTest, MessagesOfTheFirstMomentsWaitForTheConnection) {
   Inbox inbox;
   const Receiver receiver(&inbox);
   PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
-  transport.Send(Numbered(1));
-  transport.Send(Numbered(2));
+  transport.Send({Numbered(1)});
+  transport.Send({Numbered(2)});
   ASSERT_TRUE(inbox.WaitForCount(2));
   EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{Numbered(1), Numbered(2)}));
 }
@@ -229,12 +252,11 @@ TEST(PeerTransportTest, SurvivesTheRestartOfAPeerAndReconnectsWithinItsBackoff) 
     const auto start = std::chrono::steady_clock::now();
     ASSERT_TRUE(Connected(transport));
     const auto took = std::chrono::steady_clock::now() - start;
-    // The stream's own back-off and that of gRPC's channel, each with a fifth to spare, and a busy
-    // machine.
+    // The back-off and an attempt to connect, each with a fifth to spare, and a busy machine.
     EXPECT_LT(took, std::chrono::nanoseconds(options.backoff_max.ns * 12 / 5) + milliseconds(500));
     EXPECT_TRUE(
         Eventually([&] { return transport.Stats().front().streams_opened == 2 * restart + 2; }));
-    transport.Send(Numbered(restart));
+    transport.Send({Numbered(restart)});
     EXPECT_TRUE(inbox.WaitFor([restart](const std::vector<raft::Message>& messages) {
       return !messages.empty() && NumberOf(messages.back()) == restart;
     }));
@@ -263,7 +285,7 @@ TEST(PeerTransportTest, APeerThatIsAwayCostsABoundedQueueAndGetsOnlyTheNewestOnI
   options.kept_while_down = 10;
   PeerTransport transport(options, {{kReceiver, {address}}});
   for (std::uint64_t i = 1; i <= 1000; ++i) {
-    transport.Send(Numbered(i));
+    transport.Send({Numbered(i)});
   }
   const PeerLinkStats away = transport.Stats().front();
   EXPECT_FALSE(away.connected);
@@ -287,7 +309,7 @@ TEST(PeerTransportTest, CarriesAWholeSnapshotWhileMessagesPassIt) {
   PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
   ASSERT_TRUE(Connected(transport));
   constexpr std::size_t kSnapshotBytes = 64 << 20;
-  transport.Send(SnapshotOf(kSnapshotBytes));
+  transport.Send({SnapshotOf(kSnapshotBytes)});
   const auto has_snapshot = [](const std::vector<raft::Message>& messages) {
     for (const raft::Message& message : messages) {
       if (std::holds_alternative<raft::InstallSnapshot>(message.body)) {
@@ -298,7 +320,7 @@ TEST(PeerTransportTest, CarriesAWholeSnapshotWhileMessagesPassIt) {
   };
   std::uint64_t sent = 0;
   while (!has_snapshot(inbox.messages()) && sent < 5000) {
-    transport.Send(Numbered(sent++));
+    transport.Send({Numbered(sent++)});
     std::this_thread::sleep_for(milliseconds(1));
   }
   ASSERT_TRUE(inbox.WaitFor(has_snapshot));
@@ -330,19 +352,19 @@ TEST(PeerTransportTest, TellsThatAppendsWereLostWithTheirStream) {
   PeerTransportOptions options;
   options.on_lost = [&](NodeId peer) { lost += peer == kReceiver ? 1 : 100; };
   PeerTransport transport(options, {{kReceiver, {address}}});
-  transport.Send(AppendOf(2));
+  transport.Send({AppendOf(2)});
   ASSERT_TRUE(inbox.WaitForCount(1)) << "one waits for the first connection";
   EXPECT_EQ(lost, 0);
   receiver.reset();
   ASSERT_TRUE(Eventually([&] { return lost == 1; }));
   // What is sent now begins anew, and so does what is sent for want of an answer to that.
-  transport.Send(AppendOf(7));
-  transport.Send(AppendOf(7));
+  transport.Send({AppendOf(7)});
+  transport.Send({AppendOf(7)});
   inbox.Clear();
   receiver = std::make_unique<Receiver>(&inbox, address);
   ASSERT_TRUE(receiver->started());
   ASSERT_TRUE(inbox.WaitForCount(1));
-  transport.Send(AppendOf(8));
+  transport.Send({AppendOf(8)});
   ASSERT_TRUE(inbox.WaitForCount(2));
   EXPECT_EQ(inbox.messages(), (std::vector<raft::Message>{AppendOf(7), AppendOf(8)}));
   transport.Shutdown();
@@ -364,12 +386,12 @@ TEST(PeerTransportTest, IgnoresUnknownPeersAndCountsWhatComesAfterShutdown) {
   PeerTransport transport({}, {{kReceiver, {receiver.address()}}});
   raft::Message stray = Numbered(1);
   stray.to = {99};
-  transport.Send(stray);
+  transport.Send({stray});
   ASSERT_TRUE(Connected(transport));
   transport.Shutdown();
   transport.Shutdown();
   EXPECT_FALSE(transport.Stats().front().connected);
-  transport.Send(Numbered(2));
+  transport.Send({Numbered(2)});
   EXPECT_EQ(transport.Stats().front().dropped_messages, 1u);
   EXPECT_TRUE(inbox.messages().empty());
 }
@@ -380,11 +402,11 @@ TEST(PeerTransportTest, PeersComeGoAndMoveWhileItWorks) {
   const Receiver receiver(&inbox);
   const Receiver moved(&moved_inbox);
   PeerTransport transport({}, {});
-  transport.Send(Numbered(1));  // to nobody
+  transport.Send({Numbered(1)});  // to nobody
   EXPECT_TRUE(transport.Stats().empty());
 
   transport.SetPeers({{kReceiver, {receiver.address()}}});
-  transport.Send(Numbered(2));
+  transport.Send({Numbered(2)});
   ASSERT_TRUE(inbox.WaitForCount(1));
   EXPECT_EQ(NumberOf(inbox.messages().front()), 2u);
 
@@ -396,15 +418,14 @@ TEST(PeerTransportTest, PeersComeGoAndMoveWhileItWorks) {
   EXPECT_TRUE(Eventually([&] { return transport.Stats()[1].sent_messages == 1; }));
 
   transport.SetPeers({{kReceiver, {moved.address()}}});
-  transport.Send(Numbered(3));
+  transport.Send({Numbered(3)});
   ASSERT_TRUE(moved_inbox.WaitForCount(1));
   EXPECT_EQ(NumberOf(moved_inbox.messages().front()), 3u);
   ASSERT_TRUE(Eventually([&] { return transport.Stats().front().sent_messages == 1; }));
 
   transport.SetPeers({});
   EXPECT_TRUE(transport.Stats().empty());
-  transport.Send(Numbered(4));
-  transport.Tidy();
+  transport.Send({Numbered(4)});
   transport.Shutdown();
   transport.SetPeers({{kReceiver, {receiver.address()}}});
   EXPECT_TRUE(transport.Stats().empty()) << "nothing begins after the end";
@@ -423,7 +444,6 @@ TEST(PeerTransportTest, APeerMayEndWhileItIsRemoved) {
     std::thread end([&] { receiver.reset(); });
     std::this_thread::sleep_for(std::chrono::microseconds(20 * (i % 100)));
     transport.SetPeers({});
-    transport.Tidy();
     end.join();
   }
 }
@@ -436,7 +456,7 @@ TEST(PeerTransportTest, PeersMayChangeWhileOthersSend) {
   std::atomic<bool> stop = false;
   std::thread sender([&] {
     for (std::uint64_t n = 0; !stop; ++n) {
-      transport.Send(Numbered(n));
+      transport.Send({Numbered(n)});
       transport.Stats();
     }
   });
@@ -444,7 +464,6 @@ TEST(PeerTransportTest, PeersMayChangeWhileOthersSend) {
     transport.SetPeers({{kReceiver, {i % 2 == 0 ? receiver.address() : dead}}, {{3}, {dead}}});
     std::this_thread::sleep_for(milliseconds(i % 3));
     transport.SetPeers({});
-    transport.Tidy();
   }
   transport.SetPeers({{kReceiver, {receiver.address()}}});
   inbox.Clear();
@@ -489,7 +508,7 @@ TEST(PeerTransportTest, FindsAPeerAtAnyOfItsAddresses) {
   EXPECT_EQ(transport.Stats().front().address, dead);
   // What waits for it is not lost because there is a second address, nor is its connection once
   // there is a third.
-  transport.Send(Numbered(1));
+  transport.Send({Numbered(1)});
   transport.SetPeers({{kReceiver, {dead, first}}});
   ASSERT_TRUE(inbox.WaitForCount(1));
   ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
@@ -517,7 +536,7 @@ TEST(PeerTransportTest, WhoAnswersForAPeerIsNotTakenForIt) {
       {{kReceiver, {other_node.address(), other_files.address(), receiver.address()}, {22}}});
   std::uint64_t number = 0;
   ASSERT_TRUE(Eventually([&] {
-    transport.Send(Numbered(++number));
+    transport.Send({Numbered(++number)});
     return !inbox.messages().empty();
   }));
   EXPECT_TRUE(Connected(transport));
@@ -541,10 +560,10 @@ TEST(PeerTransportTest, ShutsDownAtAnyMomentWithinABound) {
     PeerTransport transport({}, {{kReceiver, {receiver.address()}}, {{3}, {dead}}});
     std::thread sender([&transport] {
       for (std::uint64_t n = 0; n < 50; ++n) {
-        transport.Send(Numbered(n, std::string(10'000, 'x')));
+        transport.Send({Numbered(n, std::string(10'000, 'x'))});
         raft::Message other = Numbered(n);
         other.to = {3};
-        transport.Send(other);
+        transport.Send({other});
       }
     });
     std::this_thread::sleep_for(milliseconds(i % 8));
@@ -565,6 +584,162 @@ TEST(PeerTransportTest, KeepsAnIdleStreamAlive) {
   std::this_thread::sleep_for(milliseconds(5500));
   EXPECT_TRUE(transport.Stats().front().connected);
   EXPECT_EQ(transport.Stats().front().streams_opened, 2u) << "for messages and for what is large";
+}
+
+bool FailsWith(const PeerTransport& transport, const std::string& text) {
+  return Eventually(
+      [&] { return transport.Stats().front().error.find(text) != std::string::npos; });
+}
+
+TEST(PeerTransportTest, CutsOffAPeerThatHangsAndFindsItAgain) {
+  Inbox inbox;
+  Receiver receiver(&inbox);
+  PeerTransportOptions options;
+  options.election_timeout = Milliseconds(200);
+  PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
+  ASSERT_TRUE(Connected(transport));
+  auto hang = receiver.Hang();
+  EXPECT_TRUE(FailsWith(transport, "no answer in time"));
+  EXPECT_FALSE(transport.Stats().front().connected);
+  PeerTransport later(options, {{kReceiver, {receiver.address()}}});
+  EXPECT_TRUE(FailsWith(later, "no answer in time")) << "the system connects, and nobody accepts";
+  hang.reset();
+  EXPECT_TRUE(Connected(transport));
+}
+
+// Sends more than sockets and windows hold while the receiver reads nothing. No ping helps it on.
+void ExpectAllToArriveAfterAJam(PeerTransportOptions options, Receiver& receiver, Inbox& inbox) {
+  options.election_timeout = Seconds(600);
+  PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
+  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().streams_opened == 2; }));
+  auto hang = receiver.Hang();
+  std::vector<raft::Message> sent;
+  for (std::uint64_t index = 2; index < 400; ++index) {
+    sent.push_back(AppendOf(index));
+    std::get<raft::AppendEntries>(sent.back().body).entries[0].payload =
+        Bytes(std::string(100'000, static_cast<char>(index)));
+    transport.Send({sent.back()});
+  }
+  EXPECT_GT(transport.Stats().front().queued_messages, 0u);
+  hang.reset();
+  ASSERT_TRUE(inbox.WaitForCount(sent.size()));
+  EXPECT_TRUE(inbox.messages() == sent);
+}
+
+TEST(PeerTransportTest, AFullConnectionBlocksNobodyAndLosesNothing) {
+  Inbox inbox;
+  Receiver receiver(&inbox);
+  ExpectAllToArriveAfterAJam({}, receiver, inbox);
+}
+
+TEST(PeerTransportTest, TakesNamesAndTheSchemesOfGrpcAndSaysWhatIsNoAddress) {
+  Inbox inbox;
+  const Receiver receiver(&inbox);
+  const std::string port = receiver.address().substr(receiver.address().rfind(':'));
+  for (const char* const host : {"localhost", "dns:///localhost", "ipv4:127.0.0.1"}) {
+    EXPECT_TRUE(Connected(PeerTransport({}, {{kReceiver, {host + port}}}))) << host;
+  }
+  EXPECT_TRUE(FailsWith(PeerTransport({}, {{kReceiver, {"nowhere"}}}), "expected HOST:PORT"));
+}
+
+// The receiving half as the first release has it, on gRPC's library. It ends a stream after the
+// message whose number is 0.
+class LibraryReceiver final : public v1::Peer::Service {
+ public:
+  explicit LibraryReceiver(Inbox* inbox) : inbox_(*inbox) {}
+
+  grpc::Status Exchange(grpc::ServerContext*,
+                        grpc::ServerReaderWriter<v1::PeerNotice, v1::PeerBatch>* stream) override {
+    stream->SendInitialMetadata();
+    stream->Write({});
+    for (v1::PeerBatch batch; stream->Read(&batch);) {
+      for (const std::string& bytes : batch.messages()) {
+        const raft::Message message = net::DecodeMessage(bytes).value();
+        if (NumberOf(message) == 0) {
+          return {grpc::StatusCode::ABORTED, "no\nmore" + std::string(1000, '.')};
+        }
+        inbox_.Put(message);
+      }
+    }
+    return grpc::Status::OK;
+  }
+
+ private:
+  Inbox& inbox_;
+};
+
+TEST(PeerTransportTest, IsUnderstoodByTheLibraryOfGrpc) {
+  Inbox inbox;
+  LibraryReceiver receiver(&inbox);
+  int port = 0;
+  const std::unique_ptr<grpc::Server> server =
+      grpc::ServerBuilder()
+          .AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port)
+          .RegisterService(&receiver)
+          .BuildAndStart();
+  PeerTransport transport({}, {{kReceiver, {"127.0.0.1:" + std::to_string(port)}}});
+  transport.Send({Numbered(1), Numbered(2, std::string(3 << 20, 'x'))});
+  ASSERT_TRUE(inbox.WaitForCount(2));
+  transport.Send({Numbered(0)});
+  ASSERT_TRUE(FailsWith(transport, "no?more"));
+  EXPECT_LE(transport.Stats().front().error.size(), 200u);
+}
+
+class PeerTlsTest : public ::testing::Test {
+ protected:
+  PeerTlsTest() {
+    std::signal(SIGPIPE, SIG_IGN);
+    authority_.Issue("receiver");
+    authority_.Issue("sender");
+    rpc::TlsServerSettings settings;
+    settings.cert_file = folder_ / "receiver.pem";
+    settings.key_file = folder_ / "receiver.key";
+    settings.demands_client_cert = true;
+    settings.client_ca_file = authority_.file();
+    tls_ = rpc::TlsServer::Load(settings).value();
+    receiver_.emplace(&inbox_, "127.0.0.1:0", kReceiver, Incarnation(), tls_.get());
+  }
+
+  PeerTransportOptions Trusting(const bench::Authority& authority) const {
+    PeerTransportOptions options;
+    options.tls = rpc::TlsClient::Load({.enabled = true,
+                                        .ca_file = authority.file(),
+                                        .cert_file = folder_ / "sender.pem",
+                                        .key_file = folder_ / "sender.key"})
+                      .value();
+    return options;
+  }
+
+  const storage::TemporaryFolder folder_;
+  const bench::Authority authority_{folder_.path(), "authority"};
+  std::unique_ptr<rpc::TlsServer> tls_;
+  Inbox inbox_;
+  std::optional<Receiver> receiver_;
+};
+
+TEST_F(PeerTlsTest, AFullConnectionBlocksNobodyAndLosesNothing) {
+  ExpectAllToArriveAfterAJam(Trusting(authority_), *receiver_, inbox_);
+}
+
+TEST_F(PeerTlsTest, RefusesAPeerOfAnotherAuthorityOrAtAnotherAddress) {
+  const std::string& address = receiver_->address();
+  const bench::Authority other(folder_.path(), "other");
+  EXPECT_TRUE(FailsWith(PeerTransport(Trusting(other), {{kReceiver, {address}}}),
+                        "certificate verify failed"));
+  const Receiver elsewhere(&inbox_, "127.0.0.2:0", kReceiver, {}, tls_.get());
+  EXPECT_TRUE(FailsWith(PeerTransport(Trusting(authority_), {{kReceiver, {elsewhere.address()}}}),
+                        "certificate verify failed"));
+}
+
+TEST_F(PeerTlsTest, TakesUpRenewedFilesAndKeepsTheLastGoodOnes) {
+  authority_.Issue("sender", -1);
+  const PeerTransportOptions options = Trusting(authority_);
+  PeerTransport transport(options, {{kReceiver, {receiver_->address()}}});
+  EXPECT_TRUE(FailsWith(transport, "certificate"));
+  authority_.Issue("sender");
+  EXPECT_TRUE(Connected(transport));
+  std::ofstream(folder_ / "sender.key") << "half written";
+  EXPECT_TRUE(Connected(PeerTransport(options, {{kReceiver, {receiver_->address()}}})));
 }
 
 // A peer that sends what it likes.
