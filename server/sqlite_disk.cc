@@ -1,5 +1,8 @@
 #include "server/sqlite_disk.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <filesystem>
@@ -10,6 +13,17 @@
 #include "storage/database_file.h"
 
 namespace lockstep::server {
+namespace {
+
+// 0 if it is not known. Asks for nothing but the size: once somebody has seen a file's times, Linux
+// 6.13 and later give the next write a new one, and a sync may then have to store the inode, too
+// (Documentation/filesystems/multigrain-ts.rst).
+std::uint64_t SizeOf(const std::string& path) {
+  struct statx file {};
+  return statx(AT_FDCWD, path.c_str(), 0, STATX_SIZE, &file) == 0 ? file.stx_size : 0;
+}
+
+}  // namespace
 
 SqliteDisk::SqliteDisk(storage::NodeStore* store, std::string folder)
     : StoreDisk(store), folder_(std::move(folder)) {
@@ -23,10 +37,8 @@ DiskSpace SqliteDisk::Space() const {
   std::error_code error;
   const std::uint64_t free =
       std::min<std::uint64_t>(std::filesystem::space(folder_, error).available, kPlenty);
-  const std::uint64_t log_file =
-      std::filesystem::file_size(folder_ + "/log.db" + storage::kEntriesSuffix, error);
   return {.free_bytes = free,
-          .log_file_bytes = error ? 0 : log_file,
+          .log_file_bytes = SizeOf(folder_ + "/log.db" + storage::kEntriesSuffix),
           .state_free_bytes = state_free_bytes_};
 }
 
