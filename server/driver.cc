@@ -10,6 +10,7 @@
 
 #include "core/assert.h"
 #include "core/kv/payload.h"
+#include "server/deferred_wakes.h"
 #include "server/write_back.h"
 
 namespace lockstep::server {
@@ -384,19 +385,22 @@ void Driver::CarryOut(Effects effects) {
   if (!effects.messages.empty()) {
     sender_->Send(std::move(effects.messages));
   }
-  for (Reply& reply : effects.replies) {
-    const auto pending = pending_.find(reply.id.value);
-    CORE_ASSERT(pending != pending_.end());  // each accepted request gets exactly one
-    Answer(pending->second,
-           std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result));
-    pending_.erase(pending);
+  {
+    const DeferredWakes wakes;  // ports get all answers at once
+    for (Reply& reply : effects.replies) {
+      const auto pending = pending_.find(reply.id.value);
+      CORE_ASSERT(pending != pending_.end());  // each accepted request gets exactly one
+      Answer(pending->second,
+             std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result));
+      pending_.erase(pending);
+    }
+    if (!effects.watch_answers.empty()) {
+      Tell(std::move(effects.watch_answers));
+    }
   }
   for (storage::StateJob& job : storage::TakeStateJobs(effects)) {
     state_writes_under_way_ += std::holds_alternative<StateWrite>(job) ? 1 : 0;
     state_queue_.Put(std::move(job));
-  }
-  if (!effects.watch_answers.empty()) {
-    Tell(std::move(effects.watch_answers));
   }
   deadline_ = effects.deadline;
   Observe(effects.events);

@@ -16,6 +16,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
+#include "server/deferred_wakes.h"
 #include "server/rpc/relay.h"
 
 namespace lockstep::server::rpc {
@@ -136,7 +137,7 @@ Port::~Port() {
 
 void Port::WakeLocked() {
   if (std::exchange(asleep_, false)) {
-    eventfd_write(wake_, 1);
+    DeferredWakes::Wake(wake_);
   }
 }
 

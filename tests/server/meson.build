@@ -1,6 +1,6 @@
 # Real threads and disks without gRPC: also built with -Dgrpc=false, for ThreadSanitizer.
 driver_test = executable('driver_test',
-  files('driver_harness.cc', 'driver_test.cc', 'write_back_test.cc'),
+  files('deferred_wakes_test.cc', 'driver_harness.cc', 'driver_test.cc', 'write_back_test.cc'),
   include_directories : root_inc,
   dependencies : [server_driver_dep, gtest_main_dep])
 test('driver', driver_test, protocol : 'gtest', timeout : 300)
