@@ -5,8 +5,9 @@ Most of a compiler's time goes into the headers that source files have in common
 once. clang-tidy looks at new files in groups (.ci/new_files.py), and who only wants to use the programs
 gets them sooner (scripts/build --programs). Developers' builds have no groups: a change costs one file.
 
-Two files share a group only if neither mentions a name that the other has for itself (in a nameless
-namespace, or by #define). So nobody needs to choose names that are unique in a whole room.
+No file of a group mentions a name that one before it has for itself (in a nameless namespace, or by
+#define), and no file has a name for itself that one before it has made public. So nobody needs to
+choose names that are unique in a whole room.
 
 usage: group_sources.py SOURCE_ROOT DEPFILE SOURCE... -- OUTPUT...
 
@@ -30,6 +31,7 @@ NAMELESS = re.compile(r'\bnamespace\s*\{')
 WORD = re.compile(r'[A-Za-z_]\w*')
 # What is named after an object, a class or a namespace is looked up there alone.
 MEMBER = re.compile(r'(?:\.|->|::)\s*[A-Za-z_]\w*')
+METHOD = re.compile(r'::\w+\s*\(')
 NAMESPACE = re.compile(r'^namespace\s+([\w:]+)\s*\{', re.MULTILINE)
 
 
@@ -96,6 +98,13 @@ def names_of_statement(statement: str) -> set[str]:
     return set()
 
 
+def public_names(plain: str) -> set[str]:
+    code = DIRECTIVE.sub('', plain)
+    while match := NAMELESS.search(code):
+        code = code[:match.start()] + code[block_end(code, match.end()) + 1:]
+    return declared_names(NAMESPACE.sub(';', METHOD.sub('(', code)))
+
+
 @dataclass
 class Source:
     """What of a file matters to the others of its group."""
@@ -104,6 +113,7 @@ class Source:
     namespaces: set[str] = field(default_factory=set)
     words: set[str] = field(default_factory=set)
     headers: set[str] = field(default_factory=set)  # of the project, also indirect ones
+    public: set[str] = field(default_factory=set)  # names that it declares in named namespaces
 
 
 def can_see(text: Source, one: Source) -> bool:
@@ -141,7 +151,7 @@ class Reader:
                 header = self.read(path)
                 plain = without_comments(header)
                 self.headers[path] = Source(path, set(), namespaces_of(plain), words_of(plain),
-                                            set(self.own_includes(header)))
+                                            set(self.own_includes(header)), public_names(plain))
             waiting += self.headers[path].headers
         return found
 
@@ -152,15 +162,24 @@ class Reader:
         code = DIRECTIVE.sub('', plain)
         for match in NAMELESS.finditer(code):
             own |= declared_names(code[match.end():block_end(code, match.end())])
-        return Source(path, own, namespaces_of(plain), words_of(plain), self.headers_of(text))
+        return Source(path, own, namespaces_of(plain), words_of(plain), self.headers_of(text), public_names(plain))
 
-    def hurts(self, one: Source, other: Source) -> bool:
-        """Whether `other` mentions what `one` has for itself, by its text or by a header of its own."""
-        texts = [other, *(self.headers[header] for header in other.headers - one.headers)]
-        return any(one.own & text.words and can_see(text, one) for text in texts)
+    def brought(self, one: Source, other: Source) -> list[Source]:
+        """`one`, and those of its headers that `other` lacks."""
+        return [one, *(self.headers[header] for header in one.headers - other.headers)]
 
-    def conflict(self, one: Source, other: Source) -> bool:
-        return self.hurts(one, other) or self.hurts(other, one)
+    def hurts(self, first: Source, later: Source) -> bool:
+        """Whether a name could mean something else in `later`, or in its headers, because `first` came before."""
+        return (any(first.own & text.words and can_see(text, first) for text in self.brought(later, first))
+                or any(later.own & text.public and can_see(text, later) for text in self.brought(first, later)))
+
+    def joined(self, group: list[Source], source: Source) -> list[Source] | None:
+        """The group with `source`, in an order in which no file hurts a later one; None if there is none."""
+        before: list[Source] = []
+        after = [source]
+        for other in group:
+            (after if any(self.hurts(other, each) for each in after) else before).append(other)
+        return None if any(self.hurts(source, other) for other in after[1:]) else before + after
 
 
 def grouped(reader: Reader, sources: list[Source], groups_max: int) -> list[list[Source]]:
@@ -173,9 +192,8 @@ def grouped(reader: Reader, sources: list[Source], groups_max: int) -> list[list
         others = sorted(range(wanted), key=lambda i: len(groups[i]))
         extra = sorted(range(wanted, groups_max), key=lambda i: -len(groups[i]))
         for i in [first, *others, *extra]:
-            if len(groups[i]) < FILES_IN_GROUP and not any(
-                    reader.conflict(source, other) for other in groups[i]):
-                groups[i].append(source)
+            if len(groups[i]) < FILES_IN_GROUP and (joined := reader.joined(groups[i], source)):
+                groups[i] = joined
                 break
         else:
             sys.exit(f'{source.path} shares names with files in all {groups_max} groups: give its own '

@@ -59,6 +59,9 @@ test('mutants', import('python').find_installation('python3'),
   args : [files('mutants_test.py'), meson.project_source_root()], protocol : 'tap',
   timeout : 120)
 
+test('groups', import('python').find_installation('python3'), args : files('group_sources_test.py'),
+  protocol : 'tap')
+
 # Plans that once failed.
 test('seeds', import('python').find_installation('python3'),
   args : [files('seeds_test.py'), lockstep_sim, meson.project_source_root()], protocol : 'tap',
