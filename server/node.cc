@@ -66,6 +66,8 @@ constexpr Duration kServerGrace = Seconds(1);
 constexpr std::uint64_t kKeptFromClients = 96;
 constexpr std::uint64_t kKeptFromMonitors = 64;
 constexpr std::uint64_t kKeptFromPeers = 32;
+// One host gets so many of the clients' descriptors for each that it must leave to the others.
+constexpr int kGreedyToOthers = 7;
 
 constexpr Duration kPortsAskedEvery = Seconds(5);
 constexpr Duration kCompactedEvery = Seconds(60);
@@ -476,6 +478,12 @@ class Node::Impl {
       kv_service_.HandOn();
       etcd_.HandOn();
     };
+    clients.admits_greedy = [this](int connection) {
+      const bool admits =
+          LeavesDescriptors(connection + connection / kGreedyToOthers, kKeptFromClients);
+      refused_greedy_ += admits ? 0 : 1;
+      return admits;
+    };
     clients.serve_http = [this](int connection) {
       // It is another descriptor or two for a client that has one.
       if (LeavesDescriptors(connection, kKeptFromClients)) {
@@ -519,7 +527,8 @@ class Node::Impl {
   }
 
   std::uint64_t refused_connections() const {
-    std::uint64_t refused = client_listener_->refused() + peer_listener_->refused();
+    std::uint64_t refused =
+        refused_greedy_ + client_listener_->refused() + peer_listener_->refused();
     for (const auto* const listeners : {&more_client_listeners_, &more_peer_listeners_}) {
       for (const std::unique_ptr<Listener>& listener : *listeners) {
         refused += listener->refused();
@@ -585,8 +594,9 @@ class Node::Impl {
   std::unique_ptr<PeerService> peer_service_;
   std::unique_ptr<rpc::Port> peer_port_;
   std::unique_ptr<etcd::Gateway> gateway_;
-  std::unique_ptr<HttpServer> pages_;          // for clients, with the gateway
-  std::unique_ptr<HttpServer> monitor_pages_;  // for listen-metrics
+  std::unique_ptr<HttpServer> pages_;              // for clients, with the gateway
+  std::unique_ptr<HttpServer> monitor_pages_;      // for listen-metrics
+  std::atomic<std::uint64_t> refused_greedy_ = 0;  // connections
   std::unique_ptr<rpc::Port> client_port_;
   std::unique_ptr<Listener> peer_listener_;
   std::unique_ptr<Listener> client_listener_;

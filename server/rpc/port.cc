@@ -72,6 +72,8 @@ std::string PeerOf(int connection) {
   return absl::StrCat("ipv4:", text.data(), ":", ntohs(v4.sin_port));
 }
 
+std::string HostOf(const std::string& peer) { return peer.substr(0, peer.rfind(':')); }
+
 }  // namespace
 
 struct Port::Connection {
@@ -310,6 +312,11 @@ void Port::Open(int descriptor) {
   Connection& connection =
       *connections_.emplace(id, std::make_unique<Connection>(id, descriptor, std::move(tls), now_))
            .first->second;
+  const std::size_t of_host = ++connections_of_host_[HostOf(connection.peer)];
+  if (of_host > 1 && 2 * of_host > connections_.size() && !options_.admits_greedy(descriptor)) {
+    Close(connection);
+    return;
+  }
   Watch(descriptor, id, &connection.watched, EPOLLIN);
 }
 
@@ -504,7 +511,13 @@ bool Port::SkipInput(Connection& connection) {
 }
 
 // The system stops to watch what is closed.
-void Port::Close(Connection& connection) { connections_.erase(connection.id); }
+void Port::Close(Connection& connection) {
+  const auto host = connections_of_host_.find(HostOf(connection.peer));
+  if (--host->second == 0) {
+    connections_of_host_.erase(host);
+  }
+  connections_.erase(connection.id);
+}
 
 void Port::Tick() {
   std::vector<std::uint64_t> gone;
@@ -547,7 +560,7 @@ void Port::Tick() {
     Touch(*connection);
   }
   for (const std::uint64_t id : gone) {
-    connections_.erase(id);
+    Close(*connections_.at(id));
   }
 }
 

@@ -42,6 +42,9 @@ struct PortOptions {
   // Called on the port's thread after each turn in which methods were called: they may gather what
   // they hand on.
   std::function<void()> after_turn = [] {};
+  // Whether a new connection is served although its host has more than half of all. Called on the
+  // port's thread.
+  std::function<bool(int connection)> admits_greedy = [](int) { return true; };
   // Takes over a connection whose client speaks HTTP/1.1. Null: there is no such server.
   std::function<void(int connection)> serve_http = nullptr;
   // The same pages for clients that ask over HTTP/2.
@@ -145,6 +148,7 @@ class Port final : public CallReturn {
 
   // The port's thread only.
   absl::flat_hash_map<std::uint64_t, std::unique_ptr<Connection>> connections_;
+  absl::flat_hash_map<std::string, std::size_t> connections_of_host_;  // none is 0
   std::uint64_t last_id_ = 0;
   std::vector<std::uint64_t> touched_;
   std::vector<std::uint64_t> unread_;  // hold bytes that the system does not tell of

@@ -10,7 +10,8 @@ namespace lockstep::e2e {
 // A TCP connection to 127.0.0.1:`port`, or an attempt at one. Says nothing by itself.
 class Connection {
  public:
-  explicit Connection(int port);
+  // It comes from 127.0.0.`host`.
+  explicit Connection(int port, unsigned host = 1);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;

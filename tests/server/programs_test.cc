@@ -368,12 +368,13 @@ TEST(LockstepdTest, ARushOfConnectionsLeavesRoomForTheNode) {
   std::vector<std::unique_ptr<Connection>> rush;
   const int port = std::stoi(endpoint.substr(endpoint.find(':') + 1));
   for (int i = 0; i < 300; ++i) {
-    rush.push_back(std::make_unique<Connection>(port));
+    rush.push_back(std::make_unique<Connection>(port, 2));
   }
   for (int i = 0; i < 2000 && process.err().find("connections-refused") == std::string::npos; ++i) {
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
   EXPECT_NE(process.err().find("event=connections-refused"), std::string::npos) << process.err();
+  EXPECT_EQ(Ctl(endpoint, {"--timeout", "3s", "get", "a"}).out, "1\n") << "to another host";
   for (int i = 0; i < 5; ++i) {  // silent ones, to the monitor's port
     rush.push_back(std::make_unique<Connection>(metrics));
   }
