@@ -20,6 +20,7 @@ net_codec_dep = declare_dependency(link_with : [net_codec_lib, peer_proto_lib],
 if with_grpc
   grpcpp_dep = dependency('grpc++')
   cares_dep = dependency('libcares')
+  openssl_dep = dependency('openssl')
 
   service_headers = []
   service_sources = []
@@ -52,14 +53,14 @@ if with_grpc
     net_src = custom_target('net_groups', input : net_src, kwargs : in_groups)
   endif
   net_lib = static_library('net', net_src, service_headers, kwargs : own,
-    dependencies : [net_codec_dep, net_threads_dep, grpcpp_dep, protobuf_dep, cares_dep, absl_dep])
+    dependencies : [net_codec_dep, net_threads_dep, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep])
   net_dep = declare_dependency(link_with : [net_lib, net_proto_lib], sources : service_headers,
-    dependencies : [net_codec_dep, net_threads_dep, grpcpp_dep, protobuf_dep, cares_dep, absl_dep])
+    dependencies : [net_codec_dep, net_threads_dep, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep])
 
   # For programs elsewhere (docs/api.md): all of it in one archive.
   client_lib = static_library('lockstep', install : true,
     link_whole : [net_lib, net_proto_lib, net_threads_lib, net_codec_lib, peer_proto_lib, core_lib, core_proto_lib])
   import('pkgconfig').generate(name : 'lockstep', filebase : 'lockstep', subdirs : 'lockstep',
     description : 'client of a replicated, linearizable key-value store',
-    libraries : [client_lib, grpcpp_dep, protobuf_dep, cares_dep, absl_dep])
+    libraries : [client_lib, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep])
 endif

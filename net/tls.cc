@@ -4,6 +4,7 @@
 #include <grpcpp/security/tls_certificate_provider.h>
 #include <grpcpp/security/tls_certificate_verifier.h>
 #include <grpcpp/security/tls_credentials_options.h>
+#include <openssl/crypto.h>
 
 #include <cerrno>
 #include <cstring>
@@ -47,6 +48,7 @@ std::shared_ptr<grpc::ChannelCredentials> MakeCredentials(const TlsFiles& files)
   if (!files.enabled) {
     return grpc::InsecureChannelCredentials();
   }
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   grpc::experimental::TlsChannelCredentialsOptions options;
   if (!files.ca_file.empty() || !files.cert_file.empty()) {
     options.set_certificate_provider(

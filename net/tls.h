@@ -32,7 +32,9 @@ struct TlsFiles {
 // given.
 absl::Status Check(const TlsFiles& files);
 
-// For new channels. REQUIRES: Check(files) was OK.
+// For new channels. With TLS, it tells OpenSSL not to free its state at exit(), when gRPC's threads may
+// still use it. A program that uses OpenSSL earlier must pass OPENSSL_INIT_NO_ATEXIT by itself.
+// REQUIRES: Check(files) was OK.
 std::shared_ptr<grpc::ChannelCredentials> MakeCredentials(const TlsFiles& files);
 
 }  // namespace lockstep::net

@@ -1,6 +1,5 @@
 # gRPC without its library: a port for all clients, and a client for peers and for benchmarks.
 nghttp2_dep = dependency('libnghttp2')
-openssl_dep = dependency('openssl')
 zlib_dep = dependency('zlib')
 # Debian has it in all supported releases; the library's version does not tell.
 rpc_args = []

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <chrono>
+#include <cstdlib>
 #include <filesystem>
 #include <memory>
 #include <string>
@@ -227,6 +228,18 @@ TEST(TlsFlagsTest, WhatIsWrongIsToldAtTheStart) {
     EXPECT_EQ(result.exit_code, 2) << result.err;
     EXPECT_NE(result.err.find(said), std::string::npos) << result.err;
   }
+}
+
+// gRPC's threads may be in the middle of a handshake while a program that used the client ends.
+TEST(TlsDeathTest, OpenSslStillWorksWhileAClientExits) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");  // a new process, which has not used OpenSSL
+  const auto program = [] {
+    std::atexit([] { std::_Exit(OPENSSL_init_ssl(0, nullptr) == 1 ? 0 : 1); });  // runs last
+    const auto credentials = net::MakeCredentials({.enabled = true});
+    OPENSSL_init_ssl(0, nullptr);
+    std::exit(2);
+  };
+  EXPECT_EXIT(program(), ::testing::ExitedWithCode(0), "");
 }
 
 }  // namespace
