@@ -178,7 +178,7 @@ bool Service::StoresMore(const raft::Node& leader) {
     const raft::Progress* progress = leader.progress(id);
     return progress == nullptr ? leader.durable_index() : progress->match_index();
   };
-  const auto rises = [](Index& known, Index now) {
+  const auto rises = [](auto& known, auto now) {
     const bool is_more = now > known;
     known = std::max(known, now);
     return is_more;
@@ -189,9 +189,7 @@ bool Service::StoresMore(const raft::Node& leader) {
     more |= rises(caught_up_[id], std::min(stored_by(id), committed_));
     if (const raft::Progress* progress = leader.progress(id)) {
       const raft::ReceivedParts& now = progress->received();
-      std::pair<Index, std::uint64_t>& known = received_[id];
-      more |= std::pair(now.last_included.index, now.next) > known;
-      known = std::max(known, std::pair(now.last_included.index, now.next));
+      more |= rises(received_[{id, now.last_included.index}], now.next);
     }
   }
   return more;

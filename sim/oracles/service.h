@@ -57,7 +57,8 @@ class Service {
   // The most that leaders have known to be stored on a majority, and of what is committed on each.
   Index stored_;
   std::map<NodeId, Index> caught_up_;
-  std::map<NodeId, std::pair<Index, std::uint64_t>> received_;  // of which snapshot, up to where
+  // How far each member has got with each snapshot: a later leader may send an earlier one.
+  std::map<std::pair<NodeId, Index>, std::uint64_t> received_;
   SimTime got_on_at_;
   Duration longest_;
   std::uint64_t looks_ = 0;       // at which it could get on, since something last changed
