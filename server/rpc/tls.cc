@@ -242,7 +242,7 @@ absl::StatusOr<TlsContext> TlsClient::Read() const {
 
 absl::Status TlsClient::Renew() const {
   const std::string stamp = StampOf({files_.cert_file, files_.key_file, files_.ca_file});
-  if (std::exchange(stamp_, stamp) == stamp) {
+  if (stamp == stamp_) {
     return absl::OkStatus();
   }
   absl::StatusOr<TlsContext> context = Read();
@@ -250,6 +250,7 @@ absl::Status TlsClient::Renew() const {
     return context.status();
   }
   context_ = *std::move(context);
+  stamp_ = stamp;
   return absl::OkStatus();
 }
 

@@ -87,7 +87,7 @@ class TlsClient {
   const net::TlsFiles files_;
   mutable std::mutex mutex_;
   mutable TlsContext context_;  // guarded by mutex_, as all below
-  mutable std::string stamp_;   // of the files that context_ has, or that were refused
+  mutable std::string stamp_;   // of the files that context_ has
 };
 
 }  // namespace lockstep::server::rpc
