@@ -96,7 +96,11 @@ void PeerLink::Pump() {
     }
     stream = stream_;
   }
-  if (stream->takes_more() && (WriteBatch(*stream) || !stream->takes_more())) {
+  if (!stream->takes_more()) {
+    return;  // the link's thread knows, and goes on when there is room
+  }
+  const bool more_waits = WriteBatch(*stream);
+  if (more_waits || !stream->takes_more()) {
     stream->Wake();
   }
 }
@@ -132,7 +136,8 @@ void PeerLink::Run() {
     lock.unlock();
     const std::string why = Serve(address);
     lock.lock();
-    changed_.wait_for(lock, std::chrono::nanoseconds(Ended(why).ns), [this] { return stopped_; });
+    const Duration backoff = Ended(why);
+    changed_.wait_for(lock, std::chrono::nanoseconds(backoff.ns), [this] { return stopped_; });
   }
   done_ = true;
   changed_.notify_all();
