@@ -18,6 +18,6 @@ if with_grpc
   endif
   net_grpc_test = executable('net_grpc_test', net_test_src,
     include_directories : root_inc,
-    dependencies : [server_dep, gtest_main_dep, rapidcheck_dep])
+    dependencies : [net_dep, gtest_main_dep, rapidcheck_dep])
   test('net grpc', net_grpc_test, protocol : 'gtest', timeout : 120)
 endif

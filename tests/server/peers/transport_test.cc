@@ -40,6 +40,15 @@ constexpr NodeId kSender{1};
 constexpr NodeId kReceiver{2};
 constexpr auto kPatience = std::chrono::seconds(10);
 
+raft::Message ToReceiver(decltype(raft::Message::body) body) {
+  return {.cluster = kCluster,
+          .from = kSender,
+          .to = kReceiver,
+          .incarnation = {},
+          .term = {1},
+          .body = std::move(body)};
+}
+
 // A heartbeat, or an append with one entry.
 raft::Message Numbered(std::uint64_t number, std::string payload = {}) {
   raft::AppendEntries append;
@@ -47,12 +56,7 @@ raft::Message Numbered(std::uint64_t number, std::string payload = {}) {
     append.entries.push_back({{1}, {1}, {1}, raft::EntryKind::kCommand, Bytes(std::move(payload))});
   }
   append.round = number;
-  return {.cluster = kCluster,
-          .from = kSender,
-          .to = kReceiver,
-          .incarnation = {},
-          .term = {1},
-          .body = append};
+  return ToReceiver(append);
 }
 
 std::uint64_t NumberOf(const raft::Message& message) {
@@ -63,12 +67,7 @@ raft::Message SnapshotOf(std::size_t bytes) {
   raft::InstallSnapshot snapshot;
   snapshot.part.last_included = {{1}, {1}};
   snapshot.part.data = Bytes(std::string(bytes, 's'));
-  return {.cluster = kCluster,
-          .from = kSender,
-          .to = kReceiver,
-          .incarnation = {},
-          .term = {1},
-          .body = snapshot};
+  return ToReceiver(snapshot);
 }
 
 // What a node received, for a test to wait on.
@@ -118,8 +117,7 @@ class Receiver {
               }
             },
             [this](const net::PeerAddress& peer, bool here) { Note(peer, here); }, incarnation) {
-    absl::StatusOr<std::unique_ptr<Listener>> bound =
-        Listener::Bind(*server::ParseAddress(address));
+    absl::StatusOr<std::unique_ptr<Listener>> bound = Listener::Bind(*ParseAddress(address));
     if (!bound.ok()) {
       return;
     }
@@ -129,7 +127,6 @@ class Receiver {
     options.after_turn = [this] { service_.HandOn(); };
     if (tls != nullptr) {
       options.start_tls = [tls](int connection) { return tls->Start(connection); };
-      options.on_tls_error = [](const std::string&, const std::string&) {};
     }
     port_ = std::make_unique<rpc::Port>(std::move(options));
     EXPECT_TRUE(listener_->Start(0, [this](int connection) { port_->Serve(connection); }).ok());
@@ -339,9 +336,7 @@ raft::Message AppendOf(std::uint64_t index) {
   raft::AppendEntries append;
   append.previous = {{index - 1}, {1}};
   append.entries.push_back({{index}, {1}, {1}, raft::EntryKind::kCommand, Bytes("entry")});
-  raft::Message message = Numbered(0);
-  message.body = append;
-  return message;
+  return ToReceiver(append);
 }
 
 TEST(PeerTransportTest, TellsThatAppendsWereLostWithTheirStream) {
@@ -624,6 +619,9 @@ void ExpectAllToArriveAfterAJam(PeerTransportOptions options, Receiver& receiver
   hang.reset();
   ASSERT_TRUE(inbox.WaitForCount(sent.size()));
   EXPECT_TRUE(inbox.messages() == sent);
+  ASSERT_TRUE(Eventually([&] { return transport.Stats().front().sent_messages == sent.size(); }));
+  EXPECT_LT(transport.Stats().front().sent_batches, sent.size())
+      << "what waits behind a write leaves in one batch";
 }
 
 TEST(PeerTransportTest, AFullConnectionBlocksNobodyAndLosesNothing) {
