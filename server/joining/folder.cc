@@ -19,6 +19,12 @@ std::string Failure(const std::filesystem::path& path, int error) {
                       std::error_code(error, std::generic_category()).message());
 }
 
+std::filesystem::path ParentOf(const std::filesystem::path& path) {
+  // "a/b/" names b, as "a/b" does.
+  const std::filesystem::path named = path.has_filename() ? path : path.parent_path();
+  return named.has_parent_path() ? named.parent_path() : std::filesystem::path(".");
+}
+
 // Writes all of `bytes` to `fd` and syncs it. Returns errno, or 0.
 int WriteAndSync(int fd, std::string_view bytes) {
   while (!bytes.empty()) {
@@ -48,18 +54,21 @@ std::string MakeFolder(const std::filesystem::path& folder) {
   if (std::filesystem::is_directory(folder, error)) {
     return "";
   }
-  const std::filesystem::path parent =
-      folder.has_parent_path() ? folder.parent_path() : std::filesystem::path(".");
+  const std::filesystem::path parent = ParentOf(folder);
   if (parent != folder) {
     if (std::string failure = MakeFolder(parent); !failure.empty()) {
       return failure;
     }
   }
-  std::filesystem::create_directory(folder, error);
+  const bool created = std::filesystem::create_directory(folder, error);
   if (error) {
     return absl::StrCat(folder.string(), ": ", error.message());
   }
-  return SyncFolder(parent);
+  std::string failure = SyncFolder(parent);
+  if (!failure.empty() && created) {
+    std::filesystem::remove(folder, error);  // or the next attempt would take it for durable
+  }
+  return failure;
 }
 
 std::string ReplaceFile(const std::filesystem::path& path, std::string_view bytes) {
@@ -68,15 +77,17 @@ std::string ReplaceFile(const std::filesystem::path& path, std::string_view byte
   if (fd < 0) {
     return Failure(fresh, errno);
   }
-  const int error = WriteAndSync(fd, bytes);
-  close(fd);
+  int error = WriteAndSync(fd, bytes);
+  if (close(fd) != 0 && error == 0) {
+    error = errno;
+  }
   if (error != 0) {
     return Failure(fresh, error);
   }
   if (std::rename(fresh.c_str(), path.c_str()) != 0) {
     return Failure(path, errno);
   }
-  return SyncFolder(path.parent_path());
+  return SyncFolder(ParentOf(path));
 }
 
 std::string MoveFile(const std::filesystem::path& from, const std::filesystem::path& to) {
@@ -84,8 +95,22 @@ std::string MoveFile(const std::filesystem::path& from, const std::filesystem::p
     return Failure(from, errno);
   }
   // Where it goes first: a crash in between must not lose it.
-  std::string failure = SyncFolder(to.parent_path());
-  return failure.empty() ? SyncFolder(from.parent_path()) : failure;
+  std::string failure = SyncFolder(ParentOf(to));
+  return failure.empty() ? SyncFolder(ParentOf(from)) : failure;
+}
+
+std::string RemoveAll(const std::filesystem::path& path) {
+  std::error_code error;
+  const std::uintmax_t removed = std::filesystem::remove_all(path, error);
+  if (error) {
+    return Failure(path, error.value());
+  }
+  return removed == 0 ? "" : SyncFolder(ParentOf(path));
+}
+
+bool MayExist(const std::filesystem::path& path) {
+  std::error_code error;
+  return std::filesystem::status(path, error).type() != std::filesystem::file_type::not_found;
 }
 
 std::uint64_t DatabaseBytes(const std::filesystem::path& path) {

@@ -24,6 +24,13 @@ std::string ReplaceFile(const std::filesystem::path& path, std::string_view byte
 // Renames a file of one folder into another one of the same file system, durably.
 std::string MoveFile(const std::filesystem::path& from, const std::filesystem::path& to);
 
+// Removes a file, or a directory with its contents, durably. Succeeds if there is none.
+std::string RemoveAll(const std::filesystem::path& path);
+
+// False only if `path` is certainly absent. After an I/O error the caller goes on to use the file, and reports
+// what that gives, instead of skipping it.
+bool MayExist(const std::filesystem::path& path);
+
 // Of a database with all that lies beside it (storage/database_file.h); 0 for what is not there. Asks the file
 // system, so that any thread may ask while another writes.
 std::uint64_t DatabaseBytes(const std::filesystem::path& path);
