@@ -92,6 +92,7 @@ class StateStore::Impl {
   absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part);
   raft::ReceivedParts received() const { return stored_.received; }
   absl::Status ForgetParts();
+  absl::Status EmptyWal();
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted);
   absl::Status CloseView();
 
@@ -364,6 +365,12 @@ absl::Status StateStore::Impl::ForgetParts() {
   return Remember(TryForgetParts());
 }
 
+absl::Status StateStore::Impl::EmptyWal() {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  CORE_ASSERT(statements_ != nullptr);
+  return Remember(writer_->EmptyWal(std::nullopt));
+}
+
 absl::Status StateStore::Impl::MoveWal() {
   const std::uint64_t removed = block_file_->removed_bytes();
   const std::uint64_t removed_max =
@@ -530,6 +537,7 @@ absl::Status StateStore::ForgetParts() { return impl_->ForgetParts(); }
 absl::StatusOr<raft::SnapshotPart> StateStore::ReadPart(const raft::PartWanted& wanted) {
   return impl_->ReadPart(wanted);
 }
+absl::Status StateStore::EmptyWal() { return impl_->EmptyWal(); }
 absl::Status StateStore::CloseView() { return impl_->CloseView(); }
 absl::StatusOr<std::uint64_t> StateStore::FreeBytes() const { return impl_->FreeBytes(); }
 std::uint64_t StateStore::size_bytes() const { return impl_->size_bytes(); }

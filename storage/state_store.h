@@ -125,6 +125,10 @@ class StateStore {
   // REQUIRES: StartWriting() has succeeded.
   absl::Status ForgetParts();
 
+  // Moves the write-ahead log into state.db, durably. Closing does so too, but SQLite reports no error there: call
+  // this before the file is moved without its log. REQUIRES: StartWriting() has succeeded; no view is open.
+  absl::Status EmptyWal();
+
   // Reads a part of a view: of what the last Apply() or StorePart() before the first call with its
   // number has left, whatever is written since; every row checked. A view stays until another one
   // is asked for or CloseView() is called, and while it does the files grow by all that is written.
