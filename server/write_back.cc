@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstddef>
 
 #include "core/assert.h"
@@ -17,18 +18,41 @@ constexpr std::uint64_t kStepBytes = 64 << 10;
 
 thread_local WriteBack* of_thread = nullptr;
 
+// Succeeds without effect where the kernel or a sandbox does not offer the call: no error is consumed then.
+std::error_code SyncRange(int file, std::uint64_t begin, std::uint64_t end) {
+  if (sync_file_range(
+          file, static_cast<off64_t>(begin), static_cast<off64_t>(end - begin),
+          SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) == 0) {
+    return {};
+  }
+  const int error = errno;
+  // EPERM may also come from a file server. Only a seccomp filter refuses a call that does nothing.
+  if (error == ENOSYS || error == EOPNOTSUPP ||
+      (error == EPERM && sync_file_range(file, 0, 0, 0) != 0)) {
+    return {};
+  }
+  return {error == EINTR ? EIO : error, std::generic_category()};  // writers retry after EINTR
+}
+
 ssize_t Write(int file, const void* bytes, std::size_t size, off_t offset) {
   const ssize_t written = pwrite(file, bytes, size, offset);
   if (written > 0 && of_thread != nullptr) {
-    of_thread->Written(file, static_cast<std::uint64_t>(offset),
-                       static_cast<std::uint64_t>(written));
+    const std::error_code error = of_thread->Written(file, static_cast<std::uint64_t>(offset),
+                                                     static_cast<std::uint64_t>(written));
+    if (error) {
+      errno = error.value();
+      return -1;
+    }
   }
   return written;
 }
 
 }  // namespace
 
-void WriteBack::Written(int file, std::uint64_t offset, std::uint64_t bytes) {
+std::error_code WriteBack::Written(int file, std::uint64_t offset, std::uint64_t bytes) {
+  if (error_) {
+    return error_;
+  }
   if (file != file_) {
     file_ = file;
     waiting_ = 0;
@@ -37,12 +61,11 @@ void WriteBack::Written(int file, std::uint64_t offset, std::uint64_t bytes) {
   end_ = waiting_ == 0 ? offset + bytes : std::max(end_, offset + bytes);
   waiting_ += bytes;
   if (waiting_ >= kStepBytes) {
-    sync_file_range(
-        file, static_cast<off64_t>(begin_), static_cast<off64_t>(end_ - begin_),
-        SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
-    done_ += waiting_;
+    error_ = SyncRange(file, begin_, end_);
+    done_ += error_ ? 0 : waiting_;
     waiting_ = 0;
   }
+  return error_;
 }
 
 void WriteBackOfThread::Enable() {

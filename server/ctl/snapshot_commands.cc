@@ -75,7 +75,9 @@ class PartFile {
       }
       bytes.remove_prefix(written < 0 ? 0 : static_cast<std::size_t>(written));
     }
-    write_back_.Written(file_, written_, size);
+    if (const std::error_code error = write_back_.Written(file_, written_, size)) {
+      return Failure(error.value());
+    }
     written_ += size;
     return absl::OkStatus();
   }

@@ -72,6 +72,10 @@ class File {
 
   int descriptor() const { return file_; }
 
+  absl::Status Sync() const {
+    return fdatasync(file_) == 0 ? absl::OkStatus() : Failure("writing a snapshot");
+  }
+
   // Up to so many bytes.
   absl::StatusOr<std::string> Read(std::uint64_t at, std::size_t bytes) const {
     std::string read(bytes, '\0');
@@ -166,12 +170,18 @@ class SnapshotService::Maker {
         storage::StateReader::Open(node_.settings->data_dir + "/state.db", ""));
     WriteBack write_back;
     std::uint64_t written = 0;
-    return WriteEtcdDatabase(state.get(), file.descriptor(), [&](std::uint64_t bytes) {
-      write_back.Written(file.descriptor(), written, bytes - written);
+    const auto go_on = [&](std::uint64_t bytes) {
+      if (const std::error_code error =
+              write_back.Written(file.descriptor(), written, bytes - written)) {
+        return absl::InternalError(absl::StrCat("writing a snapshot: ", error.message()));
+      }
       written = bytes;
       LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
       return CheckRoom(bytes);
-    });
+    };
+    LOCKSTEP_RETURN_IF_ERROR(WriteEtcdDatabase(state.get(), file.descriptor(), go_on));
+    // The hash is computed from what is read back, so it would vouch for pages whose write-back failed.
+    return file.Sync();
   }
 
   // The node itself must not get short of space.

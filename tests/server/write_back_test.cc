@@ -44,7 +44,14 @@ TEST(WriteBackTest, WhatSqliteWritesOnAThreadIsBroughtToTheDiskMeanwhile) {
 
 TEST(WriteBackTest, ALittleIsLeftToTheSystem) {
   WriteBack write_back;
-  write_back.Written(-1, 0, 100);
+  EXPECT_FALSE(write_back.Written(-1, 0, 100));
+  EXPECT_EQ(write_back.done(), 0U);
+}
+
+TEST(WriteBackTest, AnErrorIsReturnedByEveryLaterCall) {
+  WriteBack write_back;
+  EXPECT_EQ(write_back.Written(-1, 0, kBytes), std::errc::bad_file_descriptor);
+  EXPECT_EQ(write_back.Written(-1, kBytes, 1), std::errc::bad_file_descriptor);
   EXPECT_EQ(write_back.done(), 0U);
 }
 
