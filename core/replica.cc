@@ -178,12 +178,12 @@ class Replica::Impl {
     checkpoints_.DiskHas(space);
     reserve_.Measured(checkpoints_.WithoutBacklog(space),
                       node_.log().last_index().value - node_.log().base().index.value,
-                      node_.log().bytes(), machine_.store().history().bytes());
+                      node_.log().bytes(), machine_.store().history().live_bytes());
     if (reserve_.is_short() != was_short) {
       Emit(was_short ? Event::Kind::kHasSpace : Event::Kind::kShortOfSpace, applied(),
            std::to_string(space.free_bytes) + " bytes are free, and " +
                std::to_string(space.state_free_bytes) + " in state.db; the data takes " +
-               std::to_string(machine_.store().history().bytes()));
+               std::to_string(machine_.store().history().live_bytes()));
     }
     node_.SetShortOfSpace(reserve_.is_short(), now);
     if (reserve_.log_is_short() || log_was_short) {

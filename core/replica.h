@@ -54,8 +54,8 @@ struct ReplicaConfig {
   std::uint64_t history_bytes = 256 << 20;
   // Watches that ask for it are told after so long without a change how far the data has come.
   Duration watch_progress_interval = Seconds(600);
-  // Commands that add data are refused once less room is left on the disk, or once the data with its
-  // history takes so much memory; 0 sets no such bound (core/disk_space.h).
+  // Commands that add data are refused once less room is left on the disk, or once the current
+  // versions of keys take so much memory; 0 sets no such bound (core/disk_space.h).
   std::uint64_t disk_reserve_bytes = 0;
   std::uint64_t data_bytes_max = 0;
 };

@@ -34,6 +34,14 @@ class Checker {
     }
   }
 
+  // One byte more than a key: pagination continues at the last key plus a zero byte.
+  void Bound(const char* what, const std::string& bound) {
+    bytes_ += bound.size();
+    if (bound.size() > limits_.key_bytes_max + 1) {
+      Fail(TooLarge(what, bound.size(), "key_bytes_max", limits_.key_bytes_max));
+    }
+  }
+
   void Value(const std::string& value) {
     bytes_ += value.size();
     if (value.size() > limits_.value_bytes_max) {
@@ -48,11 +56,12 @@ class Checker {
   }
   void operator()(const kv::Delete& del) { Key(del.key); }
   void operator()(const kv::KeyRange& keys) {
-    Key(keys.end.empty() || !keys.key.empty() ? keys.key : keys.end);
-    bytes_ += keys.end.size();
-    if (keys.end.size() > limits_.key_bytes_max) {
-      Fail(TooLarge("the range's end", keys.end.size(), "key_bytes_max", limits_.key_bytes_max));
+    if (keys.end.empty()) {
+      Key(keys.key);
+      return;
     }
+    Bound("the key", keys.key);
+    Bound("the range's end", keys.end);
   }
   void operator()(const kv::Range& range) { (*this)(range.keys); }
   void operator()(const kv::DeleteRange& range) { (*this)(range.keys); }
@@ -61,7 +70,13 @@ class Checker {
       Fail("a nested transaction is one");
       return;
     }
+    if (depth_ == kv::kCommandNestingMax) {
+      Fail("transactions are nested more than " + std::to_string(kv::kCommandNestingMax) + " deep");
+      return;
+    }
+    ++depth_;
     (*this)(nested.transaction.front());
+    --depth_;
   }
   void operator()(const kv::Transaction& transaction) {
     Count("conditions", transaction.conditions.size());
@@ -94,6 +109,7 @@ class Checker {
 
   const Limits& limits_;
   std::uint64_t bytes_ = 0;
+  int depth_ = 0;
   std::string problem_;  // the first
 };
 
@@ -159,7 +175,13 @@ std::string Check(const kv::CloseSession& request, const Limits&) {
   return request.session == SessionId() ? "there is no session 0" : "";
 }
 
-std::string Check(const kv::Compact&, const Limits&) { return {}; }
+std::string Check(const kv::Compact& request, const Limits&) {
+  if (request.advances && request.revision > kv::kAdvanceRevisionMax) {
+    return "cannot advance to revision " + std::to_string(request.revision.value) +
+           "; the maximum is " + std::to_string(kv::kAdvanceRevisionMax.value);
+  }
+  return {};
+}
 
 std::string Check(const kv::GrantLease& request, const Limits&) {
   return request.time_to_live <= Duration() ? "the lease's time to live must be positive" : "";

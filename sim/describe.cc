@@ -251,7 +251,8 @@ std::string Describe(const raft::Entry& entry) {
 std::string Describe(const kv::Command& command) {
   const auto* transact = std::get_if<kv::Transact>(&command);
   if (const auto* compact = std::get_if<kv::Compact>(&command)) {
-    return "compact up to revision " + Number(compact->revision.value);
+    return (compact->advances ? "advance to revision " : "compact up to revision ") +
+           Number(compact->revision.value);
   }
   if (const auto* grant = std::get_if<kv::GrantLease>(&command)) {
     return "grant lease " + Number(grant->lease.value) + " for " +

@@ -18,7 +18,7 @@ namespace lockstep::kv {
 
 // The newest formats, which this code writes where all members can read them. Of commands it reads
 // all up to this one, of snapshots this one and the one before.
-inline constexpr std::uint32_t kCommandVersion = 4;
+inline constexpr std::uint32_t kCommandVersion = 5;
 inline constexpr std::uint32_t kSnapshotVersion = 3;
 
 // What a command may be at most, whatever a node is configured to accept (lockstep::Limits must
@@ -26,6 +26,7 @@ inline constexpr std::uint32_t kSnapshotVersion = 3;
 // ones are undecodable, on every replica alike.
 inline constexpr std::size_t kCommandBytesMax = 16 << 20;
 inline constexpr std::size_t kCommandOperationsMax = 65'536;  // conditions, then, otherwise: each
+inline constexpr int kCommandNestingMax = 128;                // transactions around a nested one
 
 // The version of a command's bytes: the first that has what it says. They are for members that know
 // rules of the same number (raft::Membership); to others they are undecodable.

@@ -17,6 +17,7 @@
 #include "core/kv/codec.h"
 #include "core/kv/command.pb.h"
 #include "core/kv/command_view.h"
+#include "core/raft/membership.h"
 
 namespace lockstep::kv {
 namespace {
@@ -32,31 +33,30 @@ static_assert(static_cast<int>(Comparison::kNotEqual) == format::COMPARISON_NOT_
 static_assert(static_cast<int>(Comparison::kLess) == format::COMPARISON_LESS);
 static_assert(static_cast<int>(Comparison::kGreater) == format::COMPARISON_GREATER);
 
-// A transaction may be within so many others: reading one calls itself.
-constexpr int kNestedMax = 128;
-
 // The first version that has what each says.
 
 std::uint32_t VersionOfBody(const OpenSession& open) { return open.owner.empty() ? 1 : 2; }
 std::uint32_t VersionOfBody(const CloseSession&) { return 2; }
-std::uint32_t VersionOfBody(const Compact&) { return kCommandVersion; }
-std::uint32_t VersionOfBody(const GrantLease&) { return kCommandVersion; }
-std::uint32_t VersionOfBody(const RevokeLease&) { return kCommandVersion; }
-std::uint32_t VersionOfBody(const RenewLease&) { return kCommandVersion; }
+std::uint32_t VersionOfBody(const Compact& compact) {
+  return compact.advances ? raft::kRulesWithAdvance : raft::kRulesWithHistory;
+}
+std::uint32_t VersionOfBody(const GrantLease&) { return raft::kRulesWithHistory; }
+std::uint32_t VersionOfBody(const RevokeLease&) { return raft::kRulesWithHistory; }
+std::uint32_t VersionOfBody(const RenewLease&) { return raft::kRulesWithHistory; }
 
 std::uint32_t VersionOf(const OperationView& operation) {
   const bool is_new = operation.kind > OperationView::Kind::kDelete || operation.keeps_value ||
                       operation.keeps_lease || operation.lease != LeaseId();
-  return is_new ? kCommandVersion : operation.without_previous ? 2 : 1;
+  return is_new ? raft::kRulesWithHistory : operation.without_previous ? 2 : 1;
 }
 std::uint32_t VersionOf(const Operation& operation) {
   if (const auto* put = std::get_if<Put>(&operation)) {
     const bool is_new = put->keeps_value || put->keeps_lease || put->lease != LeaseId();
-    return is_new ? kCommandVersion : put->without_previous ? 2 : 1;
+    return is_new ? raft::kRulesWithHistory : put->without_previous ? 2 : 1;
   }
   const bool is_old =
       std::holds_alternative<Get>(operation) || std::holds_alternative<Delete>(operation);
-  return is_old ? 1 : kCommandVersion;
+  return is_old ? 1 : raft::kRulesWithHistory;
 }
 
 template <class AnyTransact>
@@ -65,7 +65,7 @@ std::uint32_t VersionOfBody(const AnyTransact& transact) {
   std::uint32_t version = 1;
   for (const auto& condition : transaction.conditions) {
     const bool is_new = condition.target == Target::kLease || !condition.end.empty();
-    if (is_new) version = kCommandVersion;
+    if (is_new) version = raft::kRulesWithHistory;
   }
   for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
     for (const auto& operation : *branch) version = std::max(version, VersionOf(operation));
@@ -116,7 +116,8 @@ class CommandWriter {
   }
 
   void Write(const Compact& compact) {
-    out_.Number(format::Compact::kRevisionFieldNumber, compact.revision.value);
+    out_.Number(format::Compact::kRevisionFieldNumber, compact.revision.value)
+        .Number(format::Compact::kAdvancesFieldNumber, compact.advances ? 1 : 0);
   }
 
   void Write(const GrantLease& grant) {
@@ -331,7 +332,7 @@ bool Read(CanonicalReader in, OperationView& operation, TransactionView& whole, 
       if (!ReadDeleteRange(CanonicalReader(*range_removal), operation)) return false;
     } else if (const auto nested = in.Present(Fields::kNestedFieldNumber)) {
       operation = {.kind = Kind::kNested, .more = whole.nested.size()};
-      if (depth == kNestedMax) return false;
+      if (depth == kCommandNestingMax) return false;
       TransactionView inner;
       if (!ReadNested(CanonicalReader(*nested), inner, depth + 1)) return false;
       whole.nested.push_back(std::move(inner));
@@ -384,7 +385,7 @@ bool Read(CanonicalReader in, TransactView& transact) {
 
 bool Read(CanonicalReader in, Compact& compact) {
   compact.revision = {in.Number(format::Compact::kRevisionFieldNumber)};
-  return in.Done();
+  return ReadFlag(in, format::Compact::kAdvancesFieldNumber, compact.advances) && in.Done();
 }
 
 bool Read(CanonicalReader in, GrantLease& grant) {
@@ -497,7 +498,7 @@ OperationView ViewOf(const Operation& operation, TransactionView& whole) {
     return {.kind = Kind::kDelete, .key = removal->key};
   }
   if (const auto* put = std::get_if<Put>(&operation)) {
-    whole.is_plain &= VersionOf(operation) < kCommandVersion;
+    whole.is_plain &= VersionOf(operation) < raft::kRulesWithHistory;
     return {.kind = Kind::kPut,
             .without_previous = put->without_previous,
             .keeps_value = put->keeps_value,

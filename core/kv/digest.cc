@@ -118,7 +118,10 @@ std::uint64_t DigestOf(const KeyRowView& row) {
 }
 
 std::uint64_t DigestOf(const HistoryRow& row) {
-  return Hasher(kHistory).Number(row.compacted.value).Number(row.sweep).Finish();
+  Hasher hasher(kHistory);
+  hasher.Number(row.compacted.value).Number(row.sweep);
+  if (row.erased_carry != 0) hasher.Number(row.erased_carry);  // else as in release 0.2
+  return hasher.Finish();
 }
 
 std::uint64_t DigestOf(const LeaseRow& row) {

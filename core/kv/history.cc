@@ -12,9 +12,6 @@
 namespace lockstep::kv {
 namespace {
 
-// The greatest id that a row of this revision can have.
-std::uint64_t LastIdOf(Revision revision) { return RowIdOf({revision, kRowSubMax}); }
-
 // Whether there is another number of keys after it than before.
 bool IsTurn(const Version& version) { return version.version() <= 1; }
 
@@ -95,7 +92,10 @@ History& History::operator=(History&& other) noexcept {
   sweep_ = other.sweep_;
   sweep_at_ = std::exchange(other.sweep_at_, nullptr);
   turns_ = std::exchange(other.turns_, {});
+  live_bytes_ = other.live_bytes_;
   past_bytes_ = other.past_bytes_;
+  last_carry_ = other.last_carry_;
+  erased_carry_ = other.erased_carry_;
   digest_ = other.digest_;
   delta_id_ = other.delta_id_;
   removed_ = std::exchange(other.removed_, {});
@@ -148,9 +148,11 @@ void History::Delete(const Place& at, const RowId& id) {
 const Version* History::Append(Key* key, const RowId& id, Revision create_revision,
                                std::uint64_t version, LeaseId lease, std::string_view value,
                                const Bytes* source) {
-  if (key->newest != nullptr && !key->newest->is_delete()) past_bytes_ += key->newest->bytes();
-  Version* const added =
-      versions_.Append(key, RowIdOf(id), create_revision, version, lease, value, source);
+  if (key->newest != nullptr && !key->newest->is_delete()) {
+    live_bytes_ -= key->newest->bytes();
+    past_bytes_ += key->newest->bytes();
+  }
+  Version* const added = versions_.Append(key, id, create_revision, version, lease, value, source);
   added->digest = DigestOf(KeyRowView{.id = id,
                                       .key = key->key(),
                                       .create_revision = create_revision,
@@ -158,7 +160,8 @@ const Version* History::Append(Key* key, const RowId& id, Revision create_revisi
                                       .lease = lease,
                                       .value = value});
   digest_ += added->digest;
-  if (added->is_delete()) past_bytes_ += added->bytes();
+  (added->is_delete() ? past_bytes_ : live_bytes_) += added->bytes();
+  if (CarryOf(id) != 0) last_carry_ = std::max(last_carry_, added->row_id());
   if (keeps_history_ && IsTurn(*added)) turns_.push_back(added);
   return added;
 }
@@ -167,7 +170,9 @@ void History::Erase(Version* version) {
   const std::uint64_t id = version->row_id();
   digest_ -= version->digest;
   if (id <= delta_id_) removed_.push_back(id);
-  if (version->newer != nullptr || version->is_delete()) past_bytes_ -= version->bytes();
+  const bool is_past = version->newer != nullptr || version->is_delete();
+  (is_past ? past_bytes_ : live_bytes_) -= version->bytes();
+  if (CarryOf(version->id()) != 0) erased_carry_ = std::max(erased_carry_, id);
   versions_.Erase(version);
 }
 
@@ -220,6 +225,10 @@ std::uint64_t History::SettledBefore() const {
 // The first row that is still looked at once more is compacted. No row has an id below 1.
 std::uint64_t History::KeptFrom() const {
   return std::max(RowIdOf({compacted_, 0}), std::uint64_t{1});
+}
+
+std::uint64_t History::LastIdOf(Revision revision) const {
+  return std::max(RowIdOf({revision, kRowSubMax}), last_carry_);
 }
 
 void History::SweepAt(Version* version) {
@@ -280,7 +289,20 @@ std::uint64_t History::Count(const KeyRange& keys, Revision revision) const {
   return count;
 }
 
-const Version* History::ChangeFrom(const RowId& id) const { return versions_.First(RowIdOf(id)); }
+const Version* History::ChangeFrom(const RowId& id) const {
+  const auto is_earlier = [&id](const Version* version) {
+    return version != nullptr && version->id() < id;
+  };
+  // Rows of earlier revisions may have carried into this one's IDs: they are skipped in strides.
+  constexpr std::uint64_t kStride = 1024;
+  const Version* change = versions_.First(RowIdOf(id));
+  for (const Version* ahead = change; is_earlier(ahead);
+       ahead = versions_.First(ahead->row_id() + kStride)) {
+    change = ahead;
+  }
+  while (is_earlier(change)) change = Versions::Next(change);
+  return change;
+}
 
 std::optional<std::vector<const Version*>> History::ChangesOf(std::string_view key,
                                                               Revision revision,
@@ -299,6 +321,7 @@ std::optional<std::vector<const Version*>> History::ChangesOf(std::string_view k
 // Decided by rule and not by what is still in memory, which a sweep under way has not come to yet.
 const Version* History::Before(const Version& change) const {
   if (change.revision() <= compacted_) return nullptr;
+  if (change.create_revision() == change.revision()) return nullptr;
   const Version* before = change.older;
   while (before != nullptr && before->revision() == change.revision()) before = before->older;
   return before == nullptr || before->is_delete() ? nullptr : before;
@@ -314,10 +337,8 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
     history.keeps_history_ = true;
     history.compacted_ = kept->compacted;
     history.sweep_ = kept->sweep;
-    if (kept->compacted > revision || kept->sweep > LastIdOf(kept->compacted)) {
-      *error = "the history is forgotten further than it has come";
-      return std::nullopt;
-    }
+    history.erased_carry_ = kept->erased_carry;
+    history.last_carry_ = kept->erased_carry;
   }
   history.index_.Reserve(rows);
   std::vector<std::pair<Key*, bool>> keys;
@@ -339,6 +360,12 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
     is_read = false;
     break;
   }
+  if (is_read &&
+      (history.compacted_ > revision || history.sweep_ > history.LastIdOf(history.compacted_) ||
+       history.erased_carry_ >> kRowSubBits > revision.value + kRowSubMax)) {
+    *error = "the history is forgotten further than it has come";
+    is_read = false;
+  }
   while (!history.turns_.empty() && history.turns_.front()->revision() <= history.compacted_) {
     history.turns_.pop_front();
   }
@@ -348,7 +375,7 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
   std::stable_sort(keys.begin(), keys.end(),
                    [](const auto& a, const auto& b) { return a.first->key() < b.first->key(); });
   history.tree_.Build(keys);
-  history.delta_id_ = LastIdOf(revision);
+  history.delta_id_ = history.LastIdOf(revision);
   return is_read ? std::optional(std::move(history)) : std::nullopt;
 }
 
@@ -389,7 +416,8 @@ std::vector<Row> History::Rows() const {
 }
 
 std::optional<HistoryRow> History::Kept() const {
-  return keeps_history_ ? std::optional(HistoryRow{compacted_, sweep_}) : std::nullopt;
+  return keeps_history_ ? std::optional(HistoryRow{compacted_, sweep_, erased_carry_})
+                        : std::nullopt;
 }
 
 void History::TakeDelta(Revision revision, Delta& delta) {

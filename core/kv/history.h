@@ -24,6 +24,7 @@
 #include "core/kv/key_tree.h"
 #include "core/kv/prefetch.h"
 #include "core/kv/rows.h"
+#include "core/kv/tables.h"
 #include "core/kv/types.h"
 #include "core/kv/versions.h"
 
@@ -49,6 +50,9 @@ class History {
   void KeepHistory(Revision revision);
 
   // ---- Changes. Each has a greater id than all before it.
+
+  // Of the first change of a new revision.
+  RowId FirstIdOf(Revision revision) const { return FirstFreeId(revision, last_carry_); }
 
   struct Place {
     std::string_view key;
@@ -88,7 +92,8 @@ class History {
   // The changes of one key from `revision` on, in their order. Nullopt if there are more than `max`.
   std::optional<std::vector<const Version*>> ChangesOf(std::string_view key, Revision revision,
                                                        std::size_t max) const;
-  // What the key was before the revision of `change`; null if it was not there, or that is not known.
+  // What the key was before the revision of `change`; null if it was not there, if that is not known,
+  // or if that revision has created the key again.
   const Version* Before(const Version& change) const;
 
   // History is kept from this revision on. 0: nothing was ever forgotten.
@@ -109,6 +114,9 @@ class History {
 
   std::size_t size() const { return tree_.living(); }  // keys that are there
   std::size_t bytes() const { return versions_.bytes(); }
+  // Of the current version of each key: what the quota counts. Unlike bytes() it falls with the delete
+  // itself, and is equal on all replicas.
+  std::uint64_t live_bytes() const { return live_bytes_; }
   // Of versions that are only history.
   std::uint64_t past_bytes() const { return past_bytes_; }
 
@@ -140,6 +148,8 @@ class History {
   // Versions with lower ids need no order any more.
   std::uint64_t SettledBefore() const;
   std::uint64_t KeptFrom() const;
+  // No row of this revision or an earlier one has a higher ID.
+  std::uint64_t LastIdOf(Revision revision) const;
   const char* Load(const KeyRowView& row, Revision revision,
                    std::vector<std::pair<Key*, bool>>& keys);
 
@@ -153,7 +163,10 @@ class History {
   Version* sweep_at_ = nullptr;  // the version that this means, if it was looked up
   // Puts that made a key and deletes, in order: what counts differ by. All are after compacted_.
   std::deque<const Version*> turns_;
+  std::uint64_t live_bytes_ = 0;
   std::uint64_t past_bytes_ = 0;
+  std::uint64_t last_carry_ = 0;    // the highest ID that a row with a carry has ever had
+  std::uint64_t erased_carry_ = 0;  // HistoryRow::erased_carry
 
   std::uint64_t digest_ = 0;
   std::uint64_t delta_id_ = 0;          // rows up to this id are stored by earlier deltas

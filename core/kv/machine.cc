@@ -75,6 +75,7 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
   machine.membership_ = std::move(membership);
   machine.membership_digest_ = DigestOf(machine.membership_);
   machine.store_ = *std::move(store);
+  machine.store_.SetRules(machine.rules());
   machine.sessions_ = *std::move(sessions);
   if (machine.summary() != summary) {
     *error = "the rows do not have the digest that the summary tells";
@@ -120,6 +121,7 @@ std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_aw
     CORE_ASSERT(membership.has_value());
     if (membership->rules != rules()) sessions_.SetRules(membership->rules);
     if (membership->rules >= raft::kRulesWithHistory) store_.KeepHistory();
+    store_.SetRules(membership->rules);
     membership_ = {entry.index, *std::move(membership)};
     membership_digest_ = DigestOf(membership_);
     return std::nullopt;

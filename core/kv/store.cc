@@ -7,6 +7,7 @@
 #include "core/assert.h"
 #include "core/kv/codec.h"
 #include "core/kv/digest.h"
+#include "core/raft/membership.h"
 
 namespace lockstep::kv {
 namespace {
@@ -27,7 +28,7 @@ bool Compare(const T& actual, Comparison comparison, const T& expected) {
 }
 
 // `version` is null for an absent key.
-bool Compare(const Version* version, const ConditionView& condition) {
+bool Compare(const Version* version, const ConditionView& condition, std::uint32_t rules) {
   std::uint64_t actual = 0;
   switch (condition.target) {
     case Target::kValue:
@@ -43,6 +44,10 @@ bool Compare(const Version* version, const ConditionView& condition) {
       break;
     case Target::kLease:
       actual = version == nullptr ? 0 : version->lease().value;
+      if (rules >= raft::kRulesWithSignedLeases) {
+        return Compare(static_cast<std::int64_t>(actual), condition.comparison,
+                       static_cast<std::int64_t>(condition.number));
+      }
       break;
   }
   return Compare(actual, condition.comparison, condition.number);
@@ -95,13 +100,20 @@ KeyRange RangeOf(const OperationView& operation) {
 
 }  // namespace
 
-// More than a row's id can tell apart in one revision take the next ones.
 RowId Store::Changes::Next() {
-  if (count > kRowSubMax) {
+  if (splits && sub > kRowSubMax) {
     revision = revision.Next();
-    count = 0;
+    sub = 0;
   }
-  return {revision, count++};
+  ++count;
+  return {revision, sub++};
+}
+
+Store::Changes Store::BeginChanges() const {
+  const RowId first = history_.FirstIdOf(revision_.Next());
+  return {.revision = first.revision,
+          .sub = first.sub,
+          .splits = rules_ < raft::kRulesWithLargeRevisions};
 }
 
 std::optional<Store> Store::FromRows(const Summary& summary, std::size_t keys, const NextRow& next,
@@ -174,16 +186,16 @@ void Store::AddPath(const TransactionView& transaction, Path& path) const {
 }
 
 bool Store::Holds(const ConditionView& condition) const {
-  if (condition.end.empty()) return Compare(history_.Find(condition.key), condition);
+  if (condition.end.empty()) return Compare(history_.Find(condition.key), condition, rules_);
   bool is_empty = true;
   bool holds = true;
   history_.Walk({std::string(condition.key), std::string(condition.end)}, {},
                 [&](const Version& version) {
                   is_empty = false;
-                  holds = Compare(&version, condition);
+                  holds = Compare(&version, condition, rules_);
                   return holds;
                 });
-  return is_empty ? Compare(nullptr, condition) : holds;
+  return is_empty ? Compare(nullptr, condition, rules_) : holds;
 }
 
 std::optional<CommandError> Store::Refuses(const TransactionView& transaction) const {
@@ -233,22 +245,29 @@ bool Store::ReplyFits(const TransactionView& transaction) const {
     return true;
   }
   const Path path = PathOf(transaction);
-  auto next = path.begin();
-  ReplySize size;
-  AddReplySize(transaction, next, size);
-  return size.bytes <= kReplyBytesMax;
+  const auto fits = [&](bool selects) {
+    auto next = path.begin();
+    ReplySize size{.selects = selects};
+    AddReplySize(transaction, next, size);
+    return size.bytes <= kReplyBytesMax;
+  };
+  return fits(false) || (rules_ >= raft::kRulesWithSelectedSize && fits(true));
 }
 
 void Store::AddReplySize(const TransactionView& transaction, Path::const_iterator& path,
                          ReplySize& size) const {
   using Kind = OperationView::Kind;
   for (const OperationView& operation : *path++ ? transaction.then : transaction.otherwise) {
+    if (size.bytes > kReplyBytesMax) return;
     if (operation.kind == Kind::kNested) {
       AddReplySize(transaction.nested[operation.more], path, size);
       continue;
     }
     if (operation.kind == Kind::kRange || operation.kind == Kind::kDeleteRange) {
-      size.bytes += operation.without_previous ? 0 : size.put + SizeOf(transaction, operation);
+      if (operation.without_previous) continue;
+      const Range range = operation.kind == Kind::kRange ? transaction.ranges[operation.more]
+                                                         : Range{RangeOf(operation)};
+      size.bytes += size.selects ? SelectedSizeOf(range, size) : size.put + SizeOf(range);
       continue;
     }
     const auto [value, is_first] = size.values.emplace(operation.key, 0);
@@ -264,10 +283,7 @@ void Store::AddReplySize(const TransactionView& transaction, Path::const_iterato
 }
 
 // At least what a range would give before the transaction.
-std::uint64_t Store::SizeOf(const TransactionView& transaction,
-                            const OperationView& operation) const {
-  const bool is_range = operation.kind == OperationView::Kind::kRange;
-  const Range range = is_range ? transaction.ranges[operation.more] : Range{RangeOf(operation)};
+std::uint64_t Store::SizeOf(const Range& range) const {
   if (range.count_only) return 0;
   std::uint64_t left = range.limit == 0 || NeedsAll(range) ? history_.size() : range.limit;
   std::uint64_t bytes = 0;
@@ -278,12 +294,29 @@ std::uint64_t Store::SizeOf(const TransactionView& transaction,
   return bytes;
 }
 
+// What a range returns before the transaction, and the keys in it that earlier operations have named.
+std::uint64_t Store::SelectedSizeOf(const Range& range, const ReplySize& before) const {
+  if (range.count_only) return 0;
+  std::uint64_t bytes = 0;
+  bool more = false;
+  for (const Version* version : Choose(range, history_.Count(range.keys, range.revision), more)) {
+    bytes += version->key->key().size() + (range.keys_only ? 0 : version->value().size());
+  }
+  const auto& [first, end] = range.keys;
+  for (auto named = before.values.lower_bound(first); named != before.values.end(); ++named) {
+    const auto& [key, value_bytes] = *named;
+    if (end.empty() ? key != first : end != kNoEnd && key >= end) break;
+    bytes += key.size() + (range.keys_only ? 0 : value_bytes);
+  }
+  return bytes;
+}
+
 // ---- Executing
 
 TransactionResult Store::Execute(const TransactionView& transaction, bool wants_results) {
   const Path path = PathOf(transaction);
   auto next = path.begin();
-  Changes changes{revision_.Next()};
+  Changes changes = BeginChanges();
   TransactionResult result = Execute(transaction, wants_results, next, changes);
   if (changes.count > 0) revision_ = changes.revision;
   result.revision = revision_;
@@ -384,11 +417,19 @@ DeleteRangeResult Store::Delete(const KeyRange& keys, bool wants_previous, Chang
 }
 
 CommandResult Store::Execute(const Compact& command) {
+  if (command.advances && command.revision <= kAdvanceRevisionMax) {
+    if (command.revision <= history_.compacted()) return Compacted{revision_};
+    revision_ = std::max(revision_, command.revision);
+  }
   if (command.revision > revision_) return CommandError::kFutureRevision;
   const bool is_first = command.revision == Revision() && history_.compacted() == Revision();
   if (!is_first) {
     if (command.revision <= history_.compacted()) return CommandError::kCompacted;
-    history_.Compact(command.revision);
+    if (history_.keeps_history()) {
+      history_.Compact(command.revision);
+    } else {
+      KeepHistory();  // release 0.2 recovered data of 0.1 without a history, and aborted here
+    }
   }
   return Compacted{revision_};
 }
@@ -417,7 +458,7 @@ void Store::EndLeases(ClusterTime now) {
 }
 
 void Store::End(LeaseId lease) {
-  Changes changes{revision_.Next()};
+  Changes changes = BeginChanges();
   while (!leases_.KeysOf(lease).empty()) {
     const std::string key(*leases_.KeysOf(lease).begin());
     Delete(*history_.Find(key), {key}, changes);
@@ -446,22 +487,28 @@ std::variant<TransactionResult, CommandError> Store::Read(const Transaction& tra
 }
 
 // Without an order, a limit cuts before it is sorted by what is no key, as etcd does it.
-RangeResult Store::Select(const Range& range, bool shares) const {
-  RangeResult result;
-  result.count = history_.Count(range.keys, range.revision);
-  if (range.count_only) return result;
-
+std::vector<const Version*> Store::Choose(const Range& range, std::uint64_t count,
+                                          bool& more) const {
   const bool is_by_key = range.target == SortTarget::kKey && range.order != SortOrder::kDescending;
   const bool needs_all = range.limit == 0 || (NeedsAll(range) && !is_by_key);
   std::vector<const Version*> chosen;
-  chosen.reserve(needs_all ? result.count : std::min(result.count, range.limit + 1));
+  chosen.reserve(needs_all ? count : std::min(count, range.limit + 1));
   history_.Walk(range.keys, range.revision, [&](const Version& version) {
     if (Passes(version, range)) chosen.push_back(&version);
     return needs_all || chosen.size() <= range.limit;
   });
   Sort(chosen, range);
-  result.more = range.limit != 0 && chosen.size() > range.limit;
-  if (result.more) chosen.resize(range.limit);
+  more = range.limit != 0 && chosen.size() > range.limit;
+  if (more) chosen.resize(range.limit);
+  return chosen;
+}
+
+RangeResult Store::Select(const Range& range, bool shares) const {
+  RangeResult result;
+  result.count = history_.Count(range.keys, range.revision);
+  if (range.count_only) return result;
+
+  const std::vector<const Version*> chosen = Choose(range, result.count, result.more);
   if (shares && !range.keys_only) {
     result.found = Versions::Share(chosen);
     return result;

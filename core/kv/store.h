@@ -3,7 +3,7 @@
 // The store's revision starts at 1. A transaction that puts or deletes anything makes the next
 // revision, once, whatever the number of its operations; one that does not (reads only; a delete of
 // an absent key; conditions that fail before an empty branch) leaves it as it is. A put counts as a
-// change even if the value stays the same. The changes of a transaction are numbered from 0 (`sub`)
+// change even if the value stays the same. The changes of a transaction are numbered (`sub`)
 // in the order of its operations, each sees those before it, and a key may be put several times:
 // each raises its version.
 
@@ -43,6 +43,9 @@ class Store {
 
   // From now on all revisions can be read, until they are compacted (history.h).
   void KeepHistory() { history_.KeepHistory(revision_); }
+
+  // The cluster version that decides what commands do from now on.
+  void SetRules(std::uint32_t rules) { rules_ = rules; }
 
   // `transaction` will be executed soon. What that needs is fetched from memory meanwhile: the index by
   // the first call, the keys by the second and their versions by the third, each a little later.
@@ -89,6 +92,8 @@ class Store {
   // Where the changes of the transaction under way are counted.
   struct Changes {
     Revision revision;
+    std::uint32_t sub = 0;  // of the next one
+    bool splits = false;    // as below raft::kRulesWithLargeRevisions
     std::uint32_t count = 0;
 
     RowId Next();
@@ -97,11 +102,13 @@ class Store {
   using Path = absl::InlinedVector<bool, 8>;
   // What a reply would hold, after some of the operations.
   struct ReplySize {
+    bool selects = false;  // ranges are sorted and filtered, which is slower than an upper bound
     std::uint64_t bytes = 0;
     std::uint64_t put = 0;                                  // by the operations so far
     std::map<std::string_view, std::uint64_t> values = {};  // of the keys they named
   };
 
+  Changes BeginChanges() const;
   Path PathOf(const TransactionView& transaction) const;
   void AddPath(const TransactionView& transaction, Path& path) const;
   std::optional<CommandError> Refuses(const TransactionView& transaction,
@@ -110,7 +117,8 @@ class Store {
   bool ReplyFits(const TransactionView& transaction) const;
   void AddReplySize(const TransactionView& transaction, Path::const_iterator& path,
                     ReplySize& size) const;
-  std::uint64_t SizeOf(const TransactionView& transaction, const OperationView& operation) const;
+  std::uint64_t SizeOf(const Range& range) const;
+  std::uint64_t SelectedSizeOf(const Range& range, const ReplySize& before) const;
   TransactionResult Execute(const TransactionView& transaction, bool wants_results,
                             Path::const_iterator& path, Changes& changes);
   void Execute(const OperationView& operation, const TransactionView& transaction,
@@ -120,12 +128,15 @@ class Store {
   void Put(const OperationView& put, const Bytes* source, Changes& changes, PutResult* result);
   void Delete(const Version& version, const History::Place& at, Changes& changes);
   DeleteRangeResult Delete(const KeyRange& keys, bool wants_previous, Changes& changes);
+  // What the range returns, in order. `more`: the limit has left some out.
+  std::vector<const Version*> Choose(const Range& range, std::uint64_t count, bool& more) const;
   // `shares`: the result is not kept for long, so that it may hold memory of the store.
   RangeResult Select(const Range& range, bool shares = false) const;
   // Why the range cannot be read; nullopt if it can.
   std::optional<CommandError> Refuses(const Range& range) const;
   void End(LeaseId lease);
 
+  std::uint32_t rules_ = 1;
   Revision revision_ = {1};
   History history_;
   Leases leases_;

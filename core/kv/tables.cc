@@ -1,6 +1,7 @@
 #include "core/kv/tables.h"
 
 #include <algorithm>
+#include <limits>
 #include <string_view>
 #include <utility>
 
@@ -14,7 +15,7 @@
 namespace lockstep::kv {
 namespace {
 
-constexpr int kRowSubBits = 16;
+constexpr std::uint32_t kSubMax = std::numeric_limits<std::uint32_t>::max();
 static_assert(kCommandOperationsMax <= std::size_t{kRowSubMax} + 1);
 
 constexpr int kTableShift = 56;
@@ -31,6 +32,7 @@ std::optional<HistoryRow> ReadHistory(const Row& row) {
   HistoryRow history;
   history.compacted = {in.Number(format::HistoryContent::kCompactedFieldNumber)};
   history.sweep = in.Number(format::HistoryContent::kSweepFieldNumber);
+  history.erased_carry = in.Number(format::HistoryContent::kErasedCarryFieldNumber);
   return in.Done() && row.id == kHistoryRowId ? std::optional(history) : std::nullopt;
 }
 
@@ -68,14 +70,21 @@ bool ReadOther(const Row& row, Contents& contents) {
 }  // namespace
 
 std::uint64_t RowIdOf(const RowId& id) {
-  CORE_ASSERT(id.revision.value <= kRevisionMax);
-  CORE_ASSERT(id.sub <= kRowSubMax);
-  return id.revision.value << kRowSubBits | id.sub;
+  CORE_ASSERT(id.revision.value <= kRevisionMax - CarryOf(id));
+  return (id.revision.value << kRowSubBits) + id.sub;
 }
 
-RowId KeyRowIdOf(std::uint64_t row_id) {
+RowId KeyRowIdOf(std::uint64_t row_id, std::uint32_t carry) {
   CORE_ASSERT(row_id < kKeyRowsEnd);
-  return {{row_id >> kRowSubBits}, static_cast<std::uint32_t>(row_id & kRowSubMax)};
+  return {{(row_id >> kRowSubBits) - carry},
+          carry << kRowSubBits | static_cast<std::uint32_t>(row_id & kRowSubMax)};
+}
+
+RowId FirstFreeId(Revision revision, std::uint64_t last_row_id) {
+  const std::uint64_t first = revision.value << kRowSubBits;
+  const std::uint64_t sub = std::max(first, last_row_id + 1) - first;
+  CORE_ASSERT(sub <= kSubMax);
+  return {revision, static_cast<std::uint32_t>(sub)};
 }
 
 std::uint64_t RowIdOf(Table table, std::uint64_t number) {
@@ -104,7 +113,8 @@ Row ToRow(const KeyRowView& row) {
       .Number(Fields::kCreateRevisionFieldNumber, row.create_revision.value)
       .Number(Fields::kVersionFieldNumber, row.version)
       .Bytes(Fields::kValueFieldNumber, row.value)
-      .Number(Fields::kLeaseFieldNumber, row.lease.value);
+      .Number(Fields::kLeaseFieldNumber, row.lease.value)
+      .Number(Fields::kCarryFieldNumber, CarryOf(row.id));
   return out;
 }
 
@@ -112,12 +122,14 @@ std::optional<KeyRowView> ReadKeyRow(const RowView& row) {
   using Fields = format::KeyContent;
   CanonicalReader in(row.content);
   KeyRowView key;
-  key.id = KeyRowIdOf(row.id);
   key.key = in.Bytes(Fields::kKeyFieldNumber);
   key.create_revision = {in.Number(Fields::kCreateRevisionFieldNumber)};
   key.version = in.Number(Fields::kVersionFieldNumber);
   key.value = in.Bytes(Fields::kValueFieldNumber);
   key.lease = {in.Number(Fields::kLeaseFieldNumber)};
+  const std::uint64_t carry = in.Number(Fields::kCarryFieldNumber);
+  if (carry > std::min<std::uint64_t>(row.id, kSubMax) >> kRowSubBits) return std::nullopt;
+  key.id = KeyRowIdOf(row.id, static_cast<std::uint32_t>(carry));
   // A delete says no more than the key.
   const bool is_whole = key.version != 0 || (key.create_revision == Revision() &&
                                              key.value.empty() && key.lease == LeaseId());
@@ -132,7 +144,8 @@ Row ToRow(const HistoryRow& row) {
   Row out{.id = kHistoryRowId, .content = {}};
   CanonicalWriter(&out.content)
       .Number(format::HistoryContent::kCompactedFieldNumber, row.compacted.value)
-      .Number(format::HistoryContent::kSweepFieldNumber, row.sweep);
+      .Number(format::HistoryContent::kSweepFieldNumber, row.sweep)
+      .Number(format::HistoryContent::kErasedCarryFieldNumber, row.erased_carry);
   return out;
 }
 

@@ -2,9 +2,13 @@
 // between nodes.
 //
 // IDS  The highest bit is 0 for the row of a key: 47 bits of revision (44 years at 100,000 a
-// second) above 16 bits of `sub` (kCommandOperationsMax bounds it). Later puts have higher ids, so
+// second) above 16 bits of `sub`. Later puts have higher ids, so
 // that a checkpoint appends. For all other tables the bit is 1; 7 bits of Table and 56 bits of
 // number follow.
+//
+// CARRY  A `sub` beyond 16 bits carries into the revision's bits, and the row's content records by how
+// much. The revisions that follow start at the first `sub` whose ID is free (FirstFreeId), so IDs stay
+// in the order of changes. From raft::kRulesWithLargeRevisions on.
 //
 // CONTENTS  snapshot.proto: KeyContent, SessionRow, HistoryContent (one row, 1), LeaseContent.
 
@@ -25,16 +29,21 @@
 namespace lockstep::kv {
 
 inline constexpr std::uint64_t kRevisionMax = (std::uint64_t{1} << 47) - 1;
-inline constexpr std::uint32_t kRowSubMax = (std::uint32_t{1} << 16) - 1;
+inline constexpr int kRowSubBits = 16;
+inline constexpr std::uint32_t kRowSubMax =
+    (std::uint32_t{1} << kRowSubBits) - 1;  // without a carry
 
 // Of rows that are no key's. Numbers are part of the format.
 enum class Table : std::uint8_t { kSessions = 0, kHistory, kLeases };
 inline constexpr std::uint64_t kRowNumberMax = (std::uint64_t{1} << 56) - 1;
 
-// REQUIRES: id.revision <= kRevisionMax, id.sub <= kRowSubMax.
+inline std::uint32_t CarryOf(const RowId& id) { return id.sub >> kRowSubBits; }
+// REQUIRES: id.revision + CarryOf(id) <= kRevisionMax.
 std::uint64_t RowIdOf(const RowId& id);
-// The way back. REQUIRES: `row_id` is that of a key's row.
-RowId KeyRowIdOf(std::uint64_t row_id);
+// The way back. REQUIRES: `row_id` is that of a key's row with this carry.
+RowId KeyRowIdOf(std::uint64_t row_id, std::uint32_t carry = 0);
+// The first identity in `revision` whose ID is above `last_row_id`.
+RowId FirstFreeId(Revision revision, std::uint64_t last_row_id);
 // REQUIRES: number <= kRowNumberMax.
 std::uint64_t RowIdOf(Table table, std::uint64_t number);
 

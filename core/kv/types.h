@@ -52,7 +52,7 @@ struct Condition {
   Target target = Target::kValue;
   Comparison comparison = Comparison::kEqual;
   std::string value;         // compared bytewise, for kValue
-  std::uint64_t number = 0;  // for the other targets
+  std::uint64_t number = 0;  // for the other targets; for kLease, the bits of a signed number
   // As in KeyRange: the comparison must hold for each key of the range. One without keys is as an
   // absent key.
   std::string end = {};
@@ -194,8 +194,14 @@ struct Transact {
 // at it stays, and so does every change that it made or that came later.
 struct Compact {
   Revision revision;
+  // A store below `revision` first advances to it, without a change to any key. Idempotent: a revision
+  // that is compacted already is no error.
+  bool advances = false;
   friend bool operator==(const Compact&, const Compact&) = default;
 };
+
+// The highest revision to advance to. It leaves half of all revisions for writes and recoveries.
+inline constexpr Revision kAdvanceRevisionMax = {std::uint64_t{1} << 46};
 
 // A lease ends once its time to live has passed in cluster time since it was granted or renewed, and
 // deletes its keys in one revision.
@@ -298,6 +304,8 @@ struct HistoryRow {
   Revision compacted;  // what Compact() said last; 0 if nothing was forgotten yet
   // Versions before this one are looked through: what may be forgotten is. 0: all of them are.
   std::uint64_t sweep = 0;
+  // The highest ID of an erased row that had a carry (core/kv/tables.h), so that it is not reused.
+  std::uint64_t erased_carry = 0;
   friend bool operator==(const HistoryRow&, const HistoryRow&) = default;
 };
 
@@ -332,9 +340,9 @@ struct Summary {
   friend bool operator==(const Summary&, const Summary&) = default;
 };
 
-// A row's identity: the revision of the put that wrote it, and which change of that revision's
-// transaction it was, counted from 0 (reads and deletes of absent keys change nothing). Later
-// writes have later identities, so that checkpoints append (design §4).
+// A row's identity: the revision that wrote it, and its position among that revision's changes.
+// Positions are consecutive. They start at 0, except just after a very large revision (core/kv/tables.h).
+// Later writes have later identities, so that checkpoints append.
 struct RowId {
   Revision revision;
   std::uint32_t sub = 0;

@@ -46,6 +46,12 @@ LeaseId Version::lease() const {
   return lease;
 }
 
+std::uint32_t Version::carry() const {
+  std::uint32_t stored = 0;
+  std::memcpy(&stored, content() - kWord, sizeof(stored));
+  return stored;
+}
+
 std::string_view Version::value() const {
   return is_outside_ != 0 ? outside().view() : std::string_view(content(), size_);
 }
@@ -71,8 +77,7 @@ KeyValue Version::ToKeyValue(bool with_value) const {
 }
 
 std::size_t Version::room() const {
-  return sizeof(Version) + (has_lease_ != 0 ? kWord : 0) +
-         (is_outside_ != 0 ? sizeof(Bytes) : RoundedUp(size_));
+  return sizeof(Version) + extra_bytes() + (is_outside_ != 0 ? sizeof(Bytes) : RoundedUp(size_));
 }
 
 // Versions follow it.
@@ -147,15 +152,18 @@ void Versions::FreeAll() {
   }
 }
 
-Version* Versions::Append(Key* key, std::uint64_t row_id, Revision create_revision,
+Version* Versions::Append(Key* key, const RowId& id, Revision create_revision,
                           std::uint64_t version, LeaseId lease, std::string_view value,
                           const Bytes* source) {
+  const std::uint64_t row_id = RowIdOf(id);
+  const std::uint32_t carry = CarryOf(id);
   CORE_ASSERT(ordered_.last == nullptr || row_id > ordered_.last->last_id);
   Version shape;
   shape.row_id_ = row_id;
   shape.create_revision_ = create_revision.value;
   shape.version_ = version;
   shape.has_lease_ = lease == LeaseId() ? 0 : 1;
+  shape.has_carry_ = carry == 0 ? 0 : 1;
   shape.is_outside_ = value.size() > Version::kInsideMax ? 1 : 0;
   shape.size_ = shape.is_outside_ != 0 ? 0 : value.size();
 
@@ -174,6 +182,7 @@ Version* Versions::Append(Key* key, std::uint64_t row_id, Revision create_revisi
   new (to) Version(shape);
   if (lease != LeaseId())
     std::memcpy(static_cast<void*>(to + 1), &lease.value, sizeof(lease.value));
+  if (carry != 0) std::memcpy(to->content() - kWord, &carry, sizeof(carry));
   if (to->is_outside_ != 0) {
     new (to->content()) Bytes(source == nullptr ? Bytes::Copy(value) : source->Part(value));
     outside_bytes_ += value.size();
@@ -319,7 +328,7 @@ void Versions::Move(Version* from) {
   const std::uint64_t place = to->place_;
   new (to) Version(*from);
   to->place_ = place & 0x7fff;
-  if (from->has_lease_ != 0) std::memcpy(static_cast<void*>(to + 1), from + 1, kWord);
+  std::memcpy(static_cast<void*>(to + 1), from + 1, from->extra_bytes());
   if (from->is_outside_ != 0) {
     Bytes& outside = *reinterpret_cast<Bytes*>(from->content());
     new (to->content()) Bytes(std::exchange(outside, {}));

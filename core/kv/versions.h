@@ -47,7 +47,7 @@ class Version {
   std::uint64_t digest = 0;  // the store's own business
 
   std::uint64_t row_id() const { return row_id_; }
-  RowId id() const { return KeyRowIdOf(row_id_); }
+  RowId id() const { return KeyRowIdOf(row_id_, has_carry_ != 0 ? carry() : 0); }
   Revision revision() const { return id().revision; }
   Revision create_revision() const { return {create_revision_}; }
   // Puts since the key was made; 0 if this is a delete.
@@ -67,7 +67,12 @@ class Version {
   // A larger value lies outside, where it shares the memory of what it came in.
   static constexpr std::size_t kInsideMax = 4096;
 
-  char* content() { return reinterpret_cast<char*>(this + 1) + (has_lease_ ? 8 : 0); }
+  // Between a version and its content lie a word for its lease and one for its carry, if it has them.
+  std::size_t extra_bytes() const {
+    return (has_lease_ != 0 ? 8U : 0U) + (has_carry_ != 0 ? 8U : 0U);
+  }
+  std::uint32_t carry() const;  // REQUIRES: has_carry_
+  char* content() { return reinterpret_cast<char*>(this + 1) + extra_bytes(); }
   const char* content() const { return const_cast<Version*>(this)->content(); }
   const Bytes& outside() const { return *reinterpret_cast<const Bytes*>(content()); }
   std::size_t room() const;  // in its segment
@@ -78,7 +83,8 @@ class Version {
   std::uint64_t has_lease_ : 1 = 0;
   std::uint64_t is_outside_ : 1 = 0;
   std::uint64_t version_ : 48 = 0;
-  std::uint64_t size_ : 16 = 0;  // of a value that lies inside
+  std::uint64_t has_carry_ : 1 = 0;
+  std::uint64_t size_ : 15 = 0;  // of a value that lies inside
 };
 static_assert(sizeof(Version) == 56);
 
@@ -92,8 +98,8 @@ class Versions {
   ~Versions();
 
   // Adds a version as the key's newest. `value` is part of `source`, if that is given.
-  // REQUIRES: row_id is greater than that of every version before it.
-  Version* Append(Key* key, std::uint64_t row_id, Revision create_revision, std::uint64_t version,
+  // REQUIRES: RowIdOf(id) is greater than that of every version before it.
+  Version* Append(Key* key, const RowId& id, Revision create_revision, std::uint64_t version,
                   LeaseId lease, std::string_view value, const Bytes* source);
 
   // Takes it out from between its neighbours.

@@ -40,16 +40,24 @@ struct Member {
   friend bool operator==(const Member&, const Member&) = default;
 };
 
-// How commands are applied, so that members of two releases apply them alike: 1 as the first
-// release does, 2 as this one would. A leader raises a cluster's rules once all its members know
-// them.
-inline constexpr std::uint32_t kRulesKnown = 4;
+// The cluster version ("rules") decides what a committed entry does, so that members of different
+// releases apply it alike. A leader raises it once all members know a newer one. Release 0.1 knows 1.
+inline constexpr std::uint32_t kRulesKnown = 5;
+inline constexpr std::uint32_t kRulesOfRelease02 = 4;
 // Whoever knows these reads configurations that have an origin, or other rules than the first.
 inline constexpr std::uint32_t kRulesWithOrigin = 2;
 // Whoever knows these reads snapshots whose rows have no kinds (core/kv/rows.h).
 inline constexpr std::uint32_t kRulesWithRows = 3;
 // Whoever knows these keeps the history of keys (core/kv/history.h), and knows leases.
 inline constexpr std::uint32_t kRulesWithHistory = 4;
+// A compaction can advance the revision (kv::Compact::advances).
+inline constexpr std::uint32_t kRulesWithAdvance = 5;
+// One revision holds any number of changes. Before, every 65,536 changes took another revision.
+inline constexpr std::uint32_t kRulesWithLargeRevisions = 5;
+// Conditions order lease IDs as signed numbers.
+inline constexpr std::uint32_t kRulesWithSignedLeases = 5;
+// Only the keys that a sorted or filtered range returns count towards kv::kReplyBytesMax.
+inline constexpr std::uint32_t kRulesWithSelectedSize = 5;
 
 // Bounds of what a membership may hold; larger ones are refused where they enter.
 inline constexpr std::size_t kMembersMax = 64;

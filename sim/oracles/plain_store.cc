@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/kv/digest.h"
+#include "core/raft/membership.h"
 
 namespace lockstep::sim {
 namespace {
@@ -29,7 +30,8 @@ std::uint64_t NumberOf(const std::optional<KeyValue>& found, Target target) {
   return target == Target::kLease ? found->lease.value : found->mod_revision.value;
 }
 
-bool Holds(const kv::Condition& condition, const std::optional<KeyValue>& found) {
+bool Holds(const kv::Condition& condition, const std::optional<KeyValue>& found,
+           std::uint32_t rules) {
   int order = 0;
   if (condition.target == Target::kValue) {
     if (!found.has_value()) {
@@ -39,6 +41,11 @@ bool Holds(const kv::Condition& condition, const std::optional<KeyValue>& found)
   } else {
     const std::uint64_t number = NumberOf(found, condition.target);
     order = number < condition.number ? -1 : number > condition.number ? 1 : 0;
+    const bool signs_differ = (number ^ condition.number) >> 63 != 0;
+    if (signs_differ && condition.target == Target::kLease &&
+        rules >= raft::kRulesWithSignedLeases) {
+      order = -order;
+    }
   }
   switch (condition.comparison) {
     case kv::Comparison::kEqual:
@@ -222,11 +229,11 @@ bool PlainStore::Holds(const kv::Condition& condition) const {
   for (auto each = keys_.lower_bound(range.key); each != keys_.end() && IsIn(each->first, range);
        ++each) {
     is_empty = false;
-    if (!sim::Holds(condition, each->second)) {
+    if (!sim::Holds(condition, each->second, rules_)) {
       return false;
     }
   }
-  return !is_empty || sim::Holds(condition, std::nullopt);
+  return !is_empty || sim::Holds(condition, std::nullopt, rules_);
 }
 
 std::optional<CommandError> PlainStore::Refuses(const kv::Transaction& transaction,
@@ -342,6 +349,11 @@ kv::OperationResult PlainStore::Execute(const kv::Nested& nested, const Verdicts
 // ---- History and leases
 
 kv::CommandResult PlainStore::Execute(const kv::Compact& command) {
+  if (command.advances && command.revision <= kv::kAdvanceRevisionMax) {
+    revision_ = std::max(revision_, command.revision);
+    compacted_ = std::max(compacted_, command.revision);
+    return kv::Compacted{revision_};
+  }
   if (command.revision > revision_) {
     return CommandError::kFutureRevision;
   }

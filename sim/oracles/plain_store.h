@@ -35,6 +35,7 @@ class PlainStore {
 
   // From now on earlier revisions can be asked for, until they are compacted.
   void KeepHistory();
+  void SetRules(std::uint32_t rules) { rules_ = rules; }
 
   // What an entry with this command is answered; its number is `index`, and its time `now`.
   kv::CommandResult Execute(const kv::Transaction& transaction);
@@ -103,6 +104,7 @@ class PlainStore {
   kv::OperationResult Execute(const kv::DeleteRange& removal, const Verdicts& verdicts);
   kv::OperationResult Execute(const kv::Nested& nested, const Verdicts& verdicts);
 
+  std::uint32_t rules_ = 1;
   Revision revision_ = {1};
   bool keeps_history_ = false;
   Revision began_;  // the history; 0: with the data

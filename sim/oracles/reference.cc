@@ -43,6 +43,7 @@ void Reference::Apply(const raft::Entry& entry) {
       kept_replies_.SetRules(membership->rules);
     }
     rules_ = membership->rules;
+    store_.SetRules(rules_);
     if (rules_ >= raft::kRulesWithHistory) {
       store_.KeepHistory();
     }

@@ -35,7 +35,7 @@ WatchEvent EventOf(const PlainStore::Change& change, bool with_previous, const P
   } else {
     event.key_value = *change.made;
   }
-  if (with_previous) {
+  if (with_previous && event.key_value.create_revision != change.id.revision) {
     event.previous = store.Find(change.key, change.id.revision.Previous());
   }
   return event;

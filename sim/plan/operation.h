@@ -32,6 +32,8 @@ enum class ClientAction : std::uint8_t {
   kCompact,
   kWatch,
   kManyPuts,
+  kAdvanceRevision,
+  kLargeRevision,
 };
 
 // A client that is busy starts it when it is free.

@@ -126,6 +126,7 @@ const std::vector<SettingField>& SettingFields() {
       {"pending_requests_max", &Settings::pending_requests_max, 1, kMany,
        &Set<&Limits::pending_requests_max>},
       {"history_age_us", &Settings::history_age_us, 0, 24 * kHour, &Set<&C::history_age>},
+      {"data_bytes_max", &Settings::data_bytes_max, 0, kMany, &Set<&C::data_bytes_max>},
       {"history_bytes", &Settings::history_bytes, 0, kMany, &Set<&C::history_bytes>},
       {"watch_progress_us", &Settings::watch_progress_us, 1, kHour,
        &Set<&C::watch_progress_interval>},

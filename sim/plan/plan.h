@@ -56,13 +56,14 @@ struct Settings {
   std::int64_t pending_requests_max = kCoreDefaults.limits.pending_requests_max;
   std::int64_t history_age_us = kCoreDefaults.history_age.ns / 1000;
   std::int64_t history_bytes = kCoreDefaults.history_bytes;
+  std::int64_t data_bytes_max = 0;  // the quota; 0: none
   std::int64_t watch_progress_us = 60'000'000;
   std::int64_t lease_reads = 0;  // 0 or 1; 2: nodes with odd numbers only
   // The bound that nodes reckon with.
   std::int64_t clock_drift_ppm = kCoreDefaults.raft.clock_drift_ppm;
   std::int64_t own_limits = 0;  // 0 or 1: nodes have limits of their own, and others at each start
   std::int64_t upgrade = 0;     // 1: nodes are of the first release until they start again; 2: only
-                                // those with even numbers
+      // those with even numbers; 3: those with even numbers are of release 0.2
 
   // NetworkSettings.
   std::int64_t delay_min_us = 200;

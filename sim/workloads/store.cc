@@ -94,7 +94,7 @@ kv::Condition SomeCondition(const StoreAsking& asking) {
   switch (random.Below(4)) {
     case 0:
       condition.target = kv::Target::kLease;
-      condition.number = random.Below(kSharedLeases + 1);
+      condition.number = random.Below(kSharedLeases + 3) - 2;  // also -1 and -2
       break;
     case 1:
       condition.target = kv::Target::kModRevision;
@@ -164,6 +164,22 @@ StoreRequest Grant(const StoreAsking& asking) {
       .time_to_live = Milliseconds(kMilliseconds[asking.random.Below(std::size(kMilliseconds))])};
 }
 
+// 41^3 puts: more changes than the row IDs of one revision hold without a carry (core/kv/tables.h).
+StoreRequest LargeRevision(const StoreAsking& asking) {
+  constexpr std::size_t kWidth = 41;
+  kv::Transaction transaction;
+  for (std::size_t i = 0; i < kWidth; ++i) {
+    transaction.then.emplace_back(
+        kv::Put{.key = KeyOf(asking), .value = {}, .without_previous = true});
+  }
+  for (int level = 0; level < 2; ++level) {
+    const kv::Operation nested = kv::Nested{{transaction}};
+    transaction.then.assign(kWidth, nested);
+  }
+  transaction.then.emplace_back(kv::Put{.key = KeyOf(asking), .value = asking.values.At(0)});
+  return transaction;
+}
+
 }  // namespace
 
 std::vector<ActionRow> StoreActions() {
@@ -228,6 +244,16 @@ std::vector<ActionRow> StoreActions() {
          }
          return transaction;
        }},
+      {.action = ClientAction::kAdvanceRevision,
+       .name = "advance",
+       .ask_store = [](const StoreAsking& asking) -> StoreRequest {
+         const std::uint64_t ahead = asking.random.Chance(1, 2) ? asking.random.Below(1000) : 0;
+         return kv::Compact{.revision = {SomeRevision(asking).value + ahead}, .advances = true};
+       }},
+      {.action = ClientAction::kLargeRevision,
+       .name = "large-revision",
+       .keys_max = kKeysMax,
+       .ask_store = LargeRevision},
   };
 }
 
