@@ -111,6 +111,9 @@ Outcome<GetReply> Client::Get(const std::string& key, CallOptions options, ReadO
 
 Outcome<GetReply> Client::Get(const std::vector<std::string>& keys, CallOptions options,
                               ReadOptions read) {
+  if (read.max_age != Duration() && read.max_age < Milliseconds(1)) {
+    return NotDone{ErrorKind::kInvalid, "max_age is below 1 ms"};  // it would be sent as none
+  }
   const v1::GetRequest request =
       EncodeRead({.keys = keys, .consistency = read.consistency, .max_age = read.max_age});
   const Outcome<v1::GetResponse> outcome =
@@ -178,6 +181,9 @@ Outcome<ConditionalReply> Client::CompareAndSet(const std::string& key,
 
 Outcome<kv::TransactionResult> Client::Transact(const kv::Transaction& transaction,
                                                 CallOptions options) {
+  if (const absl::Status status = CheckEncodable(transaction); !status.ok()) {
+    return NotDone{ErrorKind::kInvalid, std::string(status.message())};
+  }
   const Outcome<v1::TxnResponse> outcome =
       impl_->Write(&KvAsync::Txn, EncodeTransaction(transaction), options);
   if (!outcome.done()) {
@@ -189,6 +195,16 @@ Outcome<kv::TransactionResult> Client::Transact(const kv::Transaction& transacti
     return Unknown{ErrorKind::kUnknown, std::string(result.status().message())};
   }
   return *std::move(result);
+}
+
+Outcome<Revision> Client::AdvanceRevision(Revision at_least, CallOptions options) {
+  v1::AdvanceRevisionRequest request;
+  request.set_revision(at_least.value);
+  const Outcome<v1::AdvanceRevisionResponse> outcome =
+      impl_->Ask(&KvAsync::AdvanceRevision, request, Repeated::kChangesNothing, options);
+  return Mapped<Revision>(outcome, [](const v1::AdvanceRevisionResponse& response) {
+    return Revision{response.header().revision()};
+  });
 }
 
 Outcome<v1::SessionsResponse> Client::Sessions(CallOptions options) {

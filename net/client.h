@@ -161,8 +161,14 @@ class Client {
   Outcome<ConditionalReply> CompareAndSet(const std::string& key,
                                           const std::optional<std::string>& expected,
                                           const std::string& value, CallOptions options = {});
+  // Gets, puts and deletes of single keys, on conditions of single keys. A transaction with a range, a
+  // lease, `keeps_value`, `keeps_lease` or a nested transaction is not done (kInvalid).
   Outcome<kv::TransactionResult> Transact(const kv::Transaction& transaction,
                                           CallOptions options = {});
+
+  // Raises the store's revision to `at_least` if it is lower, and compacts all history before
+  // `at_least`. No key changes. Idempotent. Returns the store's revision.
+  Outcome<Revision> AdvanceRevision(Revision at_least, CallOptions options = {});
 
   // All sessions of the cluster, and how many there can be.
   Outcome<v1::SessionsResponse> Sessions(CallOptions options = {});

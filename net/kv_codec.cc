@@ -138,6 +138,42 @@ absl::StatusOr<kv::Operation> Decode(v1::Operation* operation) {
   return absl::InvalidArgumentError("operation is missing or of an unknown kind");
 }
 
+// What this API cannot express; null if there is nothing. The structured bindings stop compiling when
+// a type gains a field, so that none is dropped unnoticed.
+struct Unsupported {
+  const char* operator()(const kv::Condition& condition) const {
+    const auto& [key, target, comparison, value, number, end] = condition;
+    if (target == kv::Target::kLease) return "a condition on a lease";
+    return end.empty() ? nullptr : "a condition on a range (end)";
+  }
+  const char* operator()(const kv::Put& put) const {
+    const auto& [key, value, without_previous, lease, keeps_value, keeps_lease] = put;
+    if (keeps_value) return "keeps_value";
+    if (keeps_lease) return "keeps_lease";
+    return lease == LeaseId() ? nullptr : "a put with a lease";
+  }
+  const char* operator()(const kv::Get&) const { return nullptr; }
+  const char* operator()(const kv::Delete&) const { return nullptr; }
+  const char* operator()(const kv::Range&) const { return "Range"; }
+  const char* operator()(const kv::DeleteRange&) const { return "DeleteRange"; }
+  const char* operator()(const kv::Nested&) const { return "a nested transaction"; }
+  const char* operator()(const kv::Operation& operation) const {
+    return std::visit(*this, operation);
+  }
+};
+
+template <class Part>
+absl::Status CheckSupported(const char* field, const std::vector<Part>& parts) {
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (const char* const what = Unsupported()(parts[i])) {
+      return absl::InvalidArgumentError(absl::StrFormat(
+          "%s[%d]: lockstep.v1 does not support %s; use etcd's API on the same port", field, i,
+          what));
+    }
+  }
+  return absl::OkStatus();
+}
+
 struct OperationEncoder {
   v1::Operation* out;
 
@@ -161,6 +197,7 @@ void Encode(const kv::KeyValue& key_value, v1::KeyValue* out) {
   out->set_create_revision(key_value.create_revision.value);
   out->set_mod_revision(key_value.mod_revision.value);
   out->set_version(key_value.version);
+  out->set_lease(static_cast<std::int64_t>(key_value.lease.value));
 }
 
 struct ResultEncoder {
@@ -347,6 +384,10 @@ absl::StatusOr<kv::CloseSession> DecodeRequest(const v1::CloseSessionRequest& re
   return kv::CloseSession{{request.session_id()}};
 }
 
+absl::StatusOr<kv::Compact> DecodeRequest(const v1::AdvanceRevisionRequest& request) {
+  return kv::Compact{.revision = {request.revision()}, .advances = true};
+}
+
 absl::StatusOr<Read> DecodeRequest(const v1::SessionsRequest&) {
   return Read{.keys = {}, .consistency = Consistency::kLinearizable, .sessions = true};
 }
@@ -447,6 +488,10 @@ void EncodeResponse(const kv::SessionClosed& result, v1::CloseSessionResponse* r
   response->set_existed(result.existed);
 }
 
+void EncodeResponse(const kv::Compacted& result, v1::AdvanceRevisionResponse* response) {
+  response->mutable_header()->set_revision(result.revision.value);
+}
+
 void EncodeResponse(const ReadResult& result, v1::SessionsResponse* response) {
   response->mutable_header()->set_revision(result.revision.value);
   response->set_sessions_max(kv::kSessionsMax);
@@ -503,6 +548,13 @@ void EncodeStatus(const Status& status, v1::StatusResponse* response) {
   }
 }
 
+absl::Status CheckEncodable(const kv::Transaction& transaction) {
+  absl::Status status = CheckSupported("conditions", transaction.conditions);
+  status.Update(CheckSupported("then", transaction.then));
+  status.Update(CheckSupported("otherwise", transaction.otherwise));
+  return status;
+}
+
 v1::TxnRequest EncodeTransaction(const kv::Transaction& transaction) {
   v1::TxnRequest request;
   for (const kv::Condition& condition : transaction.conditions) {
@@ -533,7 +585,8 @@ kv::KeyValue DecodeKeyValue(v1::KeyValue key_value) {
           .value = std::move(*key_value.mutable_value()),
           .create_revision = {key_value.create_revision()},
           .mod_revision = {key_value.mod_revision()},
-          .version = key_value.version()};
+          .version = key_value.version(),
+          .lease = {static_cast<std::uint64_t>(key_value.lease())}};
 }
 
 }  // namespace lockstep::net

@@ -15,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/kv/types.h"
 #include "core/replica.h"
@@ -32,6 +33,7 @@ absl::StatusOr<kv::Transact> DecodeRequest(v1::CompareAndSetRequest request);
 absl::StatusOr<kv::Transact> DecodeRequest(v1::TxnRequest request);
 absl::StatusOr<kv::OpenSession> DecodeRequest(const v1::OpenSessionRequest& request);
 absl::StatusOr<kv::CloseSession> DecodeRequest(const v1::CloseSessionRequest& request);
+absl::StatusOr<kv::Compact> DecodeRequest(const v1::AdvanceRevisionRequest& request);
 absl::StatusOr<Read> DecodeRequest(v1::GetRequest request);
 absl::StatusOr<Read> DecodeRequest(const v1::SessionsRequest& request);
 
@@ -45,6 +47,7 @@ void EncodeResponse(const kv::TransactionResult& result, v1::CompareAndSetRespon
 void EncodeResponse(const kv::TransactionResult& result, v1::TxnResponse* response);
 void EncodeResponse(const kv::SessionOpened& result, v1::OpenSessionResponse* response);
 void EncodeResponse(const kv::SessionClosed& result, v1::CloseSessionResponse* response);
+void EncodeResponse(const kv::Compacted& result, v1::AdvanceRevisionResponse* response);
 void EncodeResponse(const ReadResult& result, v1::GetResponse* response);
 void EncodeResponse(const ReadResult& result, v1::SessionsResponse* response);
 
@@ -53,6 +56,9 @@ void EncodeStatus(const Status& status, v1::StatusResponse* response);
 
 // The client's side.
 v1::GetRequest EncodeRead(const Read& read);  // its max_age in whole milliseconds, rounded down
+// InvalidArgument, naming the field, if the transaction holds anything that this API cannot express.
+absl::Status CheckEncodable(const kv::Transaction& transaction);
+// REQUIRES: CheckEncodable() accepts it.
 v1::TxnRequest EncodeTransaction(const kv::Transaction& transaction);
 absl::StatusOr<kv::TransactionResult> DecodeResponse(v1::TxnResponse response);
 // REQUIRES: key_value is set in its parent.

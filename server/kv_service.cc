@@ -118,6 +118,8 @@ void KvService::AddTo(rpc::Methods* methods) {
       "OpenSession", Method::kOpenSession, methods);
   Add<kv::SessionClosed, v1::CloseSessionRequest, v1::CloseSessionResponse>(
       "CloseSession", Method::kCloseSession, methods);
+  Add<kv::Compacted, v1::AdvanceRevisionRequest, v1::AdvanceRevisionResponse>(
+      "AdvanceRevision", Method::kCompact, methods);
   Add<ReadResult, v1::SessionsRequest, v1::SessionsResponse>("Sessions", Method::kSessions,
                                                              methods);
 }
