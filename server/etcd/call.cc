@@ -1,8 +1,12 @@
 #include "server/etcd/call.h"
 
+#include <google/protobuf/io/coded_stream.h>
+
+#include <cstdint>
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "core/kv/codec.h"
 #include "server/etcd/errors.h"
 
 namespace lockstep::server::etcd {
@@ -50,6 +54,18 @@ Revision RevisionOf(const ReplyResult& reply) {
 }
 
 std::optional<absl::Status> WhyFailed(const ReplyResult& reply) { return ErrorOf(reply); }
+
+bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request) {
+  if (request->ParseFromString(bytes)) {
+    return true;
+  }
+  // Two messages for each transaction, and twice the limit: a request beyond it gets the limit's error.
+  constexpr int kDepthMax = 4 * kv::kCommandNestingMax;
+  google::protobuf::io::CodedInputStream in(reinterpret_cast<const std::uint8_t*>(bytes.data()),
+                                            static_cast<int>(bytes.size()));
+  in.SetRecursionLimit(kDepthMax);
+  return request->ParseFromCodedStream(&in) && in.ConsumedEntireMessage();
+}
 
 absl::Status NotWhatIsTaken() {
   return {absl::StatusCode::kInternal, "the request is not what this method takes"};

@@ -88,6 +88,8 @@ class Desk {
 
 // ---- Only templates follow.
 
+// As ParseFromString(), but for transactions that are nested deeper than protobuf's default allows.
+bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request);
 absl::Status NotWhatIsTaken();
 // Whether a request may have so many bytes.
 absl::Status CheckSize(std::size_t bytes, const ServiceContext& node);
@@ -133,7 +135,7 @@ rpc::Method Desk::Unary(Method method,
         return size;
       }
       Request request;
-      return request.ParseFromString(bytes) ? ask(std::move(request)) : NotWhatIsTaken();
+      return ParseRequest(bytes, &request) ? ask(std::move(request)) : NotWhatIsTaken();
     };
     absl::StatusOr<Asked<Response>> asked = read();
     if (!asked.ok()) {

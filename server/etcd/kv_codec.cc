@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
+#include <limits>
 #include <set>
 #include <string>
 #include <string_view>
@@ -16,14 +18,21 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// In the longest of a transaction's lists; each nested one has as much room as this leaves.
-constexpr int kOperationsMax = 128;
-
 absl::Status NoKey() { return Invalid("key is not provided"); }
 
 // 0 for what is not above it: it sets no bound.
 std::uint64_t Positive(std::int64_t number) {
   return number > 0 ? static_cast<std::uint64_t>(number) : 0;
+}
+
+// A filter on revisions. A negative one is below every key's revision, and so is 1.
+Revision BoundOf(std::int64_t number) { return {number < 0 ? 1 : Positive(number)}; }
+
+// Makes `condition` one that always holds, or never, at any cluster version: no key has this version.
+void SetConstant(bool holds, kv::Condition* condition) {
+  condition->target = kv::Target::kVersion;
+  condition->comparison = holds ? kv::Comparison::kNotEqual : kv::Comparison::kEqual;
+  condition->number = std::numeric_limits<std::uint64_t>::max();
 }
 
 kv::Comparison ComparisonOf(pb::Compare::CompareResult result) {
@@ -72,6 +81,21 @@ absl::StatusOr<kv::Condition> DecodeCompare(pb::Compare* compare) {
       break;
   }
   condition.number = static_cast<std::uint64_t>(number);
+  // etcd accepts unknown enum values: such a result holds, and such a target compares as equal.
+  if (!pb::Compare::CompareResult_IsValid(compare->result())) {
+    const bool needs_key = condition.target == kv::Target::kValue;
+    SetConstant(true, &condition);
+    if (needs_key) {
+      condition.number = 0;
+    }
+  } else if (!pb::Compare::CompareTarget_IsValid(compare->target())) {
+    SetConstant(compare->result() == pb::Compare::EQUAL, &condition);
+  } else if (number < 0 && condition.target != kv::Target::kLease) {
+    // The core's versions and revisions are unsigned: all are greater.
+    SetConstant(
+        compare->result() == pb::Compare::GREATER || compare->result() == pb::Compare::NOT_EQUAL,
+        &condition);
+  }
   return condition;
 }
 
@@ -286,10 +310,10 @@ absl::StatusOr<kv::Range> Decode(const pb::RangeRequest& request) {
       .limit = Positive(request.limit()),
       .order = static_cast<kv::SortOrder>(request.sort_order()),
       .target = static_cast<kv::SortTarget>(request.sort_target()),
-      .mod_revision_min = {Positive(request.min_mod_revision())},
-      .mod_revision_max = {Positive(request.max_mod_revision())},
-      .create_revision_min = {Positive(request.min_create_revision())},
-      .create_revision_max = {Positive(request.max_create_revision())},
+      .mod_revision_min = BoundOf(request.min_mod_revision()),
+      .mod_revision_max = BoundOf(request.max_mod_revision()),
+      .create_revision_min = BoundOf(request.min_create_revision()),
+      .create_revision_max = BoundOf(request.max_create_revision()),
       .keys_only = request.keys_only(),
       .count_only = request.count_only(),
   };
@@ -327,8 +351,8 @@ absl::StatusOr<kv::DeleteRange> Decode(const pb::DeleteRangeRequest& request) {
                          .without_previous = !request.prev_kv()};
 }
 
-absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request) {
-  absl::StatusOr<kv::Transaction> transaction = DecodeTxn(&request, kOperationsMax);
+absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request, int operations_max) {
+  absl::StatusOr<kv::Transaction> transaction = DecodeTxn(&request, operations_max);
   if (transaction.ok()) {
     Written then;
     Written otherwise;

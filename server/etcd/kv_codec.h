@@ -18,7 +18,8 @@ namespace pb = etcdserverpb;
 absl::StatusOr<kv::Range> Decode(const pb::RangeRequest& request);
 absl::StatusOr<kv::Put> Decode(pb::PutRequest request);
 absl::StatusOr<kv::DeleteRange> Decode(const pb::DeleteRangeRequest& request);
-absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request);
+// `operations_max` bounds the longest of its lists; a nested transaction gets what that list leaves.
+absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request, int operations_max);
 
 void Encode(const kv::KeyValue& key_value, mvccpb::KeyValue* out);
 void Encode(const kv::RangeResult& result, pb::RangeResponse* out);

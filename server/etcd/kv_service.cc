@@ -72,10 +72,13 @@ bool HasNested(const kv::Transaction& transaction) {
 }
 
 // What reads only goes around the log.
-absl::StatusOr<RequestBody> AskTxn(pb::TxnRequest request) {
-  const bool is_serializable =
-      IsSerializable(request.success()) && IsSerializable(request.failure());
-  absl::StatusOr<kv::Transaction> transaction = Decode(std::move(request));
+absl::StatusOr<RequestBody> AskTxn(pb::TxnRequest request, const Limits& limits) {
+  // A transaction of comparisons alone has not asked for a stale result.
+  const bool is_serializable = request.success_size() + request.failure_size() > 0 &&
+                               IsSerializable(request.success()) &&
+                               IsSerializable(request.failure());
+  absl::StatusOr<kv::Transaction> transaction =
+      Decode(std::move(request), static_cast<int>(limits.transaction_operations_max));
   if (!transaction.ok()) {
     return transaction.status();
   }
@@ -116,8 +119,16 @@ void AddKv(Desk* desk, rpc::Methods* methods) {
             Encode(OnlyResult<kv::DeleteRangeResult>(reply), response);
           });
   all["/etcdserverpb.KV/Txn"] = desk->Unary<pb::TxnRequest, pb::TxnResponse>(
-      Method::kTxn, AskTxn, [](ReplyResult& reply, pb::TxnResponse* response) {
-        Encode(TransactionOf(reply), response);
+      Method::kTxn, [desk](pb::TxnRequest request) -> absl::StatusOr<Desk::Asked<pb::TxnResponse>> {
+        absl::StatusOr<RequestBody> body =
+            AskTxn(std::move(request), desk->context().settings->core.limits);
+        if (!body.ok()) {
+          return body.status();
+        }
+        return Desk::Asked<pb::TxnResponse>{
+            .body = *std::move(body), .encode = [](ReplyResult& reply, pb::TxnResponse* response) {
+              Encode(TransactionOf(reply), response);
+            }};
       });
   all["/etcdserverpb.KV/Compact"] = desk->Unary<pb::CompactionRequest, pb::CompactionResponse>(
       Method::kCompact, AskCompact, [](ReplyResult&, pb::CompactionResponse*) {});
