@@ -90,7 +90,7 @@ void Disk::Crash(Random& random, CrashMode mode) {
     by_number.emplace(file->number, file.get());
   }
   for (const auto& [number, file] : by_number) {
-    file->image.Settle(random, mode);
+    file->image.Settle(random, mode, sector_bytes_);
   }
 }
 
@@ -126,6 +126,7 @@ void Disk::Wipe() {
   rotten_.clear();
   has_lied_ = false;
   forgot_ = false;
+  wal_corrupted_ = false;
 }
 
 bool Disk::Explains(std::string_view text) const {
@@ -166,11 +167,43 @@ Disk::Span Disk::Spared(std::string_view name, const File& file) {
   if (name.ends_with("-wal")) {
     spared = file.unsynced | file.last_synced | file.earlier_synced;
     spared.end = size;
-  } else if (name.ends_with("-entries")) {
-    spared = file.unsynced | file.last_synced;
   }
   return {std::min(spared.begin, size),
           std::max(std::min(spared.begin, size), std::min(spared.end, size))};
+}
+
+void Disk::Corrupt(std::string_view name, std::uint64_t offset, Corruption how) {
+  std::string bytes = Content(name);
+  CORE_ASSERT(offset < bytes.size());
+  const std::uint64_t begin = offset - offset % sector_bytes_;
+  if (how == Corruption::kTruncation) {
+    bytes.resize(begin);
+  }
+  Random random(offset);
+  for (std::uint64_t at = begin; at < begin + sector_bytes_ && at < bytes.size(); ++at) {
+    bytes[at] = how == Corruption::kZeros ? '\0' : static_cast<char>(random.Next());
+  }
+  Find(name)->image.Replace(std::move(bytes));
+  MarkRotten(name);
+  wal_corrupted_ = wal_corrupted_ || name.ends_with("-wal");
+}
+
+void Disk::CorruptRecentWrite(std::uint64_t nth, Corruption how) {
+  CORE_ASSERT(nth > 0);
+  for (std::uint64_t i = nth - 1; i < recent_writes_.size(); ++i) {
+    const RecentWrite& write = recent_writes_[i];
+    for (const auto& [name, file] : files_) {
+      if (file->number == write.file && write.last_byte < file->image.bytes().size()) {
+        Corrupt(name, write.last_byte, how);
+        return;
+      }
+    }
+  }
+}
+
+void Disk::Evict(File& file) {
+  file.image.Evict();
+  forgot_ = forgot_ || has_lied_;
 }
 
 // What rots in a write-ahead log may be in the database when it is noticed.
@@ -223,6 +256,9 @@ std::unique_ptr<Disk> Disk::Clone() const {
   clone->syncs_lie_ = syncs_lie_;
   clone->has_lied_ = has_lied_;
   clone->forgot_ = forgot_;
+  clone->wal_corrupted_ = wal_corrupted_;
+  clone->sector_bytes_ = sector_bytes_;
+  clone->recent_writes_ = recent_writes_;
   clone->capacity_ = capacity_;
   clone->rotten_ = rotten_;
   // A file may be both listed and named by changes at risk: it stays one file.
@@ -259,6 +295,8 @@ FaultSwitches::Decision Disk::Admit(OperationKind kind, std::uint64_t bytes) {
   if (decision.verdict == Verdict::kFail) {
     ++counters_.injected_errors;
     counters_.failed_syncs += kind == OperationKind::kSync ? 1 : 0;
+    const bool stores = kind == OperationKind::kWrite || kind == OperationKind::kSync;
+    counters_.write_errors += stores && decision.error == IoResult::kIoError ? 1 : 0;
   }
   return decision;
 }
@@ -362,6 +400,12 @@ IoResult FileHandle::Write(std::uint64_t offset, std::string_view data) {
       file_->image.Sync();  // there is nothing to lose: a crash takes the whole file
     }
     disk_.counters_.bytes_written += data.size();
+    disk_.recent_writes_.push_front({file_->number, offset + data.size() - 1});
+    if (disk_.recent_writes_.size() > Disk::kRecentWrites) {
+      disk_.recent_writes_.pop_back();
+    }
+  } else if (decision.evicts) {
+    disk_.Evict(*file_);
   }
   return disk_.Report(OperationKind::kWrite, decision, decision.error, name_, offset, data.size(),
                       data);
@@ -391,6 +435,8 @@ IoResult FileHandle::Sync() {
       file_->earlier_synced = std::exchange(file_->last_synced, file_->unsynced);
       file_->unsynced = {};
     }
+  } else if (decision.evicts) {
+    disk_.Evict(*file_);
   } else if (decision.verdict == Verdict::kFail) {
     file_->image.FailSync();
   }

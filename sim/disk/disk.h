@@ -9,7 +9,7 @@
 //   (1) A write, truncate, creation or deletion is visible at once and durable after the sync
 //       that covers it: FileHandle::Sync() for contents, SyncDirectory() for names.
 //   (2) A power cut decides for each change of contents on its own, in the order in which they
-//       were made; a write may be torn between sectors of 512 bytes (file_image.h).
+//       were made; a write may be torn between sectors (file_image.h, SetSectorBytes()).
 //   (3) A power cut keeps a prefix of the creations and deletions since the last SyncDirectory(),
 //       as file systems with a journal do. So a file that was synced but whose name was not may
 //       vanish, and a deletion may be undone; the contents come back as (2) says.
@@ -17,9 +17,12 @@
 //       the first sync of a journal or WAL that it may have created, as its Unix VFS does.
 //   (5) After a sync that failed, what it should have covered stays at risk, whatever later
 //       syncs report.
+//   (6) A write-back error (DiskFault::evicts) is reported once, by a write or a sync. What was not
+//       durable in that file is gone, and the next sync succeeds.
 // LIMITS
-//   A write that fails by a switch has no effect, not a part of it. Sectors are old or new, never
-//   garbage. A database and its WAL are torn independently of each other. SQLite itself loses an
+//   A write that fails by a switch has no effect, not a part of it. A power cut leaves sectors
+//   old or new: only Corrupt() makes garbage.
+//   A database and its WAL are torn independently of each other. SQLite itself loses an
 //   acknowledged transaction under (3) in rollback mode with synchronous=FULL (its manual asks
 //   for EXTRA there); in WAL mode it does not.
 //
@@ -31,6 +34,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -55,12 +59,20 @@ struct OpenMode {
   bool exclusive = false;  // with `create`: fail with kExists if there is one
 };
 
+enum class Corruption : std::uint8_t {
+  kGarbage,     // the sector holds random bytes
+  kZeros,       // the sector holds zeros
+  kTruncation,  // the file ends where the sector began
+};
+
 class Disk {
  public:
   Disk();
   ~Disk();  // REQUIRES: no handle is open.
   Disk(const Disk&) = delete;
   Disk& operator=(const Disk&) = delete;
+
+  void SetSectorBytes(std::uint64_t bytes) { sector_bytes_ = bytes; }
 
   // ---- For the process ----
 
@@ -137,10 +149,22 @@ class Disk {
   bool may_have_forgotten() const { return forgot_; }
 
   // Turns over the bit at so many millionths of the length of all named files together, in the
-  // order of their names. Of files whose end can be cut off it spares what the last syncs covered and what
-  // none has: damage there can look like a power cut (LIMIT of storage/wal_check.h and
-  // storage/batch_file.h). False if there is nothing to turn over.
+  // order of their names. Of write-ahead logs it spares what the last syncs covered and what
+  // none has: damage there can look like a power cut (LIMIT of storage/wal_check.h).
+  // False if there is nothing to turn over.
   bool FlipBitAt(std::uint64_t millionth);
+
+  // Corrupts the sector that holds byte `offset`. All else in the file becomes durable as it is.
+  // REQUIRES: Exists(name); offset < size.
+  void Corrupt(std::string_view name, std::uint64_t offset, Corruption how);
+
+  // The same where the n-th most recent write ended (1 is the last), or the next older one that is
+  // still in a file: corruption there is the easiest to mistake for a torn write.
+  void CorruptRecentWrite(std::uint64_t nth, Corruption how);
+  static constexpr std::size_t kRecentWrites = 256;
+
+  // Whether Corrupt() has hit a write-ahead log, whose last transactions may be gone unnoticed.
+  bool may_have_lost_transactions() const { return wal_corrupted_; }
 
   // ---- Watching ----
 
@@ -206,6 +230,11 @@ class Disk {
     bool is_creation;
   };
 
+  struct RecentWrite {
+    std::uint64_t file;  // its number
+    std::uint64_t last_byte;
+  };
+
   // Counts the operation and says what becomes of it.
   FaultSwitches::Decision Admit(OperationKind kind, std::uint64_t bytes = 0);
   // Tells the observer of an operation that Admit() has counted.
@@ -217,6 +246,7 @@ class Disk {
   std::shared_ptr<File> Find(std::string_view name) const;
   std::shared_ptr<File> MakeFile();
   void SettleDirectory(Random& random, CrashMode mode);
+  void Evict(File& file);
   void MarkRotten(std::string_view file);
   // Bytes of the file that FlipBitAt() spares.
   static Span Spared(std::string_view name, const File& file);
@@ -224,12 +254,15 @@ class Disk {
   std::map<std::string, std::shared_ptr<File>, std::less<>> files_;
   std::vector<DirectoryChange> directory_changes_;  // since the last SyncDirectory(), in order
   std::uint64_t next_file_number_ = 1;
+  std::uint64_t sector_bytes_ = kSectorBytes;
+  std::deque<RecentWrite> recent_writes_;  // the last one first
 
   bool process_runs_ = true;
   bool power_cut_ = false;
   bool syncs_lie_ = false;
   bool has_lied_ = false;  // since the last power cut
   bool forgot_ = false;
+  bool wal_corrupted_ = false;
   std::uint64_t capacity_ = kPlenty;  // of all named files together; kPlenty: without a bound
   IoResult last_error_ = IoResult::kOk;
   std::uint64_t errors_at_start_ = 0;  // Counters::injected_errors when this process started

@@ -40,6 +40,7 @@ FaultSwitches::Decision FaultSwitches::Next(OperationKind kind, std::uint64_t by
     } else {
       decision.verdict = Verdict::kFail;
       decision.error = fault.error;
+      decision.evicts = fault.evicts;
     }
   }
   if (cut_in_ > 0 && cut_kinds_.Contains(kind)) {

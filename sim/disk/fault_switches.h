@@ -22,6 +22,8 @@ struct DiskFault {
   std::optional<std::uint64_t> wrong_bit = std::nullopt;
   // If set, it counts and strikes only those that ask for so many bytes.
   std::optional<std::uint64_t> bytes = std::nullopt;
+  // A write or sync that it fails reports a write-back error: FileImage::Evict() happens to the file.
+  bool evicts = false;
 };
 
 class FaultSwitches {
@@ -32,6 +34,7 @@ class FaultSwitches {
     Verdict verdict = Verdict::kProceed;
     IoResult error = IoResult::kOk;  // what the process is told if the verdict is not kProceed
     std::optional<std::uint64_t> wrong_bit;  // of a read that proceeds
+    bool evicts = false;                     // of an operation that fails
   };
 
   // REQUIRES: fault.nth > 0, and fault.error is kIoError or kFull; only reads have a wrong bit.

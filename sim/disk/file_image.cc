@@ -68,7 +68,7 @@ void FileImage::Decide(Fate fate) {
   }
 }
 
-void FileImage::Settle(Random& random, CrashMode mode) {
+void FileImage::Settle(Random& random, CrashMode mode, std::uint64_t sector_bytes) {
   if (mode == CrashMode::kKeepAll) {
     Forget();
     return;
@@ -81,7 +81,7 @@ void FileImage::Settle(Random& random, CrashMode mode) {
     Undo(change);
   }
   for (std::size_t i = 0; i < changes_.size(); ++i) {
-    Redo(changes_[i], written[i], random, mode);
+    Redo(changes_[i], written[i], random, mode, sector_bytes);
   }
   Forget();
 }
@@ -91,6 +91,12 @@ std::string FileImage::Durable() const {
   Random unused(0);
   copy.Settle(unused, CrashMode::kDropAll);
   return std::move(copy.bytes_);
+}
+
+void FileImage::Evict() {
+  std::string left = Durable();
+  left.resize(bytes_.size());
+  Replace(std::move(left));
 }
 
 void FileImage::Replace(std::string bytes) {
@@ -117,8 +123,8 @@ void FileImage::Undo(const Change& change) {
                  replaced_, change.replaced_begin, change.replaced_length);
 }
 
-void FileImage::Redo(const Change& change, std::string_view written, Random& random,
-                     CrashMode mode) {
+void FileImage::Redo(const Change& change, std::string_view written, Random& random, CrashMode mode,
+                     std::uint64_t sector_bytes) {
   enum { kKeep, kDrop, kTear } outcome = kKeep;
   if (change.fate != Fate::kSynced) {
     if (mode == CrashMode::kDropAll) {
@@ -136,13 +142,14 @@ void FileImage::Redo(const Change& change, std::string_view written, Random& ran
   } else if (outcome == kKeep) {
     PutBytes(change.offset, written);
   } else {
-    Tear(change.offset, written, random);
+    Tear(change.offset, written, random, sector_bytes);
   }
 }
 
-void FileImage::Tear(std::uint64_t offset, std::string_view written, Random& random) {
+void FileImage::Tear(std::uint64_t offset, std::string_view written, Random& random,
+                     std::uint64_t sector_bytes) {
   while (!written.empty()) {
-    const std::uint64_t to_sector_end = kSectorBytes - offset % kSectorBytes;
+    const std::uint64_t to_sector_end = sector_bytes - offset % sector_bytes;
     const std::uint64_t length = std::min<std::uint64_t>(written.size(), to_sector_end);
     if (random.Chance(1, 2)) {
       PutBytes(offset, written.substr(0, length));

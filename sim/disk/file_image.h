@@ -25,7 +25,7 @@ enum class CrashMode {
   kRandom,   // each change is kept, dropped or, if a write, torn
 };
 
-// A disk writes sectors of this many bytes whole or not at all. They are aligned in the file.
+// A disk writes sectors whole or not at all. They are aligned in the file, and of this size by default.
 inline constexpr std::uint64_t kSectorBytes = 512;
 
 class FileImage {
@@ -49,7 +49,11 @@ class FileImage {
   // A power cut: decides in order for each change that is not durable, and makes the outcome
   // durable. A torn write keeps each of its sectors with even odds; a dropped truncate leaves
   // the file's length to the changes that follow. Draws from `random` only in kRandom.
-  void Settle(Random& random, CrashMode mode);
+  void Settle(Random& random, CrashMode mode, std::uint64_t sector_bytes = kSectorBytes);
+
+  // Write-back has failed and the pages have left the cache: every change that is not durable is
+  // lost now. The file keeps its size.
+  void Evict();
 
   // What would be left if every change that is not durable were lost.
   std::string Durable() const;
@@ -83,9 +87,11 @@ class FileImage {
   // Lists a change that will replace bytes [offset, offset + length).
   void Remember(Change change);
   void Undo(const Change& change);
-  void Redo(const Change& change, std::string_view written, Random& random, CrashMode mode);
+  void Redo(const Change& change, std::string_view written, Random& random, CrashMode mode,
+            std::uint64_t sector_bytes);
   // Writes the sectors of a write that luck keeps.
-  void Tear(std::uint64_t offset, std::string_view written, Random& random);
+  void Tear(std::uint64_t offset, std::string_view written, Random& random,
+            std::uint64_t sector_bytes);
   void PutBytes(std::uint64_t offset, std::string_view data);
   void Forget();
 

@@ -57,6 +57,12 @@ void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotte
   node.view.reset();
 }
 
+void Judge::MayHaveLostCheckpoints(NodeId id, const kv::Summary& found) {
+  if (found.applied_index < At(id).state.applied_index) {
+    At(id).state = found;
+  }
+}
+
 void Judge::Believe(Node& node, const StoredState& stored) {
   promises_are_void_ = promises_are_void_ || !node.durable.DifferenceFrom(stored.log).empty() ||
                        stored.image.summary != node.state;

@@ -48,6 +48,9 @@ class Judge {
   // `node` starts, and has read this from its files. If its disk may have forgotten what its syncs
   // had promised, anything that a node can hold is believed.
   void Started(NodeId node, const StoredState& stored, bool may_have_forgotten = false);
+  // Corruption may have taken the last transactions of state.db: Started() accepts `found` if it is
+  // an earlier state. The log gets no such allowance.
+  void MayHaveLostCheckpoints(NodeId node, const kv::Summary& found);
   // Whether the data that `node` has in its memory, or has stored from there, was altered: it need
   // not be that of the others. To be told before Started().
   void Altered(NodeId node, bool altered) {

@@ -69,11 +69,24 @@ bool NodeOracles::IsQuiet(const SimNode& node) const {
 // ---- The machine and its process
 
 void NodeOracles::Loaded(const SimNode& node, const StoredState& stored) {
+  must_not_start_ = stored.log.base.index > stored.image.summary.applied_index;
+  if (node.disk().may_have_lost_transactions()) {
+    if (must_not_start_) {
+      return;
+    }
+    judge_.MayHaveLostCheckpoints(id_, stored.image.summary);
+    leftovers_.PartsForgotten();
+  }
   judge_.Started(id_, stored, node.disk().may_have_forgotten());
   stored_membership_ = LastMembership(stored);
 }
 
 void NodeOracles::Started(const SimNode& node) {
+  if (must_not_start_) {
+    throw Violation("disks keep what was synced",
+                    NodeText(id_) + " has started with a gap between its state and its log",
+                    {{.kind = Evidence::Kind::kStarted, .node = id_}});
+  }
   const raft::Node& raft = node.replica().node();
   membership_before_ = raft.membership();
   if (membership_before_ != stored_membership_) {
@@ -428,21 +441,36 @@ void NodeOracles::Expelled(const SimNode& node) {
 
 // ---- The disk
 
-void NodeOracles::StoresLog(const SimNode&, std::span<const raft::Write> writes) {
+void NodeOracles::CheckNoErrorWasSwallowed(const SimNode& node) const {
+  if (node.disk().counters().write_errors != write_errors_) {
+    throw Violation("no I/O error is swallowed",
+                    NodeText(id_) + " reports success for a save in which a write or sync failed",
+                    {{.kind = Evidence::Kind::kStored, .node = id_}});
+  }
+}
+
+void NodeOracles::StoresLog(const SimNode& node, std::span<const raft::Write> writes) {
+  write_errors_ = node.disk().counters().write_errors;
   judge_.StoringLog(id_, writes);
 }
 
-void NodeOracles::LogStored(const SimNode&, WriteId) { judge_.LogStored(id_); }
+void NodeOracles::LogStored(const SimNode& node, WriteId) {
+  CheckNoErrorWasSwallowed(node);
+  judge_.LogStored(id_);
+}
 
 void NodeOracles::LogReported(const SimNode&, WriteId last) { stalled_disk_.Persisted(last); }
 
-void NodeOracles::StoresState(const SimNode&, const StateWork& work) {
+void NodeOracles::StoresState(const SimNode& node, const StateWork& work) {
+  write_errors_ = node.disk().counters().write_errors;
   if (work.summary.has_value()) {
     judge_.StoringState(id_, *work.summary);
   }
 }
 
-void NodeOracles::StateStored(const SimNode&, const StateWork& work, const PartOutcome& outcome) {
+void NodeOracles::StateStored(const SimNode& node, const StateWork& work,
+                              const PartOutcome& outcome) {
+  CheckNoErrorWasSwallowed(node);
   const bool is_kept = outcome.rejected.empty();
   if (const auto* received = std::get_if<ReceivedPart>(&work.write)) {
     leftovers_.PartStored(received->part, is_kept);

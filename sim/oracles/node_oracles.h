@@ -93,6 +93,8 @@ class NodeOracles : public NodeListener {
   // Whether nothing has gone wrong anywhere for so long that its consequences are over.
   bool IsQuiet(const SimNode& node) const;
 
+  void CheckNoErrorWasSwallowed(const SimNode& node) const;
+
   const NodeId id_;
   const Settings settings_;
   Judge& judge_;
@@ -112,6 +114,9 @@ class NodeOracles : public NodeListener {
   Promotions promotions_;
   Leftovers leftovers_;
   WatchAnswers watch_answers_;
+
+  std::uint64_t write_errors_ = 0;  // of the disk, when the last save began
+  bool must_not_start_ = false;     // on the files that were loaded last
 
   Instant told_;                          // the replica, last
   raft::MembershipAt stored_membership_;  // in the files on which it last started

@@ -97,7 +97,8 @@ void SimNode::Start() {
   std::string error;
   replica_ = Replica::Start(config_, std::move(stored), election_random_.Child(life_), LocalTime(),
                             &error);
-  if (!replica_.has_value() && (disk_.may_have_forgotten() || has_altered_data_)) {
+  if (!replica_.has_value() &&
+      (disk_.may_have_forgotten() || disk_.may_have_lost_transactions() || has_altered_data_)) {
     // Each file, or each row, may be whole by itself, and one of them older than it was; or a
     // checkpoint has summed up what was in the memory.
     const absl::Status damage = absl::DataLossError(error);

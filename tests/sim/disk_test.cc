@@ -211,6 +211,47 @@ TEST_F(DiskTest, AnErrorStrikesTheNthOperationOfItsKindsOnce) {
   EXPECT_EQ(disk_.counters().injected_errors, 1U);
 }
 
+TEST_F(DiskTest, AWriteBackErrorIsReportedOnceAndLosesWhatWasNotSynced) {
+  const auto file = OpenOrMake(disk_, "a");
+  disk_.Arm({.kinds = {OperationKind::kWrite}, .nth = 2, .evicts = true});
+  EXPECT_EQ(file->Write(5, "1234"), IoResult::kOk);
+  EXPECT_EQ(file->Write(0, "5"), IoResult::kIoError);
+  EXPECT_EQ(file->Sync(), IoResult::kOk);
+  EXPECT_EQ(ReadAll(*file), "durable" + std::string(2, '\0'));
+  EXPECT_EQ(disk_.counters().write_errors, 1U);
+}
+
+TEST_F(DiskTest, LargeSectorsAreTornAsAWhole) {
+  disk_.SetSectorBytes(4096);
+  disk_.Replace("a", std::string(8192, 'o'));
+  EXPECT_EQ(OpenOrMake(disk_, "a")->Write(0, std::string(8192, 'n')), IoResult::kOk);
+  int torn = 0;
+  for (std::uint64_t seed = 0; seed < 50; ++seed) {
+    const auto copy = disk_.Clone();
+    Crash(*copy, CrashMode::kRandom, seed);
+    const std::string& left = copy->Content("a");
+    EXPECT_EQ(left, std::string(4096, left.front()) + std::string(4096, left.back()));
+    torn += left.front() != left.back() ? 1 : 0;
+  }
+  EXPECT_GT(torn, 0);
+}
+
+TEST_F(DiskTest, CorruptionHitsTheSectorOfARecentWrite) {
+  disk_.SetSectorBytes(4096);
+  const std::string sector(4096, 'x');
+  for (const std::uint64_t offset : {0, 4096, 8192}) {
+    EXPECT_EQ(OpenOrMake(disk_, "a")->Write(offset, sector), IoResult::kOk);
+  }
+  disk_.CorruptRecentWrite(2, Corruption::kZeros);
+  EXPECT_EQ(disk_.Content("a"), sector + std::string(4096, '\0') + sector);
+  disk_.CorruptRecentWrite(2, Corruption::kTruncation);
+  EXPECT_EQ(disk_.DurableContent("a"), sector);
+  disk_.CorruptRecentWrite(1, Corruption::kGarbage);  // the last two writes are cut off
+  const std::string& left = disk_.Content("a");
+  EXPECT_LT(std::count(left.begin(), left.end(), left.back()), 100);
+  EXPECT_TRUE(disk_.Explains("a: wrong checksum"));
+}
+
 TEST_F(DiskTest, AReadCanGiveOneWrongBit) {
   const auto file = OpenOrMake(disk_, "a");
   disk_.Arm({.kinds = {OperationKind::kRead}, .nth = 2, .wrong_bit = 8 * 7 + 9});
