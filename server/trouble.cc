@@ -78,7 +78,9 @@ Trouble OtherCluster(const Settings& settings, const Status& status, Belonging b
     return {"data-of-other-cluster",
             absl::StrCat("this node's data is of another cluster than that of ", others,
                          ", which it was started with. Each cluster serves what it has "
-                         "acknowledged, and they never mix. Keep one: take over what you need from "
+                         "acknowledged, and they never mix. If they were restored from different "
+                         "snapshots or with different options, restore all from the same one. "
+                         "Otherwise keep one: take over what you need from "
                          "the other one with lockstepctl, then start the other's machines with: ",
                          JoinCommand(settings, status.id))};
   }

@@ -81,7 +81,9 @@ std::string OtherByOrigin(const OwnCluster& own, const Message& message) {
     return "";
   }
   return "its cluster has the origin " + Text(message.origin.value) + ", and this one " +
-         Text(origin.value);
+         Text(origin.value) +
+         ": they were bootstrapped separately, or restored from different snapshots or with "
+         "different options";
 }
 
 std::string OtherBySigns(const OwnCluster& own, const Message& message) {
