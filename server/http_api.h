@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -14,12 +15,16 @@
 
 namespace lockstep::server {
 
+// gRPC metadata: the headers "Grpc-Metadata-NAME", by NAME in lower case.
+using HttpMetadata = std::map<std::string, std::string, std::less<>>;
+
 struct HttpRequest {
   std::string method;  // "POST"
   std::string path;    // without what follows a question mark
   std::string body;
   // Why the body is not here, if it is not.
   absl::Status received;
+  HttpMetadata metadata;
 };
 
 // What a client gets. Belongs to the HTTP server's thread, and is destroyed when the client has all of it

@@ -17,6 +17,8 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 
 namespace lockstep::server {
@@ -39,6 +41,20 @@ constexpr std::size_t kBlockBytes = 16 << 10;
 
 constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kDaemonId = ~std::uint64_t{0};
+
+HttpMetadata MetadataOf(MHD_Connection* connection) {
+  const auto add = [](void* all, MHD_ValueKind, const char* name, const char* value) {
+    constexpr char kPrefix[] = "grpc-metadata-";
+    if (value != nullptr && absl::StartsWithIgnoreCase(name, kPrefix)) {
+      static_cast<HttpMetadata*>(all)->emplace(absl::AsciiStrToLower(name + std::strlen(kPrefix)),
+                                               value);
+    }
+    return MHD_YES;
+  };
+  HttpMetadata metadata;
+  MHD_get_connection_values(connection, MHD_HEADER_KIND, add, &metadata);
+  return metadata;
+}
 
 MHD_Result Answer(MHD_Connection* connection, const Page& page) {
   MHD_Response* const response = MHD_create_response_from_buffer(
@@ -138,9 +154,10 @@ struct HttpServer::Callbacks {
     HttpServer& self = *request.server;
     if (request.answer == nullptr) {
       self.receiving_bytes_ -= request.body.size();
-      request.answer = self.api_.serve(
-          {method, path, std::exchange(request.body, {}), std::exchange(request.received, {})},
-          [&self, id = request.id] { self.Wake(id); });
+      request.answer =
+          self.api_.serve({method, path, std::exchange(request.body, {}),
+                           std::exchange(request.received, {}), MetadataOf(request.connection)},
+                          [&self, id = request.id] { self.Wake(id); });
       if (request.answer->ends_with_client()) {
         self.WatchForEnd(request);
       }

@@ -398,8 +398,12 @@ class Gateway::UnaryAnswer final : public HttpAnswer {
 // The port's side of a call with streams of messages. Belongs to the port's thread.
 class Gateway::Stream final : public rpc::Client {
  public:
-  Stream(Gateway* gateway, std::uint64_t number, std::shared_ptr<Outbox> outbox)
-      : gateway_(*gateway), number_(number), outbox_(std::move(outbox)) {}
+  Stream(Gateway* gateway, std::uint64_t number, std::shared_ptr<Outbox> outbox,
+         HttpMetadata metadata)
+      : gateway_(*gateway),
+        number_(number),
+        outbox_(std::move(outbox)),
+        metadata_(std::move(metadata)) {}
 
   void Open(const rpc::Method& method, const Messages& messages) {
     counted_.emplace(method.counts);
@@ -423,8 +427,11 @@ class Gateway::Stream final : public rpc::Client {
     static const std::string peer = "http";
     return peer;
   }
-  // What is sent over HTTP has no headers for a method, and gets none from it.
-  std::string_view Header(std::string_view) const override { return {}; }
+  std::string_view Header(std::string_view name) const override {
+    const auto found = metadata_.find(name);
+    return found == metadata_.end() ? std::string_view() : found->second;
+  }
+  // Response metadata is not sent over HTTP.
   void SetHeader(std::string_view, std::string_view) override {}
   void Send(const google::protobuf::MessageLite& message) override {
     SendBytes(message.SerializeAsString());
@@ -449,6 +456,7 @@ class Gateway::Stream final : public rpc::Client {
   Gateway& gateway_;
   const std::uint64_t number_;
   const std::shared_ptr<Outbox> outbox_;
+  const HttpMetadata metadata_;
   bool has_ended_ = false;
   std::optional<rpc::CountedCall> counted_;
   std::unique_ptr<rpc::Exchange> exchange_;  // ends before what it calls
@@ -457,19 +465,21 @@ class Gateway::Stream final : public rpc::Client {
 // The client's side of it: a line for each message, or the only one as it is.
 class Gateway::StreamAnswer final : public HttpAnswer {
  public:
-  StreamAnswer(Gateway* gateway, const Route* route, std::string body, std::function<void()> wake)
+  StreamAnswer(Gateway* gateway, const Route* route, HttpRequest request,
+               std::function<void()> wake)
       : gateway_(*gateway),
         route_(*route),
         number_(++gateway->last_stream_),
         outbox_(std::make_shared<Outbox>(std::move(wake))) {
     ++gateway_.open_streams_;
-    gateway_.Read(
-        route_, std::move(body), outbox_,
-        [gateway, method = route_.method, number = number_, outbox = outbox_](Messages requests) {
-          gateway->run_([gateway, method, number, outbox, requests = std::move(requests)] {
-            gateway->Begin(*method, number, outbox, requests);
-          });
-        });
+    gateway_.Read(route_, std::move(request.body), outbox_,
+                  [gateway, method = route_.method, number = number_, outbox = outbox_,
+                   metadata = std::move(request.metadata)](Messages requests) {
+                    gateway->run_([gateway, method, number, outbox, metadata,
+                                   requests = std::move(requests)] {
+                      gateway->Begin(*method, number, outbox, metadata, requests);
+                    });
+                  });
   }
   ~StreamAnswer() override {
     --gateway_.open_streams_;
@@ -609,7 +619,7 @@ std::unique_ptr<HttpAnswer> Gateway::Serve(HttpRequest request, std::function<vo
     return std::make_unique<ErrorAnswer>(
         Error(StatusCode::kResourceExhausted, "too many requests"));
   }
-  return std::make_unique<StreamAnswer>(this, &route, std::move(request.body), std::move(wake));
+  return std::make_unique<StreamAnswer>(this, &route, std::move(request), std::move(wake));
 }
 
 void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox> outbox,
@@ -646,11 +656,12 @@ void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox>
 }
 
 void Gateway::Begin(const rpc::Method& method, std::uint64_t stream,
-                    const std::shared_ptr<Outbox>& outbox, const Messages& requests) {
+                    const std::shared_ptr<Outbox>& outbox, const HttpMetadata& metadata,
+                    const Messages& requests) {
   if (outbox->is_closed()) {
     return;  // what ends the stream may have come before
   }
-  streams_.emplace(stream, std::make_unique<Stream>(this, stream, outbox))
+  streams_.emplace(stream, std::make_unique<Stream>(this, stream, outbox, metadata))
       .first->second->Open(method, requests);
 }
 

@@ -63,7 +63,7 @@ class Gateway {
             std::function<void(Messages)> done);
   // On the port's thread: begins a stream, and tells it that its client has taken enough.
   void Begin(const rpc::Method& method, std::uint64_t stream, const std::shared_ptr<Outbox>& outbox,
-             const Messages& requests);
+             const HttpMetadata& metadata, const Messages& requests);
   void TellRoom(std::uint64_t stream);
 
   const rpc::Methods methods_;
