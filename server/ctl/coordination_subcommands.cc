@@ -44,11 +44,11 @@ void AddWatch(CLI::App& app, Subcommands* all) {
       ->type_name("NUMBER");
   watch->add_flag("--previous,--prev-kv", a->previous, "Tell what the key held before, too.");
   watch->footer(
-      "Goes on at another member when one is lost, and leaves nothing out. A line is: revision, "
-      "put "
-      "or delete, key, value.\n\n"
+      "Resumes at another member, without losing an event, when its member fails or has no leader. "
+      "A line is: revision, put or delete, key, value.\n\n"
       "After --, a command is run for each change, one after the other and without a shell. Its "
-      "environment has LOCKSTEP_EVENT (put or delete), LOCKSTEP_REVISION, LOCKSTEP_KEY, "
+      "environment has LOCKSTEP_EVENT (put or delete), LOCKSTEP_REVISION, LOCKSTEP_DATA_KEY (also "
+      "as LOCKSTEP_KEY), "
       "LOCKSTEP_VALUE and, with --previous, LOCKSTEP_PREVIOUS_VALUE. What no environment can hold "
       "(128 KiB, a zero byte) is missing there; standard input has all of it, as a line of "
       "--json.");
@@ -97,22 +97,21 @@ void AddHold(CLI::App& app, const char* name, const char* help, const char* word
   const auto a = std::make_shared<HoldArguments>();
   CLI::App* const hold = app.add_subcommand(name, help);
   hold->add_option("NAME", a->words_and_program, words_help)->required();
-  hold->add_option("--wait", a->wait,
-                   "Give up after this time. Default: wait for as long as it takes.")
+  hold->add_option("--wait", a->wait, "Maximum time in the queue. Default: unlimited.")
       ->type_name("TIME");
   hold->add_option("--ttl", a->time_to_live,
-                   "How long others wait for somebody who vanished while he held it.")
+                   "TTL of the lease: how long others wait if the holder dies.")
       ->type_name("TIME")
       ->default_str("10s");
   hold->footer(
-      "Without a command it is held until SIGINT (Ctrl-C) or SIGTERM, and its key printed. A "
-      "command "
-      "is run without a shell, and its exit status passed on. Its environment has LOCKSTEP_KEY, "
-      "LOCKSTEP_LEASE (for put --lease) and LOCKSTEP_REVISION, which is higher for each holder: a "
-      "store that refuses lower ones is safe from those who do not know yet that they have lost "
-      "it.\n\n"
-      "If it is lost before the end, the command gets SIGTERM, and the exit code is 5 if the "
-      "command's is 0.");
+      "Without a command it is held until SIGINT (Ctrl-C) or SIGTERM, and its key is printed. A "
+      "command is run without a shell, and its exit status is passed on. Its environment has "
+      "LOCKSTEP_DATA_KEY (also as LOCKSTEP_KEY), LOCKSTEP_LEASE (for put --lease) and "
+      "LOCKSTEP_REVISION, a fencing token that is higher for each holder.\n\n"
+      "It is held until the command and its background processes have exited. Signals are "
+      "forwarded to all of them. If the lease cannot be renewed, they get SIGTERM when a quarter "
+      "of --ttl is left and SIGKILL before it expires, and the exit code is 5 if the command's is "
+      "0. They are also stopped if lockstepctl is killed.");
   all->push_back({hold, [a, name] { return MakeHold(name, *a); }});
 }
 

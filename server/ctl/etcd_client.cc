@@ -98,7 +98,9 @@ grpc::Status CallPatiently(grpc::ClientContext* context, const EtcdClient::GiveU
   std::unique_lock<std::mutex> lock(mutex);
   while (!changed.wait_for(lock, kAskAgain, [&ended] { return ended.has_value(); })) {
     if (give_up()) {
+      lock.unlock();  // the call may complete on this thread
       context->TryCancel();
+      lock.lock();
     }
   }
   return *ended;
@@ -136,6 +138,8 @@ net::Error ErrorOfEtcd(const grpc::Status& status) {
           .text = text};
 }
 
+void RequireLeader(grpc::ClientContext* context) { context->AddMetadata("hasleader", "true"); }
+
 class EtcdClient::Impl {
  public:
   explicit Impl(EtcdClientOptions options)
@@ -165,13 +169,21 @@ class EtcdClient::Impl {
   template <class Response>
   net::Outcome<Response> AwaitTurn(const GiveUp& give_up, const Wait<Response>& wait) {
     Response response;
-    const std::optional<Failure> failure = Repeat(
-        Repeated::kActsAgain, std::nullopt, give_up,
-        [&](const Member& member, grpc::ClientContext* context) {
-          return CallPatiently(context, give_up, [&](std::function<void(grpc::Status)> ended) {
-            wait(member, context, &response, std::move(ended));
-          });
-        });
+    const std::optional<Failure> failure =
+        Repeat(Repeated::kActsAgain, std::nullopt, give_up,
+               [&](const Member& member, grpc::ClientContext* context) {
+                 RequireLeader(context);
+                 const grpc::Status status =
+                     CallPatiently(context, give_up, [&](std::function<void(grpc::Status)> ended) {
+                       wait(member, context, &response, std::move(ended));
+                     });
+                 if (status.ok() || ErrorOfEtcd(status).kind == ErrorKind::kInvalid) {
+                   return status;
+                 }
+                 // Even "no leader" may come after the key was created, so the call is never repeated.
+                 return grpc::Status(grpc::StatusCode::UNKNOWN,
+                                     absl::StrCat(member.address, ": ", status.error_message()));
+               });
     return failure ? As<Response>(*failure) : net::Outcome<Response>(std::move(response));
   }
 
@@ -394,6 +406,7 @@ net::Outcome<std::vector<std::int64_t>> EtcdClient::LeaseKeepAlive(
     return Left();
   }
   return impl_->Ask<Left>(Repeated::kHasNoEffect, [&](auto& member, auto* context, Left* left) {
+    RequireLeader(context);
     const auto stream = pb::Lease::NewStub(member.channel)->LeaseKeepAlive(context);
     pb::LeaseKeepAliveRequest request;
     pb::LeaseKeepAliveResponse response;

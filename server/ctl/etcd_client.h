@@ -47,6 +47,9 @@ struct EtcdClientOptions {
 // What a status of this API means, in the words of our own.
 net::Error ErrorOfEtcd(const grpc::Status& status);
 
+// Makes a member without a leader fail the call, so that the caller can turn to another member.
+void RequireLeader(grpc::ClientContext* context);
+
 class EtcdClient {
  public:
   // Asked some twenty times a second by those calls that may take long: true ends them.
@@ -74,8 +77,8 @@ class EtcdClient {
   // Renews leases. What each has from now on, in seconds and in their order; 0: it is gone.
   net::Outcome<std::vector<std::int64_t>> LeaseKeepAlive(const std::vector<std::int64_t>& leases);
 
-  // Wait for their turn, for however long that takes, at one member. Who does not get an answer is
-  // perhaps still in the queue, until its lease ends.
+  // Wait for their turn at one member, for as long as it has a leader. After a failure the lease must
+  // be revoked and not used again: its key may still be in the queue, and the member may yet delete it.
   net::Outcome<v3lockpb::LockResponse> Lock(const v3lockpb::LockRequest& request,
                                             const GiveUp& give_up);
   net::Outcome<v3electionpb::CampaignResponse> Campaign(

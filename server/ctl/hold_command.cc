@@ -1,9 +1,7 @@
 #include "server/ctl/hold_command.h"
 
-#include <unistd.h>
-
+#include <algorithm>
 #include <chrono>
-#include <csignal>
 #include <iostream>
 #include <memory>
 #include <thread>
@@ -13,7 +11,9 @@
 #include "absl/strings/str_cat.h"
 #include "server/bench/interrupt.h"
 #include "server/ctl/cluster.h"
+#include "server/ctl/job.h"
 #include "server/ctl/json.h"
+#include "server/ctl/key_variables.h"
 #include "server/ctl/lease_keeper.h"
 #include "server/ctl/program.h"
 #include "server/text.h"
@@ -33,17 +33,16 @@ struct Held {
   std::unique_ptr<LeaseKeeper> keeper;
 };
 
-// Ctrl-C reaches all programs of a terminal's foreground, so also the one that we run.
-bool ReachesAll(int signal) {
-  if (signal != SIGINT) {
-    return false;
-  }
-  for (const int terminal : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
-    if (tcgetpgrp(terminal) == getpgrp()) {
-      return true;
-    }
-  }
-  return false;
+// A job gets SIGTERM when a quarter of the TTL is left, and SIGKILL shortly before the lease expires.
+JobDeadlines DeadlinesOf(const LeaseKeeper& keeper) {
+  const std::chrono::nanoseconds ttl = keeper.time_to_live();
+  const Clock::time_point expiry =
+      keeper.lost() ? std::min(keeper.expiry(), Clock::now() + ttl / 4) : keeper.expiry();
+  return {.terminate = expiry - ttl / 4, .kill = expiry - ttl / 20};
+}
+
+bool MustStop(const LeaseKeeper& keeper) {
+  return keeper.lost() || Clock::now() >= DeadlinesOf(keeper).terminate;
 }
 
 class Holder {
@@ -53,11 +52,7 @@ class Holder {
         json_(invocation.json),
         what_(command.value ? "the leadership" : "the lock"),
         client_(ClusterOf(invocation)),
-        cluster_(ClusterOf(invocation)) {
-    if (command.wait) {
-      give_up_at_ = Clock::now() + std::chrono::nanoseconds(command.wait->ns);
-    }
-  }
+        cluster_(ClusterOf(invocation)) {}
 
   Printed Run() {
     std::variant<Held, Printed> taken = Take();
@@ -66,15 +61,18 @@ class Holder {
     }
     const Held held = std::get<Held>(std::move(taken));
     Printed printed = command_.program.empty() ? Wait(held) : RunProgram(held);
-    if (held.keeper->lost()) {
+    if (lost_ || held.keeper->lost()) {
       Tell(what_ +
-           " was lost before the end: no member has renewed the lease in time, or "
-           "somebody has deleted it");
+           " was lost before the end: the lease was not renewed in time or was revoked, or the key "
+           "was deleted");
       if (printed.code == ExitCode::kOk) {
         printed.code = ExitCode::kUnknown;
       }
     }
-    Release(held.lease);
+    // A lease that could not be renewed is about to expire; trying to revoke it would only delay the exit.
+    if (Clock::now() < held.keeper->expiry() - held.keeper->time_to_live() / 4) {
+      Release(held.lease, Clock::now());
+    }
     return printed;
   }
 
@@ -94,16 +92,24 @@ class Holder {
       if (!granted.done()) {
         return PrintFailure(granted, json_);
       }
+      // --wait limits the time in the queue; --timeout limits the search for a working member.
+      if (command_.wait && !give_up_at_) {
+        give_up_at_ = Clock::now() + std::chrono::nanoseconds(command_.wait->ns);
+      }
       Held held{.lease = granted.value().id(), .revision = 0, .key = "", .keeper = nullptr};
       held.keeper = std::make_unique<LeaseKeeper>(cluster_, held.lease,
                                                   Seconds(granted.value().ttl()), asked);
-      const std::optional<net::Error> error = Queue(&held);
-      if (!error) {
+      std::optional<net::Error> error = Queue(&held);
+      if (!error && !MustStop(*held.keeper)) {
         held.keeper->Watch(held.key);
         return held;
       }
+      if (!error || held.keeper->lost()) {
+        error = net::UnknownError("the lease was not renewed in time");
+      }
+      const Clock::time_point expiry = held.keeper->expiry();
       held.keeper = nullptr;
-      Release(held.lease);
+      Release(held.lease, expiry);
       if (const int signal = bench::InterruptedBy(); signal != 0) {
         return Printed{static_cast<ExitCode>(128 + signal), "", ""};
       }
@@ -115,7 +121,8 @@ class Holder {
       if (error->kind == net::ErrorKind::kInvalid) {
         return Print(net::NotDone{error->kind, error->text}, json_);
       }
-      Tell(absl::StrCat("the place in the queue was lost, and is taken anew: ", error->text));
+      Tell(absl::StrCat("lost the place in the queue, queuing again: ", error->text));
+      std::this_thread::sleep_for(kLookEvery);
     }
   }
 
@@ -146,17 +153,6 @@ class Holder {
     return ErrorOf(outcome);
   }
 
-  template <class T>
-  static std::optional<net::Error> ErrorOf(const net::Outcome<T>& outcome) {
-    if (const net::NotDone* const not_done = outcome.not_done()) {
-      return net::Error{.kind = not_done->kind, .certain = true, .text = not_done->reason};
-    }
-    if (const net::Unknown* const unknown = outcome.unknown()) {
-      return net::Error{.kind = unknown->kind, .certain = false, .text = unknown->reason};
-    }
-    return std::nullopt;
-  }
-
   Printed Wait(const Held& held) {
     std::cout << (json_ ? Json()
                               .Bool("ok", true)
@@ -167,51 +163,44 @@ class Holder {
                         : Quoted(held.key))
               << "\n"
               << std::flush;
-    while (bench::InterruptedBy() == 0 && !held.keeper->lost()) {
+    while (bench::InterruptedBy() == 0 && !lost_) {
       std::this_thread::sleep_for(kLookEvery);
+      lost_ = MustStop(*held.keeper);
     }
     return {};
   }
 
   Printed RunProgram(const Held& held) {
-    const absl::StatusOr<std::unique_ptr<Program>> started =
-        Program::Start(command_.program,
-                       {{"LOCKSTEP_KEY", held.key},
-                        {"LOCKSTEP_LEASE", LeaseDigits(held.lease)},
-                        {"LOCKSTEP_REVISION", std::to_string(held.revision)}},
-                       std::nullopt);
-    if (!started.ok()) {
-      const int code = absl::IsNotFound(started.status()) ? kProgramNotFound : kProgramNotRun;
-      return {static_cast<ExitCode>(code), "",
-              absl::StrCat("lockstepctl: ", std::string(started.status().message()), "\n")};
+    Program::Variables variables = KeyVariables(held.key);
+    variables.emplace_back("LOCKSTEP_LEASE", LeaseDigits(held.lease));
+    variables.emplace_back("LOCKSTEP_REVISION", std::to_string(held.revision));
+    const absl::StatusOr<int> status = RunJob(
+        command_.program, variables, [&held] { return DeadlinesOf(*held.keeper); },
+        [this](JobEvent event) {
+          if (event == JobEvent::kTerminated) {
+            lost_ = true;
+            Tell("cannot keep " + what_ + ": stopping the command with SIGTERM, then SIGKILL");
+          } else if (event == JobEvent::kLingering) {
+            Tell("keeping " + what_ + " until the command's background processes have exited");
+          }
+        });
+    if (!status.ok()) {
+      return {static_cast<ExitCode>(kProgramNotRun), "",
+              absl::StrCat("lockstepctl: ", std::string(status.status().message()), "\n")};
     }
-    Program& program = **started;
-    int passed_on = 0;
-    bool told = false;
-    while (!program.ExitStatus()) {
-      if (const int signal = bench::InterruptedBy(); signal != passed_on) {
-        passed_on = signal;
-        if (!ReachesAll(signal)) {
-          program.Signal(signal);
-        }
-      }
-      if (!told && held.keeper->lost()) {
-        Tell(what_ + " was lost: the command is told by SIGTERM");
-        program.Signal(SIGTERM);
-        told = true;
-      }
-      std::this_thread::sleep_for(kLookEvery);
-    }
-    return {static_cast<ExitCode>(*program.ExitStatus()), "", ""};
+    return {static_cast<ExitCode>(*status), "", ""};
   }
 
-  void Release(std::int64_t lease) {
-    const net::Outcome<pb::LeaseRevokeResponse> outcome = client_.LeaseRevoke(lease);
-    if (!outcome.done() &&
-        (outcome.not_done() == nullptr || outcome.not_done()->kind != net::ErrorKind::kInvalid)) {
-      Tell(absl::StrCat("could not give ", what_, " back: it ends by itself within ",
-                        command_.time_to_live, " s"));
-    }
+  void Release(std::int64_t lease, Clock::time_point retry_until) {
+    do {
+      const std::optional<net::Error> error = ErrorOf(client_.LeaseRevoke(lease));
+      if (!error || error->kind == net::ErrorKind::kInvalid) {
+        return;
+      }
+      std::this_thread::sleep_for(kLookEvery);
+    } while (Clock::now() < retry_until && !IsOver());
+    Tell(absl::StrCat("could not release ", what_, ": it expires within ", command_.time_to_live,
+                      " s"));
   }
 
   const HoldCommand& command_;
@@ -220,6 +209,7 @@ class Holder {
   EtcdClient client_;
   const EtcdClientOptions cluster_;
   std::optional<Clock::time_point> give_up_at_;
+  bool lost_ = false;
 };
 
 }  // namespace

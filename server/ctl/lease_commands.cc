@@ -2,8 +2,10 @@
 
 #include <chrono>
 #include <iostream>
+#include <optional>
 #include <string>
 #include <thread>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "server/ctl/cluster.h"
@@ -63,7 +65,7 @@ Printed Run(const LeaseRevokeCommand& command, const Invocation& invocation) {
     if (outcome.done()) {
       ++revoked;
     } else if (outcome.not_done() == nullptr || outcome.not_done()->reason != gone) {
-      return PrintFailure(outcome, invocation.json);
+      return PrintIncomplete(*ErrorOf(outcome), revoked > 0, invocation.json);
     }
   }
   const ExitCode code = revoked == command.leases.size() ? ExitCode::kOk : ExitCode::kNotFound;
@@ -131,11 +133,12 @@ Printed Run(const LeaseShowCommand& command, const Invocation& invocation) {
 }
 
 Printed Run(const LeaseKeepAliveCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+  EtcdClientOptions cluster = ClusterOf(invocation);
+  std::optional<EtcdClient> client(std::in_place, cluster);
   std::chrono::steady_clock::time_point ends;  // unless it is renewed
   while (true) {
     const auto asked = std::chrono::steady_clock::now();
-    const net::Outcome<std::vector<std::int64_t>> outcome = client.LeaseKeepAlive({command.lease});
+    const net::Outcome<std::vector<std::int64_t>> outcome = client->LeaseKeepAlive({command.lease});
     if (!outcome.done()) {
       if (std::chrono::steady_clock::now() < ends) {
         continue;
@@ -155,6 +158,11 @@ Printed Run(const LeaseKeepAliveCommand& command, const Invocation& invocation) 
               << std::flush;
     if (command.once || !std::cout) {
       return {};
+    }
+    if (Seconds(ttl) / 3 < cluster.timeout) {
+      // A member that does not respond must not use up the TTL.
+      cluster.timeout = Seconds(ttl) / 3;
+      client.emplace(cluster);
     }
     ends = asked + std::chrono::seconds(ttl);
     std::this_thread::sleep_until(asked + std::chrono::milliseconds(ttl * 1000 / 3));

@@ -8,7 +8,7 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// A renewal that takes longer than this is of no use: the next one is due.
+// A member that does not respond must not use up the TTL.
 EtcdClientOptions Hurried(EtcdClientOptions cluster, Duration time_to_live) {
   cluster.timeout = std::min(cluster.timeout, time_to_live / 3);
   return cluster;
@@ -39,7 +39,7 @@ void LeaseKeeper::Watch(const std::string& key) {
 }
 
 void LeaseKeeper::Keep() {
-  Clock::time_point next = Clock::now() + time_to_live_ / 3;
+  Clock::time_point next = expiry() - time_to_live_ + time_to_live_ / 5;
   std::unique_lock<std::mutex> lock(mutex_);
   while (!lost() && !changed_.wait_until(lock, next, [this] { return stop_; })) {
     lock.unlock();
@@ -59,7 +59,7 @@ LeaseKeeper::Clock::time_point LeaseKeeper::Renew() {
       key = key_;
     }
     lost_ = !key.empty() && !IsHeld(key);
-    return asked + time_to_live_ / 3;
+    return asked + time_to_live_ / 5;
   }
   lost_ = left.done();
   return Clock::now() + time_to_live_ / 20;

@@ -18,7 +18,7 @@ namespace lockstep::server::ctl {
 
 class LeaseKeeper {
  public:
-  // Renews the lease three times in each time to live, in a thread of its own, until it is destroyed.
+  // Renews the lease five times in each time to live, in a thread of its own, until it is destroyed.
   // `asked`: when the lease was asked for, at the latest.
   LeaseKeeper(EtcdClientOptions cluster, std::int64_t lease, Duration time_to_live,
               std::chrono::steady_clock::time_point asked);
@@ -30,8 +30,11 @@ class LeaseKeeper {
   // From now on the lease is also lost once somebody else has deleted this key of it.
   void Watch(const std::string& key);
 
-  // The lease has ended, or may have: no member has renewed it in time.
-  bool lost() const { return lost_ || Clock::now() >= ends_.load(); }
+  // The lease has expired or was revoked, or it may have expired: no member has renewed it in time.
+  bool lost() const { return lost_ || Clock::now() >= expiry(); }
+  // The earliest time at which it expires without another renewal.
+  std::chrono::steady_clock::time_point expiry() const { return ends_; }
+  std::chrono::nanoseconds time_to_live() const { return time_to_live_; }
 
  private:
   using Clock = std::chrono::steady_clock;

@@ -18,6 +18,7 @@
 #include "net/client.h"
 #include "server/ctl/cluster.h"
 #include "server/ctl/downgrade_command.h"
+#include "server/ctl/job_supervisor.h"
 #include "server/ctl/options.h"
 #include "server/ctl/output.h"
 #include "server/ctl/recover_command.h"
@@ -141,7 +142,7 @@ class Runner {
     for (const SessionId session : command.sessions) {
       const net::Outcome<bool> closed = client_.CloseSession(session);
       if (!closed.done()) {
-        return PrintOutcome(closed, json_, [](bool) { return Printed(); });
+        return PrintIncomplete(*ErrorOf(closed), existed > 0, json_);
       }
       existed += closed.value() ? 1 : 0;
     }
@@ -222,6 +223,9 @@ class TlsTrouble {
 };
 
 int Main(const std::vector<std::string>& arguments) {
+  if (!arguments.empty() && arguments.front() == kSupervisorArgument) {
+    return SuperviseJob({arguments.begin() + 1, arguments.end()});
+  }
   absl::StatusOr<Invocation> invocation = ParseCommandLine(arguments);
   if (!invocation.ok()) {
     return Usage(invocation.status(),

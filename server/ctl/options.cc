@@ -13,6 +13,7 @@
 #include "server/address.h"
 #include "server/ctl/completion.h"
 #include "server/ctl/json.h"
+#include "server/ctl/key_variables.h"
 #include "server/ctl/subcommands.h"
 #include "server/version.h"
 
@@ -31,7 +32,7 @@ constexpr char kFooter[] =
     "keys with other values were there\n"
     "  4  it certainly had no effect; status: a node did not answer\n"
     "  5  unknown: it may have had its effect, or may yet have it; lock, elect: lost before the "
-    "end\n"
+    "end; import: only partly done\n"
     "  6  done, but the answer could not be written to standard output\n"
     "lock and elect pass the exit status of their command on.\n";
 
@@ -118,9 +119,11 @@ void AddCommonFlags(CLI::App& app, Arguments* arguments) {
                  "Certificate to show the nodes, as PEM. Environment: LOCKSTEP_CERT.")
       ->type_name("PATH")
       ->envname("LOCKSTEP_CERT");
-  app.add_option("--key", arguments->key_file, "Its key. Environment: LOCKSTEP_KEY.")
+  app.add_option(
+         "--key", arguments->key_file,
+         "Private key (PEM) of --cert. Environment: LOCKSTEP_TLS_KEY, or else LOCKSTEP_KEY.")
       ->type_name("PATH")
-      ->envname("LOCKSTEP_KEY");
+      ->envname("LOCKSTEP_TLS_KEY");
   app.add_flag("--insecure-skip-tls-verify", arguments->takes_any_certificate,
                "Speak TLS, and do not check the nodes' certificates: for those that make their own "
                "(auto-tls). Whoever answers may be anybody.");
@@ -341,6 +344,9 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
   }
   if (absl::Status status = SetEndpoints(parsed, &invocation); !status.ok()) {
     return status;
+  }
+  if (app.count("--key") == 0) {
+    parsed.key_file = TlsKeyOfKeyVariable();
   }
   invocation.tls = {.enabled = parsed.tls || !parsed.ca_file.empty() || !parsed.cert_file.empty() ||
                                !parsed.key_file.empty() || parsed.takes_any_certificate,

@@ -71,6 +71,7 @@ int FileWith(std::string_view text) {
 absl::StatusOr<std::unique_ptr<Program>> Program::Start(const std::vector<std::string>& command,
                                                         const Variables& more,
                                                         const std::optional<std::string>& input) {
+  std::signal(SIGCHLD, SIG_DFL);  // if it is ignored, exit statuses are discarded
   posix_spawn_file_actions_t files;
   posix_spawn_file_actions_init(&files);
   const int file = input ? FileWith(*input) : -1;
@@ -107,24 +108,18 @@ absl::StatusOr<std::unique_ptr<Program>> Program::Start(const std::vector<std::s
   return std::unique_ptr<Program>(new Program(pid));
 }
 
-std::optional<int> Program::ExitStatus() {
-  int status = 0;
-  if (!status_ && waitpid(pid_, &status, WNOHANG) == pid_) {
-    status_ = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
-  }
-  return status_;
+int ShellStatus(int wait_status) {
+  return WIFSIGNALED(wait_status) ? 128 + WTERMSIG(wait_status) : WEXITSTATUS(wait_status);
 }
 
 int Program::Wait() {
   int status = 0;
-  while (!status_) {
-    if (waitpid(pid_, &status, 0) == pid_) {
-      status_ = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+  while (waitpid(pid_, &status, 0) != pid_) {
+    if (errno != EINTR) {
+      return kProgramNotRun;
     }
   }
-  return *status_;
+  return ShellStatus(status);
 }
-
-void Program::Signal(int number) { kill(pid_, number); }
 
 }  // namespace lockstep::server::ctl

@@ -19,6 +19,9 @@ namespace lockstep::server::ctl {
 inline constexpr int kProgramNotFound = 127;
 inline constexpr int kProgramNotRun = 126;
 
+// The exit status in a result of waitpid(), or 128 plus the signal that killed the process.
+int ShellStatus(int wait_status);
+
 class Program {
  public:
   using Variables = std::vector<std::pair<std::string, std::string>>;
@@ -33,18 +36,14 @@ class Program {
   Program(const Program&) = delete;
   Program& operator=(const Program&) = delete;
 
-  // As a shell tells it: 128 and the signal's number, if one has ended it. Nullopt: it runs.
-  std::optional<int> ExitStatus();
-  // Waits for its end.
+  pid_t pid() const { return pid_; }
+  // Waits for it to exit, and returns its ShellStatus(). To be called once.
   int Wait();
-  // REQUIRES: it was not seen to end.
-  void Signal(int number);
 
  private:
   explicit Program(pid_t pid) : pid_(pid) {}
 
   const pid_t pid_;
-  std::optional<int> status_;
 };
 
 }  // namespace lockstep::server::ctl

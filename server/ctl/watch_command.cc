@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/ctl/cluster.h"
 #include "server/ctl/json.h"
+#include "server/ctl/key_variables.h"
 #include "server/ctl/program.h"
 #include "server/ctl/watcher.h"
 #include "server/text.h"
@@ -48,9 +49,9 @@ std::string ToText(const mvccpb::Event& event) {
 
 Program::Variables VariablesOf(const mvccpb::Event& event) {
   const mvccpb::KeyValue& now = event.kv();
-  Program::Variables variables = {{"LOCKSTEP_EVENT", NameOf(event)},
-                                  {"LOCKSTEP_REVISION", std::to_string(now.mod_revision())},
-                                  {"LOCKSTEP_KEY", now.key()}};
+  Program::Variables variables = KeyVariables(now.key());
+  variables.emplace_back("LOCKSTEP_EVENT", NameOf(event));
+  variables.emplace_back("LOCKSTEP_REVISION", std::to_string(now.mod_revision()));
   if (event.type() != mvccpb::Event::DELETE) {
     variables.emplace_back("LOCKSTEP_VALUE", now.value());
   }

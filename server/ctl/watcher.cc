@@ -31,6 +31,7 @@ class Watcher::Stream {
     if (error_) {
       return;
     }
+    RequireLeader(&context_);
     stream_ = stub_->AsyncWatch(&context_, &queue_, this);
     Await(kAnswerTimeout);
   }
@@ -179,14 +180,14 @@ bool Watcher::Open() {
   return true;
 }
 
-void Watcher::Lose(const net::Error& error) {
+void Watcher::Lose(net::Error error) {
   const std::string address = stream_->member().address;
   client_.Leave(stream_->member());
   stream_ = nullptr;
   member_.clear();
   trouble_ = absl::StrCat(address, ": ", error.text);
   if (error.kind == ErrorKind::kInvalid) {
-    End(error);
+    End(std::move(error));
   } else {
     std::this_thread::sleep_for(kPause);
   }

@@ -74,7 +74,8 @@ class Watcher {
 
   // False, after a pause, if no member could be reached.
   bool Open();
-  void Lose(const net::Error& error);
+  // By value: it destroys the stream that holds the error.
+  void Lose(net::Error error);
   void Take(pb::WatchResponse* response);
   void TakeEvents(Place* place, pb::WatchResponse* response);
   void End(net::Error error);
