@@ -3,9 +3,12 @@
 #include <algorithm>
 #include <chrono>
 #include <csignal>
+#include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
-#include <tuple>
+#include <set>
+#include <span>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -13,8 +16,9 @@
 #include "server/bench/interrupt.h"
 #include "server/ctl/batch.h"
 #include "server/ctl/cluster.h"
-#include "server/ctl/copied_leases.h"
 #include "server/ctl/copy_mark.h"
+#include "server/ctl/copy_plan.h"
+#include "server/ctl/imported_leases.h"
 #include "server/ctl/json.h"
 #include "server/ctl/key_range.h"
 #include "server/ctl/pages.h"
@@ -28,18 +32,15 @@ namespace {
 using Clock = std::chrono::steady_clock;
 
 constexpr std::chrono::milliseconds kCheckEvery(500);
+constexpr std::chrono::seconds kCopyLeasesEvery(60);
 constexpr std::size_t kReadAtOnce = 64;  // keys
-
-// A key of the source, in the order in which such keys are copied: that of their creation, which
-// decides who holds a lock or leads.
-struct Item {
-  std::int64_t created = 0;
-  std::string key;
-
-  friend bool operator<(const Item& a, const Item& b) {
-    return std::tie(a.created, a.key) < std::tie(b.created, b.key);
-  }
-};
+// Passes in a row that may fail to make the two sides equal.
+constexpr int kPassesMax = 8;
+// The target's revision starts this far above the source's, which keeps growing during the import. So
+// every revision that a client knows from the source is compacted in the target.
+constexpr std::int64_t kRevisionHeadroom = 1'000'000'000;
+// Seconds, for a lease that has expired in the source since its key was read.
+constexpr std::int64_t kTtlOfExpiredLease = 5;
 
 EtcdClientOptions SourceOf(const CopyCommand& command, Duration timeout) {
   return {.endpoints = command.endpoints,
@@ -49,10 +50,11 @@ EtcdClientOptions SourceOf(const CopyCommand& command, Duration timeout) {
           .password = command.password};
 }
 
-bool Says(const net::NotDone* not_done, kv::CommandError error) {
-  return not_done != nullptr && not_done->reason == net::FromCommandError(error).text;
-}
-
+// Starting, resuming, recovering and finishing are one operation: compare both sides and write the
+// difference. No record of progress is trusted, and success requires a comparison that finds nothing.
+// Following the source's changes only keeps the last difference small.
+//
+// A function that returns false or nullopt has set error_.
 class Copier {
  public:
   Copier(const CopyCommand& command, const Invocation& invocation)
@@ -62,104 +64,135 @@ class Copier {
         source_(SourceOf(command, invocation.timeout)),
         target_(ClusterOf(invocation)),
         writer_(&target_),
-        leases_(&source_, &target_) {}
+        leases_(&target_),
+        advances_(!command.keep_history) {}
 
   Printed Run() {
     if (!Begin()) {
-      return End();
+      return Failure();
     }
-    while (true) {
-      const bool there = writer_.mark().phase == CopyMark::Phase::kFollow || CopyAll();
-      if (there && Follow()) {
-        break;
-      }
-      if (!std::exchange(compacted_, false)) {
-        return End();
-      }
-      Tell("the source has compacted the history that was needed: all is copied anew");
-      if (!BeginAnew()) {
-        return End();
+    while (!command_.once && !finishing_) {
+      if (!Synchronize(/*verify=*/false) || (!Follow() && !Recover())) {
+        return Failure();
       }
     }
-    return Passed(writer_.Finish()) ? Summary() : End();
+    return Synchronize(/*verify=*/true) ? Finish() : Failure();
   }
 
  private:
-  // What all of these return: false if it ends here, and then failure_ has the reason, or compacted_
-  // is set.
+  bool Passed(const std::optional<net::Error>& error) {
+    if (error) {
+      error_ = *error;
+    }
+    return !error;
+  }
   template <class T>
   bool Passed(const net::Outcome<T>& outcome) {
-    if (outcome.done()) {
+    return Passed(ErrorOf(outcome));
+  }
+  bool Refuse(const std::string& reason) { return Passed(net::InvalidError(reason)); }
+
+  // Whether another comparison overcomes error_.
+  bool Recover() {
+    batch_.Clear();
+    if (error_ == net::FromCommandError(kv::CommandError::kCompacted)) {
+      Tell("a required revision was compacted: comparing all keys again");
       return true;
     }
-    compacted_ = Says(outcome.not_done(), kv::CommandError::kCompacted);
-    failure_ = PrintFailure(outcome, json_);
+    if (error_ == net::FromCommandError(kv::CommandError::kLeaseNotFound)) {
+      Tell("a lease has expired in the target: comparing all keys again");
+      return Passed(leases_.RenewAll());
+    }
     return false;
   }
 
-  Printed End() {
-    if (writer_.mark().step > 0) {
-      Tell("the same command goes on from here");
+  Printed Failure() const {
+    Printed printed = PrintIncomplete(error_, changes_ > 0, json_);
+    if (error_.kind == net::ErrorKind::kClosed) {
+      printed.code = static_cast<ExitCode>(128 + bench::InterruptedBy());
     }
-    return failure_;
+    if (writer_.marked()) {
+      printed.err +=
+          "lockstepctl: the import is incomplete: do not switch clients; the same command resumes "
+          "it\n";
+    }
+    return printed;
+  }
+
+  // Called between the requests of every long loop: handles signals and renews leases.
+  bool Poll() {
+    if (bench::InterruptedBy() != 0 && !finishing_) {
+      if (!has_followed_) {
+        return Passed(
+            net::Error{.kind = net::ErrorKind::kClosed, .certain = true, .text = "interrupted"});
+      }
+      for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
+        std::signal(number, SIG_DFL);
+      }
+      finishing_ = true;
+      Tell("finishing: comparing all keys; another signal aborts");
+    }
+    return Passed(leases_.RenewDue());
+  }
+
+  bool NoLeaseExpired() {
+    return !leases_.TakeExpired() ||
+           Passed(net::FromCommandError(kv::CommandError::kLeaseNotFound));
   }
 
   bool Begin() {
-    const net::Outcome<std::optional<CopyMark>> loaded = writer_.Load();
-    if (!Passed(loaded) || !LookAtSource()) {
+    if (!Passed(writer_.Load())) {
       return false;
     }
-    if (loaded.value()) {
-      const CopyMark& mark = *loaded.value();
-      if (mark.source != source_id_ || mark.prefix != command_.prefix) {
-        failure_ =
-            Print(net::NotDone{net::ErrorKind::kInvalid,
-                               absl::StrCat("an import of other keys was not finished (cluster ",
-                                            mark.source, ", prefix ", Quoted(mark.prefix),
-                                            "): finish it, or delete the key ", kCopyMarkKey)},
-                  json_);
-        return false;
-      }
-      resumed_ = true;
-      Tell("goes on with the import that was ended before");
+    if (writer_.marked()) {
+      mark_ = writer_.mark();
+      Tell("resuming an unfinished import");
       return true;
     }
     const std::optional<std::int64_t> there = Count(&target_);
-    if (!there) {
-      return false;
+    if (there && *there > 0 && !command_.overwrite) {
+      return Refuse(absl::StrCat("the target has ", *there,
+                                 " such keys itself: --overwrite puts the source's in their place, "
+                                 "and deletes the others"));
     }
-    if (*there > 0 && !command_.overwrite) {
-      failure_ = Print(net::NotDone{net::ErrorKind::kInvalid,
-                                    absl::StrCat("the target has ", *there,
-                                                 " such keys itself: --overwrite puts the source's "
-                                                 "in their place, and deletes the others")},
-                       json_);
-      return false;
-    }
-    return BeginAnew();
+    return there && ReadSourceRevision() && Write();
   }
 
-  bool LookAtSource() {
+  // Updates mark_.revision. Refuses a source that is not the one of this import, since synchronizing
+  // with that would delete what has been copied.
+  bool ReadSourceRevision() {
     pb::RangeRequest request;
     request.set_key(kCopyMarkKey);
-    request.set_count_only(true);
     const net::Outcome<pb::RangeResponse> outcome = source_.Range(request);
     if (!Passed(outcome)) {
       return false;
     }
-    source_id_ = std::to_string(outcome.value().header().cluster_id());
-    source_revision_ = outcome.value().header().revision();
+    const pb::RangeResponse& response = outcome.value();
+    const std::string cluster = std::to_string(response.header().cluster_id());
+    if (!writer_.marked()) {
+      mark_.source = cluster;
+      mark_.prefix = command_.prefix;
+    }
+    if (mark_.source != cluster || mark_.prefix != command_.prefix) {
+      return Refuse(absl::StrCat("an import of other keys was not finished (cluster ", mark_.source,
+                                 ", prefix ", Quoted(mark_.prefix),
+                                 "): finish it, or delete the key ", kCopyMarkKey));
+    }
+    // Cluster IDs cannot show this: two clusters with the same configuration share one.
+    if (!response.kvs().empty() && response.kvs(0).value() == writer_.mark().ToText()) {
+      return Passed(writer_.Finish()) && Refuse("--from and --endpoints name the same cluster");
+    }
+    if (response.header().revision() < mark_.revision) {
+      return Refuse(absl::StrCat("the source went back from revision ", mark_.revision, " to ",
+                                 response.header().revision(),
+                                 ": it was restored or wiped. To import it anyway, delete the key ",
+                                 kCopyMarkKey, " and use --overwrite"));
+    }
+    mark_.revision = response.header().revision();
     return true;
   }
 
-  bool BeginAnew() {
-    return LookAtSource() && Write({.source = source_id_,
-                                    .prefix = command_.prefix,
-                                    .phase = CopyMark::Phase::kClear,
-                                    .revision = source_revision_});
-  }
-
-  // How many keys there are to copy, or that were copied.
+  // The number of keys in the imported range, without the mark.
   std::optional<std::int64_t> Count(EtcdClient* client) {
     pb::RangeRequest request;
     SetKeys(keys_, &request);
@@ -181,332 +214,330 @@ class Copier {
     return all.value().count() - mark.value().count();
   }
 
-  // ---- the keys as they were at one revision
+  // ---- comparing
 
-  bool CopyAll() {
-    CopyMark mark = writer_.mark();
-    std::vector<Item> items;
-    if (!List(mark.revision, &items)) {
+  // Makes the target equal to the source at its current revision. With `verify`, repeats until a
+  // comparison confirms that, and leaves every lease with its full TTL.
+  bool Synchronize(bool verify) {
+    bool has_revision = false;
+    for (int pass = 0; pass < kPassesMax; ++pass) {
+      leases_.TakeExpired();  // the comparison will find their keys missing
+      has_revision = has_revision || (ReadSourceRevision() && AdvanceRevision() && CopyLeases());
+      const std::optional<CopyPlan> plan = has_revision ? Compare() : std::nullopt;
+      if (plan && Execute(*plan) && Passed(leases_.RenewAll()) && NoLeaseExpired()) {
+        if (plan->empty() || !verify) {
+          return true;
+        }
+      } else if (Recover()) {
+        has_revision = false;
+      } else {
+        return false;
+      }
+    }
+    return Refuse(absl::StrCat(
+        "source and target still differ after ", kPassesMax,
+        " passes: stop clients that write to the target, and pause the source's compaction"));
+  }
+
+  bool AdvanceRevision() {
+    // A watch resumes at the revision after the last one that it has seen.
+    if (!advances_ || mark_.revision + 1 < mark_.advanced_to) {
+      return true;
+    }
+    const std::int64_t revision = mark_.revision + kRevisionHeadroom;
+    const net::Outcome<bool> advanced = target_.AdvanceRevision(revision);
+    if (!Passed(advanced)) {
       return false;
     }
-    if (mark.phase == CopyMark::Phase::kClear) {
-      if (!DeleteOthers(items)) {
-        return false;
-      }
-      mark = writer_.mark();
-      mark.phase = CopyMark::Phase::kCopy;
-      mark.done = 0;
+    advances_ = advanced.value();
+    if (!advances_) {
+      Tell(
+          "warning: the target cannot advance its revision until all members run Lockstep 0.3. "
+          "Revisions may go backwards: clients must discard those of the source");
+      return true;
     }
-    std::sort(items.begin(), items.end());
-    mark.done = std::min<std::uint64_t>(mark.done, items.size());
-    for (std::uint64_t next = mark.done; next < items.size();) {
-      const std::uint64_t end = std::min<std::uint64_t>(next + kReadAtOnce, items.size());
-      std::vector<mvccpb::KeyValue> found;
-      if (!Read(items, next, end, mark.revision, &found)) {
+    mark_.advanced_to = revision;
+    return Write();
+  }
+
+  std::optional<CopyPlan> Compare() {
+    CopyPlanner planner;
+    std::string foreign_key;
+    bool target_is_empty = true;
+    pb::RangeRequest request;
+    SetKeys(keys_, &request);
+    if (!List(&target_, request, [&](const mvccpb::KeyValue& found) {
+          planner.AddTarget(found);
+          target_is_empty = false;
+          if (writer_.IsForeign(found.mod_revision())) {
+            foreign_key = found.key();
+          }
+        })) {
+      return std::nullopt;
+    }
+    if (!foreign_key.empty() && !command_.overwrite) {
+      // Without the mark, later runs need --overwrite, too.
+      if (Passed(writer_.Finish())) {
+        Refuse(absl::StrCat("another client has written ", Quoted(foreign_key),
+                            " to the target, so the import is abandoned. --overwrite completes it "
+                            "and discards such writes"));
+      }
+      return std::nullopt;
+    }
+    request.set_revision(mark_.revision);
+    request.set_keys_only(target_is_empty);
+    source_keys_ = 0;
+    if (!List(&source_, request, [&](const mvccpb::KeyValue& found) {
+          planner.AddSource(found);
+          ++source_keys_;
+        })) {
+      return std::nullopt;
+    }
+    return std::move(planner).Finish(advances_ ? mark_.revision : 0);
+  }
+
+  bool List(EtcdClient* client, const pb::RangeRequest& request,
+            const std::function<void(const mvccpb::KeyValue&)>& add) {
+    bool polled = true;
+    const net::Outcome<PagesRead> read =
+        ReadPages(client, request, [&](const pb::RangeResponse& page) {
+          for (const mvccpb::KeyValue& found : page.kvs()) {
+            if (found.key() != kCopyMarkKey) {
+              add(found);
+            }
+          }
+          progress_.Show([] { return "comparing keys"; });
+          polled = Poll();
+          return polled;
+        });
+    return polled && Passed(read);
+  }
+
+  // ---- leases
+
+  // Includes those without keys: a client that holds no lock at the moment has one.
+  bool CopyLeases() {
+    const net::Outcome<pb::LeaseLeasesResponse> listed = source_.LeaseLeases();
+    if (!Passed(listed)) {
+      if (command_.prefix.empty() || error_.kind != net::ErrorKind::kInvalid) {
         return false;
       }
-      for (const mvccpb::KeyValue& one : found) {
-        if (!Put(one, mark)) {
+      // A user whose permissions cover only the prefix.
+      Tell("warning: leases without keys are not copied; the source does not list them: " +
+           error_.text);
+      return true;
+    }
+    std::set<std::int64_t> alive;
+    for (const pb::LeaseStatus& lease : listed.value().leases()) {
+      alive.insert(lease.id());
+      if (!CopyLease(lease.id()) || !Poll()) {
+        return false;
+      }
+    }
+    for (const std::int64_t lease : leases_.ids()) {
+      if (alive.count(lease) == 0) {
+        const std::optional<std::int64_t> ttl = TtlInSource(lease);  // etcd's list may be stale
+        if (!ttl || (*ttl == 0 && !Passed(leases_.Remove(lease))) || !Poll()) {
           return false;
         }
-        ++mark.done;
       }
-      mark.done = next = end;
-      if (!Write(mark) || !KeepLeases(next < items.size() ? &items[next] : nullptr)) {
-        return false;
-      }
-      progress_.Show([&] { return absl::StrCat("copied ", next, " of ", items.size(), " keys"); });
-      if (const int signal = bench::InterruptedBy(); signal != 0) {
-        failure_ = {static_cast<ExitCode>(128 + signal), "", ""};
-        return false;
-      }
-    }
-    Tell(absl::StrCat("copied ", items.size(), " keys as of revision ", mark.revision,
-                      " of the source; now what has changed since"));
-    mark.phase = CopyMark::Phase::kFollow;
-    mark.done = 0;
-    return Write(mark);
-  }
-
-  bool List(std::int64_t revision, std::vector<Item>* items) {
-    pb::RangeRequest request;
-    SetKeys(keys_, &request);
-    request.set_revision(revision);
-    request.set_keys_only(true);
-    return Passed(ReadPages(&source_, request, [items](const pb::RangeResponse& page) {
-      for (const mvccpb::KeyValue& found : page.kvs()) {
-        if (found.key() != kCopyMarkKey) {
-          items->push_back({found.create_revision(), found.key()});
-        }
-      }
-      return bench::InterruptedBy() == 0;
-    }));
-  }
-
-  // `items` are in the order of their keys.
-  bool DeleteOthers(const std::vector<Item>& items) {
-    pb::RangeRequest request;
-    SetKeys(keys_, &request);
-    request.set_keys_only(true);
-    bool written = true;
-    auto next = items.begin();
-    const bool read = Passed(ReadPages(&target_, request, [&](const pb::RangeResponse& page) {
-      for (const mvccpb::KeyValue& found : page.kvs()) {
-        next = std::lower_bound(
-            next, items.end(), found.key(),
-            [](const Item& item, const std::string& key) { return item.key < key; });
-        const bool stays = next != items.end() && next->key == found.key();
-        if (!stays && found.key() != kCopyMarkKey) {
-          written = written && Add(Batch::Delete(found.key()), writer_.mark());
-        }
-      }
-      return written;
-    }));
-    return read && written && Write(writer_.mark());
-  }
-
-  bool Read(const std::vector<Item>& items, std::uint64_t begin, std::uint64_t end,
-            std::int64_t revision, std::vector<mvccpb::KeyValue>* found) {
-    pb::TxnRequest request;
-    for (std::uint64_t i = begin; i < end; ++i) {
-      pb::RangeRequest& one = *request.add_success()->mutable_request_range();
-      one.set_key(items[i].key);
-      one.set_revision(revision);
-    }
-    const net::Outcome<pb::TxnResponse> outcome = source_.Txn(request, net::Repeated::kHasNoEffect);
-    if (!Passed(outcome)) {
-      return false;
-    }
-    for (const pb::ResponseOp& one : outcome.value().responses()) {
-      const auto& kvs = one.response_range().kvs();
-      found->insert(found->end(), kvs.begin(), kvs.end());
     }
     return true;
+  }
+
+  bool CopyLease(std::int64_t lease) {
+    if (lease == 0 || leases_.Contains(lease)) {
+      return true;
+    }
+    const std::optional<std::int64_t> ttl = TtlInSource(lease);
+    return ttl && Passed(leases_.Add(lease, *ttl > 0 ? *ttl : kTtlOfExpiredLease));
+  }
+
+  // The granted TTL; 0 if the lease is gone.
+  std::optional<std::int64_t> TtlInSource(std::int64_t lease) {
+    pb::LeaseTimeToLiveRequest request;
+    request.set_id(lease);
+    const net::Outcome<pb::LeaseTimeToLiveResponse> outcome = source_.LeaseTimeToLive(request);
+    return Passed(outcome) ? std::optional(outcome.value().grantedttl()) : std::nullopt;
   }
 
   // ---- writing
 
-  // Takes the key into the batch, which is written first if it has no room: `before` is how far the
-  // copy is then.
-  bool Put(const mvccpb::KeyValue& found, const CopyMark& before) {
-    std::int64_t lease = found.lease();
-    if (lease != 0) {
-      const net::Outcome<bool> there = leases_.Ensure(lease);
-      if (!Passed(there)) {
+  bool Execute(const CopyPlan& plan) {
+    for (const std::string& key : plan.deletes) {
+      if (!Add(Batch::Delete(key))) {
         return false;
       }
-      lease = there.value() ? lease : 0;
     }
-    return Add(Batch::Put(found.key(), found.value(), lease), before);
+    const std::span<const CopyPlan::Put> puts(plan.puts);
+    for (std::size_t done = 0; done < puts.size(); done += kReadAtOnce) {
+      progress_.Show([&] { return absl::StrCat("copied ", done, " of ", puts.size(), " keys"); });
+      if (!Copy(puts.subspan(done, std::min(kReadAtOnce, puts.size() - done)))) {
+        return false;
+      }
+    }
+    return Write();
   }
 
-  bool Add(Batch::Change change, const CopyMark& before) {
-    if (!batch_.Takes(change) && !Write(before)) {
+  bool Copy(std::span<const CopyPlan::Put> puts) {
+    pb::TxnRequest request;
+    for (const CopyPlan::Put& put : puts) {
+      pb::RangeRequest& range = *request.add_success()->mutable_request_range();
+      range.set_key(put.key);
+      range.set_revision(mark_.revision);
+    }
+    const net::Outcome<pb::TxnResponse> read = source_.Txn(request, net::Repeated::kHasNoEffect);
+    if (!Passed(read)) {
+      // The values together may exceed the source's limit for a response.
+      const std::size_t half = puts.size() / 2;
+      return error_.kind == net::ErrorKind::kInvalid && half > 0 && Copy(puts.first(half)) &&
+             Copy(puts.subspan(half));
+    }
+    for (const CopyPlan::Put& put : puts) {
+      if (put.delete_first && !Add(Batch::Delete(put.key))) {
+        return false;
+      }
+    }
+    for (const pb::ResponseOp& response : read.value().responses()) {
+      for (const mvccpb::KeyValue& found : response.response_range().kvs()) {
+        if (!Add(Batch::Put(found.key(), found.value(), found.lease()))) {
+          return false;
+        }
+      }
+    }
+    return true;
+  }
+
+  // Writes the batch first if the change does not fit into it.
+  bool Add(Batch::Change change) {
+    if ((!batch_.Takes(change) && !Write()) || !CopyLease(change.operation.request_put().lease())) {
       return false;
     }
-    batch_lease_ = change.operation.request_put().lease();
     batch_.Add(std::move(change));
     return true;
   }
 
-  // Writes what the batch has, with `mark` for how far the copy is then.
-  bool Write(const CopyMark& mark) {
-    net::Outcome<pb::TxnResponse> outcome = writer_.Write(batch_, mark);
-    if (Says(outcome.not_done(), kv::CommandError::kLeaseNotFound)) {
-      leases_.Forget(batch_lease_);
-      if (!Passed(leases_.Ensure(batch_lease_))) {
-        return false;
-      }
-      outcome = writer_.Write(batch_, mark);
-    }
-    changes_ += outcome.done() ? batch_.size() : 0;
-    batch_.Clear();
-    return Passed(outcome);
-  }
-
-  // Copies the keys anew that the target has lost with their leases: all, or those before `end`.
-  bool KeepLeases(const Item* end) {
-    const net::Outcome<std::vector<std::int64_t>> lost =
-        std::exchange(resumed_, false) ? leases_.Resume() : leases_.Renew();
-    if (!Passed(lost)) {
+  // Writes the batch and the mark.
+  bool Write() {
+    if (!Passed(writer_.Write(batch_, mark_))) {
       return false;
     }
-    for (const std::int64_t lease : lost.value()) {
-      const net::Outcome<std::vector<std::string>> keys = leases_.KeysOf(lease);
-      if (!Passed(keys)) {
+    changes_ += batch_.size();
+    batch_.Clear();
+    return Poll();
+  }
+
+  // ---- following
+
+  // Applies the source's changes until a signal arrives.
+  bool Follow() {
+    has_followed_ = true;
+    Tell(absl::StrCat("copied ", source_keys_, " keys as of revision ", mark_.revision,
+                      " of the source; following its changes"));
+    Watcher watcher(&source_, {.keys = {keys_}, .start = mark_.revision + 1});
+    std::optional<std::int64_t> goal;
+    Clock::time_point check_at = Clock::now();
+    Clock::time_point copy_leases_at = Clock::now() + kCopyLeasesEvery;
+    while (!finishing_) {
+      if (watcher.Wait(Milliseconds(100)) == Watcher::Next::kEnded) {
+        return Passed(watcher.compacted() ? net::FromCommandError(kv::CommandError::kCompacted)
+                                          : watcher.error());
+      }
+      if (!Apply(watcher.events()) || !Poll() || !NoLeaseExpired()) {
         return false;
       }
-      for (const std::string& key : keys.value()) {
-        if (absl::StartsWith(key, command_.prefix) && !PutAnew(key, lease, end)) {
+      if (Clock::now() >= copy_leases_at && !watcher.member().empty()) {
+        if (!CopyLeases()) {
           return false;
         }
+        copy_leases_at = Clock::now() + kCopyLeasesEvery;
       }
+      if (Clock::now() < check_at) {
+        continue;
+      }
+      const std::optional<std::int64_t> needed = RevisionToCatchUp();
+      if (!needed) {
+        return false;
+      }
+      goal = std::min(goal.value_or(*needed), *needed);  // a busy source is always a little ahead
+      check_at = Clock::now() + kCheckEvery;
+      if (mark_.revision >= *goal) {
+        check_at = Clock::time_point::max();
+        Tell(
+            "caught up. To switch: stop the clients that write to the source, end this command "
+            "with Ctrl-C or SIGTERM, and after exit code 0 start them with the target");
+      }
+      progress_.Show(
+          [this] { return absl::StrCat("copied changes up to revision ", mark_.revision); });
     }
     return true;
   }
 
-  bool PutAnew(const std::string& key, std::int64_t lease, const Item* end) {
-    pb::RangeRequest request;
-    request.set_key(key);
-    const net::Outcome<pb::RangeResponse> outcome = source_.Range(request);
-    if (!Passed(outcome)) {
-      return false;
-    }
-    if (outcome.value().kvs().empty()) {
-      return true;
-    }
-    const mvccpb::KeyValue& found = outcome.value().kvs(0);
-    const bool was_copied = end == nullptr || Item{found.create_revision(), key} < *end;
-    return found.lease() != lease || !was_copied ||
-           (Put(found, writer_.mark()) && Write(writer_.mark()));
-  }
-
-  // ---- what changes since then
-
-  // Returns once all is there and nobody wants more.
-  bool Follow() {
-    Watcher watcher(
-        &source_,
-        {.keys = {keys_}, .start = writer_.mark().revision + 1, .had = writer_.mark().done});
-    std::optional<std::int64_t> wanted;  // the revision up to which all is to be there
-    bool caught_up = false;
-    bool ending = command_.once;
-    Clock::time_point check_at = Clock::now();
-    while (true) {
-      if (watcher.Wait(Milliseconds(100)) == Watcher::Next::kEnded) {
-        compacted_ = watcher.compacted();
-        failure_ = Print(net::NotDone{watcher.error().kind, watcher.error().text}, json_);
-        return false;
-      }
-      if (!Apply(watcher.events(), watcher.complete()) || !KeepLeases(nullptr)) {
-        return false;
-      }
-      if (!ending && bench::InterruptedBy() != 0) {
-        // A second signal ends it at once.
-        for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
-          std::signal(number, SIG_DFL);
-        }
-        ending = true;
-        caught_up = false;
-        wanted = std::nullopt;
-        check_at = Clock::now();
-      }
-      if (Clock::now() < check_at || (caught_up && !ending)) {
-        continue;
-      }
-      check_at = Clock::now() + kCheckEvery;
-      const std::optional<bool> all = HasAll(&wanted);
-      if (!all) {
-        return false;
-      }
-      if (*all && ending) {
-        return true;
-      }
-      if (*all) {
-        caught_up = true;
-        Tell(
-            "caught up: the target has all that the source has, and follows it. To switch: stop "
-            "the "
-            "clients that write to the source, then end this command by Ctrl-C or SIGTERM; once it "
-            "has ended well, start them with the target");
-      }
-      progress_.Show([this] {
-        return absl::StrCat("took over ", changes_, " keys and changes so far, up to revision ",
-                            writer_.mark().revision);
-      });
-    }
-  }
-
-  // Whether the target has all that the source had when this was asked last, or has now.
-  std::optional<bool> HasAll(std::optional<std::int64_t>* wanted) {
-    const std::int64_t revision = writer_.mark().revision;
-    if (*wanted && revision >= **wanted) {
-      return true;
-    }
-    // Changes of other keys make revisions, too. So it is enough if no key is newer than what has come,
-    // and none has gone since.
+  // The source's revision, or mark_.revision if no imported key has changed since that.
+  std::optional<std::int64_t> RevisionToCatchUp() {
     pb::RangeRequest request;
     SetKeys(keys_, &request);
-    request.set_min_mod_revision(revision + 1);
+    request.set_min_mod_revision(mark_.revision + 1);
     request.set_limit(1);
     request.set_keys_only(true);
     const net::Outcome<pb::RangeResponse> newer = source_.Range(request);
-    if (!Passed(newer)) {
-      return std::nullopt;
-    }
-    if (!*wanted) {
-      *wanted = newer.value().header().revision();
-    }
-    if (!newer.value().kvs().empty()) {
-      return false;
-    }
-    const std::optional<std::int64_t> here = Count(&target_);
+    const std::optional<std::int64_t> here = Passed(newer) ? Count(&target_) : std::nullopt;
     const std::optional<std::int64_t> there = here ? Count(&source_) : std::nullopt;
     if (!there) {
       return std::nullopt;
     }
-    return *here == *there;
+    return newer.value().kvs().empty() && here == there ? mark_.revision
+                                                        : newer.value().header().revision();
   }
 
-  bool Apply(const std::vector<mvccpb::Event>& events, bool complete) {
-    CopyMark mark = writer_.mark();
-    for (std::size_t begin = 0; begin < events.size();) {
-      const std::int64_t revision = events[begin].kv().mod_revision();
-      std::size_t end = begin;
-      while (end < events.size() && events[end].kv().mod_revision() == revision) {
-        ++end;
-      }
-      // What changed in one transaction does so here, too, if it can.
+  bool Apply(const std::vector<mvccpb::Event>& events) {
+    for (auto event = events.begin(); event != events.end();) {
+      mark_.revision = event->kv().mod_revision();
+      // A transaction of the source stays one transaction if it fits into a batch.
       std::vector<Batch::Change> changes;
-      for (std::size_t i = begin; i < end; ++i) {
-        const mvccpb::KeyValue& now = events[i].kv();
-        changes.push_back(events[i].type() == mvccpb::Event::DELETE
-                              ? Batch::Delete(now.key())
-                              : Batch::Put(now.key(), now.value(), now.lease()));
+      for (; event != events.end() && event->kv().mod_revision() == mark_.revision; ++event) {
+        if (const mvccpb::KeyValue& now = event->kv(); now.key() != kCopyMarkKey) {
+          changes.push_back(event->type() == mvccpb::Event::DELETE
+                                ? Batch::Delete(now.key())
+                                : Batch::Put(now.key(), now.value(), now.lease()));
+        }
       }
-      if (!batch_.empty() && !batch_.Takes(changes) && !Write(mark)) {
+      if (!batch_.empty() && !batch_.Takes(changes) && !Write()) {
         return false;
       }
-      if (mark.revision != revision - 1) {
-        mark.revision = revision - 1;
-        mark.done = 0;
-      }
-      for (std::size_t i = begin; i < end; ++i, ++mark.done) {
-        const mvccpb::Event& event = events[i];
-        const bool added =
-            event.kv().key() == kCopyMarkKey ||
-            (event.type() == mvccpb::Event::DELETE ? Add(std::move(changes[i - begin]), mark)
-                                                   : Put(event.kv(), mark));
-        if (!added) {
+      for (Batch::Change& change : changes) {
+        if (!Add(std::move(change))) {
           return false;
         }
       }
-      if (end < events.size() || complete) {
-        mark.revision = revision;
-        mark.done = 0;
-      }
-      begin = end;
     }
-    return events.empty() || Write(mark);
+    return batch_.empty() || Write();
   }
 
-  Printed Summary() {
-    const std::optional<std::int64_t> there = Count(&target_);
-    if (!there) {
-      return failure_;
+  // REQUIRES: a comparison has found no difference.
+  Printed Finish() {
+    const std::optional<std::int64_t> latest = RevisionToCatchUp();
+    if (!latest || !Passed(leases_.RenewAll()) || !NoLeaseExpired() || !Passed(writer_.Finish())) {
+      return Failure();
     }
-    const std::int64_t revision = writer_.mark().revision;
+    const bool source_changed = *latest > mark_.revision;
+    if (source_changed) {
+      Tell(absl::StrCat("warning: changes in the source after revision ", mark_.revision,
+                        " are not imported: a client still writes there, or a lease has expired"));
+    }
     if (json_) {
       return {ExitCode::kOk,
               Json().Bool("ok", true)
-                      .Number("keys", static_cast<std::uint64_t>(*there))
-                      .Number("source_revision", static_cast<std::uint64_t>(revision))
+                      .Number("keys", source_keys_)
+                      .Number("source_revision", static_cast<std::uint64_t>(mark_.revision))
+                      .Bool("source_changed", source_changed)
+                      .Bool("revision_advanced", advances_)
                       .Object() +
                   "\n",
               ""};
     }
     return {ExitCode::kOk,
-            absl::StrCat("imported ", *there, " keys, up to revision ", revision,
+            absl::StrCat("imported ", source_keys_, " keys, up to revision ", mark_.revision,
                          " of the source: clients can use them here\n"),
             ""};
   }
@@ -517,16 +548,16 @@ class Copier {
   EtcdClient source_;
   EtcdClient target_;
   MarkedWriter writer_;
-  CopiedLeases leases_;
-  std::string source_id_;
-  std::int64_t source_revision_ = 0;
-  bool resumed_ = false;  // and the target's leases are still to be looked at
+  ImportedLeases leases_;
+  bool advances_;  // the target's revision
+  CopyMark mark_;  // for the next write
   Batch batch_;
-  std::int64_t batch_lease_ = 0;
-  std::uint64_t changes_ = 0;
+  std::uint64_t changes_ = 0;      // written by this process
+  std::uint64_t source_keys_ = 0;  // at the last comparison
+  bool has_followed_ = false;      // from then on a signal means "finish", not "abort"
+  bool finishing_ = false;
   ProgressLines progress_;
-  bool compacted_ = false;
-  Printed failure_;
+  net::Error error_;
 };
 
 }  // namespace

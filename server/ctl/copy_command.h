@@ -20,8 +20,9 @@ struct CopyCommand {
   std::string user;
   std::string password;
   std::string prefix;
-  bool overwrite = false;  // keys that the target has
-  bool once = false;       // end as soon as all is there, instead of at a signal
+  bool overwrite = false;     // keys that the target has
+  bool once = false;          // end as soon as all is there, instead of at a signal
+  bool keep_history = false;  // do not advance the target's revision
 };
 
 Printed Run(const CopyCommand& command, const Invocation& invocation);

@@ -1,6 +1,8 @@
 #include "server/ctl/copy_mark.h"
 
+#include <iterator>
 #include <nlohmann/json.hpp>
+#include <random>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -9,19 +11,14 @@
 #include "server/text.h"
 
 namespace lockstep::server::ctl {
-namespace {
-
-constexpr const char* kPhases[] = {"clear", "copy", "follow"};
-
-}  // namespace
 
 std::string CopyMark::ToText() const {
   return Json()
       .Text("source", source)
       .Text("prefix_base64", Base64(prefix))
-      .Text("phase", kPhases[static_cast<std::size_t>(phase)])
       .Number("revision", static_cast<std::uint64_t>(revision))
-      .Number("done", done)
+      .Number("advanced_to", static_cast<std::uint64_t>(advanced_to))
+      .Number("writer", writer)
       .Number("step", step)
       .Object();
 }
@@ -41,18 +38,21 @@ std::optional<CopyMark> CopyMark::FromText(const std::string& text) {
   };
   CopyMark mark{.source = word("source"),
                 .prefix = "",
-                .phase = Phase::kClear,
+
                 .revision = static_cast<std::int64_t>(number("revision")),
-                .done = number("done"),
+                .advanced_to = static_cast<std::int64_t>(number("advanced_to")),
+                .writer = number("writer"),
                 .step = number("step")};
-  for (const Phase phase : {Phase::kCopy, Phase::kFollow}) {
-    if (word("phase") == kPhases[static_cast<std::size_t>(phase)]) {
-      mark.phase = phase;
-    }
-  }
   const bool valid = !mark.source.empty() && mark.revision > 0 &&
                      absl::Base64Unescape(word("prefix_base64"), &mark.prefix);
   return valid ? std::optional(mark) : std::nullopt;
+}
+
+MarkedWriter::MarkedWriter(EtcdClient* target) : target_(*target), id_(std::random_device()()) {}
+
+bool MarkedWriter::IsForeign(std::int64_t revision) const {
+  const auto after = own_revisions_.upper_bound(revision);
+  return after != own_revisions_.begin() && revision > std::prev(after)->second;
 }
 
 net::Outcome<std::optional<CopyMark>> MarkedWriter::Load() {
@@ -65,18 +65,21 @@ net::Outcome<std::optional<CopyMark>> MarkedWriter::Load() {
   if (outcome.value().kvs().empty()) {
     return std::optional<CopyMark>();
   }
-  text_ = outcome.value().kvs(0).value();
-  std::optional<CopyMark> mark = CopyMark::FromText(text_);
+  const mvccpb::KeyValue& found = outcome.value().kvs(0);
+  std::optional<CopyMark> mark = CopyMark::FromText(found.value());
   if (!mark) {
     return net::NotDone{net::ErrorKind::kInvalid,
                         absl::StrCat("the key ", kCopyMarkKey,
                                      " tells how far an import is, but holds something else")};
   }
   mark_ = *mark;
+  text_ = found.value();
+  own_revisions_[found.mod_revision()] = found.mod_revision();
   return mark;
 }
 
 net::Outcome<pb::TxnResponse> MarkedWriter::Write(const Batch& batch, CopyMark next) {
+  next.writer = id_;
   next.step = mark_.step + 1;
   const std::string text = next.ToText();
   pb::TxnRequest request;
@@ -87,7 +90,13 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Write(const Batch& batch, CopyMark n
   net::Outcome<pb::TxnResponse> outcome = Execute(std::move(request), text);
   if (outcome.done()) {
     mark_ = std::move(next);
-    text_ = text;
+    const pb::TxnResponse& response = outcome.value();
+    const std::int64_t revision =
+        response.succeeded() ? response.header().revision()
+                             : response.responses(0).response_range().kvs(0).mod_revision();
+    const bool adjacent =
+        !own_revisions_.empty() && own_revisions_.rbegin()->second == revision - 1;
+    own_revisions_[adjacent ? own_revisions_.rbegin()->first : revision] = revision;
   }
   return outcome;
 }
@@ -112,11 +121,16 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
   request.add_failure()->mutable_request_range()->set_key(kCopyMarkKey);
   const net::Outcome<pb::TxnResponse> outcome =
       target_.Txn(request, net::Repeated::kChangesNothing);
-  if (!outcome.done() || outcome.value().succeeded()) {
+  if (!outcome.done()) {
+    return outcome;
+  }
+  if (outcome.value().succeeded()) {
+    text_ = next;
     return outcome;
   }
   const pb::RangeResponse& there = outcome.value().responses(0).response_range();
   if (there.kvs().empty() ? next.empty() : there.kvs(0).value() == next) {
+    text_ = next;
     return outcome;  // it was done by an attempt whose answer was lost
   }
   return net::NotDone{net::ErrorKind::kInvalid,

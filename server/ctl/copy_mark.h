@@ -1,11 +1,11 @@
-// How far a copy of a cluster is. The target holds it in a key of its own, which changes in the same
-// transactions as the keys that are copied. So each of them is executed once, however often it is sent,
-// two copies never mix, and one that was ended goes on where it was.
+// Marks a target whose import is unfinished. The mark is a key that changes in the same transactions as
+// the copied keys, so each of them is executed once however often it is sent, and two imports never mix.
 
 #ifndef LOCKSTEP_SERVER_CTL_COPY_MARK_H_
 #define LOCKSTEP_SERVER_CTL_COPY_MARK_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -19,18 +19,13 @@ namespace lockstep::server::ctl {
 inline constexpr char kCopyMarkKey[] = "lockstep/import";
 
 struct CopyMark {
-  enum class Phase : std::uint8_t {
-    kClear,   // what the target has and the source has not is deleted
-    kCopy,    // `done` keys of `revision` are copied, in the order in which they were made
-    kFollow,  // all up to `revision` is here, and `done` changes of the next one
-  };
-
-  std::string source;  // the cluster's id
+  std::string source;  // the cluster ID
   std::string prefix;
-  Phase phase = Phase::kClear;
-  std::int64_t revision = 0;
-  std::uint64_t done = 0;
-  std::uint64_t step = 0;  // one more with each write, so that no two marks are equal
+  std::int64_t revision = 0;     // the highest seen in the source
+  std::int64_t advanced_to = 0;  // the target's revision was raised to this; 0: it was not
+  // Together they make each mark unique.
+  std::uint64_t writer = 0;  // random, for each process
+  std::uint64_t step = 0;
 
   std::string ToText() const;
   // Nullopt: it is none.
@@ -40,7 +35,7 @@ struct CopyMark {
 // Writes to the target, each time with the next mark.
 class MarkedWriter {
  public:
-  explicit MarkedWriter(EtcdClient* target) : target_(*target) {}
+  explicit MarkedWriter(EtcdClient* target);
 
   // The mark that is there; nullopt: none. To be called before all others.
   net::Outcome<std::optional<CopyMark>> Load();
@@ -51,11 +46,18 @@ class MarkedWriter {
   net::Outcome<pb::TxnResponse> Finish();
 
   const CopyMark& mark() const { return mark_; }
+  // Whether the target has a mark, as far as is known.
+  bool marked() const { return !text_.empty(); }
+  // Whether another client has made this revision of the target. Known only for those after the first
+  // mark that was loaded or written.
+  bool IsForeign(std::int64_t revision) const;
 
  private:
   net::Outcome<pb::TxnResponse> Execute(pb::TxnRequest request, const std::string& next);
 
   EtcdClient& target_;
+  const std::uint64_t id_;
+  std::map<std::int64_t, std::int64_t> own_revisions_;  // ranges: first to last
   CopyMark mark_;
   std::string text_;  // of the mark that is there; empty: none
 };

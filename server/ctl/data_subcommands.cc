@@ -46,6 +46,7 @@ struct ImportArguments {
   std::string key_file;
   std::string prefix;
   bool once = false;
+  bool keep_history = false;
 };
 
 // "http://" and "https://" as people have them in etcd's settings. The second asks for TLS.
@@ -78,7 +79,8 @@ absl::StatusOr<Command> MakeCopy(const ImportArguments& a) {
       .password = "",
       .prefix = a.prefix,
       .overwrite = a.overwrite,
-      .once = a.once};
+      .once = a.once,
+      .keep_history = a.keep_history};
   if (const absl::Status status = ParseSource(a.from, &command); !status.ok()) {
     return status;
   }
@@ -106,6 +108,9 @@ absl::StatusOr<Command> MakeImport(const ImportArguments& a) {
   if (!a.prefix.empty() || a.once) {
     return Invalid("import: --prefix and --once go with --from");
   }
+  if (a.keep_history) {
+    return Invalid("import: --keep-history goes with --from");
+  }
   return ImportCommand{.file = a.file, .overwrite = a.overwrite};
 }
 
@@ -122,7 +127,10 @@ void AddImport(CLI::App& app, Subcommands* all) {
       ->type_name("HOST:PORT,...");
   sub->add_option("--prefix", a->prefix, "With --from: only keys that begin with it.")
       ->type_name("TEXT");
-  sub->add_flag("--once", a->once, "With --from: end as soon as all is there.");
+  sub->add_flag("--once", a->once, "With --from: copy the current revision and exit.");
+  sub->add_flag("--keep-history", a->keep_history,
+                "With --from: do not advance this cluster's revision, which compacts its history. "
+                "Clients must then discard the source's revisions.");
   sub->add_option("--from-user", a->user,
                   "A user of the source. Environment: LOCKSTEP_FROM_USER, which others do not see.")
       ->type_name("NAME:PASSWORD")
@@ -136,14 +144,12 @@ void AddImport(CLI::App& app, Subcommands* all) {
       "the exit code is 3. With --from: if there are any (with --prefix: that begin with it), "
       "nothing "
       "is done. --overwrite changes both.\n\n"
-      "--from copies all keys as of one revision, in the order in which they were created, with "
-      "their "
-      "leases. Then it follows what clients go on to change, and says when it has caught up. Stop "
-      "the "
-      "clients, end it by Ctrl-C or SIGTERM, and start them with this cluster. While it runs, the "
-      "key "
-      "lockstep/import holds how far it is: if it is interrupted before, the same command goes on "
-      "from there.");
+      "--from advances this cluster's revision beyond the source's, copies all leases, and copies "
+      "the keys in their order of creation. Then it follows the source's changes and reports when "
+      "it has caught up. Stop the clients, send Ctrl-C or SIGTERM, and after exit code 0 start "
+      "them with this cluster. Exit code 0 means that a comparison of all keys found no "
+      "difference. After an interruption the same command resumes; the key lockstep/import marks "
+      "an unfinished import.");
   all->push_back({sub, [a] { return MakeImport(*a); }});
 }
 

@@ -20,6 +20,8 @@
 #include "net/proto/etcd/election.grpc.pb.h"
 #include "net/proto/etcd/lock.grpc.pb.h"
 #include "net/proto/etcd/rpc.grpc.pb.h"
+#include "net/proto/kv.grpc.pb.h"
+#include "net/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -188,6 +190,7 @@ class EtcdClient::Impl {
   }
 
   std::optional<Member> Connected();
+  void Follow(const std::string& address) { endpoints_.Follow(address); }
   void Leave(const Member& member) { endpoints_.Leave(*endpoints_.At(member.address)); }
   std::optional<net::Error> Introduce(const Member& member, grpc::ClientContext* context);
 
@@ -353,6 +356,30 @@ net::Outcome<pb::CompactionResponse> EtcdClient::Compact(const pb::CompactionReq
       Repeated::kActsAgain, [&](auto& member, auto* context, auto* got) {
         return pb::KV::NewStub(member.channel)->Compact(context, request, got);
       });
+}
+
+net::Outcome<bool> EtcdClient::AdvanceRevision(std::int64_t at_least) {
+  v1::AdvanceRevisionRequest request;
+  request.set_revision(static_cast<std::uint64_t>(at_least));
+  return impl_->Ask<bool>(Repeated::kChangesNothing, [&](auto& member, auto* context, bool* done) {
+    v1::AdvanceRevisionResponse response;
+    const grpc::Status status =
+        v1::Kv::NewStub(member.channel)->AdvanceRevision(context, request, &response);
+    *done = status.ok();
+    if (status.ok() || status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
+      return grpc::Status::OK;
+    }
+    const net::Error error = net::ErrorOf(status, *context);
+    if (error.kind == ErrorKind::kNotReady) {
+      return grpc::Status::OK;  // the cluster version is too low
+    }
+    if (!error.leader_address.empty()) {
+      impl_->Follow(error.leader_address);
+    }
+    return error.kind == ErrorKind::kInvalid
+               ? status
+               : grpc::Status(grpc::StatusCode::UNAVAILABLE, error.text);
+  });
 }
 
 net::Outcome<pb::LeaseGrantResponse> EtcdClient::LeaseGrant(const pb::LeaseGrantRequest& request) {

@@ -67,6 +67,8 @@ class EtcdClient {
   // `repeated`: what it does if it is executed more than once, which only its author knows.
   net::Outcome<pb::TxnResponse> Txn(const pb::TxnRequest& request, net::Repeated repeated);
   net::Outcome<pb::CompactionResponse> Compact(const pb::CompactionRequest& request);
+  // As net::Client::AdvanceRevision(). False: the cluster does not support it.
+  net::Outcome<bool> AdvanceRevision(std::int64_t at_least);
 
   net::Outcome<pb::LeaseGrantResponse> LeaseGrant(const pb::LeaseGrantRequest& request);
   // Also done if the lease is gone when the request is repeated.

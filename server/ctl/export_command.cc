@@ -72,16 +72,15 @@ Printed Run(const ExportCommand& command, const Invocation& invocation) {
         std::cout << text << std::flush;
         return std::cout.good();
       });
+  if (!std::cout) {
+    return {};  // main() reports it
+  }
   if (!outcome.done()) {
-    return PrintFailure(outcome, invocation.json);
+    Tell("the export is incomplete: discard its output");
+    return Print(times.failure().value_or(*outcome.not_done()), invocation.json);
   }
-  if (times.failure()) {
-    return Print(*times.failure(), invocation.json);
-  }
-  if (std::cout) {
-    Tell(absl::StrCat("exported ", outcome.value().keys, " keys as of revision ",
-                      outcome.value().revision));
-  }
+  Tell(absl::StrCat("exported ", outcome.value().keys, " keys as of revision ",
+                    outcome.value().revision));
   return {};
 }
 

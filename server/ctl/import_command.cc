@@ -1,14 +1,17 @@
 #include "server/ctl/import_command.h"
 
+#include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
-#include <set>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "server/ctl/batch.h"
 #include "server/ctl/cluster.h"
+#include "server/ctl/imported_leases.h"
 #include "server/ctl/json.h"
 #include "server/ctl/key_line.h"
 #include "server/ctl/line_reader.h"
@@ -21,7 +24,10 @@ namespace {
 class Importer {
  public:
   Importer(const ImportCommand& command, const Invocation& invocation)
-      : overwrite_(command.overwrite), json_(invocation.json), client_(ClusterOf(invocation)) {}
+      : overwrite_(command.overwrite),
+        json_(invocation.json),
+        client_(ClusterOf(invocation)),
+        leases_(&client_) {}
 
   Printed Run(LineReader* lines) {
     while (true) {
@@ -40,19 +46,96 @@ class Importer {
         return Stop(
             absl::StrCat("line ", lines->number(), ": ", std::string(read.status().message())));
       }
-      if (std::optional<Printed> failed = Add(*read)) {
+      if (std::optional<Printed> failed = Accept(*read)) {
         return *failed;
       }
       progress_.Show([this] { return absl::StrCat("imported ", written_, " keys so far"); });
     }
-    std::optional<Printed> failed = Flush();
+    std::optional<Printed> failed = Finish();
     return failed ? *failed : Summary();
   }
 
  private:
+  std::optional<Printed> Failed(const std::optional<net::Error>& error) const {
+    if (!error) {
+      return std::nullopt;
+    }
+    Printed printed = PrintIncomplete(*error, written_ > 0, json_);
+    absl::StrAppend(&printed.err, "lockstepctl: ", Describe(), " before that\n");
+    return printed;
+  }
+
+  // The queue of a lock or election consists of leased keys NAME/ID in their order of creation. A file is
+  // sorted by key, so such keys are deferred to its end.
+  std::optional<Printed> Accept(const KeyLine& line) {
+    if (deferred_.count(line.key) != 0) {  // two lines of one key take effect in the file's order
+      if (std::optional<Printed> failed = WriteDeferred()) {
+        return failed;
+      }
+    }
+    if (line.created == 0 || line.key.find('/') == std::string::npos) {
+      return Add(line);
+    }
+    deferred_.emplace(line.key, line);
+    return Failed(leases_.RenewDue());
+  }
+
+  std::optional<Printed> WriteDeferred() {
+    std::vector<KeyLine> lines;
+    while (!deferred_.empty()) {
+      lines.push_back(std::move(deferred_.extract(deferred_.begin()).mapped()));
+    }
+    std::stable_sort(lines.begin(), lines.end(),
+                     [](const KeyLine& a, const KeyLine& b) { return a.created < b.created; });
+    std::map<std::string, std::int64_t> tails;
+    std::optional<Printed> failed = Flush();
+    for (auto line = lines.begin(); !failed && line != lines.end(); ++line) {
+      failed = Enqueue(*line, &tails[line->key.substr(0, line->key.rfind('/'))]);
+    }
+    return failed;
+  }
+
+  // `tail`: the create revision in the target of the key that precedes this one in its queue.
+  std::optional<Printed> Enqueue(const KeyLine& line, std::int64_t* tail) {
+    pb::RangeRequest read;
+    read.set_key(line.key);
+    read.set_keys_only(true);
+    const net::Outcome<pb::RangeResponse> existing = client_.Range(read);
+    if (!existing.done()) {
+      return Failed(ErrorOf(existing));
+    }
+    const std::int64_t created =
+        existing.value().kvs().empty() ? 0 : existing.value().kvs(0).create_revision();
+    const bool too_early = created != 0 && created < *tail;
+    if (too_early && !overwrite_) {
+      ++kept_;
+      return std::nullopt;
+    }
+    std::optional<Printed> failed;
+    if (too_early) {
+      pb::DeleteRangeRequest request;
+      request.set_key(line.key);
+      failed = Failed(ErrorOf(client_.DeleteRange(request)));
+    }
+    failed = failed ? failed : Add(line);
+    failed = failed ? failed : Flush();
+    *tail = created == 0 || too_early ? revision_ : created;
+    return failed;
+  }
+
+  std::optional<Printed> Finish() {
+    std::optional<Printed> failed = WriteDeferred();
+    failed = failed ? failed : Failed(leases_.RenewAll());
+    if (!failed && leases_.TakeExpired()) {
+      return Failed(net::InvalidError(
+          "a lease expired during the import, and its keys were deleted: import the file again"));
+    }
+    return failed;
+  }
+
   std::optional<Printed> Add(const KeyLine& line) {
     if (line.lease != 0) {
-      if (std::optional<Printed> failed = Grant(line)) {
+      if (std::optional<Printed> failed = Failed(leases_.Add(line.lease, line.time_to_live))) {
         return failed;
       }
     }
@@ -83,27 +166,6 @@ class Importer {
     return operation;
   }
 
-  // A key with a lease needs one that is there.
-  std::optional<Printed> Grant(const KeyLine& line) {
-    if (!leases_.insert(line.lease).second) {
-      return std::nullopt;
-    }
-    pb::LeaseTimeToLiveRequest look;
-    look.set_id(line.lease);
-    const net::Outcome<pb::LeaseTimeToLiveResponse> there = client_.LeaseTimeToLive(look);
-    if (!there.done()) {
-      return PrintFailure(there, json_);
-    }
-    if (there.value().ttl() >= 0) {
-      return std::nullopt;
-    }
-    pb::LeaseGrantRequest request;
-    request.set_id(line.lease);
-    request.set_ttl(line.time_to_live);
-    const net::Outcome<pb::LeaseGrantResponse> granted = client_.LeaseGrant(request);
-    return granted.done() ? std::nullopt : std::optional(PrintFailure(granted, json_));
-  }
-
   std::optional<Printed> Flush() {
     if (batch_.empty()) {
       return std::nullopt;
@@ -114,10 +176,9 @@ class Importer {
     const net::Outcome<pb::TxnResponse> outcome =
         client_.Txn(request, net::Repeated::kChangesNothing);
     if (!outcome.done()) {
-      Printed printed = PrintFailure(outcome, json_);
-      absl::StrAppend(&printed.err, "lockstepctl: ", Describe(), " before that\n");
-      return printed;
+      return Failed(ErrorOf(outcome));
     }
+    revision_ = outcome.value().header().revision();
     for (int i = 0; i < outcome.value().responses_size(); ++i) {
       const pb::ResponseOp& one = outcome.value().responses(i);
       if (!one.has_response_txn() || one.response_txn().succeeded()) {
@@ -132,12 +193,12 @@ class Importer {
     }
     batch_.Clear();
     values_.clear();
-    return std::nullopt;
+    return Failed(leases_.RenewDue());
   }
 
   // What comes before the mistake is written.
   Printed Stop(const std::string& mistake) {
-    if (std::optional<Printed> failed = Flush()) {
+    if (std::optional<Printed> failed = Finish()) {
       return *failed;
     }
     if (json_) {
@@ -176,7 +237,8 @@ class Importer {
     printed.out += "\n";
     if (kept_ > 0) {
       printed.err = absl::StrCat("lockstepctl: ", kept_,
-                                 " keys have other values, and were left as they are: --overwrite "
+                                 " keys have other values or another place in a lock's queue, and "
+                                 "were left as they are: --overwrite "
                                  "replaces them\n");
     }
     return printed;
@@ -187,7 +249,9 @@ class Importer {
   EtcdClient client_;
   Batch batch_;
   std::vector<std::string> values_;  // of the batch's keys
-  std::set<std::int64_t> leases_;    // that were seen to be there
+  ImportedLeases leases_;
+  std::map<std::string, KeyLine> deferred_;
+  std::int64_t revision_ = 0;  // of the target, after the last batch
   std::uint64_t written_ = 0;
   std::uint64_t equal_ = 0;
   std::uint64_t kept_ = 0;

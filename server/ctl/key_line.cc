@@ -75,6 +75,10 @@ absl::StatusOr<KeyLine> ReadKeyLine(const std::string& line) {
   if (!id.ok()) {
     return id.status();
   }
+  if (const auto created = object.find("create_revision");
+      created != object.end() && created->is_number_integer()) {
+    read.created = created->get<std::int64_t>();
+  }
   read.lease = *id;
   read.time_to_live = ttl->get<std::int64_t>();
   return read;

@@ -16,6 +16,7 @@ struct KeyLine {
   std::string value;
   std::int64_t lease = 0;         // 0: none
   std::int64_t time_to_live = 0;  // of the lease, in seconds
+  std::int64_t created = 0;       // the create revision of a key with a lease; 0: unknown
 };
 
 // With its newline. `time_to_live` is the lease's, if the key has one.

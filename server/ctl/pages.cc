@@ -71,9 +71,14 @@ net::Outcome<PagesRead> ReadPages(EtcdClient* client, pb::RangeRequest request,
     }
     read.keys += page.kvs_size();
     read.more = page.more();
-    const bool last =
-        !page.more() || page.kvs().empty() || !in_pages || (limit != 0 && read.keys >= limit);
-    if (!take(page) || last) {
+    if (!take(page)) {
+      return net::NotDone{net::ErrorKind::kClosed, "interrupted"};
+    }
+    if (in_pages && page.more() && page.kvs().empty()) {
+      return net::NotDone{net::ErrorKind::kInvalid,
+                          "the member reports more keys but returns none"};
+    }
+    if (!page.more() || !in_pages || (limit != 0 && read.keys >= limit)) {
       return read;
     }
     GoOn(page.kvs(page.kvs_size() - 1).key(), &request);

@@ -19,7 +19,7 @@ struct PagesRead {
 };
 
 // Takes the answer to `request` in parts, each with its keys, in the order that it asks for. False ends
-// the reading. A part has about a megabyte; keys that are not in the order of their names come all at
+// the reading, whose outcome is then not done (kClosed). A part has about a megabyte; keys that are not in the order of their names come all at
 // once.
 using TakePage = std::function<bool(const pb::RangeResponse& page)>;
 net::Outcome<PagesRead> ReadPages(EtcdClient* client, pb::RangeRequest request,

@@ -127,6 +127,9 @@ Printed Run(const GetRangeCommand& command, const Invocation& invocation) {
   const net::Outcome<PagesRead> outcome =
       ReadPages(&client, RequestOf(command),
                 [&writer](const pb::RangeResponse& page) { return writer.Write(page); });
+  if (!std::cout) {
+    return {};  // main() reports it
+  }
   return outcome.done() && command.count_only ? PrintCount(outcome.value(), invocation.json)
                                               : writer.End(outcome);
 }

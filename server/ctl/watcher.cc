@@ -125,7 +125,7 @@ class Watcher::Stream {
 Watcher::Watcher(EtcdClient* client, const WatchOptions& options)
     : client_(*client), with_previous_(options.with_previous) {
   for (const kv::KeyRange& keys : options.keys) {
-    places_.push_back({.keys = keys, .next = options.start, .had = options.had, .skip = 0});
+    places_.push_back({.keys = keys, .next = options.start, .had = 0, .skip = 0});
   }
 }
 
@@ -256,8 +256,7 @@ void Watcher::TakeEvents(Place* place, pb::WatchResponse* response) {
     ++place->had;
     events_.push_back(std::move(event));
   }
-  complete_ = !response->fragment();
-  if (complete_) {
+  if (!response->fragment()) {
     ++place->next;
     place->had = place->skip = 0;
   }

@@ -22,7 +22,6 @@ namespace lockstep::server::ctl {
 struct WatchOptions {
   std::vector<kv::KeyRange> keys;  // each range is a watch of its own
   std::int64_t start = 0;          // the first revision that is wanted; 0: what comes after now
-  std::size_t had = 0;  // how many events of that revision are not wanted, the first ones
   bool with_previous = false;
 };
 
@@ -46,8 +45,6 @@ class Watcher {
 
   // Of the last Wait(), if it returned kEvents.
   const std::vector<mvccpb::Event>& events() const { return events_; }
-  // Whether they end with all that their last revision has. If not, the rest comes next.
-  bool complete() const { return complete_; }
   const net::Error& error() const { return error_; }
   // The reason is that the history which it needs was compacted.
   bool compacted() const { return compacted_; }
@@ -86,7 +83,6 @@ class Watcher {
   std::unique_ptr<Stream> stream_;
   std::map<std::int64_t, std::size_t> by_id_;  // the stream's ids of places_
   std::vector<mvccpb::Event> events_;
-  bool complete_ = true;
   bool ended_ = false;
   bool compacted_ = false;
   net::Error error_;

@@ -255,15 +255,16 @@ TEST(CtlDataTest, ATransactionChangesNoKeyTwiceAndNoTwoWithLeases) {
 TEST(CtlDataTest, HowFarACopyIsComesBack) {
   const CopyMark mark{.source = "123",
                       .prefix = std::string("\0\xFF", 2),
-                      .phase = CopyMark::Phase::kFollow,
+
                       .revision = 17,
-                      .done = 2,
+                      .advanced_to = 1000,
+                      .writer = 2,
                       .step = 9};
   const std::optional<CopyMark> read = CopyMark::FromText(mark.ToText());
   ASSERT_TRUE(read.has_value());
   EXPECT_EQ(read->ToText(), mark.ToText());
   EXPECT_EQ(read->prefix, mark.prefix);
-  EXPECT_EQ(read->phase, mark.phase);
+  EXPECT_EQ(read->advanced_to, mark.advanced_to);
   EXPECT_FALSE(CopyMark::FromText("something else").has_value());
   EXPECT_FALSE(CopyMark::FromText("{}").has_value());
 }

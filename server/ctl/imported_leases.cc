@@ -1,0 +1,97 @@
+#include "server/ctl/imported_leases.h"
+
+#include <algorithm>
+#include <cstddef>
+
+#include "server/ctl/cluster.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+std::chrono::milliseconds RenewalInterval(std::int64_t ttl) {
+  return std::chrono::milliseconds(std::min<std::int64_t>(ttl, 3600) * 1000 / 3);
+}
+
+}  // namespace
+
+std::vector<std::int64_t> ImportedLeases::ids() const {
+  std::vector<std::int64_t> all;
+  for (const auto& [id, lease] : leases_) {
+    all.push_back(id);
+  }
+  return all;
+}
+
+std::optional<net::Error> ImportedLeases::Add(std::int64_t lease, std::int64_t ttl) {
+  if (Contains(lease)) {
+    return std::nullopt;
+  }
+  const Clock::time_point now = Clock::now();
+  const net::Outcome<std::vector<std::int64_t>> renewed = target_.LeaseKeepAlive({lease});
+  if (!renewed.done()) {
+    return ErrorOf(renewed);
+  }
+  const bool exists = renewed.value().front() > 0;
+  if (!exists) {
+    pb::LeaseGrantRequest request;
+    request.set_id(lease);
+    request.set_ttl(ttl);
+    if (std::optional<net::Error> error = ErrorOf(target_.LeaseGrant(request))) {
+      return error;
+    }
+  }
+  leases_[lease] = {.due = now + RenewalInterval(exists ? renewed.value().front() : ttl),
+                    .granted = !exists};
+  return std::nullopt;
+}
+
+std::optional<net::Error> ImportedLeases::Remove(std::int64_t lease) {
+  const auto removed = leases_.extract(lease);
+  if (!removed || !removed.mapped().granted) {
+    return std::nullopt;
+  }
+  pb::LeaseTimeToLiveRequest request;
+  request.set_id(lease);
+  request.set_keys(true);
+  const net::Outcome<pb::LeaseTimeToLiveResponse> copy = target_.LeaseTimeToLive(request);
+  if (!copy.done() || !copy.value().keys().empty()) {
+    return ErrorOf(copy);
+  }
+  const std::optional<net::Error> error = ErrorOf(target_.LeaseRevoke(lease));
+  return error == net::FromCommandError(kv::CommandError::kLeaseNotFound) ? std::nullopt : error;
+}
+
+std::optional<net::Error> ImportedLeases::Renew(Clock::time_point due_by) {
+  if (due_by < next_scan_) {
+    return std::nullopt;
+  }
+  const Clock::time_point now = Clock::now();
+  next_scan_ = now + std::chrono::milliseconds(100);
+  std::vector<std::int64_t> due;
+  for (const auto& [id, lease] : leases_) {
+    if (lease.due <= due_by) {
+      due.push_back(id);
+    }
+  }
+  // In chunks, each of which has the whole timeout.
+  while (!due.empty()) {
+    const std::vector<std::int64_t> chunk(due.size() > 1000 ? due.end() - 1000 : due.begin(),
+                                          due.end());
+    due.resize(due.size() - chunk.size());
+    const net::Outcome<std::vector<std::int64_t>> ttls = target_.LeaseKeepAlive(chunk);
+    if (!ttls.done()) {
+      return ErrorOf(ttls);
+    }
+    for (std::size_t i = 0; i < chunk.size(); ++i) {
+      if (const std::int64_t ttl = ttls.value()[i]; ttl > 0) {
+        leases_[chunk[i]].due = now + RenewalInterval(ttl);
+      } else {
+        leases_.erase(chunk[i]);
+        expired_ = true;
+      }
+    }
+  }
+  return std::nullopt;
+}
+
+}  // namespace lockstep::server::ctl
