@@ -264,7 +264,7 @@ absl::Status LogStore::Impl::TryLower() {
   format_ = &LogFormat2();
   if (entries_) {
     // Only its room matters from now on.
-    static_cast<void>(BatchFile::Create(entries_path(), vfs_, incarnation_.value));
+    LOCKSTEP_RETURN_IF_ERROR(BatchFile::Create(entries_path(), vfs_, incarnation_.value).status());
   }
   return connection_->SetKeepWalOnClose(false);
 }

@@ -27,12 +27,24 @@ absl::Status NotThere(const std::string& log_path, const Identity& identity) {
       log_path, ToText(identity)));
 }
 
+// A first start fills state.db before it writes these files. Another one would overwrite them.
+absl::Status CheckNoContentFiles(const std::string& log_path, const std::string& state_path,
+                                 const std::string& vfs) {
+  for (const std::string& path : {log_path + kEntriesSuffix, state_path + kBlocksSuffix}) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, HasContent(path, vfs));
+    if (exists) {
+      return Missing(state_path, path, "this is not the data directory of a new node");
+    }
+  }
+  return absl::OkStatus();
+}
+
 // log.db is not there: unless this is a first start, Open() must not even make an empty one.
 absl::Status CheckFirstStart(const std::string& log_path, const std::string& state_path,
                              const std::string& vfs, const Identity& identity) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bool state_exists, HasContent(state_path, vfs));
   if (!state_exists) {
-    return absl::OkStatus();
+    return CheckNoContentFiles(log_path, state_path, vfs);
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const StateStore state, StateStore::Open(state_path, vfs, identity));
   if (state.made()) {

@@ -1,8 +1,12 @@
 #include "storage/raw_file.h"
 
+#include <fcntl.h>
 #include <sqlite3.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/str_format.h"
@@ -47,6 +51,22 @@ absl::StatusOr<std::string> FullPath(const std::string& path, sqlite3_vfs* vfs) 
   return full;
 }
 
+// SQLite's VFS for Unix syncs the directory of a new file too, but ignores the result.
+absl::Status SyncDirectoryOf(const std::string& full_path) {
+  const std::string name = full_path.substr(0, full_path.find('\0'));
+  const std::string directory = name.substr(0, name.rfind('/') + 1);
+  const int descriptor = open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const int error = descriptor >= 0 && fsync(descriptor) == 0 ? 0 : errno;
+  if (descriptor >= 0) {
+    close(descriptor);
+  }
+  if (error == 0 || error == EINVAL) {  // EINVAL: the file system has no such operation
+    return absl::OkStatus();
+  }
+  return absl::InternalError(absl::StrFormat("%s: syncing the directory: %s", directory,
+                                             std::generic_category().message(error)));
+}
+
 }  // namespace
 
 absl::StatusOr<std::optional<RawFile>> RawFile::Open(const std::string& path,
@@ -73,7 +93,12 @@ absl::StatusOr<std::optional<RawFile>> RawFile::Open(const std::string& path,
 absl::StatusOr<RawFile> RawFile::Create(const std::string& path, const std::string& vfs_name) {
   LOCKSTEP_ASSIGN_OR_RETURN(sqlite3_vfs* const vfs, FindVfs(path, vfs_name));
   LOCKSTEP_ASSIGN_OR_RETURN(std::string full, FullPath(path, vfs));
-  return OpenAt(path, full, vfs, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_WAL);
+  absl::StatusOr<RawFile> file =
+      OpenAt(path, full, vfs, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_WAL);
+  if (file.ok() && vfs_name.empty()) {
+    LOCKSTEP_RETURN_IF_ERROR(SyncDirectoryOf(full));
+  }
+  return file;
 }
 
 absl::StatusOr<RawFile> RawFile::OpenAt(const std::string& path, const std::string& full_path,

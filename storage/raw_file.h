@@ -29,7 +29,8 @@ class RawFile {
   static absl::StatusOr<std::optional<RawFile>> Open(const std::string& path,
                                                      const std::string& vfs, Kind kind,
                                                      Access access = Access::kRead);
-  // Makes a file for writing; its name is durable with its first Sync().
+  // Makes a file for writing; its name is durable with its first Sync(). With the default VFS all names in
+  // its directory are durable on return: every start comes here, after SQLite has created its write-ahead logs.
   static absl::StatusOr<RawFile> Create(const std::string& path, const std::string& vfs);
   RawFile(RawFile&& other) noexcept;
   RawFile& operator=(RawFile&&) = delete;
