@@ -23,6 +23,7 @@ constexpr std::size_t kPieceBytes = std::size_t{1} << 16;
 
 // A file that grows is prepared by so much more than is needed: a sync costs less where it does not change the
 // file's size.
+constexpr std::uint64_t kPreparedBlocksMin = 8;
 constexpr std::uint64_t kPreparedBlocksMax = (1 << 20) / kBlockBytes;
 
 std::uint64_t BlocksFor(std::uint64_t content_bytes) {
@@ -34,10 +35,12 @@ std::uint64_t ChecksumOf(std::uint64_t owner, std::string_view block) {
 }
 
 struct Block {
-  std::uint64_t batch = 0;
+  std::uint64_t batch = 0;  // 0 in a size block
   std::uint64_t place = 0;
   std::string_view content;
 };
+
+bool IsEmpty(std::string_view block) { return block.find_first_not_of('\0') == block.npos; }
 
 // Nullopt for one that is damaged, or was never written.
 std::optional<Block> Parse(std::uint64_t owner, std::string_view bytes) {
@@ -47,13 +50,11 @@ std::optional<Block> Parse(std::uint64_t owner, std::string_view bytes) {
   block.batch = TakeNumber<8>(&from);
   block.place = TakeNumber<4>(&from);
   block.content = bytes.substr(kBlockHeaderBytes);
-  if (block.batch == 0 || checksum != ChecksumOf(owner, bytes)) {
+  if (IsEmpty(bytes) || checksum != ChecksumOf(owner, bytes)) {
     return std::nullopt;
   }
   return block;
 }
-
-bool IsEmpty(std::string_view block) { return block.find_first_not_of('\0') == block.npos; }
 
 struct BatchHeader {
   std::uint64_t size = 0;
@@ -81,6 +82,7 @@ class BatchFile::Finder {
     LOCKSTEP_RETURN_IF_ERROR(ReadBlocks());
     LOCKSTEP_RETURN_IF_ERROR(SortIntoBatches());
     LOCKSTEP_RETURN_IF_ERROR(FindNeeded());
+    LOCKSTEP_RETURN_IF_ERROR(CheckNothingIsLost());
     FindFree();
     return absl::OkStatus();
   }
@@ -113,20 +115,45 @@ class BatchFile::Finder {
       LOCKSTEP_RETURN_IF_ERROR(from_.Read(position * kBlockBytes, kPieceBytes, &piece));
       for (std::size_t at = 0; at + kBlockBytes <= piece.size(); at += kBlockBytes, ++position) {
         std::string_view bytes = std::string_view(piece).substr(at, kBlockBytes);
-        if (IsEmpty(bytes)) {
-          continue;
-        }
         std::optional<Block> block = Parse(to_.owner_, bytes);
-        if (!block) {
+        if (!block && !IsEmpty(bytes)) {
           // Perhaps only the read went wrong, and what seems to lack this block is whole.
           LOCKSTEP_RETURN_IF_ERROR(from_.Read(position * kBlockBytes, kBlockBytes, &again));
-          block = Parse(to_.owner_, again);
+          bytes = again;
+          block = Parse(to_.owner_, bytes);
         }
-        if (block) {
+        if (!block) {
+          std::optional<std::uint64_t>& first = IsEmpty(bytes) ? first_empty_ : first_invalid_;
+          first = first.value_or(position);
+        } else if (block->batch == 0) {
+          const char* from = block->content.data();
+          to_.recorded_ = std::max(to_.recorded_, TakeNumber<8>(&from));
+        } else {
           found_.push_back({block->batch, block->place, position,
                             block->place == 0 ? ParseHeader(block->content) : BatchHeader()});
         }
       }
+    }
+    return absl::OkStatus();
+  }
+
+  // INVARIANT 4.
+  absl::Status CheckNothingIsLost() const {
+    const auto corrupt = [this](std::uint64_t position, const char* how) {
+      return Damage(absl::StrFormat(
+          "corrupt: the block at byte %d %s; acknowledged entries may have been there",
+          position * kBlockBytes, how));
+    };
+    if (first_invalid_) {
+      return corrupt(*first_invalid_, "has a wrong checksum");
+    }
+    // Every release has written block 0, and the recorded size may be gone with it.
+    if (first_empty_ && (*first_empty_ == 0 || *first_empty_ < to_.recorded_)) {
+      return corrupt(*first_empty_, "is zeroed");
+    }
+    if (to_.blocks_ < to_.recorded_) {
+      return Damage(absl::StrFormat("corrupt: truncated from %d to %d bytes",
+                                    to_.recorded_ * kBlockBytes, from_.size_bytes()));
     }
     return absl::OkStatus();
   }
@@ -215,6 +242,8 @@ class BatchFile::Finder {
 
   BatchFile& to_;
   const RawFile& from_;
+  std::optional<std::uint64_t> first_empty_;    // position
+  std::optional<std::uint64_t> first_invalid_;  // of those that are not empty
   std::vector<Found> found_;
   std::vector<FoundBatch> batches_;  // in the order of their numbers
 };
@@ -228,6 +257,8 @@ absl::StatusOr<BatchFile> BatchFile::Create(const std::string& path, const std::
   LOCKSTEP_ASSIGN_OR_RETURN(RawFile file, RawFile::Create(path, vfs));
   LOCKSTEP_RETURN_IF_ERROR(file.Truncate(0));
   created.file_.emplace(std::move(file));
+  created.anchor_ = 0;
+  created.blocks_ = 1;
   return created;
 }
 
@@ -301,6 +332,68 @@ absl::Status BatchFile::MakeDurable() {
   }
   file_.emplace(*std::move(file));
   LOCKSTEP_RETURN_IF_ERROR(Write(batches_.back().runs, blocks));
+  LOCKSTEP_RETURN_IF_ERROR(RewriteUnrecorded());
+  LOCKSTEP_RETURN_IF_ERROR(file_->Sync());
+  return RecordSize();
+}
+
+// Blocks after the recorded size may be in the page cache only, or were never written.
+absl::Status BatchFile::RewriteUnrecorded() const {
+  const std::string filler = SizeBlock(recorded_);
+  std::string piece;
+  for (std::uint64_t offset = recorded_ * kBlockBytes; offset < size_bytes();
+       offset += piece.size()) {
+    LOCKSTEP_RETURN_IF_ERROR(file_->ReadAll(
+        offset, std::min<std::uint64_t>(kPieceBytes, size_bytes() - offset), &piece));
+    for (std::size_t at = 0; at < piece.size(); at += kBlockBytes) {
+      const std::string_view bytes = std::string_view(piece).substr(at, kBlockBytes);
+      if (IsEmpty(bytes)) {
+        piece.replace(at, kBlockBytes, filler);
+      } else if (!Parse(owner_, bytes)) {
+        return absl::DataLossError(
+            absl::StrFormat("%s: two reads of the block at byte %d differ", path_, offset + at));
+      }
+    }
+    LOCKSTEP_RETURN_IF_ERROR(file_->Write(offset, piece));
+  }
+  return absl::OkStatus();
+}
+
+std::string BatchFile::SizeBlock(std::uint64_t blocks) const {
+  std::string block(kBlockBytes, '\0');
+  PutNumber<8>(blocks, &block[kBlockHeaderBytes]);
+  PutNumber<4>(ChecksumOf(owner_, block), block.data());
+  return block;
+}
+
+// Takes the lowest free block for the anchor, if that is lower: a truncation must leave the anchor.
+bool BatchFile::MoveAnchorDown() {
+  if (anchor_ == 0U) {
+    return false;
+  }
+  const auto lowest = std::min_element(
+      free_.begin(), free_.end(), [](const Run& a, const Run& b) { return a.begin < b.begin; });
+  if (lowest == free_.end() || (anchor_ && *anchor_ < lowest->begin)) {
+    return false;
+  }
+  const std::optional<std::uint64_t> old = std::exchange(anchor_, lowest->begin);
+  if (++lowest->begin == lowest->end) {
+    free_.erase(lowest);
+  }
+  if (old) {
+    Free({{*old, *old + 1}});
+  }
+  return true;
+}
+
+// INVARIANT 5. REQUIRES: all blocks but the anchor are valid and durable.
+absl::Status BatchFile::RecordSize() {
+  const bool moved = MoveAnchorDown();
+  if (!anchor_ || (!moved && recorded_ == blocks_)) {
+    return absl::OkStatus();
+  }
+  recorded_ = blocks_;
+  LOCKSTEP_RETURN_IF_ERROR(file_->Write(*anchor_ * kBlockBytes, SizeBlock(recorded_)));
   return file_->Sync();
 }
 
@@ -359,19 +452,20 @@ absl::Status BatchFile::Write(const std::vector<Run>& runs, std::string_view blo
   return absl::OkStatus();
 }
 
-// Makes room for later batches at the end of the file, if the disk has it.
+// Makes room for later batches at the end of the file.
 absl::Status BatchFile::PrepareMore() {
-  const Run more = {blocks_, blocks_ + std::min(blocks_ / 4, kPreparedBlocksMax)};
-  if (more.begin == more.end) {
-    return absl::OkStatus();
+  const Run more = {blocks_,
+                    blocks_ + std::clamp(blocks_ / 4, kPreparedBlocksMin, kPreparedBlocksMax)};
+  const std::string filler = SizeBlock(recorded_);
+  std::string blocks;
+  blocks.reserve((more.end - more.begin) * kBlockBytes);
+  for (std::uint64_t position = more.begin; position < more.end; ++position) {
+    blocks += filler;
   }
-  const absl::Status status =
-      Write({more}, std::string((more.end - more.begin) * kBlockBytes, '\0'));
-  if (status.ok()) {
-    free_.push_back(more);
-    blocks_ = more.end;
-  }
-  return absl::IsResourceExhausted(status) ? absl::OkStatus() : status;
+  LOCKSTEP_RETURN_IF_ERROR(Write({more}, blocks));
+  free_.push_back(more);
+  blocks_ = more.end;
+  return absl::OkStatus();
 }
 
 absl::Status BatchFile::Add(std::string_view content, std::uint64_t first) {
@@ -382,7 +476,10 @@ absl::Status BatchFile::Add(std::string_view content, std::uint64_t first) {
   Batch batch{.number = number, .runs = Take(blocks.size() / kBlockBytes)};
   LOCKSTEP_RETURN_IF_ERROR(Write(batch.runs, blocks));
   if (blocks_ != blocks_before) {
-    LOCKSTEP_RETURN_IF_ERROR(PrepareMore());
+    const absl::Status prepared = PrepareMore();
+    // A full disk need only hold the batch. But the error may be the batch's own, reported late and once (NFS).
+    LOCKSTEP_RETURN_IF_ERROR(absl::IsResourceExhausted(prepared) ? Write(batch.runs, blocks)
+                                                                 : prepared);
   }
   LOCKSTEP_RETURN_IF_ERROR(file_->Sync());
   batches_.push_back(std::move(batch));
@@ -390,7 +487,7 @@ absl::Status BatchFile::Add(std::string_view content, std::uint64_t first) {
     Free(batches_.front().runs);
     batches_.pop_front();
   }
-  return absl::OkStatus();
+  return RecordSize();
 }
 
 void BatchFile::Free(const std::vector<Run>& runs) {

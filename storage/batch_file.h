@@ -1,5 +1,6 @@
 // A file to which batches of bytes are added, each durably, and all of it or nothing. What is not needed any
-// more is written over, so that the file stops growing, and a batch costs one write and one sync.
+// more is written over, so that the file stops growing, and a batch costs one write and one sync (two of each
+// when the file grows).
 //
 // LAYOUT  blocks of 512 bytes; all numbers with their lowest byte first
 //   checksum   4 bytes    of the owner, and of the rest of the block
@@ -10,12 +11,21 @@
 //   size       8 bytes    of what follows these three numbers
 //   previous   8 bytes    number of the batch before it; 0: there was none
 //   first      8 bytes    number of the first batch that is needed, which may be this one
+// A block with batch 0 is a size block, which release 0.2 takes for free space. Its content begins with
+//   blocks     8 bytes    so many blocks, from the start of the file, have been durable and valid
+// Size blocks fill the space that was never used. One, the anchor, is kept up to date: block 0, or the lowest free one
+// while a batch of release 0.2 still lies there.
 // INVARIANTS
 //   (1) A batch is begun when the one before it is durable. So the last one may lack blocks because the power was
 //       cut; one that a later one names was whole, and is damaged if it lacks any.
 //   (2) A batch is written over when a durable one says that it is not needed.
 //   (3) No number is used twice, not even that of a batch that was never finished.
-// LIMIT  Damage in the last batch cannot be told from a power cut while it was written.
+//   (4) The file never shrinks, and a valid block is only replaced by a valid one, so a size block stays true. A power
+//       cut leaves each block old or new: zeros, or the end of the file, can only come after the recorded size, and
+//       other invalid blocks never. Anything else is corruption, wherever it is: later batches may have been there.
+//   (5) The recorded size covers a batch before Add() or MakeDurable() returns.
+// LIMITS  Blocks that revert to earlier contents look like a power cut. So do zeros and truncation that take away an
+// anchor which is not yet block 0.
 
 #ifndef LOCKSTEP_STORAGE_BATCH_FILE_H_
 #define LOCKSTEP_STORAGE_BATCH_FILE_H_
@@ -43,8 +53,8 @@ class BatchFile {
   // opens it: a file of somebody else is damaged.
   static absl::StatusOr<BatchFile> Create(const std::string& path, const std::string& vfs,
                                           std::uint64_t owner);
-  // Finds the batches of a file, and changes nothing. DataLoss if there is no such file, or one that is needed is
-  // not whole.
+  // Finds the batches of a file, and changes nothing. DataLoss if there is no such file, if it is corrupt, or
+  // if a batch that is needed is not whole.
   static absl::StatusOr<BatchFile> Open(const std::string& path, const std::string& vfs,
                                         std::uint64_t owner);
 
@@ -82,6 +92,10 @@ class BatchFile {
   std::vector<Run> Take(std::uint64_t count);
   absl::Status Write(const std::vector<Run>& runs, std::string_view blocks) const;
   absl::Status PrepareMore();
+  std::string SizeBlock(std::uint64_t blocks) const;
+  absl::Status RewriteUnrecorded() const;
+  bool MoveAnchorDown();
+  absl::Status RecordSize();
   void Free(const std::vector<Run>& runs);
 
   std::string path_;
@@ -93,6 +107,8 @@ class BatchFile {
   std::deque<Run> free_;       // in the order in which they will be written over
   std::uint64_t blocks_ = 0;   // in the file
   std::uint64_t next_ = 1;
+  std::optional<std::uint64_t> anchor_;  // its position; none until a block is free
+  std::uint64_t recorded_ = 0;           // the most blocks that a size block names
 };
 
 }  // namespace lockstep::storage

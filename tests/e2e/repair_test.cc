@@ -488,7 +488,7 @@ void ForgetLastSaves(const fs::path& path, std::uint64_t count) {
   }
   for (std::size_t block = 0; block < bytes.size(); block += 512) {
     if (save_of(block) + count > last) {
-      bytes.replace(block, 512, 512, '\0');
+      bytes.replace(block, 512, bytes.substr(0, 512));  // what unused space holds
     }
   }
   file.clear();
@@ -496,7 +496,7 @@ void ForgetLastSaves(const fs::path& path, std::uint64_t count) {
   file << bytes;
 }
 
-// The last save of a log that is damaged looks like one that the power has cut short.
+// Writes that a disk has silently dropped look like a power cut.
 TEST_F(DamagedNodeTest, OneWhoseLogHasForgottenWhatItAcknowledgedIsMadeAnew) {
   Cluster cluster(folder_.path(), Options());
   Write(cluster, 10);

@@ -104,12 +104,14 @@ void CheckOutcomes(const Disk& cut, const Script& script, std::size_t done,
 }
 
 // Cuts the power at every change of a run of the script, one run for each.
-Tally CutPowerEverywhere(const Script& script, bool syncs_lie) {
+Tally CutPowerEverywhere(const Script& script, bool syncs_lie,
+                         std::uint64_t sector_bytes = kSectorBytes) {
   Tally tally;
   bool reached = true;
   for (std::uint64_t nth = 1; reached; ++nth) {
     SeedSqlite(1);
     Disk disk;
+    disk.SetSectorBytes(sector_bytes);
     disk.LieAboutSyncs(syncs_lie);
     disk.CutPowerAt(nth);
     Vfs vfs(disk, "crash", Random(1));
@@ -240,6 +242,69 @@ TEST(StorageCrashTest, APowerCutLosesNothingAcknowledgedAndLeavesNothingByHalves
     EXPECT_EQ(tally.wrong, 0) << "script " << seed << ": " << tally.first_wrong;
     EXPECT_GT(tally.points, 100);
   }
+}
+
+TEST(StorageCrashTest, APowerCutLosesNothingOnSectorsOf4KiB) {
+  const Tally tally = CutPowerEverywhere(DrawScript(7, 15), false, 4096);
+  EXPECT_EQ(tally.wrong, 0) << tally.first_wrong;
+  EXPECT_GT(tally.points, 100);
+}
+
+TEST(StorageCrashTest, AnErrorThatIsReportedOnceLosesNothingAcknowledged) {
+  const Tally tally =
+      FailEverywhere(DrawScript(8, 15),
+                     {.kinds = {OperationKind::kWrite, OperationKind::kSync}, .evicts = true}, 1);
+  EXPECT_EQ(tally.wrong, 0) << tally.first_wrong;
+  EXPECT_GT(tally.points, 50);
+}
+
+// The log is complete or refused. So is the state, except that a corrupt write-ahead log may take it
+// back to an earlier checkpoint.
+TEST(StorageCrashTest, CorruptionOfAnySectorIsFoundOrHarmless) {
+  SeedSqlite(1);
+  const Script script = DrawScript(2, 25);
+  Disk disk;
+  {
+    Vfs vfs(disk, "first", Random(1));
+    Process process(vfs.name());
+    process.Run(script);
+    ASSERT_TRUE(process.status().ok()) << process.status();
+    disk.KillProcess();
+  }
+  int refused = 0;
+  int started = 0;
+  const auto check = [&](const std::string& name, std::uint64_t offset, Corruption how) {
+    SCOPED_TRACE(name + " at byte " + std::to_string(offset));
+    const std::unique_ptr<Disk> copy = disk.Clone();
+    copy->Corrupt(name, offset, how);
+    Vfs vfs(*copy, "corrupt", Random(2));
+    const Process process(vfs.name());
+    if (!process.status().ok()) {
+      ++refused;
+      EXPECT_TRUE(copy->Explains(process.status().ToString())) << process.status();
+      return;
+    }
+    ++started;
+    const Contents& found = process.contents();
+    EXPECT_TRUE(found.log == script.after.back().log);
+    const auto oldest = name.ends_with("-wal") ? script.after.begin() : script.after.end() - 1;
+    EXPECT_TRUE(std::any_of(oldest, script.after.end(), [&](const Contents& each) {
+      return each.image == found.image && each.received == found.received;
+    }));
+  };
+  for (const std::uint64_t sector_bytes : {512, 4096}) {
+    disk.SetSectorBytes(sector_bytes);
+    for (const std::string& name : disk.List()) {
+      for (std::uint64_t offset = 0; offset < disk.Content(name).size(); offset += sector_bytes) {
+        for (const Corruption how :
+             {Corruption::kGarbage, Corruption::kZeros, Corruption::kTruncation}) {
+          check(name, offset, how);
+        }
+      }
+    }
+  }
+  EXPECT_GT(refused, 100);
+  EXPECT_GT(started, 10);
 }
 
 TEST(StorageCrashTest, APowerCutDuringTheNextStartLosesNothingEither) {

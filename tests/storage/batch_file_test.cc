@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/random.h"
+#include "storage/little_endian.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
 
@@ -93,19 +94,36 @@ class DamagedBatchTest : public testing::Test {
     bytes_ = folder_.Contents().at("log.db-entries");
   }
 
-  // What is read when each block of the batch that is filled with `letter` is damaged, one at a time.
+  // What is read when each block of the batch that is filled with `letter` is missing, one at a time: it holds
+  // what unused space holds.
   std::vector<absl::StatusOr<Batches>> ReadWithout(char letter) {
     std::vector<absl::StatusOr<Batches>> outcomes;
     for (std::size_t block = 0; block < bytes_.size(); block += 512) {
       if (bytes_[block + 100] == letter) {
         std::string damaged = bytes_;
-        damaged[block + 30] ^= 1;
+        damaged.replace(block, 512, bytes_, 0, 512);
         folder_.Restore({{"log.db", ""}, {"log.db-entries", damaged}});
         outcomes.push_back(Read(path_));
       }
     }
     EXPECT_EQ(outcomes.size(), 2U);
     return outcomes;
+  }
+
+  void Put(const std::string& bytes) {
+    folder_.Restore({{"log.db", ""}, {"log.db-entries", bytes}});
+  }
+
+  void ExpectCorruptionIsFoundInEveryBlock(const std::string& bytes) {
+    for (std::size_t block = 0; block < bytes.size(); block += 512) {
+      std::string flipped = bytes;
+      flipped[block + 30] ^= 1;
+      for (const std::string& corrupt : {flipped, std::string(bytes).replace(block, 512, 512, '\0'),
+                                         bytes.substr(0, block), bytes.substr(0, block + 511)}) {
+        Put(corrupt);
+        EXPECT_TRUE(absl::IsDataLoss(Read(path_).status())) << "at byte " << block;
+      }
+    }
   }
 
   TemporaryFolder folder_;
@@ -142,6 +160,41 @@ TEST_F(DamagedBatchTest, ANumberIsNotUsedTwice) {
   const Batches found = *Read(path_);
   EXPECT_EQ(found.size(), 2U);
   EXPECT_EQ(found.at(6), "more");
+}
+
+TEST_F(DamagedBatchTest, CorruptionIsNeverATornWrite) {
+  ExpectCorruptionIsFoundInEveryBlock(bytes_);
+}
+
+TEST_F(DamagedBatchTest, ZerosAfterTheRecordedSizeAreATornWrite) {
+  const Batches before = *Read(path_);
+  Put(bytes_ + std::string(4096, '\0'));
+  Reopen(path_);
+  EXPECT_EQ(*Read(path_), before);
+  ExpectCorruptionIsFoundInEveryBlock(folder_.Contents().at("log.db-entries"));
+}
+
+// As release 0.2 wrote it: no size blocks, and a batch that is needed in block 0.
+TEST_F(DamagedBatchTest, AFileWithoutARecordedSizeGetsOne) {
+  const Batches before = *Read(path_);
+  std::string old;
+  for (std::size_t block = 0; block < bytes_.size(); block += 512) {
+    const char* batch = &bytes_[block + 4];
+    if (before.contains(TakeNumber<8>(&batch))) {
+      old.append(bytes_, block, 512);
+    }
+  }
+  for (const std::size_t unused_bytes : {0, 2048}) {
+    Put(old + std::string(unused_bytes, '\0'));
+    {
+      BatchFile file = Reopen(path_);
+      EXPECT_EQ(*Read(path_), before);
+      ASSERT_TRUE(file.Add("six", 3).ok());
+      ASSERT_TRUE(file.Add("seven", 6).ok());
+    }
+    EXPECT_EQ(*Read(path_), (Batches{{6, "six"}, {7, "seven"}}));
+    ExpectCorruptionIsFoundInEveryBlock(folder_.Contents().at("log.db-entries"));
+  }
 }
 
 TEST_F(DamagedBatchTest, AFileOfSomebodyElseIsDamaged) {

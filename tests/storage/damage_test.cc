@@ -122,16 +122,13 @@ struct Outcome {
   int tried = 0;
   int same = 0;
   int refused = 0;
-  int earlier = 0;  // the state before the last transaction
 };
 
 // Damages each byte of file `name` in several ways and reads `database` (which may be another file:
-// damage to a WAL) with `read`. `last` is what was written; `before_last`, if not null, what might
-// be read as well.
+// damage to a WAL) with `read`. `last` is what was written.
 template <class State, class Read>
 Outcome DamageEveryByte(const TemporaryFolder& folder, const std::string& name,
-                        const std::string& database, Read read, const State& last,
-                        const State* before_last) {
+                        const std::string& database, Read read, const State& last) {
   Outcome outcome;
   const std::string bytes = folder.Contents().at(name);
   for (std::size_t offset = 0; offset < bytes.size(); ++offset) {
@@ -156,8 +153,6 @@ Outcome DamageEveryByte(const TemporaryFolder& folder, const std::string& name,
           << where << " is not told from another program's file: " << state.status();
     } else if (*state == last) {
       ++outcome.same;
-    } else if (before_last != nullptr && *state == *before_last) {
-      ++outcome.earlier;
     } else {
       ADD_FAILURE() << where << ": read as something else";
       return outcome;
@@ -186,15 +181,14 @@ TEST(DamageTest, NoByteOfTheLogCanChangeWhatIsRead) {
     }
   }
   ASSERT_EQ(states.back().entries.size(), 5u);
-  const Outcome database = DamageEveryByte<raft::DurableState>(folder, "log.db", "log.db", ReadLog,
-                                                               states.back(), nullptr);
+  const Outcome database =
+      DamageEveryByte<raft::DurableState>(folder, "log.db", "log.db", ReadLog, states.back());
   EXPECT_GT(database.refused, 100) << "headers, and the row of the identity";
   EXPECT_GT(database.same, database.tried / 10) << "unused parts of pages";
   const Outcome entries = DamageEveryByte<raft::DurableState>(folder, "log.db-entries", "log.db",
-                                                              ReadLog, states.back(), &states[2]);
-  EXPECT_GT(entries.refused, entries.tried / 2) << "the long payload alone is more of the file";
-  EXPECT_GT(entries.earlier, 10) << "of the last save, as if the power had cut it short";
-  EXPECT_LT(entries.earlier, entries.tried / 5);
+                                                              ReadLog, states.back());
+  EXPECT_GT(entries.tried, 1000);
+  EXPECT_EQ(entries.refused, entries.tried);
 }
 
 TEST(DamageTest, NoByteOfTheStateCanChangeWhatIsRead) {
@@ -208,11 +202,11 @@ TEST(DamageTest, NoByteOfTheStateCanChangeWhatIsRead) {
   ASSERT_TRUE(state.ok()) << state.status();
   ASSERT_EQ(*state, MakeImage());
   const Outcome database =
-      DamageEveryByte<kv::Image>(folder, "state.db", "state.db", ReadState, *state, nullptr);
+      DamageEveryByte<kv::Image>(folder, "state.db", "state.db", ReadState, *state);
   EXPECT_GT(database.refused, 300) << "headers, and the rows of small tables";
   EXPECT_GT(database.same, database.tried / 10) << "unused parts of pages";
   const Outcome blocks =
-      DamageEveryByte<kv::Image>(folder, "state.db-blocks", "state.db", ReadState, *state, nullptr);
+      DamageEveryByte<kv::Image>(folder, "state.db-blocks", "state.db", ReadState, *state);
   EXPECT_GT(blocks.refused, blocks.tried / 2) << "a long value alone is more of the file";
   EXPECT_GT(blocks.same, 100) << "what lies between two blocks";
 }
@@ -246,26 +240,15 @@ TEST(DamageTest, WhoeverStartsOnAHeaderWithAWrongBitCanWrite) {
   }
 }
 
-TEST(DamageTest, EntriesCutShortAreAPowerCut) {
+TEST(DamageTest, TwoEmptiedDatabasesAreNoFirstStart) {
   const TemporaryFolder folder;
-  Random random(1);
-  std::vector<raft::DurableState> states;
-  {
-    auto store = NodeStore::Open(folder.path(), "", kIdentity);
-    ASSERT_TRUE(store.ok()) << store.status();
-    for (std::uint64_t id = 1; id <= 4; ++id) {
-      const raft::Write write = MakeWrite(id, random);
-      ASSERT_TRUE(store->log().Save({&write, 1}).ok());
-      TemporaryFolder copy;
-      copy.Restore(folder.Contents());
-      states.push_back(*ReadLog(copy));
-    }
-  }
+  ASSERT_TRUE(NodeStore::Open(folder.path(), "", kIdentity).ok());
   auto contents = folder.Contents();
-  std::string& entries = contents["log.db-entries"];
-  entries.resize(entries.find_last_not_of('\0'));  // which the last save has written
+  contents["log.db"].clear();
+  contents["state.db"].clear();
   folder.Restore(contents);
-  EXPECT_EQ(*ReadLog(folder), states[2]);
+  EXPECT_TRUE(absl::IsDataLoss(NodeStore::Open(folder.path(), "", kIdentity).status()));
+  EXPECT_EQ(folder.Contents(), contents);
 }
 
 }  // namespace
