@@ -1,14 +1,18 @@
 #include "net/tls.h"
 
+#include <grpc/support/log.h>
 #include <grpcpp/security/credentials.h>
 #include <grpcpp/security/tls_certificate_provider.h>
 #include <grpcpp/security/tls_certificate_verifier.h>
 #include <grpcpp/security/tls_credentials_options.h>
 #include <openssl/crypto.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
 
 #include <cerrno>
 #include <cstring>
 #include <fstream>
+#include <functional>
 
 #include "absl/strings/str_cat.h"
 
@@ -25,6 +29,57 @@ absl::Status CheckReadable(const std::string& path) {
              ? absl::OkStatus()
              : absl::InvalidArgumentError(absl::StrCat(path, ": ", std::strerror(errno)));
 }
+
+// The host of HOST:PORT as certificates have it: without brackets, IPv6 zone or trailing dot.
+std::string CertifiedHost(const std::string& target) {
+  if (target.starts_with('[')) {
+    return target.substr(1, target.find_first_of("%]") - 1);
+  }
+  const std::size_t colon = target.find(':');
+  const std::string host = target.substr(0, colon == target.rfind(':') ? colon : target.find('%'));
+  return host.substr(0, host.size() - (host.ends_with('.') ? 1 : 0));
+}
+
+// Matches the server's host against subjectAltName only; gRPC's default falls back to the Common
+// Name. gRPC verifies the chain before it calls this.
+class AltNameVerifier final : public grpc::experimental::ExternalCertificateVerifier {
+ public:
+  using Request = grpc::experimental::TlsCustomVerificationCheckRequest;
+
+  bool Verify(Request* request, std::function<void(grpc::Status)>, grpc::Status* status) override {
+    const grpc::string_ref target = request->target_name();
+    const grpc::string_ref pem = request->peer_cert();
+    const std::string host = CertifiedHost({target.data(), target.size()});
+    const std::unique_ptr<BIO, decltype(&BIO_free)> input(
+        BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())), &BIO_free);
+    const std::unique_ptr<X509, decltype(&X509_free)> certificate(
+        input == nullptr ? nullptr : PEM_read_bio_X509(input.get(), nullptr, nullptr, nullptr),
+        &X509_free);
+    if (certificate != nullptr && Matches(certificate.get(), host)) {
+      *status = grpc::Status::OK;
+    } else {
+      *status = {grpc::StatusCode::UNAUTHENTICATED,
+                 absl::StrCat("the server certificate's subjectAltName does not match ", host)};
+      // In the form in which gRPC logs other handshake failures.
+      gpr_log(GPR_ERROR, "SSL routines::%s", status->error_message().c_str());
+    }
+    return true;  // synchronous, so there is never a verification to cancel
+  }
+  void Cancel(Request*) override {}
+
+ private:
+  static bool Matches(X509* certificate, const std::string& host) {
+    constexpr int kNotAnIpAddress = -2;
+    const int as_ip = X509_check_ip_asc(certificate, host.c_str(), 0);
+    if (as_ip != kNotAnIpAddress) {
+      return as_ip == 1;
+    }
+    return X509_check_host(
+               certificate, host.data(), host.size(),
+               X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS,
+               nullptr) == 1;
+  }
+};
 
 }  // namespace
 
@@ -66,6 +121,8 @@ std::shared_ptr<grpc::ChannelCredentials> MakeCredentials(const TlsFiles& files)
     options.set_check_call_host(false);
     options.set_certificate_verifier(
         std::make_shared<grpc::experimental::NoOpCertificateVerifier>());
+  } else {
+    options.set_certificate_verifier(AltNameVerifier::Create<AltNameVerifier>());
   }
   return grpc::experimental::TlsCredentials(options);
 }
