@@ -1,7 +1,5 @@
 #include "server/address_keeper.h"
 
-#include <grpcpp/create_channel.h>
-
 #include <algorithm>
 #include <chrono>
 #include <future>
@@ -12,7 +10,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "net/srv.h"
-#include "server/certificates.h"
 #include "server/contact.h"
 
 namespace lockstep::server {
@@ -45,25 +42,22 @@ bool IsLoopback(const std::string& address) {
 
 }  // namespace
 
-AddressKeeper::AddressKeeper(const Settings* settings, Incarnation incarnation, Driver* driver,
-                             PeerTransport* transport, PeerDirectory* directory, NodeLog* log)
+AddressKeeper::AddressKeeper(const Settings* settings, const OutgoingTls* tls,
+                             Incarnation incarnation, Driver* driver, PeerTransport* transport,
+                             PeerDirectory* directory, NodeLog* log)
     : settings_(*settings),
       incarnation_(incarnation),
       driver_(*driver),
       transport_(*transport),
       directory_(*directory),
       log_(*log),
-      to_peers_(net::MakeCredentials(FilesToPeers(*settings))),
-      to_client_ports_(net::MakeCredentials(FilesToClientPorts(*settings))),
+      tls_(*tls),
       thread_([this] { Run(); }) {}
 
 AddressKeeper::~AddressKeeper() {
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     stop_ = true;
-    if (running_ != nullptr) {
-      running_->TryCancel();
-    }
   }
   changed_.notify_one();
   thread_.join();
@@ -122,8 +116,11 @@ bool AddressKeeper::LookForMembers() {
     if (stopping()) {
       return true;
     }
-    const std::optional<v1::StatusResponse> status =
+    std::optional<v1::StatusResponse> status =
         AskStatus(place.address, place.is_peer ? Port::kPeers : Port::kClients);
+    if (!status && !place.is_peer && tls_.peers != tls_.clients) {
+      status = AskStatus(place.address, Port::kPeers);  // `join` accepts either port
+    }
     if (!status || ClusterId{status->cluster_id()} != settings_.cluster_id() ||
         (origin != 0 && status->origin() != 0 && status->origin() != origin)) {
       continue;
@@ -142,12 +139,18 @@ std::vector<AddressKeeper::Place> AddressKeeper::PlacesToAsk() const {
   for (const Address& address : peers ? settings_.discover : settings_.join) {
     places.push_back({address.ToString(), peers});
   }
-  if (!settings_.discovery_srv.empty()) {
-    const absl::StatusOr<std::vector<std::string>> found =
-        net::LookUpService(peers ? net::kPeerService : net::kClientService, settings_.discovery_srv,
-                           {.server = settings_.dns_server, .timeout = kResolveWithin});
+  const auto discover = [&](bool is_peer) {
+    const absl::StatusOr<std::vector<std::string>> found = net::LookUpService(
+        is_peer ? net::kPeerService : net::kClientService, settings_.discovery_srv,
+        {.server = settings_.dns_server, .timeout = kResolveWithin});
     for (const std::string& address : found.ok() ? *found : std::vector<std::string>()) {
-      places.push_back({address, peers});
+      places.push_back({address, is_peer});
+    }
+  };
+  if (!settings_.discovery_srv.empty()) {
+    discover(peers);
+    if (!peers && settings_.peers_use_tls()) {
+      discover(true);
     }
   }
   if (settings_.etcd) {
@@ -260,7 +263,8 @@ void AddressKeeper::FindClientAddress(const std::string& listed, const std::stri
     return;
   }
   if (says_it) {
-    if (IsSelf(address, Port::kClients)) {
+    // An address that this node has bound needs no probe, which a separate client CA would refuse.
+    if (own == settings_.client_address() || IsSelf(address, Port::kClients)) {
       correction->client = address;
     } else {
       correction->doubt = NotThere(address);
@@ -308,12 +312,10 @@ std::string AddressKeeper::Update(const Status& status, const Correction& correc
   }
   for (const PeerLinkStats& link : transport_.Stats()) {
     if (link.peer == status.leader && link.connected) {
-      const grpc::Status answer = Call(link.address, Port::kPeers, kUpdateWithin,
-                                       [&request](auto* stub, grpc::ClientContext* context) {
-                                         v1::MembersResponse response;
-                                         return stub->UpdateMember(context, request, &response);
-                                       });
-      return answer.ok() ? "" : answer.error_message();
+      const auto response =
+          rpc::Invoke<v1::MembersResponse>(link.address, "/lockstep.v1.Cluster/UpdateMember",
+                                           request, OptionsFor(Port::kPeers, kUpdateWithin));
+      return std::string(response.status().message());
     }
   }
   return "the leader cannot be reached";
@@ -348,34 +350,15 @@ bool AddressKeeper::IsSelf(const std::string& address, Port port) {
 }
 
 std::optional<v1::StatusResponse> AddressKeeper::AskStatus(const std::string& address, Port port) {
-  v1::StatusResponse response;
-  const grpc::Status status =
-      Call(address, port, kAnswerWithin, [&response](auto* stub, grpc::ClientContext* context) {
-        return stub->Status(context, v1::StatusRequest(), &response);
-      });
-  return status.ok() ? std::optional(std::move(response)) : std::nullopt;
+  auto response = rpc::Invoke<v1::StatusResponse>(
+      address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), OptionsFor(port, kAnswerWithin));
+  return response.ok() ? std::optional(*std::move(response)) : std::nullopt;
 }
 
-grpc::Status AddressKeeper::Call(const std::string& address, Port port, milliseconds limit,
-                                 const CallOnce& call) {
-  grpc::ChannelArguments arguments;
-  arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-  const std::unique_ptr<v1::Cluster::Stub> stub = v1::Cluster::NewStub(grpc::CreateCustomChannel(
-      address, port == Port::kPeers ? to_peers_ : to_client_ports_, arguments));
-  grpc::ClientContext context;
-  context.set_deadline(std::chrono::system_clock::now() + limit);
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    if (stop_) {
-      return {grpc::StatusCode::CANCELLED, "the node stops"};
-    }
-    running_ = &context;
-  }
-  const grpc::Status status = call(stub.get(), &context);
-  const std::lock_guard<std::mutex> lock(mutex_);
-  running_ = nullptr;
-  return status;
+rpc::InvokeOptions AddressKeeper::OptionsFor(Port port, milliseconds timeout) {
+  return {.timeout = Milliseconds(timeout.count()),
+          .tls = (port == Port::kPeers ? tls_.peers : tls_.clients).get(),
+          .cancelled = [this] { return stopping(); }};
 }
 
 }  // namespace lockstep::server

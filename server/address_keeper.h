@@ -13,11 +13,8 @@
 #ifndef LOCKSTEP_SERVER_ADDRESS_KEEPER_H_
 #define LOCKSTEP_SERVER_ADDRESS_KEEPER_H_
 
-#include <grpcpp/client_context.h>
-
 #include <chrono>
 #include <condition_variable>
-#include <functional>
 #include <mutex>
 #include <optional>
 #include <set>
@@ -26,12 +23,13 @@
 #include <vector>
 
 #include "core/raft/membership_change.h"
-#include "net/proto/cluster.grpc.pb.h"
-#include "net/tls.h"
+#include "net/proto/cluster.pb.h"
+#include "server/certificates.h"
 #include "server/driver.h"
 #include "server/log.h"
 #include "server/peers/directory.h"
 #include "server/peers/transport.h"
+#include "server/rpc/client_connection.h"
 #include "server/settings/settings.h"
 
 namespace lockstep::server {
@@ -39,8 +37,8 @@ namespace lockstep::server {
 class AddressKeeper {
  public:
   // All must outlive the keeper, which has a thread of its own.
-  AddressKeeper(const Settings* settings, Incarnation incarnation, Driver* driver,
-                PeerTransport* transport, PeerDirectory* directory, NodeLog* log);
+  AddressKeeper(const Settings* settings, const OutgoingTls* tls, Incarnation incarnation,
+                Driver* driver, PeerTransport* transport, PeerDirectory* directory, NodeLog* log);
   // Ends a call that is under way.
   ~AddressKeeper();
 
@@ -90,9 +88,7 @@ class AddressKeeper {
   // Whether this node itself answers at `address`.
   bool IsSelf(const std::string& address, Port port);
   std::optional<v1::StatusResponse> AskStatus(const std::string& address, Port port);
-  using CallOnce = std::function<grpc::Status(v1::Cluster::Stub*, grpc::ClientContext*)>;
-  grpc::Status Call(const std::string& address, Port port, std::chrono::milliseconds limit,
-                    const CallOnce& call);
+  rpc::InvokeOptions OptionsFor(Port port, std::chrono::milliseconds timeout);
 
   const Settings& settings_;
   const Incarnation incarnation_;
@@ -100,15 +96,13 @@ class AddressKeeper {
   PeerTransport& transport_;
   PeerDirectory& directory_;
   NodeLog& log_;
-  const std::shared_ptr<grpc::ChannelCredentials> to_peers_;
-  const std::shared_ptr<grpc::ChannelCredentials> to_client_ports_;
+  const OutgoingTls& tls_;
 
   int tries_ = 0;  // of the thread, to have the list put right
 
   std::mutex mutex_;
   std::condition_variable changed_;
-  bool stop_ = false;                       // guarded by mutex_
-  grpc::ClientContext* running_ = nullptr;  // guarded by mutex_
+  bool stop_ = false;  // guarded by mutex_
   std::thread thread_;
 };
 

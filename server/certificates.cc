@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "net/tls.h"
 
 namespace lockstep::server {
 namespace {
@@ -22,7 +23,11 @@ absl::StatusOr<std::unique_ptr<rpc::TlsServer>> LoadFor(const char* setting,
   return tls;
 }
 
-}  // namespace
+rpc::TlsPolicy PolicyOf(const Settings& settings) {
+  return {.version_min = settings.tls_version_min,
+          .version_max = settings.tls_version_max,
+          .cipher_suites = settings.cipher_suites};
+}
 
 net::TlsFiles FilesToPeers(const Settings& settings) {
   return {.enabled = settings.peers_use_tls(),
@@ -41,13 +46,25 @@ net::TlsFiles FilesToClientPorts(const Settings& settings) {
           .takes_any_certificate = settings.auto_tls};
 }
 
+}  // namespace
+
+absl::StatusOr<OutgoingTls> OutgoingTls::Load(const Settings& settings) {
+  const auto to_peers = rpc::TlsClient::Load(FilesToPeers(settings), PolicyOf(settings));
+  if (!to_peers.ok()) {
+    return to_peers.status();
+  }
+  const auto to_clients = rpc::TlsClient::Load(FilesToClientPorts(settings), PolicyOf(settings));
+  if (!to_clients.ok()) {
+    return to_clients.status();
+  }
+  return OutgoingTls{.peers = *to_peers, .clients = *to_clients};
+}
+
 absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings& settings,
                                                                  NodeLog* log) {
   std::unique_ptr<Certificates> certificates(new Certificates(log));
   rpc::TlsServerSettings tls;
-  tls.version_min = settings.tls_version_min;
-  tls.version_max = settings.tls_version_max;
-  tls.cipher_suites = settings.cipher_suites;
+  tls.policy = PolicyOf(settings);
   if (settings.clients_use_tls()) {
     tls.cert_file = settings.cert_file;
     tls.key_file = settings.key_file;
@@ -71,18 +88,20 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
       return loaded.status();
     }
     certificates->peers_.tls = *std::move(loaded);
-    auto client = rpc::TlsClient::Load(FilesToPeers(settings));
-    if (!client.ok()) {
-      return client.status();
-    }
-    certificates->to_peers_ = *std::move(client);
+    certificates->verifies_peer_san_ = !settings.peer_skip_client_san_verification;
   }
+  absl::StatusOr<OutgoingTls> outgoing = OutgoingTls::Load(settings);
+  if (!outgoing.ok()) {
+    return outgoing.status();
+  }
+  certificates->outgoing_ = *std::move(outgoing);
   return certificates;
 }
 
 void Certificates::Secure(rpc::PortOptions* clients, rpc::PortOptions* peers) {
   Secure(clients_, clients);
   Secure(peers_, peers);
+  peers->verifies_client_san = verifies_peer_san_;
 }
 
 void Certificates::Secure(Port& port, rpc::PortOptions* options) {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "net/tls.h"
+#include "absl/status/statusor.h"
 #include "server/log.h"
 #include "server/rpc/port.h"
 #include "server/rpc/tls.h"
@@ -17,10 +17,16 @@
 
 namespace lockstep::server {
 
-// How this node opens connections to others: to where they listen for peers, and to where they
-// listen for clients.
-net::TlsFiles FilesToPeers(const Settings& settings);
-net::TlsFiles FilesToClientPorts(const Settings& settings);
+// The TLS settings of every connection that a node opens. Null means plaintext.
+struct OutgoingTls {
+  // InvalidArgument names the file or setting that is wrong.
+  static absl::StatusOr<OutgoingTls> Load(const Settings& settings);
+
+  std::shared_ptr<const rpc::TlsClient> peers;
+  // For Status requests to client ports, which find addresses. It trusts the clients' CA, so it does
+  // not prove that the server is a member.
+  std::shared_ptr<const rpc::TlsClient> clients;
+};
 
 class Certificates {
  public:
@@ -31,8 +37,7 @@ class Certificates {
   // Makes the ports speak TLS, if the settings say so. The certificates must outlive them.
   void Secure(rpc::PortOptions* clients, rpc::PortOptions* peers);
 
-  // For the connections that this node opens to its peers; null if they are in the clear.
-  std::shared_ptr<const rpc::TlsClient> to_peers() const { return to_peers_; }
+  const OutgoingTls& outgoing() const { return outgoing_; }
 
   // To be called now and then, by one thread.
   void Look();
@@ -50,7 +55,8 @@ class Certificates {
   NodeLog& log_;
   Port clients_{.setting = "cert-file", .tls = nullptr};
   Port peers_{.setting = "peer-cert-file", .tls = nullptr};
-  std::shared_ptr<const rpc::TlsClient> to_peers_;
+  bool verifies_peer_san_ = false;
+  OutgoingTls outgoing_;
   std::chrono::steady_clock::time_point next_;
 };
 

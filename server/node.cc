@@ -176,8 +176,9 @@ class Node::Impl {
       auto_compaction_ = std::make_unique<etcd::AutoCompaction>(
           driver_.get(), settings_.history_revisions_max, kCompactedEvery);
     }
-    address_keeper_ = std::make_unique<AddressKeeper>(
-        &settings_, context_.incarnation, driver_.get(), transport_.get(), directory_.get(), &log_);
+    address_keeper_ = std::make_unique<AddressKeeper>(&settings_, &certificates_->outgoing(),
+                                                      context_.incarnation, driver_.get(),
+                                                      transport_.get(), directory_.get(), &log_);
     return std::nullopt;
   }
 
@@ -387,7 +388,7 @@ class Node::Impl {
     PeerTransportOptions options;
     // Each request that is forwarded is a message, and so is the answer to it.
     options.outbox.messages_max += settings_.core.limits.pending_requests_max;
-    options.tls = certificates_->to_peers();
+    options.tls = certificates_->outgoing().peers;
     options.cluster = settings_.cluster_id();
     options.self = {settings_.node_id, settings_.advertised_peer_address().ToString()};
     options.election_timeout = settings_.replica().raft.election_timeout;
@@ -413,6 +414,7 @@ class Node::Impl {
     context_.driver = driver_.get();
     context_.metrics = &metrics_;
     context_.directory = directory_.get();
+    context_.peer_tls = certificates_->outgoing().peers.get();
     context_.incarnation = store_->incarnation();
     context_.links = [this] { return transport_->Stats(); };
     context_.started = Driver::Now();

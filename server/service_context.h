@@ -24,7 +24,8 @@ struct ServiceContext {
   Driver* driver = nullptr;
   Metrics* metrics = nullptr;
   const PeerDirectory* directory = nullptr;
-  Incarnation incarnation;  // of the node's files
+  const rpc::TlsClient* peer_tls = nullptr;  // for connections to peers; null: plaintext
+  Incarnation incarnation;                   // of the node's files
   // The connections to the other members. Thread-safe.
   std::function<std::vector<PeerLinkStats>()> links;
   // Sizes of a node's files with all that belongs to them, in bytes. Thread-safe.

@@ -1,21 +1,13 @@
 #include "server/etcd/member_changes.h"
 
-#include <grpcpp/client_context.h>
-#include <grpcpp/create_channel.h>
-#include <grpcpp/generic/generic_stub.h>
-#include <grpcpp/support/byte_buffer.h>
-
-#include <algorithm>
 #include <chrono>
 #include <future>
 #include <memory>
 #include <utility>
-#include <vector>
 
-#include "net/tls.h"
-#include "server/certificates.h"
 #include "server/driver.h"
 #include "server/etcd/errors.h"
+#include "server/rpc/client_connection.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -30,21 +22,6 @@ constexpr Duration kStatusWithin = Seconds(1);
 
 absl::Status Stopped() { return Error(StatusCode::kUnavailable, "server stopped"); }
 absl::Status NotLeader() { return Error(StatusCode::kFailedPrecondition, "not leader"); }
-
-std::chrono::nanoseconds TimeLeft(Instant deadline) {
-  return std::chrono::nanoseconds(std::max<std::int64_t>((deadline - Driver::Now()).ns, 0));
-}
-
-std::string BytesOf(const grpc::ByteBuffer& buffer) {
-  std::vector<grpc::Slice> slices;
-  std::string bytes;
-  if (buffer.Dump(&slices).ok()) {
-    for (const grpc::Slice& slice : slices) {
-      bytes.append(reinterpret_cast<const char*>(slice.begin()), slice.size());
-    }
-  }
-  return bytes;
-}
 
 }  // namespace
 
@@ -69,9 +46,6 @@ void MemberChanges::Stop() {
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     stop_ = true;
-    if (asking_ != nullptr) {
-      asking_->TryCancel();
-    }
   }
   changed_.notify_all();
   if (thread_.joinable()) {
@@ -177,37 +151,24 @@ std::optional<Outcome> MemberChanges::PassOn(const MemberChange& change, NodeId 
     *why = NoLeader();
     return std::nullopt;
   }
-  grpc::ChannelArguments arguments;
-  arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-  grpc::GenericStub stub(grpc::CreateCustomChannel(
-      address, net::MakeCredentials(FilesToPeers(*node_.settings)), arguments));
-  grpc::ClientContext context;
-  context.set_deadline(
-      std::chrono::system_clock::now() +
-      std::chrono::duration_cast<std::chrono::system_clock::duration>(TimeLeft(change.deadline)));
-  const grpc::Slice bytes(change.request);
-  const grpc::ByteBuffer request(&bytes, 1);
-  grpc::ByteBuffer response;
-  {
+  const auto stopped = [this] {
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (stop_) {
-      return Stopped();
-    }
-    asking_ = &context;
+    return stop_;
+  };
+  if (stopped()) {
+    return Stopped();
   }
-  std::promise<grpc::Status> answered;
-  stub.UnaryCall(&context, change.method, grpc::StubOptions(), &request, &response,
-                 [&answered](const grpc::Status& status) { answered.set_value(status); });
-  const grpc::Status status = answered.get_future().get();
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    asking_ = nullptr;
+  const Duration timeout = change.deadline - Driver::Now();
+  if (timeout.ns <= 0) {
+    return *why;
   }
-  if (status.ok()) {
-    return LeadersAnswer{BytesOf(response)};
+  absl::StatusOr<std::string> response =
+      rpc::InvokeSerialized(address, change.method, change.request,
+                            {.timeout = timeout, .tls = node_.peer_tls, .cancelled = stopped});
+  if (response.ok()) {
+    return LeadersAnswer{*std::move(response)};
   }
-  const absl::Status error(static_cast<StatusCode>(status.error_code()), status.error_message());
+  const absl::Status& error = response.status();
   if (error == NotLeader()) {
     *why = NoLeader();
     return std::nullopt;  // it has had another idea of who leads, and nothing was changed

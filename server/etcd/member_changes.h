@@ -20,10 +20,6 @@
 #include "core/types.h"
 #include "server/service_context.h"
 
-namespace grpc {
-class ClientContext;
-}
-
 namespace lockstep::server::etcd {
 
 // The message with which the leader has answered the same request.
@@ -81,8 +77,7 @@ class MemberChanges {
   std::condition_variable changed_;
   std::deque<MemberChange> waiting_;  // guarded by mutex_, as all below
   bool stop_ = false;
-  grpc::ClientContext* asking_ = nullptr;  // the leader
-  std::thread thread_;                     // from the first change on
+  std::thread thread_;  // from the first change on
 };
 
 }  // namespace lockstep::server::etcd

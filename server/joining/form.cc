@@ -1,13 +1,10 @@
 #include "server/joining/form.h"
 
-#include <grpcpp/create_channel.h>
-
 #include <algorithm>
 #include <chrono>
 #include <fstream>
 #include <future>
 #include <iterator>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -17,13 +14,14 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "net/proto/forming.grpc.pb.h"
+#include "net/proto/forming.pb.h"
 #include "net/srv.h"
 #include "server/certificates.h"
 #include "server/joining/folder.h"
 #include "server/joining/forming_service.h"
 #include "server/joining/member_file.h"
 #include "server/listener.h"
+#include "server/rpc/client_connection.h"
 #include "server/rpc/health.h"
 #include "server/rpc/port.h"
 
@@ -33,7 +31,7 @@ namespace {
 constexpr char kFileName[] = "forming";
 
 constexpr std::chrono::milliseconds kLookEvery(100);
-constexpr std::chrono::milliseconds kAnswerWithin(1000);
+constexpr Duration kAnswerWithin = Seconds(2);  // includes the TCP and TLS handshakes
 constexpr std::chrono::seconds kResolveEvery(2);
 constexpr Duration kResolveWithin = Seconds(1);
 constexpr Duration kRepeatInterval = Seconds(5);
@@ -179,45 +177,25 @@ class Former {
     }
   }
 
-  // A question to another machine, until it is answered. Asked by callback: only then does gRPC have
-  // threads of its own that connect again after a failure.
-  struct Question {
-    grpc::ClientContext context;
-    v1::LookRequest request;
-    v1::LookResponse response;
-    std::promise<grpc::Status> answered;
-  };
-
-  static absl::StatusOr<FormingView> Read(const grpc::Status& status,
-                                          const v1::LookResponse& response) {
-    switch (status.error_code()) {
-      case grpc::StatusCode::OK:
-        return DecodeView(response);
-      case grpc::StatusCode::UNAVAILABLE:
+  // Thread-safe.
+  absl::StatusOr<FormingView> Look(const std::string& address,
+                                   const v1::LookRequest& request) const {
+    const auto response = rpc::Invoke<v1::LookResponse>(
+        address, "/lockstep.v1.Forming/Look", request,
+        {.timeout = kAnswerWithin, .tls = certificates_->outgoing().peers.get()});
+    switch (response.status().code()) {
+      case absl::StatusCode::kOk:
+        return DecodeView(*response);
+      case absl::StatusCode::kUnavailable:
         return absl::UnavailableError("no connection");
-      case grpc::StatusCode::DEADLINE_EXCEEDED:
+      case absl::StatusCode::kDeadlineExceeded:
         return absl::DeadlineExceededError("no answer");
       default:
         return absl::UnknownError("runs something else");
     }
   }
 
-  v1::Forming::Stub* StubOf(const std::string& address) {
-    std::unique_ptr<v1::Forming::Stub>& stub = stubs_[address];
-    if (stub == nullptr) {
-      grpc::ChannelArguments arguments;
-      arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-      arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
-      arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 500);
-      arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
-      arguments.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, 1000);
-      arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-      stub = v1::Forming::NewStub(grpc::CreateCustomChannel(address, credentials_, arguments));
-    }
-    return stub.get();
-  }
-
-  // All at the same time: one that hangs keeps the others waiting for a second, and not for each.
+  // Concurrently, so that the timeouts of unresponsive machines do not add up.
   std::vector<Looked> LookAtAll() {
     std::vector<std::string> whom;
     {
@@ -225,19 +203,17 @@ class Former {
       TellAddresses();
       whom = forming_.Others();
     }
-    std::vector<Question> asked(whom.size());
-    for (std::size_t i = 0; i < whom.size(); ++i) {
-      Question& one = asked[i];
-      one.context.set_deadline(std::chrono::system_clock::now() + kAnswerWithin);
-      one.request.set_from(own_.empty() ? configured_own_ : own_);
-      StubOf(whom[i])->async()->Look(
-          &one.context, &one.request, &one.response,
-          [&one](const grpc::Status& status) { one.answered.set_value(status); });
+    v1::LookRequest request;
+    request.set_from(own_.empty() ? configured_own_ : own_);
+    std::vector<std::future<Looked>> calls;
+    for (const std::string& address : whom) {
+      calls.push_back(std::async(std::launch::async, [&] {
+        return Looked{address, Look(address, request)};
+      }));
     }
     std::vector<Looked> looked;
-    for (std::size_t i = 0; i < whom.size(); ++i) {
-      const grpc::Status status = asked[i].answered.get_future().get();
-      looked.push_back({whom[i], Read(status, asked[i].response)});
+    for (std::future<Looked>& call : calls) {
+      looked.push_back(call.get());
     }
     return looked;
   }
@@ -300,9 +276,6 @@ class Former {
   std::vector<std::string> found_;
   std::string trouble_;  // with the name server
   std::optional<std::chrono::steady_clock::time_point> resolved_at_;
-  const std::shared_ptr<grpc::ChannelCredentials> credentials_ =
-      net::MakeCredentials(FilesToPeers(settings_));
-  std::map<std::string, std::unique_ptr<v1::Forming::Stub>> stubs_;
 
   std::mutex mutex_;  // written with it held by the thread that runs; read by the port's
   Forming forming_;

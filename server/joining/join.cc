@@ -16,11 +16,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "net/client.h"
-#include "server/certificates.h"
-#include "server/contact.h"
 #include "server/joining/folder.h"
 #include "server/joining/form.h"
+#include "server/joining/join_client.h"
 #include "server/joining/member_file.h"
 #include "server/joining/place.h"
 #include "server/joining/sealed_text.h"
@@ -33,10 +31,6 @@ namespace {
 constexpr char kFirstLine[] = "lockstep-join 1\n";
 constexpr char kFilesMade[] = "files made\n";
 constexpr char kEtcdFolder[] = "member";  // where etcd has its files
-
-// How long the members are asked before somebody looks whether to go on.
-constexpr Duration kAskFor = Seconds(2);
-constexpr Duration kRepeatInterval = Seconds(5);
 
 StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
 
@@ -233,33 +227,6 @@ class Joiner {
     return std::nullopt;
   }
 
-  // Members' client addresses, without its own: as configured, and as last known.
-  std::vector<std::string> Endpoints() {
-    std::vector<std::string> endpoints;
-    const auto add = [&endpoints](const std::string& address) {
-      if (!address.empty() &&
-          std::find(endpoints.begin(), endpoints.end(), address) == endpoints.end()) {
-        endpoints.push_back(address);
-      }
-    };
-    for (const Address& address : settings_.join) {
-      add(address.ToString());
-    }
-    for (const auto& [id, member] : settings_.members) {
-      if (id != settings_.node_id && member.client) {
-        add(member.client->ToString());
-      }
-    }
-    if (record_.repairs != NodeId() && known_) {
-      for (const auto& [id, member] : known_->membership.members) {
-        if (id != record_.repairs) {
-          add(ClientAddressIn(member.client_address));
-        }
-      }
-    }
-    return endpoints;
-  }
-
   v1::JoinClusterRequest MakeRequest() {
     v1::JoinClusterRequest request;
     request.set_cluster_id(record_.cluster.value);
@@ -348,40 +315,14 @@ class Joiner {
     if (record_.repairs != NodeId()) {
       known_ = ReadMemberFile(folder_, &log_);
     }
-    net::ClientOptions options;
-    options.endpoints = Endpoints();
-    if (options.endpoints.empty()) {
-      options.discovery_srv = settings_.discovery_srv;
+    raft::Membership others = known_ ? known_->membership : raft::Membership();
+    others.members.erase(record_.repairs);
+    const auto outcome = RequestJoin(settings_, others, MakeRequest(), &log_, give_up_);
+    if (const auto* failure = std::get_if<StartFailure>(&outcome)) {
+      return *failure;
     }
-    if (options.endpoints.empty() && options.discovery_srv.empty()) {
-      return StartFailure{ExitCode::kNotJoined, "no address of another member is known"};
-    }
-    options.dns.server = settings_.dns_server;
-    options.tls = FilesToClientPorts(settings_);
-    options.dns.timeout = kAskFor;
-    options.call_timeout = kAskFor;
-    const absl::StatusOr<std::unique_ptr<net::Client>> client = net::Client::Connect(options);
-    if (!client.ok()) {
-      return StartFailure{ExitCode::kUsage, std::string(client.status().message())};
-    }
-    const v1::JoinClusterRequest request = MakeRequest();
-    log_.Write(
-        LogLevel::kInfo, "joining",
-        {Field("cluster", settings_.cluster_name), Field("replaces", NodeId{request.replaces()})});
-    while (!give_up_()) {
-      const net::Outcome<v1::JoinClusterResponse> outcome = (*client)->JoinCluster(request);
-      if (outcome.done()) {
-        return Accept(outcome.value());
-      }
-      const net::NotDone* not_done = outcome.not_done();
-      const std::string reason = not_done != nullptr ? not_done->reason : outcome.unknown()->reason;
-      if (not_done != nullptr && not_done->kind == net::ErrorKind::kInvalid) {
-        return StartFailure{ExitCode::kNotJoined, absl::StrCat("the cluster refuses: ", reason)};
-      }
-      log_.WriteLimited(LogLevel::kWarning, "join-waits", kRepeatInterval, "join-waits",
-                        {Field("reason", reason)});
-    }
-    return std::nullopt;
+    const auto* response = std::get_if<v1::JoinClusterResponse>(&outcome);
+    return response != nullptr ? Accept(*response) : std::nullopt;
   }
 
   std::optional<StartFailure> Accept(const v1::JoinClusterResponse& response) {

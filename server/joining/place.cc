@@ -1,11 +1,7 @@
 #include "server/joining/place.h"
 
-#include <grpcpp/client_context.h>
-#include <grpcpp/create_channel.h>
-
 #include <algorithm>
 #include <chrono>
-#include <memory>
 #include <optional>
 #include <string>
 #include <thread>
@@ -13,10 +9,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "net/proto/cluster.grpc.pb.h"
-#include "net/tls.h"
+#include "net/proto/cluster.pb.h"
 #include "server/certificates.h"
 #include "server/contact.h"
+#include "server/rpc/client_connection.h"
 
 namespace lockstep::server {
 namespace {
@@ -24,7 +20,7 @@ namespace {
 using Clock = std::chrono::steady_clock;
 
 constexpr std::chrono::milliseconds kAskEvery(200);
-constexpr std::chrono::milliseconds kAnswerWithin(1000);
+constexpr Duration kAnswerWithin = Seconds(1);
 // Who adds a member and starts it at once may be ahead of the one that is asked.
 constexpr std::chrono::seconds kAddedWithin(10);
 constexpr Duration kRepeatInterval = Seconds(5);
@@ -51,11 +47,8 @@ std::string ProblemOfList(const Settings& settings) {
 
 class Asker {
  public:
-  Asker(const Settings& settings, NodeLog* log)
-      : settings_(settings),
-        own_(OwnPeerAddress(settings)),
-        log_(*log),
-        credentials_(net::MakeCredentials(FilesToPeers(settings))) {}
+  Asker(const Settings& settings, const rpc::TlsClient* tls, NodeLog* log)
+      : settings_(settings), own_(OwnPeerAddress(settings)), log_(*log), tls_(tls) {}
 
   std::variant<std::monostate, Place, StartFailure> Run(const std::function<bool()>& give_up) {
     log_.Write(LogLevel::kInfo, "joining", {Field("as", own_)});
@@ -101,19 +94,14 @@ class Asker {
  private:
   // Nullopt if it does not answer, or does not know yet who is a member.
   std::optional<v1::StatusResponse> Ask(const std::string& address) {
-    grpc::ChannelArguments arguments;
-    arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-    arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-    const std::unique_ptr<v1::Cluster::Stub> stub =
-        v1::Cluster::NewStub(grpc::CreateCustomChannel(address, credentials_, arguments));
-    grpc::ClientContext context;
-    context.set_deadline(std::chrono::system_clock::now() + kAnswerWithin);
-    v1::StatusResponse response;
-    const grpc::Status status = stub->Status(&context, v1::StatusRequest(), &response);
+    const auto status =
+        rpc::Invoke<v1::StatusResponse>(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(),
+                                        {.timeout = kAnswerWithin, .tls = tls_});
     if (!status.ok()) {
-      trouble_ = absl::StrCat(address, ": ", status.error_message());
+      trouble_ = std::string(status.status().message());
       return std::nullopt;
     }
+    const v1::StatusResponse& response = *status;
     // Only from then on does it say of others whether they have run.
     const bool knows = std::any_of(
         response.members().begin(), response.members().end(), [&](const v1::Member& member) {
@@ -145,7 +133,7 @@ class Asker {
   const Settings& settings_;
   const std::string own_;
   NodeLog& log_;
-  const std::shared_ptr<grpc::ChannelCredentials> credentials_;
+  const rpc::TlsClient* const tls_;
   std::string trouble_;
 };
 
@@ -202,7 +190,11 @@ std::variant<std::monostate, Place, StartFailure> FindPlace(const Settings& sett
     return WrongFlags(
         "--initial-cluster: with --initial-cluster-state existing it has the other members, too");
   }
-  return Asker(settings, log).Run(give_up);
+  const absl::StatusOr<OutgoingTls> tls = OutgoingTls::Load(settings);
+  if (!tls.ok()) {
+    return WrongFlags(std::string(tls.status().message()));
+  }
+  return Asker(settings, tls->peers.get(), log).Run(give_up);
 }
 
 }  // namespace lockstep::server

@@ -27,6 +27,7 @@ constexpr std::int32_t kConnectionWindow = 1 << 26;
 constexpr std::size_t kWriteSize = 1 << 17;
 // An open call keeps so much memory for its next request.
 constexpr std::size_t kRequestBytesKept = 4 << 20;
+constexpr Duration kCancelPollInterval = Milliseconds(50);
 
 std::string StatusName(int status) {
   static constexpr std::array<const char*, 17> kNames = {"OK",
@@ -92,7 +93,8 @@ std::string SystemError(int number) {
 }
 
 // 0, or the system's error.
-int ConnectWithin(int fd, const sockaddr* address, socklen_t size, Duration timeout) {
+int ConnectWithin(int fd, const sockaddr* address, socklen_t size, Duration timeout,
+                  const std::function<bool()>& cancelled) {
   if (connect(fd, address, size) == 0) {
     return 0;
   }
@@ -100,8 +102,16 @@ int ConnectWithin(int fd, const sockaddr* address, socklen_t size, Duration time
     return errno;
   }
   pollfd writable{fd, POLLOUT, 0};
-  if (poll(&writable, 1, static_cast<int>(timeout.ns / 1'000'000)) <= 0) {
-    return ETIMEDOUT;
+  while (poll(&writable, 1,
+              static_cast<int>(std::clamp(timeout, Duration{0}, kCancelPollInterval).ns /
+                               1'000'000)) <= 0) {
+    timeout.ns -= kCancelPollInterval.ns;
+    if (timeout.ns <= 0) {
+      return ETIMEDOUT;
+    }
+    if (cancelled != nullptr && cancelled()) {
+      return ECANCELED;
+    }
   }
   int error = 0;
   socklen_t length = sizeof(error);
@@ -110,7 +120,8 @@ int ConnectWithin(int fd, const sockaddr* address, socklen_t size, Duration time
 }
 
 // A connected socket that does not block.
-absl::StatusOr<int> Connect(const Address& address, Duration timeout) {
+absl::StatusOr<int> Connect(const Address& address, Duration timeout,
+                            const std::function<bool()>& cancelled) {
   addrinfo hints{};
   hints.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
@@ -127,7 +138,7 @@ absl::StatusOr<int> Connect(const Address& address, Duration timeout) {
       error = errno;
       continue;
     }
-    error = ConnectWithin(fd, one->ai_addr, one->ai_addrlen, timeout);
+    error = ConnectWithin(fd, one->ai_addr, one->ai_addrlen, timeout, cancelled);
     if (error == 0) {
       const int yes = 1;
       setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
@@ -138,11 +149,66 @@ absl::StatusOr<int> Connect(const Address& address, Duration timeout) {
   return absl::UnavailableError(absl::StrCat(address.ToString(), ": ", SystemError(error)));
 }
 
+// Over a connection of its own. OK if the call has ended, also with an error.
+absl::Status RunCall(const Address& address, std::string_view path, const InvokeOptions& options,
+                     ClientCall* call) {
+  bool ended = false;
+  const auto deadline =
+      std::chrono::steady_clock::now() + std::chrono::nanoseconds(options.timeout.ns);
+  absl::StatusOr<std::unique_ptr<ClientConnection>> connection = ClientConnection::Open(
+      address, options.timeout, options.tls, [&ended](ClientCall&) { ended = true; },
+      options.cancelled);
+  if (!connection.ok()) {
+    return connection.status();
+  }
+  (*connection)->Begin(path, call);
+  while (!ended) {
+    if (options.cancelled()) {
+      return absl::CancelledError(absl::StrCat(address.ToString(), ": cancelled"));
+    }
+    if (const absl::Status status = (*connection)->Flush(); !status.ok()) {
+      return status;
+    }
+    const Duration left{(deadline - std::chrono::steady_clock::now()) /
+                        std::chrono::nanoseconds(1)};
+    if (left.ns <= 0) {
+      return absl::DeadlineExceededError(absl::StrCat(address.ToString(), ": no answer in time"));
+    }
+    pollfd ready{(*connection)->fd(), POLLIN, 0};
+    if ((*connection)->blocked()) {
+      ready.events |= POLLOUT;
+    }
+    poll(&ready, 1, static_cast<int>(std::min(left, kCancelPollInterval).ns / 1'000'000) + 1);
+    if (const absl::Status status = (*connection)->Receive(); !status.ok() && !ended) {
+      return status;
+    }
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 void ClientCall::SetRequest(const google::protobuf::MessageLite& message) {
   request_.clear();
   AddRequest(message);
+}
+
+void ClientCall::SetRequest(std::string_view serialized) {
+  request_.clear();
+  AppendMessage(serialized, &request_);
+}
+
+void ClientCall::SetTimeout(Duration timeout) {
+  // The header has at most eight digits.
+  headers_["grpc-timeout"] =
+      absl::StrCat(std::clamp<std::int64_t>(timeout.ns / 1'000'000, 1, 99'999'999), "m");
+}
+
+absl::Status ClientCall::status() const {
+  if (grpc_status_ > 0) {
+    return {static_cast<absl::StatusCode>(grpc_status_), grpc_message_};
+  }
+  return error_.empty() ? absl::OkStatus() : absl::UnavailableError(error_);
 }
 
 void ClientCall::AddRequest(const google::protobuf::MessageLite& message) {
@@ -268,6 +334,7 @@ struct ClientConnection::Callbacks {
   // Sets the error of a call whose stream was closed with `code`.
   static void Judge(std::uint32_t code, ClientCall* call) {
     if (call->grpc_status_ > 0) {
+      call->grpc_message_ = call->error_;
       call->error_ = absl::StrCat(StatusName(call->grpc_status_), call->error_.empty() ? "" : ": ",
                                   call->error_);
     } else if (!call->error_.empty() && call->grpc_status_ < 0) {
@@ -299,11 +366,10 @@ struct ClientConnection::Callbacks {
   }
 };
 
-absl::StatusOr<std::unique_ptr<ClientConnection>> ClientConnection::Open(const Address& address,
-                                                                         Duration timeout,
-                                                                         const TlsClient* tls,
-                                                                         Ended ended) {
-  const absl::StatusOr<int> fd = Connect(address, timeout);
+absl::StatusOr<std::unique_ptr<ClientConnection>> ClientConnection::Open(
+    const Address& address, Duration timeout, const TlsClient* tls, Ended ended,
+    const std::function<bool()>& cancelled) {
+  const absl::StatusOr<int> fd = Connect(address, timeout, cancelled);
   if (!fd.ok()) {
     return fd.status();
   }
@@ -439,36 +505,32 @@ absl::Status ClientConnection::Flush() {
 absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
                                 const google::protobuf::MessageLite& request, Duration timeout,
                                 const TlsClient* tls) {
-  bool ended = false;
   ClientCall call;
   call.SetRequest(request);
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::nanoseconds(timeout.ns);
-  absl::StatusOr<std::unique_ptr<ClientConnection>> connection =
-      ClientConnection::Open(address, timeout, tls, [&ended](ClientCall&) { ended = true; });
-  if (!connection.ok()) {
-    return connection.status();
-  }
-  (*connection)->Begin(path, &call);
-  while (!ended) {
-    if (const absl::Status status = (*connection)->Flush(); !status.ok()) {
-      return status;
-    }
-    const Duration left{(deadline - std::chrono::steady_clock::now()) /
-                        std::chrono::nanoseconds(1)};
-    if (left.ns <= 0) {
-      return absl::UnavailableError(absl::StrCat(address.ToString(), ": no answer in time"));
-    }
-    pollfd ready{(*connection)->fd(), POLLIN, 0};
-    if ((*connection)->blocked()) {
-      ready.events |= POLLOUT;
-    }
-    poll(&ready, 1, static_cast<int>(left.ns / 1'000'000) + 1);
-    if (const absl::Status status = (*connection)->Receive(); !status.ok() && !ended) {
-      return status;
-    }
+  if (const absl::Status status = RunCall(address, path, {.timeout = timeout, .tls = tls}, &call);
+      !status.ok()) {
+    return absl::UnavailableError(status.message());
   }
   if (!call.error().empty()) {
     return absl::UnavailableError(absl::StrCat(address.ToString(), ": ", call.error()));
+  }
+  return std::string(call.response());
+}
+
+absl::StatusOr<std::string> InvokeSerialized(const std::string& address, std::string_view path,
+                                             std::string_view request,
+                                             const InvokeOptions& options) {
+  const absl::StatusOr<Address> parsed = ParseAddress(address);
+  if (!parsed.ok()) {
+    return absl::UnavailableError(parsed.status().message());
+  }
+  ClientCall call;
+  call.SetRequest(request);
+  call.SetTimeout(options.timeout);
+  absl::Status status = RunCall(*parsed, path, options, &call);
+  status.Update(call.status());
+  if (!status.ok()) {
+    return status;
   }
   return std::string(call.response());
 }

@@ -32,6 +32,9 @@ using Metadata = std::map<std::string, std::string, std::less<>>;
 class ClientCall {
  public:
   void SetRequest(const google::protobuf::MessageLite& message);
+  void SetRequest(std::string_view serialized);
+  // Sends the server a deadline with the request.
+  void SetTimeout(Duration timeout);
   // One more message, for methods that take several. They all leave at once.
   void AddRequest(const google::protobuf::MessageLite& message);
 
@@ -57,6 +60,8 @@ class ClientCall {
   // Why it failed, in words; empty if it was answered with status 0, and with one whole message unless
   // somebody listens.
   const std::string& error() const { return error_; }
+  // The server's error code and message; Unavailable with error() if the call failed without them.
+  absl::Status status() const;
   // The answer's message. REQUIRES: error() is empty.
   std::string_view response() const { return std::string_view(response_).substr(Prefix::kBytes); }
 
@@ -78,6 +83,7 @@ class ClientCall {
   std::string response_;
   std::string http_status_;
   int grpc_status_ = -1;  // none yet
+  std::string grpc_message_;
   std::string error_;
 };
 
@@ -90,9 +96,9 @@ class ClientConnection {
 
   // In the clear, if `tls` is null. Unavailable says what the system answered; what TLS does not like
   // is told by Receive() and Flush().
-  static absl::StatusOr<std::unique_ptr<ClientConnection>> Open(const Address& address,
-                                                                Duration timeout,
-                                                                const TlsClient* tls, Ended ended);
+  static absl::StatusOr<std::unique_ptr<ClientConnection>> Open(
+      const Address& address, Duration timeout, const TlsClient* tls, Ended ended,
+      const std::function<bool()>& cancelled = nullptr);
   ~ClientConnection();
   ClientConnection(const ClientConnection&) = delete;
   ClientConnection& operator=(const ClientConnection&) = delete;
@@ -142,6 +148,35 @@ class ClientConnection {
 absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
                                 const google::protobuf::MessageLite& request, Duration timeout,
                                 const TlsClient* tls);
+
+struct InvokeOptions {
+  Duration timeout;
+  const TlsClient* tls;  // null: plaintext
+  // Polled while the call waits; true ends the call.
+  std::function<bool()> cancelled = [] { return false; };
+};
+
+// As Ask(), for callers that act on the status code. An error of the server is returned unchanged.
+// Other errors are Unavailable, DeadlineExceeded or Cancelled. `address` is HOST:PORT.
+absl::StatusOr<std::string> InvokeSerialized(const std::string& address, std::string_view path,
+                                             std::string_view request,
+                                             const InvokeOptions& options);
+
+template <class Response>
+absl::StatusOr<Response> Invoke(const std::string& address, std::string_view path,
+                                const google::protobuf::MessageLite& request,
+                                const InvokeOptions& options) {
+  const absl::StatusOr<std::string> bytes =
+      InvokeSerialized(address, path, request.SerializeAsString(), options);
+  if (!bytes.ok()) {
+    return bytes.status();
+  }
+  Response response;
+  if (!response.ParseFromString(*bytes)) {
+    return absl::UnavailableError(address + ": malformed response");
+  }
+  return response;
+}
 
 }  // namespace lockstep::server::rpc
 

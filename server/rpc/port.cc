@@ -39,7 +39,8 @@ constexpr Duration kRelaySilence = Seconds(10);
 // Of a client that was told the last thing and does not end; and what it may still have sent.
 constexpr Duration kPartingMax = Seconds(2);
 constexpr std::size_t kPartingBytesMax = 1 << 20;
-constexpr Duration kDrainTick = Milliseconds(20);
+// While the port drains, or a SAN verification is pending.
+constexpr Duration kPollTick = Milliseconds(20);
 
 constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kInnerBit = std::uint64_t{1} << 63;  // the other socket of a relay
@@ -99,6 +100,7 @@ struct Port::Connection {
   std::unique_ptr<Relay> relay;
 
   std::string unsent;
+  bool verifying = false;  // it is in verifying_
   bool touched = false;
   bool ending = false;  // once all is sent
   // When it was told the last thing; what it still says is not read. Never: it was not yet.
@@ -230,7 +232,8 @@ void Port::Loop() {
         Write(*found->second);
       }
     }
-    const Duration rest = draining_ ? kDrainTick : std::max(next_tick_ - now_, Duration{0});
+    const Duration rest =
+        draining_ || !verifying_.empty() ? kPollTick : std::max(next_tick_ - now_, Duration{0});
     const int wait = unread_.empty() && touched_.empty() && MaySleep()
                          ? static_cast<int>(rest.ns / Milliseconds(1).ns) + 1
                          : 0;
@@ -242,6 +245,11 @@ void Port::Loop() {
     }
     for (const std::uint64_t id : std::exchange(unread_, {})) {
       OnReady(id, EPOLLIN);
+    }
+    for (const std::uint64_t id : std::exchange(verifying_, {})) {
+      if (const auto found = connections_.find(id); found != connections_.end()) {
+        Admit(*found->second);
+      }
     }
     if (now_ >= next_tick_) {
       next_tick_ = now_ + tick_;
@@ -331,6 +339,9 @@ void Port::OnReady(std::uint64_t id, std::uint32_t events) {
     return;  // it was closed in this turn
   }
   Connection& connection = *found->second;
+  if (connection.verifying) {
+    return;
+  }
   if (connection.parted != Instant::Never()) {
     if (!SkipInput(connection)) {
       Close(connection);
@@ -372,7 +383,33 @@ void Port::Read(Connection& connection) {
   if (connection.http2 != nullptr) {
     Hear(connection, bytes);
   } else {
-    Begin(connection, connection.first + std::string(bytes));
+    connection.first.append(bytes);
+    Admit(connection);
+  }
+}
+
+void Port::Admit(Connection& connection) {
+  using Verdict = SanVerifier::Verdict;
+  const Verdict verdict =
+      options_.verifies_client_san ? san_verifier_.Verify(connection.socket) : Verdict::kMatch;
+  const bool waited = std::exchange(connection.verifying, verdict == Verdict::kPending);
+  switch (verdict) {
+    case Verdict::kPending:
+      verifying_.push_back(connection.id);
+      Watch(connection.socket.descriptor(), connection.id, &connection.watched, 0);
+      return;
+    case Verdict::kMismatch:
+      options_.on_tls_error(connection.peer,
+                            "the certificate's subjectAltName does not match the source address: "
+                            "add the address to it, or set peer-skip-client-san-verification");
+      Part(connection);
+      return;
+    case Verdict::kMatch:
+      if (waited) {
+        Watch(connection.socket.descriptor(), connection.id, &connection.watched, EPOLLIN);
+        unread_.push_back(connection.id);
+      }
+      Begin(connection, std::exchange(connection.first, {}));
   }
 }
 
@@ -388,7 +425,6 @@ void Port::Begin(Connection& connection, std::string first) {
     }
     connection.http2 =
         std::make_unique<Http2Connection>(connection.id, connection.peer, &surroundings_);
-    connection.first.clear();
     Hear(connection, first);
     return;
   }
@@ -433,7 +469,7 @@ void Port::Touch(Connection& connection) {
 }
 
 void Port::Write(Connection& connection) {
-  if (connection.parted != Instant::Never()) {
+  if (connection.verifying || connection.parted != Instant::Never()) {
     return;
   }
   for (int i = 0; i < kWritesEachTurn; ++i) {

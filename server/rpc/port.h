@@ -23,6 +23,7 @@
 #include "server/mailbox.h"
 #include "server/rpc/call.h"
 #include "server/rpc/http2_connection.h"
+#include "server/rpc/san_verifier.h"
 #include "server/rpc/socket.h"
 
 namespace lockstep::server::rpc {
@@ -54,6 +55,8 @@ struct PortOptions {
   std::function<bool(const std::string& path)> needs_http1 = nullptr;
   // Encrypts a new connection; null: clients speak in the clear. Called on the port's thread.
   std::function<Socket::Tls(int descriptor)> start_tls = nullptr;
+  // A client's certificate must name the address that it connects from.
+  bool verifies_client_san = false;
   // Told why a client's TLS handshake failed. Called on the port's thread.
   std::function<void(const std::string& peer, const std::string& why)> on_tls_error =
       [](const std::string&, const std::string&) {};
@@ -107,6 +110,8 @@ class Port final : public CallReturn {
   void Open(int descriptor);
   void OnReady(std::uint64_t id, std::uint32_t events);
   void Read(Connection& connection);
+  // Calls Begin() if the client passes SAN verification. Nothing is read while that is pending.
+  void Admit(Connection& connection);
   // Finds out what the client speaks by its first bytes.
   void Begin(Connection& connection, std::string first);
   void Hear(Connection& connection, std::string_view bytes);
@@ -152,6 +157,8 @@ class Port final : public CallReturn {
   std::uint64_t last_id_ = 0;
   std::vector<std::uint64_t> touched_;
   std::vector<std::uint64_t> unread_;  // hold bytes that the system does not tell of
+  SanVerifier san_verifier_;
+  std::vector<std::uint64_t> verifying_;  // wait for san_verifier_
   std::string scratch_;
   std::vector<char> input_;
   Instant now_;

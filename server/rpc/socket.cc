@@ -54,6 +54,10 @@ ssize_t Socket::Judge(int result) {
     case SSL_ERROR_SSL: {
       const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
       tls_error_ = reason != nullptr ? reason : "a broken TLS connection";
+      if (ERR_GET_REASON(ERR_peek_last_error()) == SSL_R_CERTIFICATE_VERIFY_FAILED) {
+        tls_error_.append(": ").append(
+            X509_verify_cert_error_string(SSL_get_verify_result(tls_.get())));
+      }
       return kClosed;
     }
     default:

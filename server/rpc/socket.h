@@ -33,6 +33,10 @@ class Socket {
 
   int descriptor() const { return descriptor_; }
   bool is_tls() const { return tls_ != nullptr; }
+  // Null if the other end has presented none.
+  const X509* peer_certificate() const {
+    return is_tls() ? SSL_get0_peer_certificate(tls_.get()) : nullptr;
+  }
 
   // How many bytes were read, above 0, or kLater or kClosed.
   ssize_t Read(char* to, std::size_t max);

@@ -45,6 +45,21 @@ absl::StatusOr<std::string> TranslateCiphers(const std::string& suites) {
   return absl::StrJoin(translated, ":");
 }
 
+absl::Status Enforce(SSL_CTX* tls, const TlsPolicy& policy) {
+  if (SSL_CTX_set_min_proto_version(tls, NumberOf(policy.version_min)) != 1 ||
+      SSL_CTX_set_max_proto_version(tls, NumberOf(policy.version_max)) != 1) {
+    return Invalid("tls-min-version, tls-max-version");
+  }
+  const absl::StatusOr<std::string> ciphers = policy.cipher_suites.empty()
+                                                  ? absl::StatusOr<std::string>(kUsualCiphers)
+                                                  : TranslateCiphers(policy.cipher_suites);
+  if (!ciphers.ok()) {
+    return ciphers.status();
+  }
+  return SSL_CTX_set_cipher_list(tls, ciphers->c_str()) == 1 ? absl::OkStatus()
+                                                             : Invalid("cipher-suites");
+}
+
 // "h2" for gRPC, "http/1.1" for pages. Who offers neither is let in, too: the first bytes tell.
 int ChooseProtocol(SSL*, const unsigned char** chosen, unsigned char* chosen_length,
                    const unsigned char* offered, unsigned int offered_length, void*) {
@@ -114,8 +129,6 @@ absl::StatusOr<TlsContext> TlsServer::Read() const {
     return Invalid("TLS");
   }
   SSL_CTX* const tls = context.get();
-  SSL_CTX_set_min_proto_version(tls, NumberOf(settings_.version_min));
-  SSL_CTX_set_max_proto_version(tls, NumberOf(settings_.version_max));
   SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF |
                                SSL_OP_CIPHER_SERVER_PREFERENCE);
   SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
@@ -125,14 +138,8 @@ absl::StatusOr<TlsContext> TlsServer::Read() const {
   SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_alpn_select_cb(tls, &ChooseProtocol, nullptr);
 
-  const absl::StatusOr<std::string> ciphers = settings_.cipher_suites.empty()
-                                                  ? absl::StatusOr<std::string>(kUsualCiphers)
-                                                  : TranslateCiphers(settings_.cipher_suites);
-  if (!ciphers.ok()) {
-    return ciphers.status();
-  }
-  if (SSL_CTX_set_cipher_list(tls, ciphers->c_str()) != 1) {
-    return Invalid("cipher-suites");
+  if (absl::Status status = Enforce(tls, settings_.policy); !status.ok()) {
+    return status;
   }
   if (settings_.makes_certificate) {
     const CertifiedKey own = MakeCertificate({.name = "lockstep", .hosts = {"localhost"}}, nullptr);
@@ -202,11 +209,12 @@ std::chrono::system_clock::time_point TlsServer::expires() const {
   return std::chrono::system_clock::from_time_t(timegm(&time));
 }
 
-absl::StatusOr<std::shared_ptr<const TlsClient>> TlsClient::Load(const net::TlsFiles& files) {
+absl::StatusOr<std::shared_ptr<const TlsClient>> TlsClient::Load(const net::TlsFiles& files,
+                                                                 const TlsPolicy& policy) {
   if (!files.enabled) {
     return nullptr;
   }
-  const std::shared_ptr<const TlsClient> client(new TlsClient(files));
+  const std::shared_ptr<const TlsClient> client(new TlsClient(files, policy));
   const std::lock_guard<std::mutex> lock(client->mutex_);
   if (absl::Status read = client->Renew(); !read.ok()) {
     return read;
@@ -221,7 +229,9 @@ absl::StatusOr<TlsContext> TlsClient::Read() const {
   if (tls == nullptr) {
     return Invalid("TLS");
   }
-  SSL_CTX_set_min_proto_version(tls, TLS1_2_VERSION);
+  if (absl::Status status = Enforce(tls, policy_); !status.ok()) {
+    return status;
+  }
   SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
   SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
   static constexpr std::array<unsigned char, 3> kHttp2 = {2, 'h', '2'};
@@ -269,6 +279,8 @@ Socket::Tls TlsClient::Start(int descriptor, const std::string& host) const {
     return nullptr;  // OpenSSL would check no name at all
   }
   if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(tls.get()), name.c_str()) != 1) {
+    SSL_set_hostflags(tls.get(),
+                      X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
     if (SSL_set1_host(tls.get(), name.c_str()) != 1) {
       return nullptr;
     }

@@ -22,6 +22,15 @@ struct FreeTlsContext {
 };
 using TlsContext = std::unique_ptr<SSL_CTX, FreeTlsContext>;
 
+// What a connection may negotiate, at either end.
+struct TlsPolicy {
+  TlsVersion version_min = TlsVersion::kTls12;
+  TlsVersion version_max = TlsVersion::kTls13;
+  // For TLS 1.2, by their names in RFC 5246 and its successors, separated by commas. Empty: those
+  // that HTTP/2 allows and nobody has broken. TLS 1.3 has no others.
+  std::string cipher_suites;
+};
+
 struct TlsServerSettings {
   // Paths of PEM files: the server's certificate with those that lead to its issuer, and its key.
   std::string cert_file;
@@ -32,11 +41,7 @@ struct TlsServerSettings {
   bool demands_client_cert = false;
   // Who signs the clients' certificates; empty: whom the system trusts.
   std::string client_ca_file;
-  TlsVersion version_min = TlsVersion::kTls12;
-  TlsVersion version_max = TlsVersion::kTls13;
-  // For TLS 1.2, by their names in RFC 5246 and its successors, separated by commas. Empty: those
-  // that HTTP/2 allows and nobody has broken. TLS 1.3 has no others.
-  std::string cipher_suites;
+  TlsPolicy policy;
 };
 
 // Thread-safe.
@@ -71,7 +76,8 @@ class TlsServer {
 class TlsClient {
  public:
   // InvalidArgument names the file that is wrong, and why. Null if TLS is not enabled.
-  static absl::StatusOr<std::shared_ptr<const TlsClient>> Load(const net::TlsFiles& files);
+  static absl::StatusOr<std::shared_ptr<const TlsClient>> Load(const net::TlsFiles& files,
+                                                               const TlsPolicy& policy = {});
 
   // The client's end of a new connection to `host`, whose certificate must name it; null if there is
   // no memory for it. Files that have changed are read first. If they are wrong, the last good ones
@@ -79,12 +85,14 @@ class TlsClient {
   Socket::Tls Start(int descriptor, const std::string& host) const;
 
  private:
-  explicit TlsClient(net::TlsFiles files) : files_(std::move(files)) {}
+  TlsClient(net::TlsFiles files, TlsPolicy policy)
+      : files_(std::move(files)), policy_(std::move(policy)) {}
   absl::StatusOr<TlsContext> Read() const;
   // With mutex_ held.
   absl::Status Renew() const;
 
   const net::TlsFiles files_;
+  const TlsPolicy policy_;
   mutable std::mutex mutex_;
   mutable TlsContext context_;  // guarded by mutex_, as all below
   mutable std::string stamp_;   // of the files that context_ has

@@ -161,6 +161,9 @@ absl::Status CheckEncryption(const Settings& settings) {
   if (settings.peer_auto_tls && !settings.peer_cert_file.empty()) {
     return Invalid("peer-auto-tls takes the place of peer-cert-file");
   }
+  if (!settings.peer_skip_client_san_verification && settings.peer_cert_file.empty()) {
+    return Invalid("peer-skip-client-san-verification: 'off' requires peer-cert-file");
+  }
   if (settings.tls_version_min > settings.tls_version_max) {
     return Invalid("tls-min-version is later than tls-max-version");
   }

@@ -66,7 +66,7 @@ struct Settings {
   bool repair = true;                // it makes itself anew when its files are damaged
   std::map<NodeId, Member> members;  // this node among them
 
-  // Client addresses of members of a running cluster, which this node asks to take it in. Such a
+  // Addresses of members of a running cluster, which this node asks to take it in. Such a
   // node has no node_id and no members of its own.
   std::vector<Address> join;
   // A domain whose SRV records name them instead, and the name server to ask ("IP:PORT"; empty: the
@@ -99,6 +99,7 @@ struct Settings {
   std::string peer_cert_file;
   std::string peer_key_file;
   std::string peer_trusted_ca_file;
+  bool peer_skip_client_san_verification = true;  // etcd's flag defaults to false
   rpc::TlsVersion tls_version_min = rpc::TlsVersion::kTls12;
   rpc::TlsVersion tls_version_max = rpc::TlsVersion::kTls13;
   std::string cipher_suites;

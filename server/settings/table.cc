@@ -73,11 +73,11 @@ std::vector<Setting> MakeSettings() {
                  "they have moved. Required without join.")
           .OnceMember(&LapseOfPeers),
 
-      DialedList("join", "Joining", &S::join,
-                 "Client address of a member of a running cluster, which is asked to take this "
-                 "node in; once for each member to ask. Takes the place of node-id and peer. Once "
-                 "the node has joined, its data-dir knows who it is, and these are only asked "
-                 "where members are that have moved.")
+      DialedList(
+          "join", "Joining", &S::join,
+          "Peer or client address of a member of the cluster to join; once for each member to try. "
+          "Use the peer address if clients and members have different CAs. Replaces node-id and "
+          "peer. After the node has joined, it only serves to find members that have moved.")
           .OnceMember(&LapseOfJoining),
       Number("bootstrap-expect", "Joining", "MACHINES", 1, raft::kMembersMax, &S::bootstrap_expect,
              "This node and others that are started with the same flags form a cluster of so many, "
@@ -89,9 +89,8 @@ std::vector<Setting> MakeSettings() {
                  "included. Goes with bootstrap-expect.")
           .OnceMember(&NeverLapses),
       Text("discovery-srv", "Joining", "DOMAIN", &net::CheckDomain, &S::discovery_srv,
-           "Takes the place of join: the members to ask are those that DNS names in the SRV "
-           "records _lockstep-client._tcp.DOMAIN. With bootstrap-expect it takes the place of "
-           "discover, with _lockstep-peer._tcp.DOMAIN.")
+           "Domain whose SRV records replace join: _lockstep-client._tcp.DOMAIN and, with peer "
+           "TLS, _lockstep-peer._tcp.DOMAIN. With bootstrap-expect, the latter replace discover.")
           .OnceMember(&NeverLapses),
       Text("dns-server", "Joining", "IP:PORT", &net::CheckDnsServer, &S::dns_server,
            "The name server to ask for discovery-srv, instead of the system's.")
@@ -146,10 +145,13 @@ std::vector<Setting> MakeSettings() {
           "peer-auto-tls", "Encryption", kOn, kOff, &S::peer_auto_tls,
           "With 'on' members speak TLS with certificates that they make for themselves, and do not "
           "check each other's. Set on all of them or on none."),
+      Either("peer-skip-client-san-verification", "Encryption", kOn, kOff,
+             &S::peer_skip_client_san_verification,
+             "With 'off' a peer must connect from an address in its certificate's subjectAltName."),
       OneOf("tls-min-version", "Encryption", "TLS1.2|TLS1.3", {"TLS1.2", "TLS1.3"},
-            &S::tls_version_min, "The oldest version of TLS that this node's ports speak."),
+            &S::tls_version_min, "Minimum TLS version of incoming and outgoing connections."),
       OneOf("tls-max-version", "Encryption", "TLS1.2|TLS1.3", {"TLS1.2", "TLS1.3"},
-            &S::tls_version_max, "The newest one."),
+            &S::tls_version_max, "Maximum TLS version of incoming and outgoing connections."),
       Text("cipher-suites", "Encryption", "NAME,...", &TakeAny, &S::cipher_suites,
            "Ciphers for TLS 1.2, by names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256. Without "
            "it: all that are secure."),
