@@ -148,29 +148,21 @@ absl::Status NoMember() { return Error(StatusCode::kNotFound, "member not found"
 constexpr char kOnePeerUrl[] = "a member has one peer URL here";
 absl::Status WrongUrls() { return Invalid("given member URLs are invalid"); }
 
-// HOST:PORT of a URL; nullopt if it is none. Members speak TLS or not as their cluster does, whatever the URL
-// says.
-std::optional<std::string> AddressIn(std::string_view url) {
-  for (const std::string_view scheme : {"http://", "https://"}) {
-    if (url.starts_with(scheme)) {
-      const absl::StatusOr<Address> address = ParseAddress(url.substr(scheme.size()));
-      return address.ok() ? std::optional(address->ToString()) : std::nullopt;
-    }
-  }
-  return std::nullopt;
-}
-
 // Addresses for a member that is not there yet (0) or that is to have no other from now on.
 absl::StatusOr<std::vector<std::string>> AddressesIn(const ServiceContext& node,
                                                      const Membership& members, NodeId of,
                                                      const RepeatedPtrField<std::string>& urls) {
   std::vector<std::string> addresses;
   for (const std::string& url : urls) {
-    std::optional<std::string> address = AddressIn(url);
-    if (!address || address->size() > raft::kAddressBytesMax) {
+    const absl::StatusOr<Url> parsed = ParseUrl(url);
+    if (!parsed.ok() || parsed->address.ToString().size() > raft::kAddressBytesMax) {
       return WrongUrls();
     }
-    addresses.push_back(*std::move(address));
+    // The scheme is not stored: all peers are dialed with TLS, or none.
+    if (parsed->is_encrypted && !node.settings->peers_use_tls()) {
+      return Invalid("an https peer URL requires peer TLS on all members");
+    }
+    addresses.push_back(parsed->address.ToString());
   }
   for (const auto& [id, member] : members.members) {
     const std::string taken = node.directory->PeerAddressOf(id);

@@ -44,6 +44,32 @@ std::vector<std::string> PartsOf(const std::string& list) {
   return parts;
 }
 
+// Whether the flag has a value other than its default.
+bool IsActive(const Values& values, std::string_view flag) {
+  const std::string value = values.Get(flag);
+  return !value.empty() && value != FindFlag(flag)->initial;
+}
+
+// A member dials its peers with the scheme on which it listens.
+absl::Status PlaintextPeer(std::string_view flag, const Url& url) {
+  return Wrong(flag, absl::StrCat(url.ToString(),
+                                  " would be dialed in plaintext, because --listen-peer-urls has "
+                                  "http: use one scheme for all peer URLs"));
+}
+
+// A configuration file replaces all flags and variables.
+absl::Status CheckNoSecurityLost(const Values& replaced, const Values& file) {
+  for (const Flag& flag : AllFlags()) {
+    if (flag.is_security() && IsActive(replaced, flag.name) &&
+        replaced.Get(flag.name) != file.Get(flag.name)) {
+      return Wrong(flag.name,
+                   "this flag or its variable would be ignored because of --config-file: move it "
+                   "into the file");
+    }
+  }
+  return absl::OkStatus();
+}
+
 // Makes settings of values, step by step. The first thing that is wrong ends it.
 class Translation {
  public:
@@ -65,7 +91,10 @@ class Translation {
       }
     }
     for (const Flag& flag : AllFlags()) {
-      settings_.etcd->flags.emplace_back(flag.name, values_.Get(flag.name));
+      const bool is_secret =
+          std::string_view(flag.name).ends_with("-password") && values_.IsGiven(flag.name);
+      settings_.etcd->flags.emplace_back(flag.name,
+                                         is_secret ? "(redacted)" : values_.Get(flag.name));
     }
     if (absl::Status status = Check(settings_); !status.ok()) {
       return status;
@@ -78,8 +107,7 @@ class Translation {
 
   absl::Status RefuseOthers() {
     for (const Flag& flag : AllFlags()) {
-      const std::string value = values_.Get(flag.name);
-      if (flag.use == Use::kRefused && !value.empty() && value != flag.initial) {
+      if (flag.use == Use::kRefused && IsActive(values_, flag.name)) {
         return Wrong(flag.name, absl::StrCat("this is not served; ", flag.help));
       }
     }
@@ -171,12 +199,12 @@ class Translation {
                                 raft::kAddressBytesMax, " are kept"));
     }
     if (!listen->front().is_encrypted) {
-      return IgnoreCertificate("cert-file", "listen-client-urls");
+      return TakePlaintext("", "listen-client-urls");
     }
     if (values_.Get("cert-file").empty()) {
       settings_.auto_tls = values_.IsOn("auto-tls");
       return settings_.auto_tls
-                 ? absl::OkStatus()
+                 ? RefuseClientAuth("", "--auto-tls verifies no certificates; set --cert-file")
                  : Wrong("cert-file", "is required where --listen-client-urls has https");
     }
     settings_.cert_file = values_.Get("cert-file");
@@ -186,12 +214,24 @@ class Translation {
     return absl::OkStatus();
   }
 
-  absl::Status IgnoreCertificate(const char* certificate, const char* urls) {
-    if (!values_.Get(certificate).empty()) {
-      etcd().notes.push_back(
-          absl::StrCat("--", certificate, " has no effect: --", urls, " has http, and not https"));
+  // For a port that cannot verify certificates. `prefix` is that of its flags.
+  absl::Status RefuseClientAuth(const std::string& prefix, const std::string& why) {
+    for (const std::string& flag : {prefix + "client-cert-auth", prefix + "trusted-ca-file"}) {
+      if (IsActive(values_, flag)) {
+        return Wrong(flag, absl::StrCat("cannot be enforced: ", why, ", or remove this setting"));
+      }
     }
     return absl::OkStatus();
+  }
+
+  absl::Status TakePlaintext(const std::string& prefix, const char* urls) {
+    for (const std::string& flag : {prefix + "cert-file", prefix + "auto-tls"}) {
+      if (IsActive(values_, flag)) {
+        etcd().notes.push_back(
+            absl::StrCat("--", flag, " has no effect: --", urls, " has http, and not https"));
+      }
+    }
+    return RefuseClientAuth(prefix, absl::StrCat("--", urls, " has http; use https"));
   }
 
   absl::Status TakePeers() {
@@ -209,12 +249,16 @@ class Translation {
     Listen(*listen, &settings_.listen_peer, &settings_.also_listen_peer);
     settings_.advertise_peer = advertised->front().address;
     if (!listen->front().is_encrypted) {
-      return IgnoreCertificate("peer-cert-file", "listen-peer-urls");
+      if (advertised->front().is_encrypted) {
+        return PlaintextPeer("initial-advertise-peer-urls", advertised->front());
+      }
+      return TakePlaintext("peer-", "listen-peer-urls");
     }
     settings_.peer_auto_tls =
         values_.Get("peer-cert-file").empty() && values_.IsOn("peer-auto-tls");
     if (settings_.peer_auto_tls) {
-      return absl::OkStatus();
+      return RefuseClientAuth("peer-",
+                              "--peer-auto-tls verifies no certificates; set --peer-cert-file");
     }
     for (const char* const flag : {"peer-cert-file", "peer-key-file", "peer-trusted-ca-file"}) {
       if (values_.Get(flag).empty()) {
@@ -224,6 +268,7 @@ class Translation {
     settings_.peer_cert_file = values_.Get("peer-cert-file");
     settings_.peer_key_file = values_.Get("peer-key-file");
     settings_.peer_trusted_ca_file = values_.Get("peer-trusted-ca-file");
+    settings_.peer_skip_client_san_verification = values_.IsOn("peer-skip-client-san-verification");
     return absl::OkStatus();
   }
 
@@ -253,6 +298,9 @@ class Translation {
       const absl::StatusOr<Url> url = ParseUrl(part.substr(equals + 1));
       if (!url.ok()) {
         return Wrong(kFlag, url.status());
+      }
+      if (url->is_encrypted && !settings_.peers_use_tls()) {
+        return PlaintextPeer(kFlag, *url);
       }
       const std::string name = part.substr(0, equals);
       // 'etcdctl member add' has no names for members that were added and have yet to be started.
@@ -436,9 +484,13 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     return status;
   }
   if (const std::string file = values->Get("config-file"); !file.empty()) {
+    const Values replaced = *values;
     values = ReadConfigFile(file);
     if (!values.ok()) {
       return values.status();
+    }
+    if (const absl::Status status = CheckNoSecurityLost(replaced, *values); !status.ok()) {
+      return status;
     }
     values->notes.push_back(
         absl::StrCat("the settings are those of ", file, ", and no flags or variables"));

@@ -1,6 +1,7 @@
 #include "server/etcd/program/flags.h"
 
 #include <algorithm>
+#include <array>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
@@ -32,7 +33,7 @@ std::vector<Flag> MakeFlags() {
       {"data-dir", "", Use::kServed, "Folder of its data. Without it: NAME.etcd."},
       {"config-file", "", Use::kServed,
        "YAML or JSON with these flags as keys. All other flags and all variables are then "
-       "ignored."},
+       "ignored; a security setting among them must agree with the file."},
 
       {"listen-client-urls", "http://localhost:2379", Use::kServed,
        "Where to listen for clients; several with commas between. Goes with "
@@ -86,8 +87,8 @@ std::vector<Flag> MakeFlags() {
       {"peer-key-file", "", Use::kServed, "Its key."},
       {"peer-trusted-ca-file", "", Use::kServed,
        "Who signs members' certificates. Required with https."},
-      {"peer-client-cert-auth", "false", Use::kNothing,
-       "members always show each other --peer-cert-file"},
+      {"peer-client-cert-auth", "false", Use::kServed,
+       "Require certificates from peers. Implied by --peer-trusted-ca-file."},
       {"tls-min-version", "TLS1.2", Use::kServed, "TLS1.2 or TLS1.3.", "tls-min-version"},
       {"tls-max-version", "", Use::kServed, "TLS1.2 or TLS1.3.", "tls-max-version"},
       {"cipher-suites", "", Use::kServed, "Ciphers for TLS 1.2, with commas between.",
@@ -107,8 +108,8 @@ std::vector<Flag> MakeFlags() {
       {"client-cert-allowed-hostname", "", Use::kRefused, "give clients a CA of their own"},
       {"peer-cert-allowed-cn", "", Use::kRefused, "give members a CA of their own"},
       {"peer-cert-allowed-hostname", "", Use::kRefused, "give members a CA of their own"},
-      {"peer-skip-client-san-verification", "false", Use::kNothing,
-       "a member that connects is known by who has signed its certificate"},
+      {"peer-skip-client-san-verification", "false", Use::kServed,
+       "Accept a peer from an address that is not in its certificate's subjectAltName."},
 
       {"heartbeat-interval", "100", Use::kServed, "In milliseconds.", "heartbeat-ms"},
       {"election-timeout", "1000", Use::kServed,
@@ -232,6 +233,8 @@ bool Flag::is_switch() const {
   return value == "true" || value == "false";
 }
 
+bool Flag::is_security() const { return use != Use::kNothing && SuggestsSecurity(name); }
+
 const std::vector<Flag>& AllFlags() {
   static const std::vector<Flag> flags = MakeFlags();
   return flags;
@@ -249,10 +252,13 @@ const Flag* FindFlag(std::string_view name) {
   return Find(name);
 }
 
-std::string VariableOf(std::string_view flag) {
-  std::string name = absl::StrCat("ETCD_", absl::AsciiStrToUpper(std::string(flag)));
-  std::replace(name.begin(), name.end(), '-', '_');
-  return name;
+bool SuggestsSecurity(std::string_view name) {
+  static constexpr std::array kWords = {"allowed", "auth",    "ca-file", "ca_file",  "cert",
+                                        "cipher",  "cors",    "crl",     "security", "ssl",
+                                        "tls",     "trusted", "verif",   "whitelist"};
+  const std::string lower = absl::AsciiStrToLower(std::string(name));
+  return std::any_of(kWords.begin(), kWords.end(),
+                     [&lower](const char* word) { return lower.find(word) != std::string::npos; });
 }
 
 std::string DescribeFlags() {
@@ -264,7 +270,7 @@ std::string DescribeFlags() {
       "one\n"
       "dash or two, and '=' or a blank before the value. Each is also a variable: ETCD_DATA_DIR "
       "for\n"
-      "--data-dir. A flag counts before its variable.\n";
+      "--data-dir. A flag counts before its variable; security settings must agree.\n";
   AppendFlags("Flags:", Use::kServed, &text);
   AppendFlags("Taken, with nothing to do, because:", Use::kNothing, &text);
   AppendFlags("Refused, unless they ask for what is so anyway; instead:", Use::kRefused, &text);

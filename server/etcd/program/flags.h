@@ -27,6 +27,9 @@ struct Flag {
   const char* setting = nullptr;
 
   bool is_switch() const;
+  // Whether it decides who may connect, or how securely. A value of such a flag is never dropped in
+  // favor of one from another source.
+  bool is_security() const;
 };
 
 // In the order of --help.
@@ -35,8 +38,8 @@ const std::vector<Flag>& AllFlags();
 // Also by the name that it had in an earlier release of etcd. Null: there is no such flag.
 const Flag* FindFlag(std::string_view name);
 
-// ETCD_DATA_DIR for data-dir.
-std::string VariableOf(std::string_view flag);
+// Whether the name of a flag or key, known or not, suggests a security setting. Ignores case.
+bool SuggestsSecurity(std::string_view name);
 
 // What `etcd --help` prints.
 std::string DescribeFlags();

@@ -33,6 +33,12 @@ absl::Status Values::Set(std::string_view name, const std::string& text) {
   return absl::OkStatus();
 }
 
+bool Values::Contradicts(std::string_view name, const std::string& text) const {
+  const Flag& flag = *FindFlag(name);
+  return flag.is_security() && IsGiven(flag.name) &&
+         (flag.is_switch() ? ParseSwitch(text) != IsOn(flag.name) : text != Get(flag.name));
+}
+
 bool Values::IsGiven(std::string_view flag) const { return given_.find(flag) != given_.end(); }
 
 std::string Values::Get(std::string_view name) const {
@@ -69,6 +75,12 @@ absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments) {
         return Invalid(absl::StrCat("--", name, ": the value is missing"));
       }
       value = arguments[i];
+      // With an unset shell variable, `--name $NAME --client-cert-auth` would lose the second flag.
+      if (const Flag* const next =
+              value.starts_with("--") ? FindFlag(value.substr(2, value.find('=') - 2)) : nullptr;
+          next != nullptr && next->is_security()) {
+        return Invalid(absl::StrCat("--", name, ": the value is missing before --", next->name));
+      }
     }
     if (const absl::Status status = values.Set(name, value); !status.ok()) {
       return Invalid(absl::StrCat("--", name, ": ", std::string(status.message())));
@@ -93,6 +105,8 @@ absl::Status AddVariables(const std::vector<std::string>& environment, Values* v
     if (known == nullptr || std::string_view(known->name) == "version" ||
         std::string_view(known->name) == "help") {
       values->notes.push_back(absl::StrCat("unrecognized environment variable ", name));
+    } else if (values->Contradicts(flag, variable.substr(equals + 1))) {
+      return Invalid(absl::StrCat(name, " contradicts --", known->name, ": remove one of them"));
     } else if (values->IsGiven(known->name)) {
       values->notes.push_back(absl::StrCat(name, " has no effect: --", known->name, " is given"));
     } else if (const absl::Status status = values->Set(flag, variable.substr(equals + 1));

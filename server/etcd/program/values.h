@@ -19,6 +19,10 @@ class Values {
   // InvalidArgument if there is no such flag, or if a switch is told something else than yes or no.
   absl::Status Set(std::string_view flag, const std::string& text);
 
+  // Whether `text` differs from the value that a security flag has been given.
+  // REQUIRES: there is such a flag.
+  bool Contradicts(std::string_view flag, const std::string& text) const;
+
   bool IsGiven(std::string_view flag) const;
   // What it was set to, else what holds without it; a switch is "true" or "false".
   // REQUIRES: there is such a flag.
