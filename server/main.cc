@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <google/protobuf/stubs/logging.h>
-#include <grpc/support/log.h>
 #include <pthread.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -58,7 +57,7 @@ struct Diverged {
 };
 using Ending = std::variant<Signal, DiskFailed, Expelled, Diverged>;
 
-// What the disk or gRPC may take on top of the shutdown's own time before the process ends anyway.
+// What the disk may take on top of the shutdown's own time before the process ends anyway.
 constexpr Duration kShutdownGrace = Seconds(5);
 
 // How long the end of the process waits for who reads its last lines.
@@ -85,7 +84,7 @@ struct Output {
 
 int Code(ExitCode code) { return static_cast<int>(code); }
 
-// The process is over, whatever its destructors would still do: gRPC's and our detached threads may
+// The process is over, whatever its destructors would still do: detached threads may
 // run. Nobody who does not read can keep it.
 [[noreturn]] void End(int code, Output* output) {
   output->Flush();
@@ -177,21 +176,6 @@ int FailToStart(const StartFailure& failure, NodeLog* log) {
   log->Write(LogLevel::kError, "start-failed",
              {Field("error", failure.text), Field("exit_code", Code(failure.code))});
   return Code(failure.code);
-}
-
-NodeLog* grpc_log = nullptr;
-
-// gRPC and protobuf would write to standard error themselves, in forms of their own, and wait for who
-// reads it. What protobuf has to say is what is wrong with requests: their clients are told.
-void SendGrpcsLogTo(NodeLog* log) {
-  google::protobuf::SetLogHandler(nullptr);
-  grpc_log = log;
-  gpr_set_log_function([](gpr_log_func_args* line) {
-    grpc_log->WriteLimited(
-        line->severity == GPR_LOG_SEVERITY_ERROR ? LogLevel::kWarning : LogLevel::kDebug,
-        absl::StrCat("grpc ", line->file, line->line), Seconds(10), "grpc",
-        {Field("text", line->message)});
-  });
 }
 
 void LogFlags(const StartedAsEtcd& etcd, NodeLog* log) {
@@ -346,10 +330,8 @@ int Main(const std::string& program, const std::vector<std::string>& arguments) 
                                   }
                                   return is_taken;
                                 });
-  SendGrpcsLogTo(log);
-  // gRPC's own resolver does not ask the system, and waits for a silent name server although
-  // /etc/hosts has the answer.
-  setenv("GRPC_DNS_RESOLVER", "native", /*overwrite=*/0);
+  // protobuf would block on standard error to report malformed requests, whose clients get an error.
+  google::protobuf::SetLogHandler(nullptr);
   auto* const endings = new Mailbox<Ending>();
   std::thread([=] { WaitForSignals(signals, endings, log, output); }).detach();
   int ended_by = 0;
