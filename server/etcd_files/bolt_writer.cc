@@ -42,6 +42,16 @@ absl::Status WriteAt(int file, std::string_view bytes, std::uint64_t at) {
 
 std::size_t Writer::Node::bytes() const { return kHeaderBytes + elements.size() + content.size(); }
 
+Writer::Child Writer::Node::TakeLastChild() {
+  const char* from = elements.data() + elements.size() - kElementBytes;
+  const std::uint64_t key_at = TakeNumber<4>(&from);
+  Child child{.key = content.substr(key_at, TakeNumber<4>(&from))};
+  child.page = TakeNumber<8>(&from);
+  elements.resize(elements.size() - kElementBytes);
+  content.resize(key_at);
+  return child;
+}
+
 absl::Status Writer::BeginBucket(std::string_view name) {
   CORE_ASSERT(name > bucket_);
   LOCKSTEP_RETURN_IF_ERROR(FinishBucket());
@@ -100,13 +110,19 @@ absl::Status Writer::MakeRoom(Tree* tree, std::size_t level, std::size_t bytes) 
     tree->emplace_back();
   }
   Node* const node = &(*tree)[level];
-  if (node->elements.empty() || node->bytes() + kElementBytes + bytes <= kPageBytes) {
+  // bbolt needs two children in a branch. A full one passes its last child on to the next page, which may get
+  // only one more.
+  const bool is_leaf = level == 0;
+  const std::size_t elements_min = is_leaf ? 1 : 3;
+  if (node->elements.size() < elements_min * kElementBytes ||
+      node->bytes() + kElementBytes + bytes <= kPageBytes) {
     return absl::OkStatus();
   }
-  const std::string first_key = node->first_key;
-  std::uint64_t page = 0;
-  LOCKSTEP_RETURN_IF_ERROR(WriteNode(node, level == 0, &page));
-  return AddToBranch(tree, level + 1, first_key, page);
+  const Child last = is_leaf ? Child() : node->TakeLastChild();
+  Child full{.key = node->first_key};
+  LOCKSTEP_RETURN_IF_ERROR(WriteNode(node, is_leaf, &full.page));
+  LOCKSTEP_RETURN_IF_ERROR(AddToBranch(tree, level + 1, full.key, full.page));
+  return is_leaf ? absl::OkStatus() : AddToBranch(tree, level, last.key, last.page);
 }
 
 absl::Status Writer::WriteNode(Node* node, bool is_leaf, std::uint64_t* page) {

@@ -34,6 +34,10 @@ class Writer {
   static constexpr std::size_t kPageBytes = 4096;
 
  private:
+  struct Child {
+    std::string key;
+    std::uint64_t page = 0;
+  };
   // A page of a tree that is being filled: its elements, and their keys and values one after the other.
   struct Node {
     std::string first_key;
@@ -41,6 +45,7 @@ class Writer {
     std::string content;
 
     std::size_t bytes() const;
+    Child TakeLastChild();  // of a branch
   };
   // The tree of one bucket, or of all buckets, from its leaf up.
   using Tree = std::vector<Node>;

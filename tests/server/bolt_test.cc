@@ -53,6 +53,74 @@ TEST(BoltTest, TreesOfAllSizes) {
   }
 }
 
+// Checks what bbolt relies on when it changes a tree. Readers notice none of it.
+class TreeCheck {
+ public:
+  explicit TreeCheck(const std::string& bytes) : bytes_(bytes), uses_(bytes.size() / kPage) {
+    Descend(At<8>(kHeaderBytes + 16), true);
+    for (std::size_t page = 3; page < uses_.size(); ++page) {
+      EXPECT_EQ(uses_[page], 1) << "page " << page << " is leaked or shared";
+    }
+  }
+
+ private:
+  struct Subtree {
+    std::string first_key;
+    int height = 0;
+  };
+
+  template <std::size_t kBytes>
+  std::uint64_t At(std::size_t offset) const {
+    const char* from = bytes_.data() + offset;
+    return storage::TakeNumber<kBytes>(&from);
+  }
+
+  Subtree Descend(std::uint64_t page, bool is_root) {
+    const PageHeader header = TakeHeader(bytes_.data() + page * kPage);
+    const bool is_branch = header.kind == kBranch;
+    EXPECT_GE(header.elements, is_branch ? 2 : is_root ? 0 : 1) << "page " << page;
+    for (std::uint64_t more = 0; more <= header.more_pages; ++more) {
+      ++uses_.at(page + more);
+    }
+    Subtree tree;
+    for (std::size_t i = 0; i < header.elements; ++i) {
+      const std::size_t element = page * kPage + kHeaderBytes + i * kElementBytes;
+      const std::size_t fields = element + (is_branch ? 0 : 4);
+      const std::size_t key_at = element + At<4>(fields);
+      const std::string key = bytes_.substr(key_at, At<4>(fields + 4));
+      if (i == 0) {
+        tree.first_key = key;
+      }
+      if (is_branch) {
+        const Subtree child = Descend(At<8>(element + 8), false);
+        EXPECT_EQ(child.first_key, key);
+        EXPECT_TRUE(i == 0 || tree.height == child.height + 1) << "leaves at different depths";
+        tree.height = child.height + 1;
+      } else if (At<4>(element) == 1) {
+        Descend(At<8>(key_at + key.size()), true);
+      }
+    }
+    return tree;
+  }
+
+  const std::string& bytes_;
+  std::vector<int> uses_;
+};
+
+TEST(BoltTest, TreesKeepTheInvariantsAtEverySize) {
+  // etcd's key size, then sizes of which a page holds 5, 3, 2, 1 and none.
+  for (const std::size_t key_bytes : {17, 700, 1300, 2000, 3000, 5000}) {
+    Buckets buckets = {{"key", {}}};
+    for (std::size_t count = 0; count <= (key_bytes == 17 ? 250U : 70U); ++count) {
+      const std::string bytes = BytesOf(buckets);
+      const TreeCheck check(bytes);
+      ASSERT_FALSE(HasFailure()) << count << " keys of " << key_bytes << " bytes";
+      ASSERT_TRUE(Read(bytes).value() == buckets) << count << " keys of " << key_bytes << " bytes";
+      buckets["key"][Number(count) + std::string(key_bytes - 8, 'k')] = std::string(3000, 'v');
+    }
+  }
+}
+
 TEST(BoltTest, ValuesGoOnOverPages) {
   Buckets buckets;
   std::uint64_t key = 0;
