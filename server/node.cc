@@ -24,7 +24,6 @@
 #include "server/etcd/api.h"
 #include "server/etcd/auto_compaction.h"
 #include "server/etcd/gateway.h"
-#include "server/etcd_files/restore.h"
 #include "server/health_pages.h"
 #include "server/http_server.h"
 #include "server/joining/folder.h"
@@ -32,7 +31,6 @@
 #include "server/joining/forming_service.h"
 #include "server/joining/join.h"
 #include "server/joining/member_file.h"
-#include "server/joining/recover.h"
 #include "server/joining/repair.h"
 #include "server/kv_service.h"
 #include "server/listener.h"
@@ -314,16 +312,6 @@ class Node::Impl {
     const Instant begin = Driver::Now();
     if (const std::string failure = MakeFolder(settings_.data_dir); !failure.empty()) {
       return DataFailure(absl::StrCat("data-dir: ", failure));
-    }
-    if (std::error_code error;
-        std::filesystem::exists(std::filesystem::path(settings_.data_dir) / kRecoveryName, error)) {
-      return DataFailure(
-          absl::StrCat(settings_.data_dir,
-                       ": 'lockstepctl recover' was cut off here: run it again, it will finish"));
-    }
-    if (IsRestoreCutOff(settings_.data_dir)) {
-      return DataFailure(absl::StrCat(
-          settings_.data_dir, ": 'lockstepctl snapshot restore' was cut off here: run it again"));
     }
     if (const std::optional<std::string> diverged = ReadDivergence(settings_.data_dir)) {
       return StartFailure{

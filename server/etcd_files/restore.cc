@@ -1,6 +1,10 @@
 #include "server/etcd_files/restore.h"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
 #include <map>
 #include <optional>
 #include <string_view>
@@ -18,8 +22,11 @@
 #include "net/proto/etcd/lease.pb.h"
 #include "server/etcd_files/bolt_reader.h"
 #include "server/etcd_files/records.h"
+#include "server/etcd_files/sha256.h"
 #include "server/joining/folder.h"
 #include "server/joining/join.h"
+#include "server/joining/member_directory.h"
+#include "server/joining/member_file.h"
 #include "server/joining/recover.h"
 #include "storage/database_file.h"
 #include "storage/node_store.h"
@@ -48,7 +55,8 @@ struct Survey {
   std::uint64_t index = 0;  // of the last entry that etcd had applied
   Revision revision = {1};
   Revision compacted;
-  bool is_swept = true;  // what is older than that is gone
+  bool is_swept = true;             // what is older than that is gone
+  bool has_large_revision = false;  // a row ID has a carry (core/kv/tables.h)
   std::map<std::uint64_t, Duration> leases;
   // Changes whose keys are still there and hang on a lease that is not.
   absl::flat_hash_set<std::uint64_t> without_lease;
@@ -86,17 +94,25 @@ class File {
     return survey;
   }
 
-  // Tells `visit` of each change, in their order.
+  // Tells `visit` of each change, in their order, with a `sub` whose row ID is free.
   template <class Visit>
   absl::Status WalkChanges(const Visit& visit) const {
     mvccpb::KeyValue key_value;
+    std::uint64_t last_row = 0;
     return reader_.Walk(etcd_files::kKeyBucket, [&](std::string_view key, std::string_view value) {
-      const std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(key);
+      std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(key);
       if (!id || !key_value.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
         return Damaged("a change cannot be read");
       }
       if (id->revision == 0 || id->revision > kv::kRevisionMax) {
         return Damaged(absl::StrCat("there cannot be a revision ", id->revision));
+      }
+      if (!key_value.key().empty()) {
+        id->sub = std::max<std::uint64_t>(id->sub, kv::FirstFreeId({id->revision}, last_row).sub);
+        if (id->sub > INT32_MAX || id->revision + (id->sub >> kv::kRowSubBits) > kv::kRevisionMax) {
+          return Damaged(absl::StrCat("revision ", id->revision, " has too many changes"));
+        }
+        last_row = kv::RowIdOf({{id->revision}, static_cast<std::uint32_t>(id->sub)});
       }
       return visit(*id, key_value);
     });
@@ -141,12 +157,7 @@ class File {
       if (key_value.key().empty()) {
         return absl::OkStatus();
       }
-      if (id.sub > kv::kRowSubMax) {
-        return absl::FailedPreconditionError(absl::StrCat(
-            name_, ": revision ", id.revision, " has more than ", kv::kRowSubMax + 1,
-            " changes, and can have no more here. Compact etcd's history beyond it, and take "
-            "another snapshot"));
-      }
+      survey->has_large_revision |= id.sub > kv::kRowSubMax;
       if (!id.is_delete && (key_value.mod_revision() != static_cast<std::int64_t>(id.revision) ||
                             key_value.create_revision() <= 0 || key_value.version() <= 0 ||
                             static_cast<std::uint64_t>(key_value.version()) > kVersionMax)) {
@@ -248,13 +259,10 @@ kv::HistoryRow HistoryOf(const Survey& survey, const kv::Summary& summary, bool 
   return {.compacted = survey.compacted, .sweep = survey.is_swept ? 0U : 1U};
 }
 
-absl::Status WriteState(const File& file, const Survey& survey, const kv::Summary& summary,
-                        const RestoreOptions& options, storage::StateStore* state) {
-  // As a cluster begins that was never changed. Its rules are the first that know all of these rows: members
-  // of any release that can restore a file agree on them, and a leader raises them.
-  raft::MembershipAt membership{{}, options.members};
-  membership.membership.rules = raft::kRulesWithHistory;
-  RowWriter rows(state, summary, std::move(membership));
+// Calls `visit` with each row of the restored state, in order.
+template <class Visit>
+absl::Status WalkRows(const File& file, const Survey& survey, const kv::Summary& summary,
+                      const RestoreOptions& options, const Visit& visit) {
   LOCKSTEP_RETURN_IF_ERROR(
       file.WalkChanges([&](const etcd_files::ChangeKey& id, const mvccpb::KeyValue& key_value) {
         if (key_value.key().empty()) {
@@ -271,16 +279,46 @@ absl::Status WriteState(const File& file, const Survey& survey, const kv::Summar
                            ? 0
                            : static_cast<std::uint64_t>(key_value.lease())};
         }
-        return rows.Add(row);
+        return visit(row);
       }));
-  LOCKSTEP_RETURN_IF_ERROR(rows.Add(HistoryOf(survey, summary, options.mark_compacted)));
+  LOCKSTEP_RETURN_IF_ERROR(visit(HistoryOf(survey, summary, options.mark_compacted)));
   Index number;
   for (const auto& [lease, time_to_live] : survey.leases) {
     number = number.Next();
-    LOCKSTEP_RETURN_IF_ERROR(rows.Add(kv::LeaseRow{
+    LOCKSTEP_RETURN_IF_ERROR(visit(kv::LeaseRow{
         .number = number, .lease = {lease}, .time_to_live = time_to_live, .renewed = {}}));
   }
-  return rows.Flush();
+  return absl::OkStatus();
+}
+
+// The new cluster's first membership. The origin is a hash of the state, not of the file: etcd's tools write
+// different bytes for each member.
+absl::StatusOr<raft::Membership> FirstMembership(const File& file, const Survey& survey,
+                                                 const kv::Summary& summary,
+                                                 const RestoreOptions& options) {
+  std::uint64_t digest = 0;
+  LOCKSTEP_RETURN_IF_ERROR(WalkRows(file, survey, summary, options, [&digest](const auto& row) {
+    digest += kv::DigestOf(row);
+    return absl::OkStatus();
+  }));
+  Sha256 hash;
+  for (const std::uint64_t number : {digest, summary.applied_index.value, summary.revision.value}) {
+    hash.Add(etcd_files::BigEndian(number));
+  }
+  for (const auto& [id, member] : options.members.members) {
+    hash.Add(etcd_files::BigEndian(id.value));
+  }
+  raft::Membership membership = options.members;
+  // Positive as a signed number.
+  membership.origin = {*etcd_files::ReadBigEndian(hash.Finish().substr(0, 8)) >> 1 | 1};
+  // The first cluster version that knows all of these rows. A leader raises it.
+  membership.rules =
+      survey.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory;
+  return membership;
+}
+
+absl::Status FolderError(const std::string& failure) {
+  return failure.empty() ? absl::OkStatus() : absl::InternalError(failure);
 }
 
 absl::Status WriteFiles(const File& file, const Survey& survey, const kv::Summary& summary,
@@ -289,7 +327,15 @@ absl::Status WriteFiles(const File& file, const Survey& survey, const kv::Summar
       storage::NodeStore store,
       storage::NodeStore::Open(folder.string(), "", options.identity,
                                {.incarnation = DrawIncarnation(), .membership = {}}));
-  LOCKSTEP_RETURN_IF_ERROR(WriteState(file, survey, summary, options, &store.state()));
+  LOCKSTEP_ASSIGN_OR_RETURN(const raft::Membership membership,
+                            FirstMembership(file, survey, summary, options));
+  RowWriter rows(&store.state(), summary, {{}, membership});
+  LOCKSTEP_RETURN_IF_ERROR(
+      WalkRows(file, survey, summary, options, [&rows](const auto& row) { return rows.Add(row); }));
+  LOCKSTEP_RETURN_IF_ERROR(rows.Flush());
+  LOCKSTEP_RETURN_IF_ERROR(store.state().EmptyWal());
+  const MemberFile members{options.identity.cluster, options.identity.node, membership};
+  LOCKSTEP_RETURN_IF_ERROR(FolderError(ReplaceFile(folder / kMemberFileName, ToText(members))));
   const raft::Write write{.id = {1},
                           .hard_state = raft::HardState{kFirstTerm, {}},
                           .reset_to = raft::LogPosition{summary.applied_index, kFirstTerm},
@@ -315,45 +361,79 @@ absl::StatusOr<Restored> Check(const fs::path& folder, const storage::Identity& 
                   .leases = machine->store().leases().size()};
 }
 
-absl::Status FolderError(const std::string& failure) {
-  return failure.empty() ? absl::OkStatus() : absl::InternalError(failure);
+// In the order in which they are put in place. With log.db the directory becomes a node's.
+std::vector<std::string> RestoredFileNames() {
+  return {absl::StrCat(kState, storage::kBlocksSuffix), kState,
+          absl::StrCat(kLog, storage::kEntriesSuffix), kMemberFileName, kLog};
 }
 
-bool Exists(const fs::path& path) {
-  std::error_code error;
-  return fs::exists(path, error);
-}
-
-void Empty(const fs::path& folder) {
-  std::error_code error;
-  for (const fs::directory_entry& entry : fs::directory_iterator(folder, error)) {
-    fs::remove_all(entry.path(), error);
+absl::Status InheritOwner(const fs::path& path, const RestoreOptions& options) {
+  const fs::path parent = path.has_parent_path() ? path.parent_path() : ".";
+  struct stat above = {};
+  if (!options.inherits_owner ||
+      (stat(parent.c_str(), &above) == 0 &&
+       (above.st_uid == geteuid() || lchown(path.c_str(), above.st_uid, above.st_gid) == 0))) {
+    return absl::OkStatus();
   }
+  const std::error_code error(errno, std::generic_category());
+  return FolderError(absl::StrCat(path.string(), ": cannot give it to the owner of ",
+                                  parent.string(), ": ", error.message(),
+                                  "; run the restore as that user"));
 }
 
-// Sees to it that nothing in the folder is a node's, but what a call has left that was cut off.
-absl::Status ClearFolder(const fs::path& folder) {
-  const bool was_cut_off = IsRestoreCutOff(folder);
-  for (const char* name : {kLog, kState, "members", "forming", kJoinRecordName, kRecoveryName}) {
-    if (Exists(folder / name) && !(was_cut_off && name == std::string_view(kState))) {
-      return absl::FailedPreconditionError(
-          absl::StrCat(folder.string(), ": has files of a node already, such as ", name));
+absl::Status MakeOwnedFolder(const fs::path& folder, const RestoreOptions& options) {
+  fs::path path;
+  for (const fs::path& name : folder) {
+    path /= name;
+    if (std::error_code error; !fs::is_directory(path, error)) {
+      LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(path)));
+      LOCKSTEP_RETURN_IF_ERROR(InheritOwner(path, options));
     }
   }
-  std::error_code error;
-  fs::remove(folder / kState, error);
-  for (const char* suffix : storage::kCompanionSuffixes) {
-    fs::remove(folder / absl::StrCat(kState, suffix), error);
+  return absl::OkStatus();
+}
+
+// Keeps kNewFolder itself, so that no node starts without the data. REQUIRES: IsRestoreCutOff(folder).
+absl::Status RemovePartialFiles(const fs::path& folder) {
+  std::vector<std::string> names = RestoredFileNames();
+  for (const char* suffix : storage::kSqliteSuffixes) {
+    names.push_back(absl::StrCat(kState, suffix));
+    names.push_back(absl::StrCat(kLog, suffix));
   }
-  fs::remove_all(folder / kNewFolder, error);
-  return error ? FolderError(absl::StrCat((folder / kNewFolder).string(), ": ", error.message()))
-               : absl::OkStatus();
+  for (const std::string& name : names) {
+    LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / name)));
+    LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / kNewFolder / name)));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckHasNoNode(const fs::path& folder) {
+  std::vector<const char*> names = {kLog, "forming", kJoinRecordName, kRecoveryName, kDivergedName};
+  if (!IsRestoreCutOff(folder)) {
+    names.insert(names.end(), {kState, kMemberFileName});
+  }
+  for (const char* name : names) {
+    if (MayExist(folder / name)) {
+      return absl::FailedPreconditionError(
+          absl::StrCat(folder.string(), ": has files of a node already, such as ", name,
+                       ": stop the node and move the directory away first"));
+    }
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
 
 bool IsRestoreCutOff(const fs::path& folder) {
-  return Exists(folder / kNewFolder) && !Exists(folder / kLog);
+  // A node that is repairing itself has no log.db either.
+  return MayExist(folder / kNewFolder) && !MayExist(folder / kLog) && !RecordDecides(folder);
+}
+
+absl::Status DiscardUnfinishedRestore(const fs::path& folder) {
+  if (IsRestoreCutOff(folder)) {
+    LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(folder));
+  }
+  return FolderError(RemoveAll(folder / kNewFolder));
 }
 
 absl::StatusOr<Restored> RestoreFromEtcd(const fs::path& path, const RestoreOptions& options) {
@@ -368,31 +448,31 @@ absl::StatusOr<Restored> RestoreFromEtcd(const fs::path& path, const RestoreOpti
   LOCKSTEP_ASSIGN_OR_RETURN(const kv::Summary summary, SummaryOf(survey, options));
 
   const fs::path& folder = options.data_dir;
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(folder)));
-  const FolderLock lock(folder);
-  if (!lock.held()) {
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
+  LOCKSTEP_RETURN_IF_ERROR(MakeOwnedFolder(folder, options));
+  std::optional<FolderLock> lock;
+  if (!options.caller_holds_lock && !lock.emplace(folder).held()) {
     return absl::UnavailableError(absl::StrCat(folder.string(), ": another process changes it"));
   }
-  LOCKSTEP_RETURN_IF_ERROR(ClearFolder(folder));
+  LOCKSTEP_RETURN_IF_ERROR(CheckHasNoNode(folder));
   const fs::path fresh = folder / kNewFolder;
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(fresh)));
+  LOCKSTEP_RETURN_IF_ERROR(MakeOwnedFolder(fresh, options));
+  LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(folder));
+  LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / kMemberLinkName)));
   const auto make = [&]() -> absl::StatusOr<Restored> {
     LOCKSTEP_RETURN_IF_ERROR(WriteFiles(file, survey, summary, options, fresh));
     return Check(fresh, options.identity, file);
   };
   absl::StatusOr<Restored> restored = make();
   if (!restored.ok()) {
-    // The folder itself stays, so that no node begins without the data.
-    Empty(fresh);
+    RemovePartialFiles(folder).IgnoreError();  // frees space; the first error is the one to report
     return restored;
   }
-  // With log.db the folder becomes a node's.
-  for (const std::string& name : {absl::StrCat(kState, storage::kBlocksSuffix), std::string(kState),
-                                  absl::StrCat(kLog, storage::kEntriesSuffix), std::string(kLog)}) {
+  for (const std::string& name : RestoredFileNames()) {
+    LOCKSTEP_RETURN_IF_ERROR(InheritOwner(fresh / name, options));
     LOCKSTEP_RETURN_IF_ERROR(FolderError(MoveFile(fresh / name, folder / name)));
   }
-  std::error_code error;
-  fs::remove_all(fresh, error);
+  LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(fresh)));
   return restored;
 }
 

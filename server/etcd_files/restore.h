@@ -4,8 +4,8 @@
 // Keys keep their revisions, versions and leases, and all history that the file has stays. Leases get
 // their whole time anew. A cluster of several members is restored on each of them, from equal files and with
 // equal options but for `identity.node`: all then begin with the same state, and elect a leader as if they
-// had been started together before. The file of a member that was stopped in the middle of its work is not
-// equal to the others': take a snapshot of one, and restore that everywhere.
+// had been started together before. The cluster's origin is a hash of that state, so members that were restored
+// from different data refuse each other.
 
 #ifndef LOCKSTEP_SERVER_ETCD_FILES_RESTORE_H_
 #define LOCKSTEP_SERVER_ETCD_FILES_RESTORE_H_
@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <filesystem>
 
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/raft/membership.h"
 #include "core/types.h"
@@ -35,6 +36,9 @@ struct RestoreOptions {
   // No older revision than the one that the cluster begins with can be read, or watched from: who watched
   // before is told. REQUIRED by `bump_revision`.
   bool mark_compacted = false;
+  // For root: what is created gets the owner and group of the directory that it is created in.
+  bool inherits_owner = false;
+  bool caller_holds_lock = false;  // the FolderLock of `data_dir`
 };
 
 struct Restored {
@@ -50,8 +54,8 @@ struct Restored {
 //   InvalidArgument     `options` contradict each other
 //   NotFound            there is no such file
 //   DataLoss            it is damaged or cut off: the text says where
-//   FailedPrecondition  it is no database of etcd's, holds what a node cannot (users, or more than 65,536
-//                       changes in one revision), or `data_dir` has files of a node
+//   FailedPrecondition  it is no database of etcd's, holds what a node cannot (users), or
+//                       `data_dir` has files of a node
 //   Unavailable         an etcd runs on the file, or another process changes `data_dir`
 //   and those of storage/sqlite.h
 absl::StatusOr<Restored> RestoreFromEtcd(const std::filesystem::path& file,
@@ -59,6 +63,9 @@ absl::StatusOr<Restored> RestoreFromEtcd(const std::filesystem::path& file,
 
 // Whether a call for this folder ended before its files were whole. No node may start there.
 bool IsRestoreCutOff(const std::filesystem::path& folder);
+
+// Removes what such a call has left. REQUIRES: the caller holds the FolderLock.
+absl::Status DiscardUnfinishedRestore(const std::filesystem::path& folder);
 
 }  // namespace lockstep::server
 

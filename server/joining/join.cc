@@ -30,7 +30,6 @@ namespace {
 
 constexpr char kFirstLine[] = "lockstep-join 1\n";
 constexpr char kFilesMade[] = "files made\n";
-constexpr char kEtcdFolder[] = "member";  // where etcd has its files
 
 StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
 
@@ -101,7 +100,8 @@ class Joiner {
         if (std::filesystem::exists(folder_ / name, error)) {
           return DataFailure(absl::StrCat(
               (folder_ / name).string(),
-              ": of a node that was not made by joining: start it with node-id and peer"));
+              ": of a node that was not made by joining: start it with node-id and peer. If it was "
+              "removed or has lost its data, empty the data directory and join again"));
         }
       }
       if (settings_.expects_data) {
@@ -109,14 +109,6 @@ class Joiner {
             absl::StrCat(folder_.string(),
                          ": empty, but initial-cluster-state says that this node has been "
                          "started before"));
-      }
-      if (settings_.etcd && std::filesystem::exists(folder_ / kEtcdFolder, error)) {
-        return DataFailure(absl::StrCat((folder_ / kEtcdFolder).string(),
-                                        ": data of etcd, which is left alone. Take a snapshot of "
-                                        "it, and make a new data-dir of "
-                                        "that with 'lockstepctl snapshot restore'. Once lockstepd "
-                                        "has run with it as that command "
-                                        "says, it goes on with these flags"));
       }
       if (settings_.forms()) {
         if (const std::string failure = BeginForming(folder_); !failure.empty()) {

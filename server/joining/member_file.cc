@@ -11,11 +11,16 @@
 #include "absl/strings/str_cat.h"
 #include "server/joining/folder.h"
 #include "server/joining/sealed_text.h"
+#include "server/read_file.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
 
 constexpr char kFirstLine[] = "lockstep-members 1\n";
+
+// Releases before 0.3 read this as a comment, and do not write it.
+constexpr char kReleaseLine[] = "# written by release 0.3 or later\n";
 
 // For people, who look into a folder to learn whose it is. The membership itself is the last line.
 std::string Comment(const raft::Membership& membership) {
@@ -46,7 +51,7 @@ std::optional<std::string> FromHex(std::string_view hex) {
 
 std::string ToText(const MemberFile& file) {
   return Seal(absl::StrCat(kFirstLine, "cluster ", file.cluster.value, "\nnode ", file.node.value,
-                           "\n", Comment(file.membership), "membership ",
+                           "\n", kReleaseLine, Comment(file.membership), "membership ",
                            absl::BytesToHexString(raft::EncodeMembership(file.membership)), "\n"));
 }
 
@@ -90,9 +95,33 @@ std::optional<MemberFile> ReadMemberFile(const std::filesystem::path& folder, No
   return parsed;
 }
 
+absl::StatusOr<bool> LastRanOlderRelease(const std::filesystem::path& folder) {
+  if (!MayExist(folder / kMemberFileName)) {
+    return false;
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile((folder / kMemberFileName).string()));
+  return ParseMemberFile(text).has_value() && text.find(kReleaseLine) == std::string::npos;
+}
+
+absl::Status CheckNotBesideData(const std::filesystem::path& folder) {
+  constexpr char kPackagedName[] = "node";
+  const std::filesystem::path own = (folder / "").lexically_normal().parent_path();
+  const std::filesystem::path other =
+      own.filename() == kPackagedName ? own.parent_path() : own / kPackagedName;
+  std::error_code error;
+  if (MayExist(own / "log.db") || MayExist(own / kMemberFileName) ||
+      !std::filesystem::exists(other / "log.db", error)) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(
+      absl::StrCat(folder.string(), ": holds no data, but ", other.empty() ? "." : other.string(),
+                   " does: give that as the data-dir, or move its files"));
+}
+
 absl::StatusOr<storage::Identity> IdentityOfFolder(const std::filesystem::path& folder,
                                                    const std::string& cluster_name, NodeId node) {
   constexpr char kDefaultClusterName[] = "lockstep";
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
   std::ifstream file(folder / kMemberFileName, std::ios::binary);
   const std::optional<MemberFile> known = ParseMemberFile(
       std::string(std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()));

@@ -13,6 +13,7 @@
 #include <string_view>
 #include <thread>
 
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/raft/membership.h"
 #include "core/types.h"
@@ -37,6 +38,13 @@ std::optional<MemberFile> ParseMemberFile(std::string_view text);
 
 // Nullopt if there is none, or none that can be read; the log says which if it is damaged.
 std::optional<MemberFile> ReadMemberFile(const std::filesystem::path& folder, NodeLog* log);
+
+// Whether a release before 0.3 was the last to run in `folder`. Every release rewrites the file when it starts.
+absl::StatusOr<bool> LastRanOlderRelease(const std::filesystem::path& folder);
+
+// The package's data directory is /var/lib/lockstep/node, and its parent is easily given instead. Fails if
+// `folder` has no node's files while the other one of such a pair has.
+absl::Status CheckNotBesideData(const std::filesystem::path& folder);
 
 // Whose files a folder holds: as the caller says, as far as he does (an empty name, number 0: he
 // does not), else as the file `members` says. FailedPrecondition if they contradict each other, or

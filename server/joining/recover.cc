@@ -17,6 +17,7 @@
 #include "absl/time/time.h"
 #include "server/joining/folder.h"
 #include "server/joining/join.h"
+#include "server/joining/member_directory.h"
 #include "server/joining/member_file.h"
 #include "server/joining/sealed_text.h"
 #include "server/settings/settings.h"
@@ -33,7 +34,8 @@ namespace fs = std::filesystem;
 constexpr char kNewFolder[] = "recovered.new";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};
 // Of the old cluster, and of no use to the new one.
-constexpr const char* kNotes[] = {kJoinRecordName, "members", "forming", kDivergedName};
+constexpr const char* kNotes[] = {kJoinRecordName, "members", "forming", kDivergedName,
+                                  kMemberLinkName};
 
 absl::Status FolderError(const std::string& failure) {
   return failure.empty() ? absl::OkStatus() : absl::FailedPreconditionError(failure);

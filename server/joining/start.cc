@@ -1,13 +1,24 @@
 #include "server/joining/start.h"
 
+#include <filesystem>
 #include <optional>
+#include <string>
+#include <system_error>
 #include <utility>
 
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "server/address.h"
+#include "server/etcd_files/restore.h"
+#include "server/joining/folder.h"
 #include "server/joining/form.h"
 #include "server/joining/join.h"
+#include "server/joining/member_directory.h"
 #include "server/joining/member_file.h"
+#include "server/joining/recover.h"
 #include "server/joining/repair.h"
-#include "server/joining/take_over.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -42,6 +53,64 @@ void LearnCluster(Settings* settings, NodeLog* log) {
   }
 }
 
+// A restored member may be started without --initial-* flags. Its peer address is then the one in the member
+// list, not their default.
+void LearnPeerAddress(Settings* settings, NodeLog* log) {
+  const Address unset{"localhost", 2380};
+  if (!settings->etcd || settings->advertise_peer != unset) {
+    return;
+  }
+  const std::optional<MemberFile> known = ReadMemberFile(settings->data_dir, log);
+  const raft::Member* const self = known ? known->membership.Find(known->node) : nullptr;
+  if (self == nullptr) {
+    return;
+  }
+  if (const absl::StatusOr<Address> listed = ParseAddress(self->peer_address); listed.ok()) {
+    settings->advertise_peer = *listed;
+    for (StartedAsEtcd::Peer& peer : settings->etcd->initial_cluster) {
+      if (peer.address == unset) {
+        peer.address = *listed;
+      }
+    }
+  }
+}
+
+// Before joining or bootstrapping can create an empty node beside the data that was meant.
+absl::Status PrepareDataDirectory(const Settings& settings, NodeLog* log) {
+  const std::filesystem::path folder = settings.data_dir;
+  if (std::error_code error; !std::filesystem::exists(folder / ".", error) && error) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("data-dir: ", settings.data_dir, ": ", error.message()));
+  }
+  if (MayExist(folder / kRecoveryName)) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(settings.data_dir,
+                     ": 'lockstepctl recover' was cut off here: run it again, it will finish"));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
+  LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(settings, log));
+  if (IsRestoreCutOff(folder)) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        settings.data_dir,
+        ": 'snapshot restore' was cut off here: run it again, or use an empty data-dir"));
+  }
+  return absl::OkStatus();
+}
+
+// Storage knows only the hashes of cluster names.
+StartFailure WithNameHint(StartFailure failure, const Settings& settings, NodeLog* log) {
+  if (failure.code != ExitCode::kDataFolder || settings.etcd) {
+    return failure;
+  }
+  const std::optional<MemberFile> known = ReadMemberFile(settings.data_dir, log);
+  if (known && known->cluster != settings.cluster_id()) {
+    absl::StrAppend(
+        &failure.text, "; cluster-name '", settings.cluster_name,
+        "' is wrong for this data: after a restore or recovery, set it to the new name");
+  }
+  return failure;
+}
+
 }  // namespace
 
 std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
@@ -50,18 +119,17 @@ std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
   if (settings->forms()) {
     SetAdvertised(NodeId(), settings, log);
   }
-  if (settings->etcd) {
-    if (std::optional<StartFailure> failure = TakeOverRestored(*settings, log)) {
-      return *failure;
-    }
+  if (const absl::Status prepared = PrepareDataDirectory(*settings, log); !prepared.ok()) {
+    return StartFailure{ExitCode::kDataFolder, std::string(prepared.message())};
   }
+  LearnPeerAddress(settings, log);
   LearnCluster(settings, log);
   for (int starts = 1;; ++starts) {
     if (settings->joins() || settings->forms() || settings->etcd ||
         RecordDecides(settings->data_dir)) {
       const auto joined = Join(*settings, log, give_up);
       if (const auto* failure = std::get_if<StartFailure>(&joined)) {
-        return *failure;
+        return WithNameHint(*failure, *settings, log);
       }
       if (std::holds_alternative<std::monostate>(joined)) {
         return std::monostate();
@@ -73,13 +141,18 @@ std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
       Become(std::get<NodeId>(joined), settings);
       log->SetNode(settings->node_id);
     }
+    if (settings->etcd) {
+      if (const absl::Status linked = LinkMemberDirectory(settings->data_dir); !linked.ok()) {
+        return StartFailure{ExitCode::kDataFolder, std::string(linked.message())};
+      }
+    }
     auto started = Node::Start(*settings, log, endings);
     const auto* failure = std::get_if<StartFailure>(&started);
     if (failure == nullptr) {
       return std::get<std::unique_ptr<Node>>(std::move(started));
     }
     if (!failure->damaged || !settings->repair || starts > kStartsMax) {
-      return *failure;
+      return WithNameHint(*failure, *settings, log);
     }
     if (std::optional<StartFailure> refused = BeginRepair(*settings, failure->text, log)) {
       return *refused;

@@ -1,21 +1,27 @@
-// A node that was started with etcd's flags takes over what `etcdutl snapshot restore` has made for it.
+// Imports the member/ directory that `etcdutl snapshot restore` has written. As in etcd, the members and the
+// cluster ID come from that directory, not from the --initial-* flags.
 
 #ifndef LOCKSTEP_SERVER_JOINING_TAKE_OVER_H_
 #define LOCKSTEP_SERVER_JOINING_TAKE_OVER_H_
 
-#include <optional>
-
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "server/etcd_files/restore.h"
 #include "server/log.h"
-#include "server/node.h"
 #include "server/settings/settings.h"
 
 namespace lockstep::server {
 
-// Makes the node's files of the database that lies in `settings.data_dir` as member/snap/db. Does nothing
-// where there is none, or files of a node already, or where etcd has run with it: what its members have in
-// their logs is in no such file. After a crash the next start goes on from there.
-// REQUIRES: settings.etcd is set, and Check(settings) is OK.
-std::optional<StartFailure> TakeOverRestored(const Settings& settings, NodeLog* log);
+// Relative to a data directory.
+inline constexpr char kEtcdMemberDirectory[] = "member";
+inline constexpr char kEtcdDatabasePath[] = "member/snap/db";
+
+// Changes nothing. Fails unless member/ is a complete restore: once etcd has run on it, its database may lack
+// writes that are only in the WAL. REQUIRES: settings.etcd is set.
+absl::StatusOr<RestoreOptions> PlanTakeOver(const Settings& settings);
+
+// Writes the node's files, and leaves member/ as it is. REQUIRES: the caller holds the FolderLock.
+absl::Status TakeOver(const RestoreOptions& plan, NodeLog* log);
 
 }  // namespace lockstep::server
 

@@ -13,6 +13,7 @@
 #include <string>
 
 #include "server/joining/folder.h"
+#include "server/joining/member_directory.h"
 #include "server/joining/member_file.h"
 #include "server/joining/repair.h"
 #include "server/joining/sealed_text.h"
@@ -219,13 +220,23 @@ TEST_F(JoinTest, AMemberWithOtherFlagsGoesOnWithThoseOfEtcd) {
   EXPECT_EQ(ReadJoinRecord(settings.data_dir).value().cluster, cluster);
 }
 
-TEST_F(JoinTest, DataOfEtcdIsLeftAlone) {
+// Release 0.2 ignores member/: it may have accepted writes after that was deleted.
+TEST_F(JoinTest, ARollbackVoidsTheLinkToTheMemberDirectory) {
   Settings settings = UnansweredSettings();
-  settings.join.clear();
   settings.etcd.emplace();
-  std::filesystem::create_directories(settings.data_dir + "/member/snap");
-  EXPECT_NE(FailureOf(settings).find("lockstepctl snapshot restore"), std::string::npos);
-  EXPECT_FALSE(std::filesystem::exists(settings.data_dir + "/join"));
+  const std::filesystem::path data = settings.data_dir;
+  ASSERT_EQ(MakeFolder(data), "");
+  ASSERT_TRUE(storage::NodeStore::Open(data, "", {{7}, {1}}).ok());
+  const std::string current = ToText(MemberFile{{7}, {1}, raft::MembershipOf({{1}})});
+  std::string older(Unseal(current).value());
+  older.erase(older.find('#'), older.find("# node") - older.find('#'));
+  for (const bool rolled_back : {true, false}) {
+    ASSERT_TRUE(LinkMemberDirectory(data).ok());
+    ASSERT_EQ(ReplaceFile(data / kMemberFileName, rolled_back ? Seal(older) : current), "");
+    ASSERT_EQ(RemoveAll(data / "member"), "");
+    ASSERT_TRUE(FollowMemberDirectory(settings, &log_).ok());
+    EXPECT_EQ(std::filesystem::exists(data / "log.db"), rolled_back);
+  }
 }
 
 TEST_F(JoinTest, ADamagedRecordIsMadeAnewFromWholeFiles) {

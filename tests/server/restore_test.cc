@@ -233,6 +233,19 @@ TEST_F(RestoreTest, RecordsWithoutAKeyOnlyTellTheRevision) {
   EXPECT_EQ(restored->keys, 1U);
 }
 
+TEST_F(RestoreTest, ALargeRevisionDoesNotCollideWithTheNext) {
+  const auto restored =
+      RestoreFromEtcd(Write({{"key",
+                              {{ToBytes({.revision = 2, .sub = 65536}), PutRecord("a", 2)},
+                               {ToBytes({.revision = 3}), PutRecord("b", 3)}}}}),
+                      options_);
+  ASSERT_TRUE(restored.ok()) << restored.status();
+  EXPECT_EQ(restored->revision, Revision{3});
+  EXPECT_EQ(restored->keys, 2U);
+  EXPECT_EQ(Restored(options_.data_dir).membership.membership.rules,
+            raft::kRulesWithLargeRevisions);
+}
+
 TEST_F(RestoreTest, AKeyWhoseLeaseIsGoneStays) {
   const auto restored = RestoreFromEtcd(
       Write({{"key",
@@ -259,8 +272,9 @@ TEST_F(RestoreTest, WhatCannotBeTakenIsRefused) {
            !fs::exists(options_.data_dir);
   };
   EXPECT_TRUE(is_refused({{"auth", {{"authEnabled", "\x01"}}}}, "users must log in"));
-  EXPECT_TRUE(is_refused({{"key", {{ToBytes({.revision = 2, .sub = 65536}), PutRecord("a", 2)}}}},
-                         "more than 65536 changes"));
+  EXPECT_TRUE(is_refused(
+      {{"key", {{ToBytes({.revision = 2, .sub = std::uint64_t{1} << 32}), PutRecord("a", 2)}}}},
+      "too many changes"));
   EXPECT_TRUE(is_refused({{"key", {{"x", PutRecord("a", 2)}}}}, "cannot be read"));
   EXPECT_TRUE(is_refused({{"key", {{change, "\xff"}}}}, "cannot be read"));
   EXPECT_TRUE(is_refused({{"key", {{change, PutRecord("a", 3)}}}}, "contradicts itself"));
