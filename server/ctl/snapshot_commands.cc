@@ -3,9 +3,9 @@
 #include <fcntl.h>
 #include <grpcpp/channel.h>
 #include <grpcpp/client_context.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-#include <array>
 #include <cerrno>
 #include <chrono>
 #include <cstdint>
@@ -23,6 +23,7 @@
 #include "server/ctl/etcd_client.h"
 #include "server/ctl/output.h"
 #include "server/etcd_files/bolt_reader.h"
+#include "server/etcd_files/crc32c.h"
 #include "server/etcd_files/records.h"
 #include "server/joining/folder.h"
 #include "server/text.h"
@@ -64,6 +65,8 @@ class PartFile {
   PartFile& operator=(const PartFile&) = delete;
 
   const fs::path& part() const { return part_; }
+  // Whether it was renamed. If Keep() has failed, that may not be durable.
+  bool is_kept() const { return is_kept_; }
   absl::Status status() const { return error_ == 0 ? absl::OkStatus() : Failure(error_); }
 
   absl::Status Write(std::string_view bytes) {
@@ -87,8 +90,8 @@ class PartFile {
       return Failure(errno);
     }
     const std::string failure = MoveFile(part_, path_);
-    is_kept_ = failure.empty();
-    return is_kept_ ? absl::OkStatus() : absl::InternalError(failure);
+    is_kept_ = failure.empty() || !MayExist(part_);
+    return failure.empty() ? absl::OkStatus() : absl::InternalError(failure);
   }
 
  private:
@@ -126,7 +129,29 @@ absl::Status Receive(EtcdClient* client, const EtcdClient::Member& member, PartF
                                     status.error_message());
 }
 
-absl::Status Save(const SnapshotSave& save, const EtcdClientOptions& cluster) {
+// The first endpoint that serves a linearizable read: it has applied every write that was acknowledged before.
+absl::StatusOr<std::string> FindUpToDate(const EtcdClientOptions& cluster, Duration within) {
+  pb::RangeRequest read;
+  read.set_key("a");
+  read.set_count_only(true);
+  std::string reasons;
+  for (const std::string& endpoint : cluster.endpoints) {
+    EtcdClientOptions one = cluster;
+    one.endpoints = {endpoint};
+    one.timeout = within / static_cast<std::int64_t>(cluster.endpoints.size());
+    const net::Outcome<pb::RangeResponse> outcome = EtcdClient(one).Range(read);
+    if (outcome.done()) {
+      return endpoint;
+    }
+    absl::StrAppend(
+        &reasons, "; ",
+        outcome.not_done() != nullptr ? outcome.not_done()->reason : outcome.unknown()->reason);
+  }
+  return absl::UnavailableError(
+      absl::StrCat("no quorum confirmed that an endpoint is up to date", reasons));
+}
+
+absl::Status Save(const EtcdClientOptions& cluster, PartFile* file) {
   EtcdClient client(cluster);
   const auto deadline =
       std::chrono::steady_clock::now() + std::chrono::nanoseconds(cluster.timeout.ns);
@@ -137,44 +162,15 @@ absl::Status Save(const SnapshotSave& save, const EtcdClientOptions& cluster) {
   if (!member) {
     return absl::UnavailableError("no endpoint was reached in time (--timeout)");
   }
-  PartFile file(save.file);
-  LOCKSTEP_RETURN_IF_ERROR(file.status());
-  if (const absl::Status received = Receive(&client, *member, &file); !received.ok()) {
+  if (const absl::Status received = Receive(&client, *member, file); !received.ok()) {
     return {received.code(), absl::StrCat(member->address, ": ", std::string(received.message()))};
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(file.part().string()));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(file->part().string()));
   LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
-  return file.Keep();
+  return file->Keep();
 }
 
 // ---- status
-
-// CRC-32C. Of all that a file holds, `etcdutl snapshot status` tells the same.
-class Crc {
- public:
-  void Add(std::string_view bytes) {
-    for (const char byte : bytes) {
-      state_ = kTable[(state_ ^ static_cast<unsigned char>(byte)) & 0xff] ^ state_ >> 8;
-    }
-  }
-  std::uint32_t value() const { return ~state_; }
-
- private:
-  static constexpr std::array<std::uint32_t, 256> kTable = [] {
-    constexpr std::uint32_t kPolynomial = 0x82f63b78;  // its bits reversed
-    std::array<std::uint32_t, 256> table{};
-    for (std::uint32_t byte = 0; byte < table.size(); ++byte) {
-      std::uint32_t crc = byte;
-      for (int bit = 0; bit < 8; ++bit) {
-        crc = crc >> 1 ^ ((crc & 1) != 0 ? kPolynomial : 0);
-      }
-      table[byte] = crc;
-    }
-    return table;
-  }();
-
-  std::uint32_t state_ = ~std::uint32_t{0};
-};
 
 struct FileStatus {
   std::uint32_t hash = 0;
@@ -190,7 +186,7 @@ absl::StatusOr<FileStatus> Look(const fs::path& path) {
     LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
   }
   FileStatus status{.bytes = reader.bytes()};
-  Crc crc;
+  Crc32c crc;
   LOCKSTEP_RETURN_IF_ERROR(
       reader.WalkAll([&](std::string_view bucket, std::string_view key, std::string_view value) {
         if (key.empty()) {
@@ -229,12 +225,33 @@ Printed Print(const FileStatus& status, bool json) {
 
 struct Runner {
   Printed operator()(const SnapshotSave& save) const {
-    if (const absl::Status saved = Save(save, cluster); !saved.ok()) {
-      return NotDone(saved, json);
+    const Duration search = save.require_quorum ? cluster.timeout : cluster.timeout / 2;
+    const absl::StatusOr<std::string> up_to_date = FindUpToDate(cluster, search);
+    EtcdClientOptions source = cluster;
+    if (up_to_date.ok()) {
+      source.endpoints = {*up_to_date};
+    } else if (save.require_quorum) {
+      return NotDone(up_to_date.status(), json);
+    } else {
+      source.timeout = cluster.timeout - search;
+    }
+    PartFile file(save.file);
+    if (!file.status().ok()) {
+      return NotDone(file.status(), json);
+    }
+    if (const absl::Status saved = Save(source, &file); !saved.ok()) {
+      return file.is_kept() ? ctl::Print(net::Unknown{.reason = std::string(saved.message())}, json)
+                            : NotDone(saved, json);
     }
     Printed printed;
+    if (!up_to_date.ok()) {
+      printed.err =
+          absl::StrCat("lockstepctl: warning: the snapshot may lack acknowledged writes: ",
+                       std::string(up_to_date.status().message()), "\n");
+    }
     printed.out =
-        json ? "{\"ok\":true}\n" : absl::StrCat("Snapshot saved at ", save.file.string(), "\n");
+        json ? absl::StrCat("{\"ok\":true", up_to_date.ok() ? "" : ",\"may_be_stale\":true", "}\n")
+             : absl::StrCat("Snapshot saved at ", save.file.string(), "\n");
     return printed;
   }
 
@@ -244,7 +261,10 @@ struct Runner {
   }
 
   Printed operator()(const SnapshotRestore& restore) const {
-    const absl::StatusOr<Restored> restored = RestoreFromEtcd(restore.file, restore.options);
+    umask(umask(0) | 0007);  // as lockstepd does
+    RestoreOptions options = restore.options;
+    options.inherits_owner = geteuid() == 0;
+    const absl::StatusOr<Restored> restored = RestoreFromEtcd(restore.file, options);
     if (!restored.ok()) {
       return NotDone(restored.status(), json);
     }

@@ -15,9 +15,11 @@ namespace lockstep::server::ctl {
 struct EtcdClientOptions;
 struct Printed;
 
-// From the first endpoint that is reached: Lockstep's or etcd's.
+// From the first endpoint, Lockstep's or etcd's, that a quorum confirms to be up to date. If there is none, from
+// the first that is reached, with a warning.
 struct SnapshotSave {
   std::filesystem::path file;
+  bool require_quorum = false;  // fail instead
 };
 // Offline, as the next one.
 struct SnapshotStatus {

@@ -59,6 +59,7 @@ absl::StatusOr<Command> MakeRestore(const RestoreArguments& a) {
   if (settings.members.count(settings.node_id) == 0) {
     return Invalid("snapshot restore: --peer must be given for each member, this node included");
   }
+  absl::StrAppend(&restore.start_flags, " --initial-cluster-state existing");
   restore.options = {.data_dir = a.data_dir,
                      .identity = {settings.cluster_id(), settings.node_id},
                      .members = settings.beginning(),
@@ -114,13 +115,28 @@ void AddRestore(CLI::App& snapshot, Subcommands* all) {
   all->push_back({restore, [a] { return MakeRestore(*a); }});
 }
 
-template <class Kind>
-void AddWithFile(CLI::App& snapshot, const char* name, const char* help, const char* file_help,
-                 Subcommands* all) {
+void AddSave(CLI::App& snapshot, Subcommands* all) {
   const auto file = std::make_shared<std::string>();
-  CLI::App* const sub = snapshot.add_subcommand(name, help);
-  sub->add_option("FILE", *file, file_help)->required();
-  all->push_back({sub, [file] { return SnapshotCommand{Kind{*file}}; }});
+  const auto require_quorum = std::make_shared<bool>(false);
+  CLI::App* const save =
+      snapshot.add_subcommand("save",
+                              "Save the data of a Lockstep or etcd cluster. --timeout limits the "
+                              "search for an up-to-date member, not the transfer.");
+  save->add_option("FILE", *file, "Output path; replaced once the snapshot is complete.")
+      ->required();
+  save->add_flag("--require-quorum", *require_quorum,
+                 "Fail, instead of warning, if no quorum confirms that the data is up to date.");
+  all->push_back({save, [file, require_quorum] {
+                    return SnapshotCommand{SnapshotSave{*file, *require_quorum}};
+                  }});
+}
+
+void AddSnapshotStatus(CLI::App& snapshot, Subcommands* all) {
+  const auto file = std::make_shared<std::string>();
+  CLI::App* const status =
+      snapshot.add_subcommand("status", "Check a snapshot, and show what is in it.");
+  status->add_option("FILE", *file, "The snapshot.")->required();
+  all->push_back({status, [file] { return SnapshotCommand{SnapshotStatus{*file}}; }});
 }
 
 }  // namespace
@@ -128,12 +144,8 @@ void AddWithFile(CLI::App& snapshot, const char* name, const char* help, const c
 void AddSnapshotSubcommands(CLI::App& app, Subcommands* all) {
   CLI::App* const snapshot = app.add_subcommand(
       "snapshot", "Save all data to a file, in etcd's format, and make clusters from such files.");
-  AddWithFile<SnapshotSave>(*snapshot, "save",
-                            "Save what an endpoint holds: Lockstep's or etcd's. --timeout is for "
-                            "reaching it.",
-                            "Where to; it is replaced once the new one is whole.", all);
-  AddWithFile<SnapshotStatus>(*snapshot, "status", "Check a snapshot, and show what is in it.",
-                              "The snapshot.", all);
+  AddSave(*snapshot, all);
+  AddSnapshotStatus(*snapshot, all);
   AddRestore(*snapshot, all);
   all->push_back({snapshot, [] {
                     return Invalid(
