@@ -47,9 +47,7 @@ void KeepFreedMemory() {
 
 unsigned ProcessorCount() { return std::max(1U, std::thread::hardware_concurrency()); }
 
-}  // namespace
-
-int main(int argc, char** argv) {
+int Main(int argc, char** argv) {
   lockstep::storage::TakeStandardDescriptors();
   google::protobuf::SetLogHandler(nullptr);  // damaged messages are part of the simulation
   CLI::App app(
@@ -271,4 +269,15 @@ int main(int argc, char** argv) {
     }
   }
   return lockstep::sim::CheckFiles(check_files, model, std::cout, std::cerr);
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+  const int code = Main(argc, argv);
+  if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0 && std::cout) {
+    return code;
+  }
+  std::cerr << "lockstep-sim: cannot write to standard output\n";
+  return code == kExitClean ? kExitUsage : code;
 }

@@ -21,7 +21,7 @@ void WriteFile(const std::string& path, const Writer& write) {
   const std::string next = path + ".next";
   std::FILE* const file = std::fopen(next.c_str(), "w");
   Expect(file != nullptr && write(file) == 1, path.c_str());
-  std::fclose(file);
+  Expect(std::fclose(file) == 0, path.c_str());
   Expect(std::rename(next.c_str(), path.c_str()) == 0, path.c_str());
 }
 

@@ -109,6 +109,12 @@ File Open(const std::string& path, const char* mode) {
   return file;
 }
 
+// False if any write to it has failed.
+bool Close(File file) {
+  const bool good = std::ferror(file.get()) == 0;
+  return std::fclose(file.release()) == 0 && good;
+}
+
 }  // namespace
 
 std::string NameOf(const HuntFailure& failure, const HuntOptions& options) {
@@ -248,15 +254,20 @@ void WriteArtifacts(const Finding& finding, const HuntOptions& options,
   // Two runs would be told one after the other.
   const RunFunction run = options.double_check ? RunFunction(RunPlan) : options.run;
   WorkerPool pool(1, options.seed_time_max, [&](std::string_view) {
-    const File output = Open(finding.folder + "/output.txt", "a");
-    const File page = Open(finding.folder + "/story.html", "w");
+    File output = Open(finding.folder + "/output.txt", "a");
+    File page = Open(finding.folder + "/story.html", "w");
     (void)RunGuarded(run, finding.shrunk ? finding.shrunk->plan : plan,
                      {.trace = output.get(), .page = page.get()});
-    return std::string();
+    return std::string(Close(std::move(output)) && Close(std::move(page)) ? "" : "cannot write");
   });
   pool.Order(0, "");
   while (pool.Busy()) {
-    (void)pool.Wait(Seconds(1));  // a run that crashes has told what came before
+    // A run that crashes has told what came before.
+    for (const WorkerPool::Outcome& outcome : pool.Wait(Seconds(1))) {
+      if (!outcome.answer.empty()) {
+        throw std::runtime_error(outcome.answer + " the trace to " + finding.folder);
+      }
+    }
   }
 }
 
@@ -264,7 +275,9 @@ void ReplaceFile(const std::string& path, const std::string& text) {
   const std::string draft = path + ".new";
   {
     std::ofstream file(draft, std::ios::binary);
-    if (!(file << text) || !file.flush()) {
+    file << text;
+    file.close();
+    if (!file) {
       throw std::runtime_error("cannot write " + draft);
     }
   }

@@ -41,7 +41,9 @@ int ShrinkAndTell(const ShrinkCommand& command, const std::string& program) {
   const std::string text = DescribeShrunkPlan(*result, origin);
   if (command.out_file.has_value()) {
     std::ofstream file(*command.out_file, std::ios::binary);
-    if (!(file << text) || !file.flush()) {
+    file << text;
+    file.close();
+    if (!file) {
       std::fprintf(stderr, "lockstep-sim: cannot write %s\n", command.out_file->c_str());
       return kExitUsage;
     }
