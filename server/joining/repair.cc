@@ -4,7 +4,6 @@
 #include <chrono>
 #include <cstdint>
 #include <filesystem>
-#include <fstream>
 #include <iterator>
 #include <system_error>
 
@@ -18,6 +17,7 @@
 #include "server/joining/folder.h"
 #include "server/joining/join.h"
 #include "server/joining/member_file.h"
+#include "server/read_file.h"
 #include "storage/node_store.h"
 
 namespace lockstep::server {
@@ -50,9 +50,7 @@ bool HasOthers(const Settings& settings, const std::optional<MemberFile>& known)
 // What is wrong with the files, by all that a start looks at.
 absl::Status ReadAgain(const Settings& settings) {
   // Where there is a state.db, opening makes nothing, whatever else is missing.
-  std::error_code error;
-  const bool has_state =
-      std::filesystem::exists(std::filesystem::path(settings.data_dir) / "state.db", error);
+  const bool has_state = MayExist(std::filesystem::path(settings.data_dir) / "state.db");
   absl::StatusOr<storage::NodeStore> store =
       storage::NodeStore::Open(settings.data_dir, "", {settings.cluster_id(), settings.node_id}, {},
                                has_state ? storage::Expect::kFilesOrNone : storage::Expect::kFiles,
@@ -133,12 +131,12 @@ std::string MarkDiverged(const std::string& data_dir, const std::string& why) {
 }
 
 std::optional<std::string> ReadDivergence(const std::string& data_dir) {
-  std::ifstream file(std::filesystem::path(data_dir) / kDivergedName, std::ios::binary);
-  if (!file) {
+  const std::filesystem::path path = std::filesystem::path(data_dir) / kDivergedName;
+  if (std::error_code error; !std::filesystem::exists(path, error)) {
     return std::nullopt;
   }
-  return OneLine(
-      std::string((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>()));
+  // The file counts even if the reason in it cannot be read.
+  return OneLine(ReadFile(path.string()).value_or("diverged from the other members"));
 }
 
 }  // namespace lockstep::server
