@@ -56,6 +56,31 @@ bool MayStartAnew(const Targets& targets, NodeId id) {
 
 std::int64_t DrawRead(Random& random, const Settings&) { return random.Between(1, 50); }
 
+// `node` crashes, and the sector in which its `amount`-th most recent write ended is corrupted.
+template <Corruption how>
+FaultRow CorruptionRow(FaultKind kind, const char* name) {
+  return {.kind = kind,
+          .name = name,
+          .node = true,
+          .lasts = true,
+          .amount = "write",
+          .amount_min = 1,
+          .amount_max = Disk::kRecentWrites,
+          .harms_node = true,
+          .damages_files = true,
+          .draw_amount =
+              [](Random& random, const Settings&) {
+                return random.Between(1, Pick(random, {1, 4, 16, Disk::kRecentWrites}));
+              },
+          .begin =
+              [](Strike& strike) {
+                if (strike.node().running()) {
+                  strike.Crash();
+                  strike.node().disk().CorruptRecentWrite(strike.Count(), how);
+                }
+              }};
+}
+
 }  // namespace
 
 std::vector<FaultRow> DiskFaults() {
@@ -120,6 +145,22 @@ std::vector<FaultRow> DiskFaults() {
        .begin =
            [](Strike& strike) {
              Arm(strike, {.kinds = {OperationKind::kSync}, .nth = strike.Count()});
+           }},
+      // The `amount`-th write or sync from now reports, once, that the unsynced data of its file is lost.
+      {.kind = FaultKind::kWriteBackError,
+       .name = "write-back-error",
+       .node = true,
+       .lasts = true,
+       .amount = "operation",
+       .amount_min = 1,
+       .amount_max = kMany,
+       .harms_node = true,
+       .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 50); },
+       .begin =
+           [](Strike& strike) {
+             Arm(strike, {.kinds = {OperationKind::kWrite, OperationKind::kSync},
+                          .nth = strike.Count(),
+                          .evicts = true});
            }},
       // There is no room while it lasts.
       {.kind = FaultKind::kDiskFull,
@@ -210,6 +251,9 @@ std::vector<FaultRow> DiskFaults() {
                strike.at.probes.Count(Probe::kBitRotted);
              }
            }},
+      CorruptionRow<Corruption::kGarbage>(FaultKind::kGarbageSector, "garbage-sector"),
+      CorruptionRow<Corruption::kZeros>(FaultKind::kZeroedSector, "zeroed-sector"),
+      CorruptionRow<Corruption::kTruncation>(FaultKind::kTruncatedFile, "truncated-file"),
       // Syncs are reported and not done while it lasts (docs/fault-model.md).
       {.kind = FaultKind::kLyingDisk,
        .name = "lying-disk",

@@ -65,6 +65,10 @@ enum class FaultKind : std::uint8_t {
   kRecover,
   kNarrowLink,
   kTriedAlone,
+  kWriteBackError,
+  kGarbageSector,
+  kZeroedSector,
+  kTruncatedFile,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

@@ -91,6 +91,7 @@ struct Settings {
   std::int64_t disk_stall_us = 0;
   std::int64_t disk_stall_timeout_us = 5'000'000;  // after which a leader gives up
   std::int64_t page_bytes = 4096;                  // of both databases: 512, 1024, 2048 or 4096
+  std::int64_t sector_bytes = 512;                 // torn or corrupted as a unit: 512 or 4096
   std::int64_t disk_reserve_bytes = 16 << 20;      // with less room no data is added
   std::int64_t repair = 0;  // 0 or 1: in the place of a node whose files are damaged or gone joins
                             // the next of the spares, as a node that repairs itself does

@@ -55,6 +55,9 @@ Fault Sensible(const FaultRow& row, SimTime at) {
     fault.amount = 3 * 8 * 4096 + 1;  // of what the fourth page is
   } else if (row.kind == FaultKind::kReadRot) {
     fault.amount = 2;  // many a later read is done again
+  } else if (row.kind == FaultKind::kWriteBackError ||
+             (row.amount != nullptr && std::string(row.amount) == "write")) {
+    fault.amount = 1;
   } else if (row.kind == FaultKind::kDiskError) {
     fault.amount = 4;  // a write: syncs have a mark of their own
   }
@@ -90,6 +93,10 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kDiskStall, Probe::kDiskStalled},
       {FaultKind::kDiskShort, Probe::kNodeShortOfSpace},
       {FaultKind::kBitRot, Probe::kBitRotted},
+      {FaultKind::kWriteBackError, Probe::kNodeStoppedByIoError},
+      {FaultKind::kGarbageSector, Probe::kNodeStoppedByDamage},
+      {FaultKind::kZeroedSector, Probe::kNodeStoppedByDamage},
+      {FaultKind::kTruncatedFile, Probe::kNodeStoppedByDamage},
       {FaultKind::kWipe, Probe::kNodeGivenUp},
       {FaultKind::kStartAnew, Probe::kNodeExpelled},
       {FaultKind::kAlterMemory, Probe::kMemoryAltered},
