@@ -12,6 +12,9 @@ namespace {
 // Compacted history is forgotten entry by entry: when a silent cluster writes one for that.
 constexpr Duration kSweepPause = Milliseconds(20);
 
+// The most cluster time that a change of leader loses, beside what is not committed.
+constexpr Duration kTickInterval = Seconds(1);
+
 }  // namespace
 
 Instant LogClock::NextTick(const raft::Node& node, kv::Machine& machine) {
@@ -33,7 +36,11 @@ Instant LogClock::NextTick(const raft::Node& node, kv::Machine& machine) {
   constexpr std::uint64_t kLookAgain = kSessionTimeToLiveMax.ns;
   const Duration left = {
       static_cast<std::int64_t>(std::min(expiry->value - written.value, kLookAgain))};
-  return std::max({written_at_ + left, next_end_, try_again_});
+  expiry_at_ = written_at_ + left;
+  // Ticks do not pile up behind an entry that is slow to commit.
+  const bool is_idle = node.commit_index() == written_.index;
+  const Duration pause = is_idle ? std::min(left, kTickInterval) : left;
+  return std::max({written_at_ + pause, next_end_, try_again_});
 }
 
 ClusterTime LogClock::Now(const raft::Node& node) const {

@@ -1,6 +1,7 @@
 // Sessions and leases end by the cluster's time, which is that of the log's entries: it stands still
 // while nothing is written, and so does what is done a little with each entry. So the leader of a silent
-// cluster has to write an entry when something is due. This tells it when.
+// cluster has to write an entry when something is due. The time since the last entry is lost with
+// the leader, so it also writes one every second while anything can expire. This tells it when.
 
 #ifndef LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_
 #define LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_
@@ -19,7 +20,11 @@ class LogClock {
 
   // Something was written for that at `now`. Sessions that end at about the same time need one
   // entry: the next tick for them is a second later at the earliest.
-  void Ticked(Instant now) { next_end_ = now + Seconds(1); }
+  void Ticked(Instant now) {
+    if (now >= expiry_at_) {
+      next_end_ = now + Seconds(1);
+    }
+  }
   // It could not be written, as while leadership is being handed over: to be tried again soon.
   void Refused(Instant now, Duration pause) { try_again_ = now + pause; }
 
@@ -30,6 +35,7 @@ class LogClock {
  private:
   raft::LogPosition written_;  // of the log's last entry, when it was last looked at
   Instant written_at_;         // when it was new, or later
+  Instant expiry_at_;          // of the first session or lease, by the local clock
   // Not before these: the next tick for what ends; any tick.
   Instant next_end_;
   Instant try_again_;

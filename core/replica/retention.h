@@ -35,7 +35,8 @@ class Retention {
   // One for each hundredth of `age_`, as long as this node knows. What a node that starts does not know
   // is as old as its start.
   std::deque<Mark> marks_;
-  Revision asked_;  // what was returned last, and when
+  Revision expired_;  // by age; it stays due until a leader has compacted it
+  Revision asked_;    // what was returned last, and when
   Instant asked_at_;
 };
 

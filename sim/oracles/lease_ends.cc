@@ -24,6 +24,18 @@ std::optional<SimTime> LeaseEnds::WrittenAt(Index index, const CanonicalLog& log
   return found == written_.end() ? std::nullopt : std::optional(found->second);
 }
 
+Duration LeaseEnds::TimeLed(Index first, Index last, const CanonicalLog& log) const {
+  Duration led;
+  for (Index index = first; index < last; index = index.Next()) {
+    const std::optional<SimTime> from = WrittenAt(index, log);
+    const std::optional<SimTime> to = WrittenAt(index.Next(), log);
+    if (from.has_value() && to.has_value() && log.TermAt(index) == log.TermAt(index.Next())) {
+      led = led + (*to - *from);
+    }
+  }
+  return led;
+}
+
 std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const CanonicalLog& log,
                                            const ClockBounds& clocks) {
   std::vector<Duration> delays;
@@ -49,19 +61,12 @@ std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const Can
     if (clocks.TimeGoesOn()) {
       delays.push_back(std::max(lived, promised) - promised);
     }
-    // The entry before is of the same leader, and has not ended it.
-    const Index before = expiry.by.Previous();
-    const std::optional<SimTime> spared = WrittenAt(before, log);
-    const Term term = log.TermAt(expiry.by);
-    if (!clocks.TimeGoesOn() || before <= expiry.lease.entry || !spared.has_value() ||
-        log.TermAt(before) != term) {
-      continue;
-    }
-    const Duration overdue = *spared - std::max(*renewed, led_since_.at(term));
-    if (overdue - Error(overdue, drift_ppm) > promised) {
+    // The entry before has not ended it.
+    const Duration overdue = TimeLed(expiry.lease.entry, expiry.by.Previous(), log);
+    if (clocks.TimeGoesOn() && overdue - Error(overdue, drift_ppm) > promised) {
       throw Violation("leases end when they are due",
                       "a lease that was to live for " + Milliseconds(promised) +
-                          " was there after " + Milliseconds(overdue) + " under one leader",
+                          " was there after " + Milliseconds(overdue) + " with a leader",
                       evidence);
     }
   }

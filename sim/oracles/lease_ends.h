@@ -1,8 +1,8 @@
 // Leases of clients end when they should, in true time: none before its time to live has passed since
 // it was granted or renewed, also if leaders have changed; and each with the first entry that a leader
-// adds once that has passed since then and since the leader was elected. That there is such an entry is
-// session_times' to judge. Judged as long as all clocks keep the bound, and what is late only as long as
-// none was set back.
+// adds once that has passed, not counting the time from one leader's last entry to the next leader's
+// first. That leaders add an entry every second is session_times' to judge. Judged as long as all clocks
+// keep the bound, and what is late only as long as none was set back.
 
 #ifndef LOCKSTEP_SIM_ORACLES_LEASE_ENDS_H_
 #define LOCKSTEP_SIM_ORACLES_LEASE_ENDS_H_
@@ -28,7 +28,6 @@ class LeaseEnds {
   // A node has written this entry. The first to do so is the leader that has made it.
   void Wrote(const raft::Entry& entry, SimTime now) {
     written_.try_emplace({entry.index, entry.term}, now);
-    led_since_.try_emplace(entry.term, now);
   }
 
   // Whether a lease has ended since the last call of one of the others.
@@ -43,9 +42,10 @@ class LeaseEnds {
 
  private:
   std::optional<SimTime> WrittenAt(Index index, const CanonicalLog& log) const;
+  // The true time between two entries, without the gaps between terms.
+  Duration TimeLed(Index first, Index last, const CanonicalLog& log) const;
 
   std::map<std::pair<Index, Term>, SimTime> written_;
-  std::map<Term, SimTime> led_since_;
   std::size_t looked_at_ = 0;  // of the reference's expiries
 };
 

@@ -16,6 +16,7 @@ namespace {
 
 constexpr std::int64_t kMillion = 1'000'000;
 constexpr SimTime kNotReckoned = {-1};
+constexpr Duration kNothingEnds = Seconds(1'000'000);
 
 // The most that a clock which keeps the bound shows after `span` of true time.
 std::uint64_t MostShown(std::int64_t span_ns, std::int64_t drift_ppm) {
@@ -28,7 +29,7 @@ Duration UntilFirstEnd(const kv::Machine& machine) {
   if (machine.store().history().is_sweeping()) {
     return {};
   }
-  Duration left = Seconds(1'000'000);
+  Duration left = kNothingEnds;
   for (const kv::SessionInfo& session : machine.ListSessions()) {
     left = std::min(left, Duration{session.time_to_live.ns - session.idle.ns});
   }
@@ -37,6 +38,13 @@ Duration UntilFirstEnd(const kv::Machine& machine) {
                                    static_cast<std::int64_t>(machine.time().value)});
   }
   return left;
+}
+
+// How long a leader may write nothing: an election loses that time (docs/etcd.md).
+Duration SilenceMax(const kv::Machine& machine) {
+  const bool needs_time = machine.store().history().is_sweeping() || machine.session_count() != 0 ||
+                          !machine.ListLeases().empty();
+  return needs_time ? Seconds(1) : kNothingEnds;
 }
 
 // What a leader writes so that time passes: a command that does nothing.
@@ -80,8 +88,7 @@ void SessionTimes::Leads(const Replica& replica, const raft::Config& config, Sim
     return;
   }
   if (due_ == kNotReckoned) {
-    // Those that end at about the same time need one entry: it may come a second later.
-    const std::int64_t left = UntilFirstEnd(replica.machine()).ns + Seconds(1).ns;
+    const std::int64_t left = SilenceMax(replica.machine()).ns;
     due_ = silent_ +
            Duration{left + left / (kMillion - config.clock_drift_ppm) * config.clock_drift_ppm};
   }
@@ -93,7 +100,7 @@ void SessionTimes::Leads(const Replica& replica, const raft::Config& config, Sim
   if (now > overdue_ + config.election_timeout) {
     throw Violation("sessions live as long as promised",
                     "node " + std::to_string(config.id.value) +
-                        " leads, and writes nothing though something is due to end",
+                        " leads, and writes nothing for over a second though something can expire",
                     {{.kind = Evidence::Kind::kLed, .node = config.id, .term = term_}});
   }
 }
@@ -106,7 +113,8 @@ void SessionTimes::LookAtEntries(const Replica& replica) {
     const raft::Entry& entry = log.At(index);
     const std::uint64_t passed = entry.time.value - replica.machine().time().value;
     if (OnlyTellsTime(entry) &&
-        UntilFirstEnd(replica.machine()).ns > static_cast<std::int64_t>(passed)) {
+        std::min(UntilFirstEnd(replica.machine()), SilenceMax(replica.machine())).ns >
+            static_cast<std::int64_t>(passed)) {
       throw Violation("sessions live as long as promised",
                       "node " + std::to_string(replica.node().config().id.value) +
                           " writes an entry without effect, and nothing is due to end",

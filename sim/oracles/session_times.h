@@ -1,7 +1,7 @@
 // Sessions live for as long as they were promised, in true time: the cluster's time, which ends
 // them, runs no faster than clocks do, also from one leader to the next; and while nothing is
-// written, a leader writes an entry when a session is due to end, and none before. Judged as long
-// as all clocks keep the bound.
+// written, a leader writes an entry every second as long as a session or lease exists, one when it is
+// due to expire, and no others. Judged as long as all clocks keep the bound.
 
 #ifndef LOCKSTEP_SIM_ORACLES_SESSION_TIMES_H_
 #define LOCKSTEP_SIM_ORACLES_SESSION_TIMES_H_
@@ -32,7 +32,7 @@ class SessionTimes {
   Index applied_;
   Index last_;       // of the log
   SimTime silent_;   // since then the log is as it is, and all of it is applied
-  SimTime due_;      // the entry that ends the first session; before the beginning if not reckoned
+  SimTime due_;      // the next entry; before the beginning if not reckoned
   SimTime overdue_;  // it was seen to be; Never() if it is not
 };
 

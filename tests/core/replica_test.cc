@@ -378,6 +378,7 @@ TEST(SilentClusterTest, EndsItsSessionsAndIsSilentWithoutAny) {
   replicas.Run(Seconds(19));
   EXPECT_EQ(replicas.replica(leader).machine().session_count(), 2u);
   const Index before = replicas.replica(leader).node().log().last_index();
+  EXPECT_EQ(before, Index{3 + 19}) << "one entry a second";
   replicas.Run(Seconds(3));
   for (std::uint64_t id = 1; id <= 3; ++id) {
     EXPECT_EQ(replicas.replica(id).machine().session_count(), 0u);
