@@ -62,6 +62,7 @@ void Encode(const raft::AppendEntries& body, v1::PeerMessage* message) {
   out->set_leader_commit(body.leader_commit.value);
   out->set_round(body.round);
   out->set_previous_time_ns(body.previous_time.value);
+  out->set_disputed_index(body.disputed.value);
 }
 
 void Encode(const raft::AppendEntriesReply& body, v1::PeerMessage* message) {
@@ -246,6 +247,11 @@ absl::StatusOr<raft::Body> Decode(v1::AppendEntries* body, Term term) {
     return status;
   }
   decoded.previous_time = {body->previous_time_ns()};
+  if (absl::Status status = CheckNumber(body->disputed_index(), "append_entries.disputed_index");
+      !status.ok()) {
+    return status;
+  }
+  decoded.disputed = {body->disputed_index()};
   raft::LogPosition before = *previous;
   ClusterTime time_before = decoded.previous_time;
   for (int i = 0; i < body->entries_size(); ++i) {

@@ -50,8 +50,8 @@ void CheckStep(const View& before, const View& after) {
       CORE_ASSERT(before.last.index <= after.last.index);  // Leader Append-Only, figure 3.2
     }
     if (before.role != Role::kLeader && after.role == Role::kLeader) {
-      // Only a candidate is elected; one that wins its own vote alone passes through at once.
-      CORE_ASSERT(before.role == Role::kCandidate);
+      // Only a candidate is elected, or one whose votes came after its timeout.
+      CORE_ASSERT(before.role != Role::kFollower && before.voted_for == before.id);
     }
   }
 }

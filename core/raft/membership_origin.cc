@@ -17,6 +17,9 @@ bool IsOfLeader(const Body& body) {
 // Whether this log has another entry at `position`, which is committed here. Whoever has led since
 // has the same.
 bool Contradicts(const OwnCluster& own, LogPosition position) {
+  if (position.index < own.log.base().index) {
+    return position.term > own.log.base().term;  // compacted, but terms never decrease along a log
+  }
   const std::optional<Term> term =
       position.index <= own.commit_index ? own.log.TermAt(position.index) : std::nullopt;
   return term && *term != position.term;
@@ -34,8 +37,9 @@ std::string OtherEntry(Index index) {
   return "its log has another entry at index " + Text(index.value) + ", which is committed here";
 }
 
-// Whether the cluster of this log, as far as it goes, was never asked to keep anything.
-bool HoldsNothing(const Log& log) {
+}  // namespace
+
+bool HoldsNoCommand(const Log& log) {
   if (log.base().index != Index()) {
     return false;
   }
@@ -46,8 +50,6 @@ bool HoldsNothing(const Log& log) {
   }
   return true;
 }
-
-}  // namespace
 
 std::optional<Membership> WithOriginAndRules(const Membership& committed, Incarnation incarnation,
                                              std::uint32_t rules) {
@@ -67,7 +69,7 @@ std::string WhyNotFounded(const MembershipHistory& history, const Log& log) {
   const Membership& membership = history.latest().membership;
   for (const auto& [id, stranger] : history.claims().strangers()) {
     if (stranger.says_so && membership.Find(id) != nullptr && membership.IsPlain() &&
-        HoldsNothing(log)) {
+        HoldsNoCommand(log)) {
       return "node " + Text(id.value) +
              " of this node's list belongs to a cluster already, and no other is founded beside it";
     }
@@ -116,6 +118,12 @@ std::string OtherByLog(const OwnCluster& own, const Message& message) {
   if (const auto* snapshot = std::get_if<InstallSnapshot>(&message.body)) {
     const LogPosition position = snapshot->part.last_included;
     return Contradicts(own, position) ? OtherEntry(position.index) : "";
+  }
+  if (const auto* read = std::get_if<ReadIndexReply>(&message.body)) {
+    // A read index is that of an entry of the leader's own term (§6.4).
+    return Contradicts(own, LogPosition{read->read_index, message.term})
+               ? OtherEntry(read->read_index)
+               : "";
   }
   const auto* append = std::get_if<AppendEntries>(&message.body);
   if (append == nullptr) {

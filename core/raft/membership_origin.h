@@ -28,6 +28,9 @@ namespace lockstep::raft {
 std::optional<Membership> WithOriginAndRules(const Membership& committed, Incarnation incarnation,
                                              std::uint32_t rules);
 
+// Whether the cluster of this log, as far as it goes, was never asked to keep anything.
+bool HoldsNoCommand(const Log& log);
+
 // Why a node must not found a cluster by an election, or help another one to: a member of its list
 // belongs to one already, and says so, and this node has nothing that anybody could miss. Empty if
 // it may, or belongs to a cluster that was founded.

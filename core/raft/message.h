@@ -78,6 +78,8 @@ struct AppendEntries {
   // Of the entry at `previous`; 0 if that is not told. Logs that went apart may have had as many
   // elections each, but not at the same moments.
   ClusterTime previous_time = {};
+  // The members' digests differ at this index, and none has a quorum. 0: the leader knows of none.
+  Index disputed = {};
 
   friend bool operator==(const AppendEntries&, const AppendEntries&) = default;
 };

@@ -143,6 +143,11 @@ void Node::Advance(Instant now) {
     RestartElectionTimer();
     return;
   }
+  if (!HardStateIsDurable()) {
+    // The election of this term has not had its chance yet.
+    RestartElectionTimer();
+    return;
+  }
   BecomePreCandidate();
 }
 
@@ -199,6 +204,9 @@ void Node::Persisted(WriteId id, Instant now) {
   while (!storing_.empty() && storing_.front().first <= id) {
     if (now_ >= storing_.front().second + config_.election_timeout) {
       WasUnfit(config_.id);
+    }
+    if (storing_.front().first == hard_state_write_) {
+      AllowForSlowVotes(now_ - storing_.front().second);
     }
     storing_.pop_front();
   }
@@ -283,7 +291,9 @@ void Node::Proceed() {
 void Node::Handle(NodeId from, const RequestVote& request, Term term) {
   if (request.pre_vote) {
     // Granting a pre-vote promises nothing, so it is said at once and remembered nowhere (§9.6).
-    const bool granted = term > current_term() && IsUpToDate(request.last_log);
+    // A new term would void the vote that is still being stored.
+    const bool granted =
+        term > current_term() && IsUpToDate(request.last_log) && HardStateIsDurable();
     if (granted) {
       SendNow(from, term, RequestVoteReply{.pre_vote = true, .granted = true});
     } else {
@@ -321,6 +331,10 @@ void Node::Handle(NodeId from, const RequestVoteReply& reply, Term term) {
   if (auto* pre = std::get_if<PreCandidate>(&role_)) {
     if (reply.pre_vote && term == current_term().Next()) {
       pre->granted.insert(from);
+      CountVotes();
+    } else if (!reply.pre_vote && term == current_term() && !pre->votes.empty()) {
+      role_ = Candidate{.granted = Take(pre->votes)};
+      std::get<Candidate>(role_).granted.insert(from);
       CountVotes();
     }
   } else if (auto* candidate = std::get_if<Candidate>(&role_)) {
@@ -429,9 +443,15 @@ Node::Follower& Node::FollowLeader(NodeId leader) {
 void Node::BecomePreCandidate() {
   RefuseForwardedReads();
   ForgetWish();
+  std::set<NodeId> votes;
+  if (const auto* candidate = std::get_if<Candidate>(&role_)) {
+    votes = candidate->granted;
+  } else if (const auto* pre = std::get_if<PreCandidate>(&role_)) {
+    votes = pre->votes;
+  }
   // §9.6: asks whether an election could be won before it disturbs anybody with a new term. The
   // vote given in this term stays given.
-  role_ = PreCandidate{.granted = {config_.id}};
+  role_ = PreCandidate{.granted = {config_.id}, .votes = std::move(votes)};
   RestartElectionTimer();
   Emit({.kind = Event::Kind::kBecamePreCandidate,
         .term = current_term(),
@@ -498,6 +518,16 @@ void Node::RestartElectionTimer() {
   }
   const std::int64_t timeout = config_.election_timeout.ns;
   election_deadline_ = now_ + Duration{random_.Between(timeout, 2 * timeout - 1)};
+}
+
+// A vote leaves only once it is durable, so after a slow sync the election has just begun. Other
+// voters may be as slow, and may have to finish another write first.
+void Node::AllowForSlowVotes(Duration own_sync) {
+  if (own_sync < config_.heartbeat_interval || leader() != NodeId() || expelled_) {
+    return;
+  }
+  RestartElectionTimer();
+  election_deadline_ = election_deadline_ + std::min(own_sync * 2, config_.disk_stall_timeout);
 }
 
 Role Node::role() const {
@@ -716,6 +746,7 @@ void Node::CommitTo(Index index) {
   }
   commit_index_ = index;
   history_.ForgetBefore(index);
+  conflicting_leader_ = {};
 }
 
 Index Node::appliable_index() const { return std::min(commit_index_, durability_.index()); }

@@ -99,6 +99,9 @@ class Node {
   static std::optional<Node> Start(const Config& config, DurableState durable, AppliedState applied,
                                    Random random, Instant now, std::string* error);
 
+  // An earlier process of this node had applied the log up to `index`. REQUIRES: the log holds it.
+  void RestoreCommitIndex(Index index) { CommitTo(index); }
+
   // Lets time pass. A `now` that is earlier than one before, here or in another call, does not turn
   // time back; but a clock that does so measures nothing, and what rests on that is given up.
   void Advance(Instant now);
@@ -231,6 +234,10 @@ class Node {
   const MembershipClaims& claims() const { return history_.claims(); }
   // Why this node, which belongs to no cluster, founds none. Empty if it may, or belongs to one.
   std::string WhyItWaits() const;
+  // Whether the cluster is new, and a leader has yet to write its cluster version.
+  bool AwaitsVersion() const;
+  // Whether the only leader that this node hears lacks entries that are committed here.
+  bool ConflictsWithLeader() const;
   // When the lease of this node ends, by its clock; long ago if it has none, Never() if it is the
   // only voter.
   Instant LeaseEnd() const;
@@ -255,6 +262,9 @@ class Node {
   };
   struct PreCandidate {
     std::set<NodeId> granted;
+    // Of its candidacy in the current term, if that timed out. Voters with slow disks respond late,
+    // and their votes still count.
+    std::set<NodeId> votes;
   };
   struct Candidate {
     std::set<NodeId> granted;
@@ -330,6 +340,7 @@ class Node {
   void BecomeLeader();
   void CountVotes();
   void RestartElectionTimer();
+  void AllowForSlowVotes(Duration own_sync);
   void StepDownUnlessQuorumHeard();
   bool HasQuorum(const std::set<NodeId>& granted) const;
 
@@ -347,6 +358,10 @@ class Node {
   void AppendMembership(const Membership& membership);
   void ProceedWithMembership();
   std::optional<Membership> WithIncarnations() const;
+  bool IsBootstrapping() const;
+  // The highest cluster version that all members of this leader support. With `skip_absent`, those
+  // that have never taken part in the cluster do not count.
+  std::uint32_t CommonVersion(bool skip_absent) const;
   // Whether a peer of this leader can read what the cluster writes. Nullopt: it has not said so.
   std::optional<bool> CanRead(NodeId peer) const;
   std::optional<Membership> WithPromotion();
@@ -424,6 +439,7 @@ class Node {
   MembershipHistory history_;  // what is committed, and all since
   Term origin_since_;          // in which it first saw a committed origin; 0: it has seen none
   bool expelled_ = false;
+  NodeId conflicting_leader_;  // its log lacks what is committed here; 0: none is known
   // The leader last heard from, of whatever term, and when. 0: this node does not remember, and may
   // have heard from any.
   struct Heard {

@@ -43,6 +43,9 @@ std::variant<LogPosition, MembershipRefusal> Node::ChangeMembership(const Member
   if (latest.index > commit_index_ || latest.membership.IsJoint()) {
     return MembershipRefusal{Kind::kNotNow, "a change is under way: " + ToText(latest.membership)};
   }
+  if (AwaitsVersion()) {
+    return MembershipRefusal{Kind::kNotNow, "the cluster is still bootstrapping"};
+  }
   auto changed = Change(latest.membership, change);
   if (auto* problem = std::get_if<std::string>(&changed)) {
     return MembershipRefusal{Kind::kInvalid, std::move(*problem)};
@@ -139,20 +142,44 @@ void Node::ProceedWithMembership() {
   }
 }
 
+// No leader has written a configuration yet. Members that agreed on their first configuration know
+// each other's incarnations and may never need another: their cluster is new until it is used.
+bool Node::IsBootstrapping() const {
+  if (membership().index != Index() || config_.incarnation == Incarnation()) {
+    return false;
+  }
+  const Member* self = membership().membership.Find(config_.id);
+  return self == nullptr || self->incarnation == Incarnation() || HoldsNoCommand(log_);
+}
+
+bool Node::AwaitsVersion() const {
+  return IsBootstrapping() && membership().membership.rules <
+                                  (role() == Role::kLeader ? CommonVersion(true) : kRulesKnown);
+}
+
+std::uint32_t Node::CommonVersion(bool skip_absent) const {
+  const Membership& latest = membership().membership;
+  std::uint32_t common = kRulesKnown;
+  for (const auto& [id, member] : latest.members) {
+    const std::optional<std::uint32_t> known = history_.claims().RulesOf(id, current_term());
+    const bool is_absent = !known && (member.incarnation == Incarnation() || IsBootstrapping());
+    if (id != config_.id && !(is_absent && skip_absent)) {
+      common = std::min(common, known.value_or(0));
+    }
+  }
+  return std::max(common, latest.rules);
+}
+
 // With the cluster's origin and its rules, as far as all members can read them, and with what is
 // now known of members whose incarnation was not; nullopt if that is nothing.
 std::optional<Membership> Node::WithIncarnations() const {
   const auto& leader = std::get<Leader>(role_);
-  // Who begins a new cluster does not wait for members that do not come: it would be without an
-  // origin for so long. All that are there have said what they know within an election timeout.
-  const bool founds =
-      leader.first_own_index == Index{1} && now_ >= leader.since + config_.election_timeout;
-  std::uint32_t rules = kRulesKnown;
-  for (const auto& [id, member] : membership().membership.members) {
-    if (id != config_.id) {
-      rules = std::min(
-          rules, history_.claims().RulesOf(id, current_term()).value_or(founds ? kRulesKnown : 0));
-    }
+  // A running member reports its version within an election timeout. One that never came is not
+  // waited for longer: if it turns out to be older, it is sent nothing (CanRead).
+  const std::uint32_t rules = CommonVersion(now_ >= leader.since + config_.election_timeout);
+  if (AwaitsVersion() && rules < CommonVersion(true)) {
+    // A member that is recorded before the version is, and then fails, would hold the version back.
+    return std::nullopt;
   }
   std::optional<Membership> known =
       WithOriginAndRules(membership().membership, config_.incarnation, rules);
@@ -330,6 +357,9 @@ bool Node::RefuseSender(const Message& message) {
     other = OtherBySigns(own, message);
     if (other.empty()) {
       other = OtherByLog(own, message);
+      if (!other.empty()) {
+        conflicting_leader_ = message.from;
+      }
       // Only a copy of a member's files has the same incarnation. The member itself is listened to.
       lasts = !other.empty() && (sender == nullptr || sender->incarnation == Incarnation());
     }
@@ -361,6 +391,11 @@ bool Node::RefuseSender(const Message& message) {
                   (waits.empty() ? "" : "; " + waits)});
   }
   return message.rules_known < kRulesWithOrigin || refuse(Refused::Reason::kOtherCluster);
+}
+
+bool Node::ConflictsWithLeader() const {
+  return conflicting_leader_ != NodeId() &&
+         (leader() == NodeId() || leader() == conflicting_leader_);
 }
 
 std::string Node::WhyItWaits() const { return WhyNotFounded(history_, log_); }

@@ -73,6 +73,7 @@ void Node::TellState(StateSink& sink) const {
     sink.Number(follower->round);
   } else if (const auto* pre = std::get_if<PreCandidate>(&role_)) {
     tell_granted(pre->granted);
+    tell_granted(pre->votes);
   } else if (const auto* candidate = std::get_if<Candidate>(&role_)) {
     tell_granted(candidate->granted);
     sink.Number(candidate->asked ? 1 : 0);
