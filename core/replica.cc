@@ -17,8 +17,10 @@
 #include "core/replica/digest_exchange.h"
 #include "core/replica/envelope.h"
 #include "core/replica/forwarding.h"
+#include "core/replica/held_commands.h"
 #include "core/replica/log_clock.h"
 #include "core/replica/proposed_commands.h"
+#include "core/replica/replay.h"
 #include "core/replica/requests.h"
 #include "core/replica/retention.h"
 #include "core/replica/status.h"
@@ -69,7 +71,8 @@ std::string Problem(const Request& request, const Limits& limits) {
 // reads are answered, then a checkpoint may begin.
 class Replica::Impl {
  public:
-  Impl(const ReplicaConfig& config, raft::Node node, kv::Machine machine, Random random)
+  Impl(const ReplicaConfig& config, raft::Node node, kv::Machine machine, Replay replay,
+       Random random)
       : config_(config),
         node_(std::move(node)),
         machine_(std::move(machine)),
@@ -78,7 +81,10 @@ class Replica::Impl {
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
         retention_(config.history_age, config.history_bytes),
         forwarding_(random.Next()),
-        watches_(config.watch_progress_interval) {}
+        watches_(config.watch_progress_interval),
+        replay_(replay) {
+    Apply();
+  }
 
   void Advance(Instant now) {
     node_.Advance(now);
@@ -108,7 +114,11 @@ class Replica::Impl {
 
   void Watch(WatchStreamId stream, const WatchRequest& request, Instant now) {
     node_.TimeIs(now);
-    watches_.Request(stream, request, machine_, now);
+    if (MayServeLocalState()) {
+      watches_.Request(stream, request, machine_, now);
+    } else {
+      watches_.Hold(stream, request);
+    }
   }
 
   void WatchTaken(WatchStreamId stream, std::uint64_t bytes, Instant now) {
@@ -210,6 +220,14 @@ class Replica::Impl {
     status.pending_reads = requests_.reads();
     status.short_of_space = reserve_.is_short();
     status.disk = disk_;
+    status.is_replaying = !replay_.is_done();
+    if (node_.ConflictsWithLeader()) {
+      status.inconsistency = "this member has committed entries that its leader does not have";
+    } else if (digests_.disputed() != Index()) {
+      status.inconsistency = "the members' digests differ at index " +
+                             std::to_string(digests_.disputed().value) +
+                             ", and none has a majority";
+    }
     return status;
   }
 
@@ -219,6 +237,13 @@ class Replica::Impl {
 
  private:
   Index applied() const { return machine_.applied_index(); }
+
+  bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
+
+  // Whether a higher cluster version than the applied one is in the log, or is about to be.
+  bool AwaitsVersion() const {
+    return node_.AwaitsVersion() || node_.membership().membership.rules > machine_.rules();
+  }
 
   void Emit(Event::Kind kind, Index index, std::string text = {}) {
     effects_.events.push_back({.kind = kind,
@@ -232,11 +257,14 @@ class Replica::Impl {
 
   void Begin(Request request, Instant now) {
     if (std::holds_alternative<Read>(request.body)) {
-      reads_.Submit(std::move(request), node_, applied(), now, requests_);
+      reads_.Submit(std::move(request), node_,
+                    MayServeLocalState() ? std::optional(applied()) : std::nullopt, now, requests_);
     } else if (std::holds_alternative<raft::MembershipChange>(request.body)) {
       administration_.Change(request, now, node_, requests_);
     } else if (std::holds_alternative<TransferLeadership>(request.body)) {
       administration_.Transfer(request, now, node_, requests_);
+    } else if (AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) {
+      held_.Hold(std::move(request), requests_);
     } else if (auto* open = std::get_if<kv::OpenSession>(&request.body)) {
       if (machine_.rules() < 2) {
         open->owner.clear();  // not all members could read it
@@ -293,7 +321,9 @@ class Replica::Impl {
       return refuse(RefusalKind::kNoSpace,
                     "no space for more data: only deletes and reads are served");
     }
-    if (kv::VersionOf(command) > machine_.rules()) {
+    // The entry follows the log's latest configuration, which a restarted leader may not have applied
+    // yet when a follower forwards a command.
+    if (kv::VersionOf(command) > node_.membership().membership.rules) {
       return refuse(RefusalKind::kNotReady,
                     "not all members can read this command: some run an earlier release");
     }
@@ -365,6 +395,7 @@ class Replica::Impl {
     ProposeOwn();
     Apply();
     watches_.Proceed(machine_, node_.now());
+    ReleaseHeld();
     reads_.Answer(machine_, clock_.Now(node_), requests_);
     const std::uint64_t room = node_.LacksSpace() ? 0 : reserve_.left();
     const std::optional<Revision> old = retention_.Due(machine_, room, node_.now());
@@ -375,6 +406,18 @@ class Replica::Impl {
     if (std::optional<Checkpoint> checkpoint =
             checkpoints_.Begin(machine_, reserve_.disk_is_short())) {
       effects_.state_writes.emplace_back(*std::move(checkpoint));
+    }
+  }
+
+  void ReleaseHeld() {
+    if (MayServeLocalState()) {
+      watches_.Release(machine_, node_.now());
+    }
+    if (!held_.empty() && !AwaitsVersion()) {
+      for (Request& request : held_.Release(requests_)) {
+        Begin(std::move(request), node_.now());
+      }
+      forwarding_.Proceed(node_, requests_);
     }
   }
 
@@ -393,7 +436,7 @@ class Replica::Impl {
         watches_.Proceed(machine_, node_.now());  // the next entries forget what is compacted
       }
       checkpoints_.EntryApplied(entry.payload.size());
-      digests_.EntryApplied(machine_);
+      digests_.EntryApplied(entry, machine_);
       requests_.EntryApplied(entry, std::move(result));
       if (entry.kind == raft::EntryKind::kMembership &&
           !machine_.membership().membership.IsJoint()) {
@@ -401,6 +444,7 @@ class Replica::Impl {
       }
     }
     proposed_.ForgetUpTo(applied());
+    replay_.Applied(machine_);
   }
 
   void LetTimePass(Instant now) {
@@ -467,6 +511,8 @@ class Replica::Impl {
   Retention retention_;
   Forwarding forwarding_;
   Watches watches_;
+  Replay replay_;
+  HeldCommands held_;
 
   std::optional<std::string> diverged_;  // why nothing here can be trusted
   bool told_divergence_ = false;
@@ -540,7 +586,13 @@ std::optional<Replica> Replica::Start(const ReplicaConfig& config, StoredState s
   // The crash may have come between a checkpoint and the compaction that follows it: a node that
   // crashes there again and again must not have a log that grows for ever.
   node->CheckpointCovers(summary.applied_index);
-  return Replica(std::make_unique<Impl>(config, *std::move(node), *std::move(machine), random));
+  raft::LogPosition may_have_applied = node->log().last();
+  if (stored.applied_at_stop && node->log().Holds(*stored.applied_at_stop)) {
+    may_have_applied = *stored.applied_at_stop;
+    node->RestoreCommitIndex(may_have_applied.index);
+  }
+  return Replica(std::make_unique<Impl>(config, *std::move(node), *std::move(machine),
+                                        Replay(config.raft.id, may_have_applied), random));
 }
 
 Replica::Replica(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}

@@ -132,6 +132,10 @@ struct Status {
   std::map<NodeId, raft::MembershipClaims::Stranger> strangers;
   // Why this node, which belongs to no cluster, founds none. Empty if it may, or belongs to one.
   std::string waits;
+  // `summary` may be older than what this member had applied before its start (core/replica/replay.h).
+  bool is_replaying = false;
+  // How the members' data is known to differ. Empty if it is not.
+  std::string inconsistency;
 };
 
 class Replica {

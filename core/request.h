@@ -75,10 +75,17 @@ enum class RefusalKind : std::uint8_t {
   kNoSpace,        // certainly not done: it adds data, and there is no room for more
 };
 
+// Why a member does not serve its own state (core/replica/replay.h).
+inline constexpr char kStateUnconfirmed[] =
+    "this member needs a leader to confirm that its data is complete: start a majority of the "
+    "members or, if the majority is lost, stop this member and run 'lockstepctl recover'";
+
 struct Refusal {
   RefusalKind kind = RefusalKind::kUnknown;
   NodeId leader;     // of kNotLeader: 0 if not known
   std::string text;  // for people
+  // Of kNotLeader: the request usually needs no leader, but this member cannot vouch for its state.
+  bool is_state_unconfirmed = false;
 };
 
 struct Reply {

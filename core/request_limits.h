@@ -22,9 +22,8 @@ enum class Consistency : std::uint8_t {
   // The same without asking a quorum, from a leader that holds a lease; as a linearizable read if
   // there is none. It may show less if a clock drifts more than raft::Config::clock_drift_ppm.
   kLease,
-  // What this replica has applied, whatever that is.
-  // It asks nobody and is never refused for want of a leader.
-  // A running replica never goes back to an earlier state.
+  // What this replica has applied, and never less than before, also across restarts. It needs no
+  // leader, except until a restarted replica has replayed its log: then it is linearizable.
   kSerializable,
   // All that was committed `max_age` before the replica got the request.
   // The answer comes at once from a replica that has asked the leader within that time (or, as the

@@ -5,6 +5,7 @@
 #define LOCKSTEP_CORE_STORED_STATE_H_
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -28,6 +29,8 @@ struct StoredState {
   // starts a replica takes it.
   std::shared_ptr<kv::Machine> machine;
   raft::ReceivedParts received;
+  // The last entry that the previous process applied, if it stopped cleanly and recorded that.
+  std::optional<raft::LogPosition> applied_at_stop = {};
 };
 
 // To add to state.db in one transaction; then CheckpointStored().

@@ -6,17 +6,25 @@
 
 namespace lockstep {
 
-void DigestExchange::EntryApplied(const kv::Machine& machine) {
-  if (machine.applied_index().value % interval_ == 0) {
+void DigestExchange::EntryApplied(const raft::Entry& entry, const kv::Machine& machine) {
+  // After an election too: members that start with different data are compared at once.
+  if (entry.index.value % interval_ == 0 || entry.kind == raft::EntryKind::kNoOp) {
     watch_.Note({machine.applied_index(), machine.summary().digest});
   }
 }
 
 void DigestExchange::Receive(const raft::Message& message, const raft::Node& node) {
-  if (message.state.index == Index() || !IsOfThisTerm(message, node)) {
+  if (!IsOfThisTerm(message, node)) {
     return;
   }
-  if (std::holds_alternative<raft::AppendEntries>(message.body)) {
+  const auto* append = std::get_if<raft::AppendEntries>(&message.body);
+  if (append != nullptr && message.from == node.leader()) {
+    disputed_ = append->disputed;
+  }
+  if (message.state.index == Index()) {
+    return;
+  }
+  if (append != nullptr) {
     if (message.from == node.leader()) {
       watch_.Learned(message.state);
     }
@@ -38,8 +46,12 @@ void DigestExchange::AddTo(std::vector<raft::Message>& messages, const raft::Nod
     watch_.ForgetReports();
     agreed_ = {};
   }
+  if (node.role() == raft::Role::kLeader) {
+    disputed_ = watch_.Disputed(agreed_.index, node.membership().membership);
+  }
   for (raft::Message& message : messages) {
-    if (std::holds_alternative<raft::AppendEntries>(message.body)) {
+    if (auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
+      append->disputed = disputed_;
       message.state = agreed_;
     } else if (std::holds_alternative<raft::AppendEntriesReply>(message.body)) {
       message.state = watch_.latest();

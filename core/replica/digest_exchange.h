@@ -22,7 +22,7 @@ class DigestExchange {
   // Digests are noted at the indexes that are multiples of `interval`, which is not 0.
   explicit DigestExchange(std::uint64_t interval) : interval_(interval) {}
 
-  void EntryApplied(const kv::Machine& machine);
+  void EntryApplied(const raft::Entry& entry, const kv::Machine& machine);
   // The state is now that of a snapshot.
   void SnapshotApplied() { watch_.Forget(); }
 
@@ -35,11 +35,15 @@ class DigestExchange {
   // Why this replica has diverged, in words, once that is known.
   const std::optional<std::string>& diverged() const { return watch_.diverged(); }
 
+  // Where digests differ and none has a quorum, according to the last leader; 0 if nowhere.
+  Index disputed() const { return disputed_; }
+
  private:
   std::uint64_t interval_;
   DigestWatch watch_;
   Term reports_of_;           // the term in which followers reported
   raft::StateDigest agreed_;  // what this leader tells
+  Index disputed_;
 };
 
 }  // namespace lockstep

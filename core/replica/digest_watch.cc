@@ -65,6 +65,23 @@ raft::StateDigest DigestWatch::Agree(NodeId self, const raft::Membership& member
   return {};
 }
 
+Index DigestWatch::Disputed(Index agreed, const raft::Membership& membership) const {
+  for (auto at = reports_.rbegin(); at != reports_.rend() && at->first > agreed; ++at) {
+    const auto own = own_.find(at->first);
+    const std::uint64_t* seen = own == own_.end() ? nullptr : &own->second;
+    for (const auto& [member, digest] : at->second) {
+      if (membership.Find(member) == nullptr) {
+        continue;
+      }
+      if (seen != nullptr && *seen != digest) {
+        return at->first;
+      }
+      seen = &digest;
+    }
+  }
+  return {};
+}
+
 void DigestWatch::ForgetReports() { reports_.clear(); }
 
 void DigestWatch::Learned(raft::StateDigest agreed) {

@@ -1,13 +1,14 @@
 // Replicas that have applied the same entries must hold the same data. This finds one that does
 // not, while it runs: bits that flipped in memory, and bugs, pass by every checksum on disk.
 //
-// Every replica notes its digest whenever it has applied an entry whose index is a multiple of
+// Every replica notes its digest after the first entry of each term and at each multiple of
 // ReplicaConfig::digest_interval, and sends the latest note with its messages. The leader counts:
 // what a quorum of the voters notes of one index is the truth of that index, and goes along with
 // what the leader sends. Whoever has another note of the same index has diverged there, or before;
 // this may be the leader itself.
 //
-// LIMIT  Where no quorum agrees (two voters that differ) nobody can tell who is wrong.
+// Where digests differ and no quorum agrees, nobody can tell who is wrong: the index is disputed, and
+// all members report that.
 
 #ifndef LOCKSTEP_CORE_REPLICA_DIGEST_WATCH_H_
 #define LOCKSTEP_CORE_REPLICA_DIGEST_WATCH_H_
@@ -38,6 +39,8 @@ class DigestWatch {
   // As a leader: what a quorum of `membership` agrees on, this replica `self` among them; of the
   // latest such index. Index 0 before there is one.
   raft::StateDigest Agree(NodeId self, const raft::Membership& membership);
+  // As a leader: the latest index after `agreed` at which the notes of members differ; 0 if none.
+  Index Disputed(Index agreed, const raft::Membership& membership) const;
   // No leader any more, or one of another term.
   void ForgetReports();
 

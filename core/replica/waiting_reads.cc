@@ -12,6 +12,13 @@ namespace lockstep {
 namespace {
 
 void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
+  if (requests.FindRead(id)->read.consistency == Consistency::kSerializable) {
+    requests.Answer(id, Refusal{.kind = RefusalKind::kNotLeader,
+                                .leader = leader,
+                                .text = kStateUnconfirmed,
+                                .is_state_unconfirmed = true});
+    return;
+  }
   requests.Answer(
       id, Refusal{.kind = RefusalKind::kNotLeader,
                   .leader = leader,
@@ -61,8 +68,8 @@ std::optional<kv::CommandError> Carry(const Read& read, const kv::Machine& machi
 
 }  // namespace
 
-void WaitingReads::Submit(Request request, raft::Node& node, Index applied, Instant now,
-                          Requests& requests) {
+void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index> applied,
+                          Instant now, Requests& requests) {
   AwaitsRead awaited{.read = std::get<Read>(std::move(request.body))};
   std::optional<Index> from;  // on which the state may answer, if that is known already
   switch (awaited.read.consistency) {
@@ -81,13 +88,12 @@ void WaitingReads::Submit(Request request, raft::Node& node, Index applied, Inst
       awaited.path = ReadPath::kLocal;
       break;
   }
+  requests.Accept(request.id, request.deadline, std::move(awaited));
   if (from) {
     confirmed_.emplace(*from, request.id);
   } else if (!node.Read(request.id, now)) {
     RefuseWithoutLeader(request.id, node.leader(), requests);
-    return;
   }
-  requests.Accept(request.id, request.deadline, std::move(awaited));
 }
 
 void WaitingReads::Learned(const raft::NodeEffects& from_node, NodeId leader, Requests& requests) {

@@ -5,6 +5,7 @@
 #define LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 
 #include <map>
+#include <optional>
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
@@ -17,8 +18,10 @@ namespace lockstep {
 class WaitingReads {
  public:
   // Begins the read that `request` asks for, and accepts or refuses the request.
+  // Without `applied`, the local state may answer only once a leader has confirmed it.
   // REQUIRES: its body is a Read.
-  void Submit(Request request, raft::Node& node, Index applied, Instant now, Requests& requests);
+  void Submit(Request request, raft::Node& node, std::optional<Index> applied, Instant now,
+              Requests& requests);
 
   // Takes what the node has found out about the reads that asked it.
   void Learned(const raft::NodeEffects& from_node, NodeId leader, Requests& requests);

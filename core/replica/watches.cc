@@ -93,6 +93,24 @@ void Watches::Request(WatchStreamId id, const WatchRequest& request, const kv::M
   }
 }
 
+void Watches::Hold(WatchStreamId stream, const WatchRequest& request) {
+  // There is no progress to report. Each creation needs a response, so the server bounds their number.
+  std::vector<WatchRequest>& held = held_[stream];
+  if (std::holds_alternative<CreateWatch>(request) ||
+      (std::holds_alternative<CancelWatch>(request) && held.size() < 2 * kWatchesOfStreamMax)) {
+    held.push_back(request);
+  }
+}
+
+void Watches::Release(const kv::Machine& machine, Instant now) {
+  for (const auto& [stream, requests] : held_) {
+    for (const WatchRequest& request : requests) {
+      Request(stream, request, machine, now);
+    }
+  }
+  held_.clear();
+}
+
 void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machine& machine,
                      Instant now) {
   const auto refuse = [&](WatchRefused::Reason reason) {
@@ -182,6 +200,7 @@ void Watches::Taken(WatchStreamId id, std::uint64_t bytes) {
 }
 
 void Watches::End(WatchStreamId id) {
+  held_.erase(id);
   const auto found = streams_.find(id);
   if (found == streams_.end()) {
     return;

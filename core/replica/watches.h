@@ -31,6 +31,9 @@ class Watches {
   // A stream begins with its first request.
   void Request(WatchStreamId stream, const WatchRequest& request, const kv::Machine& machine,
                Instant now);
+  // Keeps a request until Release(): a watch must not start from a state that may be outdated.
+  void Hold(WatchStreamId stream, const WatchRequest& request);
+  void Release(const kv::Machine& machine, Instant now);
   // The client has answers with so many bytes, and can take as many more.
   void Taken(WatchStreamId stream, std::uint64_t bytes);
   void End(WatchStreamId stream);
@@ -90,6 +93,7 @@ class Watches {
 
   Duration progress_interval_;
   std::map<WatchStreamId, Stream> streams_;
+  std::map<WatchStreamId, std::vector<WatchRequest>> held_;
   std::map<std::uint64_t, std::unique_ptr<Watch>> watches_;  // by number
   std::uint64_t last_number_ = 0;
 

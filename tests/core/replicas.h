@@ -156,6 +156,7 @@ class Replicas {
   }
 
   std::map<RequestId, decltype(Reply::result)>& replies() { return replies_; }
+  const std::vector<WatchAnswer>& watch_answers() const { return watch_answers_; }
   std::size_t installations() const { return installations_; }
   // Who has found that its data is wrong, and why.
   const std::map<std::uint64_t, std::string>& diverged() const { return diverged_; }
@@ -185,6 +186,8 @@ class Replicas {
         const bool first = replies_.emplace(reply.id, std::move(reply.result)).second;
         EXPECT_TRUE(first) << "answered twice";
       }
+      watch_answers_.insert(watch_answers_.end(), effects.watch_answers.begin(),
+                            effects.watch_answers.end());
       if (effects.write) {
         raft::Store(*effects.write, member.files.log);
         member.replica->Persisted(effects.write->id, now_);
@@ -233,6 +236,7 @@ class Replicas {
   NodeId cut_;
   RequestId last_request_;
   std::map<RequestId, decltype(Reply::result)> replies_;
+  std::vector<WatchAnswer> watch_answers_;
   std::size_t installations_ = 0;
 };
 

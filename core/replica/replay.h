@@ -1,0 +1,43 @@
+// A member starts from its last checkpoint, which may be far older than what it had applied. The
+// commit index is not stored, so after a crash any entry of the log may have been applied, or may
+// never be committed. Until a leader has settled that, the member must not serve its own state.
+
+#ifndef LOCKSTEP_CORE_REPLICA_REPLAY_H_
+#define LOCKSTEP_CORE_REPLICA_REPLAY_H_
+
+#include "core/kv/machine.h"
+#include "core/raft/message.h"
+#include "core/types.h"
+
+namespace lockstep {
+
+class Replay {
+ public:
+  // `last` is the last entry that an earlier process of member `self` may have applied.
+  Replay(NodeId self, raft::LogPosition last) : self_(self), last_(last) {}
+
+  // To be called whenever `machine` has changed.
+  void Applied(const kv::Machine& machine) {
+    if (is_done_) {
+      return;
+    }
+    // An entry of a later term follows all that was ever committed of the old log.
+    const bool has_log =
+        machine.applied_index() >= last_.index || machine.summary().applied_term > last_.term;
+    // A member that is rebuilt from its peers has lost its log. The entry that adds it again follows
+    // all that it had applied.
+    is_done_ = has_log && machine.membership().membership.Find(self_) != nullptr;
+  }
+
+  // Whether the state is at least as new as any that this member has served.
+  bool is_done() const { return is_done_; }
+
+ private:
+  NodeId self_;
+  raft::LogPosition last_;
+  bool is_done_ = false;
+};
+
+}  // namespace lockstep
+
+#endif  // LOCKSTEP_CORE_REPLICA_REPLAY_H_
