@@ -50,6 +50,8 @@ void AddWhatTheServerKnows(const ServiceContext& node, const lockstep::Status& s
   response->set_incarnation(node.incarnation.value);
   response->set_own_peer_address(node.settings->advertised_peer_address().ToString());
   response->set_other_cluster(BelongingOf(*node.settings, status) != Belonging::kToThem);
+  response->set_replaying(status.is_replaying);
+  response->set_inconsistent(!status.inconsistency.empty());
   response->set_client_tls(node.settings->clients_use_tls());
   response->set_peer_tls(node.settings->peers_use_tls());
   for (const Trouble& trouble : TroublesOf(*node.settings, status, node.links())) {

@@ -204,6 +204,8 @@ class Driver {
   // the next start. True if everything was done. What the disk is busy with is waited for in any
   // case. Once; not on the driver's threads.
   bool Stop(Duration timeout);
+  // REQUIRES: Stop() has returned.
+  const Replica& stopped_replica() const { return replica_; }
 
  private:
   struct PeerMessage {

@@ -16,6 +16,7 @@ constexpr int kOk = 200;
 constexpr int kUnavailable = 503;
 
 constexpr char kText[] = "text/plain; charset=utf-8";
+constexpr char kReplaying[] = "the member has not replayed its log yet";
 
 // "/livez?verbose&exclude=a" taken apart.
 class Target {
@@ -56,6 +57,13 @@ std::string WhyNoLinearizableRead(const std::optional<Status>& status, bool belo
 Page Health(const Target& target, const std::optional<Status>& status, bool belongs) {
   std::string failure = WhyNoLinearizableRead(
       status, belongs, target.Has("serializable=true") ? "" : "RAFT NO LEADER");
+  if (status && !status->inconsistency.empty() && !target.Has("exclude=CORRUPT")) {
+    failure = "ALARM CORRUPT";
+  }
+  // With serializable=true this is a liveness probe, and a restart does not help a replay.
+  if (failure.empty() && status->is_replaying && !target.Has("serializable=true")) {
+    failure = kReplaying;
+  }
   if (failure.empty() && status->short_of_space && !target.Has("exclude=NOSPACE")) {
     failure = "ALARM NOSPACE";
   }
@@ -112,8 +120,8 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
   }
   return ChecksPage(
       asked, "/readyz",
-      {{"data_corruption", ""},  // a node whose data is not to be trusted does not run
-       alive,
+      {{"data_corruption", status ? status->inconsistency : ""},
+       {alive.name, status && status->is_replaying ? kReplaying : alive.failure},
        {"linearizable_read", WhyNoLinearizableRead(status, belongs, "there is no leader")}});
 }
 

@@ -103,7 +103,8 @@ void Monitor::LookAtLeader() {
     LookForTroubles(*status);
   }
   // Two clusters behind one balancer would show clients now the one's data and now the other's.
-  const bool serving = status && status->leader != NodeId() &&
+  const bool serving = status && status->leader != NodeId() && !status->is_replaying &&
+                       status->inconsistency.empty() &&
                        BelongingOf(*settings_, *status) != Belonging::kOtherCluster;
   if (serving != serving_) {
     serving_ = serving;

@@ -18,6 +18,7 @@
 #include "net/client.h"
 #include "server/address_keeper.h"
 #include "server/certificates.h"
+#include "server/clean_stop.h"
 #include "server/cluster_service.h"
 #include "server/contact.h"
 #include "server/driver.h"
@@ -209,6 +210,13 @@ class Node::Impl {
     // While it stops, the servers go on: members must hear from this node, and clients that have not
     // left get the answer that it is shutting down.
     const bool clean = driver_ != nullptr && driver_->Stop(timeout);
+    if (driver_ != nullptr && timeout.ns > 0) {
+      if (const std::string failure =
+              RecordCleanStop(settings_.data_dir, driver_->stopped_replica());
+          !failure.empty()) {
+        log_.Write(LogLevel::kWarning, "clean-stop-not-recorded", {Field("error", failure)});
+      }
+    }
     etcd_.DriverStopped();
     if (peer_service_ != nullptr) {
       peer_service_->Refuse();
@@ -343,6 +351,11 @@ class Node::Impl {
     }
     disk_.emplace(&*store_, settings_.data_dir);
     StoredState stored = store_->TakeStored();
+    if (const std::string failure =
+            ConsumeCleanStop(settings_.data_dir, store_->incarnation(), &stored);
+        !failure.empty()) {
+      return DataFailure(failure);
+    }
     const std::size_t entries = stored.log.entries.size();
     const Index applied = stored.image.summary.applied_index;
     const Term term = stored.log.hard_state.current_term;

@@ -143,6 +143,14 @@ Belonging BelongingOf(const Settings& settings, const Status& status) {
 std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
                                 const std::vector<PeerLinkStats>& links) {
   std::vector<Trouble> troubles;
+  if (!status.inconsistency.empty()) {
+    troubles.push_back(
+        {"data-inconsistent",
+         absl::StrCat(status.inconsistency,
+                      ". Were the members restored from different snapshots? Stop all members, run "
+                      "'lockstepctl recover' on the one whose data is to be kept, and join the "
+                      "others with empty data directories")});
+  }
   const Belonging belonging = BelongingOf(settings, status);
   if (!status.waits.empty()) {
     troubles.push_back(NoMember(settings, status));
@@ -171,6 +179,9 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
   }
   if (status.leader == NodeId() && status.waits.empty()) {
     troubles.push_back(NoMajority(status, links));
+    if (status.is_replaying && status.last_index != Index()) {
+      absl::StrAppend(&troubles.back().text, "; ", kStateUnconfirmed);
+    }
   }
   return troubles;
 }

@@ -99,7 +99,8 @@ std::string ToJson(const NodeAnswer& answer) {
   json.Number("node_id", status.node_id())
       .Text("cluster_id", std::to_string(status.cluster_id()))
       .Text("role", RoleName(status.role()))
-      .Bool("healthy", status.leader_id() != 0 && !status.other_cluster())
+      .Bool("healthy", status.leader_id() != 0 && !status.other_cluster() &&
+                           !status.inconsistent() && !status.replaying())
       .Number("term", status.term())
       .Number("leader_id", status.leader_id())
       .Text("leader_address", status.leader_address())
@@ -119,6 +120,8 @@ std::string ToJson(const NodeAnswer& answer) {
       .Number("disk_free_bytes", status.disk_free_bytes())
       .Bool("no_space", status.no_space())
       .Bool("other_cluster", status.other_cluster())
+      .Bool("inconsistent", status.inconsistent())
+      .Bool("replaying", status.replaying())
       .Text("origin", std::to_string(status.origin()))
       .Raw("troubles",
            JsonArray(status.troubles(), [](const std::string& text) { return JsonString(text); }))
@@ -159,7 +162,9 @@ std::string Table(const std::vector<std::vector<std::string>>& rows) {
 
 std::string DescribeHealth(const v1::StatusResponse& status) {
   const char* const health = status.other_cluster()    ? "other cluster"
+                             : status.inconsistent()   ? "inconsistent"
                              : status.leader_id() == 0 ? "no leader"
+                             : status.replaying()      ? "replaying"
                              : status.no_space()       ? "no space"
                                                        : "healthy";
   const char* const encrypted = status.client_tls() && status.peer_tls() ? ", TLS"
@@ -187,6 +192,28 @@ std::vector<std::string> Row(const NodeAnswer& answer) {
           Size(status.log_db_bytes()),
           Size(status.state_db_bytes()),
           DescribeHealth(status)};
+}
+
+// Members compare their digests only now and then, and those of older releases report no difference.
+std::vector<NodeAnswer> WithDigestsCompared(std::vector<NodeAnswer> answers) {
+  for (NodeAnswer& answer : answers) {
+    if (!answer.status || answer.status->applied_index() == 0) {
+      continue;
+    }
+    v1::StatusResponse& own = *answer.status;
+    for (const NodeAnswer& other : answers) {
+      if (!own.inconsistent() && other.status && other.status->cluster_id() == own.cluster_id() &&
+          other.status->origin() == own.origin() &&
+          other.status->applied_index() == own.applied_index() &&
+          other.status->digest() != own.digest()) {
+        own.set_inconsistent(true);
+        own.add_troubles(absl::StrCat("its digest at index ", own.applied_index(),
+                                      " differs from that of node ", other.status->node_id(),
+                                      ": the two hold different data"));
+      }
+    }
+  }
+  return answers;
 }
 
 const char* StandingName(v1::Member::Standing standing) {
@@ -384,21 +411,29 @@ Printed Print(const kv::TransactionResult& result, bool json) {
 }
 
 Printed Print(const std::vector<NodeAnswer>& answers, bool json) {
-  const bool all = std::all_of(answers.begin(), answers.end(),
+  const std::vector<NodeAnswer> nodes = WithDigestsCompared(answers);
+  const bool all = std::all_of(nodes.begin(), nodes.end(),
                                [](const NodeAnswer& answer) { return answer.status.has_value(); });
-  const ExitCode code = all ? ExitCode::kOk : ExitCode::kNotDone;
+  const bool differ = std::any_of(nodes.begin(), nodes.end(), [](const NodeAnswer& answer) {
+    return answer.status && answer.status->inconsistent();
+  });
+  const ExitCode code = !all     ? ExitCode::kNotDone
+                        : differ ? ExitCode::kConditionFailed
+                                 : ExitCode::kOk;
   if (json) {
     const auto to_json = [](const NodeAnswer& answer) { return ToJson(answer); };
-    return Line(code, Json().Bool("ok", all).Raw("nodes", JsonArray(answers, to_json)).Object());
+    return Line(
+        code,
+        Json().Bool("ok", code == ExitCode::kOk).Raw("nodes", JsonArray(nodes, to_json)).Object());
   }
   std::vector<std::vector<std::string>> rows = {{"ENDPOINT", "NODE", "ROLE", "TERM", "LEADER",
                                                  "APPLIED", "COMMITTED", "REVISION", "KEYS",
                                                  "DIGEST", "LOG.DB", "STATE.DB", "HEALTH"}};
-  for (const NodeAnswer& answer : answers) {
+  for (const NodeAnswer& answer : nodes) {
     rows.push_back(Row(answer));
   }
   std::string troubles;
-  for (const NodeAnswer& answer : answers) {
+  for (const NodeAnswer& answer : nodes) {
     if (answer.status) {
       for (const std::string& trouble : answer.status->troubles()) {
         absl::StrAppend(&troubles, "\nnode ", answer.status->node_id(), ": ", trouble, "\n");

@@ -42,6 +42,9 @@ absl::Status ErrorOf(kv::CommandError error) {
 absl::Status ErrorOf(const Refusal& refusal) {
   switch (refusal.kind) {
     case RefusalKind::kNotLeader:
+      if (refusal.is_state_unconfirmed) {
+        return Error(StatusCode::kUnavailable, refusal.text);
+      }
       return refusal.leader == NodeId() ? NoLeader()
                                         : Error(StatusCode::kUnavailable, "leader changed");
     case RefusalKind::kDropped:

@@ -42,27 +42,35 @@ absl::Status Answer(const ServiceContext& node, const lockstep::Status& status,
   if (status.leader == NodeId()) {
     response->add_errors("etcdserver: no leader");
   }
+  if (status.is_replaying) {
+    response->add_errors("etcdserver: the member has not replayed its log yet");
+  }
+  if (!status.inconsistency.empty()) {
+    response->add_errors(absl::StrCat("memberID:", status.id.value, " alarm:CORRUPT "));
+  }
   if (status.short_of_space) {
     response->add_errors(absl::StrCat("memberID:", status.id.value, " alarm:NOSPACE "));
   }
   return absl::OkStatus();
 }
 
-// What a member is short of is known from its disk, and passes by itself: nobody can switch it.
+// Alarms follow the member's state, and clear with their cause: nobody can switch them.
 absl::Status Answer(const ServiceContext&, const lockstep::Status& status,
                     const pb::AlarmRequest& request, pb::AlarmResponse* response) {
-  const bool is_meant = (request.memberid() == 0 || request.memberid() == status.id.value) &&
-                        (request.alarm() == pb::NONE || request.alarm() == pb::NOSPACE);
-  const bool is_on = is_meant && status.short_of_space;
-  if (request.action() == pb::AlarmRequest::ACTIVATE ||
-      (request.action() == pb::AlarmRequest::DEACTIVATE && is_on)) {
-    return Error(absl::StatusCode::kUnimplemented,
-                 "alarms are not switched: NOSPACE begins and ends with the room on the disk");
+  for (const auto& [type, is_on] : {std::pair(pb::NOSPACE, status.short_of_space),
+                                    std::pair(pb::CORRUPT, !status.inconsistency.empty())}) {
+    if (is_on && (request.memberid() == 0 || request.memberid() == status.id.value) &&
+        (request.alarm() == pb::NONE || request.alarm() == type)) {
+      pb::AlarmMember& alarm = *response->add_alarms();
+      alarm.set_memberid(status.id.value);
+      alarm.set_alarm(type);
+    }
   }
-  if (is_on) {
-    pb::AlarmMember& alarm = *response->add_alarms();
-    alarm.set_memberid(status.id.value);
-    alarm.set_alarm(pb::NOSPACE);
+  if (request.action() == pb::AlarmRequest::ACTIVATE ||
+      (request.action() == pb::AlarmRequest::DEACTIVATE && !response->alarms().empty())) {
+    return Error(absl::StatusCode::kUnimplemented,
+                 "alarms are not switched: NOSPACE begins and ends with the room on the disk, "
+                 "CORRUPT with a difference between the members' data");
   }
   return absl::OkStatus();
 }
@@ -77,6 +85,9 @@ absl::Status Answer(const ServiceContext&, const lockstep::Status&, const pb::De
 // Of all that the replica holds.
 absl::Status Answer(const ServiceContext&, const lockstep::Status& status, const pb::HashRequest&,
                     pb::HashResponse* response) {
+  if (status.is_replaying) {
+    return Error(absl::StatusCode::kUnavailable, kStateUnconfirmed);
+  }
   response->set_hash(static_cast<std::uint32_t>(status.summary.digest));
   return absl::OkStatus();
 }

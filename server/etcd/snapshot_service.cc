@@ -40,6 +40,8 @@ constexpr std::size_t kMessagesAtOnce = 8;
 
 // What others have written before the call is in the file, too, if a majority confirms it so soon.
 constexpr Duration kConfirmWithin = Seconds(1);
+// How many election timeouts a restarted member gets to find a leader and replay its log.
+constexpr int kReplayTimeouts = 5;
 constexpr std::chrono::seconds kStoreWithin(60);
 // A client that takes none of a piece for so long is not waited for.
 constexpr std::chrono::seconds kTakeWithin(60);
@@ -141,16 +143,39 @@ class SnapshotService::Maker {
     return Send(file);
   }
 
+  // Whether the member serves a read of this consistency now.
+  absl::Status TryRead(Consistency consistency) const {
+    const auto result = std::make_shared<std::promise<absl::Status>>();
+    std::future<absl::Status> done = result->get_future();
+    node_.driver->Submit(Read{.keys = {},
+                              .consistency = consistency,
+                              .range = kv::Range{.keys = {"a"}, .keys_only = true}},
+                         Driver::Now() + kConfirmWithin,
+                         [result](const ReplyResult& reply, const AnswerBytes::Hold&) {
+                           result->set_value(ErrorOf(reply).value_or(absl::OkStatus()));
+                         });
+    return done.get();
+  }
+
+  // A member without a majority saves its own state, but only one that it would serve to a reader.
+  absl::Status AwaitReadableState() const {
+    const Instant end =
+        Driver::Now() + node_.settings->core.raft.election_timeout * kReplayTimeouts;
+    while (!TryRead(Consistency::kLinearizable).ok()) {
+      absl::Status local = TryRead(Consistency::kSerializable);
+      if (local.ok() || Driver::Now() >= end) {
+        return local;
+      }
+      LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
+      std::this_thread::sleep_for(std::chrono::milliseconds(50));
+    }
+    return absl::OkStatus();
+  }
+
   // Sees to it that state.db has what there is now.
   absl::Status StoreData() {
-    // Both callbacks may come after this has given up.
-    const auto confirmed = std::make_shared<std::promise<void>>();
-    node_.driver->Submit(
-        Read{.keys = {}, .range = kv::Range{.keys = {"a"}, .keys_only = true}},
-        Driver::Now() + kConfirmWithin,
-        [confirmed](const ReplyResult&, const AnswerBytes::Hold&) { confirmed->set_value(); });
-    confirmed->get_future().wait();  // whoever has no majority has its own data to save
-
+    LOCKSTEP_RETURN_IF_ERROR(AwaitReadableState());
+    // The callback may come after this has given up.
     const auto stored = std::make_shared<std::promise<bool>>();
     node_.driver->StoreApplied([stored](bool done) { stored->set_value(done); });
     std::future<bool> done = stored->get_future();
