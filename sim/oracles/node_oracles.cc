@@ -6,6 +6,7 @@
 #include "core/kv/codec.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
+#include "sim/oracles/disputes.h"
 #include "sim/oracles/senders.h"
 #include "sim/violation.h"
 
@@ -79,6 +80,9 @@ void NodeOracles::Loaded(const SimNode& node, const StoredState& stored) {
   }
   judge_.Started(id_, stored, node.disk().may_have_forgotten());
   stored_membership_ = LastMembership(stored);
+  if (node.disk().may_have_forgotten()) {
+    restarts_.Forget();
+  }
 }
 
 void NodeOracles::Started(const SimNode& node) {
@@ -106,6 +110,7 @@ void NodeOracles::Started(const SimNode& node) {
   space_rule_.Started();
   traffic_.Started();
   commit_news_ = {};
+  bootstrap_ = {};
   if (node.config().raft.lease_reads && raft.current_term() != Term()) {
     campaign_rule_.Now(node.LocalTime());
     campaign_rule_.Heard();  // it keeps what it may have promised before
@@ -154,7 +159,10 @@ void NodeOracles::TrialEnds(const SimNode& node) {
   }
 }
 
-void NodeOracles::DiskEmptied(const SimNode&) { leftovers_.PartsForgotten(); }
+void NodeOracles::DiskEmptied(const SimNode&) {
+  leftovers_.PartsForgotten();
+  restarts_.Forget();
+}
 
 // ---- Inputs
 
@@ -204,6 +212,9 @@ void NodeOracles::MessageDone(const SimNode& node, const raft::Message& message)
     }
     commit_news_.Heard(raft, message);
     traffic_.Heard(message);
+    if (!node.effects_wait() && !node.crash_is_due()) {
+      CheckDisputeIsReported(node.replica(), node.config(), message);
+    }
   }
   judge_.Heard(id_, message.from, node.replica());
   if (const auto* vote = std::get_if<raft::RequestVote>(&message.body);
@@ -303,6 +314,10 @@ void NodeOracles::EffectsTaken(const SimNode& node, const Effects& effects) {
     }
   }
   judge_.Stepped(id_, node.replica());
+  restarts_.Stepped(node.replica(), effects);
+  if (settings_.upgrade == 0) {
+    bootstrap_.Stepped(raft);
+  }
   if (effects.membership.has_value()) {
     judge_.Configured(id_, raft);
   }
@@ -385,6 +400,9 @@ void NodeOracles::NoticeMembership(const SimNode& node) {
 
 void NodeOracles::Sends(const SimNode& node, const raft::Message& message, std::uint64_t) {
   judge_.Sent(message);
+  if (!judge_.HasSeenAlteredData() && !judge_.WasAnother()) {
+    CheckNoDispute(message);
+  }
   commit_news_.Sends(node.replica(), message);
   // What overtakes another makes a gap, and is sent again.
   traffic_.Sent(message, node.config().raft, settings_.in_order != 0 && IsQuiet(node));

@@ -12,6 +12,7 @@
 #include "core/raft/message.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/oracles/bootstrap.h"
 #include "sim/oracles/campaign_rule.h"
 #include "sim/oracles/check_quorum.h"
 #include "sim/oracles/commit_news.h"
@@ -21,6 +22,7 @@
 #include "sim/oracles/preference.h"
 #include "sim/oracles/promotions.h"
 #include "sim/oracles/reign.h"
+#include "sim/oracles/restarts.h"
 #include "sim/oracles/space_rule.h"
 #include "sim/oracles/stale_replies.h"
 #include "sim/oracles/stalled_disk.h"
@@ -114,6 +116,8 @@ class NodeOracles : public NodeListener {
   Promotions promotions_;
   Leftovers leftovers_;
   WatchAnswers watch_answers_;
+  Restarts restarts_;
+  Bootstrap bootstrap_;
 
   std::uint64_t write_errors_ = 0;  // of the disk, when the last save began
   bool must_not_start_ = false;     // on the files that were loaded last

@@ -13,7 +13,7 @@ namespace lockstep::sim {
 // Checks one node.
 class ReadStates {
  public:
-  // The process is gone. The next one may begin with an earlier state.
+  // The process is gone. What the next one may serve is judged in restarts.h.
   void Stopped() { shown_ = {}; }
 
   // The node has answered. Throws Violation if that is not a state of the data, or an earlier one.

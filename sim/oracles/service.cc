@@ -15,6 +15,9 @@ namespace {
 // So many looks must there be before it is asked at how many of them the cluster got on.
 constexpr std::uint64_t kLooksMin = 40;
 
+// An election and a commit take a few syncs in a row, and elections may have to be repeated.
+constexpr std::int64_t kSyncsMax = 20;
+
 // A leader that cannot lead has to notice it, and others to be elected; both may take several
 // attempts. A disk that stores nothing is given more time.
 Duration StretchMax(const Settings& settings) {
@@ -78,9 +81,10 @@ void Service::Look(const World& world) {
     return;  // an entry may take a while
   }
   ++idle_looks_;
-  const Duration max = StretchMax(world.plan().settings);
+  const Duration max = StretchMax(world.plan().settings) + slowest_ * kSyncsMax;
   const bool is_too_long = stretch > max && CanGetOn(world, max);
-  const bool is_too_often = looks_ >= kLooksMin && idle_looks_ > looks_ / 2;
+  const bool is_too_often =
+      disks_ == Disks::kFast && looks_ >= kLooksMin && idle_looks_ > looks_ / 2;
   if (is_too_long || (is_too_often && IsMild(world.plan().settings))) {
     throw Violation(
         "a majority gets on",
@@ -105,7 +109,14 @@ void Service::LookAtNodes(const World& world) {
   };
   for (std::size_t i = 0; i < count; ++i) {
     const SimNode& node = world.node(NodeId{i + 1});
-    see(nodes_[i], node.disturbances(), node.IsWell());
+    // A write may wait for the one before it. A disk that needs too long for both counts as stalled.
+    const bool counts_slow =
+        disks_ == Disks::kAlsoSlow && node.IsWellOrSlow() &&
+        node.disk_delay() * 2 < Microseconds(world.plan().settings.disk_stall_timeout_us);
+    if (counts_slow) {
+      slowest_ = std::max(slowest_, node.disk_delay());
+    }
+    see(nodes_[i], node.disturbances(), node.IsWell() || counts_slow);
     for (std::size_t j = 0; j < count; ++j) {
       const NodeId other{j + 1};
       see(links_[i * count + j], world.network().changes(node.id(), other),

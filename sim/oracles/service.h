@@ -27,6 +27,10 @@ class World;
 // voters that are a majority have worked and reached each other for a while.
 class Service {
  public:
+  // Whose work counts. With slow disks the cluster must get on too, at their pace.
+  enum class Disks : std::uint8_t { kFast, kAlsoSlow };
+  explicit Service(Disks disks) : disks_(disks) {}
+
   // To be called after each event. Throws Violation if the cluster has not got on for too long, or
   // at more than half of the looks since a fault last began or ended, though it could.
   void Look(const World& world);
@@ -50,6 +54,8 @@ class Service {
   // What earlier leaders have left must be there before anything is committed, and may take long.
   bool StoresMore(const raft::Node& leader);
 
+  Disks disks_;
+  Duration slowest_;  // delay of a disk that has counted
   SimTime next_look_;
   std::vector<Seen> nodes_;
   std::vector<Seen> links_;  // from * nodes + to

@@ -54,6 +54,7 @@ void AsFirstRelease(raft::Message* message) {
   message->rules_known = 0;
   if (auto* append = std::get_if<raft::AppendEntries>(&message->body)) {
     append->previous_time = ClusterTime();
+    append->disputed = Index();
   }
 }
 

@@ -373,8 +373,10 @@ void SimNode::MessagesLost(NodeId peer) {
   Step([peer](Replica& replica, Instant local) { replica.MessagesLost(peer, local); });
 }
 
-bool SimNode::IsWell() const {
-  return running() && !paused() && harms_ == 0 && !is_another_ &&
+bool SimNode::IsWell() const { return harms_ == 0 && IsWellOrSlow(); }
+
+bool SimNode::IsWellOrSlow() const {
+  return running() && !paused() && harms_ == slowdowns_ && !is_another_ &&
          replica_->node().WhyItWaits().empty();
 }
 

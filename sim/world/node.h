@@ -140,6 +140,9 @@ class SimNode {
   void HarmEnds() { --harms_; }
   // Whether the process runs, and nothing is wrong with the machine.
   bool IsWell() const;
+  // The same, except that its disk may be slow: by disk_delay() for each write.
+  bool IsWellOrSlow() const;
+  Duration disk_delay() const { return disk_slower_; }
   // Counts how often that may have ended.
   std::uint64_t disturbances() const { return disturbances_ + life_; }
 
@@ -154,7 +157,10 @@ class SimNode {
   // Crashes when a write to log.db next gets to this point.
   void CrashAt(CrashPoint point) { crash_point_ = point; }
   void DisarmCrashes();
-  void SlowDiskDown(Duration by) { disk_slower_ = disk_slower_ + by; }
+  void SlowDiskDown(Duration by) {
+    disk_slower_ = disk_slower_ + by;
+    slowdowns_ += by > Duration{} ? 1 : -1;
+  }
   // No storage operation begun before then is done before then.
   void StallDisk(SimTime until) { disk_stalled_until_ = std::max(disk_stalled_until_, until); }
   // To make it fail. A node whose disk fails stops: Crash() is due then.
@@ -325,6 +331,7 @@ class SimNode {
   std::uint64_t cut_in_state_write_ = 0;
   SimTime disk_stalled_until_;
   Duration disk_slower_;
+  int slowdowns_ = 0;  // of harms_
   bool disk_stalls_ = true;
 };
 

@@ -155,6 +155,7 @@ void World::Step() {
   nemesis_.CrashWhatIsDue();
   if (judges_service_) {
     service_.Look(*this);
+    slow_service_.Look(*this);
     pace_.Look(*this);
   }
 }

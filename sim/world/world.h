@@ -140,7 +140,8 @@ class World {
   bool healed_ = false;
   CatchingUp catching_up_;
   Leadership leadership_;
-  Service service_;
+  Service service_{Service::Disks::kFast};
+  Service slow_service_{Service::Disks::kAlsoSlow};
   Pace pace_;
   bool judges_service_ = false;
   std::optional<std::uint64_t> events_max_;

@@ -1,0 +1,41 @@
+#include "sim/oracles/bootstrap.h"
+
+#include <string>
+
+#include "core/raft/event.h"
+#include "core/raft/log.h"
+#include "core/raft/membership.h"
+#include "core/raft/message.h"
+#include "core/raft/node.h"
+#include "core/types.h"
+#include "sim/violation.h"
+
+namespace lockstep::sim {
+
+void Bootstrap::Stepped(const raft::Node& node) {
+  if (node.role() != raft::Role::kLeader ||
+      node.membership().membership.rules == raft::kRulesKnown) {
+    return;
+  }
+  if (led_ != node.current_term()) {
+    led_ = node.current_term();
+    since_ = node.now();
+  }
+  const auto fail = [&](const std::string& what) {
+    const NodeId id = node.config().id;
+    throw Violation("new clusters are fully capable",
+                    "node " + std::to_string(id.value) + " " + what + " at cluster version " +
+                        std::to_string(node.membership().membership.rules),
+                    {{.kind = Evidence::Kind::kLed, .node = id, .term = led_}});
+  };
+  const raft::Log& log = node.log();
+  if (node.commit_index() < log.last_index()) {
+    if (log.At(log.last_index()).kind == raft::EntryKind::kCommand) {
+      fail("has appended a command");
+    }
+  } else if (node.now() > since_ + node.config().election_timeout) {
+    fail("has led for an election timeout and stays");
+  }
+}
+
+}  // namespace lockstep::sim
