@@ -20,6 +20,14 @@ std::uint64_t SkipFrom(std::uint64_t last, std::uint64_t max) {
   return last + std::min(kNumbersSkipped, (max - last) / 2);
 }
 
+// False if the node installed a snapshot and stopped before it reset its log: entries of another
+// history do not follow the data (§5.1).
+bool LogContinuesData(const raft::DurableState& log, const kv::Summary& data) {
+  const std::uint64_t covered = data.applied_index.value - log.base.index.value;
+  return covered <= log.entries.size() &&
+         (covered == 0 ? log.base.term : log.entries[covered - 1].term) == data.applied_term;
+}
+
 }  // namespace
 
 absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& folder) {
@@ -30,7 +38,7 @@ absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& fol
   StoredState stored = std::move(files->stored);
   LastState old{.members = {},
                 .hard_state = stored.log.hard_state,
-                .last = stored.log.base,
+                .last = {},
                 .applied = stored.image.summary.applied_index,
                 .revision = stored.image.summary.revision,
                 .image = {}};
@@ -39,13 +47,15 @@ absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& fol
         absl::StrCat(folder, ": the log begins after index ", stored.log.base.index.value,
                      ", but the data only goes up to index ", old.applied.value));
   }
+  if (!LogContinuesData(stored.log, stored.image.summary)) {
+    stored.log.entries.clear();
+  }
   std::string problem;
   std::optional<kv::Machine> machine = kv::Machine::FromImage(std::move(stored.image), &problem);
   if (!machine) {
     return absl::DataLossError(absl::StrCat(folder, "/state.db: ", problem));
   }
   for (const raft::Entry& entry : stored.log.entries) {
-    old.last = {entry.index, entry.term};
     if (entry.index > old.applied) {
       machine->Apply(entry);
     }
@@ -53,10 +63,7 @@ absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& fol
   old.members = machine->membership().membership;
   old.image = machine->ToImage();
   old.keys = machine->key_count();
-  // The log may end before the data: it was about to be reset to it.
-  if (old.last.index < old.applied) {
-    old.last = {old.image.summary.applied_index, old.image.summary.applied_term};
-  }
+  old.last = {old.image.summary.applied_index, old.image.summary.applied_term};
   return old;
 }
 
@@ -66,6 +73,7 @@ kv::Image BeginningOf(const LastState& old, NodeId node, raft::Member member) {
   members.next_id = std::max(members.next_id, node.Next());
   members.origin = {member.incarnation.value};
   members.rules = raft::kRulesKnown;
+  members.proposed_origin = {};
   member.voter = true;
   members.members[node] = std::move(member);
   return kv::SuccessorOf(
@@ -90,6 +98,7 @@ absl::Status MakeFilesOf(const LastState& old, const Identity& identity, const r
                                                 .removed = {},
                                                 .added = std::move(image.rows),
                                                 .changed = {}}));
+  LOCKSTEP_RETURN_IF_ERROR(store.state().EmptyWal());
   // An empty log after it: there is nothing left that is not committed. A disk that has lost what
   // it had promised may have kept a later term in one file than in the other.
   const Term term = std::max(old.hard_state.current_term, old.last.term);

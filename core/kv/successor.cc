@@ -25,12 +25,11 @@ Image SuccessorOf(const Image& old, Succession next) {
     move(row.key_value.mod_revision);
     move(row.key_value.create_revision);
   }
-  if (contents->history.has_value()) {
-    RowId sweep = KeyRowIdOf(contents->history->sweep);
-    move(sweep.revision);
-    contents->history->sweep = RowIdOf(sweep);
-    move(contents->history->compacted);
-  }
+  // Clients may have seen revisions that are lost. A read or watch from there must fail as compacted
+  // instead of returning another history. Data of release 0.1 gets its first history row here.
+  contents->history = HistoryRow{.compacted = next.revision, .sweep = 1};
+  // Renewals may be lost too, and no lease may expire before its holder expects it.
+  for (LeaseRow& lease : contents->leases) lease.renewed = old.summary.time;
   Summary summary = old.summary;
   summary.applied_index = next.begins_at;
   summary.revision = next.revision;

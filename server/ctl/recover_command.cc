@@ -27,6 +27,8 @@ void Explain(const RecoverCommand& command, const RecoverPlan& plan) {
             << "So that no number stands for two things, it begins at index "
             << plan.summary.applied_index.value << " and revision " << plan.summary.revision.value
             << ", and knows no session.\n"
+            << "All history is compacted, so watchers must list again. Each lease restarts with "
+               "its full TTL.\n"
             << "The old cluster was: " << raft::ToText(plan.members)
             << ". None of its other members may come back: they are strangers to the new cluster,\n"
             << "and a majority of them, started, would go on as the old one. Take their folders "

@@ -26,12 +26,14 @@ void LoneNode::GoOn(absl::FunctionRef<bool()> done) {
   for (int step = 0; !done(); ++step) {
     Effects effects = replica_->TakeEffects();
     std::move(effects.replies.begin(), effects.replies.end(), std::back_inserter(replies_));
+    std::move(effects.watch_answers.begin(), effects.watch_answers.end(),
+              std::back_inserter(watch_answers_));
     if (effects.write.has_value()) {
       if (const absl::Status saved = store_.log().Save({&*effects.write, 1}); !saved.ok()) {
         throw failure_(saved.ToString());
       }
       replica_->Persisted(effects.write->id, now_);
-    } else if (replies_.empty()) {
+    } else if (replies_.empty() && watch_answers_.empty()) {
       if (step >= kStepsMax || effects.deadline == Instant::Never()) {
         throw failure_("its only voter does not lead");
       }
@@ -79,6 +81,15 @@ std::vector<kv::CommandResult> LoneNode::Ask(const std::vector<kv::Command>& com
 
 kv::CommandResult LoneNode::Ask(const kv::Command& command) {
   return Ask(std::vector{command}).front();
+}
+
+std::vector<WatchAnswer> LoneNode::Watch(const CreateWatch& request) {
+  const WatchStreamId stream{++requests_};
+  replica_->Watch(stream, request, now_);
+  replica_->Advance(now_);
+  GoOn([&] { return !watch_answers_.empty(); });
+  replica_->EndWatch(stream);
+  return std::exchange(watch_answers_, {});
 }
 
 }  // namespace lockstep::sim

@@ -15,6 +15,7 @@
 #include "core/random.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "core/watch.h"
 #include "sim/violation.h"
 #include "storage/node_store.h"
 
@@ -37,12 +38,16 @@ class LoneNode {
   std::vector<kv::CommandResult> Ask(const std::vector<kv::Command>& commands);
   kv::CommandResult Ask(const kv::Command& command);
 
+  // What a new watch gets without further writes.
+  std::vector<WatchAnswer> Watch(const CreateWatch& request);
+
  private:
   storage::NodeStore store_;
   std::function<Violation(const std::string&)> failure_;
   std::optional<Replica> replica_;
   Instant now_;
   std::uint64_t requests_ = 0;
+  std::vector<WatchAnswer> watch_answers_;
   std::vector<Reply> replies_;  // that nobody has looked at
 };
 

@@ -93,7 +93,13 @@ class Drill {
     }
     const StoredState& stored = files->stored;
     ends_at_ = std::max(stored.image.summary.applied_index, stored.log.base.index);
-    if (!stored.log.entries.empty()) {
+    // A log that an installed snapshot has superseded does not count.
+    const kv::Summary& data = stored.image.summary;
+    const bool is_superseded = std::any_of(
+        stored.log.entries.begin(), stored.log.entries.end(), [&](const raft::Entry& entry) {
+          return entry.index == data.applied_index && entry.term != data.applied_term;
+        });
+    if (!stored.log.entries.empty() && !is_superseded) {
       ends_at_ = std::max(ends_at_, stored.log.entries.back().index);
     }
     return storage::ReadLastState(&*files, "");
@@ -131,10 +137,13 @@ class Drill {
     }
     ReplicaConfig config = ReplicaConfigOf(settings_, node_);
     config.raft.cluster = kNewCluster;
+    config.history_age = {};  // only the drill compacts
+    config.history_bytes = 0;
     LoneNode node(config, *std::move(store), random_,
                   [this](const std::string& why) { return Failure(why); });
     const Replica& replica = node.replica();
     CheckData(old, replica.machine());
+    CheckLeases(old, replica.machine());
     const raft::Membership& members = replica.machine().membership().membership;
     if (members.members.size() != 1 || members.Find(node_) == nullptr ||
         members.next_id < old.members.next_id || members.next_id <= node_) {
@@ -146,6 +155,67 @@ class Drill {
     const Index begin = replica.machine().applied_index();
     node.GoOn([&] { return replica.node().commit_index() > begin; });
     LiveOn(old, &node);
+    CheckOldHistory(old, &node);
+    CheckNewHistory(&node);
+  }
+
+  // Each lease keeps its keys. Its holder may have renewed it at members that are lost.
+  void CheckLeases(const storage::LastState& old, const kv::Machine& machine) const {
+    const std::map<std::string, kv::KeyValue> keys = KeysOf(old);
+    for (const kv::LeaseRow& row : ContentsOf(old).leases) {
+      kv::LeaseInfo expected{
+          .lease = row.lease,
+          .time_to_live = row.time_to_live,
+          .ends = {machine.time().value + static_cast<std::uint64_t>(row.time_to_live.ns)}};
+      for (const auto& [key, key_value] : keys) {
+        if (key_value.lease == row.lease) {
+          expected.keys.push_back(key);
+        }
+      }
+      if (machine.FindLease(row.lease) != expected) {
+        Fail("lease " + std::to_string(row.lease.value) + " lacks keys or its full TTL");
+      }
+    }
+  }
+
+  // Nobody reads or resumes a watch at a revision that the old cluster may have used differently.
+  void CheckOldHistory(const storage::LastState& old, LoneNode* node) const {
+    const Revision newest = std::max(old.revision, judge_.exactly_once().reference().revision());
+    for (const Revision lost : {old.revision.Next(), newest.Next()}) {
+      const auto read = node->replica().machine().Read(kv::Range{.keys = {"k"}, .revision = lost});
+      const std::vector<WatchAnswer> answers = node->Watch({.keys = {"k"}, .start = lost});
+      if (!std::holds_alternative<kv::CommandError>(read) ||
+          !std::holds_alternative<WatchCanceled>(answers.back().said)) {
+        Fail("revision " + std::to_string(lost.value) + " of the old cluster is not compacted");
+      }
+    }
+  }
+
+  // New writes can be watched, read at their revisions, and compacted.
+  void CheckNewHistory(LoneNode* node) const {
+    const kv::Machine& machine = node->replica().machine();
+    const auto put = [&](const char* value) {
+      node->Ask(kv::Transact{.transaction = kv::PutTransaction("k", value)});
+      return machine.revision();
+    };
+    const Revision first = put("first");
+    const Revision second = put("second");
+    const auto read_first = [&]() -> std::string {
+      const auto read = machine.Read(kv::Range{.keys = {"k"}, .revision = first});
+      const auto* result = std::get_if<kv::RangeResult>(&read);
+      return result == nullptr || result->found.empty()
+                 ? ""
+                 : std::string(result->found.front().value.view());
+    };
+    const std::vector<WatchAnswer> answers = node->Watch({.keys = {"k"}, .start = first});
+    const auto* events = std::get_if<WatchEvents>(&answers.back().said);
+    if (events == nullptr || events->events.size() != 2 || read_first() != "first") {
+      Fail("it keeps no history of new writes");
+    }
+    if (!std::holds_alternative<kv::Compacted>(node->Ask(kv::Compact{second})) ||
+        !read_first().empty()) {
+      Fail("its history cannot be compacted");
+    }
   }
 
   kv::Contents ContentsOf(const storage::LastState& old) const {

@@ -101,6 +101,22 @@ TEST(RecoveryTest, FilesOfWhichOneIsOlderThanItWasMakeACluster) {
   EXPECT_EQ(stored.log.base, (raft::LogPosition{{20 + kNumbersSkipped}, {3}}));
 }
 
+// The node has installed a snapshot of term 3, and stopped before it reset its log of term 2.
+TEST(RecoveryTest, ALogThatASnapshotHasSupersededIsNotApplied) {
+  const TemporaryFolder folder;
+  ASSERT_TRUE(NodeStore::Open(folder.path(), "", kOld).ok());
+  auto files = LockNodeFiles(folder.path(), "", kOld);
+  ASSERT_TRUE(files.ok()) << files.status();
+  files->stored.image = Old().image;
+  for (std::uint64_t index = 1; index <= 25; ++index) {
+    files->stored.log.entries.push_back({{index}, {2}, {}, raft::EntryKind::kNoOp, {}});
+  }
+  const auto old = ReadLastState(&*files, folder.path());
+  ASSERT_TRUE(old.ok()) << old.status();
+  EXPECT_EQ(old->last, Old().last);
+  EXPECT_EQ(old->image, Old().image);
+}
+
 TEST(RecoveryTest, LookingAtFilesChangesNothingAndKeepsOthersOut) {
   const TemporaryFolder folder;
   ASSERT_TRUE(NodeStore::Open(folder.path(), "", kOld).ok());
