@@ -1,4 +1,4 @@
-// `lockstepctl downgrade`: writes a stopped node's files as the first release reads them.
+// `lockstepctl downgrade`: prepares a stopped node's files for the oldest release that its cluster allows.
 
 #ifndef LOCKSTEP_SERVER_CTL_DOWNGRADE_COMMAND_H_
 #define LOCKSTEP_SERVER_CTL_DOWNGRADE_COMMAND_H_

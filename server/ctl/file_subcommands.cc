@@ -104,8 +104,8 @@ void AddDowngrade(CLI::App& app, Subcommands* all) {
   const auto a = std::make_shared<DowngradeArguments>();
   CLI::App* const downgrade = app.add_subcommand(
       "downgrade",
-      "Before a node goes back to release 0.1: write its files as that release reads them. "
-      "Possible until all members have run a later one at the same time. The node must not run.");
+      "Prepare a stopped node for a rollback, and print the oldest release that can open its "
+      "files: 0.1 or 0.2. Possible while one member still runs that release.");
   downgrade->add_option("--data-dir", a->data_dir, "The node's data folder.")
       ->type_name("PATH")
       ->required();

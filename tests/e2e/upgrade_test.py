@@ -3,7 +3,7 @@
 
 usage: upgrade_test.py BIN OLD_BIN
 
-BIN and OLD_BIN hold lockstepd and lockstepctl, those in OLD_BIN of the first release. Every write that
+BIN and OLD_BIN hold lockstepd and lockstepctl, those in OLD_BIN of release 0.1 or 0.2. Every write that
 was acknowledged must be there in the end. `scripts/try-upgrade` builds OLD_BIN. Speaks TAP.
 """
 
@@ -90,12 +90,14 @@ def expect_all(nodes: Nodes, writer: Writer) -> None:
 
 def upgrades(programs: str, old: str) -> None:
     """Three nodes become nodes of BIN. After that there is no way back, and they say so."""
+    formats = subprocess.check_output([os.path.join(old, 'lockstepd'), '--version'], text=True)
     with Nodes(3, programs) as nodes:
         start_all(nodes, old)
         with Writer(nodes) as writer:
             for node in MEMBERS:
                 replace(nodes, node, writer)
-                assert 'event=format-raised file=state.db from=3 to=6' in nodes.log(node), nodes.log(node)
+                is_raised = 'event=format-raised file=state.db from=3 to=6' in nodes.log(node)
+                assert is_raised == ('state.db 3' in formats), nodes.log(node)
             time.sleep(2)  # an entry raises the cluster's rules
         expect_all(nodes, writer)
         nodes.stop(1)
