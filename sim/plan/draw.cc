@@ -136,6 +136,8 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   settings.own_limits = seed.Child(kOwnLimits).Chance(1, 3) ? 1 : 0;
   if (Random upgrade = seed.Child(kUpgrade); upgrade.Chance(1, 8)) {
     settings.upgrade = Pick(upgrade, {1, 1, 2});
+  } else if (upgrade.Chance(1, 8)) {
+    settings.upgrade = 3;
   }
 
   // Compaction comes by itself in half of the runs.
@@ -147,6 +149,11 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
       Pick(store, {settings.history_bytes, settings.history_bytes, 2'000, 20'000});
 
   settings.watch_progress_us = timeout * Pick(store, {1, 5, 50});
+  if (store.Chance(1, 8)) {
+    // About what the keys take, so that it is reached and released.
+    settings.data_bytes_max =
+        settings.keys * (settings.value_bytes + 64) * Pick(store, {2, 3, 4}) / 2;
+  }
 
   Random snapshots = seed.Child(kSnapshots);
   settings.snapshot_part_bytes = Pick(snapshots, {1, 1, 100, 1 << 20});  // 1: a row each
@@ -348,7 +355,8 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
     for (const std::vector<PlannedOperation>& more :
          {DrawStoreOperations(plan.settings, parent.Child(kStore).Child(1)),
           DrawWatches(plan.settings, parent.Child(kStore).Child(2)),
-          DrawLongHistories(plan.settings, parent.Child(kStore).Child(3))}) {
+          DrawLongHistories(plan.settings, parent.Child(kStore).Child(3)),
+          DrawAdvances(plan.settings, parent.Child(kStore).Child(4))}) {
       plan.operations.insert(plan.operations.end(), more.begin(), more.end());
     }
   }

@@ -133,7 +133,7 @@ const std::vector<SettingField>& SettingFields() {
       {"lease_reads", &Settings::lease_reads, 0, 2},
       {"clock_drift_ppm", &Settings::clock_drift_ppm, 0, 999'999, &Set<&R::clock_drift_ppm>},
       {"own_limits", &Settings::own_limits, 0, 1},
-      {"upgrade", &Settings::upgrade, 0, 2},
+      {"upgrade", &Settings::upgrade, 0, 3},
       {"delay_min_us", &Settings::delay_min_us, 0, kHour},
       {"delay_spread_us", &Settings::delay_spread_us, 0, kHour},
       {"tail_permille", &Settings::tail_permille, 0, 1000},

@@ -142,7 +142,7 @@ void KeepOneAway(const Settings& settings, Random random, std::vector<Fault>& fa
 
 void KeepOneFromTheFounding(const Settings& settings, Random random, std::vector<Fault>& faults) {
   const auto members = static_cast<std::uint64_t>(settings.nodes - settings.spares);
-  if (settings.upgrade != 2 || members < 3 || !random.Chance(1, 2)) {
+  if (settings.upgrade < 2 || members < 3 || !random.Chance(1, 2)) {
     return;
   }
   faults.push_back(

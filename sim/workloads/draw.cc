@@ -113,6 +113,17 @@ std::vector<PlannedOperation> DrawLongHistories(const Settings& settings, Random
   return operations;
 }
 
+std::vector<PlannedOperation> DrawAdvances(const Settings& settings, Random random) {
+  std::vector<PlannedOperation> advances;
+  for (std::int64_t left = Pick(random, {0, 0, 2, 8}); left > 0; --left) {
+    advances.push_back({.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us)),
+                        .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
+                        .action = ClientAction::kAdvanceRevision,
+                        .keys = {0}});
+  }
+  return advances;
+}
+
 std::vector<PlannedOperation> DrawWatches(const Settings& settings, Random random) {
   std::vector<PlannedOperation> watches;
   for (std::int64_t left = Pick(random, {0, 1, 2, 4}); left > 0; --left) {

@@ -24,6 +24,9 @@ std::vector<PlannedOperation> DrawStoreOperations(const Settings& settings, Rand
 // Long histories, in some runs: many puts at once, several times in a row, and soon their compaction.
 std::vector<PlannedOperation> DrawLongHistories(const Settings& settings, Random random);
 
+// Jumps of the revision, in some runs.
+std::vector<PlannedOperation> DrawAdvances(const Settings& settings, Random random);
+
 // Those who watch, in most runs.
 std::vector<PlannedOperation> DrawWatches(const Settings& settings, Random random);
 

@@ -424,6 +424,9 @@ void Clients::Receive(std::size_t index, Task& task, NodeId from, const Refusal&
       }
       probes_.Count(Probe::kRefusedForSpace);
       --task.unresolved;
+      if (plan_.settings.data_bytes_max != 0) {
+        return EndWithout(index, task);  // only deletes release a quota, and none may follow
+      }
       return RetryOrEnd(index, task, pause);
     }
     case RefusalKind::kNotReady:

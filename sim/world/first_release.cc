@@ -1,6 +1,7 @@
 #include "sim/world/first_release.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <variant>
@@ -14,16 +15,18 @@
 namespace lockstep::sim {
 namespace {
 
-bool IsReadable(const raft::Entry& entry) {
+bool IsReadable(const raft::Entry& entry, std::uint32_t rules) {
   if (entry.kind == raft::EntryKind::kMembership) {
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
-    return membership.has_value() && membership->IsPlain();
+    return membership.has_value() &&
+           (rules == 1 ? membership->IsPlain() : membership->rules <= rules);
   }
   if (entry.kind != raft::EntryKind::kCommand) {
     return true;
   }
   const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view());
-  return !command.has_value() || kv::VersionOf(*command) == 1;  // what nobody can read is skipped
+  return !command.has_value() ||
+         kv::VersionOf(*command) <= rules;  // what nobody can read is skipped
 }
 
 bool IsReadable(const raft::SnapshotPart& part) {
@@ -61,7 +64,7 @@ void AsFirstRelease(raft::Message* message) {
 void CheckFirstReleaseReads(const raft::Message& message) {
   if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
     for (const raft::Entry& entry : append->entries) {
-      if (!IsReadable(entry)) {
+      if (!IsReadable(entry, 1)) {
         Fail(message,
              "the entry at index " + std::to_string(entry.index.value) + ", which it cannot read");
       }
@@ -74,6 +77,26 @@ void CheckFirstReleaseReads(const raft::Message& message) {
     if (refused->reason > raft::Refused::Reason::kForgotten) {
       Fail(message, "a refusal for a reason that it does not know");
     }
+  }
+}
+
+void CheckRelease02Reads(const raft::Message& message) {
+  bool is_readable = true;
+  if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
+    is_readable = std::all_of(
+        append->entries.begin(), append->entries.end(),
+        [](const raft::Entry& entry) { return IsReadable(entry, raft::kRulesOfRelease02); });
+  } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
+    std::string error;
+    const std::optional<kv::Image> image = kv::DecodePart(snapshot->part, &error);
+    is_readable =
+        !image.has_value() || image->membership.membership.rules <= raft::kRulesOfRelease02;
+  }
+  if (!is_readable) {
+    throw Violation("members of release 0.2 can read it",
+                    "node " + std::to_string(message.from.value) + " has sent node " +
+                        std::to_string(message.to.value) + " data of a later cluster version",
+                    {{.kind = Evidence::Kind::kSent, .node = message.from}});
   }
 }
 

@@ -155,7 +155,8 @@ void Nemesis::CrashWhatIsDue() {
 }
 
 bool Nemesis::IsToBeUpgraded(const SimNode& node) const {
-  return targets_.plan.settings.upgrade != 0 && node.running() && node.IsOfFirstRelease() &&
+  return targets_.plan.settings.upgrade != 0 && node.running() &&
+         (node.IsOfFirstRelease() || node.IsOfRelease02()) &&
          std::any_of(targets_.nodes.begin(), targets_.nodes.end(), [&node](const auto& each) {
            return each->running() && each->replica().node().IsOutdated(node.id());
          });

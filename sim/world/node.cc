@@ -295,6 +295,14 @@ void SimNode::Receive(const raft::Message& message) {
     AsFirstRelease(&heard);
     return Receive(heard);
   }
+  if (IsOfRelease02() && message.rules_known > raft::kRulesOfRelease02) {
+    if (message.cluster == kCluster && message.to == id_) {
+      CheckRelease02Reads(message);
+    }
+    raft::Message heard = message;
+    heard.rules_known = raft::kRulesOfRelease02;  // as a leader it raises the version no further
+    return Receive(heard);
+  }
   Tell(&NodeListener::MessageArrives, message);
   Step([&](Replica& replica, Instant local) {
     replica.Receive(message, local);
@@ -515,6 +523,8 @@ void SimNode::CarryOut(Effects&& effects) {
   for (raft::Message& message : effects.messages) {
     if (IsOfFirstRelease()) {
       AsFirstRelease(&message);
+    } else if (IsOfRelease02()) {
+      message.rules_known = raft::kRulesOfRelease02;
     }
     Tell(&NodeListener::Sends, message, world_.network.sent() + 1);
     AddTo(world_.trace, message);
@@ -545,6 +555,11 @@ void SimNode::CarryOut(Effects&& effects) {
 bool SimNode::IsOfFirstRelease() const {
   return BeganWithFirstRelease() && life_ == 0 && !IsSpare(settings_, id_) &&
          replica_->node().membership().membership.IsPlain();
+}
+
+bool SimNode::IsOfRelease02() const {
+  return settings_.upgrade == 3 && id_.value % 2 == 0 && life_ == 0 && !IsSpare(settings_, id_) &&
+         replica_->node().membership().membership.rules <= raft::kRulesOfRelease02;
 }
 
 void SimNode::ScheduleDeadline() {

@@ -90,6 +90,7 @@ class SimNode {
   bool stops_by_itself() const { return stops_by_itself_; }
   // Whether it runs the first release still. REQUIRES: running().
   bool IsOfFirstRelease() const;
+  bool IsOfRelease02() const;
 
   // Its files are damaged or gone, or it is no member any more: starting it again would not help,
   // and it stays down.

@@ -7,6 +7,7 @@
 #include "core/kv/machine.h"
 #include "core/kv/part.h"
 #include "core/raft/node.h"
+#include "sim/oracles/quota.h"
 #include "sim/world/node.h"
 
 namespace lockstep::sim {
@@ -200,11 +201,16 @@ void SimNode::LookAtDisk() {
   }
   const DiskSpace space = files_->Space();
   Tell(&NodeListener::SawSpace, space);
-  Step([&](Replica& replica, Instant local) { replica.DiskHas(space, local); });
+  Step([&](Replica& replica, Instant local) {
+    replica.DiskHas(space, local);
+    if (settings_.data_bytes_max != 0 && space.free_bytes == Disk::kPlenty) {
+      CheckQuota(replica, static_cast<std::uint64_t>(settings_.data_bytes_max));
+    }
+  });
 }
 
 void SimNode::LookAtDiskIfShort() {
-  if (disk_.room() != Disk::kPlenty) {
+  if (disk_.room() != Disk::kPlenty || settings_.data_bytes_max != 0) {
     LookAtDisk();
   }
 }
