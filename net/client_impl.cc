@@ -195,7 +195,10 @@ std::optional<Error> Client::Impl::CheckSize(std::size_t bytes) {
 }
 
 Client::Impl::Call Client::Impl::Begin(const CallOptions& options) const {
-  const Duration timeout = options.timeout.value_or(options_.call_timeout);
+  constexpr Duration kForever =
+      Seconds(std::int64_t{100} * 365 * 24 * 3600);  // more overflows a clock
+  const Duration timeout =
+      std::clamp(options.timeout.value_or(options_.call_timeout), Duration(), kForever);
   return {.deadline = Clock::now() + std::chrono::nanoseconds(timeout.ns),
           .backoff = options_.backoff_min};
 }

@@ -21,6 +21,25 @@ std::string OwnerOf(const std::string& name, const std::string& peer) {
   return name.empty() ? peer : name + " " + peer;
 }
 
+template <class Result>
+bool IsOnly(const kv::TransactionResult& result) {
+  return result.results.size() == 1 && std::holds_alternative<Result>(result.results.front());
+}
+
+// False for the saved result of another method, which a client gets that reuses a sequence number.
+template <class Response>
+bool Fits(const kv::TransactionResult& result) {
+  if constexpr (std::is_same_v<Response, v1::TxnResponse>) {
+    return true;
+  } else if constexpr (std::is_same_v<Response, v1::PutResponse>) {
+    return IsOnly<kv::PutResult>(result);
+  } else if constexpr (std::is_same_v<Response, v1::DeleteResponse>) {
+    return IsOnly<kv::DeleteResult>(result);
+  } else {
+    return result.succeeded ? IsOnly<kv::PutResult>(result) : IsOnly<kv::GetResult>(result);
+  }
+}
+
 // A call whose answer, if the replica serves it, is a `Result`.
 template <class Result, class Response>
 class KvCall final : public NodeCall {
@@ -58,6 +77,13 @@ class KvCall final : public NodeCall {
 
  private:
   void Encode(const Result& result) {
+    if constexpr (std::is_same_v<Result, kv::TransactionResult>) {
+      if (!Fits<Response>(result)) {
+        Fail(net::InvalidError(
+            "session.sequence was already used for another request; use the next one"));
+        return;
+      }
+    }
     Response response;
     net::EncodeResponse(result, &response);
     v1::ResponseHeader& header = *response.mutable_header();

@@ -36,6 +36,7 @@ std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t
       due = std::max(due, Revision{history.compacted().value + revisions / 4 + 1});
     }
   }
+  due = std::min(due, machine.revision());  // the deletes of the newest revision stay
   // What was asked for may have been lost with the leader that asked.
   const bool is_asked = asked_ > history.compacted() && now < asked_at_ + kPatience;
   if (due <= history.compacted() || is_asked) {

@@ -199,8 +199,32 @@ std::vector<std::string_view> SplitValues(std::string_view body) {
   return values;
 }
 
+bool HasObjectsDeeperThan(std::string_view json, int max) {
+  int depth = 0;
+  bool in_text = false;
+  for (std::size_t i = 0; i < json.size() && depth <= max; ++i) {
+    if (json[i] == '"') {
+      in_text = !in_text;
+    } else if (in_text) {
+      i += json[i] == '\\' ? 1 : 0;
+    } else if (json[i] == '{') {
+      ++depth;
+    } else if (json[i] == '}') {
+      --depth;
+    }
+  }
+  return depth > max;
+}
+
 absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& type,
                                      std::string_view json) {
+  // protobuf prints 64 levels of messages: a deeper transaction would execute and get no response. Each
+  // nested one is two objects, and the request with its innermost operation three more.
+  constexpr int kNestingMax = 30;
+  if (type.ends_with(".TxnRequest") && HasObjectsDeeperThan(json, 2 * kNestingMax + 3)) {
+    return absl::InvalidArgumentError(absl::StrCat("transactions are nested more than ",
+                                                   kNestingMax, " deep; use gRPC for deeper ones"));
+  }
   google::protobuf::util::JsonParseOptions options;
   options.ignore_unknown_fields = true;
   std::string message;

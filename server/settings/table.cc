@@ -253,10 +253,9 @@ std::vector<Setting> MakeSettings() {
              "Watches that ask for it are told after so long without a change how far the data has "
              "come."),
 
-      Number(
-          "data-bytes-max", "Disk", kBytes, 0, 1024 * kGiB, &C::data_bytes_max,
-          "The data takes no more memory than this, with its history: beyond it, what adds data is "
-          "refused. 0: without a bound."),
+      Number("data-bytes-max", "Disk", kBytes, 0, 1024 * kGiB, &C::data_bytes_max,
+             "Quota on the memory of current values; history is compacted to fit beside them. "
+             "Beyond it, writes that add data are refused. 0: unlimited."),
       Number("disk-reserve-mib", "Disk", kMebibytes, 0, 1 << 20, &C::disk_reserve_bytes,
              "With less room than this on the disk of data-dir, the node serves reads and deletes "
              "and refuses what adds data. 0: it goes on until the disk is full, and stops."),

@@ -134,6 +134,8 @@ CASES = [
     *table('bounds', MIXED, [
         ('the first and the last change that count', 'Range',
          ask(min_mod_revision=rev(6), max_mod_revision=rev(9)), found(MA, MB, count=4)),
+        ('changes up to a negative revision', 'Range', ask(max_mod_revision=-1), {'count': 4}),
+        ('creations up to a negative revision', 'Range', ask(max_create_revision=-1), {'count': 4}),
         ('changes up to', 'Range', ask(max_mod_revision=rev(6)), found(MB, MC, count=4)),
         ('the first and the last creation that count', 'Range',
          ask(min_create_revision=rev(2), max_create_revision=rev(3)), found(MA, MD, count=4)),

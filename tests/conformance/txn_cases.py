@@ -97,6 +97,9 @@ CASES = [
         ('a missing key was created at 0', 'CREATE', 'c', 'LESS', 1, True),
         ('a missing key was changed at 0', 'MOD', 'c', 'GREATER', 0, False),
         ('a missing key has lease 0', 'LEASE', 'c', 'NOT_EQUAL', 0, False),
+        *((f'{target} of {key} {result} {number}', target, key, result, number, result in ('GREATER', 'NOT_EQUAL'))
+          for target in ('VERSION', 'CREATE', 'MOD', 'LEASE') for key, number in (('a', -1), ('c', -2**63))
+          for result in ('EQUAL', 'NOT_EQUAL', 'LESS', 'GREATER')),
     )),
     *table('compare', KEYS, [
         ('all must hold', 'Txn', if_(compare('VERSION', 'a', 'EQUAL', 2),

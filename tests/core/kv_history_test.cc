@@ -172,7 +172,8 @@ void CheckChanges(const Store& store, const PlainStore& plain) {
     RC_ASSERT(found->is_delete() == !change.made.has_value());
     if (change.made.has_value()) RC_ASSERT(found->ToKeyValue() == *change.made);
     const Version* const before = store.history().Before(*found);
-    if (change.id.revision > plain.compacted()) {
+    const bool creates = change.made && change.made->create_revision == change.id.revision;
+    if (change.id.revision > plain.compacted() && !creates) {
       const auto keys = plain.At(change.id.revision.Previous());
       const auto expected = keys.find(change.key);
       RC_ASSERT((before == nullptr) == (expected == keys.end()));
@@ -303,7 +304,7 @@ TEST(HistoryTest, GivesMemoryBack) {
   EXPECT_LT(store.history().bytes(), before / kRounds * 3);
 }
 
-TEST(HistoryTest, ADeleteOfMoreKeysThanARevisionHoldsTakesSeveral) {
+TEST(HistoryTest, ALargeDeleteTakesSeveralRevisionsBelowClusterVersion5) {
   Store store;
   store.KeepHistory();
   constexpr std::uint64_t kKeys = 70'000;

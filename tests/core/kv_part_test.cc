@@ -24,7 +24,7 @@ RC_GTEST_PROP(RowIdTest, OrdersKeysAsTheirRowsAndLosesNothing, ()) {
 
 TEST(RowIdTest, HasBounds) {
   EXPECT_THROW(RowIdOf(RowId{{kRevisionMax + 1}, 0}), AssertionFailure);
-  EXPECT_THROW(RowIdOf(RowId{{1}, kRowSubMax + 1}), AssertionFailure);
+  EXPECT_THROW(RowIdOf(RowId{{kRevisionMax}, kRowSubMax + 1}), AssertionFailure);
   EXPECT_THROW(RowIdOf(Table::kSessions, kRowNumberMax + 1), AssertionFailure);
 }
 

@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <cstdint>
+#include <limits>
 #include <memory>
 #include <string>
 #include <thread>
@@ -59,6 +61,36 @@ class ClientTest : public testing::Test {
   FakeNode leader_{cluster_};
   FakeNode follower_{cluster_};
 };
+
+TEST_F(ClientTest, RefusesWhatTheApiCannotExpressAndSendsNothing) {
+  const std::unique_ptr<Client> client = Connect({leader_.address()});
+  const auto expect_refusal = [&](const kv::Transaction& transaction, const std::string& field) {
+    const Outcome<kv::TransactionResult> outcome = client->Transact(transaction);
+    ASSERT_NE(outcome.not_done(), nullptr);
+    EXPECT_EQ(outcome.not_done()->kind, ErrorKind::kInvalid);
+    EXPECT_TRUE(outcome.not_done()->reason.starts_with(field)) << outcome.not_done()->reason;
+  };
+  for (const kv::Operation& operation :
+       std::vector<kv::Operation>{kv::Put{.key = "k", .value = {}, .lease = {7}},
+                                  kv::Put{.key = "k", .value = {}, .keeps_value = true},
+                                  kv::Put{.key = "k", .value = {}, .keeps_lease = true},
+                                  kv::Range{{"k"}}, kv::DeleteRange{{"k"}}, kv::Nested{}}) {
+    expect_refusal({{}, {kv::Get{"k"}, operation}, {}}, "then[1]");
+    expect_refusal({{}, {}, {operation}}, "otherwise[0]");
+  }
+  for (const kv::Condition& condition :
+       {kv::Condition{.key = "a", .value = {}, .end = "b"},
+        kv::Condition{.key = "a", .target = kv::Target::kLease, .value = {}}}) {
+    expect_refusal({{condition}, {}, {}}, "conditions[0]");
+  }
+  EXPECT_NE(client->Get("k", {}, {.max_age = Duration{1}}).not_done(), nullptr);
+  EXPECT_EQ(leader_.sessions_opened(), 0);
+}
+
+TEST_F(ClientTest, TheLongestTimeoutDoesNotOverflow) {
+  const Duration longest = {std::numeric_limits<std::int64_t>::max()};
+  EXPECT_TRUE(Connect({leader_.address()})->Put("k", "v", {.timeout = longest}).done());
+}
 
 TEST_F(ClientTest, WritesWithinASessionThatItOpensOnce) {
   const std::unique_ptr<Client> client = Connect({leader_.address()});
