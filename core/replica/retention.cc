@@ -16,16 +16,16 @@ std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t
   if (!history.keeps_history()) {
     return std::nullopt;
   }
-  Revision due;
   if (age_ != Duration()) {
     if (marks_.empty() || now - marks_.back().at >= age_ / kMarks) {
       marks_.push_back({now, machine.revision()});
     }
     while (!marks_.empty() && now - marks_.front().at >= age_) {
-      due = marks_.front().revision;
+      expired_ = marks_.front().revision;
       marks_.pop_front();
     }
   }
+  Revision due = expired_;
   // While it still forgets what it was told last, the history is larger than it will be.
   if (!history.is_sweeping() && history.past_bytes() > 0) {
     const std::uint64_t revisions = machine.revision().value - history.compacted().value;
