@@ -114,6 +114,8 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
     settings.disk_stall_permille = disk.Between(1, 20);
     settings.disk_stall_us = Pick(disk, {timeout / 4, timeout, 3 * timeout});
   }
+  Random sectors = seed.Child(kDiskSettings).Child(0);
+  settings.sector_bytes = Pick(sectors, {512, 4096});
   settings.page_bytes = Pick(disk, {512, 1024, 4096});
   if (disk.Chance(1, 2)) {
     // Longer than what a disk takes that only stalls now and then.

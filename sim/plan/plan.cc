@@ -157,6 +157,7 @@ const std::vector<SettingField>& SettingFields() {
       {"disk_stall_timeout_us", &Settings::disk_stall_timeout_us, 1, kHour,
        &Set<&R::disk_stall_timeout>},
       {"page_bytes", &Settings::page_bytes, storage::kPageBytesMin, storage::kPageBytesMax},
+      {"sector_bytes", &Settings::sector_bytes, 512, 4096},
       {"disk_reserve_bytes", &Settings::disk_reserve_bytes, 0, kMany, &Set<&C::disk_reserve_bytes>},
       {"repair", &Settings::repair, 0, 1},
       {"attempt_timeout_us", &Settings::attempt_timeout_us, 1, kHour},
@@ -181,6 +182,9 @@ std::string Validate(const Plan& plan) {
   }
   if (!storage::IsPageSize(static_cast<std::uint64_t>(plan.settings.page_bytes))) {
     return "page_bytes is not a power of two";
+  }
+  if (plan.settings.sector_bytes != 512 && plan.settings.sector_bytes != 4096) {
+    return "sector_bytes is neither 512 nor 4096";
   }
   const std::string config = raft::Validate(ReplicaConfigOf(plan.settings, NodeId{1}).raft);
   if (!config.empty()) {

@@ -44,6 +44,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
       clock_(clock.offset, clock.drift_ppm),
       vfs_(disk_, "simulated-" + std::to_string(id.value), random.Child(kSqlite)),
       joined_(!IsSpare(settings, id)) {
+  disk_.SetSectorBytes(static_cast<std::uint64_t>(settings.sector_bytes));
   Tell(&NodeListener::ClockChanged);
 }
 
