@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <fstream>
 #include <future>
 #include <iterator>
 #include <memory>
@@ -21,6 +20,7 @@
 #include "server/joining/forming_service.h"
 #include "server/joining/member_file.h"
 #include "server/listener.h"
+#include "server/read_file.h"
 #include "server/rpc/client_connection.h"
 #include "server/rpc/health.h"
 #include "server/rpc/port.h"
@@ -292,13 +292,14 @@ class Former {
 std::variant<std::monostate, FormingState, StartFailure> ReadForming(
     const std::filesystem::path& folder) {
   const std::filesystem::path path = folder / kFileName;
-  std::error_code error;
-  if (!std::filesystem::exists(path, error)) {
+  if (!MayExist(path)) {
     return std::monostate();
   }
-  std::ifstream file(path, std::ios::binary);
-  const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
-  std::optional<FormingState> state = ParseFormingState(text);
+  const absl::StatusOr<std::string> text = ReadFile(path.string());
+  if (!text.ok()) {
+    return StartFailure{ExitCode::kDataFolder, std::string(text.status().message())};
+  }
+  std::optional<FormingState> state = ParseFormingState(*text);
   if (!state) {
     return StartFailure{ExitCode::kDataFolder,
                         absl::StrCat(path.string(), ": damaged, or of a newer version")};

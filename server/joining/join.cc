@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
 #include <iterator>
 #include <memory>
 #include <random>
@@ -22,6 +21,7 @@
 #include "server/joining/member_file.h"
 #include "server/joining/place.h"
 #include "server/joining/sealed_text.h"
+#include "server/read_file.h"
 #include "storage/database_file.h"
 #include "storage/node_store.h"
 
@@ -89,15 +89,14 @@ class Joiner {
 
  private:
   std::optional<StartFailure> ReadOrBegin() {
-    std::error_code error;
-    if (!std::filesystem::exists(path_, error)) {
-      if (settings_.etcd && std::filesystem::exists(folder_ / "log.db", error)) {
+    if (!MayExist(path_)) {
+      if (settings_.etcd && MayExist(folder_ / "log.db")) {
         // It was a member before, and was started with Lockstep's flags.
         return RecordFiles(
             absl::StrCat(folder_.string(), ": no member has run with this data yet"));
       }
       for (const char* name : {"log.db", "state.db"}) {
-        if (std::filesystem::exists(folder_ / name, error)) {
+        if (MayExist(folder_ / name)) {
           return DataFailure(absl::StrCat(
               (folder_ / name).string(),
               ": of a node that was not made by joining: start it with node-id and peer. If it was "
@@ -119,10 +118,11 @@ class Joiner {
       record_.incarnation = DrawIncarnation();
       return Store();
     }
-    std::ifstream file(path_, std::ios::binary);
-    const std::string text((std::istreambuf_iterator<char>(file)),
-                           std::istreambuf_iterator<char>());
-    const std::optional<JoinRecord> record = ParseJoinRecord(text);
+    const absl::StatusOr<std::string> text = ReadFile(path_.string());
+    if (!text.ok()) {
+      return DataFailure(std::string(text.status().message()));
+    }
+    const std::optional<JoinRecord> record = ParseJoinRecord(*text);
     if (!record) {
       return Restore();
     }
@@ -208,8 +208,7 @@ class Joiner {
     }
     names.push_back(kDivergedName);  // last: until then the files are what it says
     for (const std::string& name : names) {
-      std::error_code error;
-      if (!std::filesystem::exists(folder_ / name, error)) {
+      if (!MayExist(folder_ / name)) {
         continue;
       }
       if (const std::string moved = MoveFile(folder_ / name, aside / name); !moved.empty()) {
@@ -376,13 +375,11 @@ FolderLock::~FolderLock() {
 }
 
 std::optional<JoinRecord> ReadJoinRecord(const std::filesystem::path& folder) {
-  std::ifstream file(folder / kJoinRecordName, std::ios::binary);
-  return ParseJoinRecord(
-      std::string(std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()));
+  return ParseJoinRecord(ReadFile((folder / kJoinRecordName).string()).value_or(""));
 }
 
 bool RecordDecides(const std::filesystem::path& folder) {
-  if (!std::ifstream(folder / kJoinRecordName, std::ios::binary)) {
+  if (!MayExist(folder / kJoinRecordName)) {
     return false;
   }
   const std::optional<JoinRecord> record = ReadJoinRecord(folder);

@@ -2,7 +2,6 @@
 
 #include <charconv>
 #include <cstdint>
-#include <fstream>
 #include <iterator>
 #include <system_error>
 #include <utility>
@@ -85,12 +84,13 @@ std::optional<MemberFile> ReadMemberFile(const std::filesystem::path& folder, No
   if (!std::filesystem::exists(path, error)) {
     return std::nullopt;
   }
-  std::ifstream file(path, std::ios::binary);
-  const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
-  std::optional<MemberFile> parsed = ParseMemberFile(text);
+  const absl::StatusOr<std::string> text = ReadFile(path.string());
+  std::optional<MemberFile> parsed = ParseMemberFile(text.value_or(""));
   if (!parsed) {
     log->Write(LogLevel::kWarning, "members-file-ignored",
-               {Field("file", path.string()), Field("reason", "damaged, or of a newer version")});
+               {Field("file", path.string()),
+                Field("reason", text.ok() ? "damaged, or of a newer version"
+                                          : std::string(text.status().message()))});
   }
   return parsed;
 }
@@ -122,9 +122,8 @@ absl::StatusOr<storage::Identity> IdentityOfFolder(const std::filesystem::path& 
                                                    const std::string& cluster_name, NodeId node) {
   constexpr char kDefaultClusterName[] = "lockstep";
   LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
-  std::ifstream file(folder / kMemberFileName, std::ios::binary);
-  const std::optional<MemberFile> known = ParseMemberFile(
-      std::string(std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()));
+  const std::optional<MemberFile> known =
+      ParseMemberFile(ReadFile((folder / kMemberFileName).string()).value_or(""));
   if (!known && node == NodeId()) {
     return absl::FailedPreconditionError(absl::StrCat(
         folder.string(),

@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <fstream>
 #include <iterator>
 #include <memory>
 #include <string_view>
@@ -20,6 +19,7 @@
 #include "server/joining/member_directory.h"
 #include "server/joining/member_file.h"
 #include "server/joining/sealed_text.h"
+#include "server/read_file.h"
 #include "server/settings/settings.h"
 #include "storage/database_file.h"
 #include "storage/node_store.h"
@@ -67,9 +67,9 @@ absl::Status MakeLike(const fs::path& model, const fs::path& path) {
                                                           : SystemError(path, "setting its mode");
 }
 
-std::string ReadText(const fs::path& path) {
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()};
+// Empty only if there is no such file, or it is empty.
+absl::StatusOr<std::string> ReadText(const fs::path& path) {
+  return MayExist(path) ? ReadFile(path.string()) : std::string();
 }
 
 absl::StatusOr<storage::Identity> FindIdentity(const RecoverOptions& options) {
@@ -97,15 +97,14 @@ absl::Status CopyOld(const fs::path& folder, const fs::path& to) {
     }
   }
   for (const char* note : kNotes) {
-    std::error_code error;
-    if (fs::exists(folder / note, error)) {
-      LOCKSTEP_RETURN_IF_ERROR(FolderError(ReplaceFile(to / note, ReadText(folder / note))));
+    if (MayExist(folder / note)) {
+      LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadText(folder / note));
+      LOCKSTEP_RETURN_IF_ERROR(FolderError(ReplaceFile(to / note, text)));
       copied.push_back(note);
     }
   }
   for (const std::string& name : copied) {
-    std::error_code error;
-    if (fs::exists(to / name, error)) {
+    if (MayExist(to / name)) {
       LOCKSTEP_RETURN_IF_ERROR(MakeLike(folder / name, to / name));
     }
   }
@@ -122,11 +121,11 @@ raft::Member NewMember(const RecoverOptions& options, Incarnation incarnation) {
 // cluster.
 absl::Status MakeJoinRecord(const RecoverOptions& options, NodeId node, Incarnation incarnation) {
   const fs::path old = options.data_dir / kJoinRecordName;
-  std::error_code error;
-  if (!fs::exists(old, error)) {
+  if (!MayExist(old)) {
     return absl::OkStatus();
   }
-  JoinRecord record = ParseJoinRecord(ReadText(old)).value_or(JoinRecord());
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadText(old));
+  JoinRecord record = ParseJoinRecord(text).value_or(JoinRecord());
   record.cluster = ClusterIdFromName(options.new_cluster_name);
   record.incarnation = incarnation;
   record.node = node;
@@ -140,8 +139,7 @@ using Locks = std::vector<std::unique_ptr<storage::Connection>>;
 
 absl::Status LockDatabases(const fs::path& folder, Locks* locks) {
   for (const char* database : kDatabases) {
-    std::error_code error;
-    if (fs::exists(folder / database, error)) {
+    if (MayExist(folder / database)) {
       LOCKSTEP_ASSIGN_OR_RETURN(auto lock, storage::LockDatabase((folder / database).string(), ""));
       locks->push_back(std::move(lock));
     }
@@ -154,34 +152,33 @@ absl::Status PutInPlace(const fs::path& folder, Locks* locks) {
   const fs::path fresh = folder / kNewFolder;
   LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(fresh)));
   LOCKSTEP_RETURN_IF_ERROR(LockDatabases(fresh, locks));
-  std::error_code error;
   for (const char* database : kDatabases) {
-    if (!fs::exists(fresh / database, error)) {
+    if (!MayExist(fresh / database)) {
       continue;  // it has been put in place
     }
     for (const char* suffix : storage::kSqliteSuffixes) {
-      fs::remove(folder / absl::StrCat(database, suffix), error);
+      LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / absl::StrCat(database, suffix))));
     }
     for (const char* suffix : storage::kContentSuffixes) {
       const std::string name = absl::StrCat(database, suffix);
-      if (fs::exists(fresh / name, error)) {
+      if (MayExist(fresh / name)) {
         LOCKSTEP_RETURN_IF_ERROR(FolderError(MoveFile(fresh / name, folder / name)));
       }  // else there is none, or it is in place already
     }
     LOCKSTEP_RETURN_IF_ERROR(FolderError(MoveFile(fresh / database, folder / database)));
   }
-  if (fs::exists(fresh / kJoinRecordName, error)) {
+  if (MayExist(fresh / kJoinRecordName)) {
     LOCKSTEP_RETURN_IF_ERROR(
         FolderError(MoveFile(fresh / kJoinRecordName, folder / kJoinRecordName)));
   }
   for (const char* note : kNotes) {
     if (note != std::string_view(kJoinRecordName)) {
-      fs::remove(folder / note, error);
+      LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / note)));
     }
   }
   // Last, and durably: from now on nothing is left to be finished.
   LOCKSTEP_RETURN_IF_ERROR(FolderError(MoveFile(folder / kRecoveryName, fresh / kRecoveryName)));
-  fs::remove_all(fresh, error);
+  static_cast<void>(RemoveAll(fresh));  // the recovery is complete; the next one removes leftovers
   return absl::OkStatus();
 }
 
@@ -196,19 +193,17 @@ void Tell(const RecoverOptions& options, const std::string& doing) {
   }
 }
 
-bool HadJoined(const fs::path& folder) {
-  std::error_code error;
-  return fs::exists(folder / kJoinRecordName, error);
-}
+bool HadJoined(const fs::path& folder) { return MayExist(folder / kJoinRecordName); }
 
 }  // namespace
 
 absl::StatusOr<RecoverPlan> PlanRecovery(const RecoverOptions& options) {
   RecoverPlan plan;
-  plan.unfinished = ReadText(options.data_dir / kRecoveryName);
+  LOCKSTEP_ASSIGN_OR_RETURN(plan.unfinished, ReadText(options.data_dir / kRecoveryName));
   if (!plan.unfinished.empty()) {
     const fs::path copy = plan.unfinished;
-    const std::optional<MemberFile> known = ParseMemberFile(ReadText(copy / "members"));
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::string members, ReadText(copy / "members"));
+    const std::optional<MemberFile> known = ParseMemberFile(members);
     plan.node = options.node == NodeId() && known ? known->node : options.node;
     plan.had_joined = HadJoined(copy);
     return plan;
@@ -236,7 +231,8 @@ absl::StatusOr<fs::path> Recover(const RecoverOptions& options) {
   }
   // Closed last: a connection to the old files may take away a write-ahead log by its name.
   Locks locks;
-  if (const std::string note = ReadText(folder / kRecoveryName); !note.empty()) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string note, ReadText(folder / kRecoveryName));
+  if (!note.empty()) {
     Locks old;
     LOCKSTEP_RETURN_IF_ERROR(LockDatabases(folder, &old));
     LOCKSTEP_RETURN_IF_ERROR(PutInPlace(folder, &locks));
@@ -255,8 +251,7 @@ absl::StatusOr<fs::path> Recover(const RecoverOptions& options) {
 
   Tell(options, "making the new files");
   const fs::path fresh = folder / kNewFolder;
-  std::error_code error;
-  fs::remove_all(fresh, error);
+  LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(fresh)));
   LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(fresh)));
   const Incarnation incarnation = DrawIncarnation();
   LOCKSTEP_RETURN_IF_ERROR(
@@ -266,7 +261,7 @@ absl::StatusOr<fs::path> Recover(const RecoverOptions& options) {
     LOCKSTEP_RETURN_IF_ERROR(MakeLike(folder / database, fresh / database));
     for (const char* suffix : storage::kContentSuffixes) {
       const std::string content = absl::StrCat(database, suffix);
-      if (fs::exists(fresh / content, error)) {
+      if (MayExist(fresh / content)) {
         LOCKSTEP_RETURN_IF_ERROR(MakeLike(folder / database, fresh / content));
       }
     }
