@@ -1,5 +1,5 @@
 project('lockstep', 'cpp',
-  version : '0.2.0',
+  version : '0.3.0',
   license : 'Apache-2.0',
   meson_version : '>=1.0.0',
   default_options : ['cpp_std=c++20', 'warning_level=3', 'buildtype=debugoptimized'])
@@ -23,8 +23,13 @@ add_project_arguments(cpp.get_supported_arguments([
 
 # Line tables are enough for stack traces, and a third of the compiler's time goes into the rest of
 # -g. Who wants to look at variables builds with buildtype=debug.
-if get_option('buildtype') == 'debugoptimized'
+if get_option('buildtype') == 'debugoptimized' or get_option('b_sanitize') != 'none'
   add_project_arguments('-g1', language : 'cpp')
+endif
+
+# Calls in place of inline checks: less code to compile.
+if cpp.get_id() == 'clang' and get_option('buildtype') == 'debug' and get_option('b_sanitize').contains('address')
+  add_project_arguments('-fsanitize-address-outline-instrumentation', language : 'cpp')
 endif
 
 if get_option('fuzzers')
@@ -44,7 +49,7 @@ absl_dep = [dependency('absl_statusor'), dependency('absl_btree'), dependency('a
 # Source files may be compiled in groups (scripts/group_sources.py). `in_groups` makes the groups of a
 # room's files, and `few_in_groups` those of a small part of it.
 grouped = get_option('grouped')
-grouped_tests = get_option('grouped_tests')
+grouped_tests = grouped or get_option('grouped_tests')
 group_command = [find_program('scripts/group_sources.py'), meson.project_source_root(), '@DEPFILE@',
   '@INPUT@', '--', '@OUTPUT@']
 group_names = []
@@ -57,7 +62,17 @@ foreach number : range(8)
   few_names += 'few_@0@.cc'.format(number)
 endforeach
 few_in_groups = {'output' : few_names, 'depfile' : 'few.d', 'command' : group_command}
-if grouped or grouped_tests
+# For further targets of one directory, whose groups need other file names.
+named_groups = {}
+foreach name : ['bench', 'core', 'core_kv', 'ctl_flags', 'driver', 'e2e', 'fuzz', 'history', 'linearizability', 'net',
+    'processes', 'raft_scenarios', 'rpc', 'scenarios', 'server', 'sim', 'sim_disk', 'storage', 'transport']
+  outputs = []
+  foreach number : range(8)
+    outputs += '@0@_group_@1@.cc'.format(name, number)
+  endforeach
+  named_groups += {name : {'output' : outputs, 'depfile' : name + '_groups.d', 'command' : group_command}}
+endforeach
+if grouped_tests
   # A class of a .cc file may have members of that file's own types; in a group it looks like a header's.
   add_project_arguments(cpp.get_supported_arguments('-Wno-subobject-linkage'), language : 'cpp')
 endif
@@ -70,7 +85,7 @@ if with_grpc
   # What net/client.h includes. tests/e2e/api_page_test.py compiles a program with these alone.
   install_headers('net/client.h', 'net/error.h', 'net/srv.h', 'net/tls.h', 'core/assert.h', 'core/bytes.h',
     'core/disk_space.h', 'core/random.h', 'core/replica.h', 'core/request.h', 'core/request_limits.h',
-    'core/stored_state.h', 'core/types.h',
+    'core/stored_state.h', 'core/types.h', 'core/watch.h',
     'core/kv/codec.h', 'core/kv/rows.h', 'core/kv/types.h', 'core/raft/config.h', 'core/raft/event.h',
     'core/raft/membership.h', 'core/raft/membership_change.h', 'core/raft/membership_claims.h',
     'core/raft/message.h', 'core/raft/quorum.h', subdir : 'lockstep', preserve_path : true)

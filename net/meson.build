@@ -42,12 +42,12 @@ if with_grpc
   etcd_proto_dep = declare_dependency(link_with : etcd_proto_lib, sources : etcd_headers,
     dependencies : protobuf_dep)
 
-  # What several threads share, without gRPC, so that ThreadSanitizer can see all of it.
-  net_threads_lib = static_library('net_threads', files('client_session.cc', 'outbox.cc'), kwargs : own,
+  # The part of the library without gRPC, so that ThreadSanitizer can see all of it.
+  net_threads_lib = static_library('net_threads', files('client_session.cc', 'introduction.cc', 'outbox.cc'), kwargs : own,
     dependencies : [core_dep, threads_dep])
   net_threads_dep = declare_dependency(link_with : net_threads_lib, dependencies : [core_dep, threads_dep])
 
-  net_src = files('client.cc', 'client_impl.cc', 'cluster_codec.cc', 'endpoints.cc', 'error.cc', 'introduction.cc',
+  net_src = files('client.cc', 'client_impl.cc', 'cluster_codec.cc', 'endpoints.cc', 'error.cc',
     'kv_codec.cc', 'retry.cc', 'srv.cc', 'status.cc', 'tls.cc')
   if grouped
     net_src = custom_target('net_groups', input : net_src, kwargs : in_groups)

@@ -2,12 +2,13 @@
 """Writes C++ files that each include several source files, so that all of them are compiled sooner.
 
 Most of a compiler's time goes into the headers that source files have in common; a group reads them
-once. clang-tidy looks at new files in groups (.ci/new_files.py), and who only wants to use the programs
-gets them sooner (scripts/build --programs). Developers' builds have no groups: a change costs one file.
+once. clang-tidy looks at new files in groups (.ci/new_files.py), and so does the build, unless it is
+told not to (scripts/build --ungrouped).
 
 No file of a group mentions a name that one before it has for itself (in a nameless namespace, or by
 #define), and no file has a name for itself that one before it has made public. So nobody needs to
-choose names that are unique in a whole room.
+choose names that are unique in a whole room. A private name that can mean nothing else in its file is
+no such conflict: where another file mentions it, a macro gives it a suffix.
 
 usage: group_sources.py SOURCE_ROOT DEPFILE SOURCE... -- OUTPUT...
 
@@ -20,11 +21,15 @@ import re
 import sys
 from dataclasses import dataclass, field
 
-FILES_IN_GROUP = 16  # needs up to a gigabyte of memory
+FILES_IN_GROUP = 24  # needs up to two gigabytes of memory
 
 COMMENT_OR_TEXT = re.compile(
     r'//[^\n]*|/\*.*?\*/|R"(\w*)\(.*?\)\1"|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])+\'', re.DOTALL)
 OWN_INCLUDE = re.compile(r'^\s*#\s*include\s*"([^"]+)"', re.MULTILINE)
+INCLUDE = re.compile(r'^#include .*\n', re.MULTILINE)
+# These mean the same in every file.
+FROM_STD = re.compile(r'\busing std::(?:\w+::)*(\w+);')
+TEST_NAMES = re.compile(r'^[A-Z_]*TEST[A-Z_]*\(.*', re.MULTILINE)
 MACRO = re.compile(r'^\s*#\s*define\s+(\w+)', re.MULTILINE)
 DIRECTIVE = re.compile(r'^\s*#(?:\\\n|[^\n])*', re.MULTILINE)
 NAMELESS = re.compile(r'\bnamespace\s*\{')
@@ -114,6 +119,7 @@ class Source:
     words: set[str] = field(default_factory=set)
     headers: set[str] = field(default_factory=set)  # of the project, also indirect ones
     public: set[str] = field(default_factory=set)  # names that it declares in named namespaces
+    renamable: set[str] = field(default_factory=set)  # private names that a macro can change; not in `own`
 
 
 def can_see(text: Source, one: Source) -> bool:
@@ -158,11 +164,31 @@ class Reader:
     def source(self, path: str) -> Source:
         text = self.read(path)
         plain = without_comments(text)
-        own = set(MACRO.findall(plain))
+        own: set[str] = set()
         code = DIRECTIVE.sub('', plain)
         for match in NAMELESS.finditer(code):
             own |= declared_names(code[match.end():block_end(code, match.end())])
-        return Source(path, own, namespaces_of(plain), words_of(plain), self.headers_of(text), public_names(plain))
+        own -= set(FROM_STD.findall(plain))
+        headers, public = self.headers_of(text), public_names(plain)
+        # Names in lower case may overload a function of the C library.
+        renamable = {name for name in own if not name.islower()}.difference(
+            public, WORD.findall(' '.join(MEMBER.findall(plain) + TEST_NAMES.findall(plain))),
+            *(self.headers[header].words for header in headers))
+        return Source(path, own - renamable | set(MACRO.findall(plain)), namespaces_of(plain), words_of(plain),
+                      headers, public, renamable)
+
+    def text_of(self, group: list[Source]) -> str:
+        """The C++ file that compiles a group."""
+        text = ''
+        for number, source in enumerate(group):
+            renamed = sorted({name for other in group if other is not source for each in self.brought(other, source)
+                              for name in source.renamable & each.words})
+            if renamed:  # its headers must not see the macros
+                text += ''.join(INCLUDE.findall(self.read(source.path)))
+            text += ''.join(f'#define {name} {name}_{number}\n' for name in renamed)
+            text += f'#include "{source.path}"\n'
+            text += ''.join(f'#undef {name}\n' for name in renamed)
+        return text
 
     def brought(self, one: Source, other: Source) -> list[Source]:
         """`one`, and those of its headers that `other` lacks."""
@@ -219,7 +245,7 @@ def main() -> None:
     sources = [reader.source(os.path.relpath(path, root) if path.startswith(('..', '/')) else path)
                for path in inputs]
     for output, group in zip(outputs, grouped(reader, sources, len(outputs))):
-        write_if_changed(output, ''.join(f'#include "{source.path}"\n' for source in group))
+        write_if_changed(output, reader.text_of(group))
     with open(depfile, 'w', encoding='utf-8') as file:
         headers = sorted(set().union(*(source.headers for source in sources)))
         file.write(f'{outputs[0]}: ' + ' '.join(os.path.join(root, path) for path in headers) + '\n')

@@ -7,12 +7,13 @@ subdir('history')
 foreach part : ['explore', 'faults', 'oracles', 'plan', 'story', 'workloads', 'world']
   subdir(part)
 endforeach
-sim_src = files('describe.cc', 'probes.cc', 'run.cc', 'trace.cc') + sim_explore_src + sim_faults_src + \
+sim_src = files('describe.cc', 'probes.cc', 'trace.cc') + sim_explore_src + sim_faults_src + \
   sim_oracles_src + sim_plan_src + sim_story_src + sim_workloads_src + sim_world_src
 if grouped
   sim_src = custom_target('sim_groups', input : sim_src, kwargs : in_groups)
 endif
-sim_lib = static_library('sim', sim_src, page_template,
+# run.cc is in no group: tests/rooms_test.py lets only its object file read the real clock.
+sim_lib = static_library('sim', sim_src, 'run.cc', page_template,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [core_dep, storage_dep, net_codec_dep, sim_disk_dep, sim_check_dep,
     dependency('nlohmann_json')])

@@ -2,6 +2,7 @@
 """Checks which files scripts/group_sources.py compiles together, and in which order. Prints TAP."""
 
 import os
+import subprocess
 import sys
 import tempfile
 
@@ -16,6 +17,7 @@ CASES = [
     ('who had to follow the owner still does', ['one two', 'two x', 'three one'], ['cab']),
     ('two owners of one name are kept apart', ['one x', 'one x', 'three x'], ['ac', 'b']),
     ('a public name is kept from who has it for itself', ['one x', 'two x', 'Use x'], ['ab', 'c']),
+    ('a name that can get a suffix keeps nobody apart', ['One x', 'One x', 'three One'], ['abc']),
     ('a circle is cut', ['one two', 'two three', 'three one'], ['ab', 'c']),
 ]
 
@@ -27,6 +29,10 @@ def groups_of(files):
                 file.write('namespace { int %s; }\nvoid Use(int %s);\n' % tuple(names.split()))
         reader = group_sources.Reader(root)
         groups = group_sources.grouped(reader, [reader.source(path) for path in 'abc'], 3)
+        for group in groups:
+            if any(source.renamable for source in group):
+                subprocess.run(['g++', '-fsyntax-only', '-x', 'c++', '-'], input=reader.text_of(group), text=True,
+                               cwd=root, check=True)
     return [''.join(source.path for source in group) for group in groups if group]
 
 

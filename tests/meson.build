@@ -1,19 +1,14 @@
 gtest_dep = dependency('gtest')
-gtest_main_dep = declare_dependency(dependencies : dependency('gtest', main : true),
-  link_with : static_library('test_folders', files('storage/temporary_folder.cc'), include_directories : root_inc))
-# Always with its seed: a test draws nothing at random.
-rapidcheck_dep = declare_dependency(sources : files('rapidcheck_seed.cc'),
-  dependencies : cpp.find_library('rapidcheck', has_headers : ['rapidcheck.h', 'rapidcheck/gtest.h']))
+# Optimizing a test takes longer than it saves. The code under test stays optimized.
+unoptimized_dep = declare_dependency(compile_args : '-O0')
+# Each program gets RapidCheck's fixed seed: a test draws nothing at random.
+gtest_main_dep = declare_dependency(dependencies : [gtest_dep, unoptimized_dep],
+  link_whole : static_library('test_main', files('main.cc', 'rapidcheck_seed.cc', 'storage/temporary_folder.cc'),
+    include_directories : root_inc, dependencies : [gtest_dep, unoptimized_dep]))
+rapidcheck_dep = cpp.find_library('rapidcheck', has_headers : ['rapidcheck.h', 'rapidcheck/gtest.h'])
 
-# With grouped_tests, how the files of these tests become groups.
-test_groups = {}
-foreach name : ['core', 'core_kv', 'net', 'raft_scenarios', 'scenarios', 'server', 'sim_disk', 'linearizability', 'history', 'sim', 'storage']
-  outputs = []
-  foreach number : range(8)
-    outputs += '@0@_group_@1@.cc'.format(name, number)
-  endforeach
-  test_groups += {name : {'output' : outputs, 'depfile' : name + '_groups.d', 'command' : group_command}}
-endforeach
+# CI also runs the suites 'asan' and 'tsan' under these sanitizers. Long tests have a priority, to start first.
+micro_benchmarks = []
 
 # A test program of one room: its sources, what it tests, and GoogleTest's main.
 subdir('core')
@@ -26,6 +21,7 @@ endif
 subdir('raft_scenarios')
 subdir('scenarios')
 subdir('server')
+alias_target('benchmarks', micro_benchmarks)
 if with_grpc
   subdir('fuzz')
 
@@ -34,7 +30,7 @@ if with_grpc
   test('etcd members', import('python').find_installation(),
     args : [files('conformance/members_test.py'), meson.project_source_root(),
       meson.project_build_root() / 'server'],
-    protocol : 'tap', timeout : 300, depends : [lockstepd, lockstepctl])
+    suite : 'asan', protocol : 'tap', timeout : 300, depends : [lockstepd, lockstepctl])
 
   # Clients of etcd that Debian has, while a leader dies. Half a minute each; scripts/test-clients has more clients.
   foreach client, arguments : {
@@ -51,13 +47,16 @@ if with_grpc
   # What etcd's clients see of a node, beside what they see of etcd. Takes two minutes, most of it waiting.
   test('conformance', import('python').find_installation(),
     args : [files('conformance/node_test.py'), meson.project_build_root() / 'server'], protocol : 'tap',
-    timeout : 900, depends : [lockstepd, lockstepctl])
+    suite : 'asan', priority : 2, timeout : 900, depends : [lockstepd, lockstepctl])
 endif
 
 # Whether the known bugs still fit the tree; scripts/mutation-score builds and hunts them.
 test('mutants', import('python').find_installation('python3'),
   args : [files('mutants_test.py'), meson.project_source_root()], protocol : 'tap',
   timeout : 120)
+
+test('counting', import('python').find_installation('python3'), args : files('counting_test.py'),
+  protocol : 'tap', timeout : 120)
 
 test('groups', import('python').find_installation('python3'), args : files('group_sources_test.py'),
   protocol : 'tap')

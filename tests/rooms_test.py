@@ -97,7 +97,7 @@ IMPURE_C = re.compile(
 # (room, object file as a pattern, symbol as a pattern): why this is no offence.
 IMPORT_EXCEPTIONS = [
     # The checker looks up in hash tables and never iterates over them.
-    ('sim', r'^linearizability', r'hash_internal|container_internal|_Hash_bytes'),
+    ('sim', r'(^|_)linearizability', r'hash_internal|container_internal|_Hash_bytes'),
     # Real time for people, as for the include above.
     ('sim', r'^run\.cc', r'^std::chrono::\w+::steady_clock::now|^clock_gettime$'),
 ]

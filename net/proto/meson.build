@@ -38,9 +38,11 @@ if with_grpc
   # Services that every gRPC server has. The server answers them by itself (server/rpc/), so that protoc
   # writes the messages alone.
   standard_pb = []
+  standard_headers = []
   foreach base : ['health', 'reflection_v1', 'reflection_v1alpha']
     standard_pb += custom_target(base + '_pb', input : base + '.proto',
       output : [base + '.pb.cc', base + '.pb.h'], depfile : base + '.pb.d',
       command : [protoc, protoc_args, 'net/proto/' + base + '.proto'])
+    standard_headers += standard_pb[-1][1]
   endforeach
 endif

@@ -1,13 +1,17 @@
 # The linearizability checker and the histories it reads: nothing of core, so that end-to-end tests
 # of real processes can use it too.
-sim_check_src = files('check_command.cc', 'file.cc', 'history.cc', 'linearizability.cc',
+sim_check_src = files('check_command.cc', 'file.cc', 'history.cc')
+linearizability_src = files('linearizability.cc',
   'linearizability_compile.cc', 'linearizability_groups.cc', 'linearizability_model.cc',
   'linearizability_problem.cc', 'linearizability_proof.cc', 'linearizability_search.cc',
   'linearizability_values.cc', 'linearizability_windows.cc')
 if grouped
-  sim_check_src = custom_target('sim_check_groups', input : sim_check_src, kwargs : in_groups)
+  sim_check_src = custom_target('sim_check_groups', input : sim_check_src, kwargs : few_in_groups)
+  # Apart: tests/rooms_test.py lets only these object files use hash tables.
+  linearizability_src = custom_target('linearizability_groups', input : linearizability_src,
+    kwargs : named_groups['linearizability'])
 endif
-sim_check_lib = static_library('sim_check', sim_check_src,
+sim_check_lib = static_library('sim_check', sim_check_src, linearizability_src,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [core_dep, absl_dep, dependency('nlohmann_json')])
 sim_check_dep = declare_dependency(link_with : sim_check_lib, include_directories : root_inc,

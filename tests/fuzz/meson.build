@@ -7,12 +7,16 @@ fuzz_dep = [rpc_dep, bolt_dep, core_dep, net_codec_dep, grpcpp_dep]
 if get_option('fuzzers')
   # Not all of net's library: it takes long to compile.
   executable('fuzz', files('../../net/cluster_codec.cc', '../../net/kv_codec.cc'), fuzz_src,
-    service_headers, standard_pb, include_directories : root_inc, implicit_include_directories : false,
+    service_headers, include_directories : root_inc, implicit_include_directories : false,
     link_with : net_proto_lib, link_args : '-fsanitize=fuzzer', dependencies : fuzz_dep)
 else
-  fuzz_replay_test = executable('fuzz_replay_test', files('replay_test.cc'), fuzz_src, standard_pb,
+  fuzz_test_src = fuzz_src + files('replay_test.cc')
+  if grouped_tests
+    fuzz_test_src = custom_target('fuzz_test_groups', input : fuzz_test_src, kwargs : named_groups['fuzz'])
+  endif
+  fuzz_replay_test = executable('fuzz_replay_test', fuzz_test_src,
     cpp_args : '-DLOCKSTEP_SOURCE_ROOT="@0@"'.format(meson.project_source_root()),
     include_directories : root_inc, implicit_include_directories : false,
     dependencies : [fuzz_dep, net_dep, gtest_main_dep])
-  test('fuzz replay', fuzz_replay_test, protocol : 'gtest', timeout : 120)
+  test('fuzz replay', fuzz_replay_test, protocol : 'gtest', timeout : 120, suite : 'asan')
 endif

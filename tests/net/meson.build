@@ -9,12 +9,12 @@ if with_grpc
     files('client_session_test.cc', 'outbox_test.cc'),
     include_directories : root_inc,
     dependencies : [net_threads_dep, gtest_main_dep])
-  test('net threads', net_threads_test, protocol : 'gtest')
+  test('net threads', net_threads_test, protocol : 'gtest', suite : 'tsan')
 
   net_test_src = files('client_test.cc', 'cluster_codec_test.cc', 'fake_kv.cc', 'kv_codec_test.cc', 'name_server.cc',
       'retry_test.cc', 'srv_test.cc', 'status_test.cc', '../e2e/process.cc')
   if grouped_tests
-    net_test_src = custom_target('net_test_groups', input : net_test_src, kwargs : test_groups['net'])
+    net_test_src = custom_target('net_test_groups', input : net_test_src, kwargs : named_groups['net'])
   endif
   net_grpc_test = executable('net_grpc_test', net_test_src,
     include_directories : root_inc,

@@ -3,7 +3,7 @@ raft_scenarios_test_src = files('check_quorum_test.cc', 'election_test.cc', 'flo
     'membership_test.cc', 'reads_test.cc', 'replication_test.cc', 'snapshot_test.cc',
     'transfer_test.cc', 'vectors_test.cc', '../core/raft_cluster.cc')
 if grouped_tests
-  raft_scenarios_test_src = custom_target('raft_scenarios_test_groups', input : raft_scenarios_test_src, kwargs : test_groups['raft_scenarios'])
+  raft_scenarios_test_src = custom_target('raft_scenarios_test_groups', input : raft_scenarios_test_src, kwargs : named_groups['raft_scenarios'])
 endif
 raft_scenarios_test = executable('raft_scenarios_test', raft_scenarios_test_src,
   include_directories : root_inc, implicit_include_directories : false,

@@ -1,19 +1,25 @@
-storage_test_src = files('batch_file_test.cc', 'block_file_test.cc', 'checksum_test.cc', 'joined_delta_test.cc', 'log_store_test.cc', 'models.cc', 'node_store_test.cc', 'recovery_test.cc', 'refusal_test.cc', 'state_blocks_test.cc', 'state_jobs_test.cc',
-    'state_store_test.cc')
+# One program; each test runs the cases of its files in a process of its own (tests/main.cc).
+storage_tests = {
+  'storage' : ['batch_file_test.cc', 'block_file_test.cc', 'checksum_test.cc', 'joined_delta_test.cc',
+    'log_store_test.cc', 'node_store_test.cc', 'recovery_test.cc', 'refusal_test.cc', 'state_blocks_test.cc',
+    'state_jobs_test.cc', 'state_store_test.cc'],
+  'storage_damage' : ['damage_test.cc'],
+}
+storage_test_src = files('models.cc')
+foreach name, sources : storage_tests
+  storage_test_src += files(sources)
+endforeach
 if grouped_tests
-  storage_test_src = custom_target('storage_test_groups', input : storage_test_src, kwargs : test_groups['storage'])
+  storage_test_src = custom_target('storage_test_groups', input : storage_test_src, kwargs : named_groups['storage'])
 endif
 storage_test = executable('storage_test', storage_test_src,
   include_directories : root_inc,
   dependencies : [storage_dep, gtest_main_dep, rapidcheck_dep])
-test('storage', storage_test, protocol : 'gtest', timeout : 120)
+foreach name, sources : storage_tests
+  test(name, storage_test, args : sources, protocol : 'gtest', timeout : 240)
+endforeach
 
-storage_damage_test = executable('storage_damage_test',
-  files('damage_test.cc', 'models.cc'),
-  include_directories : root_inc,
-  dependencies : [storage_dep, gtest_main_dep])
-test('storage_damage', storage_damage_test, protocol : 'gtest', timeout : 240)
-
-executable('storage_benchmark', files('models.cc', 'storage_benchmark.cc'),
+micro_benchmarks += executable('storage_benchmark', files('models.cc', 'storage_benchmark.cc'),
+  build_by_default : false,
   include_directories : root_inc,
   dependencies : [storage_dep, sim_disk_dep, dependency('benchmark')])
