@@ -23,12 +23,14 @@ from typing import Callable
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, 'scripts'))
 
+import allowed_skips  # noqa: E402
 import group_sources  # noqa: E402
 
 # Release 0.1. What was there is old.
 BASE = '3650020'
 
 LINE_LENGTH = '120'
+HUGE_PAGES = 'glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864'  # faster, as in scripts/build
 
 
 def run(command: list[str], folder: str = '.', **environment: str) -> tuple[bool, str]:
@@ -71,7 +73,7 @@ class Compilation:
     def sources(self, entry: dict[str, str]) -> list[str]:
         """What is compiled: one file, or those of a group that the build has made."""
         path = os.path.join(entry['directory'], entry['file'])
-        if re.search(r'_group_\d+\.cc$', path) and os.path.isfile(path):
+        if re.search(r'(group|few)_\d+\.cc$', path) and os.path.isfile(path):
             with open(path, encoding='utf-8') as file:
                 return re.findall(r'^#include "(.*\.cc)"$', file.read(), re.MULTILINE)
         return [os.path.relpath(path)]
@@ -106,11 +108,11 @@ def clang_tidy(files: list[str], build: str) -> tuple[bool, str]:
             for group in filter(None, groups):
                 file_name = os.path.join(folder, f'group_{len(commands)}.cc')
                 with open(file_name, 'w', encoding='utf-8') as file:
-                    file.writelines(f'#include "{os.path.join(ROOT, source.path)}"\n' for source in group)
+                    file.write(reader.text_of(group))
                 commands.append(['clang-tidy', '--quiet', f'--config-file={ROOT}/.clang-tidy',
                                  '--header-filter=.*', f'--line-filter={names}', file_name, '--',
-                                 *compilation.options(group[0].path)])
-        results = list(pool.map(lambda command: run(command, build), commands))
+                                 '-I' + ROOT, *compilation.options(group[0].path)])
+        results = list(pool.map(lambda command: run(command, build, GLIBC_TUNABLES=HUGE_PAGES), commands))
     told = [line.replace(ROOT + '/', '') for _, text in results for line in text.splitlines()
             if not re.match(r'\d+ warnings? (and \d+ errors? )?(generated|treated)|Suppressed \d+', line)]
     return all(good for good, _ in results), '\n'.join(told)
@@ -139,14 +141,20 @@ CHECKS: list[tuple[str, tuple[str, ...], Callable[[list[str], str], tuple[bool, 
 ]
 
 
+def skip(checks: int) -> int:
+    """Reports checks that cannot run, and returns the exit code."""
+    print(f'0 passed, 0 failed, {checks} skipped')
+    return 0 if allowed_skips.is_allowed('linters: new files') else 1
+
+
 def main() -> int:
     build = os.path.abspath(sys.argv[1] if len(sys.argv) > 1 else 'build')
     os.chdir(ROOT)
     files = added_files()
     if files is None:
         print(f'This clone lacks the commit {BASE}, so that new files cannot be told from old ones: nothing is '
-              'checked. A clone with its whole history can do it.\n0 passed, 0 failed')
-        return 0
+              'checked. A clone with its whole history can do it.')
+        return skip(len(CHECKS))
     passed = failed = 0
     for name, languages, check in CHECKS:
         chosen = [path for path in files if language(path) in languages]

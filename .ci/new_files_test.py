@@ -11,9 +11,10 @@ import subprocess
 import sys
 import tempfile
 
-from new_files import BASE, ROOT, added_files
+from new_files import BASE, ROOT, added_files, skip
 
-COPIED = ('.ci/new_files.py', '.clang-tidy', 'scripts/group_sources.py')
+COPIED = ('.ci/new_files.py', '.clang-tidy', 'scripts/allowed_skips.py', 'scripts/group_sources.py',
+          'tests/allowed_skips.toml')
 
 # File, what it holds, and what the linter must say of it.
 PLANTED = (
@@ -93,15 +94,15 @@ def try_all(folder: str) -> dict[str, bool]:
     copy_checks(shallow)
     code, text = check(shallow, build)
     tried['a clone without the past says that it checks nothing'] = (
-        code == 0 and 'nothing is checked' in text and text.endswith('\n0 passed, 0 failed\n'))
+        code == 0 and 'nothing is checked' in text and text.endswith('\n0 passed, 0 failed, 4 skipped\n'))
     return tried
 
 
 def main() -> int:
     os.chdir(ROOT)
     if added_files() is None:
-        print(f'This clone lacks the commit {BASE}, which the test begins with.\n0 passed, 0 failed')
-        return 0
+        print(f'This clone lacks the commit {BASE}, which the test begins with.')
+        return skip(1)
     with tempfile.TemporaryDirectory() as folder:
         tried = try_all(folder)
     for name, good in tried.items():

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares a node with etcd: all cases of run.py, but for the differences that are known.
+"""Compares a cluster of three nodes with etcd: all cases of run.py, but for the differences that are known.
 
 usage: node_test.py BIN
 
@@ -21,11 +21,14 @@ def main() -> int:
     if importlib.util.find_spec('grpc') is None:
         print('1..0 # SKIP there is no python3-grpcio')
         return 0
-    with Nodes(1, sys.argv[1]) as nodes:
+    with Nodes(3, sys.argv[1]) as nodes:
         # The shortest leases depend on the time of an election.
-        nodes.start(1, [1], timing=[])
+        for node in nodes.client:
+            nodes.start(node, list(nodes.client), timing=[])
         nodes.put('ready', '')
-        return subprocess.run([sys.executable, os.path.join(HERE, 'run.py'), '--endpoint', nodes.client[1],
+        nodes.leader()
+        endpoints = ','.join(nodes.client.values())
+        return subprocess.run([sys.executable, os.path.join(HERE, 'run.py'), '--endpoint', endpoints,
                                '--differences', os.path.join(HERE, 'differences.txt')], check=False).returncode
 
 

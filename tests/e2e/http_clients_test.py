@@ -10,7 +10,6 @@ installed. Speaks TAP.
 import http.client
 import os
 import re
-import shutil
 import socket
 import subprocess
 import sys
@@ -117,9 +116,6 @@ def main():
         tests = Tests(nodes.client[1])
         chosen = {name: getattr(tests, name) for name in sys.argv[2:] or vars(Tests)
                   if name not in ('connect', 'ask') and name[0] != '_'}
-        for tool in ('curl', 'nghttp'):
-            if shutil.which(tool) is None:
-                chosen = {name: test for name, test in chosen.items() if not name.startswith(tool)}
         return run_tests(chosen)
 
 

@@ -8,6 +8,7 @@
 #include <fstream>
 #include <iterator>
 #include <string>
+#include <vector>
 
 #include "tests/fuzz/target.h"
 
@@ -20,6 +21,7 @@ class ReplayTest : public ::testing::TestWithParam<const Target*> {
 };
 
 TEST_P(ReplayTest, ExamplesAndWhatIsLikeThem) {
+  ASSERT_FALSE(GetParam()->examples().empty());
   for (const std::string& example : GetParam()->examples()) {
     GetParam()->read(example);
     // Some hundred places at most, so that a long one takes no longer.
@@ -35,25 +37,43 @@ TEST_P(ReplayTest, ExamplesAndWhatIsLikeThem) {
   }
 }
 
-// Each file in found/TARGET once was a failure, and is named after what was wrong.
-TEST_P(ReplayTest, WhatWasFound) {
-  const std::filesystem::path folder =
-      std::filesystem::path(LOCKSTEP_SOURCE_ROOT) / "tests/fuzz/found" / GetParam()->name;
-  if (!std::filesystem::exists(folder)) {
-    return;
-  }
-  for (const auto& entry : std::filesystem::directory_iterator(folder)) {
-    SCOPED_TRACE(entry.path().string());
-    std::ifstream file(entry.path(), std::ios::binary);
-    GetParam()->read(std::string(std::istreambuf_iterator<char>(file), {}));
-  }
-}
-
 INSTANTIATE_TEST_SUITE_P(All, ReplayTest, ::testing::ValuesIn(AllTargets()), [](const auto& each) {
   std::string name = each.param->name;
   std::replace(name.begin(), name.end(), '-', '_');
   return name;
 });
+
+// Each file in found/TARGET once caused a failure, and is one case.
+std::vector<std::filesystem::path> FoundInputs() {
+  const auto directory = std::filesystem::path(LOCKSTEP_SOURCE_ROOT) / "tests/fuzz/found";
+  std::vector<std::filesystem::path> inputs;
+  if (std::filesystem::exists(directory)) {
+    for (const auto& entry : std::filesystem::recursive_directory_iterator(directory)) {
+      if (entry.is_regular_file()) {
+        inputs.push_back(entry.path());
+      }
+    }
+  }
+  std::sort(inputs.begin(), inputs.end());
+  return inputs;
+}
+
+class FoundInputTest : public ::testing::TestWithParam<std::filesystem::path> {};
+
+TEST_P(FoundInputTest, NoLongerFails) {
+  std::ifstream file(GetParam(), std::ios::binary);
+  ASSERT_TRUE(file.is_open());
+  for (const Target* target : AllTargets()) {
+    if (GetParam().parent_path().filename() == target->name) {
+      target->read(std::string(std::istreambuf_iterator<char>(file), {}));
+      return;
+    }
+  }
+  FAIL() << "its directory is not named after a fuzz target";
+}
+
+INSTANTIATE_TEST_SUITE_P(All, FoundInputTest, ::testing::ValuesIn(FoundInputs()));
+GTEST_ALLOW_UNINSTANTIATED_PARAMETERIZED_TEST(FoundInputTest);
 
 }  // namespace
 }  // namespace lockstep::fuzz

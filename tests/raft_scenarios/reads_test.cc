@@ -258,9 +258,7 @@ TEST(ReadScenario, ADeposedLeaderAnswersNoFollower) {
   cluster.Elect(3);
   cluster.Propose(3, "newer");
   cluster.Deliver();
-  if (cluster.node(2).leader() != NodeId{1}) {
-    GTEST_SKIP() << "server 2 has noticed by its own clock";
-  }
+  ASSERT_EQ(cluster.node(2).leader(), NodeId{1}) << "server 2 has noticed by its own clock";
   ASSERT_TRUE(cluster.Read(2, 7));
   cluster.Deliver();
   EXPECT_TRUE(cluster.ready(2).empty());
