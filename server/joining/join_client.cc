@@ -69,7 +69,7 @@ class JoinAttempt {
         continue;
       }
       reached_member_ = true;
-      if (target.as_peer) {
+      if (!target.status_only) {
         auto response = rpc::Invoke<v1::JoinClusterResponse>(
             target.address, "/lockstep.v1.Cluster/JoinCluster", request, options);
         if (response.ok() || absl::IsInvalidArgument(response.status())) {
@@ -94,6 +94,7 @@ class JoinAttempt {
   struct Target {
     std::string address;
     bool as_peer = true;  // with the peer TLS settings, else with those of the client port
+    bool status_only = false;
 
     friend auto operator<=>(const Target&, const Target&) = default;
   };
@@ -106,9 +107,9 @@ class JoinAttempt {
 
   void AddEitherPort(const std::string& address) {
     if (!all_plaintext()) {
-      targets_.push_back({.address = address, .as_peer = false});
+      targets_.push_back({.address = address, .as_peer = false, .status_only = true});
     }
-    targets_.push_back({.address = address});
+    targets_.push_back({.address = address, .status_only = !all_plaintext()});
   }
 
   void AddMember(const std::string& peer, const std::string& client) {

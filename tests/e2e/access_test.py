@@ -69,7 +69,7 @@ class Site(Nodes):
 
     def etcd_flags(self, node, client='http', peer='http'):
         client, peer = f'{client}://{self.client[node]}', f'{peer}://{self.peer[node]}'
-        return [f'--name=m{node}', f'--data-dir={node}', f'--listen-client-urls={client}',
+        return [f'--name=m{node}', f'--data-dir=./{node}', f'--listen-client-urls={client}',
                 f'--advertise-client-urls={client}', f'--listen-peer-urls={peer}',
                 f'--initial-advertise-peer-urls={peer}', f'--initial-cluster=m{node}={peer}']
 
@@ -141,7 +141,8 @@ def two_cas_bootstrap_join_and_repair(site):
     assert [name for name in ('node', 'me', None) if site.admits(site.client[1], name)] == ['me']
 
     site.stop(2)
-    (site.path / '2' / 'state.db').write_bytes(b'corrupt' * 1000)
+    state = site.path / '2' / 'state.db'
+    state.write_bytes(state.read_bytes()[:100].ljust(state.stat().st_size, b'?'))  # keeps SQLite's header
     site.native(2, *bootstrap)
     site.wait_for_voters([1, 3, 4])
 
@@ -188,12 +189,13 @@ def outgoing_connections_follow_the_settings(site):
 
 
 def lockstepctl_ignores_the_common_name(site):
-    for node, alt_name, good, bad in ((1, 'IP:127.0.0.1', '127.0.0.1', 'localhost'),
-                                      (2, 'DNS:localhost', 'localhost', '127.0.0.1')):
+    for node, alt_name, good, bad in ((1, '', 'localhost', 'localhost'), (2, 'IP:127.0.0.1', '127.0.0.1', 'localhost'),
+                                      (3, 'DNS:localhost', 'localhost', '127.0.0.1')):
         site.issue(node, alt_name)
         site.native(node, *site.static(node, [node]), f'--cert-file={node}.pem', f'--key-file={node}.key')
         port = port_of(site.client[node])
-        site.wait('a write', lambda: site.lockstepctl(f'{good}:{port}', *CLIENT_FLAGS, 'put', 'a', '1').returncode == 0)
+        flags = CLIENT_FLAGS if alt_name else ['--insecure-skip-tls-verify']
+        site.wait('a write', lambda: site.lockstepctl(f'{good}:{port}', *flags, 'put', 'a', '1').returncode == 0)
         refused = site.lockstepctl(f'{bad}:{port}', *CLIENT_FLAGS, 'put', 'a', '2')
         assert refused.returncode == 4 and 'subjectAltName' in refused.stderr, refused
 
