@@ -162,9 +162,13 @@ class SnapshotService::Maker {
     const Instant end =
         Driver::Now() + node_.settings->core.raft.election_timeout * kReplayTimeouts;
     while (!TryRead(Consistency::kLinearizable).ok()) {
-      absl::Status local = TryRead(Consistency::kSerializable);
-      if (local.ok() || Driver::Now() >= end) {
-        return local;
+      const absl::Status local = TryRead(Consistency::kSerializable);
+      if (local.ok()) {
+        break;
+      }
+      if (Driver::Now() >= end) {
+        // Not Unavailable: etcdctl would retry that for minutes.
+        return absl::FailedPreconditionError(local.message());
       }
       LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
       std::this_thread::sleep_for(std::chrono::milliseconds(50));
