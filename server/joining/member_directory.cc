@@ -183,8 +183,8 @@ class MemberDirectory {
   }
 
   // Other errors do not count: corrupt files are a reason to restore.
-  absl::Status CheckNotRunning() const {
-    const absl::Status lock = storage::LockDatabase((root_ / "log.db").string(), "").status();
+  static absl::Status CheckNotRunning(const fs::path& data_dir) {
+    const absl::Status lock = storage::LockDatabase((data_dir / "log.db").string(), "").status();
     return absl::IsUnavailable(lock) ? lock : absl::OkStatus();
   }
 
@@ -216,7 +216,7 @@ class MemberDirectory {
     if (absl::IsUnavailable(etcd)) {
       return etcd;
     }
-    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning());
+    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(root_));
     return RetireMember(/*is_imported=*/false);
   }
 
@@ -261,7 +261,7 @@ class MemberDirectory {
       return absl::OkStatus();
     }
     const fs::path aside = AsideOf(link.id);
-    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning());
+    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(root_));
     // Only if older files were copied back into the data directory.
     if (!link.moving && MayExist(aside / "log.db")) {
       return PathError(aside, "holds other data of this node: move it elsewhere");
@@ -284,6 +284,7 @@ class MemberDirectory {
           "it is a placeholder whose data is not in this directory: a copy of member/ alone is no "
           "backup. Restore a snapshot, or delete member/ to start empty");
     }
+    LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(aside));
     LOCKSTEP_RETURN_IF_ERROR(SetAside(link));
     // The attempt that is being undone may have ended before it had data.
     LOCKSTEP_RETURN_IF_ERROR(IoStatus(RemoveAll(root_ / kJoinRecordName)));
@@ -292,7 +293,8 @@ class MemberDirectory {
     std::vector<std::string> names = NodeFileNames();
     std::reverse(names.begin(), names.end());
     LOCKSTEP_RETURN_IF_ERROR(MoveFiles(names, aside, root_));
-    LOCKSTEP_RETURN_IF_ERROR(IoStatus(RemoveAll(aside)));
+    std::error_code ignored;
+    fs::remove(aside, ignored);  // stays if it holds anything else
     log_.Write(LogLevel::kWarning, "data-put-back", {Field("from", aside.string())});
     return WriteLink(link_, {.id = id});
   }
