@@ -122,7 +122,7 @@ def drill(a: Host, b: Host, c: Host) -> None:
     # The survivor does not know what is committed. It must not hand out its last checkpoint.
     site.start(b)
     b.wait('its start', lambda: 'is ready' in b.log())
-    for tool in ([b.programs / 'lockstepctl', '--timeout', '4s'], ['etcdctl', '--dial-timeout', '20s']):
+    for tool in ([f'{b.programs}/lockstepctl', '--timeout', '4s'], ['etcdctl', '--dial-timeout', '20s']):
         saved = run(*tool, '--endpoints', b.client, 'snapshot', 'save', b.root / 'lone', code=None)
         assert saved.returncode != 0 and 'lockstepctl recover' in saved.stderr, saved
         assert not (b.root / 'lone').exists()
@@ -164,7 +164,7 @@ def no_empty_cluster_beside_restored_data(a: Host) -> None:
     snapshot = a.save()
     a.kill()
     home = a.root / 'var/lib/lockstep'
-    restore = ['snapshot', 'restore', snapshot, '--cluster-name', 'new', '--node-id', 1, '--peer', *site.peers]
+    restore = ['snapshot', 'restore', str(snapshot), '--cluster-name', 'new', '--node-id', '1', '--peer', *site.peers]
     for command in (restore, ['downgrade']):
         assert f'{home}/node does' in a.ctl(*command, '--data-dir', home, code=4).stderr
     shutil.rmtree(home / 'node')

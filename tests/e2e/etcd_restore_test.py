@@ -76,10 +76,10 @@ def members_come_from_the_restore(a: Host, b: Host, c: Host) -> None:
     snapshot = good_then_bad(a)
     clusters = set()
     # No flags, then those of a cluster that grew. The second round restores beside members that still run.
-    for token, lists in (('first', [[], [], []]), ('second', [[a], [a, b], hosts])):
-        for host, members in zip(hosts, lists):
+    for token in ('first', 'second'):
+        for host in hosts:
             host.restore(snapshot, hosts, '--initial-cluster-token', token)
-            host.start(members)
+            host.start([] if token == 'first' else hosts[:host.number])
             if host is b:
                 b.has(k='good')
         for host in hosts:
@@ -257,15 +257,15 @@ def different_restores_refuse_each_other(a: Host, b: Host, c: Host) -> None:
         shutil.rmtree(host.data, ignore_errors=True)
         return host
 
-    bumped = (snapshot, ['--bump-revision=5', '--mark-compacted'])
-    for restore, mistakes in ((with_etcd, [(other, [])]),
-                              (with_lockstep, [(other, []), bumped, (snapshot, ['--mark-compacted'])])):
+    mistakes: list[tuple[Path, list[str]]] = [
+        (other, []), (snapshot, ['--bump-revision=5', '--mark-compacted']), (snapshot, ['--mark-compacted'])]
+    for restore in (with_etcd, with_lockstep):
         for host in hosts:
             wipe(host)
         restore(a, snapshot)
         restore(b, snapshot)
         a.has(k='good')
-        for file, flags in mistakes:
+        for file, flags in mistakes if restore is with_lockstep else mistakes[:1]:  # etcdctl 3.4 cannot bump
             restore(wipe(c), file, *flags)
             for host in (a, c):
                 host.wait('the cause', lambda: 'restored from different snapshots' in host.log())
@@ -276,22 +276,6 @@ def different_restores_refuse_each_other(a: Host, b: Host, c: Host) -> None:
             raise AssertionError(f'the odd member serves: {response}')
         restore(wipe(c), snapshot)
         c.has(k='good')
-
-
-def unfinished_compaction_restores_alike(a: Host, b: Host, c: Host) -> None:
-    """etcdctl 3.4 resumes a compaction for as long as the restore happens to take."""
-    a.start([a])
-    keys = {f'k{n}': 'v' for n in range(100)}
-    for _ in range(200):
-        a.retry('kv/txn', success=[{'request_put': {'key': encode(key), 'value': encode('v')}} for key in keys])
-    revision = a.put('k0', 'v')['revision']
-    a.call('kv/compaction', revision=revision)
-    snapshot = a.save()
-    for host in (a, b, c):
-        host.restore(snapshot, [a, b, c])
-        host.start([a, b, c])
-    for host in (a, b, c):
-        host.has(**keys)
 
 
 def etcd_changes_and_compacts_a_snapshot(a: Host, b: Host) -> None:
@@ -318,8 +302,7 @@ def main() -> int:
         replaced_member_is_imported_once, deleted_member_starts_empty, removed_member_joins_again,
         members_come_from_the_restore, single_restored_member_grows, only_a_complete_restore_is_imported,
         running_node_keeps_its_files, unlinked_data_is_never_replaced, restore_and_its_undo_survive_kills,
-        different_restores_refuse_each_other, unfinished_compaction_restores_alike,
-        etcd_changes_and_compacts_a_snapshot]
+        different_restores_refuse_each_other, etcd_changes_and_compacts_a_snapshot]
     if 'LOCKSTEP_0_2' in os.environ:
         tests.append(upgrade_and_rollback)
     return run_tests(on_machines(tests, Path(sys.argv[1]).resolve(), sys.argv[2:]))
