@@ -349,6 +349,7 @@ TEST(RaftPaperTest, APreVoteLeavesTheVoteOfTheTermAsItWas) {
   RaftCluster cluster(3);
   cluster.node(3).Receive(From(1, 3, 1, RequestVote{.pre_vote = false, .last_log = {}}),
                           cluster.now());
+  cluster.Collect(3);  // stores the vote
   cluster.node(3).Advance(cluster.now() + Seconds(5));
   EXPECT_EQ(cluster.node(3).role(), Role::kPreCandidate);
   EXPECT_EQ(cluster.node(3).voted_for(), NodeId{1});

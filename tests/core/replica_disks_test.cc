@@ -201,19 +201,21 @@ TEST_P(DivergenceTest, TheReplicaThatDiffersIsFoundAndNoOther) {
   Alter(replicas_.files(altered).image);
   replicas_.Restart(altered);
   leader = replicas_.Leader();
-  if (is_leader && leader != altered) {
-    replicas_.Ask(leader, TransferLeadership{NodeId{altered}});
-    leader = replicas_.Leader();
-    ASSERT_EQ(leader, altered);
-  }
   const Index before = replicas_.replica(altered).machine().applied_index();
+  if (is_leader) {
+    replicas_.Ask(leader, TransferLeadership{NodeId{altered}});
+    ASSERT_EQ(replicas_.replica(altered).node().role(), Role::kLeader);
+    replicas_.Run(Milliseconds(300));
+  }
   for (std::uint64_t i = 0; i < 2 * kInterval && replicas_.diverged().empty(); ++i) {
     replicas_.Submit(leader, kv::Transact{.transaction = kv::PutTransaction("more", "value")});
     replicas_.Run(Milliseconds(300));
   }
   ASSERT_EQ(replicas_.diverged().size(), 1u);
   EXPECT_EQ(replicas_.diverged().begin()->first, altered);
-  const std::uint64_t found = (before.value / kInterval + 1) * kInterval;
+  // The first entry of a term is compared too.
+  const std::uint64_t found =
+      is_leader ? before.value + 1 : (before.value / kInterval + 1) * kInterval;
   EXPECT_NE(replicas_.diverged().begin()->second.find("index " + std::to_string(found) + ":"),
             std::string::npos)
       << replicas_.diverged().begin()->second << ", altered at " << before.value;

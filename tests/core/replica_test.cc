@@ -312,7 +312,7 @@ TEST(ReplicaTest, AFollowerFarBehindInstallsASnapshotWithItsSessions) {
     replicas.Put(leader, "k", std::to_string(i));
   }
   replicas.Heal();
-  replicas.Run(Seconds(3));
+  replicas.Run(Milliseconds(3'500));  // between two of the entries that the session causes
   EXPECT_EQ(replicas.installations(), 1u);
   EXPECT_EQ(replicas.replica(behind).machine().summary().digest,
             replicas.replica(leader).machine().summary().digest);
