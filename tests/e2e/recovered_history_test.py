@@ -14,6 +14,7 @@ import signal
 import sys
 import tarfile
 
+from formats_test import differences
 from kv_calls import ALL_KEYS, ROOT, Calls
 from nodes import TIMING, Nodes, run_tests
 
@@ -56,7 +57,9 @@ def recovers_format(programs: str, archive: str) -> None:
             expected = json.load(file)
         call = recover(nodes, 1, 'recovered')
         found = nodes.ctl(1, 'get', *expected['keys'])['keys']
-        assert [key and key['value'] for key in found] == [key and key['value'] for key in expected['answers']]
+        kept = [key and {field: value for field, value in key.items() if 'revision' not in field}
+                for key in expected['answers']]
+        assert not (changed := differences(kept, found)), changed
         # A client may have seen this revision at a member that is lost.
         lost = 1_000_000
         assert 'compacted' in call.error('Range', **ALL_KEYS, revision=lost)
