@@ -43,7 +43,9 @@ def hand_over(cluster: Cluster, event: Callable[[Running, Proxy], None], handler
                     assert second.end() == 0, ('two jobs ran', first.err, second.err)
             finally:
                 file.close()
-            first.end(signal.SIGCONT)
+                if first.process.poll() is None:
+                    os.killpg(first.process.pid, signal.SIGCONT)
+            first.end()
     return first
 
 
