@@ -247,6 +247,7 @@ class Copier {
     const std::int64_t revision = mark_.revision + kRevisionHeadroom;
     const net::Outcome<bool> advanced = target_.AdvanceRevision(revision);
     if (!Passed(advanced)) {
+      Tell("cannot advance the revision: add the leader to --endpoints, or use --keep-history");
       return false;
     }
     advances_ = advanced.value();
