@@ -123,7 +123,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   if (!keys.end.empty() && keys.end != kv::kNoEnd && keys.end <= keys.key) {
     return refuse(WatchRefused::Reason::kEmptyRange);
   }
-  if (request.start.value > kv::kRevisionMax) {
+  if (static_cast<std::int64_t>(request.start.value) < 0) {  // as the client sent it
     return refuse(WatchRefused::Reason::kNoSuchRevision);
   }
   if (stream.watches.size() >= kWatchesOfStreamMax) {
@@ -360,7 +360,7 @@ std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant no
   if (of_key) {
     (void)std::all_of(of_key->begin(), of_key->end(),
                       [&take](const Version* change) { return take(*change); });
-  } else {
+  } else if (watch.next <= machine.revision()) {
     const Version* change = history.ChangeFrom({watch.next, 0});
     while (change != nullptr && take(*change)) {
       change = Versions::Next(change);

@@ -48,13 +48,13 @@ class Calls:
             return str(error)
         return ''
 
-    def watch(self, **fields: Any) -> Any:
-        """The first response of a watch after its creation."""
+    def watch(self, created: bool = False, **fields: Any) -> Any:
+        """The first response of a watch after its creation, or that of the creation."""
         call = self.channel.stream_stream('/etcdserverpb.Watch/Watch', ETCD.WatchRequest.SerializeToString,
                                           ETCD.WatchResponse.FromString)
         responses: Iterator[Any] = call(iter([ETCD.WatchRequest(create_request=fields)]), timeout=30)
         try:
-            return next(response for response in responses if not response.created)
+            return next(response for response in responses if response.created == created)
         except grpc.RpcError as error:
             raise AssertionError(f'watch {fields}: {error.details()}') from None
 

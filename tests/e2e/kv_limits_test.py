@@ -101,6 +101,12 @@ def a_key_that_is_created_again_has_no_previous_value(programs: str) -> None:
         assert [event.HasField('prev_kv') for event in events] == [True, False], events
 
 
+def a_watch_may_start_at_any_future_revision(programs: str) -> None:
+    with one_node(programs) as (_, call):
+        assert not call.watch(created=True, **ALL_KEYS, start_revision=2**63 - 1).canceled
+        assert call.watch(created=True, **ALL_KEYS, start_revision=-1).canceled
+
+
 def comparisons_alone_need_a_quorum(programs: str) -> None:
     with Nodes(2, programs) as nodes:
         for node in (1, 2):
@@ -163,7 +169,8 @@ TESTS = (a_large_revision_survives_a_crash_and_a_restore, nesting_is_served_or_r
          keys_of_the_greatest_length_can_be_paged, a_key_that_is_created_again_has_no_previous_value,
          comparisons_alone_need_a_quorum, the_quota_releases_after_scattered_deletes,
          the_quota_releases_though_tombstones_are_as_large_as_the_values, the_revision_advances,
-         a_sequence_number_of_another_method_is_refused, both_apis_return_the_lease_of_a_key)
+         a_sequence_number_of_another_method_is_refused, both_apis_return_the_lease_of_a_key,
+         a_watch_may_start_at_any_future_revision)
 
 if __name__ == '__main__':
     sys.exit(run_tests({test.__name__: functools.partial(test, sys.argv[1]) for test in TESTS}))
