@@ -43,7 +43,7 @@ def read_cases(junit_path):
             else:
                 verdict, text = 'passed', ''
             suite_name = words[2] if len(words) == 3 else ''
-            cases.setdefault(words[1], []).append((suite_name, case.get('name'), verdict, text))
+            cases.setdefault(words[1].split(' / ')[-1], []).append((suite_name, case.get('name'), verdict, text))
     return cases
 
 

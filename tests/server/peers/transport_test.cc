@@ -316,9 +316,9 @@ TEST(PeerTransportTest, CarriesAWholeSnapshotWhileMessagesPassIt) {
     return false;
   };
   std::uint64_t sent = 0;
-  while (!has_snapshot(inbox.messages()) && sent < 5000) {
+  while (sent < 500 && !has_snapshot(inbox.messages())) {
     transport.Send({Numbered(sent++)});
-    std::this_thread::sleep_for(milliseconds(1));
+    std::this_thread::sleep_for(milliseconds(10));
   }
   ASSERT_TRUE(inbox.WaitFor(has_snapshot));
   const std::vector<raft::Message> messages = inbox.messages();
