@@ -218,7 +218,8 @@ void History::Sweep(std::size_t versions) {
 }
 
 std::uint64_t History::SettledBefore() const {
-  if (!keeps_history_) return delta_id_;
+  // History may begin with the revision of the last delta, whose rows must keep their order.
+  if (!keeps_history_) return delta_id_ >> kRowSubBits << kRowSubBits;
   return std::min(delta_id_, sweep_ != 0 ? std::min(sweep_, KeptFrom()) : KeptFrom());
 }
 

@@ -9,6 +9,7 @@
 #include <utility>
 #include <variant>
 
+#include "core/kv/history.h"
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
 #include "core/kv/types.h"
@@ -117,6 +118,32 @@ TEST_F(ClusterVersionTest, ARestartedReplicaAgreesAfterCarriedRowsAreCompacted) 
   EXPECT_EQ(restarted.Apply(put), machine.Apply(put));
   EXPECT_EQ(restarted.summary(), machine.summary());
   EXPECT_EQ(Restarted().Find("k"), (KeyValue{"k", "v", {4}, {4}, 1}));
+}
+
+// History begins with the newest revision, whether or not a checkpoint has covered it.
+TEST(HistoryBeginningTest, HasAllChangesOfItsFirstRevisionAfterACheckpoint) {
+  History history;
+  const std::string value(4000, 'v');
+  Revision revision{2};
+  for (; revision < Revision{60}; revision = revision.Next()) {
+    history.Put({"overwritten"}, {revision, 0}, value, nullptr, {});
+  }
+  // One revision that begins in a mostly empty segment and ends in the next.
+  constexpr std::uint32_t kChanges = 20;
+  for (std::uint32_t sub = 0; sub < kChanges; ++sub) {
+    const std::string key = std::to_string(sub);
+    history.Put({key}, {revision, sub}, value, nullptr, {});
+  }
+  Delta delta;
+  history.TakeDelta(revision, delta);
+  for (int entry = 0; entry < 10; ++entry) history.Sweep(1);
+  history.KeepHistory(revision);
+
+  std::uint32_t changes = 0;
+  for (const Version* at = history.ChangeFrom({revision, 0}); at; at = Versions::Next(at)) {
+    ++changes;
+  }
+  EXPECT_EQ(changes, kChanges);
 }
 
 }  // namespace
