@@ -16,7 +16,7 @@ core_proto_lib = static_library('core_proto', core_proto_src,
   dependencies : protobuf_lite_dep,
   override_options : ['warning_level=0', 'werror=false', 'unity=off'])
 
-if grouped
+if grouped and not get_option('mutants')
   core_src = custom_target('core_groups', input : core_src, kwargs : in_groups)
 endif
 # Without implicit_include_directories : false, <cassert> would find core/assert.h.

@@ -6,7 +6,7 @@ storage_src = files('batch_file.cc', 'block_file.cc', 'checksum.cc', 'database_f
   'state_lift.cc', 'state_reader.cc',
   'state_store.cc', 'state_tables.cc', 'state_view.cc', 'store_disk.cc', 'wal_check.cc')
 
-if grouped
+if grouped and not get_option('mutants')
   storage_src = custom_target('storage_groups', input : storage_src, kwargs : in_groups)
 endif
 storage_lib = static_library('storage', storage_src,

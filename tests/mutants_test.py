@@ -174,6 +174,9 @@ def main():
         strength = file.read()
     tap.check('docs/strength.md names mutants that are there', strength_offences(strength, names))
     score = load_mutation_score(root)
+    tap.check('docs/strength.md has one score over all mutants',
+              [] if strength.startswith(score.document({}, strength))
+              else ['outdated: run scripts/mutation-score --update-docs with the new mutants'])
     tap.check('--update-docs keeps what people have written',
               kept_part_offences(score.WRITTEN_BY_HAND, strength, score.with_kept_part))
     check_planted(tap, root)
