@@ -50,6 +50,11 @@ EtcdClientOptions SourceOf(const CopyCommand& command, Duration timeout) {
           .password = command.password};
 }
 
+bool IsIgnored(int signal_number) {
+  struct sigaction action = {};
+  return sigaction(signal_number, nullptr, &action) == 0 && action.sa_handler == SIG_IGN;
+}
+
 // Starting, resuming, recovering and finishing are one operation: compare both sides and write the
 // difference. No record of progress is trusted, and success requires a comparison that finds nothing.
 // Following the source's changes only keeps the last difference small.
@@ -122,12 +127,15 @@ class Copier {
   // Called between the requests of every long loop: handles signals and renews leases.
   bool Poll() {
     if (bench::InterruptedBy() != 0 && !finishing_) {
-      if (!has_followed_) {
+      // A closed terminal does not mean that the source's clients have been stopped.
+      if (!has_followed_ || bench::InterruptedBy() == SIGHUP) {
         return Passed(
             net::Error{.kind = net::ErrorKind::kClosed, .certain = true, .text = "interrupted"});
       }
       for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
-        std::signal(number, SIG_DFL);
+        if (!IsIgnored(number)) {
+          std::signal(number, SIG_DFL);
+        }
       }
       finishing_ = true;
       Tell("finishing: comparing all keys; another signal aborts");
@@ -193,15 +201,17 @@ class Copier {
   }
 
   // The number of keys in the imported range, without the mark.
-  std::optional<std::int64_t> Count(EtcdClient* client) {
+  std::optional<std::int64_t> Count(EtcdClient* client) { return Count(client, command_.prefix); }
+
+  std::optional<std::int64_t> Count(EtcdClient* client, const std::string& prefix) {
     pb::RangeRequest request;
-    SetKeys(keys_, &request);
+    SetKeys(KeysWithPrefix(prefix), &request);
     request.set_count_only(true);
     const net::Outcome<pb::RangeResponse> all = client->Range(request);
     if (!Passed(all)) {
       return std::nullopt;
     }
-    if (!absl::StartsWith(kCopyMarkKey, command_.prefix)) {
+    if (!absl::StartsWith(kCopyMarkKey, prefix)) {
       return all.value().count();
     }
     request.Clear();
@@ -242,6 +252,20 @@ class Copier {
   bool AdvanceRevision() {
     // A watch resumes at the revision after the last one that it has seen.
     if (!advances_ || mark_.revision + 1 < mark_.advanced_to) {
+      return true;
+    }
+    // Advancing compacts the history of all keys. `all` is counted first, so that a lease that
+    // expires in between cannot hide a key outside the prefix.
+    const std::optional<std::int64_t> all = Count(&target_, "");
+    const std::optional<std::int64_t> imported = all ? Count(&target_) : std::nullopt;
+    if (!all || !imported) {
+      return false;
+    }
+    if (!command_.prefix.empty() && *all > *imported) {
+      advances_ = false;
+      Tell(
+          "warning: the target's revision is not advanced, to keep the history of its keys outside "
+          "--prefix. Revisions may go backwards: clients must discard those of the source");
       return true;
     }
     const std::int64_t revision = mark_.revision + kRevisionHeadroom;
@@ -564,7 +588,11 @@ class Copier {
 }  // namespace
 
 Printed Run(const CopyCommand& command, const Invocation& invocation) {
+  const bool nohup = IsIgnored(SIGHUP);
   bench::CatchInterrupts();
+  if (nohup) {
+    std::signal(SIGHUP, SIG_IGN);
+  }
   return Copier(command, invocation).Run();
 }
 

@@ -7,6 +7,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "server/ctl/cluster.h"
 #include "server/ctl/json.h"
 #include "server/text.h"
 
@@ -122,6 +123,16 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
   const net::Outcome<pb::TxnResponse> outcome =
       target_.Txn(request, net::Repeated::kChangesNothing);
   if (!outcome.done()) {
+    // etcd's API does not say which limit a request exceeds.
+    if (const std::optional<net::Error> error = ErrorOf(outcome);
+        error && error->kind == net::ErrorKind::kInvalid && request.success_size() > 1 &&
+        error != net::FromCommandError(kv::CommandError::kLeaseNotFound)) {
+      Tell(absl::StrCat(
+          "the target refused a transaction of ", request.ByteSizeLong(), " bytes and ",
+          request.success_size(),
+          " operations. Its limits are request-bytes-max and transaction-operations-max (lockstepd "
+          "etcd: --max-request-bytes, --max-txn-ops)"));
+    }
     return outcome;
   }
   if (outcome.value().succeeded()) {

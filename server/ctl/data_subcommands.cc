@@ -130,7 +130,8 @@ void AddImport(CLI::App& app, Subcommands* all) {
   sub->add_flag("--once", a->once, "With --from: copy the current revision and exit.");
   sub->add_flag("--keep-history", a->keep_history,
                 "With --from: do not advance this cluster's revision, which compacts its history. "
-                "Clients must then discard the source's revisions.");
+                "Clients must then discard the source's revisions. Implied if this cluster has "
+                "keys outside --prefix.");
   sub->add_option("--from-user", a->user,
                   "A user of the source. Environment: LOCKSTEP_FROM_USER, which others do not see.")
       ->type_name("NAME:PASSWORD")

@@ -173,6 +173,39 @@ def history_is_kept_on_request(m: Migration) -> None:
     assert m.cluster.run('get', 'a', '--revision', str(revision)) == 'old\n'
 
 
+def other_keys_keep_their_history(m: Migration) -> None:
+    m.source.put('app/a', 'theirs')
+    arguments = [*m.arguments, '--once', '--prefix', 'app/', '--overwrite']
+    for key in ('a', 'z'):
+        revision = m.target.put(key, 'old')
+        m.target.put(key, 'new')
+        warning = m.cluster.explained(*arguments, code=0)
+        assert m.cluster.run('get', key, '--revision', str(revision)) == 'old\n'
+        assert 'outside --prefix' in warning, warning
+        m.target.delete(key)
+        m.assert_equal()
+    assert json.loads(m.cluster.run('--json', *arguments))['revision_advanced']
+
+
+def a_hangup_does_not_finish_the_import(m: Migration) -> None:
+    with m.following() as running:
+        assert running.end(signal.SIGHUP) == 128 + signal.SIGHUP and MARK in m.target.keys(), running.err
+    with Running(['nohup', *m.cluster.command(*m.arguments)]) as running:
+        m.nodes.wait('caught up', lambda: running.said('caught up'))
+        running.process.send_signal(signal.SIGHUP)
+        for key in ('a', 'b'):
+            m.source.put(key, 'later')
+            m.nodes.wait('the change', lambda: set(m.source.keys()) <= set(m.target.keys()))
+        assert running.end(signal.SIGTERM) == 0, running.err
+    m.assert_equal()
+
+
+def a_refused_write_names_the_limits(m: Migration) -> None:
+    m.source.put('a', 'v' * (1536 * 1024 - 100))  # too large only together with the mark
+    error = m.refused()
+    assert 'request-bytes-max' in error, error
+
+
 def a_mark_of_release_0_2_is_not_trusted(m: Migration) -> None:
     m.fill(100)
     header = m.source.call('kv/range', key=encoded('a'))['header']
@@ -229,10 +262,13 @@ TESTS = [interrupted_again_and_again, source_and_target_fail, the_source_is_comp
          lock_order_survives_a_lost_lease, leases_without_keys_survive,
          a_key_keeps_a_lease_that_expires_during_the_copy, revisions_never_go_backwards, history_is_kept_on_request,
          a_mark_of_release_0_2_is_not_trusted, mistakes_lose_nothing, a_file_keeps_lock_order,
-         a_file_import_notices_a_lost_lease]
+         a_file_import_notices_a_lost_lease, other_keys_keep_their_history, a_hangup_does_not_finish_the_import,
+         a_refused_write_names_the_limits]
 
 
 def main() -> int:
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # children would inherit nohup
+
     def run(test) -> None:
         with Nodes(1, os.path.abspath(sys.argv[1])) as nodes:
             cluster = Cluster(nodes)
