@@ -274,7 +274,14 @@ kv::CommandResult PlainStore::Execute(const kv::Transaction& transaction) {
   return result;
 }
 
+kv::RowId PlainStore::NextChange() const {
+  constexpr std::uint32_t kChangesInOldRevision = 65'536;
+  const bool splits = rules_ < raft::kRulesWithLargeRevisions && next_.sub == kChangesInOldRevision;
+  return splits ? kv::RowId{next_.revision.Next(), 0} : next_;
+}
+
 void PlainStore::Add(const std::string& key, std::optional<KeyValue> made) {
+  next_ = NextChange();
   if (made.has_value()) {
     keys_[key] = *made;
   } else {
@@ -309,7 +316,7 @@ kv::OperationResult PlainStore::Execute(const kv::Get& get, const Verdicts&) {
 
 kv::OperationResult PlainStore::Execute(const kv::Put& put, const Verdicts&) {
   const std::optional<KeyValue> old = Find(put.key);
-  Add(put.key, Made(put, old, next_.revision));
+  Add(put.key, Made(put, old, NextChange().revision));
   return kv::PutResult{put.without_previous ? std::nullopt : old};
 }
 

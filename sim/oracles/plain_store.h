@@ -91,6 +91,7 @@ class PlainStore {
                                           const Verdicts& verdicts) const;
 
   void Begin() { next_ = {revision_.Next(), 0}; }
+  kv::RowId NextChange() const;  // `next_`, unless the cluster version limits a revision's size
   void Add(const std::string& key, std::optional<kv::KeyValue> made);
   void End();
   void EndLease(LeaseId lease);

@@ -358,7 +358,8 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
          {DrawStoreOperations(plan.settings, parent.Child(kStore).Child(1)),
           DrawWatches(plan.settings, parent.Child(kStore).Child(2)),
           DrawLongHistories(plan.settings, parent.Child(kStore).Child(3)),
-          DrawAdvances(plan.settings, parent.Child(kStore).Child(4))}) {
+          DrawAdvances(plan.settings, parent.Child(kStore).Child(4)),
+          DrawLargeRevision(plan.settings, parent.Child(kStore).Child(5))}) {
       plan.operations.insert(plan.operations.end(), more.begin(), more.end());
     }
   }

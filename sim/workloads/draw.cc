@@ -124,6 +124,16 @@ std::vector<PlannedOperation> DrawAdvances(const Settings& settings, Random rand
   return advances;
 }
 
+std::vector<PlannedOperation> DrawLargeRevision(const Settings& settings, Random random) {
+  if (!random.Chance(1, 128)) {
+    return {};
+  }
+  return {{.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us)),
+           .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
+           .action = ClientAction::kLargeRevision,
+           .keys = {random.Below(static_cast<std::uint64_t>(settings.keys))}}};
+}
+
 std::vector<PlannedOperation> DrawWatches(const Settings& settings, Random random) {
   std::vector<PlannedOperation> watches;
   for (std::int64_t left = Pick(random, {0, 1, 2, 4}); left > 0; --left) {

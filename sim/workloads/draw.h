@@ -27,6 +27,9 @@ std::vector<PlannedOperation> DrawLongHistories(const Settings& settings, Random
 // Jumps of the revision, in some runs.
 std::vector<PlannedOperation> DrawAdvances(const Settings& settings, Random random);
 
+// A transaction of more than 65,536 changes, in few runs: it makes a run ten times as slow.
+std::vector<PlannedOperation> DrawLargeRevision(const Settings& settings, Random random);
+
 // Those who watch, in most runs.
 std::vector<PlannedOperation> DrawWatches(const Settings& settings, Random random);
 

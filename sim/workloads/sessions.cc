@@ -1,5 +1,6 @@
 #include "sim/workloads/sessions.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "sim/violation.h"
@@ -63,13 +64,17 @@ std::uint64_t ClientSession::FirstBeside(const kv::Transact& command) const {
   return under_way_.lower_bound({command.session, 0})->second;
 }
 
-void CheckSessionLimit(kv::CommandError error, const Settings& settings, std::uint64_t requests) {
+void CheckSessionLimit(kv::CommandError error, const Plan& plan, std::uint64_t requests) {
+  const Settings& settings = plan.settings;
+  const bool has_large_reply = std::any_of(
+      plan.operations.begin(), plan.operations.end(),
+      [](const PlannedOperation& each) { return each.action == ClientAction::kLargeRevision; });
   // A reply holds four values at most, or all of a few ranges, and what tells of them.
   const std::uint64_t reply_bytes = static_cast<std::uint64_t>(4 + 3 * settings.keys) *
                                     (static_cast<std::uint64_t>(settings.value_bytes) + 200);
   const bool may_be_reached = error == kv::CommandError::kTooManySessions
                                   ? requests > kSessionsMax
-                                  : kWindow * reply_bytes >= kReplyBytesMax;
+                                  : has_large_reply || kWindow * reply_bytes >= kReplyBytesMax;
   if (!may_be_reached) {
     throw Violation("clients within the limits are served",
                     error == kv::CommandError::kTooManySessions

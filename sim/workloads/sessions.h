@@ -60,7 +60,7 @@ class ClientSession {
 
 // A client was refused for the sake of its sessions, after so many requests of all clients. Throws
 // Violation if none can have come near the limit.
-void CheckSessionLimit(kv::CommandError error, const Settings& settings, std::uint64_t requests);
+void CheckSessionLimit(kv::CommandError error, const Plan& plan, std::uint64_t requests);
 
 }  // namespace lockstep::sim
 

@@ -356,7 +356,7 @@ void Clients::Receive(std::size_t index, Task& task, kv::CommandError error) {
       return EndWithout(index, task);
     case kv::CommandError::kTooManySessions:
     case kv::CommandError::kTooManyUnacknowledged:
-      CheckSessionLimit(error, plan_.settings, transport_.requests());
+      CheckSessionLimit(error, plan_, transport_.requests());
       return RetryOrEnd(index, task, Microseconds(plan_.settings.attempt_timeout_us));
     case kv::CommandError::kReplyForgotten:  // an attempt before this one was executed
     case kv::CommandError::kReplyTooLarge:

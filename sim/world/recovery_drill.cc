@@ -47,6 +47,12 @@ class Drill {
 
   bool Run(std::uint64_t cut_at) {
     const absl::StatusOr<storage::LastState> old = ReadOld();
+    if (has_gap_ && disk_->may_have_lost_transactions()) {
+      if (!absl::IsDataLoss(old.status())) {
+        Fail("a gap between the state and the log is not reported as corruption");
+      }
+      return false;
+    }
     if (!old.ok()) {
       const std::string why = old.status().ToString();
       // There are none yet; or they are damaged, and that has a cause.
@@ -92,6 +98,7 @@ class Drill {
       return files.status();
     }
     const StoredState& stored = files->stored;
+    has_gap_ = stored.log.base.index > stored.image.summary.applied_index;
     ends_at_ = std::max(stored.image.summary.applied_index, stored.log.base.index);
     // A log that an installed snapshot has superseded does not count.
     const kv::Summary& data = stored.image.summary;
@@ -351,7 +358,8 @@ class Drill {
   const Judge& judge_;
   Random random_;
   std::unique_ptr<Disk> disk_;
-  Index ends_at_;  // what the old files hold
+  Index ends_at_;         // what the old files hold
+  bool has_gap_ = false;  // their log begins after their state ends
   Vfs vfs_;
 };
 

@@ -93,9 +93,11 @@ TEST(PlanTest, WithinTheFaultModelAMajorityKeepsItsFiles) {
     const Plan plan = DrawPlan(seed);
     std::set<std::uint64_t> damaged;
     for (const Fault& fault : plan.faults) {
-      if (fault.kind == FaultKind::kBitRot || fault.kind == FaultKind::kReadRot ||
-          fault.kind == FaultKind::kPageRot || fault.kind == FaultKind::kWipe ||
-          fault.kind == FaultKind::kStartAnew || fault.kind == FaultKind::kAlterMemory) {
+      if (fault.kind == FaultKind::kGarbageSector || fault.kind == FaultKind::kZeroedSector ||
+          fault.kind == FaultKind::kTruncatedFile || fault.kind == FaultKind::kBitRot ||
+          fault.kind == FaultKind::kReadRot || fault.kind == FaultKind::kPageRot ||
+          fault.kind == FaultKind::kWipe || fault.kind == FaultKind::kStartAnew ||
+          fault.kind == FaultKind::kAlterMemory) {
         damaged.insert(fault.node);
         EXPECT_NE(fault.node, kWhoeverLeads);
       }

@@ -85,10 +85,12 @@ TEST(WorkloadsTest, ASessionKnowsWhatIsUnderWayInIt) {
 }
 
 TEST(WorkloadsTest, LimitsThatNobodyCameNearAreFound) {
-  const Settings settings;
-  EXPECT_THROW(CheckSessionLimit(kv::CommandError::kTooManySessions, settings, 10'000), Violation);
-  CheckSessionLimit(kv::CommandError::kTooManySessions, settings, 10'001);
-  EXPECT_THROW(CheckSessionLimit(kv::CommandError::kTooManyUnacknowledged, settings, 1), Violation);
+  Plan plan;
+  EXPECT_THROW(CheckSessionLimit(kv::CommandError::kTooManySessions, plan, 10'000), Violation);
+  CheckSessionLimit(kv::CommandError::kTooManySessions, plan, 10'001);
+  EXPECT_THROW(CheckSessionLimit(kv::CommandError::kTooManyUnacknowledged, plan, 1), Violation);
+  plan.operations.push_back({.at = {}, .action = ClientAction::kLargeRevision, .keys = {0}});
+  CheckSessionLimit(kv::CommandError::kTooManyUnacknowledged, plan, 1);
 }
 
 }  // namespace
