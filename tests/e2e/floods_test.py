@@ -69,7 +69,10 @@ class Bystander:
             return next(int(line.split()[1]) * 1024 for line in status if line.startswith('VmRSS'))
 
     def ask(self):
-        while not self.ended.wait(0.02):
+        asked = 0
+        # Three times at least, however short the flood is and however busy the machine.
+        while not self.ended.wait(0.02) or asked < 3:
+            asked += 1
             began = time.monotonic()
             self.answers += self.nodes.ctl(1, 'get', 'key', timeout='20s')['ok']
             self.slowest = max(self.slowest, time.monotonic() - began)

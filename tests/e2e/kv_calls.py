@@ -25,6 +25,8 @@ class Calls:
         self.channel = grpc.insecure_channel('ipv4:' + nodes.client[node], [
             ('grpc.enable_http_proxy', 0), ('grpc.use_local_subchannel_pool', 1),
             ('grpc.initial_reconnect_backoff_ms', 100), ('grpc.max_receive_message_length', -1)])
+        # Unless a call waits for the connection, gRPC reconnects only every five seconds.
+        self.channel.unary_unary('/grpc.health.v1.Health/Check')(b'', timeout=TIMEOUT_S, wait_for_ready=True)
         nodes.wait(f'node {node} serves', lambda: 'lease not found' in self.error('LeaseRevoke', ID=404))
 
     def __call__(self, name: str, api: Any = ETCD, **fields: Any) -> Any:

@@ -10,6 +10,7 @@ namespace {
 TEST(PartitionTest, DeposedLeaderDropsItsUncommittedTail) {
   Cluster cluster({.nodes = 3, .seed = 1});
   const NodeId old_leader = cluster.ElectLeader();
+  cluster.RunUntilQuiet();  // a leader holds commands until the cluster is bootstrapped
   cluster.Isolate(old_leader);
   const RequestId lost = cluster.ProposePut(old_leader, "x", "lost");
 
