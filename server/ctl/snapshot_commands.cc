@@ -269,6 +269,9 @@ struct Runner {
       return NotDone(restored.status(), json);
     }
     Printed printed;
+    if (!restored->warning.empty()) {
+      printed.err = absl::StrCat("lockstepctl: warning: ", restored->warning, "\n");
+    }
     printed.out =
         json ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",
                                restored->revision.value, restored->keys, restored->leases)

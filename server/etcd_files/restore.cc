@@ -18,6 +18,7 @@
 #include "core/kv/digest.h"
 #include "core/kv/machine.h"
 #include "core/kv/tables.h"
+#include "core/request_limits.h"
 #include "net/proto/etcd/kv.pb.h"
 #include "net/proto/etcd/lease.pb.h"
 #include "server/etcd_files/bolt_reader.h"
@@ -344,6 +345,21 @@ absl::Status WriteFiles(const File& file, const Survey& survey, const kv::Summar
   return store.log().Save({&write, 1});
 }
 
+std::string WarningOfLongKeys(const kv::Machine& machine) {
+  std::size_t longest = 0;
+  machine.store().history().Walk({"", std::string(kv::kNoEnd)}, {},
+                                 [&](const kv::Version& version) {
+                                   longest = std::max(longest, version.key->key().size());
+                                   return true;
+                                 });
+  const std::uint64_t limit = Limits().key_bytes_max;
+  return longest <= limit
+             ? ""
+             : absl::StrCat("the longest key has ", longest,
+                            " bytes. A key longer than key-bytes-max (default ", limit,
+                            ") cannot be written, and can be read or deleted only within a range");
+}
+
 // Reads the files as a node does that starts with them.
 absl::StatusOr<Restored> Check(const fs::path& folder, const storage::Identity& identity,
                                const File& file) {
@@ -358,7 +374,8 @@ absl::StatusOr<Restored> Check(const fs::path& folder, const storage::Identity& 
   return Restored{.revision = machine->revision(),
                   .compacted = machine->store().history().compacted(),
                   .keys = machine->key_count(),
-                  .leases = machine->store().leases().size()};
+                  .leases = machine->store().leases().size(),
+                  .warning = WarningOfLongKeys(*machine)};
 }
 
 // In the order in which they are put in place. With log.db the directory becomes a node's.

@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <string>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -46,6 +47,7 @@ struct Restored {
   Revision compacted;      // the oldest that can be read; 0: all can
   std::uint64_t keys = 0;  // that are there
   std::uint64_t leases = 0;
+  std::string warning;  // about data that exceeds a default limit; usually empty
 };
 
 // Checks the whole file before it writes anything. The files are durable when this returns success. On an

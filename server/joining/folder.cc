@@ -1,6 +1,7 @@
 #include "server/joining/folder.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -111,6 +112,23 @@ std::string RemoveAll(const std::filesystem::path& path) {
 bool MayExist(const std::filesystem::path& path) {
   std::error_code error;
   return std::filesystem::status(path, error).type() != std::filesystem::file_type::not_found;
+}
+
+bool IsLinkOrMountPoint(const std::filesystem::path& path) {
+  struct statx own = {};
+  struct statx above = {};
+  if (statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW, STATX_TYPE, &own) != 0) {
+    return false;  // the caller reports the error when it uses the path
+  }
+  if (S_ISLNK(own.stx_mode)) {
+    return true;
+  }
+  if ((own.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0) {
+    return (own.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+  }
+  // Before Linux 5.8. This misses a bind mount within one file system.
+  return statx(AT_FDCWD, ParentOf(path).c_str(), 0, STATX_TYPE, &above) == 0 &&
+         (own.stx_dev_major != above.stx_dev_major || own.stx_dev_minor != above.stx_dev_minor);
 }
 
 std::uint64_t DatabaseBytes(const std::filesystem::path& path) {

@@ -31,6 +31,9 @@ std::string RemoveAll(const std::filesystem::path& path);
 // what that gives, instead of skipping it.
 bool MayExist(const std::filesystem::path& path);
 
+// Whether `path` is a symbolic link or a mount point, so that its contents may be on another volume.
+bool IsLinkOrMountPoint(const std::filesystem::path& path);
+
 // Of a database with all that lies beside it (storage/database_file.h); 0 for what is not there. Asks the file
 // system, so that any thread may ask while another writes.
 std::uint64_t DatabaseBytes(const std::filesystem::path& path);

@@ -31,6 +31,9 @@ constexpr char kLinkHeader[] =
     "lockstep-member-link 1\n"
     "# The data lies beside member/, not in it. Back up with 'etcdctl snapshot save'.\n";
 constexpr char kMovingLine[] = "moving\n";
+constexpr char kOnOtherVolume[] =
+    "it is, or its snap/ is, a symbolic link or a mount point, but Lockstep stores its data beside "
+    "member/, not in it: make the volume the data directory itself";
 
 absl::Status IoStatus(const std::string& failure) {
   return failure.empty() ? absl::OkStatus() : absl::InternalError(failure);
@@ -141,6 +144,15 @@ class MemberDirectory {
       return absl::OkStatus();
     }
     LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(member_));
+    // INVARIANT 4.
+    if (settings_.etcd && IsOnOtherVolume()) {
+      const bool keeps_data = has_unlinked_data || (link.id != 0 && IsUnchanged(link, contents));
+      if (!keeps_data) {
+        return Refuse(kOnOtherVolume);
+      }
+      log_.Write(LogLevel::kWarning, "member-directory-not-used",
+                 {Field("reason", kOnOtherVolume)});
+    }
     if (has_unlinked_data) {
       if (MayExist(AsideOf(contents.placeholder) / "log.db")) {
         return Refuse(absl::StrCat("it belongs to the data in ",
@@ -149,7 +161,7 @@ class MemberDirectory {
       }
       return contents.has_etcd_files ? KeepUnlinkedData(contents) : absl::OkStatus();
     }
-    if (!contents.has_etcd_files && contents.placeholder == link.id && !link.moving) {
+    if (IsUnchanged(link, contents)) {
       return absl::OkStatus();
     }
     if (!settings_.etcd) {
@@ -163,6 +175,14 @@ class MemberDirectory {
 
  private:
   fs::path AsideOf(std::uint64_t id) const { return root_ / absl::StrCat("replaced-", id); }
+
+  static bool IsUnchanged(MemberLink link, const MemberContents& contents) {
+    return !contents.has_etcd_files && contents.placeholder == link.id && !link.moving;
+  }
+
+  bool IsOnOtherVolume() const {
+    return IsLinkOrMountPoint(member_) || IsLinkOrMountPoint(member_ / "snap");
+  }
 
   // A node that is still waiting to join has promised nothing.
   bool HasData() const {
@@ -217,18 +237,13 @@ class MemberDirectory {
       return etcd;
     }
     LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(root_));
-    return RetireMember(/*is_imported=*/false);
+    return IsOnOtherVolume() ? absl::OkStatus() : RetireMember(/*is_imported=*/false);
   }
 
   absl::Status RetireMember(bool is_imported) {
     const fs::path stale = root_ / absl::StrCat("stale-member-", DrawIncarnation().value);
     std::error_code error;
     fs::rename(member_, stale, error);
-    if (error == std::errc::device_or_resource_busy) {
-      log_.Write(LogLevel::kWarning, "member-directory-stale",
-                 {Field("reason", "member/ is a mount point with outdated data: unmount it")});
-      return absl::OkStatus();
-    }
     if (error) {
       return PathError(member_, error.message());
     }
@@ -335,7 +350,7 @@ absl::Status LinkMemberDirectory(const fs::path& data_dir) {
   const fs::path member = data_dir / kEtcdMemberDirectory;
   LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(member));
   if (contents.has_etcd_files) {
-    return absl::OkStatus();  // a mount point that could not be renamed
+    return absl::OkStatus();  // on another volume, where it is left alone
   }
   const MemberLink link{.id = DrawIncarnation().value};
   const fs::path file = member / kPlaceholderFile;

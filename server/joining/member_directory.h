@@ -18,6 +18,8 @@
 //       0.2 ignores member/, so a start of it voids the link. So do `recover` and `snapshot restore`.
 //   (3) While files move in either direction the link says so. After a crash, all of them go to replaced-ID/ and
 //       the table applies again. Every other step leaves a state of the table.
+//   (4) If member/ is on another volume, its operator expects the data there. Existing data is kept, with a warning;
+//       everything else is refused.
 
 #ifndef LOCKSTEP_SERVER_JOINING_MEMBER_DIRECTORY_H_
 #define LOCKSTEP_SERVER_JOINING_MEMBER_DIRECTORY_H_

@@ -32,6 +32,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr char kNewFolder[] = "recovered.new";
+constexpr char kCopyPrefix[] = "before-recovery-";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};
 // Of the old cluster, and of no use to the new one.
 constexpr const char* kNotes[] = {kJoinRecordName, "members", "forming", kDivergedName,
@@ -72,7 +73,25 @@ absl::StatusOr<std::string> ReadText(const fs::path& path) {
   return MayExist(path) ? ReadFile(path.string()) : std::string();
 }
 
+// A recovery removes the file `members`, and the next start writes it again.
+bool AwaitsFirstStart(const fs::path& folder) {
+  std::error_code error;
+  for (fs::directory_iterator entry(folder, error), end; !error && entry != end;
+       entry.increment(error)) {
+    if (entry->path().filename().string().starts_with(kCopyPrefix)) {
+      return !MayExist(folder / kMemberFileName);
+    }
+  }
+  return false;
+}
+
 absl::StatusOr<storage::Identity> FindIdentity(const RecoverOptions& options) {
+  if (options.node == NodeId() && AwaitsFirstStart(options.data_dir)) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        options.data_dir.string(),
+        ": already recovered, and not started since: start the node. To recover it again first, "
+        "give --node-id, and the name of the last recovery as --cluster-name"));
+  }
   absl::StatusOr<storage::Identity> identity =
       IdentityOfFolder(options.data_dir, options.cluster_name, options.node);
   if (identity.ok() && identity->cluster == ClusterIdFromName(options.new_cluster_name)) {
@@ -244,7 +263,7 @@ absl::StatusOr<fs::path> Recover(const RecoverOptions& options) {
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
                             storage::ReadLastState(&files, folder.string()));
   const fs::path copy =
-      folder / absl::StrCat("before-recovery-",
+      folder / absl::StrCat(kCopyPrefix,
                             absl::FormatTime("%Y%m%dT%H%M%E3SZ", absl::Now(), absl::UTCTimeZone()));
   Tell(options, absl::StrCat("copying them to ", copy.string()));
   LOCKSTEP_RETURN_IF_ERROR(CopyOld(folder, copy));

@@ -106,6 +106,9 @@ absl::Status TakeOver(const RestoreOptions& plan, NodeLog* log) {
              {Field("from", database.string()), Field("revision", restored.revision),
               Field("keys", restored.keys), Field("leases", restored.leases),
               Field("members", raft::ToText(plan.members))});
+  if (!restored.warning.empty()) {
+    log->Write(LogLevel::kWarning, "restored-key-too-long", {Field("reason", restored.warning)});
+  }
   return absl::OkStatus();
 }
 

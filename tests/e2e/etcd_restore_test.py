@@ -15,7 +15,7 @@ import sys
 from pathlib import Path
 from typing import Callable
 
-from nodes import TIMING, run_tests
+from nodes import TIMING, Skip, run_tests
 from restore_hosts import Host, Unavailable, encode, on_machines, run
 
 
@@ -56,6 +56,50 @@ def deleted_member_starts_empty(a: Host) -> None:
     restarts_with(a)
     a.data, = a.data.glob('replaced-*')
     restarts_with(a, k='bad')
+
+
+def member_on_another_volume_is_refused(a: Host) -> None:
+    snapshot = good_then_bad(a)
+    member, volume = a.data / 'member', a.root / 'volume'
+    member.rename(volume)
+    member.symlink_to(volume)
+    restarts_with(a, k='bad')
+    assert 'member-directory-not-used' in a.log()
+    member.unlink()
+    shutil.rmtree(volume)
+    a.restore(snapshot, [a])
+    member.rename(volume)
+    # A restore in the volume; the same without the node's files, as in a new container; an empty volume.
+    for removed in (a.root / 'nothing', a.data, volume):
+        for directory in (volume, a.data):
+            if directory == removed:
+                shutil.rmtree(directory)
+            directory.mkdir(exist_ok=True)
+        if not member.is_symlink():
+            member.symlink_to(volume)
+        a.start([a])
+        a.refuses('symbolic link or a mount point')
+
+
+def mounted_member_is_refused(a: Host) -> None:
+    if run('unshare', '--mount', 'mount', '-t', 'tmpfs', 'none', a.root, code=None).returncode != 0:
+        raise Skip('cannot mount in a namespace')
+    (a.data / 'member').mkdir(parents=True)
+    a.spawn('unshare', '--mount', 'sh', '-c', 'mount --bind "$0" "$0" && exec "$@"', a.data / 'member',
+            a.programs / 'lockstepd', 'etcd', *a.etcd_flags(), *a.initial([a]))
+    a.refuses('symbolic link or a mount point')
+
+
+def long_keys_are_restored_with_a_warning(a: Host, b: Host) -> None:
+    start_etcd(a)
+    a.put('k' * 5000, 'v')
+    snapshot = a.save()
+    restored = b.ctl('snapshot', 'restore', snapshot, '--data-dir', b.root / 'other', '--node-id', 1,
+                     '--peer', f'1={b.peer},{b.client}')
+    assert 'the longest key has 5000 bytes' in restored.stderr, restored
+    b.restore(snapshot, [b])
+    restarts_with(b, **{'k' * 5000: 'v'})
+    assert 'the longest key has 5000 bytes' in b.log()
 
 
 def removed_member_joins_again(a: Host, b: Host, c: Host) -> None:
@@ -302,7 +346,8 @@ def main() -> int:
         replaced_member_is_imported_once, deleted_member_starts_empty, removed_member_joins_again,
         members_come_from_the_restore, single_restored_member_grows, only_a_complete_restore_is_imported,
         running_node_keeps_its_files, unlinked_data_is_never_replaced, restore_and_its_undo_survive_kills,
-        different_restores_refuse_each_other, etcd_changes_and_compacts_a_snapshot]
+        different_restores_refuse_each_other, etcd_changes_and_compacts_a_snapshot,
+        member_on_another_volume_is_refused, mounted_member_is_refused, long_keys_are_restored_with_a_warning]
     if 'LOCKSTEP_0_2' in os.environ:
         tests.append(upgrade_and_rollback)
     return run_tests(on_machines(tests, Path(sys.argv[1]).resolve(), sys.argv[2:]))

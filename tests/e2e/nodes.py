@@ -123,6 +123,10 @@ class Nodes:
             time.sleep(0.1)
 
 
+class Skip(Exception):
+    """A test cannot run here. tests/allowed_skips.toml must list it."""
+
+
 def run_tests(tests):
     """Runs functions by their names and speaks TAP of them. The exit code: 1 if one has failed."""
     failed = 0
@@ -130,6 +134,8 @@ def run_tests(tests):
         try:
             test()
             print(f'ok {number} - {name}', flush=True)
+        except Skip as reason:
+            print(f'ok {number} - {name} # SKIP {reason}', flush=True)
         except AssertionError as error:
             failed += 1
             print(f'not ok {number} - {name}')

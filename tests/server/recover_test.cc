@@ -170,6 +170,17 @@ TEST_F(RecoverTest, ANodeThatHadJoinedKeepsItsRecord) {
   EXPECT_TRUE(record->files_made);
 }
 
+TEST_F(RecoverTest, ARepeatedRecoverySaysThatTheFirstIsComplete) {
+  ASSERT_TRUE(Recover(Options()).ok());
+  EXPECT_NE(std::string(PlanRecovery(Options()).status().message()).find("already recovered"),
+            std::string::npos);
+  RecoverOptions again = Options();
+  again.node = kNode;
+  again.cluster_name = "new";
+  again.new_cluster_name = "newer";
+  EXPECT_TRUE(Recover(again).ok());
+}
+
 TEST_F(RecoverTest, TheFolderSaysWhoseItIs) {
   RecoverOptions options = Options();
   options.cluster_name = "wrong";
