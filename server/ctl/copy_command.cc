@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
-#include <set>
 #include <span>
 #include <utility>
 
@@ -39,8 +38,6 @@ constexpr int kPassesMax = 8;
 // The target's revision starts this far above the source's, which keeps growing during the import. So
 // every revision that a client knows from the source is compacted in the target.
 constexpr std::int64_t kRevisionHeadroom = 1'000'000'000;
-// Seconds, for a lease that has expired in the source since its key was read.
-constexpr std::int64_t kTtlOfExpiredLease = 5;
 
 EtcdClientOptions SourceOf(const CopyCommand& command, Duration timeout) {
   return {.endpoints = command.endpoints,
@@ -171,7 +168,13 @@ class Copier {
   bool ReadSourceRevision() {
     pb::RangeRequest request;
     request.set_key(kCopyMarkKey);
-    const net::Outcome<pb::RangeResponse> outcome = source_.Range(request);
+    net::Outcome<pb::RangeResponse> outcome = source_.Range(request);
+    if (!Passed(outcome) && error_.kind == net::ErrorKind::kInvalid && !command_.prefix.empty()) {
+      // The user's permissions may cover only the prefix.
+      request.set_key(command_.prefix);
+      request.set_count_only(true);
+      outcome = source_.Range(request);
+    }
     if (!Passed(outcome)) {
       return false;
     }
@@ -342,6 +345,13 @@ class Copier {
 
   // Includes those without keys: a client that holds no lock at the moment has one.
   bool CopyLeases() {
+    for (const std::int64_t lease : leases_.ids()) {
+      const std::optional<std::int64_t> ttl = TtlInSource(lease);
+      if (!ttl || !Passed(*ttl == 0 ? leases_.Remove(lease) : leases_.Update(lease, *ttl)) ||
+          !Poll()) {
+        return false;
+      }
+    }
     const net::Outcome<pb::LeaseLeasesResponse> listed = source_.LeaseLeases();
     if (!Passed(listed)) {
       if (command_.prefix.empty() || error_.kind != net::ErrorKind::kInvalid) {
@@ -352,22 +362,10 @@ class Copier {
            error_.text);
       return true;
     }
-    std::set<std::int64_t> alive;
-    for (const pb::LeaseStatus& lease : listed.value().leases()) {
-      alive.insert(lease.id());
-      if (!CopyLease(lease.id()) || !Poll()) {
-        return false;
-      }
-    }
-    for (const std::int64_t lease : leases_.ids()) {
-      if (alive.count(lease) == 0) {
-        const std::optional<std::int64_t> ttl = TtlInSource(lease);  // etcd's list may be stale
-        if (!ttl || (*ttl == 0 && !Passed(leases_.Remove(lease))) || !Poll()) {
-          return false;
-        }
-      }
-    }
-    return true;
+    const auto& all = listed.value().leases();
+    return std::all_of(all.begin(), all.end(), [this](const pb::LeaseStatus& lease) {
+      return CopyLease(lease.id()) && Poll();
+    });
   }
 
   bool CopyLease(std::int64_t lease) {
@@ -375,7 +373,7 @@ class Copier {
       return true;
     }
     const std::optional<std::int64_t> ttl = TtlInSource(lease);
-    return ttl && Passed(leases_.Add(lease, *ttl > 0 ? *ttl : kTtlOfExpiredLease));
+    return ttl && Passed(leases_.Add(lease, *ttl));
   }
 
   // The granted TTL; 0 if the lease is gone.

@@ -127,11 +127,11 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
     if (const std::optional<net::Error> error = ErrorOf(outcome);
         error && error->kind == net::ErrorKind::kInvalid && request.success_size() > 1 &&
         error != net::FromCommandError(kv::CommandError::kLeaseNotFound)) {
-      Tell(absl::StrCat(
-          "the target refused a transaction of ", request.ByteSizeLong(), " bytes and ",
-          request.success_size(),
-          " operations. Its limits are request-bytes-max and transaction-operations-max (lockstepd "
-          "etcd: --max-request-bytes, --max-txn-ops)"));
+      Tell(absl::StrCat("the target refused a transaction of ", request.ByteSizeLong(),
+                        " bytes and ", request.success_size(),
+                        " operations. Its limits are key-bytes-max, request-bytes-max and "
+                        "transaction-operations-max "
+                        "(lockstepd etcd: 4 KiB, --max-request-bytes, --max-txn-ops)"));
     }
     return outcome;
   }

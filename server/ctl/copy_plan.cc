@@ -19,24 +19,24 @@ std::string HashOfValue(const mvccpb::KeyValue& found) {
 // target, all must be created again.
 class CreationOrder {
  public:
-  // `strict`: keys of different source revisions must not share a target revision.
+  // `strict`: each key needs a higher target revision than the one before it. That also keeps the order of
+  // keys that share a source revision, which etcd decides by key.
   CreationOrder(bool strict, std::int64_t obsolete_revision)
-      : gap_(strict ? 1 : 0), next_minimum_(obsolete_revision + 1) {}
+      : strict_(strict), next_minimum_(obsolete_revision + 1) {}
 
   bool Keeps(std::int64_t in_source, std::int64_t in_target) {
-    if (std::exchange(source_revision_, in_source) != in_source) {
+    if (std::exchange(source_revision_, in_source) != in_source || strict_) {
       minimum_ = next_minimum_;
     }
-    next_minimum_ = std::max(next_minimum_, in_target + gap_);
+    next_minimum_ = std::max(next_minimum_, in_target + (strict_ ? 1 : 0));
     intact_ = intact_ && in_target >= minimum_;
     return intact_;
   }
 
  private:
-  const std::int64_t gap_;
+  const bool strict_;
   std::int64_t source_revision_ = -1;
-  std::int64_t minimum_ =
-      0;  // for the keys of source_revision_, which have no order among themselves
+  std::int64_t minimum_ = 0;  // for the keys of source_revision_
   std::int64_t next_minimum_;
   bool intact_ = true;
 };

@@ -25,6 +25,11 @@ using Clock = std::chrono::steady_clock;
 
 constexpr std::chrono::milliseconds kLookEvery(20);
 
+// The lock service reports every error as UNKNOWN, as etcd's does. An error is taken for permanent if it ends
+// this many attempts in a row, each within kImmediately, although leases are granted in between.
+constexpr int kRepeatedErrorsMax = 10;
+constexpr std::chrono::seconds kImmediately(2);
+
 // What is held, and by which lease.
 struct Held {
   std::int64_t lease = 0;
@@ -84,6 +89,8 @@ class Holder {
   // Asks for a place in the queue until it is this one's turn. Each time with another lease: of a
   // place whose member was lost, nobody knows whether it is still there, or for how long.
   std::variant<Held, Printed> Take() {
+    std::string last_error;
+    int repeated = 0;
     while (true) {
       const Clock::time_point asked = Clock::now();
       pb::LeaseGrantRequest request;
@@ -99,7 +106,9 @@ class Holder {
       Held held{.lease = granted.value().id(), .revision = 0, .key = "", .keeper = nullptr};
       held.keeper = std::make_unique<LeaseKeeper>(cluster_, held.lease,
                                                   Seconds(granted.value().ttl()), asked);
+      const Clock::time_point queued = Clock::now();
       std::optional<net::Error> error = Queue(&held);
+      const bool has_waited = Clock::now() - queued > kImmediately;
       if (!error && !MustStop(*held.keeper)) {
         held.keeper->Watch(held.key);
         return held;
@@ -118,10 +127,14 @@ class Holder {
                                   "the time to wait was over, and somebody else holds it"},
                      json_);
       }
-      if (error->kind == net::ErrorKind::kInvalid) {
-        return Print(net::NotDone{error->kind, error->text}, json_);
+      repeated = !has_waited && error->text == last_error ? repeated + 1 : 1;
+      last_error = error->text;
+      if (error->kind == net::ErrorKind::kInvalid || repeated == kRepeatedErrorsMax) {
+        return Print(net::NotDone{net::ErrorKind::kInvalid, error->text}, json_);
       }
-      Tell(absl::StrCat("lost the place in the queue, queuing again: ", error->text));
+      if (repeated == 1) {
+        Tell(absl::StrCat("lost the place in the queue, queuing again: ", error->text));
+      }
       std::this_thread::sleep_for(kLookEvery);
     }
   }

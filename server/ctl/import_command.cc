@@ -149,7 +149,7 @@ class Importer {
       }
     }
     batch_.Add(std::move(change));
-    values_.push_back(line.value);
+    expected_.emplace_back(line.value, line.lease);
     return std::nullopt;
   }
 
@@ -184,15 +184,15 @@ class Importer {
       if (!one.has_response_txn() || one.response_txn().succeeded()) {
         ++written_;
       } else if (const pb::RangeResponse& there = one.response_txn().responses(0).response_range();
-                 there.kvs_size() == 1 &&
-                 there.kvs(0).value() == values_[static_cast<std::size_t>(i)]) {
+                 there.kvs_size() == 1 && std::pair(there.kvs(0).value(), there.kvs(0).lease()) ==
+                                              expected_[static_cast<std::size_t>(i)]) {
         ++equal_;
       } else {
         ++kept_;
       }
     }
     batch_.Clear();
-    values_.clear();
+    expected_.clear();
     return Failed(leases_.RenewDue());
   }
 
@@ -237,7 +237,7 @@ class Importer {
     printed.out += "\n";
     if (kept_ > 0) {
       printed.err = absl::StrCat("lockstepctl: ", kept_,
-                                 " keys have other values or another place in a lock's queue, and "
+                                 " keys have another value, lease or place in a lock's queue, and "
                                  "were left as they are: --overwrite "
                                  "replaces them\n");
     }
@@ -248,7 +248,8 @@ class Importer {
   const bool json_;
   EtcdClient client_;
   Batch batch_;
-  std::vector<std::string> values_;  // of the batch's keys
+  std::vector<std::pair<std::string, std::int64_t>>
+      expected_;  // value and lease of the batch's keys
   ImportedLeases leases_;
   std::map<std::string, KeyLine> deferred_;
   std::int64_t revision_ = 0;  // of the target, after the last batch

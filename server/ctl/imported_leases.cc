@@ -3,10 +3,14 @@
 #include <algorithm>
 #include <cstddef>
 
+#include "absl/strings/str_cat.h"
 #include "server/ctl/cluster.h"
+#include "server/ctl/json.h"
 
 namespace lockstep::server::ctl {
 namespace {
+
+constexpr std::int64_t kTtlOfExpiredLease = 5;  // seconds
 
 std::chrono::milliseconds RenewalInterval(std::int64_t ttl) {
   return std::chrono::milliseconds(std::min<std::int64_t>(ttl, 3600) * 1000 / 3);
@@ -31,18 +35,37 @@ std::optional<net::Error> ImportedLeases::Add(std::int64_t lease, std::int64_t t
   if (!renewed.done()) {
     return ErrorOf(renewed);
   }
-  const bool exists = renewed.value().front() > 0;
+  std::int64_t ttl_in_target = renewed.value().front();
+  const bool exists = ttl_in_target > 0;
+  if (exists && ttl_in_target < ttl) {
+    return net::InvalidError(
+        absl::StrCat("the target already has lease ", LeaseDigits(lease), " with a TTL of ",
+                     ttl_in_target, " s instead of ", ttl,
+                     " s, so its keys would expire early: revoke it there and import again"));
+  }
   if (!exists) {
+    ttl_in_target = ttl > 0 ? ttl : kTtlOfExpiredLease;
     pb::LeaseGrantRequest request;
     request.set_id(lease);
-    request.set_ttl(ttl);
+    request.set_ttl(ttl_in_target);
     if (std::optional<net::Error> error = ErrorOf(target_.LeaseGrant(request))) {
       return error;
     }
   }
-  leases_[lease] = {.due = now + RenewalInterval(exists ? renewed.value().front() : ttl),
-                    .granted = !exists};
+  leases_[lease] = {.due = now + RenewalInterval(ttl_in_target), .ttl = ttl, .granted = !exists};
   return std::nullopt;
+}
+
+std::optional<net::Error> ImportedLeases::Update(std::int64_t lease, std::int64_t ttl) {
+  const auto found = leases_.find(lease);
+  if (found != leases_.end() && found->second.ttl != ttl &&
+      leases_.extract(found).mapped().granted) {
+    expired_ = true;
+    if (std::optional<net::Error> error = Revoke(lease)) {
+      return error;
+    }
+  }
+  return Add(lease, ttl);
 }
 
 std::optional<net::Error> ImportedLeases::Remove(std::int64_t lease) {
@@ -57,6 +80,10 @@ std::optional<net::Error> ImportedLeases::Remove(std::int64_t lease) {
   if (!copy.done() || !copy.value().keys().empty()) {
     return ErrorOf(copy);
   }
+  return Revoke(lease);
+}
+
+std::optional<net::Error> ImportedLeases::Revoke(std::int64_t lease) {
   const std::optional<net::Error> error = ErrorOf(target_.LeaseRevoke(lease));
   return error == net::FromCommandError(kv::CommandError::kLeaseNotFound) ? std::nullopt : error;
 }

@@ -24,8 +24,12 @@ class ImportedLeases {
   bool Contains(std::int64_t lease) const { return leases_.count(lease) != 0; }
   std::vector<std::int64_t> ids() const;
 
-  // Grants the lease unless the target has it. `ttl` is in seconds.
+  // Grants the lease unless the target has it, and fails if it has it with a shorter TTL. `ttl` is in seconds;
+  // 0 if the lease has expired in the source since its key was read.
   std::optional<net::Error> Add(std::int64_t lease, std::int64_t ttl);
+  // The source may have reused the ID with another TTL. A lease that Add() has granted is then revoked and granted
+  // again, which counts as an expiry.
+  std::optional<net::Error> Update(std::int64_t lease, std::int64_t ttl);
   // Stops renewing the lease, and revokes it if Add() has granted it and it has no keys.
   std::optional<net::Error> Remove(std::int64_t lease);
 
@@ -41,9 +45,11 @@ class ImportedLeases {
 
   struct Lease {
     Clock::time_point due;
+    std::int64_t ttl = 0;  // as given to Add()
     bool granted = false;
   };
 
+  std::optional<net::Error> Revoke(std::int64_t lease);
   std::optional<net::Error> Renew(Clock::time_point due_by);
 
   EtcdClient& target_;

@@ -29,7 +29,7 @@ constexpr char kFooter[] =
     "  1  there is no such key, lease or session\n"
     "  2  wrong arguments; nothing was sent (import: nothing from the bad line on)\n"
     "  3  put-if-absent, cas, txn: the condition did not hold (txn: 'else' was executed); import: "
-    "keys with other values were there\n"
+    "keys with other values or leases were there\n"
     "  4  it certainly had no effect; status: a node did not answer\n"
     "  5  unknown: it may have had its effect, or may yet have it; lock, elect: lost before the "
     "end; import: only partly done\n"

@@ -144,6 +144,48 @@ def leases_without_keys_survive(m: Migration) -> None:
     assert ttls == ['600', None, '700'], ttls
 
 
+def a_reused_lease_id_gets_its_new_ttl(m: Migration) -> None:
+    m.source.call('lease/grant', ID=7, TTL=100)
+    with m.following() as running:
+        m.source.call('lease/revoke', ID=7)
+        m.source.call('lease/grant', ID=7, TTL=600)
+        m.source.put('a', 'v', 7)
+        assert running.end(signal.SIGTERM) == 0, running.err
+    m.assert_equal()
+    assert m.target.call('lease/timetolive', ID=7)['grantedTTL'] == '600'
+    m.target.call('lease/revoke', ID=7)
+    m.target.call('lease/grant', ID=7, TTL=100)
+    assert 'would expire early' in m.refused()
+
+
+def keys_of_one_transaction_keep_their_order(m: Migration) -> None:
+    m.source.call('lease/grant', ID=7, TTL=600)
+    with m.following() as running:
+        m.source.call('kv/txn', success=[{'request_put': {'key': encoded(key), 'lease': 7}} for key in ('e/b', 'e/a')])
+        m.nodes.wait('the keys', lambda: 'e/a' in m.target.keys())
+        assert running.end(signal.SIGTERM) == 0, running.err
+    m.assert_equal()
+
+
+def a_user_may_have_access_to_the_prefix_only(m: Migration) -> None:
+    m.source.put('app/a', 'v')
+    for user in ('root', 'reader'):
+        m.source.call('auth/user/add', name=user, password='secret')
+        m.source.call('auth/role/add', name=user)
+        m.source.call('auth/user/grant', user=user, role=user)
+    m.source.call('auth/role/grant', name='reader', perm={'key': encoded('app/'), 'range_end': encoded('app0')})
+    m.source.call('auth/enable')
+    m.cluster.run(*m.arguments, '--once', '--prefix', 'app/', '--from-user', 'reader:secret')
+    assert list(m.target.keys()) == ['app/a']
+
+
+def a_file_import_compares_leases(m: Migration) -> None:
+    m.target.call('lease/grant', ID=7, TTL=600)
+    m.target.put('a', 'v', 7)
+    m.cluster.run('import', '-', given=b'{"key":"a","value":"v"}\n', code=3)
+    m.cluster.run('import', '-', given=b'{"key":"b","value":"v","lease":"7","lease_ttl":700}\n', code=4)
+
+
 def a_key_keeps_a_lease_that_expires_during_the_copy(m: Migration) -> None:
     m.fill()
     m.queue()
@@ -263,7 +305,8 @@ TESTS = [interrupted_again_and_again, source_and_target_fail, the_source_is_comp
          a_key_keeps_a_lease_that_expires_during_the_copy, revisions_never_go_backwards, history_is_kept_on_request,
          a_mark_of_release_0_2_is_not_trusted, mistakes_lose_nothing, a_file_keeps_lock_order,
          a_file_import_notices_a_lost_lease, other_keys_keep_their_history, a_hangup_does_not_finish_the_import,
-         a_refused_write_names_the_limits]
+         a_refused_write_names_the_limits, a_reused_lease_id_gets_its_new_ttl, keys_of_one_transaction_keep_their_order,
+         a_user_may_have_access_to_the_prefix_only, a_file_import_compares_leases]
 
 
 def main() -> int:

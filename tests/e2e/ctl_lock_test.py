@@ -175,10 +175,16 @@ def lockstepctl_works_inside_a_command(cluster: Cluster) -> None:
         check_nested_calls(nodes, CACERT=cert, CERT=cert, TLS_KEY=key, KEY='overridden')
 
 
+def a_permanent_refusal_ends_the_wait(cluster: Cluster) -> None:
+    for hold in (['lock', 'n' * 4096], ['elect', 'n' * 4096, 'me']):
+        error = cluster.explained(*hold, '--wait', '60s', '--', 'true', code=4)
+        assert 'key_bytes_max' in error.splitlines()[-1], error[-500:]
+
+
 TESTS = [a_signal_reaches_all_descendants, background_processes_keep_the_lock, a_daemon_outlives_a_normal_exit,
          a_job_is_stopped_before_its_lease_expires, lockstepctl_is_killed, the_process_group_is_suspended,
          the_supervisor_is_killed, a_job_uses_the_terminal, a_partitioned_member_blocks_nobody,
-         lockstepctl_works_inside_a_command]
+         lockstepctl_works_inside_a_command, a_permanent_refusal_ends_the_wait]
 
 
 def main() -> int:
