@@ -72,20 +72,22 @@ bool ResolvesTo(const std::string& name, const std::string& ip) {
   return false;
 }
 
-// Blocks.
-bool MatchesInDns(const sockaddr_storage& source, const std::vector<std::string>& names) {
-  const auto* const address = reinterpret_cast<const sockaddr*>(&source);
-  if (std::any_of(names.begin(), names.end(),
-                  [&](const std::string& name) { return ResolvesTo(name, IpBytes(address)); })) {
-    return true;
-  }
+bool ReverseLookupMatches(const sockaddr_storage& source, const std::vector<std::string>& names) {
   std::array<char, NI_MAXHOST> host{};
-  return getnameinfo(address, sizeof(source), host.data(), NI_MAXHOST, nullptr, 0, NI_NAMEREQD) ==
-             0 &&
+  return getnameinfo(reinterpret_cast<const sockaddr*>(&source), sizeof(source), host.data(),
+                     NI_MAXHOST, nullptr, 0, NI_NAMEREQD) == 0 &&
          std::any_of(names.begin(), names.end(), [&](const std::string& name) {
            return name.starts_with("*.") ? absl::EndsWithIgnoreCase(host.data(), name.substr(1))
                                          : absl::EqualsIgnoreCase(host.data(), name);
          });
+}
+
+// Blocks. The reverse lookup comes first: with a member in /etc/hosts, it needs no name server.
+bool MatchesInDns(const sockaddr_storage& source, const std::vector<std::string>& names) {
+  const std::string ip = IpBytes(reinterpret_cast<const sockaddr*>(&source));
+  return ReverseLookupMatches(source, names) ||
+         std::any_of(names.begin(), names.end(),
+                     [&](const std::string& name) { return ResolvesTo(name, ip); });
 }
 
 }  // namespace

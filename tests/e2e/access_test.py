@@ -10,6 +10,7 @@ import json
 import os
 import pathlib
 import re
+import select
 import shlex
 import shutil
 import signal
@@ -18,7 +19,7 @@ import ssl
 import subprocess
 import sys
 
-from nodes import TIMING, Nodes, run_tests
+from nodes import TIMING, Nodes, Skip, run_tests
 
 MANUAL = pathlib.Path(__file__).resolve().parents[2] / 'docs' / 'security.md'
 MAKE_CERTIFICATES, CONFIGURATION, STATUS = re.findall(
@@ -217,6 +218,24 @@ def peers_connect_from_certified_addresses(site):
         assert site.admits(site.peer[node], 'elsewhere', source='127.0.0.9')
 
 
+def a_peer_in_the_hosts_file_needs_no_name_server(site):
+    if site.run('unshare', '--mount', '--net', 'mount', '-t', 'tmpfs', 'none', site.folder).returncode != 0:
+        raise Skip('cannot mount in a namespace')
+    site.issue('names', 'DNS:first.test,DNS:member.test')
+    with socket.socket(type=socket.SOCK_DGRAM) as name_server:  # it never responds
+        name_server.bind(('127.53.%d.%d' % divmod(port_of(site.peer[1]), 256), 53))
+        (site.path / 'resolv.conf').write_text(f'nameserver {name_server.getsockname()[0]}\n')
+        (site.path / 'hosts').write_text('127.0.0.1 member.test\n')
+        site.spawn(1, 'unshare', '--mount', 'sh', '-c',
+                   'mount --bind resolv.conf /etc/resolv.conf && mount --bind hosts /etc/hosts && exec "$@"', 'sh',
+                   *site.etcd, *site.etcd_flags(1, peer='https'), *PEER_TLS)
+        site.wait('the peer port', lambda: site.admits(site.peer[1], 'node'))
+        admitted = False
+        with contextlib.suppress(TimeoutError):
+            admitted = site.admits(site.peer[1], 'names')
+        assert admitted and not select.select([name_server], [], [], 0)[0]
+
+
 KEYS = 'cert-file: node.pem, key-file: node.key'
 CA = 'trusted-ca-file: clients.pem'
 GROUP = 'client-transport-security'
@@ -258,7 +277,13 @@ def unenforceable_settings_stop_the_start(site):
     expect('contradicts', *plain, '--client-cert-auth=false', ETCD_CLIENT_CERT_AUTH='true')
     expect('move it into the file', site.yaml(OPEN), '--client-cert-auth')
     expect('move it into the file', site.yaml(OPEN), ETCD_TLS_MIN_VERSION='TLS1.3')
+    secure_url = f'https://{site.client[1]}'
+    expect('contradicts', *plain, ETCD_LISTEN_CLIENT_URLS=secure_url)
+    expect('move it into the file', site.yaml(OPEN), f'--listen-peer-urls={secure_url}')
+    expect('given twice', *plain, '--trusted-ca-file=ca', '--trusted-ca-file=')
+    expect('ETCD_CA_FILE would be ignored', *plain, ETCD_CA_FILE='ca')
     for message, text in (
+            ('first YAML document', f'{OPEN}---\nlisten-peer-urls: {secure_url}'),
             ('allowed-cn: not supported', f'{GROUP}: {{{KEYS}, allowed-cn: [alice]}}'),
             ('ca-file: not supported', f'{GROUP}: {{{KEYS}, ca-file: clients.pem}}'),
             ('allowed-cn: this is not served', OPEN + 'peer-transport-security: {<<: {Allowed-CN: [alice]}}'),
@@ -303,7 +328,8 @@ def main():
         two_cas_bootstrap_join_and_repair, joining_by_a_client_address_needs_a_peer_certificate,
         outgoing_connections_follow_the_settings, lockstepctl_ignores_the_common_name,
         peers_connect_from_certified_addresses, yaml_restrictions_are_enforced,
-        unenforceable_settings_stop_the_start, member_changes_follow_the_peer_scheme)}
+        unenforceable_settings_stop_the_start, member_changes_follow_the_peer_scheme,
+        a_peer_in_the_hosts_file_needs_no_name_server)}
     return run_tests({name: tests[name] for name in sys.argv[2:] or tests})
 
 

@@ -60,8 +60,10 @@ absl::Status PlaintextPeer(std::string_view flag, const Url& url) {
 // A configuration file replaces all flags and variables.
 absl::Status CheckNoSecurityLost(const Values& replaced, const Values& file) {
   for (const Flag& flag : AllFlags()) {
-    if (flag.is_security() && IsActive(replaced, flag.name) &&
-        replaced.Get(flag.name) != file.Get(flag.name)) {
+    const std::string lost = replaced.Get(flag.name);
+    const std::string used = file.Get(flag.name);
+    if ((flag.is_security() && IsActive(replaced, flag.name) && lost != used) ||
+        (ListensWithTls(flag.name, lost) && !ListensWithTls(flag.name, used))) {
       return Wrong(flag.name,
                    "this flag or its variable would be ignored because of --config-file: move it "
                    "into the file");

@@ -275,7 +275,8 @@ class Reader {
       if (IsUnset(value) || (defines_anchor && !resembles_group)) {
         continue;
       }
-      if (resembles_group || (value.type != YAML_MAPPING_NODE && SuggestsSecurity(name))) {
+      if (resembles_group || (value.type != YAML_MAPPING_NODE && SuggestsSecurity(name)) ||
+          ListensWithTls(name, ValueOf(value).value_or(""))) {
         return AtKey(pair, absl::StrCat("a security setting would be ignored: ", why));
       }
       if (visited.insert(&value).second) {

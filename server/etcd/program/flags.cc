@@ -5,6 +5,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "core/spelling.h"
 #include "server/exit_codes.h"
 
 namespace lockstep::server::etcd {
@@ -259,6 +260,10 @@ bool SuggestsSecurity(std::string_view name) {
   const std::string lower = absl::AsciiStrToLower(std::string(name));
   return std::any_of(kWords.begin(), kWords.end(),
                      [&lower](const char* word) { return lower.find(word) != std::string::npos; });
+}
+
+bool ListensWithTls(std::string_view name, std::string_view value) {
+  return name.starts_with("listen-") && LowerCase(value).find("https://") != std::string::npos;
 }
 
 std::string DescribeFlags() {

@@ -41,6 +41,9 @@ const Flag* FindFlag(std::string_view name);
 // Whether the name of a flag or key, known or not, suggests a security setting. Ignores case.
 bool SuggestsSecurity(std::string_view name);
 
+// Whether a flag or key with this value makes a port use TLS.
+bool ListensWithTls(std::string_view name, std::string_view value);
+
 // What `etcd --help` prints.
 std::string DescribeFlags();
 

@@ -1,6 +1,7 @@
 #include "server/etcd/program/values.h"
 
 #include <optional>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
@@ -35,7 +36,13 @@ absl::Status Values::Set(std::string_view name, const std::string& text) {
 
 bool Values::Contradicts(std::string_view name, const std::string& text) const {
   const Flag& flag = *FindFlag(name);
-  return flag.is_security() && IsGiven(flag.name) &&
+  if (!IsGiven(flag.name)) {
+    return false;
+  }
+  if (ListensWithTls(flag.name, text) && !ListensWithTls(flag.name, Get(flag.name))) {
+    return true;
+  }
+  return flag.is_security() &&
          (flag.is_switch() ? ParseSwitch(text) != IsOn(flag.name) : text != Get(flag.name));
 }
 
@@ -82,6 +89,10 @@ absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments) {
         return Invalid(absl::StrCat("--", name, ": the value is missing before --", next->name));
       }
     }
+    if (value.empty() && values.Contradicts(name, value)) {
+      return Invalid(
+          absl::StrCat("--", name, ": given twice, and the empty value would switch it off"));
+    }
     if (const absl::Status status = values.Set(name, value); !status.ok()) {
       return Invalid(absl::StrCat("--", name, ": ", std::string(status.message())));
     }
@@ -90,6 +101,8 @@ absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments) {
 }
 
 absl::Status AddVariables(const std::vector<std::string>& environment, Values* values) {
+  std::vector<std::pair<std::string, std::string>>
+      obsolete;  // a variable, and the flag that replaces it
   for (const std::string& variable : environment) {
     const std::size_t equals = variable.find('=');
     const std::string name = variable.substr(0, equals);
@@ -100,6 +113,9 @@ absl::Status AddVariables(const std::vector<std::string>& environment, Values* v
     std::string flag = LowerCase(std::string_view(name).substr(sizeof(kPrefix) - 1));
     for (char& c : flag) {
       c = c == '_' ? '-' : c;
+    }
+    if (flag == "ca-file" || flag == "peer-ca-file") {
+      obsolete.emplace_back(name, flag == "ca-file" ? "trusted-ca-file" : "peer-trusted-ca-file");
     }
     const Flag* const known = FindFlag(flag);
     if (known == nullptr || std::string_view(known->name) == "version" ||
@@ -112,6 +128,11 @@ absl::Status AddVariables(const std::vector<std::string>& environment, Values* v
     } else if (const absl::Status status = values->Set(flag, variable.substr(equals + 1));
                !status.ok()) {
       return Invalid(absl::StrCat(name, ": ", std::string(status.message())));
+    }
+  }
+  for (const auto& [name, flag] : obsolete) {
+    if (values->Get(flag).empty()) {
+      return Invalid(absl::StrCat(name, " would be ignored: use --", flag, " or its variable"));
     }
   }
   return absl::OkStatus();

@@ -19,7 +19,8 @@ class Values {
   // InvalidArgument if there is no such flag, or if a switch is told something else than yes or no.
   absl::Status Set(std::string_view flag, const std::string& text);
 
-  // Whether `text` differs from the value that a security flag has been given.
+  // Whether `text` differs from the value that a security flag has been given, or asks for
+  // TLS on a port that has been given none.
   // REQUIRES: there is such a flag.
   bool Contradicts(std::string_view flag, const std::string& text) const;
 
