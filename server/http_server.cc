@@ -286,7 +286,9 @@ void HttpServer::Loop() {
     std::array<epoll_event, 64> events;
     const int ready = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), wait);
     for (int i = 0; i < ready; ++i) {
-      const auto found = requests_.find(events[static_cast<std::size_t>(i)].data.u64);
+      // A copy: epoll_event is packed, so a reference to its field would be misaligned.
+      const std::uint64_t id = events[static_cast<std::size_t>(i)].data.u64;
+      const auto found = requests_.find(id);
       if (found != requests_.end()) {
         found->second->has_left = true;
         Resume(*found->second);
