@@ -179,11 +179,9 @@ void SimNode::WipeAndForget() {
 }
 
 void SimNode::TryAlone(std::uint64_t writes) {
-  if (has_started_ || running() || disk_.room() < Disk::kPlenty || settings_.upgrade != 0) {
+  if (has_started_ || life_ > 0 || running() || disk_.room() < Disk::kPlenty ||
+      settings_.upgrade != 0) {
     return;
-  }
-  if (!disk_.alive()) {
-    disk_.StartProcess();
   }
   const auto failure = [this](const std::string& why) {
     return Violation("a node serves alone", "node " + std::to_string(id_.value) + ": " + why);
