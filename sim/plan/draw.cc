@@ -397,6 +397,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   if (!measured.has_value()) {
     OvertakeLeaders(parent.Child(kOvertaken), plan);
     LetFaultsLast(parent.Child(kLastingFaults), plan);
+    SlowDownAllDisks(parent.Child(kLastingFaults).Child(2), plan);
     ShortenQueues(parent.Child(kLastingFaults).Child(1), plan);
   }
   SortByTime(plan.faults);

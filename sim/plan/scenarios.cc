@@ -284,6 +284,24 @@ void LetFaultsLast(Random random, Plan& plan) {
   }
 }
 
+void SlowDownAllDisks(Random random, Plan& plan) {
+  // Runs with narrow links require that the link is what limits a follower (sim/oracles/pace.h).
+  if (!random.Chance(1, 40) || plan.settings.link_bytes_per_second != 0) {
+    return;
+  }
+  Settings& settings = plan.settings;
+  const std::int64_t sync_us = settings.election_timeout_us * Pick(random, {11, 21, 30}) / 10;
+  settings.disk_stall_timeout_us = std::max(settings.disk_stall_timeout_us, 3 * sync_us);
+  settings.fault_phase_us = std::max(settings.fault_phase_us, 100 * settings.election_timeout_us);
+  plan.faults.clear();
+  for (std::uint64_t node = 1; node <= static_cast<std::uint64_t>(settings.nodes); ++node) {
+    plan.faults.push_back({.kind = FaultKind::kSlowDisk,
+                           .node = node,
+                           .lasts = Microseconds(settings.fault_phase_us),
+                           .amount = sync_us});
+  }
+}
+
 void ShortenQueues(Random random, Plan& plan) {
   const bool narrows = std::any_of(plan.faults.begin(), plan.faults.end(), [](const Fault& fault) {
     return fault.kind == FaultKind::kNarrowLink;

@@ -54,6 +54,10 @@ void OvertakeLeaders(Random random, Plan& plan);
 // while, and a majority is not concerned. It must get on, and nobody may work in vain.
 void LetFaultsLast(Random random, Plan& plan);
 
+// Leaves some runs with one fault: from the start on, every sync of every node takes longer than an
+// election timeout. A leader must be elected, and commit, all the same.
+void SlowDownAllDisks(Random random, Plan& plan);
+
 // Gives some runs in which faults narrow links a queue with room for a few messages only. Senders
 // then lose appends by their own doing, and must begin again where the hole is.
 void ShortenQueues(Random random, Plan& plan);
