@@ -248,8 +248,8 @@ class Importer {
   const bool json_;
   EtcdClient client_;
   Batch batch_;
-  std::vector<std::pair<std::string, std::int64_t>>
-      expected_;  // value and lease of the batch's keys
+  // The value and lease of each key in the batch.
+  std::vector<std::pair<std::string, std::int64_t>> expected_;
   ImportedLeases leases_;
   std::map<std::string, KeyLine> deferred_;
   std::int64_t revision_ = 0;  // of the target, after the last batch

@@ -58,8 +58,12 @@ std::optional<net::Error> ImportedLeases::Add(std::int64_t lease, std::int64_t t
 
 std::optional<net::Error> ImportedLeases::Update(std::int64_t lease, std::int64_t ttl) {
   const auto found = leases_.find(lease);
-  if (found != leases_.end() && found->second.ttl != ttl &&
-      leases_.extract(found).mapped().granted) {
+  if (found == leases_.end() || found->second.ttl == ttl) {
+    return Add(lease, ttl);
+  }
+  const bool granted = found->second.granted;
+  leases_.erase(found);
+  if (granted) {
     expired_ = true;
     if (std::optional<net::Error> error = Revoke(lease)) {
       return error;
