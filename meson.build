@@ -97,8 +97,8 @@ endif
 sqlite_dep = dependency('sqlite3')
 deflate_dep = dependency('libdeflate')
 subdir('storage')
-subdir('sim')
 subdir('server')
+subdir('sim')
 if get_option('tests')
   subdir('tests')
 endif

@@ -17,49 +17,63 @@ net_codec_dep = declare_dependency(link_with : [net_codec_lib, peer_proto_lib],
   include_directories : root_inc, sources : [peer_pb[1]],
   dependencies : [core_dep, protobuf_lite_dep, absl_dep])
 
+# The messages of both client APIs. Nodes serve them, also in the simulator.
+if grouped
+  service_pb = custom_target('service_groups', kwargs : few_in_groups, input : service_pb)
+endif
+net_proto_lib = static_library('net_proto', service_pb, service_headers, peer_pb[1],
+  include_directories : root_inc, dependencies : protobuf_dep, override_options : generated_options)
+etcd_proto_lib = static_library('net_etcd_proto', etcd_pb, include_directories : root_inc,
+  dependencies : protobuf_dep, override_options : generated_options)
+etcd_proto_dep = declare_dependency(link_with : etcd_proto_lib, sources : etcd_headers,
+  dependencies : protobuf_dep)
+
+# The deterministic part of the client API.
+net_api_src = files(
+  'cluster_codec.cc',
+  'error.cc',
+  'introduction.cc',
+  'kv_codec.cc',
+  'retry.cc',
+)
+if grouped
+  net_api_src = custom_target('net_api_groups', input : net_api_src, kwargs : named_groups['net'])
+endif
+net_api_deps = [net_codec_dep, protobuf_dep, absl_dep]
+net_api_lib = static_library('net_api', net_api_src, service_headers, kwargs : own, dependencies : net_api_deps)
+net_api_dep = declare_dependency(link_with : [net_api_lib, net_proto_lib], sources : service_headers,
+  dependencies : net_api_deps)
+
+# Threads without gRPC, so that ThreadSanitizer can see all of it.
+net_threads_lib = static_library('net_threads', files('client_session.cc', 'outbox.cc', 'system_environment.cc'),
+  kwargs : own, dependencies : [core_dep, threads_dep])
+net_threads_dep = declare_dependency(link_with : net_threads_lib, dependencies : [core_dep, threads_dep])
+
 if with_grpc
   grpcpp_dep = dependency('grpc++')
   cares_dep = dependency('libcares')
   openssl_dep = dependency('openssl')
 
-  service_headers = []
-  service_sources = []
-  foreach generated : service_pb
-    service_sources += [generated[0], generated[2]]
-    service_headers += [generated[1], generated[3]]
-  endforeach
   if grouped
-    service_pb = [custom_target('service_groups', kwargs : few_in_groups, input : service_sources),
-      service_headers]
+    stubs_pb = custom_target('stubs_groups', kwargs : named_groups['rpc'], input : stubs_pb)
   endif
-  net_proto_lib = static_library('net_proto', service_pb, peer_pb[1],
+  net_stubs_lib = static_library('net_stubs', stubs_pb, stubs_headers, service_headers, peer_pb[1],
     include_directories : root_inc, dependencies : [grpcpp_dep, protobuf_dep],
     override_options : generated_options)
 
-  # For who serves etcd's API, and for who asks it.
-  etcd_proto_lib = static_library('net_etcd_proto', etcd_pb, include_directories : root_inc,
-    dependencies : protobuf_dep, override_options : generated_options)
-  etcd_proto_dep = declare_dependency(link_with : etcd_proto_lib, sources : etcd_headers,
-    dependencies : protobuf_dep)
-
-  # The part of the library without gRPC, so that ThreadSanitizer can see all of it.
-  net_threads_lib = static_library('net_threads', files('client_session.cc', 'introduction.cc', 'outbox.cc'), kwargs : own,
-    dependencies : [core_dep, threads_dep])
-  net_threads_dep = declare_dependency(link_with : net_threads_lib, dependencies : [core_dep, threads_dep])
-
-  net_src = files('client.cc', 'client_impl.cc', 'cluster_codec.cc', 'endpoints.cc', 'error.cc',
-    'kv_codec.cc', 'retry.cc', 'srv.cc', 'status.cc', 'tls.cc')
+  net_src = files('client.cc', 'client_impl.cc', 'endpoints.cc', 'srv.cc', 'status.cc', 'tls.cc')
   if grouped
     net_src = custom_target('net_groups', input : net_src, kwargs : in_groups)
   endif
-  net_lib = static_library('net', net_src, service_headers, kwargs : own,
-    dependencies : [net_codec_dep, net_threads_dep, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep])
-  net_dep = declare_dependency(link_with : [net_lib, net_proto_lib], sources : service_headers,
-    dependencies : [net_codec_dep, net_threads_dep, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep])
+  net_deps = [net_api_dep, net_threads_dep, grpcpp_dep, cares_dep, openssl_dep]
+  net_lib = static_library('net', net_src, stubs_headers, kwargs : own, dependencies : net_deps)
+  net_dep = declare_dependency(link_with : [net_lib, net_stubs_lib], sources : stubs_headers,
+    dependencies : net_deps)
 
   # For programs elsewhere (docs/api.md): all of it in one archive.
   client_lib = static_library('lockstep', install : true,
-    link_whole : [net_lib, net_proto_lib, net_threads_lib, net_codec_lib, peer_proto_lib, core_lib, core_proto_lib])
+    link_whole : [net_lib, net_stubs_lib, net_api_lib, net_proto_lib, net_threads_lib, net_codec_lib, peer_proto_lib,
+      core_lib, core_proto_lib])
   import('pkgconfig').generate(name : 'lockstep', filebase : 'lockstep', subdirs : 'lockstep',
     description : 'client of a replicated, linearizable key-value store',
     libraries : [client_lib, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep])

@@ -1,6 +1,6 @@
 // What one node's files amount to when a majority of its cluster is lost for good, and the files of
 // a new cluster that begins with that: the databases' part of the disaster tool
-// (server/joining/recover.h).
+// (server/node/datadir/recover.h).
 
 #ifndef LOCKSTEP_STORAGE_RECOVERY_H_
 #define LOCKSTEP_STORAGE_RECOVERY_H_

@@ -271,7 +271,7 @@ PLANTED_INCLUDES = [
     ('net/b.cc', '#include <grpcpp/grpcpp.h>', False),
     ('net/codec.cc', '#include <grpcpp/grpcpp.h>', True),
     ('sim/a.cc', '#include "net/outbox.h"', True),
-    ('sim/b.cc', '#include "server/driver.h"', True),
+    ('sim/b.cc', '#include "server/shell/driver/driver.h"', True),
     ('sim/c.cc', '#include "absl/time/clock.h"', True),
     ('sim/d.cc', '#include "net/codec.h"', False),
     ('server/a.cc', '#include "sim/world/world.h"', True),

@@ -8,6 +8,21 @@ protoc_args = ['--proto_path=' + proto_root, '--dependency_out=@DEPFILE@',
 peer_pb = custom_target('peer_pb', input : 'peer.proto', output : ['peer.pb.cc', 'peer.pb.h'],
   depfile : 'peer.pb.d', command : [protoc, protoc_args, 'net/proto/peer.proto'])
 
+# The messages of the services, which need no gRPC. What a client speaks is installed with the library.
+service_pb = []
+service_headers = []
+foreach base : ['kv', 'cluster', 'forming', 'health']
+  is_public = with_grpc and base in ['kv', 'cluster']
+  messages = custom_target(base + '_pb', input : base + '.proto', output : [base + '.pb.cc', base + '.pb.h'],
+    depfile : base + '.pb.d', command : [protoc, protoc_args, 'net/proto/' + base + '.proto'],
+    install : is_public, install_dir : [false, public_headers / 'net/proto'], install_tag : [false, 'devel'])
+  service_pb += messages[0]
+  service_headers += messages[1]
+  if is_public
+    install_data(base + '.proto', install_dir : public_headers / 'net/proto', install_tag : 'devel')
+  endif
+endforeach
+
 if with_grpc
   grpc_cpp_plugin = find_program('grpc_cpp_plugin')
   grpc_args = ['--grpc_out=' + proto_build,
@@ -18,31 +33,26 @@ if with_grpc
     output : ['peer.grpc.pb.cc', 'peer.grpc.pb.h'], depfile : 'peer.grpc.pb.d',
     command : [protoc, '--proto_path=' + proto_root, '--dependency_out=@DEPFILE@', grpc_args,
       'net/proto/peer.proto'])
-  service_pb = []
+  stubs_pb = []
+  stubs_headers = []
   foreach base : ['kv', 'cluster', 'forming']
-    # What a client speaks is installed with the library.
-    is_public = base != 'forming'
-    service_pb += custom_target(base + '_pb', input : base + '.proto',
-      output : [base + '.pb.cc', base + '.pb.h', base + '.grpc.pb.cc', base + '.grpc.pb.h'],
-      depfile : base + '.pb.d',
-      command : [protoc, protoc_args, grpc_args, 'net/proto/' + base + '.proto'],
-      install : is_public, install_dir : [false, public_headers / 'net/proto', false, false],
-      install_tag : [false, 'devel', false, false])
-    if is_public
-      install_data(base + '.proto', install_dir : public_headers / 'net/proto', install_tag : 'devel')
-    endif
+    stubs = custom_target(base + '_grpc_pb', input : base + '.proto',
+      output : [base + '.grpc.pb.cc', base + '.grpc.pb.h'], depfile : base + '.grpc.pb.d',
+      command : [protoc, '--proto_path=' + proto_root, '--dependency_out=@DEPFILE@', grpc_args,
+        'net/proto/' + base + '.proto'])
+    stubs_pb += stubs[0]
+    stubs_headers += stubs[1]
   endforeach
 
-  subdir('etcd')
-
-  # Services that every gRPC server has. The server answers them by itself (server/rpc/), so that protoc
-  # writes the messages alone.
-  standard_pb = []
-  standard_headers = []
-  foreach base : ['health', 'reflection_v1', 'reflection_v1alpha']
-    standard_pb += custom_target(base + '_pb', input : base + '.proto',
+  # The server answers reflection by itself (server/shell/rpc/), so that protoc writes the messages alone.
+  reflection_pb = []
+  reflection_headers = []
+  foreach base : ['reflection_v1', 'reflection_v1alpha']
+    reflection_pb += custom_target(base + '_pb', input : base + '.proto',
       output : [base + '.pb.cc', base + '.pb.h'], depfile : base + '.pb.d',
       command : [protoc, protoc_args, 'net/proto/' + base + '.proto'])
-    standard_headers += standard_pb[-1][1]
+    reflection_headers += reflection_pb[-1][1]
   endforeach
 endif
+
+subdir('etcd')

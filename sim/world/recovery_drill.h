@@ -1,4 +1,4 @@
-// What operators do when a majority is lost for good (server/joining/recover.h), done with a copy
+// What operators do when a majority is lost for good (server/node/datadir/recover.h), done with a copy
 // of one node's disk while the cluster goes on: its files are made those of a new cluster, with the
 // power cut in the middle, and what comes out must hold what the node had, and get on by itself.
 // Clients of the old cluster live on, and were told more than this node knows: no number that was

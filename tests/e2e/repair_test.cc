@@ -28,9 +28,9 @@
 
 #include "core/random.h"
 #include "net/client.h"
-#include "server/joining/member_file.h"
-#include "server/joining/recover.h"
-#include "server/settings/settings.h"
+#include "server/node/base/settings.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/datadir/recover.h"
 #include "storage/little_endian.h"
 #include "storage/node_store.h"
 #include "storage/sqlite.h"

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/bench/certificates.h"
+#include "server/tools/bench/certificates.h"
 #include "tests/e2e/cluster.h"
 #include "tests/storage/temporary_folder.h"
 

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "core/assert.h"
-#include "server/rpc/wire.h"
+#include "server/node/rpc/wire.h"
 #include "tests/fuzz/target.h"
 
 namespace lockstep::fuzz {

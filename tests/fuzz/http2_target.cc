@@ -7,7 +7,7 @@
 
 #include "core/assert.h"
 #include "net/proto/health.pb.h"
-#include "server/rpc/http2_connection.h"
+#include "server/shell/rpc/http2_connection.h"
 #include "tests/fuzz/target.h"
 #include "tests/server/rpc/http2_client.h"
 

@@ -2,13 +2,11 @@
 # repeats what was found.
 fuzz_src = files('bolt_target.cc', 'fuzz.cc', 'grpc_wire_target.cc', 'http2_target.cc', 'kv_targets.cc', 'peer_messages_target.cc',
   'requests_target.cc', '../server/rpc/http2_client.cc')
-fuzz_dep = [rpc_dep, bolt_dep, core_dep, net_codec_dep, grpcpp_dep]
+fuzz_dep = [rpc_dep, server_dep, core_dep, net_codec_dep, grpcpp_dep]
 
 if get_option('fuzzers')
-  # Not all of net's library: it takes long to compile.
-  executable('fuzz', files('../../net/cluster_codec.cc', '../../net/kv_codec.cc'), fuzz_src,
-    service_headers, include_directories : root_inc, implicit_include_directories : false,
-    link_with : net_proto_lib, link_args : '-fsanitize=fuzzer', dependencies : fuzz_dep)
+  executable('fuzz', fuzz_src, include_directories : root_inc, implicit_include_directories : false,
+    link_args : '-fsanitize=fuzzer', dependencies : fuzz_dep)
 else
   fuzz_test_src = fuzz_src + files('replay_test.cc')
   if grouped_tests

@@ -12,8 +12,8 @@
 
 #include "absl/status/statusor.h"
 #include "core/assert.h"
-#include "server/etcd_files/bolt_reader.h"
-#include "server/etcd_files/bolt_writer.h"
+#include "server/node/etcd_files/bolt_reader.h"
+#include "server/node/etcd_files/bolt_writer.h"
 
 namespace lockstep::server::bolt {
 

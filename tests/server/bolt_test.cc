@@ -9,8 +9,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "server/etcd_files/bolt_format.h"
-#include "server/etcd_files/sha256.h"
+#include "server/node/etcd_files/bolt_format.h"
+#include "server/node/etcd_files/sha256.h"
 #include "tests/server/bolt_files.h"
 
 namespace lockstep::server::bolt {

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "server/settings/command_line.h"
-#include "server/settings/table.h"
+#include "server/shell/config/command_line.h"
+#include "server/shell/config/table.h"
 #include "tests/storage/temporary_folder.h"
 
 namespace lockstep::server {

@@ -11,14 +11,14 @@
 #include <variant>
 #include <vector>
 
-#include "server/ctl/batch.h"
-#include "server/ctl/copy_mark.h"
-#include "server/ctl/etcd_client.h"
-#include "server/ctl/key_line.h"
-#include "server/ctl/key_range.h"
-#include "server/ctl/line_reader.h"
-#include "server/ctl/options.h"
-#include "server/ctl/program.h"
+#include "server/tools/ctl/batch.h"
+#include "server/tools/ctl/copy_mark.h"
+#include "server/tools/ctl/etcd_client.h"
+#include "server/tools/ctl/key_line.h"
+#include "server/tools/ctl/key_range.h"
+#include "server/tools/ctl/line_reader.h"
+#include "server/tools/ctl/options.h"
+#include "server/tools/ctl/program.h"
 #include "tests/e2e/process.h"
 #include "tests/storage/temporary_folder.h"
 

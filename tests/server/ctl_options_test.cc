@@ -6,8 +6,8 @@
 #include <variant>
 #include <vector>
 
-#include "server/ctl/options.h"
-#include "server/ctl/output.h"
+#include "server/tools/ctl/options.h"
+#include "server/tools/ctl/output.h"
 
 namespace lockstep::server::ctl {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/deferred_wakes.h"
+#include "server/shell/os/deferred_wakes.h"
 
 #include <gtest/gtest.h>
 #include <unistd.h>

@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "core/replica.h"
-#include "server/driver.h"
-#include "server/sqlite_disk.h"
+#include "server/shell/driver/driver.h"
+#include "server/shell/os/sqlite_disk.h"
 #include "storage/disk.h"
 #include "storage/node_store.h"
 

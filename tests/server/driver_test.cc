@@ -1,6 +1,6 @@
 // The production driver on real threads, without gRPC: the test that runs under ThreadSanitizer.
 
-#include "server/driver.h"
+#include "server/shell/driver/driver.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // The client for etcd's API, against a server as strict as etcd's are.
 
-#include "server/ctl/etcd_client.h"
+#include "server/tools/ctl/etcd_client.h"
 
 #include <grpcpp/client_context.h>
 #include <grpcpp/server.h>

@@ -9,8 +9,8 @@
 
 #include "core/kv/types.h"
 #include "net/proto/etcd/rpc.pb.h"
-#include "server/etcd/fields.h"
-#include "server/etcd/kv_codec.h"
+#include "server/node/etcd/fields.h"
+#include "server/node/etcd/kv_codec.h"
 
 namespace lockstep::server::etcd {
 namespace {

@@ -9,10 +9,10 @@
 #include <variant>
 #include <vector>
 
-#include "server/contact.h"
-#include "server/etcd/program/command_line.h"
-#include "server/etcd/program/flags.h"
-#include "server/joining/place.h"
+#include "server/node/base/contact.h"
+#include "server/node/membership/place.h"
+#include "server/shell/config/etcd/command_line.h"
+#include "server/shell/config/etcd/flags.h"
 #include "tests/storage/temporary_folder.h"
 
 namespace lockstep::server::etcd {

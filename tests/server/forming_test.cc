@@ -1,7 +1,7 @@
 // Machines that form a cluster, driven through random orders, losses, crashes and wiped disks:
 // never two clusters, and always one once that stops.
 
-#include "server/joining/forming.h"
+#include "server/node/membership/forming.h"
 
 #include <gtest/gtest.h>
 
@@ -238,7 +238,7 @@ class World {
     }
   }
 
-  // The invariants of server/joining/forming.h, of one machine's step.
+  // The invariants of server/node/membership/forming.h, of one machine's step.
   void CheckStep(const Machine& machine, const FormingState& next) {
     const FormingState& from = machine.stored;
     ASSERT_NE(from.phase, FormingPhase::kDecided) << "a decision is for ever";

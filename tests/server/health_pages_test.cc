@@ -1,4 +1,4 @@
-#include "server/health_pages.h"
+#include "server/shell/observe/health_pages.h"
 
 #include <gtest/gtest.h>
 

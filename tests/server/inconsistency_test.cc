@@ -8,10 +8,10 @@
 
 #include "core/replica.h"
 #include "net/proto/cluster.pb.h"
-#include "server/ctl/options.h"
-#include "server/ctl/output.h"
-#include "server/health_pages.h"
-#include "server/page.h"
+#include "server/shell/observe/health_pages.h"
+#include "server/shell/rpc/page.h"
+#include "server/tools/ctl/options.h"
+#include "server/tools/ctl/output.h"
 
 namespace lockstep::server {
 namespace {

@@ -1,7 +1,7 @@
 // What a node that joins keeps, so that a crash at any moment changes nothing. That it then becomes
 // a member is for tests/e2e/members_test.cc to show.
 
-#include "server/joining/join.h"
+#include "server/node/membership/join.h"
 
 #include <gtest/gtest.h>
 
@@ -12,11 +12,11 @@
 #include <sstream>
 #include <string>
 
-#include "server/joining/folder.h"
-#include "server/joining/member_directory.h"
-#include "server/joining/member_file.h"
-#include "server/joining/repair.h"
-#include "server/joining/sealed_text.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/member_directory.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/datadir/sealed_text.h"
+#include "server/node/membership/repair.h"
 #include "storage/node_store.h"
 #include "tests/e2e/process.h"
 #include "tests/server/log_sink.h"

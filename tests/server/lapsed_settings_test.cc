@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "server/settings/lapsed.h"
-#include "server/settings/table.h"
+#include "server/shell/config/lapsed.h"
+#include "server/shell/config/table.h"
 
 namespace lockstep::server {
 namespace {

@@ -1,6 +1,6 @@
 // Ports that take connections by themselves: where they listen, and who is told what.
 
-#include "server/listener.h"
+#include "server/shell/os/listener.h"
 
 #include <gtest/gtest.h>
 #include <unistd.h>

@@ -6,7 +6,7 @@
 #include <ostream>
 #include <string>
 
-#include "server/log.h"
+#include "server/shell/observe/log.h"
 
 namespace lockstep::server {
 

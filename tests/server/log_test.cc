@@ -1,6 +1,6 @@
 // Log lines and the text they are made of.
 
-#include "server/log.h"
+#include "server/shell/observe/log.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
-#include "server/line_writer.h"
-#include "server/text.h"
+#include "server/node/base/text.h"
+#include "server/shell/os/line_writer.h"
 #include "tests/server/log_sink.h"
 
 namespace lockstep::server {

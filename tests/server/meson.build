@@ -51,7 +51,7 @@ if with_grpc
 
   peer_stubs_lib = static_library('peer_stubs', peer_grpc_pb, peer_pb[1], include_directories : root_inc,
     dependencies : [grpcpp_dep, unoptimized_dep], override_options : generated_options)
-  peers_test = executable('peers_test', files('../../server/bench/certificates.cc', 'peers/transport_test.cc'),
+  peers_test = executable('peers_test', files('../../server/tools/bench/certificates.cc', 'peers/transport_test.cc'),
     peer_grpc_pb[1], link_with : peer_stubs_lib,
     include_directories : root_inc, dependencies : [peers_dep, grpcpp_dep, gtest_main_dep])
   test('peers', peers_test, protocol : 'gtest', timeout : 120, suite : ['asan', 'tsan'])

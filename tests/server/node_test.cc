@@ -1,6 +1,6 @@
 // A whole node in this process, asked over gRPC and HTTP as its clients do.
 
-#include "server/node.h"
+#include "server/shell/daemon/node.h"
 
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
@@ -24,9 +24,9 @@
 #include "net/proto/etcd/rpc.grpc.pb.h"
 #include "net/proto/kv.grpc.pb.h"
 #include "net/status.h"
-#include "server/listener.h"
-#include "server/port_watch.h"
-#include "server/rpc/port.h"
+#include "server/shell/os/listener.h"
+#include "server/shell/os/port_watch.h"
+#include "server/shell/rpc/port.h"
 #include "tests/e2e/http.h"
 #include "tests/e2e/process.h"
 #include "tests/server/log_sink.h"

@@ -1,6 +1,6 @@
 // The disaster tool on real files, while others want them too.
 
-#include "server/joining/recover.h"
+#include "server/node/datadir/recover.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -14,9 +14,9 @@
 
 #include "absl/status/status.h"
 #include "core/kv/machine.h"
-#include "server/joining/join.h"
-#include "server/joining/member_file.h"
-#include "server/settings/settings.h"
+#include "server/node/base/settings.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/membership/join.h"
 #include "storage/node_store.h"
 #include "tests/e2e/process.h"
 #include "tests/storage/temporary_folder.h"

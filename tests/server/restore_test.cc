@@ -1,6 +1,6 @@
 // What state.db holds becomes a database of etcd's, and such a database a node's files.
 
-#include "server/etcd_files/restore.h"
+#include "server/node/datadir/restore.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -12,10 +12,10 @@
 #include <string>
 #include <utility>
 
-#include "server/etcd_files/export.h"
-#include "server/etcd_files/records.h"
-#include "server/etcd_files/sha256.h"
-#include "server/settings/settings.h"
+#include "server/node/base/settings.h"
+#include "server/node/etcd_files/export.h"
+#include "server/node/etcd_files/records.h"
+#include "server/node/etcd_files/sha256.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 #include "tests/core/kv_log.h"

@@ -1,6 +1,6 @@
 // The little language of lockstepctl txn.
 
-#include "server/ctl/transaction_text.h"
+#include "server/tools/ctl/transaction_text.h"
 
 #include <gtest/gtest.h>
 

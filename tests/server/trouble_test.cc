@@ -1,12 +1,12 @@
 // What is the matter with a node, in words.
 
-#include "server/trouble.h"
-
 #include <gtest/gtest.h>
 
 #include <initializer_list>
 #include <string>
 #include <vector>
+
+#include "server/node/runtime/diagnostics.h"
 
 namespace lockstep::server {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/write_back.h"
+#include "server/shell/os/write_back.h"
 
 #include <gtest/gtest.h>
 

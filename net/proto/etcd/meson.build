@@ -1,4 +1,4 @@
-# etcd's API, which the server speaks too: its messages (server/rpc/ has the services).
+# etcd's API, which the server speaks too: its messages (server/shell/rpc/ has the services).
 etcd_pb = []
 etcd_headers = []
 foreach base : ['kv', 'auth', 'rpc', 'lock', 'election', 'lease']
@@ -8,6 +8,10 @@ foreach base : ['kv', 'auth', 'rpc', 'lock', 'election', 'lease']
   etcd_pb += messages
   etcd_headers += messages[1]
 endforeach
+
+if not with_grpc
+  subdir_done()
+endif
 
 # Its services as a client calls them.
 etcd_stubs_pb = []

@@ -1,10 +1,10 @@
-#include "server/bench/comparison.h"
+#include "server/tools/bench/comparison.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 
-#include "server/bench/page.h"
+#include "server/tools/bench/page.h"
 
 namespace lockstep::server::bench {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/bench/histogram.h"
+#include "server/tools/bench/histogram.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>

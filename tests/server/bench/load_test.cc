@@ -1,6 +1,6 @@
 // What the load generator says on the wire, and what it makes of answers, right ones and wrong ones.
 
-#include "server/bench/load.h"
+#include "server/tools/bench/load.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/bench/options.h"
+#include "server/tools/bench/options.h"
 
 #include <gtest/gtest.h>
 

@@ -9,7 +9,7 @@
 #include <thread>
 #include <vector>
 
-#include "server/address.h"
+#include "server/node/base/address.h"
 
 namespace lockstep::server::bench {
 

@@ -1,4 +1,4 @@
-#include "server/bench/workload.h"
+#include "server/tools/bench/workload.h"
 
 #include <gtest/gtest.h>
 

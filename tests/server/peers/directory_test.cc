@@ -1,10 +1,10 @@
 // Where peers are reached: by the membership, by the configuration, by what they say themselves.
 
-#include "server/peers/directory.h"
-
 #include <gtest/gtest.h>
 
 #include <vector>
+
+#include "server/node/runtime/peer_directory.h"
 
 namespace lockstep::server {
 namespace {

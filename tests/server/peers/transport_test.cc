@@ -1,4 +1,4 @@
-#include "server/peers/transport.h"
+#include "server/shell/peers/transport.h"
 
 #include <grpcpp/create_channel.h>
 #include <grpcpp/generic/generic_stub.h>
@@ -23,11 +23,11 @@
 
 #include "net/codec.h"
 #include "net/proto/peer.grpc.pb.h"
-#include "server/bench/certificates.h"
-#include "server/listener.h"
-#include "server/peers/service.h"
-#include "server/rpc/port.h"
-#include "server/rpc/tls.h"
+#include "server/shell/os/listener.h"
+#include "server/shell/peers/service.h"
+#include "server/shell/rpc/port.h"
+#include "server/shell/rpc/tls.h"
+#include "server/tools/bench/certificates.h"
 #include "tests/storage/temporary_folder.h"
 
 namespace lockstep::server {

@@ -5,7 +5,7 @@
 #include <cstring>
 
 #include "core/assert.h"
-#include "server/rpc/wire.h"
+#include "server/node/rpc/wire.h"
 
 namespace lockstep::server::rpc {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/rpc/http2_connection.h"
+#include "server/shell/rpc/http2_connection.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/rpc/wire.h"
+#include "server/node/rpc/wire.h"
 #include "tests/server/rpc/http2_connection_fixture.h"
 
 namespace lockstep::server::rpc {

@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/rpc/http2_connection.h"
+#include "server/shell/rpc/http2_connection.h"
 #include "tests/server/rpc/http2_connection_fixture.h"
 
 namespace lockstep::server::rpc {

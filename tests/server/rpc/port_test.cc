@@ -1,4 +1,4 @@
-#include "server/rpc/port.h"
+#include "server/shell/rpc/port.h"
 
 #include <gtest/gtest.h>
 #include <poll.h>

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "net/kv_codec.h"
-#include "server/rpc/http2_connection.h"
+#include "server/shell/rpc/http2_connection.h"
 #include "tests/server/rpc/http2_client.h"
 
 namespace lockstep::server::rpc {

@@ -1,4 +1,4 @@
-#include "server/rpc/wire.h"
+#include "server/node/rpc/wire.h"
 
 #include <gtest/gtest.h>
 #include <zlib.h>

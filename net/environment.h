@@ -1,0 +1,83 @@
+// Time, randomness and concurrency, as deterministic code sees them. Programs pass SystemEnvironment()
+// (net/system_environment.h). The simulator passes one whose tasks are coroutines on a virtual clock.
+//
+// A simulated process can be killed in any wait. The wait then throws, and the task's stack unwinds:
+// code that waits must release its resources in destructors, and must not use catch (...).
+
+#ifndef LOCKSTEP_NET_ENVIRONMENT_H_
+#define LOCKSTEP_NET_ENVIRONMENT_H_
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+
+#include "core/types.h"
+
+namespace lockstep::net {
+
+// A mutex with a condition variable.
+class Monitor {
+ public:
+  virtual ~Monitor() = default;
+
+  virtual void Lock() = 0;
+  virtual void Unlock() = 0;
+  // Releases the lock until NotifyAll() or `deadline`, and may return earlier. False: the deadline has
+  // passed. REQUIRES: the caller holds the lock.
+  virtual bool Wait(Instant deadline) = 0;
+  virtual void NotifyAll() = 0;
+
+  // Waits until `condition()` holds or `deadline` has passed, and returns whether it holds.
+  template <class Condition>
+  bool Await(Instant deadline, const Condition& condition) {
+    while (!condition()) {
+      if (!Wait(deadline)) {
+        return condition();
+      }
+    }
+    return true;
+  }
+};
+
+class MonitorLock {
+ public:
+  explicit MonitorLock(Monitor& monitor) : monitor_(monitor) { monitor_.Lock(); }
+  ~MonitorLock() { monitor_.Unlock(); }
+  MonitorLock(const MonitorLock&) = delete;
+  MonitorLock& operator=(const MonitorLock&) = delete;
+
+ private:
+  Monitor& monitor_;
+};
+
+// A function that runs concurrently. The destructor waits until it has returned.
+class Task {
+ public:
+  virtual ~Task() = default;
+};
+
+// Thread-safe.
+class Environment {
+ public:
+  virtual ~Environment() = default;
+
+  // The monotonic clock of all deadlines.
+  virtual Instant Now() = 0;
+  // Wall-clock time since 1970, for names that people read. No decision may depend on it.
+  virtual Duration UnixTime() = 0;
+  virtual std::uint64_t RandomNumber() = 0;
+
+  virtual std::unique_ptr<Monitor> NewMonitor() = 0;
+  // `name` has at most 15 characters, and static storage duration.
+  virtual std::unique_ptr<Task> Spawn(const char* name, std::function<void()> function) = 0;
+
+  void Sleep(Duration duration) {
+    const std::unique_ptr<Monitor> monitor = NewMonitor();
+    const MonitorLock lock(*monitor);
+    monitor->Await(Now() + duration, [] { return false; });
+  }
+};
+
+}  // namespace lockstep::net
+
+#endif  // LOCKSTEP_NET_ENVIRONMENT_H_

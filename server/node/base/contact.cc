@@ -1,0 +1,70 @@
+#include "server/node/base/contact.h"
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr char kPlain[] = "http://";
+constexpr char kEncrypted[] = "https://";
+
+}  // namespace
+
+std::string Url::ToString() const {
+  return absl::StrCat(is_encrypted ? kEncrypted : kPlain, address.ToString());
+}
+
+absl::StatusOr<Url> ParseUrl(std::string_view text) {
+  Url url;
+  url.is_encrypted = text.starts_with(kEncrypted);
+  if (!url.is_encrypted && !text.starts_with(kPlain)) {
+    const bool is_socket = text.starts_with("unix://") || text.starts_with("unixs://");
+    return absl::InvalidArgumentError(
+        absl::StrCat("'", std::string(text), "' ",
+                     is_socket ? "is a Unix socket, and only TCP is served"
+                               : "does not begin with http:// or https://"));
+  }
+  const std::string_view rest =
+      text.substr(url.is_encrypted ? sizeof(kEncrypted) - 1 : sizeof(kPlain) - 1);
+  const absl::StatusOr<Address> address = ParseAddress(rest);
+  if (!address.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("'", std::string(text), "' is not of the form http://HOST:PORT"));
+  }
+  url.address = *address;
+  return url;
+}
+
+std::string ToText(const Contact& contact) {
+  return absl::StrCat(contact.name, "=", absl::StrJoin(contact.urls, ","));
+}
+
+std::optional<Contact> ParseContact(std::string_view client_address) {
+  const std::size_t equals = client_address.find('=');
+  if (equals == std::string_view::npos) {
+    return std::nullopt;
+  }
+  Contact contact{.name = std::string(client_address.substr(0, equals)), .urls = {}};
+  const std::string list(client_address.substr(equals + 1));
+  if (!list.empty()) {
+    contact.urls = absl::StrSplit(list, ',');
+  }
+  return contact;
+}
+
+std::string ClientAddressIn(const std::string& client_address) {
+  const std::optional<Contact> contact = ParseContact(client_address);
+  if (!contact) {
+    return client_address;
+  }
+  for (const std::string& text : contact->urls) {
+    if (const absl::StatusOr<Url> url = ParseUrl(text); url.ok()) {
+      return url->address.ToString();
+    }
+  }
+  return "";
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,14 @@
+// Whose behaviour the API has. Clients choose by it what they ask for, and some take it apart: digits and
+// dots only.
+
+#ifndef LOCKSTEP_SERVER_NODE_BASE_ETCD_VERSION_H_
+#define LOCKSTEP_SERVER_NODE_BASE_ETCD_VERSION_H_
+
+namespace lockstep::server::etcd {
+
+inline constexpr char kEtcdVersion[] = "3.6.14";
+inline constexpr char kEtcdClusterVersion[] = "3.6.0";
+
+}  // namespace lockstep::server::etcd
+
+#endif  // LOCKSTEP_SERVER_NODE_BASE_ETCD_VERSION_H_

@@ -1,0 +1,227 @@
+// What the settings contradict each other in.
+
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/base/settings.h"
+
+namespace lockstep::server {
+namespace {
+
+absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
+
+// No two members, and no two servers of this node, may have one address.
+absl::Status CheckAddresses(const Settings& settings) {
+  std::map<std::string, std::string> users;
+  for (const auto& [id, member] : settings.members) {
+    std::vector<std::pair<Address, std::string>> uses = {
+        {member.peer, absl::StrCat("the peer address of node ", id.value)}};
+    if (member.client) {
+      uses.emplace_back(*member.client, absl::StrCat("the client address of node ", id.value));
+    }
+    for (const auto& [address, use] : uses) {
+      const auto [found, added] = users.emplace(address.ToString(), use);
+      if (!added) {
+        return Invalid(
+            absl::StrCat("peer: ", address.ToString(), " is both ", found->second, " and ", use));
+      }
+    }
+  }
+  const Address peer = settings.peer_address();
+  const Address client = settings.client_address();
+  if (peer == client && peer.port != 0) {
+    return Invalid(absl::StrCat("listen-peer and listen-client are both ", peer.ToString()));
+  }
+  if (settings.listen_metrics && settings.listen_metrics->port != 0 &&
+      (*settings.listen_metrics == peer || *settings.listen_metrics == client)) {
+    return Invalid(absl::StrCat("listen-metrics is ", settings.listen_metrics->ToString(),
+                                ", which is also this node's ",
+                                *settings.listen_metrics == peer ? "peer" : "client", " address"));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckJoining(const Settings& settings) {
+  if (settings.node_id != NodeId()) {
+    return Invalid("node-id: a node that joins gets its number from the cluster");
+  }
+  if (!settings.join.empty() && !settings.discovery_srv.empty()) {
+    return Invalid("join and discovery-srv contradict each other: both say whom to ask");
+  }
+  if (!settings.members.empty()) {
+    return Invalid("join and peer contradict each other: a node that joins is told the members");
+  }
+  if (!settings.listen_peer || !settings.listen_client) {
+    return Invalid("join: listen-peer and listen-client are required");
+  }
+  if (!IsDialable(settings.advertise_peer.value_or(*settings.listen_peer))) {
+    return Invalid(absl::StrCat("advertise-peer is required: nobody can reach this node at ",
+                                settings.listen_peer->ToString()));
+  }
+  if (!IsDialable(settings.advertise_client.value_or(*settings.listen_client))) {
+    return Invalid(absl::StrCat("advertise-client is required: nobody can reach this node at ",
+                                settings.listen_client->ToString()));
+  }
+  if (settings.join_as_learner && settings.join_replaces != NodeId()) {
+    return Invalid("join-replaces: who joins as a learner replaces nobody");
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckForming(const Settings& settings) {
+  const std::pair<bool, const char*> contradicts[] = {
+      {settings.node_id != NodeId(), "node-id"},
+      {!settings.members.empty(), "peer"},
+      {!settings.join.empty(), "join"},
+      {settings.join_as_learner, "join-as"},
+      {settings.join_replaces != NodeId(), "join-replaces"},
+      {settings.join_priority != 0, "join-priority"}};
+  for (const auto& [given, name] : contradicts) {
+    if (given) {
+      return Invalid(absl::StrCat("bootstrap-expect and ", name, " contradict each other"));
+    }
+  }
+  if (settings.discover.empty() == settings.discovery_srv.empty()) {
+    return Invalid(
+        "bootstrap-expect: one of discover and discovery-srv must say where to find the others");
+  }
+  std::set<std::string> addresses;
+  for (const Address& address : settings.discover) {
+    if (!addresses.insert(address.ToString()).second) {
+      return Invalid(absl::StrCat("discover: ", address.ToString(), " is listed twice"));
+    }
+  }
+  if (!addresses.empty() && addresses.size() != settings.bootstrap_expect) {
+    return Invalid(absl::StrCat("discover lists ", addresses.size(),
+                                " machines, bootstrap-expect says ", settings.bootstrap_expect));
+  }
+  if (!settings.listen_peer || !settings.listen_client) {
+    return Invalid("bootstrap-expect: listen-peer and listen-client are required");
+  }
+  if (settings.listen_peer->port == 0 || settings.listen_client->port == 0) {
+    return Invalid("bootstrap-expect: listen-peer and listen-client need ports that stay");
+  }
+  return absl::OkStatus();
+}
+
+// A node whose number and members are given.
+absl::Status CheckMembers(const Settings& settings) {
+  if (settings.members.empty()) {
+    return Invalid("peer is required, once for each member of the cluster");
+  }
+  const auto self = settings.members.find(settings.node_id);
+  if (self == settings.members.end()) {
+    return Invalid(
+        absl::StrCat("peer: the list does not hold this node, ", settings.node_id.value));
+  }
+  if (!settings.listen_client && !self->second.client) {
+    return Invalid(absl::StrCat("no address for clients: give listen-client, or add one to peer ",
+                                settings.node_id.value));
+  }
+  const std::pair<bool, const char*> only_joining[] = {
+      {!settings.dns_server.empty(), "dns-server"},
+      {!settings.discover.empty(), "discover"},
+      {settings.join_as_learner, "join-as"},
+      {settings.join_replaces != NodeId(), "join-replaces"},
+      {settings.join_priority != 0, "join-priority"},
+      {settings.advertise_peer.has_value(), "advertise-peer"},
+      {settings.advertise_client.has_value(), "advertise-client"}};
+  for (const auto& [given, name] : only_joining) {
+    if (given) {
+      return Invalid(absl::StrCat(name, " means nothing without join or discovery-srv"));
+    }
+  }
+  if (const std::string error = raft::Validate(settings.beginning()); !error.empty()) {
+    return Invalid(absl::StrCat("peer: ", error));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckEncryption(const Settings& settings) {
+  if (settings.cert_file.empty() != settings.key_file.empty()) {
+    return Invalid("cert-file and key-file go together");
+  }
+  if (!settings.clients_use_tls() &&
+      (!settings.trusted_ca_file.empty() || settings.client_cert_auth)) {
+    return Invalid("trusted-ca-file and client-cert-auth mean nothing without cert-file");
+  }
+  if (settings.peer_cert_file.empty() != settings.peer_key_file.empty() ||
+      settings.peer_cert_file.empty() != settings.peer_trusted_ca_file.empty()) {
+    return Invalid("peer-cert-file, peer-key-file and peer-trusted-ca-file go together");
+  }
+  if (settings.auto_tls && (!settings.cert_file.empty() || !settings.trusted_ca_file.empty() ||
+                            settings.client_cert_auth)) {
+    return Invalid(
+        "auto-tls takes the place of cert-file, and clients' certificates are not asked for");
+  }
+  if (settings.peer_auto_tls && !settings.peer_cert_file.empty()) {
+    return Invalid("peer-auto-tls takes the place of peer-cert-file");
+  }
+  if (!settings.peer_skip_client_san_verification && settings.peer_cert_file.empty()) {
+    return Invalid("peer-skip-client-san-verification: 'off' requires peer-cert-file");
+  }
+  if (settings.tls_version_min > settings.tls_version_max) {
+    return Invalid("tls-min-version is later than tls-max-version");
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status Check(const Settings& settings) {
+  const bool joining = settings.joins() || settings.forms() || settings.etcd;
+  if (!joining && settings.node_id == NodeId()) {
+    return Invalid("node-id is required");
+  }
+  if (settings.data_dir.empty()) {
+    return Invalid("data-dir is required");
+  }
+  if (const absl::Status status = settings.etcd      ? absl::OkStatus()
+                                  : settings.forms() ? CheckForming(settings)
+                                  : settings.joins() ? CheckJoining(settings)
+                                                     : CheckMembers(settings);
+      !status.ok()) {
+    return status;
+  }
+  if (const absl::Status status = CheckAddresses(settings); !status.ok()) {
+    return status;
+  }
+  if (const absl::Status status = CheckEncryption(settings); !status.ok()) {
+    return status;
+  }
+  ReplicaConfig config = settings.replica();
+  if (config.raft.heartbeat_interval * 3 > config.raft.election_timeout) {
+    return Invalid(absl::StrCat("heartbeat-ms (", config.raft.heartbeat_interval.ns / 1'000'000,
+                                ") is more than a third of election-timeout-ms (",
+                                config.raft.election_timeout.ns / 1'000'000, ")"));
+  }
+  const Limits& limits = config.limits;
+  if (limits.key_bytes_max > limits.request_bytes_max) {
+    return Invalid(absl::StrCat("key-bytes-max (", limits.key_bytes_max,
+                                ") is more than request-bytes-max (", limits.request_bytes_max,
+                                ")"));
+  }
+  // Where it is not set, the size of requests is the bound.
+  if (limits.value_bytes_max > limits.request_bytes_max &&
+      limits.value_bytes_max != Limits().value_bytes_max) {
+    return Invalid(absl::StrCat("value-bytes-max (", limits.value_bytes_max,
+                                ") is more than request-bytes-max (", limits.request_bytes_max,
+                                ")"));
+  }
+  if (joining) {
+    config.raft.id = {1};  // any: the cluster has yet to give it
+  }
+  if (const std::string error = raft::Validate(config.raft); !error.empty()) {
+    return Invalid(error);
+  }
+  if (const std::string error = lockstep::Validate(limits); !error.empty()) {
+    return Invalid(error);
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,71 @@
+#include "server/node/datadir/clean_stop.h"
+
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+
+#include "absl/strings/str_cat.h"
+#include "core/raft/message.h"
+#include "core/raft/node.h"
+#include "core/replica.h"
+#include "core/stored_state.h"
+#include "core/types.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/sealed_text.h"
+#include "server/shell/os/read_file.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr std::string_view kFileName = "clean-stop";
+
+std::optional<raft::LogPosition> Parse(std::string_view sealed, Incarnation incarnation,
+                                       const raft::DurableState& log) {
+  std::string_view text = Unseal(sealed).value_or("");
+  const auto owner = TakeNumber(&text, "incarnation");
+  const auto term = TakeNumber(&text, "term");
+  const auto last_index = TakeNumber(&text, "last-index");
+  const auto applied_index = TakeNumber(&text, "applied-index");
+  const auto applied_term = TakeNumber(&text, "applied-term");
+  if (owner != incarnation.value || !term || !last_index || !applied_index || !applied_term) {
+    return std::nullopt;
+  }
+  // An older release, which leaves the record in place, may have run since.
+  if (log.hard_state.current_term.value > *term ||
+      log.base.index.value + log.entries.size() > *last_index) {
+    return std::nullopt;
+  }
+  return raft::LogPosition{.index = {*applied_index}, .term = {*applied_term}};
+}
+
+}  // namespace
+
+std::string RecordCleanStop(const std::filesystem::path& directory, const Replica& replica) {
+  const Status status = replica.GetStatus(replica.node().now());
+  // A process that never finished its replay does not know what the one before had applied.
+  if (status.is_replaying || status.checkpoint_index == status.last_index) {
+    return "";
+  }
+  return ReplaceFile(
+      directory / kFileName,
+      Seal(absl::StrCat("incarnation ", replica.node().config().incarnation.value, "\nterm ",
+                        status.term.value, "\nlast-index ", status.last_index.value,
+                        "\napplied-index ", status.summary.applied_index.value, "\napplied-term ",
+                        status.summary.applied_term.value, "\n")));
+}
+
+std::string ConsumeCleanStop(const std::filesystem::path& directory, Incarnation incarnation,
+                             StoredState* stored) {
+  const std::filesystem::path path = directory / kFileName;
+  // An unreadable record counts as none.
+  stored->applied_at_stop = Parse(ReadFile(path.string()).value_or(""), incarnation, stored->log);
+  std::error_code error;
+  std::filesystem::remove(path, error);
+  // Also if there was none: an earlier start may have removed it and then failed to sync.
+  return error ? absl::StrCat("cannot remove ", path.string(), ": ", error.message())
+               : SyncFolder(directory);
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,29 @@
+// The file `clean-stop` in the data directory records how far a stopped node had applied its log, if
+// the log goes beyond the last checkpoint. With it, the next process can serve that state without a
+// leader. Without it, the node starts as after a crash (core/replica/replay.h).
+
+#ifndef LOCKSTEP_SERVER_NODE_DATADIR_CLEAN_STOP_H_
+#define LOCKSTEP_SERVER_NODE_DATADIR_CLEAN_STOP_H_
+
+#include <filesystem>
+#include <string>
+
+#include "core/replica.h"
+#include "core/stored_state.h"
+#include "core/types.h"
+
+namespace lockstep::server {
+
+// Both return what went wrong; empty if nothing did.
+
+// REQUIRES: `replica` gets no more input.
+std::string RecordCleanStop(const std::filesystem::path& directory, const Replica& replica);
+
+// Sets `stored->applied_at_stop` if the record belongs to these files. Removes the record durably:
+// it is wrong as soon as the node applies another entry.
+std::string ConsumeCleanStop(const std::filesystem::path& directory, Incarnation incarnation,
+                             StoredState* stored);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_DATADIR_CLEAN_STOP_H_

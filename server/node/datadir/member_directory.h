@@ -1,0 +1,46 @@
+// Makes a node's data follow the directory member/, which etcd's operators delete or replace to reset or restore
+// a member.
+//
+// The node's files lie beside member/, where every release finds them. member/ is a *placeholder* with a random
+// ID, and the *link*, a file beside it, has the same ID. In a placeholder, snap/db is a directory: it cannot be
+// copied as a database, and etcd cannot start on it.
+//
+//   member/ is           linked data                    data without a link             no data
+//   missing              set aside; start empty         kept                            start empty
+//   its placeholder      kept
+//   another placeholder  swapped for that one's data    kept                            that one's data returns
+//   a complete restore   set aside; import              older than the data: member/    import
+//   anything else        refused                          is renamed; newer: refused    refused
+//
+// INVARIANTS
+//   (1) A node's files are never deleted. They are set aside in replaced-ID/.
+//   (2) Only linked data is set aside: a link proves that member/ was changed after the node last started. Release
+//       0.2 ignores member/, so a start of it voids the link. So do `recover` and `snapshot restore`.
+//   (3) While files move in either direction the link says so. After a crash, all of them go to replaced-ID/ and
+//       the table applies again. Every other step leaves a state of the table.
+//   (4) If member/ is on another volume, its operator expects the data there. Existing data is kept, with a warning;
+//       everything else is refused.
+
+#ifndef LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_DIRECTORY_H_
+#define LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_DIRECTORY_H_
+
+#include <filesystem>
+
+#include "absl/status/status.h"
+#include "server/node/base/settings.h"
+#include "server/node/base/event_log.h"
+
+namespace lockstep::server {
+
+inline constexpr char kMemberLinkName[] = "member-link";
+
+// Applies the table, before the node's files are opened. Without etcd's flags, fails where the table would change
+// which data the node has.
+absl::Status FollowMemberDirectory(const Settings& settings, EventLog* log);
+
+// Creates the placeholder and the link, unless there is a link. REQUIRES: the node's files exist.
+absl::Status LinkMemberDirectory(const std::filesystem::path& data_dir);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_DATADIR_MEMBER_DIRECTORY_H_

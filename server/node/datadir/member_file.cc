@@ -1,0 +1,191 @@
+#include "server/node/datadir/member_file.h"
+
+#include <charconv>
+#include <cstdint>
+#include <iterator>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/sealed_text.h"
+#include "server/shell/os/read_file.h"
+#include "storage/status.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr char kFirstLine[] = "lockstep-members 1\n";
+
+// Releases before 0.3 read this as a comment, and do not write it.
+constexpr char kReleaseLine[] = "# written by release 0.3 or later\n";
+
+// For people, who look into a folder to learn whose it is. The membership itself is the last line.
+std::string Comment(const raft::Membership& membership) {
+  std::string text;
+  for (const auto& [id, member] : membership.members) {
+    absl::StrAppend(&text, "# node ", id.value, ": ", member.peer_address, " ",
+                    member.client_address, "\n");
+  }
+  return text;
+}
+
+// Undoes absl::BytesToHexString(). Abseil's own function for that differs between releases.
+std::optional<std::string> FromHex(std::string_view hex) {
+  std::string bytes;
+  for (std::size_t i = 0; i < hex.size(); i += 2) {
+    const std::string_view two = hex.substr(i, 2);
+    std::uint8_t byte = 0;
+    const auto [end, error] = std::from_chars(two.data(), two.data() + two.size(), byte, 16);
+    if (two.size() != 2 || error != std::errc() || end != two.data() + two.size()) {
+      return std::nullopt;
+    }
+    bytes.push_back(static_cast<char>(byte));
+  }
+  return bytes;
+}
+
+}  // namespace
+
+std::string ToText(const MemberFile& file) {
+  return Seal(absl::StrCat(kFirstLine, "cluster ", file.cluster.value, "\nnode ", file.node.value,
+                           "\n", kReleaseLine, Comment(file.membership), "membership ",
+                           absl::BytesToHexString(raft::EncodeMembership(file.membership)), "\n"));
+}
+
+std::optional<MemberFile> ParseMemberFile(std::string_view text) {
+  std::optional<std::string_view> body = Unseal(text);
+  if (!body || !Take(&*body, kFirstLine)) {
+    return std::nullopt;
+  }
+  const std::optional<std::uint64_t> cluster = TakeNumber(&*body, "cluster");
+  const std::optional<std::uint64_t> node = TakeNumber(&*body, "node");
+  if (!cluster || !node) {
+    return std::nullopt;
+  }
+  while (TakeText(&*body, "#")) {
+  }
+  const std::optional<std::string_view> hex = TakeText(&*body, "membership");
+  const std::optional<std::string> encoded = hex ? FromHex(*hex) : std::nullopt;
+  if (!encoded || !body->empty()) {
+    return std::nullopt;
+  }
+  std::optional<raft::Membership> membership = raft::DecodeMembership(*encoded);
+  if (!membership) {
+    return std::nullopt;
+  }
+  return MemberFile{{*cluster}, {*node}, *std::move(membership)};
+}
+
+std::optional<MemberFile> ReadMemberFile(const std::filesystem::path& folder, EventLog* log) {
+  const std::filesystem::path path = folder / kMemberFileName;
+  std::error_code error;
+  if (!std::filesystem::exists(path, error)) {
+    return std::nullopt;
+  }
+  const absl::StatusOr<std::string> text = ReadFile(path.string());
+  std::optional<MemberFile> parsed = ParseMemberFile(text.value_or(""));
+  if (!parsed) {
+    log->Write(LogLevel::kWarning, "members-file-ignored",
+               {Field("file", path.string()),
+                Field("reason", text.ok() ? "damaged, or of a newer version"
+                                          : std::string(text.status().message()))});
+  }
+  return parsed;
+}
+
+absl::StatusOr<bool> LastRanOlderRelease(const std::filesystem::path& folder) {
+  if (!MayExist(folder / kMemberFileName)) {
+    return false;
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile((folder / kMemberFileName).string()));
+  return ParseMemberFile(text).has_value() && text.find(kReleaseLine) == std::string::npos;
+}
+
+absl::Status CheckNotBesideData(const std::filesystem::path& folder) {
+  constexpr char kPackagedName[] = "node";
+  const std::filesystem::path own = (folder / "").lexically_normal().parent_path();
+  const std::filesystem::path other =
+      own.filename() == kPackagedName ? own.parent_path() : own / kPackagedName;
+  std::error_code error;
+  if (MayExist(own / "log.db") || MayExist(own / kMemberFileName) ||
+      !std::filesystem::exists(other / "log.db", error)) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(
+      absl::StrCat(folder.string(), ": holds no data, but ", other.empty() ? "." : other.string(),
+                   " does: give that as the data-dir, or move its files"));
+}
+
+absl::StatusOr<storage::Identity> IdentityOfFolder(const std::filesystem::path& folder,
+                                                   const std::string& cluster_name, NodeId node) {
+  constexpr char kDefaultClusterName[] = "lockstep";
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
+  const std::optional<MemberFile> known =
+      ParseMemberFile(ReadFile((folder / kMemberFileName).string()).value_or(""));
+  if (!known && node == NodeId()) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        folder.string(),
+        ": no file 'members' that can be read says which node this is: give --node-id"));
+  }
+  storage::Identity identity;
+  identity.node = node != NodeId() ? node : known->node;
+  if (cluster_name.empty()) {
+    identity.cluster = known ? known->cluster : ClusterIdFromName(kDefaultClusterName);
+  } else {
+    identity.cluster = ClusterIdFromName(cluster_name);
+    if (known && known->cluster != identity.cluster) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          folder.string(), ": not of a cluster named '", cluster_name,
+          "'. Its name is the cluster-name that its nodes were started with; leave --cluster-name "
+          "out to take the folder for what it is"));
+    }
+  }
+  return identity;
+}
+
+MemberFileKeeper::MemberFileKeeper(std::filesystem::path folder, ClusterId cluster, NodeId node,
+                                   EventLog* log)
+    : folder_(std::move(folder)), cluster_(cluster), node_(node), log_(log), thread_([this] {
+        Run();
+      }) {}
+
+MemberFileKeeper::~MemberFileKeeper() {
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    stop_ = true;
+  }
+  changed_.notify_one();
+  thread_.join();
+}
+
+void MemberFileKeeper::Keep(const raft::Membership& membership) {
+  if (membership.members.empty()) {
+    return;  // of a node that was not told yet
+  }
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    to_write_ = membership;
+  }
+  changed_.notify_one();
+}
+
+void MemberFileKeeper::Run() {
+  std::unique_lock<std::mutex> lock(mutex_);
+  while (true) {
+    changed_.wait(lock, [this] { return stop_ || to_write_.has_value(); });
+    if (!to_write_) {
+      return;
+    }
+    const MemberFile file{cluster_, node_, *std::exchange(to_write_, std::nullopt)};
+    lock.unlock();
+    const std::string failure = ReplaceFile(folder_ / kMemberFileName, ToText(file));
+    if (!failure.empty()) {
+      log_->Write(LogLevel::kWarning, "members-file-not-written", {Field("error", failure)});
+    }
+    lock.lock();
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,496 @@
+#include "server/node/datadir/restore.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <map>
+#include <optional>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "core/kv/digest.h"
+#include "core/kv/machine.h"
+#include "core/kv/tables.h"
+#include "core/request_limits.h"
+#include "net/proto/etcd/kv.pb.h"
+#include "net/proto/etcd/lease.pb.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/member_directory.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/datadir/recover.h"
+#include "server/node/etcd_files/bolt_reader.h"
+#include "server/node/etcd_files/records.h"
+#include "server/node/etcd_files/sha256.h"
+#include "server/node/membership/join.h"
+#include "storage/database_file.h"
+#include "storage/node_store.h"
+#include "storage/recovery.h"
+#include "storage/status.h"
+
+namespace lockstep::server {
+namespace {
+
+namespace fs = std::filesystem;
+
+// Where the files are made. As long as it is there and log.db is not, nothing else in the folder counts.
+constexpr char kNewFolder[] = "restored.new";
+constexpr char kLog[] = "log.db";
+constexpr char kState[] = "state.db";
+
+// Rows that are stored at once, with so many bytes.
+constexpr std::size_t kBytesAtOnce = 32 << 20;
+
+constexpr Term kFirstTerm = {1};
+constexpr std::uint64_t kVersionMax = (std::uint64_t{1} << 48) - 1;  // as the data in memory has it
+constexpr std::int64_t kLeaseSecondsMax = 9'000'000'000;  // as etcd has it, and as nanoseconds fit
+
+// What a file holds, but for its keys.
+struct Survey {
+  std::uint64_t index = 0;  // of the last entry that etcd had applied
+  Revision revision = {1};
+  Revision compacted;
+  bool is_swept = true;             // what is older than that is gone
+  bool has_large_revision = false;  // a row ID has a carry (core/kv/tables.h)
+  std::map<std::uint64_t, Duration> leases;
+  // Changes whose keys are still there and hang on a lease that is not.
+  absl::flat_hash_set<std::uint64_t> without_lease;
+};
+
+class File {
+ public:
+  File(const bolt::Reader* reader, std::string name) : reader_(*reader), name_(std::move(name)) {}
+
+  absl::StatusOr<Survey> Look() const {
+    Survey survey;
+    LOCKSTEP_RETURN_IF_ERROR(
+        reader_.Walk(etcd_files::kAuthBucket, [this](std::string_view key, std::string_view value) {
+          const bool is_on = key == etcd_files::kAuthEnabled && value == std::string_view("\x01");
+          return is_on ? absl::FailedPreconditionError(absl::StrCat(
+                             name_,
+                             ": its users must log in, and there are no users here. If everybody "
+                             "who reaches the cluster may use it, disable authentication in etcd, "
+                             "and take another snapshot"))
+                       : absl::OkStatus();
+        }));
+    LOCKSTEP_RETURN_IF_ERROR(LookAtMeta(&survey));
+    LOCKSTEP_RETURN_IF_ERROR(reader_.Walk(etcd_files::kLeaseBucket, [&](std::string_view key,
+                                                                        std::string_view value) {
+      const std::optional<std::uint64_t> id = etcd_files::ReadBigEndian(key);
+      leasepb::Lease lease;
+      if (!id || *id == 0 || !lease.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
+          static_cast<std::uint64_t>(lease.id()) != *id) {
+        return Damaged("a lease cannot be read");
+      }
+      survey.leases[*id] = Seconds(std::clamp<std::int64_t>(lease.ttl(), 1, kLeaseSecondsMax));
+      return absl::OkStatus();
+    }));
+    LOCKSTEP_RETURN_IF_ERROR(LookAtKeys(&survey));
+    return survey;
+  }
+
+  // Tells `visit` of each change, in their order, with a `sub` whose row ID is free.
+  template <class Visit>
+  absl::Status WalkChanges(const Visit& visit) const {
+    mvccpb::KeyValue key_value;
+    std::uint64_t last_row = 0;
+    return reader_.Walk(etcd_files::kKeyBucket, [&](std::string_view key, std::string_view value) {
+      std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(key);
+      if (!id || !key_value.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+        return Damaged("a change cannot be read");
+      }
+      if (id->revision == 0 || id->revision > kv::kRevisionMax) {
+        return Damaged(absl::StrCat("there cannot be a revision ", id->revision));
+      }
+      if (!key_value.key().empty()) {
+        id->sub = std::max<std::uint64_t>(id->sub, kv::FirstFreeId({id->revision}, last_row).sub);
+        if (id->sub > INT32_MAX || id->revision + (id->sub >> kv::kRowSubBits) > kv::kRevisionMax) {
+          return Damaged(absl::StrCat("revision ", id->revision, " has too many changes"));
+        }
+        last_row = kv::RowIdOf({{id->revision}, static_cast<std::uint32_t>(id->sub)});
+      }
+      return visit(*id, key_value);
+    });
+  }
+
+  absl::Status Damaged(std::string_view what) const {
+    return absl::DataLossError(absl::StrCat(name_, ": damaged: ", std::string(what)));
+  }
+
+ private:
+  absl::Status LookAtMeta(Survey* survey) const {
+    std::uint64_t scheduled = 0;
+    std::uint64_t finished = 0;
+    LOCKSTEP_RETURN_IF_ERROR(
+        reader_.Walk(etcd_files::kMetaBucket, [&](std::string_view key, std::string_view value) {
+          const bool is_scheduled = key == etcd_files::kScheduledCompaction;
+          if (is_scheduled || key == etcd_files::kFinishedCompaction) {
+            const std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(value);
+            if (!id || id->revision > kv::kRevisionMax) {
+              return Damaged("how far it is compacted cannot be read");
+            }
+            (is_scheduled ? scheduled : finished) = id->revision;
+          } else if (key == etcd_files::kConsistentIndex) {
+            const std::optional<std::uint64_t> index = etcd_files::ReadBigEndian(value);
+            if (!index || *index > kv::kRowNumberMax / 2) {
+              return Damaged("the index of its last entry cannot be read");
+            }
+            survey->index = *index;
+          }
+          return absl::OkStatus();
+        }));
+    survey->compacted = {std::max(scheduled, finished)};
+    survey->is_swept = scheduled <= finished;
+    return absl::OkStatus();
+  }
+
+  absl::Status LookAtKeys(Survey* survey) const {
+    absl::flat_hash_map<std::string, std::uint64_t> lost;  // row ids, by key
+    LOCKSTEP_RETURN_IF_ERROR(WalkChanges([&](const etcd_files::ChangeKey& id,
+                                             const mvccpb::KeyValue& key_value) {
+      survey->revision = std::max(survey->revision, Revision{id.revision});
+      if (key_value.key().empty()) {
+        return absl::OkStatus();
+      }
+      survey->has_large_revision |= id.sub > kv::kRowSubMax;
+      if (!id.is_delete && (key_value.mod_revision() != static_cast<std::int64_t>(id.revision) ||
+                            key_value.create_revision() <= 0 || key_value.version() <= 0 ||
+                            static_cast<std::uint64_t>(key_value.version()) > kVersionMax)) {
+        return Damaged(absl::StrCat("a change of revision ", id.revision, " contradicts itself"));
+      }
+      if (!lost.empty()) {
+        lost.erase(key_value.key());
+      }
+      const auto lease = static_cast<std::uint64_t>(key_value.lease());
+      if (!id.is_delete && lease != 0 && survey->leases.count(lease) == 0) {
+        lost[key_value.key()] = kv::RowIdOf({{id.revision}, static_cast<std::uint32_t>(id.sub)});
+      }
+      return absl::OkStatus();
+    }));
+    for (const auto& [key, row] : lost) {
+      survey->without_lease.insert(row);
+    }
+    survey->revision = std::max(survey->revision, survey->compacted);
+    return absl::OkStatus();
+  }
+
+  const bolt::Reader& reader_;
+  const std::string name_;
+};
+
+// Stores rows in their order, some at a time.
+class RowWriter {
+ public:
+  // `state` must outlive this.
+  RowWriter(storage::StateStore* state, kv::Summary summary, raft::MembershipAt membership)
+      : state_(*state) {
+    delta_.summary = summary;
+    delta_.membership = std::move(membership);
+    delta_.summary.digest = kv::DigestOf(summary) + kv::DigestOf(delta_.membership);
+  }
+
+  template <class Row>
+  absl::Status Add(const Row& row) {
+    delta_.summary.digest += kv::DigestOf(row);
+    delta_.added.push_back(kv::ToRow(row));
+    bytes_ += sizeof(kv::Row) + delta_.added.back().content.size();
+    return bytes_ < kBytesAtOnce ? absl::OkStatus() : Flush();
+  }
+
+  absl::Status Flush() {
+    LOCKSTEP_RETURN_IF_ERROR(state_.Apply(delta_));
+    delta_.added.clear();
+    bytes_ = 0;
+    return absl::OkStatus();
+  }
+
+ private:
+  storage::StateStore& state_;
+  kv::Delta delta_;
+  std::size_t bytes_ = 0;
+};
+
+absl::Status CheckOptions(const RestoreOptions& options) {
+  if (options.bump_revision > 0 && !options.mark_compacted) {
+    return absl::InvalidArgumentError(
+        "whoever raises the revision must mark the history as compacted, too: else nobody who "
+        "watches learns of it");
+  }
+  if (const std::string problem = raft::Validate(options.members); !problem.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat("the members cannot be a cluster: ", problem));
+  }
+  if (options.members.Find(options.identity.node) == nullptr) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("node ", options.identity.node.value, " is none of the members"));
+  }
+  return absl::OkStatus();
+}
+
+// Where the new cluster's log begins. Clients may live on that were of the cluster that the snapshot is of, or
+// of others that were restored from it, and name sessions by the indexes that these gave: so it is far from
+// all of them, and differs with the cluster's name.
+Index BeginningOf(const Survey& survey, ClusterId cluster) {
+  constexpr std::uint64_t kSpread = 255 * storage::kNumbersSkipped;
+  return {survey.index + storage::kNumbersSkipped + cluster.value % kSpread};
+}
+
+absl::StatusOr<kv::Summary> SummaryOf(const Survey& survey, const RestoreOptions& options) {
+  if (options.bump_revision > kv::kRevisionMax - survey.revision.value) {
+    return absl::InvalidArgumentError(absl::StrCat("there are no ", options.bump_revision,
+                                                   " revisions after ", survey.revision.value));
+  }
+  return kv::Summary{.applied_index = BeginningOf(survey, options.identity.cluster),
+                     .applied_term = kFirstTerm,
+                     .time = {},
+                     .revision = {survey.revision.value + options.bump_revision},
+                     .digest = 0};
+}
+
+kv::HistoryRow HistoryOf(const Survey& survey, const kv::Summary& summary, bool mark_compacted) {
+  // A sweep begins with the first row that there can be.
+  if (mark_compacted && summary.revision > Revision{1}) {
+    return {.compacted = summary.revision, .sweep = 1};
+  }
+  return {.compacted = survey.compacted, .sweep = survey.is_swept ? 0U : 1U};
+}
+
+// Calls `visit` with each row of the restored state, in order.
+template <class Visit>
+absl::Status WalkRows(const File& file, const Survey& survey, const kv::Summary& summary,
+                      const RestoreOptions& options, const Visit& visit) {
+  LOCKSTEP_RETURN_IF_ERROR(
+      file.WalkChanges([&](const etcd_files::ChangeKey& id, const mvccpb::KeyValue& key_value) {
+        if (key_value.key().empty()) {
+          return absl::OkStatus();  // it only says how far revisions have come
+        }
+        kv::KeyRowView row{.id = {{id.revision}, static_cast<std::uint32_t>(id.sub)},
+                           .key = key_value.key(),
+                           .create_revision = {}};
+        if (!id.is_delete) {
+          row.create_revision = {static_cast<std::uint64_t>(key_value.create_revision())};
+          row.version = static_cast<std::uint64_t>(key_value.version());
+          row.value = key_value.value();
+          row.lease = {survey.without_lease.contains(kv::RowIdOf(row.id))
+                           ? 0
+                           : static_cast<std::uint64_t>(key_value.lease())};
+        }
+        return visit(row);
+      }));
+  LOCKSTEP_RETURN_IF_ERROR(visit(HistoryOf(survey, summary, options.mark_compacted)));
+  Index number;
+  for (const auto& [lease, time_to_live] : survey.leases) {
+    number = number.Next();
+    LOCKSTEP_RETURN_IF_ERROR(visit(kv::LeaseRow{
+        .number = number, .lease = {lease}, .time_to_live = time_to_live, .renewed = {}}));
+  }
+  return absl::OkStatus();
+}
+
+// The new cluster's first membership. The origin is a hash of the state, not of the file: etcd's tools write
+// different bytes for each member.
+absl::StatusOr<raft::Membership> FirstMembership(const File& file, const Survey& survey,
+                                                 const kv::Summary& summary,
+                                                 const RestoreOptions& options) {
+  std::uint64_t digest = 0;
+  LOCKSTEP_RETURN_IF_ERROR(WalkRows(file, survey, summary, options, [&digest](const auto& row) {
+    digest += kv::DigestOf(row);
+    return absl::OkStatus();
+  }));
+  Sha256 hash;
+  for (const std::uint64_t number : {digest, summary.applied_index.value, summary.revision.value}) {
+    hash.Add(etcd_files::BigEndian(number));
+  }
+  for (const auto& [id, member] : options.members.members) {
+    hash.Add(etcd_files::BigEndian(id.value));
+  }
+  raft::Membership membership = options.members;
+  // Positive as a signed number.
+  membership.origin = {*etcd_files::ReadBigEndian(hash.Finish().substr(0, 8)) >> 1 | 1};
+  // The first cluster version that knows all of these rows. A leader raises it.
+  membership.rules =
+      survey.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory;
+  return membership;
+}
+
+absl::Status FolderError(const std::string& failure) {
+  return failure.empty() ? absl::OkStatus() : absl::InternalError(failure);
+}
+
+absl::Status WriteFiles(const File& file, const Survey& survey, const kv::Summary& summary,
+                        const RestoreOptions& options, const fs::path& folder) {
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      storage::NodeStore store,
+      storage::NodeStore::Open(folder.string(), "", options.identity,
+                               {.incarnation = DrawIncarnation(), .membership = {}}));
+  LOCKSTEP_ASSIGN_OR_RETURN(const raft::Membership membership,
+                            FirstMembership(file, survey, summary, options));
+  RowWriter rows(&store.state(), summary, {{}, membership});
+  LOCKSTEP_RETURN_IF_ERROR(
+      WalkRows(file, survey, summary, options, [&rows](const auto& row) { return rows.Add(row); }));
+  LOCKSTEP_RETURN_IF_ERROR(rows.Flush());
+  LOCKSTEP_RETURN_IF_ERROR(store.state().EmptyWal());
+  const MemberFile members{options.identity.cluster, options.identity.node, membership};
+  LOCKSTEP_RETURN_IF_ERROR(FolderError(ReplaceFile(folder / kMemberFileName, ToText(members))));
+  const raft::Write write{.id = {1},
+                          .hard_state = raft::HardState{kFirstTerm, {}},
+                          .reset_to = raft::LogPosition{summary.applied_index, kFirstTerm},
+                          .entries = {},
+                          .compact_to = std::nullopt};
+  return store.log().Save({&write, 1});
+}
+
+std::string WarningOfLongKeys(const kv::Machine& machine) {
+  std::size_t longest = 0;
+  machine.store().history().Walk({"", std::string(kv::kNoEnd)}, {},
+                                 [&](const kv::Version& version) {
+                                   longest = std::max(longest, version.key->key().size());
+                                   return true;
+                                 });
+  const std::uint64_t limit = Limits().key_bytes_max;
+  return longest <= limit
+             ? ""
+             : absl::StrCat("the longest key has ", longest,
+                            " bytes. A key longer than key-bytes-max (default ", limit,
+                            ") cannot be written, and can be read or deleted only within a range");
+}
+
+// Reads the files as a node does that starts with them.
+absl::StatusOr<Restored> Check(const fs::path& folder, const storage::Identity& identity,
+                               const File& file) {
+  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
+                            storage::LockNodeFiles(folder.string(), "", identity));
+  std::string why;
+  const std::optional<kv::Machine> machine =
+      kv::Machine::FromImage(std::move(files.stored.image), &why);
+  if (!machine) {
+    return file.Damaged(why);
+  }
+  return Restored{.revision = machine->revision(),
+                  .compacted = machine->store().history().compacted(),
+                  .keys = machine->key_count(),
+                  .leases = machine->store().leases().size(),
+                  .warning = WarningOfLongKeys(*machine)};
+}
+
+// In the order in which they are put in place. With log.db the directory becomes a node's.
+std::vector<std::string> RestoredFileNames() {
+  return {absl::StrCat(kState, storage::kBlocksSuffix), kState,
+          absl::StrCat(kLog, storage::kEntriesSuffix), kMemberFileName, kLog};
+}
+
+absl::Status InheritOwner(const fs::path& path, const RestoreOptions& options) {
+  const fs::path parent = path.has_parent_path() ? path.parent_path() : ".";
+  struct stat above = {};
+  if (!options.inherits_owner ||
+      (stat(parent.c_str(), &above) == 0 &&
+       (above.st_uid == geteuid() || lchown(path.c_str(), above.st_uid, above.st_gid) == 0))) {
+    return absl::OkStatus();
+  }
+  const std::error_code error(errno, std::generic_category());
+  return FolderError(absl::StrCat(path.string(), ": cannot give it to the owner of ",
+                                  parent.string(), ": ", error.message(),
+                                  "; run the restore as that user"));
+}
+
+absl::Status MakeOwnedFolder(const fs::path& folder, const RestoreOptions& options) {
+  fs::path path;
+  for (const fs::path& name : folder) {
+    path /= name;
+    if (std::error_code error; !fs::is_directory(path, error)) {
+      LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(path)));
+      LOCKSTEP_RETURN_IF_ERROR(InheritOwner(path, options));
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Keeps kNewFolder itself, so that no node starts without the data. REQUIRES: IsRestoreCutOff(folder).
+absl::Status RemovePartialFiles(const fs::path& folder) {
+  std::vector<std::string> names = RestoredFileNames();
+  for (const char* suffix : storage::kSqliteSuffixes) {
+    names.push_back(absl::StrCat(kState, suffix));
+    names.push_back(absl::StrCat(kLog, suffix));
+  }
+  for (const std::string& name : names) {
+    LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / name)));
+    LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / kNewFolder / name)));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckHasNoNode(const fs::path& folder) {
+  std::vector<const char*> names = {kLog, "forming", kJoinRecordName, kRecoveryName, kDivergedName};
+  if (!IsRestoreCutOff(folder)) {
+    names.insert(names.end(), {kState, kMemberFileName});
+  }
+  for (const char* name : names) {
+    if (MayExist(folder / name)) {
+      return absl::FailedPreconditionError(
+          absl::StrCat(folder.string(), ": has files of a node already, such as ", name,
+                       ": stop the node and move the directory away first"));
+    }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+bool IsRestoreCutOff(const fs::path& folder) {
+  // A node that is repairing itself has no log.db either.
+  return MayExist(folder / kNewFolder) && !MayExist(folder / kLog) && !RecordDecides(folder);
+}
+
+absl::Status DiscardUnfinishedRestore(const fs::path& folder) {
+  if (IsRestoreCutOff(folder)) {
+    LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(folder));
+  }
+  return FolderError(RemoveAll(folder / kNewFolder));
+}
+
+absl::StatusOr<Restored> RestoreFromEtcd(const fs::path& path, const RestoreOptions& options) {
+  LOCKSTEP_RETURN_IF_ERROR(CheckOptions(options));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(path.string()));
+  if (options.checks_hash) {
+    LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
+  }
+  const File file(&reader, path.string());
+  LOCKSTEP_ASSIGN_OR_RETURN(const Survey survey, file.Look());
+
+  LOCKSTEP_ASSIGN_OR_RETURN(const kv::Summary summary, SummaryOf(survey, options));
+
+  const fs::path& folder = options.data_dir;
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
+  LOCKSTEP_RETURN_IF_ERROR(MakeOwnedFolder(folder, options));
+  std::optional<FolderLock> lock;
+  if (!options.caller_holds_lock && !lock.emplace(folder).held()) {
+    return absl::UnavailableError(absl::StrCat(folder.string(), ": another process changes it"));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckHasNoNode(folder));
+  const fs::path fresh = folder / kNewFolder;
+  LOCKSTEP_RETURN_IF_ERROR(MakeOwnedFolder(fresh, options));
+  LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(folder));
+  LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / kMemberLinkName)));
+  const auto make = [&]() -> absl::StatusOr<Restored> {
+    LOCKSTEP_RETURN_IF_ERROR(WriteFiles(file, survey, summary, options, fresh));
+    return Check(fresh, options.identity, file);
+  };
+  absl::StatusOr<Restored> restored = make();
+  if (!restored.ok()) {
+    RemovePartialFiles(folder).IgnoreError();  // frees space; the first error is the one to report
+    return restored;
+  }
+  for (const std::string& name : RestoredFileNames()) {
+    LOCKSTEP_RETURN_IF_ERROR(InheritOwner(fresh / name, options));
+    LOCKSTEP_RETURN_IF_ERROR(FolderError(MoveFile(fresh / name, folder / name)));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(fresh)));
+  return restored;
+}
+
+}  // namespace lockstep::server

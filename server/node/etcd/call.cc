@@ -1,0 +1,96 @@
+#include "server/node/etcd/call.h"
+
+#include <google/protobuf/io/coded_stream.h>
+
+#include <cstdint>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "core/kv/codec.h"
+#include "server/node/etcd/errors.h"
+
+namespace lockstep::server::etcd {
+
+void EtcdCall::Succeed(const google::protobuf::MessageLite& answer,
+                       std::unique_ptr<rpc::MessageTail> rest) {
+  SetMessage(answer, std::move(rest));
+  Count();
+}
+
+void EtcdCall::Fail(const absl::Status& error) {
+  status = ToStatus(error);
+  Count();
+}
+
+void EtcdCall::Count() {
+  node->metrics->CountRequest(method, static_cast<grpc::StatusCode>(status.code),
+                              Driver::Now() - began);
+}
+
+void FillHeader(const ServiceContext& node, Revision revision, pb::ResponseHeader* header) {
+  header->set_cluster_id(node.settings->cluster_id().value);
+  header->set_member_id(node.settings->node_id.value);
+  header->set_revision(static_cast<std::int64_t>(revision.value));
+  header->set_raft_term(node.driver->term().value);
+}
+
+Revision RevisionOf(const ReplyResult& reply) {
+  if (const auto* read = std::get_if<ReadResult>(&reply)) {
+    return read->revision;
+  }
+  const auto* command = std::get_if<kv::CommandResult>(&reply);
+  if (command == nullptr) {
+    return {};
+  }
+  return std::visit(
+      [](const auto& result) -> Revision {
+        if constexpr (requires { result.revision; }) {
+          return result.revision;
+        } else {
+          return {};
+        }
+      },
+      *command);
+}
+
+std::optional<absl::Status> WhyFailed(const ReplyResult& reply) { return ErrorOf(reply); }
+
+bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request) {
+  if (request->ParseFromString(bytes)) {
+    return true;
+  }
+  // Two messages for each transaction, and twice the limit: a request beyond it gets the limit's error.
+  constexpr int kDepthMax = 4 * kv::kCommandNestingMax;
+  google::protobuf::io::CodedInputStream in(reinterpret_cast<const std::uint8_t*>(bytes.data()),
+                                            static_cast<int>(bytes.size()));
+  in.SetRecursionLimit(kDepthMax);
+  return request->ParseFromCodedStream(&in) && in.ConsumedEntireMessage();
+}
+
+absl::Status NotWhatIsTaken() {
+  return {absl::StatusCode::kInternal, "the request is not what this method takes"};
+}
+
+absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
+  constexpr std::size_t kOverhead = 512 << 10;
+  const std::size_t max = node.settings->core.limits.request_bytes_max;
+  if (bytes > max + kOverhead) {
+    return {absl::StatusCode::kResourceExhausted,
+            absl::StrCat("grpc: received message larger than max (", bytes, " vs. ",
+                         max + kOverhead, ")")};
+  }
+  return bytes > max ? Invalid("request is too large") : absl::OkStatus();
+}
+
+void Desk::Submit(RequestBody body, Instant deadline, ReplyCallback done) {
+  gathered_.push_back(
+      {.body = std::move(body), .deadline = deadline, .done = std::move(done), .forwards = true});
+}
+
+void Desk::HandOn() {
+  if (!gathered_.empty()) {
+    context_.driver->Submit(std::exchange(gathered_, {}), Driver::Caller::kMayStandIn);
+  }
+}
+
+}  // namespace lockstep::server::etcd

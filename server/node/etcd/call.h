@@ -1,0 +1,176 @@
+// What the calls of etcd's API have in common: how a request reaches the replica, and how its answer gets
+// a header.
+
+#ifndef LOCKSTEP_SERVER_NODE_ETCD_CALL_H_
+#define LOCKSTEP_SERVER_NODE_ETCD_CALL_H_
+
+#include <google/protobuf/message_lite.h>
+
+#include <algorithm>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "server/node/rpc/call.h"
+#include "server/node/runtime/service_context.h"
+#include "server/shell/driver/driver.h"
+#include "server/shell/observe/metrics.h"
+
+namespace lockstep::server::etcd {
+
+namespace pb = etcdserverpb;
+
+// A request is answered after so long, whatever became of it.
+inline constexpr Duration kRequestTimeout = Seconds(7);
+
+// Ends with one of Succeed() and Fail(), which count it.
+class EtcdCall : public rpc::Call {
+ public:
+  void Succeed(const google::protobuf::MessageLite& answer,
+               std::unique_ptr<rpc::MessageTail> rest = nullptr);
+  void Fail(const absl::Status& error);
+
+  // Set by whoever serves it, first of all.
+  const ServiceContext* node = nullptr;
+  Method method = Method::kPut;
+
+ private:
+  void Count();
+};
+
+// Who answers. `revision` is the store's.
+void FillHeader(const ServiceContext& node, Revision revision, pb::ResponseHeader* header);
+// As a reply tells it; 0 if it does not.
+Revision RevisionOf(const ReplyResult& reply);
+
+// Why `reply` is no answer; nullopt if it is one.
+std::optional<absl::Status> WhyFailed(const ReplyResult& reply);
+
+// Hands the requests of a turn to the driver in one step. Belongs to the thread of the port whose methods
+// it makes.
+class Desk {
+ public:
+  explicit Desk(const ServiceContext* context) : context_(*context) {}
+
+  const ServiceContext& context() const { return context_; }
+  void Submit(RequestBody body, Instant deadline, ReplyCallback done);
+  void HandOn();
+
+  // What the replica is to be asked for, what fills the answer, but for its header, and what says why
+  // there is none.
+  template <class Response>
+  struct Asked {
+    RequestBody body;
+    std::function<void(ReplyResult&, Response*)> encode;
+    std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
+    // Takes what further fields are made of out of the reply.
+    std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&) = nullptr;
+  };
+  // A method with one request and one answer. `ask` makes an Asked of a request, or says what is wrong with
+  // it.
+  template <class Request, class Response>
+  rpc::Method Unary(Method method, std::function<absl::StatusOr<Asked<Response>>(Request)> ask);
+  // For answers that do not depend on the request.
+  template <class Request, class Response>
+  rpc::Method Unary(Method method, absl::StatusOr<RequestBody> (*decode)(Request),
+                    void (*encode)(ReplyResult&, Response*));
+
+ private:
+  const ServiceContext& context_;
+  std::vector<Driver::ClientRequest> gathered_;
+};
+
+// ---- Only templates follow.
+
+// As ParseFromString(), but for transactions that are nested deeper than protobuf's default allows.
+bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request);
+absl::Status NotWhatIsTaken();
+// Whether a request may have so many bytes.
+absl::Status CheckSize(std::size_t bytes, const ServiceContext& node);
+
+template <class Response>
+class ReplicaCall final : public EtcdCall {
+ public:
+  bool takes_long() const override { return hold.bytes() >= AnswerBytes::kLarge; }
+
+  void Complete() override {
+    if (!reply) {
+      return;  // it has failed before the replica had it
+    }
+    node->metrics->CountOperations(*reply);
+    if (const std::optional<absl::Status> error = why_failed(*reply)) {
+      Fail(*error);
+    } else {
+      Response response;
+      FillHeader(*node, RevisionOf(*reply), response.mutable_header());
+      encode(*reply, &response);
+      Succeed(response, take_tail == nullptr ? nullptr : take_tail(*reply));
+    }
+    reply.reset();  // its values may be large, and are encoded
+  }
+
+  std::function<void(ReplyResult&, Response*)> encode;
+  std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
+  std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&) = nullptr;
+  std::optional<ReplyResult> reply;
+  AnswerBytes::Hold hold;  // for as long as the client does not have all of the answer
+};
+
+template <class Request, class Response>
+rpc::Method Desk::Unary(Method method,
+                        std::function<absl::StatusOr<Asked<Response>>(Request)> ask) {
+  using Kind = ReplicaCall<Response>;
+  return rpc::Unary<Kind>([this, method, ask = std::move(ask)](std::unique_ptr<Kind> call) {
+    call->node = &context_;
+    call->method = method;
+    const auto read = [&]() -> absl::StatusOr<Asked<Response>> {
+      const std::string bytes = std::exchange(call->request, {});
+      if (absl::Status size = CheckSize(bytes.size(), context_); !size.ok()) {
+        return size;
+      }
+      Request request;
+      return ParseRequest(bytes, &request) ? ask(std::move(request)) : NotWhatIsTaken();
+    };
+    absl::StatusOr<Asked<Response>> asked = read();
+    if (!asked.ok()) {
+      call->Fail(asked.status());
+      rpc::Call::Return(std::move(call));
+      return;
+    }
+    call->encode = std::move(asked->encode);
+    call->why_failed = asked->why_failed;
+    call->take_tail = asked->take_tail;
+    const Instant deadline = std::min(call->deadline, call->began + kRequestTimeout);
+    // The callback is called exactly once, and owns the call until then.
+    Submit(std::move(asked->body), deadline,
+           [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
+             std::unique_ptr<Kind> served(waiting);
+             served->reply = std::move(reply);
+             served->hold = std::move(hold);
+             rpc::Call::Return(std::move(served));
+           });
+  });
+}
+
+template <class Request, class Response>
+rpc::Method Desk::Unary(Method method, absl::StatusOr<RequestBody> (*decode)(Request),
+                        void (*encode)(ReplyResult&, Response*)) {
+  return Unary<Request, Response>(
+      method, [decode, encode](Request request) -> absl::StatusOr<Asked<Response>> {
+        absl::StatusOr<RequestBody> body = decode(std::move(request));
+        if (!body.ok()) {
+          return body.status();
+        }
+        return Asked<Response>{*std::move(body), encode};
+      });
+}
+
+}  // namespace lockstep::server::etcd
+
+#endif  // LOCKSTEP_SERVER_NODE_ETCD_CALL_H_

@@ -1,0 +1,195 @@
+#include "server/node/etcd/election_service.h"
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "net/proto/etcd/election.pb.h"
+#include "server/node/etcd/errors.h"
+#include "server/node/etcd/key_queue.h"
+#include "server/node/etcd/kv_codec.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+using v3electionpb::LeaderKey;
+using v3electionpb::LeaderResponse;
+
+absl::Status ElectionError(const char* text) { return {absl::StatusCode::kUnknown, text}; }
+absl::Status NotElected() { return ElectionError("election: not leader"); }
+
+class Campaign final : public QueueErrand {
+ public:
+  using QueueErrand::QueueErrand;
+
+ private:
+  void Start(const std::string& bytes) override {
+    v3electionpb::CampaignRequest request;
+    if (request.ParseFromString(bytes)) {
+      Enter(std::move(*request.mutable_name()), request.lease(),
+            std::move(*request.mutable_value()), true);
+    } else {
+      Fail(NotWhatIsTaken());
+    }
+  }
+
+  void OnTurn(Revision now) override {
+    v3electionpb::CampaignResponse response;
+    FillHeader(node(), now, response.mutable_header());
+    LeaderKey& leader = *response.mutable_leader();
+    leader.set_name(name());
+    leader.set_key(key());
+    leader.set_rev(static_cast<std::int64_t>(created().value));
+    leader.set_lease(lease());
+    Succeed(response);
+  }
+
+  // etcd does not look, and takes the client for the leader.
+  absl::Status PlaceLost() const override { return NotElected(); }
+};
+
+absl::Status Check(bool has_leader, const LeaderKey& leader) {
+  if (!has_leader) {
+    return ElectionError("\"leader\" field must be provided");
+  }
+  return leader.key().empty() ? Invalid("key is not provided") : absl::OkStatus();
+}
+
+Revision CreatedAt(const LeaderKey& leader) { return {static_cast<std::uint64_t>(leader.rev())}; }
+
+struct Proclaim {
+  static absl::StatusOr<RequestBody> Ask(const v3electionpb::ProclaimRequest& request) {
+    const LeaderKey& leader = request.leader();
+    if (absl::Status checked = Check(request.has_leader(), leader); !checked.ok()) {
+      return checked;
+    }
+    // If it leads, its key has a lease.
+    kv::Transact proclaim;
+    proclaim.transaction.conditions.push_back({.key = leader.key(),
+                                               .target = kv::Target::kCreateRevision,
+                                               .number = CreatedAt(leader).value});
+    proclaim.transaction.then.emplace_back(
+        kv::Put{.key = leader.key(),
+                .value = request.value(),
+                .without_previous = true,
+                .lease = {static_cast<std::uint64_t>(leader.lease())},
+                .keeps_lease = leader.lease() == 0});
+    return RequestBody(std::move(proclaim));
+  }
+  static absl::Status Answer(const ReplyResult& reply, v3electionpb::ProclaimResponse*) {
+    const auto& result = std::get<kv::TransactionResult>(std::get<kv::CommandResult>(reply));
+    return result.succeeded ? absl::OkStatus() : NotElected();
+  }
+};
+
+struct Resign {
+  static absl::StatusOr<RequestBody> Ask(const v3electionpb::ResignRequest& request) {
+    if (absl::Status checked = Check(request.has_leader(), request.leader()); !checked.ok()) {
+      return checked;
+    }
+    return RequestBody(LeaveQueue(request.leader().key(), CreatedAt(request.leader())));
+  }
+  static absl::Status Answer(const ReplyResult&, v3electionpb::ResignResponse*) {
+    return absl::OkStatus();
+  }
+};
+
+struct Leader {
+  static absl::StatusOr<RequestBody> Ask(const v3electionpb::LeaderRequest& request) {
+    return RequestBody(Read{.keys = {}, .range = OldestOf(request.name())});
+  }
+  static absl::Status Answer(const ReplyResult& reply, LeaderResponse* response) {
+    const std::vector<kv::KeyValue>& found = std::get<ReadResult>(reply).range.found;
+    if (found.empty()) {
+      return ElectionError("election: no leader");
+    }
+    Encode(found.front(), response->mutable_kv());
+    return absl::OkStatus();
+  }
+};
+
+// Tells who leads, and what it proclaims, each time when that changes.
+class Observe final : public ClientErrand {
+ public:
+  using ClientErrand::ClientErrand;
+
+ private:
+  void Start(const std::string& bytes) override {
+    v3electionpb::LeaderRequest request;
+    if (request.ParseFromString(bytes)) {
+      name_ = std::move(*request.mutable_name());
+      Look();
+    } else {
+      Fail(NotWhatIsTaken());
+    }
+  }
+
+  void Look() {
+    AskToRead({.keys = {}, .range = OldestOf(name_)}, [this](const ReplyResult& reply) {
+      const auto& read = std::get<ReadResult>(reply);
+      if (read.range.found.empty()) {
+        AwaitLeader(read.revision.Next());
+      } else {
+        TellLeader(read.range.found.front(), read.revision);
+        Follow(read.range.found.front().key, read.revision.Next());
+      }
+    });
+  }
+
+  void AwaitLeader(Revision from) {
+    Watch({.keys = QueueKeys(name_), .start = from, .without_deletes = true},
+          [this](const WatchEvents*) { LookAgain(); });
+  }
+
+  void Follow(const std::string& key, Revision from) {
+    Watch({.keys = {key}, .start = from}, [this](const WatchEvents* news) {
+      if (news == nullptr) {
+        LookAgain();
+        return;
+      }
+      for (const std::shared_ptr<const WatchEvent>& event : news->events) {
+        if (event->is_delete) {
+          LookAgain();
+          return;
+        }
+        TellLeader(event->key_value, news->revision);
+      }
+    });
+  }
+
+  void LookAgain() {
+    StopWatching();
+    Look();
+  }
+
+  void TellLeader(const kv::KeyValue& leader, Revision now) {
+    LeaderResponse response;
+    FillHeader(node(), now, response.mutable_header());
+    Encode(leader, response.mutable_kv());
+    Tell(response);
+  }
+
+  std::string name_;
+};
+
+}  // namespace
+
+void AddElection(Errands* errands, rpc::Methods* methods) {
+  using v3electionpb::LeaderRequest;
+  using v3electionpb::ProclaimRequest;
+  using v3electionpb::ProclaimResponse;
+  using v3electionpb::ResignRequest;
+  using v3electionpb::ResignResponse;
+  rpc::Methods& all = *methods;
+  all["/v3electionpb.Election/Campaign"] = MethodOf<Campaign>(errands);
+  all["/v3electionpb.Election/Proclaim"] =
+      MethodOf<ShortErrand<ProclaimRequest, ProclaimResponse, Proclaim>>(errands);
+  all["/v3electionpb.Election/Leader"] =
+      MethodOf<ShortErrand<LeaderRequest, LeaderResponse, Leader>>(errands);
+  all["/v3electionpb.Election/Observe"] = MethodOf<Observe>(errands);
+  all["/v3electionpb.Election/Resign"] =
+      MethodOf<ShortErrand<ResignRequest, ResignResponse, Resign>>(errands);
+}
+
+}  // namespace lockstep::server::etcd

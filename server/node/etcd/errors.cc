@@ -1,0 +1,103 @@
+#include "server/node/etcd/errors.h"
+
+#include <string>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "core/assert.h"
+#include "core/kv/types.h"
+#include "core/request.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+using absl::StatusCode;
+
+absl::Status ErrorOf(kv::CommandError error) {
+  switch (error) {
+    case kv::CommandError::kCompacted:
+      return Compacted();
+    case kv::CommandError::kFutureRevision:
+      return Error(StatusCode::kOutOfRange, "mvcc: required revision is a future revision");
+    case kv::CommandError::kLeaseNotFound:
+      return LeaseNotFound();
+    case kv::CommandError::kLeaseExists:
+      return Error(StatusCode::kFailedPrecondition, "lease already exists");
+    case kv::CommandError::kKeyNotFound:
+      return Invalid("key not found");
+    case kv::CommandError::kReplyTooLarge:
+      return Error(StatusCode::kResourceExhausted, "the answer is too large: ask for less");
+    case kv::CommandError::kUndecodable:
+      return Error(StatusCode::kFailedPrecondition, "not capable");
+    case kv::CommandError::kUnknownSession:
+    case kv::CommandError::kAcknowledged:
+    case kv::CommandError::kTooManyUnacknowledged:
+    case kv::CommandError::kTooManySessions:
+    case kv::CommandError::kReplyForgotten:
+      break;  // this API has no sessions
+  }
+  CORE_ASSERT(false);
+}
+
+absl::Status ErrorOf(const Refusal& refusal) {
+  switch (refusal.kind) {
+    case RefusalKind::kNotLeader:
+      if (refusal.is_state_unconfirmed) {
+        return Error(StatusCode::kUnavailable, refusal.text);
+      }
+      return refusal.leader == NodeId() ? NoLeader()
+                                        : Error(StatusCode::kUnavailable, "leader changed");
+    case RefusalKind::kDropped:
+      return Error(StatusCode::kUnavailable, "leader changed");
+    case RefusalKind::kOverloaded:
+      return Error(StatusCode::kResourceExhausted, "too many requests");
+    case RefusalKind::kInvalid:
+      return Invalid(refusal.text);
+    case RefusalKind::kUnknown:
+      return Error(StatusCode::kUnavailable, "request timed out");
+    case RefusalKind::kNotReady:
+      return Error(StatusCode::kFailedPrecondition, "not capable");
+    case RefusalKind::kNoSpace:
+      return Error(StatusCode::kResourceExhausted, "mvcc: database space exceeded");
+  }
+  CORE_ASSERT(false);
+}
+
+absl::Status ErrorOf(Unserved why) {
+  return why == Unserved::kQueueFull ? Error(StatusCode::kResourceExhausted, "too many requests")
+                                     : Error(StatusCode::kUnavailable, "server stopped");
+}
+
+}  // namespace
+
+absl::Status Error(StatusCode code, std::string_view text) {
+  return {code, absl::StrCat("etcdserver: ", std::string(text))};
+}
+
+absl::Status Invalid(std::string_view text) { return Error(StatusCode::kInvalidArgument, text); }
+
+absl::Status Compacted() {
+  return Error(StatusCode::kOutOfRange, "mvcc: required revision has been compacted");
+}
+
+absl::Status NoLeader() { return Error(StatusCode::kUnavailable, "no leader"); }
+
+absl::Status LeaseNotFound() { return Error(StatusCode::kNotFound, "requested lease not found"); }
+
+rpc::Status ToStatus(const absl::Status& error) {
+  return {.code = error.code(), .text = std::string(error.message())};
+}
+
+std::optional<absl::Status> ErrorOf(const ReplyResult& reply) {
+  if (const auto* unserved = std::get_if<Unserved>(&reply)) {
+    return ErrorOf(*unserved);
+  }
+  if (const auto* refusal = std::get_if<Refusal>(&reply)) {
+    return ErrorOf(*refusal);
+  }
+  const auto* command = std::get_if<kv::CommandResult>(&reply);
+  const auto* error = command == nullptr ? nullptr : std::get_if<kv::CommandError>(command);
+  return error == nullptr ? std::nullopt : std::optional(ErrorOf(*error));
+}
+
+}  // namespace lockstep::server::etcd

@@ -1,0 +1,30 @@
+// What etcd's clients are told when something was not done. They look for the words, so that both the
+// words and the codes are etcd's.
+
+#ifndef LOCKSTEP_SERVER_NODE_ETCD_ERRORS_H_
+#define LOCKSTEP_SERVER_NODE_ETCD_ERRORS_H_
+
+#include <optional>
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "server/node/rpc/call.h"
+#include "server/shell/driver/driver.h"
+
+namespace lockstep::server::etcd {
+
+// `text` without the "etcdserver: " that all of them begin with.
+absl::Status Error(absl::StatusCode code, std::string_view text);
+absl::Status Invalid(std::string_view text);
+absl::Status Compacted();
+absl::Status NoLeader();
+absl::Status LeaseNotFound();
+
+rpc::Status ToStatus(const absl::Status& error);
+
+// Why the replica has not served a request; nullopt if it has.
+std::optional<absl::Status> ErrorOf(const ReplyResult& reply);
+
+}  // namespace lockstep::server::etcd
+
+#endif  // LOCKSTEP_SERVER_NODE_ETCD_ERRORS_H_

@@ -1,0 +1,81 @@
+#include "server/node/etcd/key_walk.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include "core/kv/payload.h"
+#include "server/node/etcd/errors.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+constexpr std::uint64_t kKeysAtOnceMax = 1024;
+// More than this in one answer keeps others waiting.
+constexpr std::uint64_t kBytesAtOnce = 1 << 20;
+
+}  // namespace
+
+Read KeyWalk::ReadHere(kv::Range range) {
+  return {.keys = {}, .consistency = Consistency::kSerializable, .range = std::move(range)};
+}
+
+void KeyWalk::Begin(kv::Range range) { range_ = std::move(range); }
+
+void KeyWalk::Next() {
+  if (has_ended_) {
+    OnEnd(now_);
+  } else if (until_.empty()) {
+    NextStretch();
+  } else {
+    NextKeys();
+  }
+}
+
+// Old revisions are read between two keys of today: to count all keys of then would take long.
+void KeyWalk::NextStretch() {
+  Ask(ReadHere({.keys = range_.keys, .limit = kKeysAtOnceMax, .keys_only = true}),
+      [this](const ReplyResult& reply) {
+        const kv::RangeResult& today = std::get<ReadResult>(reply).range;
+        until_ = today.more ? After(today.found.back().key) : range_.keys.end;
+        NextKeys();
+      });
+}
+
+void KeyWalk::NextKeys() {
+  kv::Range some = range_;
+  some.keys.end = until_;
+  some.limit = at_once_;
+  Try(ReadHere(std::move(some)), [this](const ReplyResult& reply) {
+    const std::optional<absl::Status> error = ErrorOf(reply);
+    if (!error) {
+      Take(std::get<ReadResult>(reply));
+    } else if (std::holds_alternative<Refusal>(reply) && at_once_ > 1) {
+      at_once_ /= 2;  // so many may be too large for one answer
+      NextKeys();
+    } else {
+      Fail(*error);
+    }
+  });
+}
+
+void KeyWalk::Take(const ReadResult& read) {
+  now_ = read.revision;
+  const std::uint64_t bytes = kv::PayloadOf(read.range.found);
+  at_once_ = bytes > kBytesAtOnce ? std::max<std::uint64_t>(at_once_ / 2, 1)
+                                  : std::min(at_once_ * 2, kKeysAtOnceMax);
+  if (read.range.more) {
+    range_.keys.key = After(read.range.found.back().key);
+  } else {
+    has_ended_ = until_ == range_.keys.end;
+    range_.keys.key = std::exchange(until_, {});
+  }
+  if (read.range.found.empty()) {
+    Next();
+  } else {
+    OnKeys(read);
+  }
+}
+
+}  // namespace lockstep::server::etcd

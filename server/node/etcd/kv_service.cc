@@ -1,0 +1,137 @@
+#include "server/node/etcd/kv_service.h"
+
+#include <algorithm>
+#include <string>
+#include <variant>
+
+#include "core/assert.h"
+#include "core/kv/requests.h"
+#include "server/node/etcd/errors.h"
+#include "server/node/etcd/kv_codec.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+Consistency ConsistencyOf(bool serializable) {
+  return serializable ? Consistency::kSerializable : Consistency::kLinearizable;
+}
+
+const kv::TransactionResult& TransactionOf(const ReplyResult& reply) {
+  if (const auto* read = std::get_if<ReadResult>(&reply)) {
+    return read->transaction;
+  }
+  return std::get<kv::TransactionResult>(std::get<kv::CommandResult>(reply));
+}
+
+// Of a transaction with one operation.
+template <class Result>
+const Result& OnlyResult(const ReplyResult& reply) {
+  const std::vector<kv::OperationResult>& results = TransactionOf(reply).results;
+  CORE_ASSERT(results.size() == 1);
+  return std::get<Result>(results.front());
+}
+
+template <class Operation>
+absl::StatusOr<RequestBody> AsTransaction(absl::StatusOr<Operation> operation) {
+  if (!operation.ok()) {
+    return operation.status();
+  }
+  kv::Transact transact;
+  transact.transaction.then.push_back(*std::move(operation));
+  return RequestBody(std::move(transact));
+}
+
+absl::StatusOr<Desk::Asked<pb::RangeResponse>> AskRange(const pb::RangeRequest& request) {
+  absl::StatusOr<kv::Range> range = Decode(request);
+  if (!range.ok()) {
+    return range.status();
+  }
+  return Desk::Asked<pb::RangeResponse>{
+      .body = Read{.keys = {},
+                   .consistency = ConsistencyOf(request.serializable()),
+                   .range = *std::move(range)},
+      .encode = [](ReplyResult&, pb::RangeResponse*) {},
+      .take_tail =
+          [](ReplyResult& reply) {
+            return EncodeInPieces(std::move(std::get<ReadResult>(reply).range));
+          }};
+}
+
+bool IsSerializable(const google::protobuf::RepeatedPtrField<pb::RequestOp>& operations) {
+  return std::all_of(operations.begin(), operations.end(), [](const pb::RequestOp& operation) {
+    return operation.has_request_range() && operation.request_range().serializable();
+  });
+}
+
+bool HasNested(const kv::Transaction& transaction) {
+  const auto is_nested = [](const kv::Operation& operation) {
+    return std::holds_alternative<kv::Nested>(operation);
+  };
+  return std::any_of(transaction.then.begin(), transaction.then.end(), is_nested) ||
+         std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), is_nested);
+}
+
+// What reads only goes around the log.
+absl::StatusOr<RequestBody> AskTxn(pb::TxnRequest request, const Limits& limits) {
+  // A transaction of comparisons alone has not asked for a stale result.
+  const bool is_serializable = request.success_size() + request.failure_size() > 0 &&
+                               IsSerializable(request.success()) &&
+                               IsSerializable(request.failure());
+  absl::StatusOr<kv::Transaction> transaction =
+      Decode(std::move(request), static_cast<int>(limits.transaction_operations_max));
+  if (!transaction.ok()) {
+    return transaction.status();
+  }
+  if (kv::CanWrite(*transaction) || HasNested(*transaction)) {
+    kv::Transact transact;
+    transact.transaction = *std::move(transaction);
+    return RequestBody(std::move(transact));
+  }
+  return RequestBody(Read{.keys = {},
+                          .consistency = ConsistencyOf(is_serializable),
+                          .transaction = *std::move(transaction)});
+}
+
+absl::StatusOr<RequestBody> AskCompact(pb::CompactionRequest request) {
+  if (request.revision() < 0) {
+    return Compacted();
+  }
+  return RequestBody(kv::Compact{{static_cast<std::uint64_t>(request.revision())}});
+}
+
+}  // namespace
+
+void AddKv(Desk* desk, rpc::Methods* methods) {
+  rpc::Methods& all = *methods;
+  all["/etcdserverpb.KV/Range"] =
+      desk->Unary<pb::RangeRequest, pb::RangeResponse>(Method::kRange, AskRange);
+  all["/etcdserverpb.KV/Put"] = desk->Unary<pb::PutRequest, pb::PutResponse>(
+      Method::kPut,
+      [](pb::PutRequest request) { return AsTransaction(Decode(std::move(request))); },
+      [](ReplyResult& reply, pb::PutResponse* response) {
+        Encode(OnlyResult<kv::PutResult>(reply), response);
+      });
+  all["/etcdserverpb.KV/DeleteRange"] =
+      desk->Unary<pb::DeleteRangeRequest, pb::DeleteRangeResponse>(
+          Method::kDeleteRange,
+          [](pb::DeleteRangeRequest request) { return AsTransaction(Decode(request)); },
+          [](ReplyResult& reply, pb::DeleteRangeResponse* response) {
+            Encode(OnlyResult<kv::DeleteRangeResult>(reply), response);
+          });
+  all["/etcdserverpb.KV/Txn"] = desk->Unary<pb::TxnRequest, pb::TxnResponse>(
+      Method::kTxn, [desk](pb::TxnRequest request) -> absl::StatusOr<Desk::Asked<pb::TxnResponse>> {
+        absl::StatusOr<RequestBody> body =
+            AskTxn(std::move(request), desk->context().settings->core.limits);
+        if (!body.ok()) {
+          return body.status();
+        }
+        return Desk::Asked<pb::TxnResponse>{
+            .body = *std::move(body), .encode = [](ReplyResult& reply, pb::TxnResponse* response) {
+              Encode(TransactionOf(reply), response);
+            }};
+      });
+  all["/etcdserverpb.KV/Compact"] = desk->Unary<pb::CompactionRequest, pb::CompactionResponse>(
+      Method::kCompact, AskCompact, [](ReplyResult&, pb::CompactionResponse*) {});
+}
+
+}  // namespace lockstep::server::etcd

@@ -1,0 +1,15 @@
+// etcd's KV service: reads, writes, transactions and compaction.
+
+#ifndef LOCKSTEP_SERVER_NODE_ETCD_KV_SERVICE_H_
+#define LOCKSTEP_SERVER_NODE_ETCD_KV_SERVICE_H_
+
+#include "server/node/etcd/call.h"
+
+namespace lockstep::server::etcd {
+
+// Adds the service's methods. `desk` must outlive them.
+void AddKv(Desk* desk, rpc::Methods* methods);
+
+}  // namespace lockstep::server::etcd
+
+#endif  // LOCKSTEP_SERVER_NODE_ETCD_KV_SERVICE_H_

@@ -1,0 +1,79 @@
+#include "server/node/etcd/leader_guard.h"
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "server/node/etcd/errors.h"
+
+namespace lockstep::server::etcd {
+
+// Stands before the exchange that serves the call, until the leader is gone.
+class LeaderGuard::Guarded final : public rpc::Exchange {
+ public:
+  Guarded(LeaderGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> serving)
+      : guard_(*guard), client_(*client), serving_(std::move(serving)) {
+    guard_.open_.insert(this);
+  }
+  ~Guarded() override { guard_.open_.erase(this); }
+
+  void OnMessage(std::string message) override {
+    if (serving_ != nullptr) {
+      serving_->OnMessage(std::move(message));
+    }
+  }
+  void OnHalfClosed() override {
+    if (serving_ != nullptr) {
+      serving_->OnHalfClosed();
+    }
+  }
+  void OnRoom() override {
+    if (serving_ != nullptr) {
+      serving_->OnRoom();
+    }
+  }
+
+  void End() {
+    if (serving_ != nullptr) {
+      serving_.reset();  // and says no more
+      client_.Finish(ToStatus(NoLeader()));
+    }
+  }
+
+ private:
+  LeaderGuard& guard_;
+  rpc::Client& client_;
+  std::unique_ptr<rpc::Exchange> serving_;
+};
+
+void LeaderGuard::Guard(rpc::Methods* methods) {
+  for (auto& [path, method] : *methods) {
+    if (method.open == nullptr) {
+      continue;
+    }
+    method.open = [this, open = std::move(method.open)](
+                      rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+      if (client->Header("hasleader") != "true") {
+        return open(client);
+      }
+      if (!has_leader_) {
+        client->Finish(ToStatus(NoLeader()));
+        return nullptr;
+      }
+      std::unique_ptr<rpc::Exchange> serving = open(client);
+      return serving == nullptr ? nullptr
+                                : std::make_unique<Guarded>(this, client, std::move(serving));
+    };
+  }
+}
+
+void LeaderGuard::SetHasLeader(bool has_leader) {
+  has_leader_ = has_leader;
+  if (!has_leader) {
+    for (Guarded* const each : std::set<Guarded*>(open_)) {  // which changes if one ends at once
+      each->End();
+    }
+  }
+}
+
+}  // namespace lockstep::server::etcd

@@ -1,0 +1,195 @@
+#include "server/node/etcd/lease_service.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "server/node/etcd/errors.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+constexpr std::int64_t kSecond = Seconds(1).ns;
+constexpr std::int64_t kTimeToLiveMax = 9'000'000'000;  // seconds
+
+LeaseId IdOf(std::int64_t id) { return {static_cast<std::uint64_t>(id)}; }
+std::int64_t ToInt(LeaseId id) { return static_cast<std::int64_t>(id.value); }
+std::int64_t SecondsOf(Duration duration) { return duration.ns / kSecond; }
+
+// Half as long again as an election may take, in whole seconds: a leader must be there to renew it.
+std::int64_t TimeToLiveMin(const ServiceContext& node) {
+  const std::int64_t ns = node.settings->replica().raft.election_timeout.ns * 3 / 2;
+  return (ns + kSecond - 1) / kSecond;
+}
+
+absl::StatusOr<Desk::Asked<pb::LeaseGrantResponse>> AskGrant(const pb::LeaseGrantRequest& request,
+                                                             std::int64_t min) {
+  if (request.ttl() > kTimeToLiveMax) {
+    return Error(absl::StatusCode::kOutOfRange, "too large lease TTL");
+  }
+  return Desk::Asked<pb::LeaseGrantResponse>{
+      kv::GrantLease{IdOf(request.id()), Seconds(std::max(request.ttl(), min))},
+      [](ReplyResult& reply, pb::LeaseGrantResponse* response) {
+        const auto& granted = std::get<kv::LeaseGranted>(std::get<kv::CommandResult>(reply));
+        response->set_id(ToInt(granted.lease));
+        response->set_ttl(SecondsOf(granted.time_to_live));
+      }};
+}
+
+absl::StatusOr<Desk::Asked<pb::LeaseTimeToLiveResponse>> AskTimeToLive(
+    const pb::LeaseTimeToLiveRequest& request) {
+  return Desk::Asked<pb::LeaseTimeToLiveResponse>{
+      Read{.keys = {}, .lease = IdOf(request.id())},
+      [id = request.id(), wants_keys = request.keys()](ReplyResult& reply,
+                                                       pb::LeaseTimeToLiveResponse* response) {
+        const auto& read = std::get<ReadResult>(reply);
+        response->set_id(id);
+        if (read.leases.empty()) {
+          response->set_ttl(-1);
+          return;
+        }
+        const kv::LeaseInfo& lease = read.leases.front();
+        const std::uint64_t left = lease.ends.value - std::min(lease.ends, read.now).value;
+        response->set_ttl(static_cast<std::int64_t>(left / static_cast<std::uint64_t>(kSecond)));
+        response->set_grantedttl(SecondsOf(lease.time_to_live));
+        if (wants_keys) {
+          response->mutable_keys()->Add(lease.keys.begin(), lease.keys.end());
+        }
+      }};
+}
+
+}  // namespace
+
+// Renews leases as a client asks for it. The answers come in the order of the requests.
+class LeaseService::KeepAlive final : public rpc::Exchange {
+ public:
+  KeepAlive(LeaseService* service, rpc::Client* client)
+      : service_(*service), client_(*client), number_(++service->last_stream_) {
+    service_.streams_.Add(number_, this);
+  }
+  ~KeepAlive() override { service_.streams_.Remove(number_); }
+
+  void OnMessage(std::string message) override {
+    pb::LeaseKeepAliveRequest request;
+    if (!request.ParseFromString(message)) {
+      End(NotWhatIsTaken());
+      return;
+    }
+    if (under_way_.size() >= kUnderWayMax) {
+      End(Error(absl::StatusCode::kResourceExhausted, "too many requests"));
+      return;
+    }
+    under_way_.push_back({request.id(), std::nullopt});
+    service_.desk_.Submit(
+        kv::RenewLease{IdOf(request.id())}, Driver::Now() + kRequestTimeout,
+        [service = &service_, stream = number_, turn = first_ + under_way_.size() - 1](
+            ReplyResult reply, const AnswerBytes::Hold&) {
+          service->run_([service, stream, turn, reply = std::move(reply)] {
+            if (KeepAlive* const open = service->streams_.Find(stream)) {
+              open->Learn(turn, reply);
+            }
+          });
+        });
+  }
+
+  void OnHalfClosed() override {
+    is_half_closed_ = true;
+    TellWhatIsReady();
+  }
+
+ private:
+  static constexpr std::size_t kUnderWayMax = 10'000;
+
+  struct Renewal {
+    std::int64_t id = 0;
+    std::optional<ReplyResult> reply;
+  };
+
+  void Learn(std::uint64_t turn, const ReplyResult& reply) {
+    under_way_.at(turn - first_).reply = reply;
+    TellWhatIsReady();
+  }
+
+  void TellWhatIsReady() {
+    for (; !has_ended_ && !under_way_.empty() && under_way_.front().reply; ++first_) {
+      Tell(under_way_.front());
+      under_way_.pop_front();
+    }
+    if (is_half_closed_ && under_way_.empty()) {
+      End(absl::OkStatus());
+    }
+  }
+
+  void Tell(const Renewal& renewal) {
+    const std::optional<absl::Status> error = ErrorOf(*renewal.reply);
+    if (error && *error != LeaseNotFound()) {
+      End(*error);
+      return;
+    }
+    pb::LeaseKeepAliveResponse response;
+    response.set_id(renewal.id);
+    // A lease that is not there is no error: it has no time to live.
+    if (!error) {
+      const auto& renewed = std::get<kv::LeaseRenewed>(std::get<kv::CommandResult>(*renewal.reply));
+      response.set_ttl(SecondsOf(renewed.time_to_live));
+    }
+    const ServiceContext& node = service_.desk_.context();
+    FillHeader(node, node.driver->revision(), response.mutable_header());
+    client_.Send(response);
+  }
+
+  void End(const absl::Status& why) {
+    if (!std::exchange(has_ended_, true)) {
+      client_.Finish(ToStatus(why));
+    }
+  }
+
+  LeaseService& service_;
+  rpc::Client& client_;
+  const std::uint64_t number_;
+  std::deque<Renewal> under_way_;
+  std::uint64_t first_ = 0;  // the number of under_way_'s first
+  bool is_half_closed_ = false;
+  bool has_ended_ = false;
+};
+
+void LeaseService::AddTo(rpc::Methods* methods) {
+  rpc::Methods& all = *methods;
+  const std::int64_t min = TimeToLiveMin(desk_.context());
+  all["/etcdserverpb.Lease/LeaseGrant"] =
+      desk_.Unary<pb::LeaseGrantRequest, pb::LeaseGrantResponse>(
+          Method::kLeaseGrant,
+          [min](const pb::LeaseGrantRequest& request) { return AskGrant(request, min); });
+  all["/etcdserverpb.Lease/LeaseRevoke"] =
+      desk_.Unary<pb::LeaseRevokeRequest, pb::LeaseRevokeResponse>(
+          Method::kLeaseRevoke,
+          [](pb::LeaseRevokeRequest request) -> absl::StatusOr<RequestBody> {
+            return RequestBody(kv::RevokeLease{IdOf(request.id())});
+          },
+          [](ReplyResult&, pb::LeaseRevokeResponse*) {});
+  all["/etcdserverpb.Lease/LeaseTimeToLive"] =
+      desk_.Unary<pb::LeaseTimeToLiveRequest, pb::LeaseTimeToLiveResponse>(Method::kLeaseTimeToLive,
+                                                                           AskTimeToLive);
+  all["/etcdserverpb.Lease/LeaseLeases"] =
+      desk_.Unary<pb::LeaseLeasesRequest, pb::LeaseLeasesResponse>(
+          Method::kLeases,
+          [](pb::LeaseLeasesRequest) -> absl::StatusOr<RequestBody> {
+            return RequestBody(Read{.keys = {}, .leases = true});
+          },
+          [](ReplyResult& reply, pb::LeaseLeasesResponse* response) {
+            for (const kv::LeaseInfo& lease : std::get<ReadResult>(reply).leases) {
+              response->add_leases()->set_id(ToInt(lease.lease));
+            }
+          });
+  all["/etcdserverpb.Lease/LeaseKeepAlive"] = {
+      .open = [this](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+        return std::make_unique<KeepAlive>(this, client);
+      }};
+}
+
+}  // namespace lockstep::server::etcd

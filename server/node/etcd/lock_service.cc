@@ -1,0 +1,63 @@
+#include "server/node/etcd/lock_service.h"
+
+#include <string>
+#include <utility>
+
+#include "net/proto/etcd/lock.pb.h"
+#include "server/node/etcd/errors.h"
+#include "server/node/etcd/key_queue.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+class LockErrand final : public QueueErrand {
+ public:
+  using QueueErrand::QueueErrand;
+
+ private:
+  void Start(const std::string& bytes) override {
+    v3lockpb::LockRequest request;
+    if (request.ParseFromString(bytes)) {
+      Enter(std::move(*request.mutable_name()), request.lease(), {}, false);
+    } else {
+      Fail(NotWhatIsTaken());
+    }
+  }
+
+  void OnTurn(Revision now) override {
+    v3lockpb::LockResponse response;
+    FillHeader(node(), now, response.mutable_header());
+    response.set_key(key());
+    Succeed(response);
+  }
+
+  absl::Status PlaceLost() const override {
+    return {absl::StatusCode::kUnknown, "mutex: session is expired"};
+  }
+};
+
+struct Unlock {
+  static absl::StatusOr<RequestBody> Ask(const v3lockpb::UnlockRequest& request) {
+    if (request.key().empty()) {
+      return Invalid("key is not provided");
+    }
+    kv::Transact unlock;
+    unlock.transaction.then.emplace_back(
+        kv::DeleteRange{.keys = {request.key()}, .without_previous = true});
+    return RequestBody(std::move(unlock));
+  }
+  static absl::Status Answer(const ReplyResult&, v3lockpb::UnlockResponse*) {
+    return absl::OkStatus();
+  }
+};
+
+}  // namespace
+
+void AddLock(Errands* errands, rpc::Methods* methods) {
+  rpc::Methods& all = *methods;
+  all["/v3lockpb.Lock/Lock"] = MethodOf<LockErrand>(errands);
+  all["/v3lockpb.Lock/Unlock"] =
+      MethodOf<ShortErrand<v3lockpb::UnlockRequest, v3lockpb::UnlockResponse, Unlock>>(errands);
+}
+
+}  // namespace lockstep::server::etcd

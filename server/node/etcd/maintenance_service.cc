@@ -1,0 +1,254 @@
+#include "server/node/etcd/maintenance_service.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "core/replica.h"
+#include "server/node/base/etcd_version.h"
+#include "server/node/etcd/errors.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+absl::Status Answer(const ServiceContext& node, const lockstep::Status& status,
+                    const pb::StatusRequest&, pb::StatusResponse* response) {
+  const std::uint64_t bytes = node.state_db_bytes();
+  const DiskSpace disk = status.disk.value_or(DiskSpace());
+  response->set_version(kEtcdVersion);
+  response->set_dbsize(static_cast<std::int64_t>(std::max<std::uint64_t>(bytes, 1)));
+  response->set_dbsizeinuse(response->dbsize() -
+                            static_cast<std::int64_t>(std::min(bytes, disk.state_free_bytes)));
+  response->set_leader(status.leader.value);
+  response->set_raftindex(status.commit_index.value);
+  response->set_raftterm(status.term.value);
+  response->set_raftappliedindex(status.summary.applied_index.value);
+  const raft::Member* const self = status.membership.membership.Find(status.id);
+  response->set_islearner(self != nullptr && self->learner);
+  response->set_storageversion(kEtcdClusterVersion);
+  response->set_dbsizequota(static_cast<std::int64_t>(node.quota_bytes(disk)));
+  response->mutable_downgradeinfo();
+  if (status.leader == NodeId()) {
+    response->add_errors("etcdserver: no leader");
+  }
+  if (status.is_replaying) {
+    response->add_errors("etcdserver: the member has not replayed its log yet");
+  }
+  if (!status.inconsistency.empty()) {
+    response->add_errors(absl::StrCat("memberID:", status.id.value, " alarm:CORRUPT "));
+  }
+  if (status.short_of_space) {
+    response->add_errors(absl::StrCat("memberID:", status.id.value, " alarm:NOSPACE "));
+  }
+  return absl::OkStatus();
+}
+
+// Alarms follow the member's state, and clear with their cause: nobody can switch them.
+absl::Status Answer(const ServiceContext&, const lockstep::Status& status,
+                    const pb::AlarmRequest& request, pb::AlarmResponse* response) {
+  for (const auto& [type, is_on] : {std::pair(pb::NOSPACE, status.short_of_space),
+                                    std::pair(pb::CORRUPT, !status.inconsistency.empty())}) {
+    if (is_on && (request.memberid() == 0 || request.memberid() == status.id.value) &&
+        (request.alarm() == pb::NONE || request.alarm() == type)) {
+      pb::AlarmMember& alarm = *response->add_alarms();
+      alarm.set_memberid(status.id.value);
+      alarm.set_alarm(type);
+    }
+  }
+  if (request.action() == pb::AlarmRequest::ACTIVATE ||
+      (request.action() == pb::AlarmRequest::DEACTIVATE && !response->alarms().empty())) {
+    return Error(absl::StatusCode::kUnimplemented,
+                 "alarms are not switched: NOSPACE begins and ends with the room on the disk, "
+                 "CORRUPT with a difference between the members' data");
+  }
+  return absl::OkStatus();
+}
+
+// There is nothing to do: what is free in the file is used again.
+absl::Status Answer(const ServiceContext&, const lockstep::Status&, const pb::DefragmentRequest&,
+                    pb::DefragmentResponse* response) {
+  response->clear_header();  // as etcd has it
+  return absl::OkStatus();
+}
+
+// Of all that the replica holds.
+absl::Status Answer(const ServiceContext&, const lockstep::Status& status, const pb::HashRequest&,
+                    pb::HashResponse* response) {
+  if (status.is_replaying) {
+    return Error(absl::StatusCode::kUnavailable, kStateUnconfirmed);
+  }
+  response->set_hash(static_cast<std::uint32_t>(status.summary.digest));
+  return absl::OkStatus();
+}
+
+struct Version {
+  unsigned major = 0;
+  unsigned minor = 0;
+  friend bool operator==(const Version&, const Version&) = default;
+};
+
+// "3.5" or "3.5.0"; nullopt for anything else. What comes after the second dot says nothing here.
+std::optional<Version> ParseVersion(const std::string& text) {
+  const std::vector<std::string> parts = absl::StrSplit(text, '.');
+  std::array<unsigned, 3> numbers{};
+  if (parts.size() < 2 || parts.size() > numbers.size()) {
+    return std::nullopt;
+  }
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (!absl::c_all_of(parts[i], absl::ascii_isdigit) ||
+        !absl::SimpleAtoi(parts[i], &numbers[i])) {
+      return std::nullopt;
+    }
+  }
+  return Version{numbers[0], numbers[1]};
+}
+
+// The data here is not etcd's, and no release of etcd can take it over: what could be asked for is
+// judged, and nothing else is done.
+absl::Status Answer(const ServiceContext&, const lockstep::Status&,
+                    const pb::DowngradeRequest& request, pb::DowngradeResponse* response) {
+  const Version now = *ParseVersion(kEtcdClusterVersion);
+  if (request.action() != pb::DowngradeRequest::CANCEL) {
+    const std::optional<Version> target = ParseVersion(request.version());
+    if (!target) {
+      return Invalid("wrong downgrade target version format");
+    }
+    if (*target != Version{now.major, now.minor - 1}) {
+      return Invalid("invalid downgrade target version");
+    }
+    if (request.action() != pb::DowngradeRequest::VALIDATE) {
+      return Error(absl::StatusCode::kUnimplemented,
+                   "this server is no etcd, and has no older one");
+    }
+  }
+  response->set_version(absl::StrCat(now.major, ".", now.minor));
+  return absl::OkStatus();
+}
+
+absl::Status Answer(const ServiceContext&, const lockstep::Status&, const pb::AuthStatusRequest&,
+                    pb::AuthStatusResponse* response) {
+  response->set_authrevision(1);
+  return absl::OkStatus();
+}
+
+absl::Status BadTransferee() {
+  return Error(absl::StatusCode::kFailedPrecondition, "bad leader transferee");
+}
+
+std::optional<absl::Status> WhyNotMoved(const ReplyResult& reply) {
+  const auto* const refusal = std::get_if<Refusal>(&reply);
+  if (refusal != nullptr && refusal->kind == RefusalKind::kNotLeader) {
+    return Error(absl::StatusCode::kFailedPrecondition, "not leader");
+  }
+  if (refusal != nullptr && refusal->kind == RefusalKind::kInvalid) {
+    return BadTransferee();
+  }
+  if (refusal != nullptr && refusal->kind == RefusalKind::kNotReady) {
+    return Error(absl::StatusCode::kUnavailable, "request timed out");  // it may work later
+  }
+  return ErrorOf(reply);
+}
+
+// A call that is answered with what the replica says of itself.
+template <class Request, class Response>
+class LookingCall final : public EtcdCall {
+ public:
+  bool takes_long() const override { return true; }  // it may ask the file system
+
+  void Complete() override {
+    if (status.code != absl::StatusCode::kOk) {
+      return;  // it has failed before
+    }
+    if (!found) {
+      Fail(Error(absl::StatusCode::kUnavailable, "server stopped"));
+      return;
+    }
+    Response response;
+    FillHeader(*node, found->summary.revision, response.mutable_header());
+    const absl::Status answered = Answer(*node, *found, asked, &response);
+    if (answered.ok()) {
+      Succeed(response);
+    } else {
+      Fail(answered);
+    }
+  }
+
+  Request asked;
+
+  std::optional<lockstep::Status> found;
+};
+
+template <class Request, class Response>
+rpc::Method Look(const ServiceContext* node, Method method) {
+  using Kind = LookingCall<Request, Response>;
+  return rpc::Unary<Kind>([node, method](std::unique_ptr<Kind> call) {
+    call->node = node;
+    call->method = method;
+    if (!call->asked.ParseFromString(call->request)) {
+      call->Fail(NotWhatIsTaken());
+      rpc::Call::Return(std::move(call));
+      return;
+    }
+    // Who has made room finds it, and need not wait for the next look.
+    node->driver->LookAtDisk();
+    node->driver->GetStatus([waiting = call.release()](const lockstep::Status* status) {
+      std::unique_ptr<Kind> answered(waiting);
+      if (status != nullptr) {
+        answered->found = *status;
+      }
+      rpc::Call::Return(std::move(answered));
+    });
+  });
+}
+
+}  // namespace
+
+void AddMaintenance(Desk* desk, rpc::Methods* methods) {
+  const ServiceContext* const node = &desk->context();
+  rpc::Methods& all = *methods;
+  all["/etcdserverpb.Maintenance/Status"] =
+      Look<pb::StatusRequest, pb::StatusResponse>(node, Method::kStatus);
+  all["/etcdserverpb.Maintenance/Alarm"] =
+      Look<pb::AlarmRequest, pb::AlarmResponse>(node, Method::kStatus);
+  all["/etcdserverpb.Maintenance/Defragment"] =
+      Look<pb::DefragmentRequest, pb::DefragmentResponse>(node, Method::kStatus);
+  all["/etcdserverpb.Maintenance/Hash"] =
+      Look<pb::HashRequest, pb::HashResponse>(node, Method::kStatus);
+  all["/etcdserverpb.Maintenance/Downgrade"] =
+      Look<pb::DowngradeRequest, pb::DowngradeResponse>(node, Method::kStatus);
+  all["/etcdserverpb.Auth/AuthStatus"] =
+      Look<pb::AuthStatusRequest, pb::AuthStatusResponse>(node, Method::kStatus);
+  all["/etcdserverpb.Auth/Authenticate"] =
+      desk->Unary<pb::AuthenticateRequest, pb::AuthenticateResponse>(
+          Method::kStatus,
+          [](pb::AuthenticateRequest) -> absl::StatusOr<RequestBody> {
+            return Error(absl::StatusCode::kFailedPrecondition, "authentication is not enabled");
+          },
+          [](ReplyResult&, pb::AuthenticateResponse*) {});
+  all["/etcdserverpb.Maintenance/MoveLeader"] =
+      desk->Unary<pb::MoveLeaderRequest, pb::MoveLeaderResponse>(
+          Method::kTransferLeadership,
+          [](const pb::MoveLeaderRequest& request)
+              -> absl::StatusOr<Desk::Asked<pb::MoveLeaderResponse>> {
+            if (request.targetid() == 0) {
+              return BadTransferee();  // the replica would choose one
+            }
+            return Desk::Asked<pb::MoveLeaderResponse>{
+                TransferLeadership{{request.targetid()}},
+                [](ReplyResult&, pb::MoveLeaderResponse* response) { response->clear_header(); },
+                &WhyNotMoved};
+          });
+}
+
+}  // namespace lockstep::server::etcd

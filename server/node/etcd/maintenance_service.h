@@ -1,0 +1,15 @@
+// What etcd's Maintenance and Auth services say of a member, and have it do.
+
+#ifndef LOCKSTEP_SERVER_NODE_ETCD_MAINTENANCE_SERVICE_H_
+#define LOCKSTEP_SERVER_NODE_ETCD_MAINTENANCE_SERVICE_H_
+
+#include "server/node/etcd/call.h"
+
+namespace lockstep::server::etcd {
+
+// Adds the methods. `desk` must outlive them.
+void AddMaintenance(Desk* desk, rpc::Methods* methods);
+
+}  // namespace lockstep::server::etcd
+
+#endif  // LOCKSTEP_SERVER_NODE_ETCD_MAINTENANCE_SERVICE_H_

@@ -1,0 +1,51 @@
+// etcd's Maintenance.Snapshot: all data as a file that etcd's tools, and lockstepctl, take
+// (server/node/etcd_files/export.h).
+//
+// Each call has a thread. It has the data stored as it is when the call comes, writes the file, and hands it
+// on in pieces, as fast as the client takes them. The file has no name, so that the system takes it away
+// with the process at the latest.
+
+#ifndef LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_
+#define LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_
+
+#include <cstdint>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "server/node/etcd/streams.h"
+#include "server/node/rpc/call.h"
+#include "server/node/runtime/service_context.h"
+
+namespace lockstep::server::etcd {
+
+// Belongs to the thread of the port that has its methods.
+class SnapshotService {
+ public:
+  // `context` must outlive the service; `run` is called from when its methods are until Stop() returns.
+  SnapshotService(const ServiceContext* context, RunOnPort run);
+  ~SnapshotService();
+
+  void AddTo(rpc::Methods* methods);
+
+  // Ends the threads of all calls, within a moment. REQUIRES: the port's thread has ended.
+  void Stop();
+
+ private:
+  class Maker;
+  class Stream;
+
+  // Null if there are as many as there may be.
+  std::shared_ptr<Maker> Begin(std::uint64_t stream);
+
+  const ServiceContext& context_;
+  const RunOnPort run_;
+  OpenStreams<Stream> streams_;
+  std::uint64_t last_stream_ = 0;
+  std::vector<std::shared_ptr<Maker>>
+      makers_;  // their threads may have more to do than their calls
+};
+
+}  // namespace lockstep::server::etcd
+
+#endif  // LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_

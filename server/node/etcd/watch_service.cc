@@ -1,0 +1,222 @@
+#include "server/node/etcd/watch_service.h"
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <variant>
+
+#include "core/kv/tables.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "server/node/etcd/call.h"
+#include "server/node/etcd/errors.h"
+#include "server/node/etcd/fields.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+// What is sent to who asks for parts.
+constexpr std::size_t kPartBytesMax = 2 << 20;
+// Requests of one client that wait for an answer.
+constexpr std::size_t kUnansweredMax = 100'000;
+
+const char* ReasonOf(WatchRefused::Reason reason) {
+  switch (reason) {
+    case WatchRefused::Reason::kIdTaken:
+      return "mvcc: duplicate watch ID provided on the WatchStream";
+    case WatchRefused::Reason::kEmptyRange:
+      return "mvcc: watcher range is empty";
+    case WatchRefused::Reason::kNoSuchRevision:
+      return "etcdserver: mvcc: required revision has been compacted";
+    case WatchRefused::Reason::kTooMany:
+      return "etcdserver: too many watches on one stream";
+  }
+  return "";
+}
+
+CreateWatch Decode(pb::WatchCreateRequest* request) {
+  CreateWatch create{
+      .id = request->watch_id(),
+      .keys = {std::move(*request->mutable_key()), std::move(*request->mutable_range_end())},
+      // One below 0 becomes one that can never come.
+      .start = {static_cast<std::uint64_t>(request->start_revision())},
+      .with_previous = request->prev_kv(),
+      .tells_progress = request->progress_notify()};
+  if (create.keys.key.empty()) {
+    create.keys.key = kv::kNoEnd;  // which is also the first key that there can be
+  }
+  for (const int filter : request->filters()) {
+    create.without_puts |= filter == pb::WatchCreateRequest::NOPUT;
+    create.without_deletes |= filter == pb::WatchCreateRequest::NODELETE;
+  }
+  return create;
+}
+
+// Events as bytes, each encoded once for all who watch it.
+class EventBytes {
+ public:
+  const std::string& Of(const std::shared_ptr<const WatchEvent>& event) {
+    const auto [found, is_new] = bytes_.emplace(event.get(), std::string());
+    if (is_new) {
+      mvccpb::Event type;
+      type.set_type(event->is_delete ? mvccpb::Event::DELETE : mvccpb::Event::PUT);
+      std::string& bytes = found->second;
+      bytes = type.SerializeAsString();
+      AppendKeyValue(mvccpb::Event::kKvFieldNumber, event->key_value, &bytes);
+      if (event->previous) {
+        AppendKeyValue(mvccpb::Event::kPrevKvFieldNumber, *event->previous, &bytes);
+      }
+    }
+    return found->second;
+  }
+
+ private:
+  std::unordered_map<const WatchEvent*, std::string> bytes_;
+};
+
+}  // namespace
+
+class WatchService::Stream final : public rpc::Exchange {
+ public:
+  Stream(WatchService* service, rpc::Client* client)
+      : service_(*service), client_(*client), id_(service->context_.driver->NewWatchStream()) {
+    service_.streams_.Add(id_.value, this);
+    service_.context_.metrics->AddWatchStreams(1);
+  }
+  ~Stream() override {
+    service_.context_.metrics->AddWatchStreams(-1);
+    service_.context_.metrics->AddWatches(-watches_);
+    service_.streams_.Remove(id_.value);
+    service_.context_.driver->EndWatch(id_);
+  }
+
+  void OnMessage(std::string message) override {
+    pb::WatchRequest request;
+    if (!request.ParseFromString(message)) {
+      client_.Finish(ToStatus(NotWhatIsTaken()));
+      return;
+    }
+    Driver& driver = *service_.context_.driver;
+    if (request.has_create_request()) {
+      if (creating_.size() >= kUnansweredMax) {
+        client_.Finish(ToStatus(Error(absl::StatusCode::kResourceExhausted, "too many requests")));
+        return;
+      }
+      creating_.push_back(request.create_request().fragment());
+      driver.Watch(id_, Decode(request.mutable_create_request()), &service_);
+    } else if (request.has_cancel_request()) {
+      driver.Watch(id_, CancelWatch{request.cancel_request().watch_id()}, &service_);
+    } else if (request.has_progress_request()) {
+      driver.Watch(id_, AskWatchProgress{}, &service_);
+    }
+  }
+  void OnHalfClosed() override {}  // and hears on
+  void OnRoom() override {
+    if (const std::uint64_t taken = std::exchange(untaken_, 0); taken > 0) {
+      service_.context_.driver->WatchTaken(id_, taken);
+    }
+  }
+
+  void Tell(const WatchAnswer& answer, EventBytes* bytes) {
+    std::visit([&](const auto& said) { Say(said, bytes); }, answer.said);
+    untaken_ += answer.bytes;
+    if (client_.waiting_bytes() <= rpc::Client::kRoomBytes) {
+      OnRoom();
+    }
+  }
+
+ private:
+  pb::WatchResponse Response(WatchId watch, Revision revision) {
+    pb::WatchResponse response;
+    FillHeader(service_.context_, revision, response.mutable_header());
+    response.set_watch_id(watch);
+    return response;
+  }
+
+  void CountWatches(std::int64_t number) {
+    watches_ += number;
+    service_.context_.metrics->AddWatches(number);
+  }
+
+  void Say(const WatchCreated& created, EventBytes*) {
+    CountWatches(1);
+    if (creating_.front()) {
+      in_parts_.insert(created.id);
+    }
+    creating_.pop_front();
+    pb::WatchResponse response = Response(created.id, created.revision);
+    response.set_created(true);
+    client_.Send(response);
+  }
+  void Say(const WatchRefused& refused, EventBytes*) {
+    creating_.pop_front();
+    pb::WatchResponse response = Response(-1, refused.revision);
+    response.set_created(true);
+    response.set_canceled(true);
+    response.set_cancel_reason(ReasonOf(refused.reason));
+    client_.Send(response);
+  }
+  void Say(const WatchCanceled& canceled, EventBytes*) {
+    const bool is_compacted = canceled.compacted != Revision();
+    pb::WatchResponse response =
+        Response(canceled.id, is_compacted ? Revision() : canceled.revision);
+    response.set_canceled(true);
+    response.set_compact_revision(static_cast<std::int64_t>(canceled.compacted.value));
+    if (!is_compacted) {
+      CountWatches(-1);
+      in_parts_.erase(canceled.id);
+    }
+    client_.Send(response);
+  }
+  void Say(const WatchProgress& progress, EventBytes*) {
+    client_.Send(Response(progress.id.value_or(-1), progress.revision));
+  }
+  void Say(const WatchEvents& news, EventBytes* bytes) {
+    pb::WatchResponse head = Response(news.id, news.revision);
+    const std::string whole = head.SerializeAsString();
+    const bool in_parts = in_parts_.count(news.id) != 0;
+    std::string events;
+    for (const std::shared_ptr<const WatchEvent>& event : news.events) {
+      const std::string& next = bytes->Of(event);
+      if (in_parts && !events.empty() && events.size() + next.size() > kPartBytesMax) {
+        head.set_fragment(true);
+        client_.SendBytes(head.SerializeAsString() + std::exchange(events, {}));
+      }
+      AppendMessage(pb::WatchResponse::kEventsFieldNumber, next, &events);
+    }
+    client_.SendBytes(whole + events);
+  }
+
+  WatchService& service_;
+  rpc::Client& client_;
+  const WatchStreamId id_;
+  std::deque<bool> creating_;  // whether each watch that is being made wants its events in parts
+  std::set<WatchId> in_parts_;
+  std::int64_t watches_ = 0;
+  std::uint64_t untaken_ = 0;
+};
+
+void WatchService::AddTo(rpc::Methods* methods) {
+  (*methods)["/etcdserverpb.Watch/Watch"] = {
+      .open = [this](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+        return std::make_unique<Stream>(this, client);
+      }};
+}
+
+void WatchService::Take(std::vector<WatchAnswer> answers) {
+  run_([this, answers = std::move(answers)] { Tell(answers); });
+}
+
+void WatchService::Tell(const std::vector<WatchAnswer>& answers) {
+  EventBytes bytes;
+  for (const WatchAnswer& answer : answers) {
+    if (Stream* const stream = streams_.Find(answer.stream.value)) {
+      stream->Tell(answer, &bytes);
+    }
+  }
+}
+
+}  // namespace lockstep::server::etcd

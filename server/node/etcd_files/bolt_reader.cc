@@ -1,0 +1,331 @@
+#include "server/node/etcd_files/bolt_reader.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/etcd_files/bolt_format.h"
+#include "server/node/etcd_files/sha256.h"
+#include "storage/status.h"
+
+namespace lockstep::server::bolt {
+namespace {
+
+using storage::TakeNumber;
+
+// Of all that can be: bbolt takes the system's size.
+constexpr std::uint64_t kPageBytesMin = 1 << 10;
+constexpr std::uint64_t kPageBytesMax = 64 << 10;
+// A page with those that belong to it. The largest request that etcd takes has 1.5 MiB, unless its operator
+// wants more.
+constexpr std::uint64_t kLeafBytesMax = 256 << 20;
+constexpr std::uint64_t kBranchBytesMax = 4 << 20;
+// The largest file that bbolt can have needs fewer.
+constexpr int kLevelsMax = 24;
+
+// bbolt writes whole pages, and a hash of 32 bytes may follow.
+constexpr std::uint64_t kPagesGranularity = 512;
+
+std::string SystemText(int error) {
+  return std::error_code(error, std::generic_category()).message();
+}
+
+}  // namespace
+
+// Goes through one tree.
+struct Reader::Walker {
+  struct Element {
+    bool is_bucket = false;
+    std::string_view key;
+    std::string_view value;
+    std::uint64_t child = 0;
+  };
+  // `bucket` is set if it is one.
+  using VisitElement = std::function<absl::Status(const Element& element)>;
+
+  absl::Status Damaged(std::uint64_t page, std::string_view what) const {
+    return reader.Damaged(absl::StrCat("page ", page, " ", std::string(what)));
+  }
+
+  absl::Status WalkPage(std::uint64_t page, int level, std::string_view lower) {
+    if (page < 2 || page >= reader.pages_) {
+      return Damaged(page, "is named as part of a tree, and cannot be");
+    }
+    if (level > kLevelsMax) {
+      return Damaged(page, "is part of a tree without an end");
+    }
+    const std::uint64_t at = page * reader.page_bytes_;
+    std::string bytes(reader.page_bytes_, '\0');
+    LOCKSTEP_RETURN_IF_ERROR(reader.Read(at, bytes.data(), bytes.size()));
+    const PageHeader header = TakeHeader(bytes.data());
+    if (header.number != page) {
+      return Damaged(page, "has the number of another one");
+    }
+    if (header.kind != kLeaf && header.kind != kBranch) {
+      return Damaged(page, "is no part of a tree");
+    }
+    const std::uint64_t size = (std::uint64_t{header.more_pages} + 1) * reader.page_bytes_;
+    if (header.more_pages >= reader.pages_ - page ||
+        size > (header.kind == kLeaf ? kLeafBytesMax : kBranchBytesMax)) {
+      return Damaged(page, "says that it is larger than it can be");
+    }
+    if (header.more_pages > 0) {
+      bytes.resize(size);
+      LOCKSTEP_RETURN_IF_ERROR(reader.Read(
+          at + reader.page_bytes_, bytes.data() + reader.page_bytes_, size - reader.page_bytes_));
+    }
+    return WalkNode(page, bytes, level, lower);
+  }
+
+  // `bytes` begin with the page's header.
+  absl::Status WalkNode(std::uint64_t page, std::string_view bytes, int level,
+                        std::string_view lower) {
+    const PageHeader header = TakeHeader(bytes.data());
+    const bool is_leaf = header.kind == kLeaf;
+    if (header.elements == 0 && (!is_leaf || level > 0)) {
+      return Damaged(page, "is empty, and part of a larger tree");
+    }
+    for (std::size_t i = 0; i < header.elements; ++i) {
+      const std::optional<Element> element = ElementAt(bytes, i, is_leaf);
+      if (!element) {
+        return Damaged(page, "has an element that lies outside of it");
+      }
+      if (element->key.empty()) {
+        return Damaged(page, "has an element without a key");
+      }
+      // What is above all before it is above what was there before the page, too.
+      if ((has_last && element->key <= last) || (i == 0 && element->key < lower)) {
+        return Damaged(page, "has a key that is out of order");
+      }
+      if (!is_leaf) {
+        LOCKSTEP_RETURN_IF_ERROR(WalkPage(element->child, level + 1, element->key));
+        continue;
+      }
+      last = element->key;
+      has_last = true;
+      LOCKSTEP_RETURN_IF_ERROR(visit(*element));
+    }
+    return absl::OkStatus();
+  }
+
+  // Nullopt if it is not within the page.
+  static std::optional<Element> ElementAt(std::string_view bytes, std::size_t number,
+                                          bool is_leaf) {
+    const std::size_t at = kHeaderBytes + number * kElementBytes;
+    if (at + kElementBytes > bytes.size()) {
+      return std::nullopt;
+    }
+    const char* from = bytes.data() + at;
+    Element element;
+    element.is_bucket = is_leaf && TakeNumber<4>(&from) != 0;
+    const std::uint64_t key = at + TakeNumber<4>(&from);
+    const std::uint64_t key_bytes = TakeNumber<4>(&from);
+    std::uint64_t value_bytes = 0;
+    if (is_leaf) {
+      value_bytes = TakeNumber<4>(&from);
+    } else {
+      element.child = TakeNumber<8>(&from);
+    }
+    if (key > bytes.size() || key_bytes + value_bytes > bytes.size() - key) {
+      return std::nullopt;
+    }
+    element.key = bytes.substr(key, key_bytes);
+    element.value = bytes.substr(key + key_bytes, value_bytes);
+    return element;
+  }
+
+  const Reader& reader;
+  VisitElement visit;
+  std::string last = {};  // the key that was visited last
+  bool has_last = false;
+};
+
+absl::StatusOr<Reader> Reader::Open(const std::string& path) {
+  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (file < 0) {
+    const int error = errno;
+    return absl::Status(error == ENOENT ? absl::StatusCode::kNotFound : absl::StatusCode::kInternal,
+                        absl::StrCat(path, ": ", SystemText(error)));
+  }
+  return Take(file, path);
+}
+
+absl::StatusOr<Reader> Reader::Take(int file, std::string name) {
+  Reader reader(file, std::move(name));
+  LOCKSTEP_RETURN_IF_ERROR(reader.Begin());
+  return reader;
+}
+
+Reader::Reader(Reader&& other) noexcept
+    : file_(std::exchange(other.file_, -1)),
+      name_(std::move(other.name_)),
+      bytes_(other.bytes_),
+      has_hash_(other.has_hash_),
+      page_bytes_(other.page_bytes_),
+      root_(other.root_),
+      pages_(other.pages_),
+      change_(other.change_) {}
+
+Reader::~Reader() {
+  if (file_ >= 0) {
+    close(file_);
+  }
+}
+
+absl::Status Reader::Begin() {
+  struct stat found = {};
+  if (fstat(file_, &found) != 0) {
+    return absl::InternalError(absl::StrCat(name_, ": ", SystemText(errno)));
+  }
+  if (!S_ISREG(found.st_mode)) {
+    return absl::FailedPreconditionError(absl::StrCat(name_, ": not a file"));
+  }
+  // Whoever writes to it has the lock. Where there are no locks, nothing is known.
+  if (flock(file_, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+    return absl::UnavailableError(absl::StrCat(name_, ": in use by another process"));
+  }
+  const auto size = static_cast<std::uint64_t>(found.st_size);
+  has_hash_ = size % kPagesGranularity == Sha256::kBytes;
+  bytes_ = has_hash_ ? size - Sha256::kBytes : size;
+
+  // The second meta is as far from the first as a page is large, and either may be damaged.
+  bool has_meta = false;
+  LOCKSTEP_RETURN_IF_ERROR(TakeMeta(0, 0, &has_meta));
+  const std::uint64_t known = page_bytes_;
+  for (std::uint64_t page = kPageBytesMin; page <= kPageBytesMax; page *= 2) {
+    if (known == 0 || known == page) {
+      LOCKSTEP_RETURN_IF_ERROR(TakeMeta(page, page, &has_meta));
+    }
+  }
+  if (!has_meta) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(name_, ": not a database of etcd's, or its beginning is damaged"));
+  }
+  if (pages_ > bytes_ / page_bytes_) {
+    return Damaged(absl::StrCat("its end is missing: it has ", bytes_, " bytes of at least ",
+                                pages_, " pages with ", page_bytes_, " bytes each"));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Reader::TakeMeta(std::uint64_t at, std::uint64_t page_bytes, bool* found) {
+  char bytes[kHeaderBytes + kMetaBytes];
+  if (at + sizeof bytes > bytes_) {
+    return absl::OkStatus();
+  }
+  LOCKSTEP_RETURN_IF_ERROR(Read(at, bytes, sizeof bytes));
+  const char* from = bytes + kHeaderBytes;
+  const std::uint64_t checksum = ChecksumOfMeta({from, kMetaBytes});
+  const bool is_meta = TakeNumber<4>(&from) == kMagic && TakeNumber<4>(&from) == kVersion;
+  const std::uint64_t page = TakeNumber<4>(&from);
+  from += 4;
+  const std::uint64_t root = TakeNumber<8>(&from);
+  from += 16;
+  const std::uint64_t pages = TakeNumber<8>(&from);
+  const std::uint64_t change = TakeNumber<8>(&from);
+  const bool is_size = page >= kPageBytesMin && page <= kPageBytesMax && (page & (page - 1)) == 0;
+  if (!is_meta || TakeNumber<8>(&from) != checksum || !is_size ||
+      (page_bytes != 0 && page != page_bytes) || (*found && change < change_)) {
+    return absl::OkStatus();
+  }
+  *found = true;
+  page_bytes_ = page;
+  root_ = root;
+  pages_ = pages;
+  change_ = change;
+  return absl::OkStatus();
+}
+
+absl::Status Reader::CheckHash() const {
+  if (!has_hash_) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        name_,
+        ": no SHA-256 follows the database, as in a snapshot: its end is missing, or it was copied "
+        "from a data folder"));
+  }
+  Sha256 hash;
+  std::string bytes(1 << 20, '\0');
+  for (std::uint64_t at = 0; at < bytes_; at += bytes.size()) {
+    bytes.resize(std::min<std::uint64_t>(bytes.size(), bytes_ - at));
+    LOCKSTEP_RETURN_IF_ERROR(Read(at, bytes.data(), bytes.size()));
+    hash.Add(bytes);
+  }
+  std::string told(Sha256::kBytes, '\0');
+  LOCKSTEP_RETURN_IF_ERROR(Read(bytes_, told.data(), told.size()));
+  return told == hash.Finish() ? absl::OkStatus()
+                               : Damaged("its bytes do not have the SHA-256 that follows them");
+}
+
+absl::Status Reader::Walk(std::string_view bucket, const Visit& visit) const {
+  return WalkBuckets([&](std::string_view name, std::string_view place) {
+    return name == bucket ? WalkBucket(place, visit) : absl::OkStatus();
+  });
+}
+
+absl::Status Reader::WalkAll(const VisitBucket& visit) const {
+  return WalkBuckets([&](std::string_view name, std::string_view place) {
+    LOCKSTEP_RETURN_IF_ERROR(visit(name, {}, {}));
+    return WalkBucket(place, [&](std::string_view key, std::string_view value) {
+      return visit(name, key, value);
+    });
+  });
+}
+
+absl::Status Reader::WalkBuckets(const Visit& visit) const {
+  const auto visit_element = [&](const Walker::Element& element) {
+    return element.is_bucket && element.value.size() >= kBucketBytes
+               ? visit(element.key, element.value)
+               : Damaged("a record stands beside the buckets, and not in one");
+  };
+  return Walker{.reader = *this, .visit = visit_element}.WalkPage(root_, 0, {});
+}
+
+absl::Status Reader::WalkBucket(std::string_view place, const Visit& visit) const {
+  const auto visit_element = [&](const Walker::Element& element) {
+    return element.is_bucket ? Damaged("a bucket lies within another one")
+                             : visit(element.key, element.value);
+  };
+  Walker walker{.reader = *this, .visit = visit_element};
+  const char* from = place.data();
+  if (const std::uint64_t root = TakeNumber<8>(&from); root != 0) {
+    return walker.WalkPage(root, 0, {});
+  }
+  const std::string_view only = place.substr(kBucketBytes);
+  if (only.size() < kHeaderBytes || TakeHeader(only.data()).kind != kLeaf) {
+    return Damaged("a bucket has no tree");
+  }
+  return walker.WalkNode(0, only, 0, {});
+}
+
+absl::Status Reader::Read(std::uint64_t at, char* to, std::size_t size) const {
+  while (size > 0) {
+    const ssize_t read = pread(file_, to, size, static_cast<off_t>(at));
+    if (read < 0 && errno == EINTR) {
+      continue;
+    }
+    if (read < 0) {
+      return absl::InternalError(absl::StrCat(name_, ": reading: ", SystemText(errno)));
+    }
+    if (read == 0) {
+      return Damaged("it has become shorter while it was read");
+    }
+    to += read;
+    at += static_cast<std::uint64_t>(read);
+    size -= static_cast<std::size_t>(read);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Reader::Damaged(std::string_view what) const {
+  return absl::DataLossError(absl::StrCat(name_, ": damaged: ", std::string(what)));
+}
+
+}  // namespace lockstep::server::bolt

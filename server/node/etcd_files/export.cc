@@ -1,0 +1,152 @@
+#include "server/node/etcd_files/export.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "core/kv/tables.h"
+#include "server/node/base/etcd_version.h"
+#include "server/node/etcd_files/bolt_writer.h"
+#include "server/node/etcd_files/records.h"
+#include "storage/status.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr std::uint64_t kAskEvery = 1 << 20;
+
+class Export {
+ public:
+  Export(storage::StateReader* state, int file, const GoOn& go_on)
+      : state_(*state), go_on_(go_on), writer_(file) {}
+
+  absl::Status Run() {
+    // By name, as buckets are kept.
+    LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(etcd_files::kAlarmBucket));
+    LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(etcd_files::kAuthBucket));
+    LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kAuthEnabled, std::string_view("\0", 1)));
+    LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kAuthRevision, etcd_files::BigEndian(1)));
+    for (const char* bucket : {etcd_files::kRoleBucket, etcd_files::kUserBucket,
+                               etcd_files::kClusterBucket, etcd_files::kKeyBucket}) {
+      LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(bucket));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(WriteKeys());
+    LOCKSTEP_RETURN_IF_ERROR(ReadOthers());
+    LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(etcd_files::kLeaseBucket));
+    LOCKSTEP_RETURN_IF_ERROR(WriteLeases());
+    for (const char* bucket :
+         {etcd_files::kMembersBucket, etcd_files::kRemovedBucket, etcd_files::kMetaBucket}) {
+      LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(bucket));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(WriteMeta());
+    return writer_.Finish();
+  }
+
+ private:
+  absl::Status WriteKeys() {
+    Revision last;
+    state_.Start(0);
+    while (true) {
+      LOCKSTEP_ASSIGN_OR_RETURN(const bool more, state_.Next());
+      if (!more || state_.row().id >= kv::kKeyRowsEnd) {
+        break;
+      }
+      const std::optional<kv::KeyRowView> change = kv::ReadKeyRow(state_.row());
+      if (!change) {
+        return Unreadable(state_.row().id);
+      }
+      last = change->id.revision;
+      LOCKSTEP_RETURN_IF_ERROR(writer_.Add(
+          etcd_files::ToBytes(
+              {.revision = last.value, .sub = change->id.sub, .is_delete = change->version == 0}),
+          etcd_files::ValueOf(*change)));
+      if (writer_.bytes() - asked_at_ >= kAskEvery) {
+        asked_at_ = writer_.bytes();
+        LOCKSTEP_RETURN_IF_ERROR(go_on_(asked_at_));
+      }
+    }
+    // etcd goes on after the last change that it finds. What made the revision may be forgotten, or have been
+    // skipped: the delete of no key stands for it.
+    const Revision revision = state_.summary().revision;
+    return revision > std::max(last, Revision{1})
+               ? writer_.Add(etcd_files::ToBytes({.revision = revision.value, .is_delete = true}),
+                             {})
+               : absl::OkStatus();
+  }
+
+  // Rows that are neither keys' nor sessions'.
+  absl::Status ReadOthers() {
+    state_.Start(kv::RowIdOf(kv::Table::kHistory, 0));
+    while (true) {
+      LOCKSTEP_ASSIGN_OR_RETURN(const bool more, state_.Next());
+      if (!more) {
+        return absl::OkStatus();
+      }
+      const kv::Row row{state_.row().id, std::string(state_.row().content)};
+      std::string error;
+      const std::optional<kv::Contents> contents = kv::ReadOtherRows({&row, 1}, &error);
+      if (!contents) {
+        return Unreadable(row.id);
+      }
+      if (contents->history) {
+        history_ = contents->history;
+      }
+      for (const kv::LeaseRow& lease : contents->leases) {
+        leases_.emplace_back(lease.lease, lease.time_to_live);
+      }
+    }
+  }
+
+  absl::Status WriteLeases() {
+    std::sort(leases_.begin(), leases_.end());
+    for (const auto& [lease, time_to_live] : leases_) {
+      LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::BigEndian(lease.value),
+                                           etcd_files::LeaseRecord(lease, time_to_live)));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status WriteMeta() {
+    const kv::Summary& summary = state_.summary();
+    // Without a history there is the present alone.
+    const Revision compacted = history_                         ? history_->compacted
+                               : summary.revision > Revision{1} ? summary.revision
+                                                                : Revision();
+    const std::string compaction = etcd_files::ToBytes({.revision = compacted.value});
+    const bool is_finished = !history_ || history_->sweep == 0;
+    LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kConsistentIndex,
+                                         etcd_files::BigEndian(summary.applied_index.value)));
+    if (compacted != Revision()) {
+      // What is not forgotten yet is forgotten by etcd when it starts.
+      if (is_finished) {
+        LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kFinishedCompaction, compaction));
+      }
+      LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kScheduledCompaction, compaction));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kStorageVersion, etcd::kEtcdClusterVersion));
+    return writer_.Add(etcd_files::kTerm, etcd_files::BigEndian(summary.applied_term.value));
+  }
+
+  static absl::Status Unreadable(std::uint64_t row) {
+    return absl::DataLossError(absl::StrCat("state.db: row ", row, " cannot be read"));
+  }
+
+  storage::StateReader& state_;
+  const GoOn& go_on_;
+  bolt::Writer writer_;
+  std::uint64_t asked_at_ = 0;  // bytes
+  std::optional<kv::HistoryRow> history_;
+  std::vector<std::pair<LeaseId, Duration>> leases_;
+};
+
+}  // namespace
+
+absl::Status WriteEtcdDatabase(storage::StateReader* state, int file, const GoOn& go_on) {
+  return Export(state, file, go_on).Run();
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,194 @@
+#include "server/node/membership/join_client.h"
+
+#include <chrono>
+#include <deque>
+#include <optional>
+#include <set>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "net/srv.h"
+#include "server/node/base/contact.h"
+#include "server/shell/rpc/certificates.h"
+#include "server/shell/rpc/client_connection.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr Duration kJoinCallTimeout = Seconds(2);
+constexpr std::chrono::milliseconds kJoinRetryInterval(200);
+constexpr Duration kJoinLogInterval = Seconds(5);
+
+// One pass over all known addresses.
+class JoinAttempt {
+ public:
+  JoinAttempt(const Settings& settings, const OutgoingTls& tls, const raft::Membership& known,
+              const std::function<bool()>& give_up)
+      : settings_(settings), tls_(tls), give_up_(give_up) {
+    for (const Address& address : settings.join) {
+      AddEitherPort(address.ToString());
+    }
+    for (const auto& [id, member] : settings.members) {
+      if (id != settings.node_id) {
+        AddMember(member.peer.ToString(), member.client ? member.client->ToString() : "");
+      }
+    }
+    for (const auto& [id, member] : known.members) {
+      AddMember(member.peer_address, ClientAddressIn(member.client_address));
+    }
+    if (!settings.discovery_srv.empty() && targets_.empty()) {
+      Discover(net::kClientService);
+      if (settings.peers_use_tls()) {
+        Discover(net::kPeerService);
+      }
+    }
+  }
+
+  bool has_targets() const { return !targets_.empty(); }
+
+  // InvalidArgument is a permanent refusal. Unavailable lists the failure of each address.
+  absl::StatusOr<v1::JoinClusterResponse> Run(const v1::JoinClusterRequest& request) {
+    std::set<Target> tried;
+    while (!targets_.empty() && !give_up_()) {
+      const Target target = std::move(targets_.front());
+      targets_.pop_front();
+      if (target.address.empty() || !tried.insert(target).second) {
+        continue;
+      }
+      const rpc::InvokeOptions options{.timeout = kJoinCallTimeout,
+                                       .tls = (target.as_peer ? tls_.peers : tls_.clients).get(),
+                                       .cancelled = give_up_};
+      const auto status = rpc::Invoke<v1::StatusResponse>(
+          target.address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), options);
+      if (!status.ok()) {
+        NoteFailure(target.address, status.status());
+        continue;
+      }
+      reached_member_ = true;
+      if (!target.status_only) {
+        auto response = rpc::Invoke<v1::JoinClusterResponse>(
+            target.address, "/lockstep.v1.Cluster/JoinCluster", request, options);
+        if (response.ok() || absl::IsInvalidArgument(response.status())) {
+          return response;
+        }
+        NoteFailure(target.address, response.status());
+      } else if (status->leader_id() == 0) {
+        NoteFailure(target.address, absl::UnavailableError("no leader"));
+      }
+      FollowLeader(*status);
+    }
+    if (!reached_member_ && settings_.joins() && settings_.peers_use_tls() &&
+        settings_.clients_use_tls()) {
+      failures_.emplace_back(
+          "if clients and members have different CAs, join or discovery-srv must give a member's "
+          "peer address");
+    }
+    return absl::UnavailableError(absl::StrJoin(failures_, "; "));
+  }
+
+ private:
+  struct Target {
+    std::string address;
+    bool as_peer = true;  // with the peer TLS settings, else with those of the client port
+    bool status_only = false;
+
+    friend auto operator<=>(const Target&, const Target&) = default;
+  };
+
+  // Release 0.1, which has no TLS, accepts the request only on its client port. In etcd mode a client
+  // URL may be that of a TLS proxy.
+  bool all_plaintext() const {
+    return tls_.peers == nullptr && tls_.clients == nullptr && !settings_.etcd;
+  }
+
+  void AddEitherPort(const std::string& address) {
+    if (!all_plaintext()) {
+      targets_.push_back({.address = address, .as_peer = false, .status_only = true});
+    }
+    targets_.push_back({.address = address, .status_only = !all_plaintext()});
+  }
+
+  void AddMember(const std::string& peer, const std::string& client) {
+    targets_.push_back({.address = peer});
+    if (all_plaintext()) {
+      targets_.push_back({.address = client});
+    }
+  }
+
+  void Discover(const char* service) {
+    const absl::StatusOr<std::vector<std::string>> found =
+        net::LookUpService(service, settings_.discovery_srv,
+                           {.server = settings_.dns_server, .timeout = kJoinCallTimeout});
+    if (!found.ok()) {
+      failures_.emplace_back(found.status().message());
+      return;
+    }
+    for (const std::string& address : *found) {
+      AddEitherPort(address);
+    }
+  }
+
+  void FollowLeader(const v1::StatusResponse& status) {
+    if (all_plaintext()) {
+      targets_.push_front({.address = status.leader_address()});
+    }
+    for (const v1::Member& member : status.members()) {
+      if (member.node_id() == status.leader_id()) {
+        targets_.push_front({.address = member.peer_address()});
+        targets_.push_front({.address = member.reached_at()});
+      }
+    }
+  }
+
+  void NoteFailure(const std::string& address, const absl::Status& error) {
+    const std::string text(error.message());
+    failures_.push_back(text.starts_with(address) ? text : absl::StrCat(address, ": ", text));
+  }
+
+  const Settings& settings_;
+  const OutgoingTls& tls_;
+  const std::function<bool()>& give_up_;
+  std::deque<Target> targets_;
+  std::vector<std::string> failures_;
+  bool reached_member_ = false;
+};
+
+}  // namespace
+
+std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
+    const Settings& settings, const raft::Membership& known, const v1::JoinClusterRequest& request,
+    EventLog* log, const std::function<bool()>& give_up) {
+  const absl::StatusOr<OutgoingTls> tls = OutgoingTls::Load(settings);
+  if (!tls.ok()) {
+    return StartFailure{ExitCode::kUsage, std::string(tls.status().message())};
+  }
+  log->Write(
+      LogLevel::kInfo, "joining",
+      {Field("cluster", settings.cluster_name), Field("replaces", NodeId{request.replaces()})});
+  do {
+    JoinAttempt attempt(settings, *tls, known, give_up);
+    if (!attempt.has_targets() && settings.discovery_srv.empty()) {
+      return StartFailure{ExitCode::kNotJoined, "no address of another member is known"};
+    }
+    absl::StatusOr<v1::JoinClusterResponse> response = attempt.Run(request);
+    if (response.ok()) {
+      return *std::move(response);
+    }
+    const std::string reason(response.status().message());
+    if (absl::IsInvalidArgument(response.status())) {
+      return StartFailure{ExitCode::kNotJoined, absl::StrCat("the cluster refuses: ", reason)};
+    }
+    if (!give_up()) {
+      log->WriteLimited(LogLevel::kWarning, "join-waits", kJoinLogInterval, "join-waits",
+                        {Field("reason", reason)});
+      std::this_thread::sleep_for(kJoinRetryInterval);
+    }
+  } while (!give_up());
+  return std::monostate();
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,163 @@
+#include "server/node/membership/start.h"
+
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "server/node/base/address.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/member_directory.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/datadir/recover.h"
+#include "server/node/datadir/restore.h"
+#include "server/node/membership/form.h"
+#include "server/node/membership/join.h"
+#include "server/node/membership/repair.h"
+#include "storage/status.h"
+
+namespace lockstep::server {
+namespace {
+
+// One start finds the damage and one follows the repair; each read that goes wrong once takes
+// another. Damage that comes and goes beyond that is left to an operator.
+constexpr int kStartsMax = 4;
+
+// The node is the member `id` from now on. It listens where it would have listened under the number
+// that it was configured with.
+void Become(NodeId id, Settings* settings) {
+  const Address peer = settings->advertised_peer_address();
+  const Address client = settings->advertised_client_address();
+  settings->listen_peer = settings->peer_address();
+  settings->listen_client = settings->client_address();
+  settings->advertise_peer = peer;
+  settings->advertise_client = client;
+  settings->members.erase(settings->node_id);
+  settings->node_id = id;
+  settings->expects_data = true;
+}
+
+// A node that was started with etcd's flags belongs to the cluster that its folder names.
+void LearnCluster(Settings* settings, NodeLog* log) {
+  if (!settings->etcd) {
+    return;
+  }
+  if (const std::optional<JoinRecord> record = ReadJoinRecord(settings->data_dir)) {
+    settings->etcd->cluster = record->cluster;
+  } else if (const std::optional<MemberFile> known = ReadMemberFile(settings->data_dir, log)) {
+    settings->etcd->cluster = known->cluster;
+  }
+}
+
+// A restored member may be started without --initial-* flags. Its peer address is then the one in the member
+// list, not their default.
+void LearnPeerAddress(Settings* settings, NodeLog* log) {
+  const Address unset{"localhost", 2380};
+  if (!settings->etcd || settings->advertise_peer != unset) {
+    return;
+  }
+  const std::optional<MemberFile> known = ReadMemberFile(settings->data_dir, log);
+  const raft::Member* const self = known ? known->membership.Find(known->node) : nullptr;
+  if (self == nullptr) {
+    return;
+  }
+  if (const absl::StatusOr<Address> listed = ParseAddress(self->peer_address); listed.ok()) {
+    settings->advertise_peer = *listed;
+    for (StartedAsEtcd::Peer& peer : settings->etcd->initial_cluster) {
+      if (peer.address == unset) {
+        peer.address = *listed;
+      }
+    }
+  }
+}
+
+// Before joining or bootstrapping can create an empty node beside the data that was meant.
+absl::Status PrepareDataDirectory(const Settings& settings, NodeLog* log) {
+  const std::filesystem::path folder = settings.data_dir;
+  if (std::error_code error; !std::filesystem::exists(folder / ".", error) && error) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("data-dir: ", settings.data_dir, ": ", error.message()));
+  }
+  if (MayExist(folder / kRecoveryName)) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(settings.data_dir,
+                     ": 'lockstepctl recover' was cut off here: run it again, it will finish"));
+  }
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
+  LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(settings, log));
+  if (IsRestoreCutOff(folder)) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        settings.data_dir,
+        ": 'snapshot restore' was cut off here: run it again, or use an empty data-dir"));
+  }
+  return absl::OkStatus();
+}
+
+// Storage knows only the hashes of cluster names.
+StartFailure WithNameHint(StartFailure failure, const Settings& settings, NodeLog* log) {
+  if (failure.code != ExitCode::kDataFolder || settings.etcd) {
+    return failure;
+  }
+  const std::optional<MemberFile> known = ReadMemberFile(settings.data_dir, log);
+  if (known && known->cluster != settings.cluster_id()) {
+    absl::StrAppend(
+        &failure.text, "; cluster-name '", settings.cluster_name,
+        "' is wrong for this data: after a restore or recovery, set it to the new name");
+  }
+  return failure;
+}
+
+}  // namespace
+
+std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
+    Settings* settings, NodeLog* log, const NodeEndings& endings,
+    const std::function<bool()>& give_up) {
+  if (settings->forms()) {
+    SetAdvertised(NodeId(), settings, log);
+  }
+  if (const absl::Status prepared = PrepareDataDirectory(*settings, log); !prepared.ok()) {
+    return StartFailure{ExitCode::kDataFolder, std::string(prepared.message())};
+  }
+  LearnPeerAddress(settings, log);
+  LearnCluster(settings, log);
+  for (int starts = 1;; ++starts) {
+    if (settings->joins() || settings->forms() || settings->etcd ||
+        RecordDecides(settings->data_dir)) {
+      const auto joined = Join(*settings, log, give_up);
+      if (const auto* failure = std::get_if<StartFailure>(&joined)) {
+        return WithNameHint(*failure, *settings, log);
+      }
+      if (std::holds_alternative<std::monostate>(joined)) {
+        return std::monostate();
+      }
+      if (settings->forms()) {
+        SetAdvertised(std::get<NodeId>(joined), settings, log);
+      }
+      LearnCluster(settings, log);
+      Become(std::get<NodeId>(joined), settings);
+      log->SetNode(settings->node_id);
+    }
+    if (settings->etcd) {
+      if (const absl::Status linked = LinkMemberDirectory(settings->data_dir); !linked.ok()) {
+        return StartFailure{ExitCode::kDataFolder, std::string(linked.message())};
+      }
+    }
+    auto started = Node::Start(*settings, log, endings);
+    const auto* failure = std::get_if<StartFailure>(&started);
+    if (failure == nullptr) {
+      return std::get<std::unique_ptr<Node>>(std::move(started));
+    }
+    if (!failure->damaged || !settings->repair || starts > kStartsMax) {
+      return WithNameHint(*failure, *settings, log);
+    }
+    if (std::optional<StartFailure> refused = BeginRepair(*settings, failure->text, log)) {
+      return *refused;
+    }
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,24 @@
+# The deterministic part of a node, which lockstepd and the simulator both run. It builds without gRPC.
+foreach layer : ['base', 'rpc', 'etcd_files', 'datadir', 'runtime', 'native', 'etcd', 'membership']
+  subdir(layer)
+endforeach
+
+node_deps = [core_dep, storage_dep, net_api_dep, etcd_proto_dep, absl_dep, dependency('libcrypto'),
+  dependency('zlib')]
+
+# What the tools share with a node.
+node_base_lib_src = node_base_src + node_rpc_src
+if grouped
+  node_base_lib_src = custom_target('node_base_groups', input : node_base_lib_src, kwargs : few_in_groups)
+endif
+node_base_dep = declare_dependency(dependencies : node_deps, compile_args : version_arg,
+  link_with : static_library('node_base', node_base_lib_src, cpp_args : version_arg,
+    include_directories : root_inc, dependencies : node_deps))
+
+# Sources that still depend on the shell.
+node_impure_src = []
+node_impure_src += node_etcd_files_src + node_datadir_src
+
+node_impure_src += node_runtime_src + node_native_src + node_etcd_src
+
+node_impure_src += node_membership_src

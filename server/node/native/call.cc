@@ -1,0 +1,66 @@
+#include "server/node/native/call.h"
+
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "net/status.h"
+
+namespace lockstep::server {
+namespace {
+
+net::Error ErrorOfUnserved(Unserved why) {
+  switch (why) {
+    case Unserved::kQueueFull:
+      return net::OverloadedError("too many requests are queued (queued-requests-max)");
+    case Unserved::kStopping:
+      return net::ShuttingDownError();
+    case Unserved::kOutcomeUnknown:
+      return net::UnknownError("the node stopped before the outcome was known");
+  }
+  return net::UnknownError("the node gave no reason");
+}
+
+}  // namespace
+
+Instant DeadlineOf(const rpc::Call& call) {
+  return call.deadline == Instant::Never() ? call.began + kDefaultTimeout : call.deadline;
+}
+
+std::optional<net::Error> ErrorOf(const ServiceContext& node, const ReplyResult& reply) {
+  if (const auto* unserved = std::get_if<Unserved>(&reply)) {
+    return ErrorOfUnserved(*unserved);
+  }
+  if (const auto* refusal = std::get_if<Refusal>(&reply)) {
+    net::Error error = net::FromRefusal(*refusal, node.directory->ClientAddressOf(refusal->leader));
+    if (error.kind == net::ErrorKind::kNotLeader && !error.leader_address.empty()) {
+      // For clients that see the text alone.
+      absl::StrAppend(&error.text, ": node ", error.leader.value, " leads, at ",
+                      error.leader_address);
+    }
+    return error;
+  }
+  return std::nullopt;
+}
+
+void NodeCall::Succeed(const google::protobuf::MessageLite& answer) {
+  SetMessage(answer);
+  Count();
+}
+
+void NodeCall::Fail(const net::Error& error) {
+  // Client and node look at the deadline at the same moment. Whoever is first, it is the reason.
+  const bool is_late = Driver::Now() >= deadline;
+  status = {.code = is_late ? absl::StatusCode::kDeadlineExceeded
+                            : static_cast<absl::StatusCode>(net::CodeOf(error.kind)),
+            .text = error.text,
+            .detail_name = net::kErrorMetadataKey,
+            .detail = net::EncodeDetail(error)};
+  Count();
+}
+
+void NodeCall::Count() {
+  node->metrics->CountRequest(method, static_cast<grpc::StatusCode>(status.code),
+                              Driver::Now() - began);
+}
+
+}  // namespace lockstep::server

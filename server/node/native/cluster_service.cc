@@ -1,0 +1,220 @@
+#include "server/node/native/cluster_service.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "core/assert.h"
+#include "net/cluster_codec.h"
+#include "net/error.h"
+#include "net/kv_codec.h"
+#include "server/node/base/version.h"
+#include "server/node/native/call.h"
+#include "server/node/runtime/diagnostics.h"
+#include "storage/log_store.h"
+#include "storage/state_store.h"
+
+namespace lockstep::server {
+namespace {
+
+template <class Response>
+void AddMembers(const ServiceContext& node, const raft::Membership& membership,
+                Response* response) {
+  const std::vector<PeerLinkStats> links = node.links();
+  for (const auto& [id, member] : membership.members) {
+    v1::Member& added = *response->add_members();
+    net::EncodeMember(id, member, &added);
+    // The directory also knows what this node's configuration says.
+    added.set_peer_address(node.directory->PeerAddressOf(id));
+    added.set_client_address(node.directory->ClientAddressOf(id));
+    const auto link = std::find_if(links.begin(), links.end(),
+                                   [id = id](const auto& each) { return each.peer == id; });
+    if (link != links.end() && link->connected) {
+      added.set_reached_at(link->address);
+    }
+  }
+}
+
+void AddWhatTheServerKnows(const ServiceContext& node, const lockstep::Status& status,
+                           v1::StatusResponse* response) {
+  response->set_leader_address(node.directory->ClientAddressOf(status.leader));
+  AddMembers(node, status.membership.membership, response);
+  response->set_version(kVersion);
+  response->set_log_format_version(storage::kLogFormatVersion);
+  response->set_state_format_version(storage::kStateFormatVersion);
+  response->set_uptime_ns((Driver::Now() - node.started).ns);
+  response->set_origin(status.membership.membership.origin.value);
+  response->set_incarnation(node.incarnation.value);
+  response->set_own_peer_address(node.settings->advertised_peer_address().ToString());
+  response->set_other_cluster(BelongingOf(*node.settings, status) != Belonging::kToThem);
+  response->set_replaying(status.is_replaying);
+  response->set_inconsistent(!status.inconsistency.empty());
+  response->set_client_tls(node.settings->clients_use_tls());
+  response->set_peer_tls(node.settings->peers_use_tls());
+  for (const Trouble& trouble : TroublesOf(*node.settings, status, node.links())) {
+    response->add_troubles(trouble.text);
+  }
+}
+
+void Encode(const ServiceContext& node, const MembershipChanged& changed,
+            v1::MembersResponse* response) {
+  response->set_cluster_id(node.settings->cluster_id().value);
+  response->set_membership_index(changed.membership.index.value);
+  response->set_leader_id(node.settings->node_id.value);
+  AddMembers(node, changed.membership.membership, response);
+}
+
+void Encode(const ServiceContext& node, const MembershipChanged& changed,
+            v1::JoinClusterResponse* response) {
+  response->set_cluster_id(node.settings->cluster_id().value);
+  response->set_node_id(changed.added.value);
+  response->set_origin(changed.membership.membership.origin.value);
+}
+
+void Encode(const ServiceContext&, const LeadershipTransferred& moved,
+            v1::TransferLeadershipResponse* response) {
+  response->set_node_id(moved.target.value);
+}
+
+// Operators' calls are rare, and ask the file system: they never hold up the data's.
+class OperatorCall : public NodeCall {
+ public:
+  bool takes_long() const override { return true; }
+};
+
+// A call whose answer, if the replica serves it, is a `Result`.
+template <class Result, class Response>
+class AskingCall final : public OperatorCall {
+ public:
+  void Complete() override {
+    if (!reply) {
+      return;  // it has failed before the replica had it
+    }
+    if (const auto error = ErrorOf(*node, *reply)) {
+      Fail(*error);
+      return;
+    }
+    const auto* result = std::get_if<Result>(&*reply);
+    CORE_ASSERT(result != nullptr);
+    Response response;
+    Encode(*node, *result, &response);
+    Succeed(response);
+  }
+
+  std::optional<ReplyResult> reply;
+};
+
+// A call that is answered with what the replica says of itself.
+template <class Response>
+class LookingCall final : public OperatorCall {
+ public:
+  void Complete() override {
+    if (!found) {
+      Fail(net::ShuttingDownError());
+      return;
+    }
+    Response response;
+    if constexpr (std::is_same_v<Response, v1::StatusResponse>) {
+      response.set_log_db_bytes(node->log_db_bytes());
+      response.set_state_db_bytes(node->state_db_bytes());
+      net::EncodeStatus(*found, &response);
+      AddWhatTheServerKnows(*node, *found, &response);
+    } else {
+      Encode(*node, MembershipChanged{.membership = found->membership, .added = {}}, &response);
+      response.set_leader_id(found->leader.value);
+    }
+    Succeed(response);
+  }
+
+  std::optional<lockstep::Status> found;
+};
+
+template <class Response>
+rpc::Method Look(const ServiceContext* node, Method method) {
+  using Kind = LookingCall<Response>;
+  return rpc::Unary<Kind>([node, method](std::unique_ptr<Kind> call) {
+    call->node = node;
+    call->method = method;
+    node->driver->GetStatus([waiting = call.release()](const lockstep::Status* status) {
+      std::unique_ptr<Kind> answered(waiting);
+      if (status != nullptr) {
+        answered->found = *status;
+      }
+      rpc::Call::Return(std::move(answered));
+    });
+  });
+}
+
+// A method that hands what `decode` makes of its request to the replica.
+template <class Result, class Request, class Response, class Decode>
+rpc::Method Ask(const ServiceContext* node, Method method, Decode decode) {
+  using Kind = AskingCall<Result, Response>;
+  return rpc::Unary<Kind>([node, method, decode](std::unique_ptr<Kind> call) {
+    call->node = node;
+    call->method = method;
+    Request request;
+    if (!request.ParseFromString(call->request)) {
+      call->Fail(net::InvalidError("the request is not what this method takes"));
+      rpc::Call::Return(std::move(call));
+      return;
+    }
+    auto body = decode(request);
+    if (!body.ok()) {
+      call->Fail(net::InvalidError(std::string(body.status().message())));
+      rpc::Call::Return(std::move(call));
+      return;
+    }
+    const Instant deadline = DeadlineOf(*call);
+    node->driver->Submit(*std::move(body), deadline,
+                         [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold) {
+                           std::unique_ptr<Kind> answered(waiting);
+                           answered->reply = std::move(reply);
+                           rpc::Call::Return(std::move(answered));
+                         });
+  });
+}
+
+template <class Request, class Response = v1::MembersResponse>
+rpc::Method ChangeMembers(const ServiceContext* node, Method method) {
+  return Ask<MembershipChanged, Request, Response>(
+      node, method, [](const Request& request) { return net::DecodeChange(request); });
+}
+
+}  // namespace
+
+rpc::Methods ClusterMethods(const ServiceContext* node) {
+  const auto take_in =
+      [node](const v1::JoinClusterRequest& request) -> absl::StatusOr<raft::MembershipChange> {
+    const ClusterId cluster = node->settings->cluster_id();
+    if (ClusterId{request.cluster_id()} != cluster) {
+      return absl::InvalidArgumentError(absl::StrCat("this is cluster ", cluster.value, ", named '",
+                                                     node->settings->cluster_name, "', and not ",
+                                                     request.cluster_id()));
+    }
+    return net::DecodeChange(request);
+  };
+  const std::pair<const char*, rpc::Method> methods[] = {
+      {"Status", Look<v1::StatusResponse>(node, Method::kStatus)},
+      {"Members", Look<v1::MembersResponse>(node, Method::kMembers)},
+      {"JoinCluster", Ask<MembershipChanged, v1::JoinClusterRequest, v1::JoinClusterResponse>(
+                          node, Method::kJoinCluster, take_in)},
+      {"LeaveCluster", ChangeMembers<v1::LeaveClusterRequest>(node, Method::kLeaveCluster)},
+      {"Promote", ChangeMembers<v1::PromoteRequest>(node, Method::kPromote)},
+      {"Demote", ChangeMembers<v1::DemoteRequest>(node, Method::kDemote)},
+      {"Replace", ChangeMembers<v1::ReplaceRequest>(node, Method::kReplace)},
+      {"UpdateMember", ChangeMembers<v1::UpdateMemberRequest>(node, Method::kUpdateMember)},
+      {"TransferLeadership",
+       Ask<LeadershipTransferred, v1::TransferLeadershipRequest, v1::TransferLeadershipResponse>(
+           node, Method::kTransferLeadership, &net::DecodeTransfer)},
+  };
+  rpc::Methods served;
+  for (const auto& [name, method] : methods) {
+    served[absl::StrCat("/lockstep.v1.Cluster/", name)] = method;
+  }
+  return served;
+}
+
+}  // namespace lockstep::server

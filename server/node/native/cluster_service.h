@@ -1,0 +1,16 @@
+// The Cluster service: what a node says of itself, and what operators ask of it.
+
+#ifndef LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
+#define LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
+
+#include "server/node/rpc/call.h"
+#include "server/node/runtime/service_context.h"
+
+namespace lockstep::server {
+
+// The service's methods, for any thread. `context` must outlive them.
+rpc::Methods ClusterMethods(const ServiceContext* context);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_

@@ -1,0 +1,159 @@
+#include "server/node/native/kv_service.h"
+
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "core/assert.h"
+#include "net/error.h"
+#include "net/kv_codec.h"
+#include "server/node/native/call.h"
+#include "server/node/runtime/answer_bytes.h"
+
+namespace lockstep::server {
+namespace {
+
+// What people see of a session's owner: the name that it gives itself, and where it asks from.
+std::string OwnerOf(const std::string& name, const std::string& peer) {
+  return name.empty() ? peer : name + " " + peer;
+}
+
+template <class Result>
+bool IsOnly(const kv::TransactionResult& result) {
+  return result.results.size() == 1 && std::holds_alternative<Result>(result.results.front());
+}
+
+// False for the saved result of another method, which a client gets that reuses a sequence number.
+template <class Response>
+bool Fits(const kv::TransactionResult& result) {
+  if constexpr (std::is_same_v<Response, v1::TxnResponse>) {
+    return true;
+  } else if constexpr (std::is_same_v<Response, v1::PutResponse>) {
+    return IsOnly<kv::PutResult>(result);
+  } else if constexpr (std::is_same_v<Response, v1::DeleteResponse>) {
+    return IsOnly<kv::DeleteResult>(result);
+  } else {
+    return result.succeeded ? IsOnly<kv::PutResult>(result) : IsOnly<kv::GetResult>(result);
+  }
+}
+
+// A call whose answer, if the replica serves it, is a `Result`.
+template <class Result, class Response>
+class KvCall final : public NodeCall {
+ public:
+  bool takes_long() const override { return hold.bytes() >= AnswerBytes::kLarge; }
+
+  void Complete() override {
+    if (!reply) {
+      return;  // it has failed before the replica had it
+    }
+    node->metrics->CountOperations(*reply);
+    if (const std::optional<net::Error> error = ErrorOf(*node, *reply)) {
+      Fail(*error);
+    } else if constexpr (std::is_same_v<Result, ReadResult>) {
+      const auto* read = std::get_if<ReadResult>(&*reply);
+      CORE_ASSERT(read != nullptr);
+      node->metrics->CountRead(read->path);
+      Encode(*read);
+    } else {
+      const auto* command = std::get_if<kv::CommandResult>(&*reply);
+      CORE_ASSERT(command != nullptr);
+      if (const auto* failed = std::get_if<kv::CommandError>(command)) {
+        Fail(net::FromCommandError(*failed));
+      } else {
+        const auto* result = std::get_if<Result>(command);
+        CORE_ASSERT(result != nullptr);
+        Encode(*result);
+      }
+    }
+    reply.reset();  // its values may be large, and are encoded
+  }
+
+  std::optional<ReplyResult> reply;
+  AnswerBytes::Hold hold;  // for as long as the client does not have all of the answer
+
+ private:
+  void Encode(const Result& result) {
+    if constexpr (std::is_same_v<Result, kv::TransactionResult>) {
+      if (!Fits<Response>(result)) {
+        Fail(net::InvalidError(
+            "session.sequence was already used for another request; use the next one"));
+        return;
+      }
+    }
+    Response response;
+    net::EncodeResponse(result, &response);
+    v1::ResponseHeader& header = *response.mutable_header();
+    header.set_cluster_id(node->settings->cluster_id().value);
+    header.set_node_id(node->settings->node_id.value);
+    header.set_term(node->driver->term().value);
+    Succeed(response);
+  }
+};
+
+}  // namespace
+
+template <class Result, class Request, class Response>
+void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
+  using Kind = KvCall<Result, Response>;
+  (*methods)[absl::StrCat("/lockstep.v1.Kv/", name)] =
+      rpc::Unary<Kind>([this, method](std::unique_ptr<Kind> call) {
+        call->node = &context_;
+        call->method = method;
+        Request request;
+        if (!request.ParseFromString(std::exchange(call->request, {}))) {
+          call->Fail(net::InvalidError("the request is not what this method takes"));
+          rpc::Call::Return(std::move(call));
+          return;
+        }
+        auto body = net::DecodeRequest(std::move(request));
+        if (!body.ok()) {
+          call->Fail(net::InvalidError(std::string(body.status().message())));
+          rpc::Call::Return(std::move(call));
+          return;
+        }
+        if constexpr (std::is_same_v<Result, kv::SessionOpened>) {
+          body->owner = OwnerOf(body->owner, *call->peer);
+        }
+        const Instant deadline = DeadlineOf(*call);
+        // The callback is called exactly once, and owns the call until then.
+        gathered_.push_back({*std::move(body), deadline,
+                             [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
+                               std::unique_ptr<Kind> served(waiting);
+                               served->reply = std::move(reply);
+                               served->hold = std::move(hold);
+                               rpc::Call::Return(std::move(served));
+                             }});
+      });
+}
+
+void KvService::AddTo(rpc::Methods* methods) {
+  using kv::TransactionResult;
+  Add<TransactionResult, v1::PutRequest, v1::PutResponse>("Put", Method::kPut, methods);
+  Add<ReadResult, v1::GetRequest, v1::GetResponse>("Get", Method::kGet, methods);
+  Add<TransactionResult, v1::DeleteRequest, v1::DeleteResponse>("Delete", Method::kDelete, methods);
+  Add<TransactionResult, v1::PutIfAbsentRequest, v1::PutIfAbsentResponse>(
+      "PutIfAbsent", Method::kPutIfAbsent, methods);
+  Add<TransactionResult, v1::CompareAndSetRequest, v1::CompareAndSetResponse>(
+      "CompareAndSet", Method::kCompareAndSet, methods);
+  Add<TransactionResult, v1::TxnRequest, v1::TxnResponse>("Txn", Method::kTxn, methods);
+  Add<kv::SessionOpened, v1::OpenSessionRequest, v1::OpenSessionResponse>(
+      "OpenSession", Method::kOpenSession, methods);
+  Add<kv::SessionClosed, v1::CloseSessionRequest, v1::CloseSessionResponse>(
+      "CloseSession", Method::kCloseSession, methods);
+  Add<kv::Compacted, v1::AdvanceRevisionRequest, v1::AdvanceRevisionResponse>(
+      "AdvanceRevision", Method::kCompact, methods);
+  Add<ReadResult, v1::SessionsRequest, v1::SessionsResponse>("Sessions", Method::kSessions,
+                                                             methods);
+}
+
+void KvService::HandOn() {
+  if (!gathered_.empty()) {
+    context_.driver->Submit(std::exchange(gathered_, {}), Driver::Caller::kMayStandIn);
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,5 @@
+node_native_src = files(
+  'call.cc',
+  'cluster_service.cc',
+  'kv_service.cc',
+)

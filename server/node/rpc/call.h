@@ -1,0 +1,196 @@
+// What a service is told of a call, and how it answers. Services know nothing of HTTP/2.
+//
+// A unary call is an object that goes round: the port (server/shell/rpc/port.h) fills it with the request
+// and gives it to its method, which gives it back with the answer, now or later, from any thread.
+
+#ifndef LOCKSTEP_SERVER_NODE_RPC_CALL_H_
+#define LOCKSTEP_SERVER_NODE_RPC_CALL_H_
+
+#include <google/protobuf/message_lite.h>
+
+#include <array>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "core/types.h"
+
+namespace lockstep::server::rpc {
+
+// How a call ends, as the client is told.
+struct Status {
+  absl::StatusCode code = absl::StatusCode::kOk;  // has gRPC's numbers
+  std::string text = {};
+  // A header whose name ends with "-bin" and that goes with the status; none if the name is empty.
+  // The name must live as long as the program.
+  std::string_view detail_name = {};
+  std::string detail = {};
+
+  bool ok() const { return code == absl::StatusCode::kOk; }
+};
+
+// Calls of one method, ever. Thread-safe.
+struct CallCounts {
+  static constexpr std::size_t kCodes = 17;
+
+  std::atomic<std::uint64_t> begun = 0;
+  std::array<std::atomic<std::uint64_t>, kCodes> ended = {};  // by the numbers of their codes
+};
+
+// Counts a call from its construction, and how it ended with its destruction.
+class CountedCall {
+ public:
+  explicit CountedCall(std::shared_ptr<CallCounts> counts) : counts_(std::move(counts)) {
+    ++counts_->begun;
+  }
+  ~CountedCall() { ++counts_->ended[static_cast<std::size_t>(code)]; }
+  CountedCall(const CountedCall&) = delete;
+  CountedCall& operator=(const CountedCall&) = delete;
+
+  // To be set with the end. Without one, the client has left.
+  absl::StatusCode code = absl::StatusCode::kCancelled;
+
+ private:
+  const std::shared_ptr<CallCounts> counts_;
+};
+
+class Call;
+
+// Who takes calls back that were served. Thread-safe.
+class CallReturn {
+ public:
+  virtual ~CallReturn() = default;
+  virtual void Return(std::unique_ptr<Call> call) = 0;
+};
+
+// Where a call belongs, for whoever takes it back. Means nothing to others.
+struct CallOrigin {
+  CallReturn* to = nullptr;
+  std::uint64_t connection = 0;
+  std::int32_t stream = 0;
+};
+
+// The last fields of an answer. They are encoded piece by piece as the client takes them, so that a
+// large answer is never in memory whole.
+class MessageTail {
+ public:
+  virtual ~MessageTail() = default;
+  // How many bytes are still to come.
+  virtual std::size_t bytes() const = 0;
+  // Adds at least one of them to `message`. REQUIRES: bytes() > 0.
+  virtual void AppendPiece(std::string* message) = 0;
+};
+
+class Call {
+ public:
+  virtual ~Call() {
+    if (counted) {
+      counted->code = status.code;
+    }
+  }
+
+  // What the client has sent: a protobuf message.
+  std::string request;
+  // Where the client is: "ipv4:10.0.0.1:40000" or "ipv6:%5B::1%5D:40000".
+  std::shared_ptr<const std::string> peer;
+  Instant began;
+  Instant deadline = Instant::Never();
+  // From when it is served.
+  std::optional<CountedCall> counted;
+
+  // What the client gets: a message if the status is OK, and the status alone otherwise.
+  Status status;
+  std::string message;                // with its prefix, as SetMessage() makes it
+  std::unique_ptr<MessageTail> tail;  // of the message; null if that is whole
+
+  void SetMessage(const google::protobuf::MessageLite& answer,
+                  std::unique_ptr<MessageTail> rest = nullptr);
+  // Adds the next piece of the tail to `to`, and drops the tail after its last. REQUIRES: there is one.
+  void ContinueMessage(std::string* to);
+
+  // Makes `status` and `message` of what the method has left in the object. Called once after the
+  // call was returned, and not on the thread that returned it.
+  virtual void Complete() {}
+  // Whether Complete() takes so long that other answers must not wait for it.
+  virtual bool takes_long() const { return false; }
+
+  // Gives the call back to where it came from.
+  static void Return(std::unique_ptr<Call> call) {
+    CallReturn* const to = call->origin.to;
+    to->Return(std::move(call));
+  }
+
+  CallOrigin origin;
+};
+
+// The client's side of a call in which both sides send any number of messages. Everything here
+// happens on the port's thread.
+class Client {
+ public:
+  virtual ~Client() = default;
+  // Where it is, as Call::peer says it.
+  virtual const std::string& peer() const = 0;
+  // Of its request; empty if there is none. REQUIRES: the exchange is being opened.
+  virtual std::string_view Header(std::string_view name) const = 0;
+  // Goes out before the first message. REQUIRES: the exchange is being opened.
+  virtual void SetHeader(std::string_view name, std::string_view value) = 0;
+  virtual void Send(const google::protobuf::MessageLite& message) = 0;
+  // The same for the bytes of one.
+  virtual void SendBytes(std::string_view message) = 0;
+  // Ends the call. Nothing is sent after that; of several ends the first counts.
+  virtual void Finish(Status status) = 0;
+  // What the client has not taken yet: whoever can wait with more should, once it is more than
+  // kRoomBytes. Exchange::OnRoom() follows.
+  virtual std::size_t waiting_bytes() const = 0;
+  static constexpr std::size_t kRoomBytes = 256 << 10;
+};
+
+// The server's side of it. Destroyed when the call is over, whoever ended it.
+class Exchange {
+ public:
+  virtual ~Exchange() = default;
+  virtual void OnMessage(std::string message) = 0;
+  // The client sends no more.
+  virtual void OnHalfClosed() = 0;
+  // More than Client::kRoomBytes waited for the client, and it has taken enough of them.
+  virtual void OnRoom() {}
+};
+
+struct Method {
+  // A unary method has these two...
+  std::function<std::unique_ptr<Call>()> make = nullptr;
+  std::function<void(std::unique_ptr<Call>)> serve =
+      nullptr;  // on the port's thread; must not block
+  // ... and one with streams of messages this one. `client` lives longer than the exchange. Null: the
+  // call was refused, with Client::Finish().
+  std::function<std::unique_ptr<Exchange>(Client* client)> open = nullptr;
+
+  // Whoever calls the method counts that here, and so do those who call a copy of it.
+  std::shared_ptr<CallCounts> counts = std::make_shared<CallCounts>();
+};
+
+// Methods by their paths, such as "/lockstep.v1.Kv/Put".
+using Methods = std::map<std::string, Method, std::less<>>;
+
+// A unary method whose calls are of type `Kind`, which `serve` takes as a std::unique_ptr<Kind>.
+template <class Kind, class Serve>
+Method Unary(Serve serve) {
+  return {.make = [] { return std::make_unique<Kind>(); },
+          .serve =
+              [serve = std::move(serve)](std::unique_ptr<Call> call) {
+                serve(std::unique_ptr<Kind>(static_cast<Kind*>(call.release())));
+              },
+          .open = nullptr};
+}
+
+}  // namespace lockstep::server::rpc
+
+#endif  // LOCKSTEP_SERVER_NODE_RPC_CALL_H_

@@ -1,0 +1,5 @@
+node_rpc_src = files(
+  'call.cc',
+  'health.cc',
+  'wire.cc',
+)

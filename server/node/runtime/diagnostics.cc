@@ -1,0 +1,189 @@
+#include "server/node/runtime/diagnostics.h"
+
+#include <algorithm>
+#include <set>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr char kJoinCommand[] = "lockstepd --join ";
+
+// The nodes that this one was started with, itself included: by its settings, or, of one that has
+// joined, by its log.
+std::set<NodeId> Companions(const Settings& settings, const Status& status) {
+  std::set<NodeId> nodes;
+  for (const auto& [id, member] : settings.members) {
+    nodes.insert(id);
+  }
+  if (nodes.empty()) {
+    for (const auto& [id, member] : status.membership.membership.members) {
+      nodes.insert(id);
+    }
+  }
+  return nodes;
+}
+
+bool IsOfThisCluster(const Status& status, NodeId node) {
+  return status.membership.membership.Find(node) != nullptr && status.strangers.count(node) == 0;
+}
+
+// Companions that are not of the cluster that this node's data is of.
+std::vector<NodeId> Outsiders(const Settings& settings, const Status& status) {
+  std::vector<NodeId> outsiders;
+  for (const NodeId id : Companions(settings, status)) {
+    if (!IsOfThisCluster(status, id)) {
+      outsiders.push_back(id);
+    }
+  }
+  return outsiders;
+}
+
+std::string Nodes(const std::vector<NodeId>& nodes) {
+  const auto number = [](std::string* text, NodeId id) { absl::StrAppend(text, id.value); };
+  return absl::StrCat(nodes.size() == 1 ? "node " : "nodes ", absl::StrJoin(nodes, ", ", number));
+}
+
+// Where clients reach `node` by the settings, for a command that is to be typed.
+std::string ClientOf(const Settings& settings, NodeId node) {
+  if (node == settings.node_id) {
+    return settings.advertised_client_address().ToString();
+  }
+  const auto found = settings.members.find(node);
+  return found != settings.members.end() && found->second.client
+             ? found->second.client->ToString()
+             : absl::StrCat("CLIENT_ADDRESS_OF_NODE_", node.value);
+}
+
+std::string JoinCommand(const Settings& settings, NodeId through) {
+  return absl::StrCat(
+      kJoinCommand, ClientOf(settings, through),
+      " --listen-peer HOST:PORT --listen-client HOST:PORT --data-dir AN_EMPTY_FOLDER");
+}
+
+Trouble NoMember(const Settings& settings, const Status& status) {
+  const NodeId member = status.strangers.empty() ? NodeId() : status.strangers.begin()->first;
+  return {"no-member",
+          absl::StrCat("this node is no member of any cluster: ", status.waits,
+                       ". Being in `peer` lists adds nobody to a cluster that exists. To add this "
+                       "machine, stop the node and start it with: ",
+                       JoinCommand(settings, member))};
+}
+
+Trouble OtherCluster(const Settings& settings, const Status& status, Belonging belonging) {
+  const std::string others = Nodes(Outsiders(settings, status));
+  if (belonging == Belonging::kOtherCluster) {
+    return {"data-of-other-cluster",
+            absl::StrCat("this node's data is of another cluster than that of ", others,
+                         ", which it was started with. Each cluster serves what it has "
+                         "acknowledged, and they never mix. If they were restored from different "
+                         "snapshots or with different options, restore all from the same one. "
+                         "Otherwise keep one: take over what you need from "
+                         "the other one with lockstepctl, then start the other's machines with: ",
+                         JoinCommand(settings, status.id))};
+  }
+  return {"data-of-other-cluster",
+          absl::StrCat("this node's data is of a cluster that ", others,
+                       ", which it was started with, do not belong to. To add them, start them "
+                       "with: ",
+                       JoinCommand(settings, status.id),
+                       ". If this node's data is of no use, empty its folder instead")};
+}
+
+Trouble NoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
+  const raft::Membership& membership = status.membership.membership;
+  if (membership.members.empty()) {
+    return {kNoMajority, "no leader: this node has joined, and no member has sent it anything yet"};
+  }
+  std::vector<std::string> missing;
+  std::size_t voters = 0;
+  for (const auto& [id, member] : membership.members) {
+    if (!membership.IsVoter(id)) {
+      continue;
+    }
+    ++voters;
+    const auto link = std::find_if(links.begin(), links.end(),
+                                   [id = id](const auto& each) { return each.peer == id; });
+    if (id != status.id && (link == links.end() || !link->connected)) {
+      missing.push_back(link == links.end()
+                            ? absl::StrCat("node ", id.value, ", whose address is not known")
+                            : DescribeMissing(*link));
+    }
+  }
+  return {kNoMajority,
+          absl::StrCat("no leader: ", voters - missing.size(), " of ", voters,
+                       " voters are there, ", voters / 2 + 1, " are needed",
+                       missing.empty() ? "" : "; missing: ", absl::StrJoin(missing, ", "))};
+}
+
+}  // namespace
+
+std::string DescribeMissing(const PeerLinkStats& link) {
+  return absl::StrCat("node ", link.peer.value, " at ", absl::StrJoin(link.addresses, " or "),
+                      link.error.empty() ? "" : absl::StrCat(" (", link.error, ")"));
+}
+
+Belonging BelongingOf(const Settings& settings, const Status& status) {
+  const auto& members = status.membership.membership.members;
+  const auto own = static_cast<std::size_t>(
+      std::count_if(members.begin(), members.end(),
+                    [&status](const auto& each) { return IsOfThisCluster(status, each.first); }));
+  // A list may be outdated, and name many that were replaced. Nobody is met of them.
+  if (status.strangers.empty() || !status.waits.empty() ||
+      own > Outsiders(settings, status).size()) {
+    return Belonging::kToThem;
+  }
+  const bool founded = std::any_of(status.strangers.begin(), status.strangers.end(),
+                                   [](const auto& each) { return each.second.origin != Origin(); });
+  return founded ? Belonging::kOtherCluster : Belonging::kNotToThem;
+}
+
+std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
+                                const std::vector<PeerLinkStats>& links) {
+  std::vector<Trouble> troubles;
+  if (!status.inconsistency.empty()) {
+    troubles.push_back(
+        {"data-inconsistent",
+         absl::StrCat(status.inconsistency,
+                      ". Were the members restored from different snapshots? Stop all members, run "
+                      "'lockstepctl recover' on the one whose data is to be kept, and join the "
+                      "others with empty data directories")});
+  }
+  const Belonging belonging = BelongingOf(settings, status);
+  if (!status.waits.empty()) {
+    troubles.push_back(NoMember(settings, status));
+  } else if (belonging != Belonging::kToThem) {
+    troubles.push_back(OtherCluster(settings, status, belonging));
+  } else if (!status.strangers.empty()) {
+    for (const auto& [id, stranger] : status.strangers) {
+      troubles.push_back(
+          {"", absl::StrCat(
+                   "node ", id.value, " is not of this cluster: ", stranger.why,
+                   ". To add its machine, start it with: ", JoinCommand(settings, status.id))});
+    }
+  }
+  std::vector<NodeId> outdated;
+  for (const PeerStatus& peer : status.peers) {
+    if (peer.is_outdated) {
+      outdated.push_back(peer.id);
+    }
+  }
+  if (!outdated.empty()) {
+    troubles.push_back(
+        {"member-outdated",
+         absl::StrCat("to be upgraded: ", Nodes(outdated),
+                      ". By its release, such a member cannot read what this cluster writes: it "
+                      "gets nothing, and is missing for a majority")});
+  }
+  if (status.leader == NodeId() && status.waits.empty()) {
+    troubles.push_back(NoMajority(status, links));
+    if (status.is_replaying && status.last_index != Index()) {
+      absl::StrAppend(&troubles.back().text, "; ", kStateUnconfirmed);
+    }
+  }
+  return troubles;
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,4 @@
+node_runtime_src = files(
+  'diagnostics.cc',
+  'peer_directory.cc',
+)

@@ -1,0 +1,78 @@
+// Where this node reaches the other members, and where clients do: by the membership; by this
+// node's own settings; by what it has found out (server/node/membership/address_keeper.h); and by what peers say of
+// themselves when they connect. The transport tries them in this order, until a member answers:
+// machines that all have new addresses could elect no leader if only the membership counted, which
+// only a leader changes.
+//
+// What peers say of themselves also matters for whoever is not in the membership that this node
+// knows. A node that joins, or was away while all others were replaced, must answer a leader that
+// it has never heard of; and a member that was removed must be told so when it knocks.
+
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_PEER_DIRECTORY_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_PEER_DIRECTORY_H_
+
+#include <map>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "core/raft/membership.h"
+#include "core/types.h"
+#include "net/introduction.h"
+#include "server/node/base/settings.h"
+#include "server/shell/peers/transport.h"
+
+namespace lockstep::server {
+
+// Thread-safe. Does not block.
+class PeerDirectory {
+ public:
+  // `configured`: members as this node's flags name them, perhaps none.
+  PeerDirectory(NodeId self, const std::map<NodeId, Member>& configured)
+      : self_(self), configured_(configured) {}
+
+  // Tells `transport` the peers, now and at each change, until told of another or of null.
+  void Serve(PeerTransport* transport);
+
+  void SetMembership(const raft::Membership& membership);
+
+  // `node` has answered at `address`, or says that it is reached there.
+  void SetFound(NodeId node, const std::string& address);
+
+  // For PeerService: a peer has connected, or one of its streams has ended.
+  void SetPresent(const net::PeerAddress& peer, bool here);
+
+  // Whom to be connected to, in the order of ids.
+  std::vector<PeerTarget> Peers() const;
+
+  // Where clients reach `node`; empty if that is not known. That is so of a member that has moved,
+  // until the membership says where to: another cluster may be at its old address by now.
+  std::string ClientAddressOf(NodeId node) const;
+  // Where other members are to reach it; empty if that is not known.
+  std::string PeerAddressOf(NodeId node) const;
+
+ private:
+  // More than any cluster has: nobody can make this node dial without end.
+  static constexpr std::size_t kPresentMax = 2 * raft::kMembersMax;
+
+  // With mutex_ held:
+  std::vector<PeerTarget> PeersNow() const;
+  std::vector<std::string> AddressesNow(NodeId node) const;
+  // Where other members reach it now; empty if that is not known.
+  std::string ReachedAt(NodeId node) const;
+  void TellTransport();
+
+  const NodeId self_;
+  const std::map<NodeId, Member> configured_;
+  mutable std::mutex mutex_;
+  PeerTransport* transport_ = nullptr;
+  raft::Membership membership_;
+  std::map<NodeId, std::string> found_;  // of members
+  // What members said last, also when they are gone: this node may be connected to them there.
+  std::map<NodeId, std::string> said_;
+  std::vector<net::PeerAddress> present_;  // one for each stream, in the order of their opening
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_PEER_DIRECTORY_H_

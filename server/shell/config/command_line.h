@@ -1,0 +1,33 @@
+// Reads settings from flags and from a configuration file: a setting's flag is --NAME, its key in
+// the TOML file is NAME, and both take the same values. Flags override the file; a list given by
+// flags replaces the file's whole list.
+
+#ifndef LOCKSTEP_SERVER_SHELL_CONFIG_COMMAND_LINE_H_
+#define LOCKSTEP_SERVER_SHELL_CONFIG_COMMAND_LINE_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "server/node/base/settings.h"
+
+namespace lockstep::server {
+
+// What a command line asks for.
+struct Invocation {
+  // Set: print it to standard output and end with success (--help, --version, --check-config).
+  std::optional<std::string> print;
+  Settings settings;  // checked; meaningful unless `print` is set
+};
+
+// `arguments` without the program's name. InvalidArgument is one line for standard error.
+absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments);
+
+// Reads `path` into `settings`. InvalidArgument has the form "FILE:LINE: what is wrong".
+absl::Status ReadConfigFile(const std::string& path, Settings* settings);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_SHELL_CONFIG_COMMAND_LINE_H_

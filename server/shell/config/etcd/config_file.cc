@@ -1,0 +1,355 @@
+// The configuration file: the only place that sees libyaml. JSON is YAML, too.
+
+#include <yaml.h>
+
+#include <array>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "core/spelling.h"
+#include "server/shell/config/etcd/flags.h"
+#include "server/shell/config/etcd/values.h"
+#include "server/shell/os/read_file.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+// Two groups of keys stand for flags that begin alike.
+struct Group {
+  const char* name;
+  const char* prefix;
+};
+constexpr std::array kGroups = {Group{"client-transport-security", ""},
+                                Group{"peer-transport-security", "peer-"}};
+
+struct GroupedKey {
+  const char* key;
+  const char* flag;  // without the group's prefix
+};
+// Keys whose flags are called differently.
+constexpr std::array kClientKeys = {GroupedKey{"allowed-hostname", "client-cert-allowed-hostname"},
+                                    GroupedKey{"crl-file", "client-crl-file"}};
+constexpr std::array kPeerKeys = {
+    GroupedKey{"allowed-cn", "peer-cert-allowed-cn"},
+    GroupedKey{"allowed-hostname", "peer-cert-allowed-hostname"},
+    GroupedKey{"skip-client-san-verification", "peer-skip-client-san-verification"}};
+
+constexpr char kDuplicate[] = "set twice with different values: remove one";
+
+// Also ends a cycle of merges.
+constexpr int kMergeDepthMax = 32;
+
+const Group* FindGroup(const std::string& key) {
+  for (const Group& group : kGroups) {
+    if (LowerCase(key) == group.name) {
+      return &group;
+    }
+  }
+  return nullptr;
+}
+
+std::span<const yaml_node_pair_t> PairsOf(const yaml_node_t& node) {
+  if (node.type != YAML_MAPPING_NODE) {
+    return {};
+  }
+  return {node.data.mapping.pairs.start, node.data.mapping.pairs.top};
+}
+
+std::span<const yaml_node_item_t> ItemsOf(const yaml_node_t& node) {
+  if (node.type != YAML_SEQUENCE_NODE) {
+    return {};
+  }
+  return {node.data.sequence.items.start, node.data.sequence.items.top};
+}
+
+struct Document {
+  yaml_document_t yaml{};
+  ~Document() { yaml_document_delete(&yaml); }
+};
+
+class Reader {
+ public:
+  explicit Reader(std::string path) : path_(std::move(path)) {}
+
+  absl::StatusOr<Values> Read(const std::string& text) {
+    const std::unique_ptr<yaml_parser_t, void (*)(yaml_parser_t*)> parser(
+        new yaml_parser_t, [](yaml_parser_t* used) {
+          yaml_parser_delete(used);
+          delete used;
+        });
+    if (yaml_parser_initialize(parser.get()) == 0) {
+      return absl::ResourceExhaustedError("no memory for the configuration file");
+    }
+    yaml_parser_set_input_string(parser.get(), reinterpret_cast<const unsigned char*>(text.data()),
+                                 text.size());
+    values_.from_file = true;
+    for (bool is_first = true;; is_first = false) {
+      yaml_document_delete(&document_.yaml);
+      if (yaml_parser_load(parser.get(), &document_.yaml) == 0) {
+        return At(parser->problem_mark.line, parser->problem);
+      }
+      const yaml_node_t* const root = yaml_document_get_root_node(&document_.yaml);
+      if (root == nullptr) {
+        return values_;
+      }
+      used_.clear();
+      ignored_.clear();
+      absl::Status status;
+      if (!is_first) {
+        ignored_.assign(PairsOf(*root).begin(), PairsOf(*root).end());
+      } else if (!IsNull(*root)) {
+        status = TakeAll(*root, nullptr);
+      }
+      status.Update(CheckIgnored(is_first ? "the key is unknown here; correct or remove it"
+                                          : "only the first YAML document is read; move it there"));
+      if (!status.ok()) {
+        return status;
+      }
+    }
+  }
+
+ private:
+  // By key. Of keys that differ only in case, the lower-case one comes last and wins, as in etcd.
+  using Entries = std::map<std::string, yaml_node_pair_t>;
+
+  absl::Status At(std::size_t line, const std::string& what) const {
+    return absl::InvalidArgumentError(absl::StrCat(path_, ":", line + 1, ": ", what));
+  }
+
+  const yaml_node_t& Node(yaml_node_item_t index) {
+    return *yaml_document_get_node(&document_.yaml, index);
+  }
+
+  static std::string TextOf(const yaml_node_t& scalar) {
+    return {reinterpret_cast<const char*>(scalar.data.scalar.value), scalar.data.scalar.length};
+  }
+
+  static bool IsNull(const yaml_node_t& node) {
+    if (node.type != YAML_SCALAR_NODE || node.data.scalar.style != YAML_PLAIN_SCALAR_STYLE) {
+      return false;
+    }
+    const std::string text = TextOf(node);
+    return text.empty() || text == "~" || text == "null";
+  }
+
+  // The texts of a list with commas between; nullopt for what is neither a text nor a list of texts.
+  std::optional<std::string> ValueOf(const yaml_node_t& node) {
+    if (node.type == YAML_SCALAR_NODE) {
+      return TextOf(node);
+    }
+    if (node.type != YAML_SEQUENCE_NODE) {
+      return std::nullopt;
+    }
+    std::string list;
+    for (const yaml_node_item_t item : ItemsOf(node)) {
+      if (Node(item).type != YAML_SCALAR_NODE) {
+        return std::nullopt;
+      }
+      absl::StrAppend(&list, list.empty() ? "" : ",", TextOf(Node(item)));
+    }
+    return list;
+  }
+
+  static std::string FlagOf(const std::string& key, const Group* group) {
+    if (group == nullptr) {
+      return key;
+    }
+    const bool is_client = *group->prefix == '\0';
+    const auto find = [&key](const auto& keys) -> std::string {
+      for (const GroupedKey& each : keys) {
+        if (key == each.key) {
+          return each.flag;
+        }
+      }
+      return "";
+    };
+    const std::string named = is_client ? find(kClientKeys) : find(kPeerKeys);
+    if (!named.empty()) {
+      return named;
+    }
+    return key.starts_with(group->prefix) ? key : absl::StrCat(group->prefix, key);
+  }
+
+  absl::Status AtKey(const yaml_node_pair_t& pair, const std::string& what) {
+    return At(Node(pair.key).start_mark.line, absl::StrCat(TextOf(Node(pair.key)), ": ", what));
+  }
+
+  bool Differ(const yaml_node_pair_t& one, const yaml_node_pair_t& other) {
+    const std::optional<std::string> text = ValueOf(Node(one.value));
+    return one.value != other.value && (!text || text != ValueOf(Node(other.value)));
+  }
+
+  // Null, empty or false.
+  bool IsUnset(const yaml_node_t& value) {
+    const std::optional<std::string> text = ValueOf(value);
+    return IsNull(value) || text == "" || text == "false";
+  }
+
+  // The entries of a mapping, with those of its merge keys (<<).
+  absl::StatusOr<Entries> Resolve(const yaml_node_t& mapping, int depth) {
+    if (mapping.type != YAML_MAPPING_NODE) {
+      return At(mapping.start_mark.line, "expected keys with values");
+    }
+    if (const auto found = resolved_.find(&mapping); found != resolved_.end()) {
+      return found->second;
+    }
+    used_.insert(&mapping);
+    Entries own;
+    Entries merged;
+    for (const yaml_node_pair_t& pair : PairsOf(mapping)) {
+      if (Node(pair.key).type != YAML_SCALAR_NODE) {
+        return At(Node(pair.key).start_mark.line, "a key is a word");
+      }
+      const std::string name = TextOf(Node(pair.key));
+      if (name == "<<") {
+        if (absl::Status status = Merge(pair, depth, own, &merged); !status.ok()) {
+          return status;
+        }
+        continue;
+      }
+      yaml_node_pair_t& entry = own.emplace(name, pair).first->second;
+      if (SuggestsSecurity(name) && !IsNull(Node(entry.value)) && Differ(entry, pair)) {
+        return AtKey(pair, kDuplicate);
+      }
+      if (!IsNull(Node(pair.value))) {
+        entry = pair;
+      }
+    }
+    own.merge(merged);
+    return resolved_[&mapping] = std::move(own);
+  }
+
+  // Adds the entries of the merge key `pair` to `merged`. `own` has the keys that precede it.
+  absl::Status Merge(const yaml_node_pair_t& pair, int depth, const Entries& own, Entries* merged) {
+    if (depth == kMergeDepthMax) {
+      return AtKey(pair, "merges form a cycle, or are nested too deeply");
+    }
+    const yaml_node_t& value = Node(pair.value);
+    Entries added;
+    for (const yaml_node_item_t source :
+         value.type == YAML_SEQUENCE_NODE ? ItemsOf(value) : std::span(&pair.value, 1)) {
+      absl::StatusOr<Entries> entries = Resolve(Node(source), depth + 1);
+      if (!entries.ok()) {
+        return entries.status();
+      }
+      added.merge(*entries);  // the first source wins
+    }
+    for (const auto& [name, entry] : added) {
+      // YAML's specification keeps the earlier value, and etcd's parser replaces it.
+      const Entries& earlier = own.contains(name) ? own : *merged;
+      if (earlier.contains(name) && Differ(earlier.at(name), entry)) {
+        return AtKey(pair,
+                     absl::StrCat("ambiguous, because ", name,
+                                  " is already set: use one merge key, before all other keys"));
+      }
+    }
+    merged->merge(added);
+    return absl::OkStatus();
+  }
+
+  // Refuses what looks like a security setting in or below the ignored keys. A key that only defines
+  // an anchor for use elsewhere is none, unless it looks like a misspelled group.
+  absl::Status CheckIgnored(const char* why) {
+    std::set<const yaml_node_t*> visited;
+    while (!ignored_.empty()) {
+      const yaml_node_pair_t pair = ignored_.back();
+      ignored_.pop_back();
+      const yaml_node_t& key = Node(pair.key);
+      const yaml_node_t& value = Node(pair.value);
+      if (key.type != YAML_SCALAR_NODE) {
+        return At(key.start_mark.line, "a key is a word");
+      }
+      const std::string name = LowerCase(TextOf(key));
+      const bool defines_anchor =
+          used_.contains(&value) && value.start_mark.index > key.start_mark.index;
+      const bool resembles_group =
+          (name.starts_with("client") || name.starts_with("peer")) &&
+          (name.find("trans") != std::string::npos || name.find("secur") != std::string::npos);
+      if (IsUnset(value) || (defines_anchor && !resembles_group)) {
+        continue;
+      }
+      if (resembles_group || (value.type != YAML_MAPPING_NODE && SuggestsSecurity(name)) ||
+          ListensWithTls(name, ValueOf(value).value_or(""))) {
+        return AtKey(pair, absl::StrCat("a security setting would be ignored: ", why));
+      }
+      if (visited.insert(&value).second) {
+        ignored_.insert(ignored_.end(), PairsOf(value).begin(), PairsOf(value).end());
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status TakeAll(const yaml_node_t& mapping, const Group* group) {
+    const absl::StatusOr<Entries> entries = Resolve(mapping, 0);
+    if (!entries.ok()) {
+      return entries.status();
+    }
+    for (const auto& [name, pair] : *entries) {
+      if (absl::Status status = Take(name, pair, group); !status.ok()) {
+        return status;
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status Take(const std::string& name, const yaml_node_pair_t& pair, const Group* group) {
+    const yaml_node_t& value = Node(pair.value);
+    if (IsNull(value)) {
+      return absl::OkStatus();  // as if it were not there
+    }
+    if (group == nullptr && FindGroup(name) != nullptr) {
+      return TakeAll(value, FindGroup(name));
+    }
+    const std::string flag = FlagOf(LowerCase(name), group);
+    if (FindFlag(flag) == nullptr) {
+      // Client ports never verify the source address, so there is nothing to skip.
+      if (group != nullptr && !IsUnset(value) && flag != "skip-client-san-verification") {
+        return AtKey(
+            pair, absl::StrCat("not supported in ", group->name,
+                               ": correct or remove it; to restrict access, use a dedicated CA"));
+      }
+      if (group == nullptr) {
+        ignored_.push_back(pair);
+      }
+      values_.notes.push_back(absl::StrCat(path_, ":", Node(pair.key).start_mark.line + 1,
+                                           ": the key ", name, " means nothing"));
+      return absl::OkStatus();
+    }
+    used_.insert(&value);
+    const std::optional<std::string> text = ValueOf(value);
+    if (!text) {
+      return AtKey(pair, "expected a text or a list of texts");
+    }
+    if (values_.Contradicts(flag, *text)) {
+      return AtKey(pair, kDuplicate);
+    }
+    const absl::Status status = values_.Set(flag, *text);
+    return status.ok() ? status : AtKey(pair, std::string(status.message()));
+  }
+
+  const std::string path_;
+  Document document_;
+  Values values_;
+  std::map<const yaml_node_t*, Entries> resolved_;  // so that repeated aliases cost no more time
+  std::set<const yaml_node_t*> used_;               // values that have reached a setting
+  std::vector<yaml_node_pair_t> ignored_;
+};
+
+}  // namespace
+
+absl::StatusOr<Values> ReadConfigFile(const std::string& path) {
+  const absl::StatusOr<std::string> text = ReadFile(path);
+  if (!text.ok()) {
+    return text.status();
+  }
+  return Reader(path).Read(DecodeText(*text));
+}
+
+}  // namespace lockstep::server::etcd

@@ -1,0 +1,195 @@
+#include "server/shell/config/rows.h"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+
+namespace lockstep::server {
+namespace {
+
+using Values = std::vector<std::string>;
+
+absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
+
+absl::StatusOr<Address> ParseDialed(const std::string& text) {
+  absl::StatusOr<Address> address = ParseAddress(text);
+  if (address.ok() && address->port == 0) {
+    return Invalid(absl::StrCat("'", text, "' is not an address of a member: its port is 0"));
+  }
+  return address;
+}
+
+absl::Status AddMember(const std::string& text, std::map<NodeId, Member>* members) {
+  const std::size_t equals = text.find('=');
+  if (equals == std::string::npos) {
+    return Invalid(
+        absl::StrCat("'", text, "' is not a member: expected ID=PEER_ADDRESS[,CLIENT_ADDRESS]"));
+  }
+  const absl::StatusOr<std::uint64_t> id = ParseNumber(text.substr(0, equals), 1, INT64_MAX);
+  if (!id.ok()) {
+    return Invalid(absl::StrCat("in '", text, "': ", std::string(id.status().message())));
+  }
+  const std::string addresses = text.substr(equals + 1);
+  const std::size_t comma = addresses.find(',');
+  const absl::StatusOr<Address> peer = ParseDialed(addresses.substr(0, comma));
+  if (!peer.ok()) {
+    return peer.status();
+  }
+  Member member{*peer, std::nullopt};
+  if (comma != std::string::npos) {
+    const absl::StatusOr<Address> client = ParseDialed(addresses.substr(comma + 1));
+    if (!client.ok()) {
+      return client.status();
+    }
+    member.client = *client;
+  }
+  if (!members->emplace(NodeId{*id}, member).second) {
+    return Invalid(absl::StrCat("node ", *id, " is listed twice"));
+  }
+  return absl::OkStatus();
+}
+
+std::string ShowNothing(const Settings&) { return ""; }
+
+}  // namespace
+
+absl::StatusOr<std::uint64_t> ParseNumber(const std::string& text, std::uint64_t low,
+                                          std::uint64_t high) {
+  std::uint64_t number = 0;
+  const char* const last = text.data() + text.size();
+  const auto [end, error] = std::from_chars(text.data(), last, number);
+  if (error != std::errc() || end != last || number < low || number > high) {
+    return Invalid(absl::StrCat("'", text, "' is not a whole number from ", low, " to ", high));
+  }
+  return number;
+}
+
+absl::StatusOr<bool> ParseWord(const std::string& text, const Word& first, const Word& second) {
+  for (const Word& word : {first, second}) {
+    if (text == word.text) {
+      return word.meaning;
+    }
+  }
+  return Invalid(
+      absl::StrCat("'", text, "' is neither '", first.text, "' nor '", second.text, "'"));
+}
+
+absl::StatusOr<std::size_t> ParsePlace(const std::string& text,
+                                       const std::vector<std::string>& words) {
+  const auto found = std::find(words.begin(), words.end(), text);
+  if (found != words.end()) {
+    return static_cast<std::size_t>(found - words.begin());
+  }
+  std::string list = words.front();
+  for (std::size_t i = 1; i < words.size(); ++i) {
+    absl::StrAppend(&list, i + 1 == words.size() ? " and " : ", ", words[i]);
+  }
+  return Invalid(absl::StrCat("'", text, "' is not one of ", list));
+}
+
+Setting Text(const char* name, const char* group, const char* value_name,
+             absl::Status (*check)(const std::string& text), std::string Settings::*field,
+             const char* help) {
+  return {.name = name,
+          .group = group,
+          .value_name = value_name,
+          .help = help,
+          .kind = SettingKind::kText,
+          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+            const absl::Status status = check(values.front());
+            if (status.ok()) {
+              settings->*field = values.front();
+            }
+            return status;
+          },
+          .show = [=](const Settings& settings) { return settings.*field; }};
+}
+
+Setting Listen(const char* name, const char* group, const char* unset,
+               std::optional<Address> Settings::*field, const char* help) {
+  const bool may_be_off = std::string(unset) == "off";
+  return {.name = name,
+          .group = group,
+          .value_name = may_be_off ? "HOST:PORT|off" : "HOST:PORT",
+          .help = help,
+          .kind = SettingKind::kText,
+          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+            if (may_be_off && values.front() == "off") {
+              settings->*field = std::nullopt;
+              return absl::OkStatus();
+            }
+            const absl::StatusOr<Address> address = ParseAddress(values.front());
+            if (!address.ok()) {
+              return address.status();
+            }
+            settings->*field = *address;
+            return absl::OkStatus();
+          },
+          .show = [=](const Settings& settings) -> std::string {
+            return settings.*field ? (settings.*field)->ToString() : unset;
+          }};
+}
+
+Setting Dialed(const char* name, const char* group, std::optional<Address> Settings::*field,
+               const char* help) {
+  return {.name = name,
+          .group = group,
+          .value_name = "HOST:PORT",
+          .help = help,
+          .kind = SettingKind::kText,
+          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+            const absl::StatusOr<Address> address = ParseDialed(values.front());
+            if (!address.ok()) {
+              return address.status();
+            }
+            settings->*field = *address;
+            return absl::OkStatus();
+          },
+          .show = &ShowNothing};
+}
+
+Setting DialedList(const char* name, const char* group, std::vector<Address> Settings::*field,
+                   const char* help) {
+  return {.name = name,
+          .group = group,
+          .value_name = "HOST:PORT",
+          .help = help,
+          .kind = SettingKind::kList,
+          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+            std::vector<Address> addresses;
+            for (const std::string& value : values) {
+              const absl::StatusOr<Address> address = ParseDialed(value);
+              if (!address.ok()) {
+                return address.status();
+              }
+              addresses.push_back(*address);
+            }
+            settings->*field = std::move(addresses);
+            return absl::OkStatus();
+          },
+          .show = &ShowNothing};
+}
+
+Setting MemberList(const char* name, const char* group, std::map<NodeId, Member> Settings::*field,
+                   const char* help) {
+  return {.name = name,
+          .group = group,
+          .value_name = "ID=PEER_ADDRESS[,CLIENT_ADDRESS]",
+          .help = help,
+          .kind = SettingKind::kList,
+          .set = [=](const Values& values, Settings* settings) -> absl::Status {
+            std::map<NodeId, Member> members;
+            for (const std::string& value : values) {
+              if (const absl::Status status = AddMember(value, &members); !status.ok()) {
+                return status;
+              }
+            }
+            settings->*field = std::move(members);
+            return absl::OkStatus();
+          },
+          .show = &ShowNothing};
+}
+
+}  // namespace lockstep::server

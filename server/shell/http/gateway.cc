@@ -1,0 +1,698 @@
+#include "server/shell/http/gateway.h"
+
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/util/json_util.h>
+#include <google/protobuf/util/type_resolver_util.h>
+#include <pthread.h>
+
+#include <algorithm>
+#include <deque>
+#include <mutex>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "server/node/base/text.h"
+#include "server/node/etcd/errors.h"
+#include "server/node/rpc/wire.h"
+#include "server/shell/driver/driver.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+using absl::StatusCode;
+using google::protobuf::util::TypeResolver;
+
+constexpr char kTypes[] = "type.googleapis.com";
+
+// Answers in parts that are open at the same time. They leave connections to others.
+constexpr std::size_t kOpenStreamsMax = 2'000;
+// Messages that a client may send to a stream in one body.
+constexpr std::size_t kMessagesMax = 1'000;
+// What is so large takes long to translate. No small one should wait for it.
+constexpr std::size_t kLarge = 64 << 10;
+
+struct PathOfMethod {
+  std::string_view path;    // after "/v3"
+  std::string_view method;  // of gRPC
+};
+
+constexpr PathOfMethod kPaths[] = {
+    {"/kv/range", "/etcdserverpb.KV/Range"},
+    {"/kv/put", "/etcdserverpb.KV/Put"},
+    {"/kv/deleterange", "/etcdserverpb.KV/DeleteRange"},
+    {"/kv/txn", "/etcdserverpb.KV/Txn"},
+    {"/kv/compaction", "/etcdserverpb.KV/Compact"},
+    {"/watch", "/etcdserverpb.Watch/Watch"},
+    {"/lease/grant", "/etcdserverpb.Lease/LeaseGrant"},
+    {"/lease/revoke", "/etcdserverpb.Lease/LeaseRevoke"},
+    {"/kv/lease/revoke", "/etcdserverpb.Lease/LeaseRevoke"},
+    {"/lease/keepalive", "/etcdserverpb.Lease/LeaseKeepAlive"},
+    {"/lease/timetolive", "/etcdserverpb.Lease/LeaseTimeToLive"},
+    {"/kv/lease/timetolive", "/etcdserverpb.Lease/LeaseTimeToLive"},
+    {"/lease/leases", "/etcdserverpb.Lease/LeaseLeases"},
+    {"/kv/lease/leases", "/etcdserverpb.Lease/LeaseLeases"},
+    {"/cluster/member/add", "/etcdserverpb.Cluster/MemberAdd"},
+    {"/cluster/member/remove", "/etcdserverpb.Cluster/MemberRemove"},
+    {"/cluster/member/update", "/etcdserverpb.Cluster/MemberUpdate"},
+    {"/cluster/member/list", "/etcdserverpb.Cluster/MemberList"},
+    {"/cluster/member/promote", "/etcdserverpb.Cluster/MemberPromote"},
+    {"/maintenance/alarm", "/etcdserverpb.Maintenance/Alarm"},
+    {"/maintenance/status", "/etcdserverpb.Maintenance/Status"},
+    {"/maintenance/defragment", "/etcdserverpb.Maintenance/Defragment"},
+    {"/maintenance/hash", "/etcdserverpb.Maintenance/Hash"},
+    {"/maintenance/hashkv", "/etcdserverpb.Maintenance/HashKV"},
+    {"/maintenance/snapshot", "/etcdserverpb.Maintenance/Snapshot"},
+    {"/maintenance/transfer-leadership", "/etcdserverpb.Maintenance/MoveLeader"},
+    {"/maintenance/downgrade", "/etcdserverpb.Maintenance/Downgrade"},
+    {"/auth/enable", "/etcdserverpb.Auth/AuthEnable"},
+    {"/auth/disable", "/etcdserverpb.Auth/AuthDisable"},
+    {"/auth/status", "/etcdserverpb.Auth/AuthStatus"},
+    {"/auth/authenticate", "/etcdserverpb.Auth/Authenticate"},
+    {"/auth/user/add", "/etcdserverpb.Auth/UserAdd"},
+    {"/auth/user/get", "/etcdserverpb.Auth/UserGet"},
+    {"/auth/user/list", "/etcdserverpb.Auth/UserList"},
+    {"/auth/user/delete", "/etcdserverpb.Auth/UserDelete"},
+    {"/auth/user/changepw", "/etcdserverpb.Auth/UserChangePassword"},
+    {"/auth/user/grant", "/etcdserverpb.Auth/UserGrantRole"},
+    {"/auth/user/revoke", "/etcdserverpb.Auth/UserRevokeRole"},
+    {"/auth/role/add", "/etcdserverpb.Auth/RoleAdd"},
+    {"/auth/role/get", "/etcdserverpb.Auth/RoleGet"},
+    {"/auth/role/list", "/etcdserverpb.Auth/RoleList"},
+    {"/auth/role/delete", "/etcdserverpb.Auth/RoleDelete"},
+    {"/auth/role/grant", "/etcdserverpb.Auth/RoleGrantPermission"},
+    {"/auth/role/revoke", "/etcdserverpb.Auth/RoleRevokePermission"},
+    {"/lock/lock", "/v3lockpb.Lock/Lock"},
+    {"/lock/unlock", "/v3lockpb.Lock/Unlock"},
+    {"/election/campaign", "/v3electionpb.Election/Campaign"},
+    {"/election/proclaim", "/v3electionpb.Election/Proclaim"},
+    {"/election/leader", "/v3electionpb.Election/Leader"},
+    {"/election/observe", "/v3electionpb.Election/Observe"},
+    {"/election/resign", "/v3electionpb.Election/Resign"},
+};
+
+// "/kv/range" of "/v3/kv/range"; empty if `path` is none of the API.
+std::string_view WithoutPrefix(std::string_view path) {
+  for (const std::string_view prefix : {"/v3", "/v3beta"}) {
+    if (path.substr(0, prefix.size()) == prefix && path.substr(prefix.size(), 1) == "/") {
+      return path.substr(prefix.size());
+    }
+  }
+  return {};
+}
+
+struct HttpStatus {
+  int code;
+  const char* name;
+};
+
+HttpStatus HttpStatusOf(StatusCode code) {
+  switch (code) {
+    case StatusCode::kOk:
+      return {200, "OK"};
+    case StatusCode::kInvalidArgument:
+    case StatusCode::kFailedPrecondition:
+    case StatusCode::kOutOfRange:
+      return {400, "Bad Request"};
+    case StatusCode::kUnauthenticated:
+      return {401, "Unauthorized"};
+    case StatusCode::kPermissionDenied:
+      return {403, "Forbidden"};
+    case StatusCode::kNotFound:
+      return {404, "Not Found"};
+    case StatusCode::kCancelled:
+      return {408, "Request Timeout"};
+    case StatusCode::kAlreadyExists:
+    case StatusCode::kAborted:
+      return {409, "Conflict"};
+    case StatusCode::kResourceExhausted:
+      return {429, "Too Many Requests"};
+    case StatusCode::kUnimplemented:
+      return {501, "Not Implemented"};
+    case StatusCode::kUnavailable:
+      return {503, "Service Unavailable"};
+    case StatusCode::kDeadlineExceeded:
+      return {504, "Gateway Timeout"};
+    default:
+      return {500, "Internal Server Error"};
+  }
+}
+
+// Older clients look for the text under "error".
+HttpAnswer::Part ErrorPart(const rpc::Status& error) {
+  const std::string text = JsonString(error.text);
+  return {.text = absl::StrCat("{\"error\":", text, ",\"code\":", static_cast<int>(error.code),
+                               ",\"message\":", text, "}"),
+          .code = HttpStatusOf(error.code).code};
+}
+
+// The last line of an answer in parts. Each of etcd's versions has some of these names.
+HttpAnswer::Part ErrorLine(const rpc::Status& error) {
+  const auto [http_code, http_name] = HttpStatusOf(error.code);
+  const int code = static_cast<int>(error.code);
+  return {.text = absl::StrCat("{\"error\":{\"grpc_code\":", code, ",\"http_code\":", http_code,
+                               ",\"message\":", JsonString(error.text), ",\"http_status\":\"",
+                               http_name, "\",\"code\":", code, "}}\n"),
+          .code = http_code};
+}
+
+class ErrorAnswer final : public HttpAnswer {
+ public:
+  explicit ErrorAnswer(const absl::Status& error) : error_(ToStatus(error)) {}
+  std::optional<Part> Next() override { return ErrorPart(error_); }
+
+ private:
+  const rpc::Status error_;
+};
+
+// The JSON values that stand in `body` one after the other. What has no end is the last one.
+std::vector<std::string_view> SplitValues(std::string_view body) {
+  std::vector<std::string_view> values;
+  std::size_t begin = std::string_view::npos;
+  std::size_t depth = 0;
+  bool in_text = false;
+  for (std::size_t i = 0; i < body.size(); ++i) {
+    const char next = body[i];
+    if (begin == std::string_view::npos) {
+      if (next == ' ' || next == '\t' || next == '\r' || next == '\n') {
+        continue;
+      }
+      begin = i;
+    }
+    if (in_text) {
+      i += next == '\\' ? 1 : 0;
+      in_text = next != '"';
+    } else if (next == '"') {
+      in_text = true;
+    } else if (next == '{' || next == '[') {
+      ++depth;
+    } else if ((next == '}' || next == ']') && depth > 0 && --depth == 0) {
+      values.push_back(body.substr(begin, i + 1 - begin));
+      begin = std::string_view::npos;
+    }
+  }
+  if (begin != std::string_view::npos) {
+    values.push_back(body.substr(begin));
+  }
+  return values;
+}
+
+bool HasObjectsDeeperThan(std::string_view json, int max) {
+  int depth = 0;
+  bool in_text = false;
+  for (std::size_t i = 0; i < json.size() && depth <= max; ++i) {
+    if (json[i] == '"') {
+      in_text = !in_text;
+    } else if (in_text) {
+      i += json[i] == '\\' ? 1 : 0;
+    } else if (json[i] == '{') {
+      ++depth;
+    } else if (json[i] == '}') {
+      --depth;
+    }
+  }
+  return depth > max;
+}
+
+absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& type,
+                                     std::string_view json) {
+  // protobuf prints 64 levels of messages: a deeper transaction would execute and get no response. Each
+  // nested one is two objects, and the request with its innermost operation three more.
+  constexpr int kNestingMax = 30;
+  if (type.ends_with(".TxnRequest") && HasObjectsDeeperThan(json, 2 * kNestingMax + 3)) {
+    return absl::InvalidArgumentError(absl::StrCat("transactions are nested more than ",
+                                                   kNestingMax, " deep; use gRPC for deeper ones"));
+  }
+  google::protobuf::util::JsonParseOptions options;
+  options.ignore_unknown_fields = true;
+  std::string message;
+  const auto read = google::protobuf::util::JsonToBinaryString(
+      types, type, {json.data(), json.size()}, &message, options);
+  if (!read.ok()) {
+    // What follows the first line shows the place.
+    const std::string_view why(read.message().data(), read.message().size());
+    return absl::InvalidArgumentError(
+        absl::StrCat("no JSON of this method: ", std::string(why.substr(0, why.find('\n')))));
+  }
+  return message;
+}
+
+absl::StatusOr<std::string> WriteJson(TypeResolver* types, const std::string& type,
+                                      const std::string& message) {
+  google::protobuf::util::JsonPrintOptions options;
+  options.preserve_proto_field_names = true;
+  std::string json;
+  const auto written =
+      google::protobuf::util::BinaryToJsonString(types, type, message, &json, options);
+  if (!written.ok()) {
+    return absl::InternalError(std::string(written.message().data(), written.message().size()));
+  }
+  return json;
+}
+
+}  // namespace
+
+// What the methods have said, on its way to the HTTP server's thread. Thread-safe.
+class Gateway::Outbox {
+ public:
+  explicit Outbox(std::function<void()> wake) : wake_(std::move(wake)) {}
+
+  // Nobody takes what comes from now on.
+  void Close() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    wake_ = nullptr;
+  }
+  bool is_closed() const {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return wake_ == nullptr;
+  }
+
+  // What was translated elsewhere.
+  void PutPart(HttpAnswer::Part part) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (wake_ != nullptr) {
+      part_ = std::move(part);
+      wake_();
+    }
+  }
+  std::optional<HttpAnswer::Part> TakePart() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return std::exchange(part_, std::nullopt);
+  }
+
+  void PutCall(std::unique_ptr<rpc::Call> call) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (wake_ != nullptr) {
+      call_ = std::move(call);
+      wake_();
+    }
+  }
+  // Null: it is under way.
+  std::unique_ptr<rpc::Call> TakeCall() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return std::move(call_);
+  }
+
+  void PutMessage(std::string message) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (wake_ != nullptr) {
+      bytes_ += message.size();
+      lacks_room_ = lacks_room_ || bytes_ > rpc::Client::kRoomBytes;
+      messages_.push_back(std::move(message));
+      wake_();
+    }
+  }
+  void PutEnd(rpc::Status status) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (wake_ != nullptr) {
+      end_ = std::move(status);
+      wake_();
+    }
+  }
+  std::size_t bytes() const {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return bytes_;
+  }
+
+  struct Taken {
+    std::optional<std::string> message;
+    std::optional<rpc::Status> end;  // if there is no message left
+    bool makes_room = false;         // which the exchange waits for
+  };
+  Taken Take() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (messages_.empty()) {
+      return {.message = std::nullopt, .end = end_};
+    }
+    Taken taken{.message = std::move(messages_.front())};
+    messages_.pop_front();
+    bytes_ -= taken.message->size();
+    taken.makes_room = bytes_ <= rpc::Client::kRoomBytes && std::exchange(lacks_room_, false);
+    return taken;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::function<void()> wake_;  // guarded by mutex_, as all below
+  std::optional<HttpAnswer::Part> part_;
+  std::unique_ptr<rpc::Call> call_;
+  std::deque<std::string> messages_;
+  std::size_t bytes_ = 0;  // of them
+  bool lacks_room_ = false;
+  std::optional<rpc::Status> end_;
+};
+
+// A unary call.
+class Gateway::UnaryAnswer final : public HttpAnswer {
+ public:
+  UnaryAnswer(Gateway* gateway, const Route* route, std::string body, std::function<void()> wake)
+      : gateway_(*gateway), route_(*route), outbox_(std::make_shared<Outbox>(std::move(wake))) {
+    gateway_.Read(route_, std::move(body), outbox_,
+                  [gateway, method = route_.method, outbox = outbox_](Messages requests) {
+                    gateway->run_([method, outbox, request = std::move(requests.front())] {
+                      Begin(*method, request, outbox);
+                    });
+                  });
+  }
+  ~UnaryAnswer() override { outbox_->Close(); }
+
+  std::optional<Part> Next() override {
+    if (std::unique_ptr<rpc::Call> call = outbox_->TakeCall()) {
+      served_ = std::move(call);
+      const bool is_large = served_->takes_long();
+      const auto translate = [types = gateway_.types_.get(), &route = route_, call = served_] {
+        return Translate(types, route, *call);
+      };
+      if (!is_large) {
+        return translate();
+      }
+      gateway_.long_work_.Put([outbox = outbox_, translate] { outbox->PutPart(translate()); });
+    }
+    return outbox_->TakePart();
+  }
+
+ private:
+  // Takes one call back, and is gone then.
+  class Taker final : public rpc::CallReturn {
+   public:
+    explicit Taker(std::shared_ptr<Outbox> outbox) : outbox_(std::move(outbox)) {}
+    void Return(std::unique_ptr<rpc::Call> call) override {
+      const std::unique_ptr<Taker> self(this);
+      outbox_->PutCall(std::move(call));
+    }
+
+   private:
+    const std::shared_ptr<Outbox> outbox_;
+  };
+
+  // On the port's thread.
+  static void Begin(const rpc::Method& method, const std::string& request,
+                    const std::shared_ptr<Outbox>& outbox) {
+    static const auto peer = std::make_shared<const std::string>("http");
+    std::unique_ptr<rpc::Call> call = method.make();
+    call->request = request;
+    call->peer = peer;
+    call->began = Driver::Now();
+    call->origin.to = new Taker(outbox);
+    call->counted.emplace(method.counts);
+    method.serve(std::move(call));
+  }
+
+  static Part Translate(TypeResolver* types, const Route& route, rpc::Call& call) {
+    call.Complete();
+    if (!call.status.ok()) {
+      return ErrorPart(call.status);
+    }
+    while (call.tail != nullptr) {
+      call.ContinueMessage(&call.message);
+    }
+    const std::string message = std::exchange(call.message, {}).substr(rpc::Prefix::kBytes);
+    absl::StatusOr<std::string> json = WriteJson(types, route.response, message);
+    return json.ok() ? Part{.text = *std::move(json)} : ErrorPart(ToStatus(json.status()));
+  }
+
+  Gateway& gateway_;
+  const Route& route_;
+  const std::shared_ptr<Outbox> outbox_;
+  std::shared_ptr<rpc::Call> served_;  // with what it holds until the client has its answer
+};
+
+// The port's side of a call with streams of messages. Belongs to the port's thread.
+class Gateway::Stream final : public rpc::Client {
+ public:
+  Stream(Gateway* gateway, std::uint64_t number, std::shared_ptr<Outbox> outbox,
+         HttpMetadata metadata)
+      : gateway_(*gateway),
+        number_(number),
+        outbox_(std::move(outbox)),
+        metadata_(std::move(metadata)) {}
+
+  void Open(const rpc::Method& method, const Messages& messages) {
+    counted_.emplace(method.counts);
+    exchange_ = method.open(this);
+    for (const std::string& message : messages) {
+      if (exchange_ != nullptr && !has_ended_) {
+        exchange_->OnMessage(message);
+      }
+    }
+    if (exchange_ != nullptr && !has_ended_) {
+      exchange_->OnHalfClosed();
+    }
+  }
+  void OnRoom() {
+    if (exchange_ != nullptr && !has_ended_) {
+      exchange_->OnRoom();
+    }
+  }
+
+  const std::string& peer() const override {
+    static const std::string peer = "http";
+    return peer;
+  }
+  std::string_view Header(std::string_view name) const override {
+    const auto found = metadata_.find(name);
+    return found == metadata_.end() ? std::string_view() : found->second;
+  }
+  // Response metadata is not sent over HTTP.
+  void SetHeader(std::string_view, std::string_view) override {}
+  void Send(const google::protobuf::MessageLite& message) override {
+    SendBytes(message.SerializeAsString());
+  }
+  void SendBytes(std::string_view message) override {
+    if (!has_ended_) {
+      outbox_->PutMessage(std::string(message));
+    }
+  }
+  void Finish(rpc::Status status) override {
+    if (std::exchange(has_ended_, true)) {
+      return;
+    }
+    counted_->code = status.code;
+    outbox_->PutEnd(std::move(status));
+    // The exchange has called this, and cannot end before it returns.
+    gateway_.run_([gateway = &gateway_, number = number_] { gateway->streams_.erase(number); });
+  }
+  std::size_t waiting_bytes() const override { return outbox_->bytes(); }
+
+ private:
+  Gateway& gateway_;
+  const std::uint64_t number_;
+  const std::shared_ptr<Outbox> outbox_;
+  const HttpMetadata metadata_;
+  bool has_ended_ = false;
+  std::optional<rpc::CountedCall> counted_;
+  std::unique_ptr<rpc::Exchange> exchange_;  // ends before what it calls
+};
+
+// The client's side of it: a line for each message, or the only one as it is.
+class Gateway::StreamAnswer final : public HttpAnswer {
+ public:
+  StreamAnswer(Gateway* gateway, const Route* route, HttpRequest request,
+               std::function<void()> wake)
+      : gateway_(*gateway),
+        route_(*route),
+        number_(++gateway->last_stream_),
+        outbox_(std::make_shared<Outbox>(std::move(wake))) {
+    ++gateway_.open_streams_;
+    gateway_.Read(route_, std::move(request.body), outbox_,
+                  [gateway, method = route_.method, number = number_, outbox = outbox_,
+                   metadata = std::move(request.metadata)](Messages requests) {
+                    gateway->run_([gateway, method, number, outbox, metadata,
+                                   requests = std::move(requests)] {
+                      gateway->Begin(*method, number, outbox, metadata, requests);
+                    });
+                  });
+  }
+  ~StreamAnswer() override {
+    --gateway_.open_streams_;
+    outbox_->Close();
+    gateway_.run_([gateway = &gateway_, number = number_] { gateway->streams_.erase(number); });
+  }
+
+  std::optional<Part> Next() override {
+    if (std::optional<Part> part = outbox_->TakePart()) {
+      is_translating_ = false;
+      return part;
+    }
+    if (is_translating_) {
+      return std::nullopt;
+    }
+    Outbox::Taken taken = outbox_->Take();
+    if (taken.makes_room) {
+      gateway_.run_([gateway = &gateway_, number = number_] { gateway->TellRoom(number); });
+    }
+    if (taken.message) {
+      const bool is_large = taken.message->size() >= kLarge;
+      const auto translate = [types = gateway_.types_.get(), &route = route_,
+                              message = *std::move(taken.message)] {
+        return Translate(types, route, message);
+      };
+      if (!is_large) {
+        return translate();
+      }
+      is_translating_ = true;
+      gateway_.long_work_.Put([outbox = outbox_, translate] { outbox->PutPart(translate()); });
+      return std::nullopt;
+    }
+    if (!taken.end) {
+      return std::nullopt;
+    }
+    if (taken.end->ok()) {
+      return Part{};
+    }
+    return route_.gives_many ? ErrorLine(*taken.end) : ErrorPart(*taken.end);
+  }
+  bool ends_with_client() const override { return true; }
+
+ private:
+  static Part Translate(TypeResolver* types, const Route& route, const std::string& message) {
+    const absl::StatusOr<std::string> json = WriteJson(types, route.response, message);
+    if (!route.gives_many) {
+      return json.ok() ? Part{.text = *json} : ErrorPart(ToStatus(json.status()));
+    }
+    return json.ok() ? Part{.text = absl::StrCat("{\"result\":", *json, "}\n"), .is_last = false}
+                     : ErrorLine(ToStatus(json.status()));
+  }
+
+  Gateway& gateway_;
+  const Route& route_;
+  const std::uint64_t number_;
+  const std::shared_ptr<Outbox> outbox_;
+  bool is_translating_ = false;  // a message, whose line comes as a part
+};
+
+Gateway::Gateway(const rpc::Methods& methods, RunOnPort run)
+    : methods_(methods),
+      run_(std::move(run)),
+      types_(google::protobuf::util::NewTypeResolverForDescriptorPool(
+          kTypes, google::protobuf::DescriptorPool::generated_pool())) {
+  const auto type = [](const google::protobuf::Descriptor* message) {
+    return absl::StrCat(kTypes, "/", message->full_name());
+  };
+  for (const auto& [path, name] : kPaths) {
+    Route& route = routes_[std::string(path)];
+    route.name = name;
+    const auto found = methods_.find(name);
+    std::string full_name = route.name.substr(1);
+    std::replace(full_name.begin(), full_name.end(), '/', '.');
+    const google::protobuf::MethodDescriptor* const described =
+        google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(full_name);
+    if (found != methods_.end() && described != nullptr) {
+      route.method = &found->second;
+      route.request = type(described->input_type());
+      route.response = type(described->output_type());
+      route.takes_many = described->client_streaming();
+      route.gives_many = described->server_streaming();
+    }
+  }
+  long_thread_ = std::thread([this] {
+    pthread_setname_np(pthread_self(), "json-long");
+    std::vector<std::function<void()>> tasks;
+    while (long_work_.TakeAll(std::nullopt, &tasks)) {
+      for (const std::function<void()>& task : tasks) {
+        task();
+      }
+      tasks.clear();
+    }
+  });
+}
+
+Gateway::~Gateway() {
+  long_work_.Close();
+  long_thread_.join();
+}
+
+bool Gateway::Serves(const std::string& path) { return !WithoutPrefix(path).empty(); }
+
+HttpApi Gateway::Api(std::size_t body_bytes_max) {
+  return {.serves = &Serves,
+          .serve =
+              [this](HttpRequest request, std::function<void()> wake) {
+                return Serve(std::move(request), std::move(wake));
+              },
+          .body_bytes_max = body_bytes_max};
+}
+
+std::unique_ptr<HttpAnswer> Gateway::Serve(HttpRequest request, std::function<void()> wake) {
+  const auto fail = [](StatusCode code, std::string_view text) {
+    return std::make_unique<ErrorAnswer>(absl::Status(code, {text.data(), text.size()}));
+  };
+  const auto found = routes_.find(WithoutPrefix(request.path));
+  if (found == routes_.end()) {
+    return fail(StatusCode::kNotFound, "Not Found");
+  }
+  const Route& route = found->second;
+  if (request.method != "POST") {
+    return fail(StatusCode::kUnimplemented, "Method Not Allowed");
+  }
+  if (route.method == nullptr) {
+    const std::size_t slash = route.name.rfind('/');
+    return fail(StatusCode::kUnimplemented,
+                absl::StrCat("unknown method ", route.name.substr(slash + 1), " for service ",
+                             route.name.substr(1, slash - 1)));
+  }
+  if (!request.received.ok()) {
+    return std::make_unique<ErrorAnswer>(request.received);
+  }
+  if (route.method->open == nullptr) {
+    return std::make_unique<UnaryAnswer>(this, &route, std::move(request.body), std::move(wake));
+  }
+  if (open_streams_ >= kOpenStreamsMax) {
+    return std::make_unique<ErrorAnswer>(
+        Error(StatusCode::kResourceExhausted, "too many requests"));
+  }
+  return std::make_unique<StreamAnswer>(this, &route, std::move(request), std::move(wake));
+}
+
+void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox> outbox,
+                   std::function<void(Messages)> done) {
+  const bool is_large = body.size() >= kLarge;
+  auto read = [types = types_.get(), &route, body = std::move(body), outbox = std::move(outbox),
+               done = std::move(done)] {
+    std::vector<std::string_view> values = SplitValues(body);
+    if (!route.takes_many) {
+      // No body is a message without fields, and what follows the first one is nobody's.
+      values.resize(1, "{}");
+    }
+    if (values.size() > kMessagesMax) {
+      outbox->PutPart(
+          ErrorPart(ToStatus(Error(StatusCode::kResourceExhausted, "too many requests"))));
+      return;
+    }
+    Messages messages;
+    for (const std::string_view value : values) {
+      absl::StatusOr<std::string> message = ReadJson(types, route.request, value);
+      if (!message.ok()) {
+        outbox->PutPart(ErrorPart(ToStatus(message.status())));
+        return;
+      }
+      messages.push_back(*std::move(message));
+    }
+    done(std::move(messages));
+  };
+  if (is_large) {
+    long_work_.Put(std::move(read));
+  } else {
+    read();
+  }
+}
+
+void Gateway::Begin(const rpc::Method& method, std::uint64_t stream,
+                    const std::shared_ptr<Outbox>& outbox, const HttpMetadata& metadata,
+                    const Messages& requests) {
+  if (outbox->is_closed()) {
+    return;  // what ends the stream may have come before
+  }
+  streams_.emplace(stream, std::make_unique<Stream>(this, stream, outbox, metadata))
+      .first->second->Open(method, requests);
+}
+
+void Gateway::TellRoom(std::uint64_t stream) {
+  if (const auto found = streams_.find(stream); found != streams_.end()) {
+    found->second->OnRoom();
+  }
+}
+
+}  // namespace lockstep::server::etcd

@@ -1,0 +1,88 @@
+# What connects a node to the operating system: sockets, TLS, HTTP framing, threads and system calls.
+
+# The threads that run a replica. Also built with -Dgrpc=false, for ThreadSanitizer.
+server_driver_deps = [storage_dep, core_dep, absl_dep, threads_dep]
+server_driver_dep = declare_dependency(dependencies : server_driver_deps,
+  link_with : static_library('server_driver', files('driver/driver.cc', 'os/sqlite_disk.cc', 'os/write_back.cc'),
+    include_directories : root_inc, dependencies : server_driver_deps))
+
+if not with_grpc
+  subdir_done()
+endif
+
+# gRPC without its library: a port for all clients, and a client for peers and for benchmarks.
+nghttp2_dep = dependency('libnghttp2')
+# Debian has it in all supported releases; the library's version does not tell.
+rpc_args = []
+if cpp.has_function('nghttp2_option_set_stream_reset_rate_limit', dependencies : nghttp2_dep)
+  rpc_args += '-DLOCKSTEP_NGHTTP2_LIMITS_RESETS'
+endif
+rpc_src = files(
+  'os/interrupt.cc',
+  'os/listener.cc',
+  'os/read_file.cc',
+  'rpc/certificate.cc',
+  'rpc/client_connection.cc',
+  'rpc/frame_filter.cc',
+  'rpc/http2_connection.cc',
+  'rpc/http2_response.cc',
+  'rpc/port.cc',
+  'rpc/reflection.cc',
+  'rpc/relay.cc',
+  'rpc/san_verifier.cc',
+  'rpc/socket.cc',
+  'rpc/tls.cc',
+)
+if grouped
+  rpc_src = custom_target('rpc_groups', input : rpc_src, kwargs : few_in_groups)
+endif
+rpc_deps = [node_base_dep, nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
+rpc_lib = static_library('rpc', rpc_src, reflection_pb, cpp_args : rpc_args, include_directories : root_inc,
+  dependencies : rpc_deps)
+rpc_dep = declare_dependency(link_with : rpc_lib, sources : reflection_headers, dependencies : rpc_deps)
+
+# A library of its own, so that its test needs little else under ThreadSanitizer.
+peers_src = files('peers/link.cc', 'peers/service.cc', 'peers/stream.cc', 'peers/transport.cc')
+if grouped
+  peers_src = custom_target('peers_groups', input : peers_src, kwargs : named_groups['transport'])
+endif
+peers_deps = [rpc_dep, net_codec_dep, net_threads_dep]
+peers_dep = declare_dependency(dependencies : peers_deps,
+  link_with : static_library('peers', peers_src, include_directories : root_inc, dependencies : peers_deps))
+
+cli11_dep = dependency('CLI11')
+server_src = node_impure_src + files(
+  'config/etcd/command_line.cc',
+  'config/etcd/config_file.cc',
+  'config/etcd/flags.cc',
+  'config/etcd/values.cc',
+  'config/file.cc',
+  'config/flags.cc',
+  'config/lapsed.cc',
+  'config/plain_value.cc',
+  'config/rows.cc',
+  'config/table.cc',
+  'daemon/node.cc',
+  'http/gateway.cc',
+  'http/http_server.cc',
+  'observe/etcd_metrics.cc',
+  'observe/health_pages.cc',
+  'observe/log.cc',
+  'observe/metrics.cc',
+  'observe/monitor.cc',
+  'observe/observer.cc',
+  'os/line_writer.cc',
+  'os/notify.cc',
+  'os/port_watch.cc',
+  'os/process_stats.cc',
+  'os/repeated.cc',
+  'rpc/certificates.cc',
+)
+if grouped
+  server_src = custom_target('server_groups', input : server_src, kwargs : in_groups)
+endif
+server_deps = [server_driver_dep, peers_dep, net_dep, dependency('prometheus-cpp-core'),
+  dependency('libmicrohttpd')]
+server_lib = static_library('server', server_src, include_directories : root_inc,
+  dependencies : server_deps + [cli11_dep, dependency('tomlplusplus'), dependency('yaml-0.1')])
+server_dep = declare_dependency(link_with : server_lib, dependencies : server_deps)

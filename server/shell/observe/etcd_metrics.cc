@@ -1,0 +1,213 @@
+#include "server/shell/observe/etcd_metrics.h"
+
+#include <google/protobuf/descriptor.h>
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/base/etcd_version.h"
+#include "server/shell/observe/metrics.h"
+
+namespace lockstep::server {
+namespace {
+
+using prometheus::Family;
+using prometheus::Histogram;
+
+// Codes of gRPC by number, as gRPC for Go spells them.
+constexpr std::array<const char*, rpc::CallCounts::kCodes> kCodes = {
+    "OK",       "Canceled",       "Unknown",          "InvalidArgument",   "DeadlineExceeded",
+    "NotFound", "AlreadyExists",  "PermissionDenied", "ResourceExhausted", "FailedPrecondition",
+    "Aborted",  "OutOfRange",     "Unimplemented",    "Internal",          "Unavailable",
+    "DataLoss", "Unauthenticated"};
+
+Histogram::BucketBoundaries Doubling(double first, int count) {
+  Histogram::BucketBoundaries bounds;
+  for (double bound = first; count > 0; --count, bound *= 2) {
+    bounds.push_back(bound);
+  }
+  return bounds;
+}
+
+Family<Histogram>& HistogramFamily(prometheus::Registry* registry, const char* name,
+                                   const char* help) {
+  return prometheus::BuildHistogram().Name(name).Help(help).Register(*registry);
+}
+
+// As etcd writes members' ids.
+std::string Hex(NodeId node) { return absl::StrCat(absl::Hex(node.value)); }
+
+const char* TypeOf(const std::string& full_name) {
+  const google::protobuf::MethodDescriptor* const method =
+      google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(full_name);
+  if (method == nullptr || (!method->client_streaming() && !method->server_streaming())) {
+    return "unary";
+  }
+  return !method->client_streaming()   ? "server_stream"
+         : !method->server_streaming() ? "client_stream"
+                                       : "bidi_stream";
+}
+
+}  // namespace
+
+EtcdMetrics::EtcdMetrics(prometheus::Registry* registry)
+    : log_sync_time_(HistogramFamily(registry, "etcd_disk_wal_fsync_duration_seconds",
+                                     "As lockstep_log_sync_duration_seconds.")
+                         .Add({}, Doubling(0.001, 14))),
+      checkpoint_time_(HistogramFamily(registry, "etcd_disk_backend_commit_duration_seconds",
+                                       "As lockstep_checkpoint_duration_seconds.")
+                           .Add({}, Doubling(0.001, 14))),
+      round_trip_family_(HistogramFamily(registry, "etcd_network_peer_round_trip_time_seconds",
+                                         "As lockstep_replication_duration_seconds.")) {}
+
+void EtcdMetrics::AddMethods(const rpc::Methods& methods) {
+  for (const auto& [path, method] : methods) {
+    const std::size_t slash = path.rfind('/');
+    const std::string service = path.substr(1, slash - 1);
+    const std::string name = path.substr(slash + 1);
+    calls_.push_back({{{"grpc_method", name},
+                       {"grpc_service", service},
+                       {"grpc_type", TypeOf(absl::StrCat(service, ".", name))}},
+                      method.counts});
+  }
+}
+
+Histogram& EtcdMetrics::RoundTripTime(NodeId peer) {
+  return round_trip_family_.Add({{"To", Hex(peer)}}, Doubling(0.0001, 16));
+}
+
+void EtcdMetrics::Add(const kv::TransactionResult& result, Operations* sum) {
+  for (const kv::OperationResult& each : result.results) {
+    if (const auto* nested = std::get_if<kv::NestedResult>(&each)) {
+      Add(nested->result.front(), sum);
+    } else if (std::holds_alternative<kv::PutResult>(each)) {
+      ++sum->puts;
+    } else if (std::holds_alternative<kv::DeleteResult>(each) ||
+               std::holds_alternative<kv::DeleteRangeResult>(each)) {
+      ++sum->deletes;
+    } else {
+      ++sum->ranges;
+    }
+  }
+}
+
+void EtcdMetrics::CountOperations(const kv::TransactionResult& result) {
+  Operations sum;
+  Add(result, &sum);
+  const auto count = [](std::uint64_t number, std::atomic<std::uint64_t>* all) {
+    if (number != 0) {
+      all->fetch_add(number, std::memory_order_relaxed);
+    }
+  };
+  count(sum.puts, &puts_);
+  count(sum.deletes, &deletes_);
+  count(sum.ranges, &ranges_);
+  count(sum.puts + sum.deletes + sum.ranges > 1 ? 1 : 0, &transactions_);
+}
+
+void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scrape& scrape) const {
+  if (sample.status) {
+    const Status& status = *sample.status;
+    const raft::Member* const self = status.membership.membership.Find(status.id);
+    const DiskSpace disk = status.disk.value_or(DiskSpace());
+    const std::uint64_t size = sample.state_db_bytes;
+    const struct {
+      const char* name;
+      const char* help;
+      double value;
+    } kGauges[] = {
+        {"etcd_server_has_leader", "1 if lockstep_leader_id is known.",
+         status.leader == NodeId() ? 0.0 : 1.0},
+        {"etcd_server_is_leader", "As lockstep_is_leader.",
+         status.role == Role::kLeader ? 1.0 : 0.0},
+        {"etcd_server_is_learner", "1 if this node has no vote.",
+         self != nullptr && self->learner ? 1.0 : 0.0},
+        {"etcd_server_proposals_committed_total", "As lockstep_commit_index.",
+         ToDouble(status.commit_index.value)},
+        {"etcd_server_proposals_applied_total", "As lockstep_applied_index.",
+         ToDouble(status.summary.applied_index.value)},
+        {"etcd_server_proposals_pending", "As lockstep_pending_requests.",
+         ToDouble(status.pending_requests)},
+        {"etcd_server_quota_backend_bytes", "data-bytes-max, or what state.db may grow to.",
+         ToDouble(sample.quota_bytes)},
+        {"etcd_mvcc_db_total_size_in_bytes", "As lockstep_database_size_bytes of state.db.",
+         ToDouble(size)},
+        {"etcd_mvcc_db_total_size_in_use_in_bytes", "The same without lockstep_state_free_bytes.",
+         ToDouble(size - std::min(size, disk.state_free_bytes))},
+        {"etcd_debugging_mvcc_current_revision", "As lockstep_revision.",
+         ToDouble(status.summary.revision.value)},
+        {"etcd_debugging_mvcc_keys_total", "As lockstep_keys.", ToDouble(status.keys)},
+    };
+    for (const auto& [name, help, value] : kGauges) {
+      scrape.Gauge(name, help, value);
+    }
+  }
+  scrape.Gauge("etcd_server_version", "Whose API is served.", 1,
+               {{"server_version", etcd::kEtcdVersion}});
+  const std::string_view cluster = etcd::kEtcdClusterVersion;
+  scrape.Gauge("etcd_cluster_version", "The same of the cluster.", 1,
+               {{"cluster_version", std::string(cluster.substr(0, cluster.rfind('.')))}});
+  scrape.Gauge("etcd_debugging_mvcc_watcher_total", "Open watches.",
+               static_cast<double>(watches_.load()));
+  scrape.Gauge("etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.",
+               static_cast<double>(watch_streams_.load()));
+  const struct {
+    const char* name;
+    const char* help;
+    double value;
+  } kCounts[] = {
+      {"etcd_server_leader_changes_seen_total", "As lockstep_leader_changes_total.",
+       counted.leader_changes},
+      {"etcd_server_proposals_failed_total", "Writes that were not carried out, or maybe not.",
+       counted.failed_proposals},
+      {"etcd_server_health_success", "Times /health said that all is well.", ToDouble(healthy_)},
+      {"etcd_server_health_failures", "Times /health said what is wrong.", ToDouble(unhealthy_)},
+      {"etcd_mvcc_put_total", "Puts for clients of this node.", ToDouble(puts_)},
+      {"etcd_mvcc_delete_total", "Deletes for clients of this node.", ToDouble(deletes_)},
+      {"etcd_mvcc_range_total", "Reads for clients of this node.",
+       counted.ranges + ToDouble(ranges_)},
+      {"etcd_mvcc_txn_total", "Transactions of several operations for clients of this node.",
+       ToDouble(transactions_)},
+      {"etcd_debugging_lease_granted_total", "Leases granted to clients of this node.",
+       counted.leases_granted},
+      {"etcd_debugging_lease_revoked_total", "Leases revoked by clients of this node.",
+       counted.leases_revoked},
+      {"etcd_network_client_grpc_received_bytes_total", "Bytes from clients that speak gRPC.",
+       ToDouble(sample.received_bytes)},
+      {"etcd_network_client_grpc_sent_bytes_total", "Bytes to clients that speak gRPC.",
+       ToDouble(sample.sent_bytes)},
+  };
+  for (const auto& [name, help, value] : kCounts) {
+    scrape.Count(name, help, value);
+  }
+  for (const PeerLinkStats& link : sample.links) {
+    scrape.Count("etcd_network_peer_sent_failures_total",
+                 "As lockstep_peer_dropped_messages_total.", ToDouble(link.dropped_messages),
+                 {{"To", Hex(link.peer)}});
+  }
+  DescribeCalls(scrape);
+}
+
+void EtcdMetrics::DescribeCalls(Scrape& scrape) const {
+  for (const auto& [labels, counts] : calls_) {
+    scrape.Count("grpc_server_started_total", "Calls that clients began.", ToDouble(counts->begun),
+                 labels);
+  }
+  for (const auto& [labels, counts] : calls_) {
+    for (std::size_t code = 0; code < kCodes.size(); ++code) {
+      const std::uint64_t ended = counts->ended[code];
+      if (ended != 0 || code == 0) {  // few of the codes ever come
+        Scrape::Labels all = labels;
+        all.emplace("grpc_code", kCodes[code]);
+        scrape.Count("grpc_server_handled_total", "Calls that are over, by how they ended.",
+                     ToDouble(ended), all);
+      }
+    }
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,128 @@
+#include "server/shell/observe/health_pages.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "server/node/base/etcd_version.h"
+#include "server/node/base/version.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr int kOk = 200;
+constexpr int kUnavailable = 503;
+
+constexpr char kText[] = "text/plain; charset=utf-8";
+constexpr char kReplaying[] = "the member has not replayed its log yet";
+
+// "/livez?verbose&exclude=a" taken apart.
+class Target {
+ public:
+  explicit Target(const std::string& target) : path_(target.substr(0, target.find('?'))) {
+    if (path_.size() < target.size()) {
+      options_ = absl::StrSplit(target.substr(path_.size() + 1), '&');
+    }
+  }
+
+  const std::string& path() const { return path_; }
+  bool Has(const std::string& option) const {
+    return std::find(options_.begin(), options_.end(), option) != options_.end();
+  }
+
+ private:
+  std::string path_;
+  std::vector<std::string> options_;
+};
+
+struct Check {
+  std::string name;
+  std::string failure;  // empty: all is well
+};
+
+// What a node must be able to do, `no_leader` being the words for a missing one.
+std::string WhyNoLinearizableRead(const std::optional<Status>& status, bool belongs,
+                                  const char* no_leader) {
+  if (!status) {
+    return "the node does not answer";
+  }
+  if (!belongs) {
+    return "the data is of another cluster";
+  }
+  return status->leader == NodeId() ? no_leader : "";
+}
+
+Page Health(const Target& target, const std::optional<Status>& status, bool belongs) {
+  std::string failure = WhyNoLinearizableRead(
+      status, belongs, target.Has("serializable=true") ? "" : "RAFT NO LEADER");
+  if (status && !status->inconsistency.empty() && !target.Has("exclude=CORRUPT")) {
+    failure = "ALARM CORRUPT";
+  }
+  // With serializable=true this is a liveness probe, and a restart does not help a replay.
+  if (failure.empty() && status->is_replaying && !target.Has("serializable=true")) {
+    failure = kReplaying;
+  }
+  if (failure.empty() && status->short_of_space && !target.Has("exclude=NOSPACE")) {
+    failure = "ALARM NOSPACE";
+  }
+  return failure.empty()
+             ? Page{kText, R"({"health":"true","reason":""})", kOk}
+             : Page{kText, absl::StrCat(R"({"health":"false","reason":")", failure, "\"}\n"),
+                    kUnavailable};
+}
+
+// The page of `checks`, whose path is `path`, or that of one of them, which is below it.
+std::optional<Page> ChecksPage(const Target& target, const std::string& path,
+                               const std::vector<Check>& checks) {
+  const bool is_for_all = target.path() == path;
+  bool is_known = is_for_all;
+  bool is_well = true;
+  std::string lines;
+  for (const auto& [name, failure] : checks) {
+    if (is_for_all ? target.Has("exclude=" + name)
+                   : target.path() != absl::StrCat(path, "/", name)) {
+      continue;
+    }
+    is_known = true;
+    is_well = is_well && failure.empty();
+    lines += failure.empty() ? absl::StrCat("[+]", name, " ok\n")
+                             : absl::StrCat("[-]", name, " failed: ", failure, "\n");
+  }
+  if (!is_known) {
+    return std::nullopt;
+  }
+  if (!is_well) {
+    return Page{kText, lines, kUnavailable};
+  }
+  return Page{kText, (target.Has("verbose") ? lines : "") + "ok\n", kOk};
+}
+
+}  // namespace
+
+std::optional<Page> HealthPage(const std::string& target, const std::optional<Status>& status,
+                               bool belongs) {
+  const Target asked(target);
+  if (asked.path() == "/health") {
+    return Health(asked, status, belongs);
+  }
+  if (asked.path() == "/version") {
+    return Page{"application/json",
+                absl::StrCat(R"({"lockstep":")", kVersion, R"(","etcdserver":")",
+                             etcd::kEtcdVersion, R"(","etcdcluster":")", etcd::kEtcdClusterVersion,
+                             R"(","storage":")", etcd::kEtcdClusterVersion, "\"}\n"),
+                kOk};
+  }
+  const Check alive{"serializable_read", status ? "" : "the node does not answer"};
+  if (std::optional<Page> page = ChecksPage(asked, "/livez", {alive})) {
+    return page;
+  }
+  return ChecksPage(
+      asked, "/readyz",
+      {{"data_corruption", status ? status->inconsistency : ""},
+       {alive.name, status && status->is_replaying ? kReplaying : alive.failure},
+       {"linearizable_read", WhyNoLinearizableRead(status, belongs, "there is no leader")}});
+}
+
+}  // namespace lockstep::server

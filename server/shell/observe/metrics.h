@@ -1,0 +1,113 @@
+// What Prometheus can scrape from a node. docs/metrics.md has the table of names.
+//
+// Counts and times are kept here as they happen. What a node simply is at a moment (its indexes,
+// its queues, its memory) is asked for when a scrape comes.
+
+#ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_METRICS_H_
+#define LOCKSTEP_SERVER_SHELL_OBSERVE_METRICS_H_
+
+#include <grpcpp/support/status_code_enum.h>
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/replica.h"
+#include "core/types.h"
+#include "server/node/rpc/call.h"
+#include "server/shell/driver/driver.h"
+#include "server/shell/peers/service.h"
+#include "server/shell/peers/transport.h"
+
+namespace lockstep::server {
+
+enum class Method : std::uint8_t {
+  kPut,
+  kGet,
+  kDelete,
+  kPutIfAbsent,
+  kCompareAndSet,
+  kTxn,
+  kOpenSession,
+  kStatus,
+  kMembers,
+  kJoinCluster,
+  kLeaveCluster,
+  kPromote,
+  kDemote,
+  kReplace,
+  kUpdateMember,
+  kTransferLeadership,
+  kCloseSession,
+  kSessions,
+  kRange,
+  kDeleteRange,
+  kCompact,
+  kLeaseGrant,
+  kLeaseRevoke,
+  kLeaseTimeToLive,
+  kLeases,
+};
+
+// A node at one moment.
+struct NodeSample {
+  std::optional<Status> status;  // empty if the core thread did not answer in time
+  bool other_cluster = false;    // Belonging (server/node/runtime/diagnostics.h) is not kToThem
+  QueueLengths queues;
+  std::size_t waiting_answers = 0;   // that nobody has encoded yet
+  std::vector<PeerLinkStats> links;  // to the other members
+  PeerServiceStats incoming;         // from the other members
+  std::uint64_t log_db_bytes = 0;
+  std::uint64_t state_db_bytes = 0;
+  std::uint64_t quota_bytes = 0;          // ServiceContext::quota_bytes()
+  std::uint64_t refused_connections = 0;  // for want of descriptors, ever
+  std::uint64_t dropped_log_lines = 0;    // ever
+  // From and to clients that speak gRPC, ever.
+  std::uint64_t received_bytes = 0;
+  std::uint64_t sent_bytes = 0;
+};
+
+// All functions are thread-safe and do not block, but for AddMethods().
+class Metrics {
+ public:
+  Metrics();
+  ~Metrics();
+
+  // From now on there are series of these other members, whether there is something to count or
+  // not.
+  void AddPeers(const std::vector<NodeId>& peers);
+
+  // From now on their calls are told. REQUIRES: nobody else uses this yet.
+  void AddMethods(const rpc::Methods& methods);
+
+  void CountRequest(Method method, grpc::StatusCode code, Duration took);
+  void CountRead(ReadPath path);
+  // Those of a transaction that was answered; other replies have none.
+  void CountOperations(const ReplyResult& reply);
+  // Whether a probe was told that all is well.
+  void CountHealth(bool is_well);
+  // So many more, or less.
+  void AddWatches(std::int64_t number);
+  void AddWatchStreams(std::int64_t number);
+  void CountLogSync(Duration took, std::size_t writes, std::size_t entries);
+  void CountCheckpoint(Duration took);
+  void CountInstallation(Duration took);
+  void CountPartStored(Duration took, std::size_t bytes);
+  void CountPartRead(Duration took, std::size_t bytes);
+  void Count(const Event& event);
+  // A leader's times of commit and replication, as they are at this moment.
+  void Sample(const Status& status);
+
+  // All of it, and what `sample` shows, in Prometheus' text format 0.0.4.
+  std::string Describe(const NodeSample& sample);
+
+ private:
+  class Impl;
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_SHELL_OBSERVE_METRICS_H_

@@ -1,0 +1,94 @@
+#include "server/shell/os/line_writer.h"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <climits>
+#include <utility>
+
+namespace lockstep::server {
+namespace {
+
+// How soon the thread notices that it is to end while nobody reads.
+constexpr int kLookEveryMs = 50;
+
+}  // namespace
+
+LineWriter::LineWriter(int descriptor, std::size_t queued_bytes_max)
+    : descriptor_(descriptor), queued_bytes_max_(queued_bytes_max), thread_([this] { Run(); }) {}
+
+LineWriter::~LineWriter() {
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    stop_ = true;
+  }
+  changed_.notify_all();
+  thread_.join();
+}
+
+bool LineWriter::Put(std::string line) {
+  line += '\n';
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (queued_bytes_ != 0 && queued_bytes_ + line.size() > queued_bytes_max_) {
+      return false;
+    }
+    queued_bytes_ += line.size();
+    lines_.push_back(std::move(line));
+  }
+  changed_.notify_all();
+  return true;
+}
+
+bool LineWriter::Flush(Duration timeout) {
+  std::unique_lock<std::mutex> lock(mutex_);
+  return changed_.wait_for(lock, std::chrono::nanoseconds(timeout.ns),
+                           [this] { return queued_bytes_ == 0; });
+}
+
+void LineWriter::Run() {
+  std::unique_lock<std::mutex> lock(mutex_);
+  while (true) {
+    changed_.wait(lock, [this] { return stop_ || !lines_.empty(); });
+    if (stop_) {
+      return;
+    }
+    const std::string line = std::move(lines_.front());
+    lines_.pop_front();
+    lock.unlock();
+    Write(line);
+    lock.lock();
+    queued_bytes_ -= line.size();
+    if (queued_bytes_ == 0) {
+      changed_.notify_all();
+    }
+  }
+}
+
+void LineWriter::Write(const std::string& line) {
+  std::size_t written = 0;
+  while (written < line.size()) {
+    pollfd room{.fd = descriptor_, .events = POLLOUT, .revents = 0};
+    if (poll(&room, 1, kLookEveryMs) == 0) {
+      const std::lock_guard<std::mutex> lock(mutex_);
+      if (stop_) {
+        return;
+      }
+      continue;
+    }
+    // A pipe that can be written to has room for PIPE_BUF bytes (pipe(7)), so that this does not
+    // wait although the descriptor may be a blocking one.
+    const ssize_t count = write(descriptor_, line.data() + written,
+                                std::min<std::size_t>(line.size() - written, PIPE_BUF));
+    if (count >= 0) {
+      written += static_cast<std::size_t>(count);
+    } else if (errno != EINTR && errno != EAGAIN) {
+      return;  // the reader has gone, or the disk is full: there is nobody to tell
+    }
+  }
+}
+
+}  // namespace lockstep::server

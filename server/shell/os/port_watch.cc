@@ -1,0 +1,84 @@
+#include "server/shell/os/port_watch.h"
+
+#include <netdb.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <memory>
+#include <utility>
+
+namespace lockstep::server {
+namespace {
+
+constexpr int kSilentTimes = 3;
+
+// Waits until `descriptor` is ready for `events`, or `end`.
+bool WaitFor(int descriptor, short events, std::chrono::steady_clock::time_point end) {
+  const auto left =
+      std::chrono::duration_cast<std::chrono::milliseconds>(end - std::chrono::steady_clock::now());
+  pollfd watched{.fd = descriptor, .events = events, .revents = 0};
+  return poll(&watched, 1, static_cast<int>(std::max<std::int64_t>(left.count(), 0))) == 1;
+}
+
+bool Answers(const addrinfo& address, std::chrono::steady_clock::time_point end) {
+  const int connection = socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  if (connection < 0) {
+    return false;
+  }
+  const bool connects =
+      connect(connection, address.ai_addr, address.ai_addrlen) == 0 || errno == EINPROGRESS;
+  // Who has said nothing and will say nothing is let go: in the clear and with TLS alike. It takes
+  // the thread that serves everybody else.
+  char byte = 0;
+  const bool answers = connects && WaitFor(connection, POLLOUT, end) &&
+                       shutdown(connection, SHUT_WR) == 0 && WaitFor(connection, POLLIN, end) &&
+                       recv(connection, &byte, sizeof(byte), 0) >= 0;
+  close(connection);
+  return answers;
+}
+
+}  // namespace
+
+bool Answers(const Address& address, Duration timeout) {
+  const auto end = std::chrono::steady_clock::now() + std::chrono::nanoseconds(timeout.ns);
+  const bool everywhere = address.host == "0.0.0.0" || address.host == "::";
+  addrinfo hints{};
+  hints.ai_family = AF_UNSPEC;
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  // Without a host, getaddrinfo(3) gives the loopback device's addresses.
+  if (getaddrinfo(everywhere ? nullptr : address.host.c_str(), std::to_string(address.port).c_str(),
+                  &hints, &found) != 0) {
+    return false;
+  }
+  const std::unique_ptr<addrinfo, void (*)(addrinfo*)> owned(found, &freeaddrinfo);
+  for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
+    if (Answers(*one, end)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+PortWatch::PortWatch(const std::vector<Port>& ports, Duration interval, OnSilence on_silence)
+    : interval_(interval),
+      on_silence_(std::move(on_silence)),
+      watched_(ports.begin(), ports.end()),
+      thread_(interval, Repeated::First::kAfterPause, [this] { Look(); }) {}
+
+void PortWatch::Look() {
+  for (Watched& each : watched_) {
+    const bool answers = Answers(each.port.address, interval_);
+    each.answered = each.answered || answers;
+    each.silent = answers ? 0 : each.silent + 1;
+    if (each.silent > 0 && each.silent % kSilentTimes == 0) {
+      on_silence_(each.port, each.answered);
+    }
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,48 @@
+#include "server/shell/os/read_file.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "absl/strings/str_cat.h"
+
+namespace lockstep::server {
+namespace {
+
+absl::Status Failure(const std::string& name) {
+  return absl::InvalidArgumentError(absl::StrCat(name, ": ", std::strerror(errno)));
+}
+
+// Not by a stream: those end alike where the file does and where reading fails.
+absl::StatusOr<std::string> ReadAll(int descriptor, const std::string& name) {
+  std::string text;
+  char buffer[1 << 16];
+  while (true) {
+    const ssize_t count = read(descriptor, buffer, sizeof(buffer));
+    if (count > 0) {
+      text.append(buffer, static_cast<std::size_t>(count));
+    } else if (count == 0) {
+      return text;
+    } else if (errno != EINTR) {
+      return Failure(name);
+    }
+  }
+}
+
+}  // namespace
+
+absl::StatusOr<std::string> ReadFile(const std::string& path) {
+  const int descriptor = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (descriptor < 0) {
+    return Failure(path);
+  }
+  absl::StatusOr<std::string> text = ReadAll(descriptor, path);
+  close(descriptor);
+  return text;
+}
+
+absl::StatusOr<std::string> ReadStandardInput() { return ReadAll(STDIN_FILENO, "standard input"); }
+
+}  // namespace lockstep::server

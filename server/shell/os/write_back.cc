@@ -1,0 +1,94 @@
+#include "server/shell/os/write_back.h"
+
+#include <fcntl.h>
+#include <sqlite3.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstddef>
+
+#include "core/assert.h"
+
+namespace lockstep::server {
+namespace {
+
+// Less costs more calls, and with more a sync of the log waits longer.
+constexpr std::uint64_t kStepBytes = 64 << 10;
+
+thread_local WriteBack* of_thread = nullptr;
+
+// Succeeds without effect where the kernel or a sandbox does not offer the call: no error is consumed then.
+std::error_code SyncRange(int file, std::uint64_t begin, std::uint64_t end) {
+  if (sync_file_range(
+          file, static_cast<off64_t>(begin), static_cast<off64_t>(end - begin),
+          SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) == 0) {
+    return {};
+  }
+  const int error = errno;
+  // EPERM may also come from a file server. Only a seccomp filter refuses a call that does nothing.
+  if (error == ENOSYS || error == EOPNOTSUPP ||
+      (error == EPERM && sync_file_range(file, 0, 0, 0) != 0)) {
+    return {};
+  }
+  return {error == EINTR ? EIO : error, std::generic_category()};  // writers retry after EINTR
+}
+
+ssize_t Write(int file, const void* bytes, std::size_t size, off_t offset) {
+  const ssize_t written = pwrite(file, bytes, size, offset);
+  if (written > 0 && of_thread != nullptr) {
+    const std::error_code error = of_thread->Written(file, static_cast<std::uint64_t>(offset),
+                                                     static_cast<std::uint64_t>(written));
+    if (error) {
+      errno = error.value();
+      return -1;
+    }
+  }
+  return written;
+}
+
+}  // namespace
+
+std::error_code WriteBack::Written(int file, std::uint64_t offset, std::uint64_t bytes) {
+  if (error_) {
+    return error_;
+  }
+  if (file != file_) {
+    file_ = file;
+    waiting_ = 0;
+  }
+  begin_ = waiting_ == 0 ? offset : std::min(begin_, offset);
+  end_ = waiting_ == 0 ? offset + bytes : std::max(end_, offset + bytes);
+  waiting_ += bytes;
+  if (waiting_ >= kStepBytes) {
+    error_ = SyncRange(file, begin_, end_);
+    done_ += error_ ? 0 : waiting_;
+    waiting_ = 0;
+  }
+  return error_;
+}
+
+void WriteBackOfThread::Enable() {
+  // Which of the two calls SQLite makes was decided when it was built. It may know neither, and then nothing is
+  // seen.
+  static const bool enabled = [] {
+    sqlite3_vfs* const vfs = sqlite3_vfs_find(nullptr);
+    if (vfs == nullptr || vfs->iVersion < 3 || vfs->xSetSystemCall == nullptr) {
+      return false;
+    }
+    for (const char* const name : {"pwrite", "pwrite64"}) {
+      vfs->xSetSystemCall(vfs, name, reinterpret_cast<sqlite3_syscall_ptr>(&Write));
+    }
+    return true;
+  }();
+  static_cast<void>(enabled);
+}
+
+WriteBackOfThread::WriteBackOfThread() {
+  CORE_ASSERT(of_thread == nullptr);
+  of_thread = &write_back_;
+}
+
+WriteBackOfThread::~WriteBackOfThread() { of_thread = nullptr; }
+
+}  // namespace lockstep::server

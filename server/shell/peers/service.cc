@@ -1,0 +1,122 @@
+#include "server/shell/peers/service.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "net/codec.h"
+#include "net/proto/peer.pb.h"
+
+namespace lockstep::server {
+
+class PeerService::Stream final : public rpc::Exchange {
+ public:
+  Stream(PeerService* service, rpc::Client* client)
+      : service_(*service), client_(*client), sender_(client->peer()) {
+    ++service_.streams_;
+    introduced_ =
+        net::ParseIntroduction(client_.Header(net::kIntroductionKey), service_.self_.cluster);
+    if (introduced_) {
+      service_.acquaintance_(*introduced_, true);
+    }
+  }
+  ~Stream() override {
+    --service_.streams_;
+    if (introduced_) {
+      service_.acquaintance_(*introduced_, false);
+    }
+  }
+
+  void OnMessage(std::string message) override {
+    v1::PeerBatch batch;
+    if (!batch.ParseFromString(message)) {
+      client_.Finish({.code = absl::StatusCode::kInvalidArgument, .text = "not a readable batch"});
+      return;
+    }
+    message = {};  // it may be a large part of a snapshot
+    for (const std::string& bytes : batch.messages()) {
+      service_.Receive(sender_, bytes);
+    }
+  }
+  // A sender never ends its half but by cancelling.
+  void OnHalfClosed() override { client_.Finish({}); }
+
+ private:
+  PeerService& service_;
+  rpc::Client& client_;
+  const std::string sender_;
+  std::optional<net::PeerAddress> introduced_;
+};
+
+PeerService::PeerService(ClusterId cluster, NodeId self, Sink sink, Acquaintance acquaintance,
+                         Incarnation incarnation)
+    : self_{cluster, self, incarnation},
+      sink_(std::move(sink)),
+      acquaintance_(std::move(acquaintance)) {}
+
+void PeerService::AddTo(rpc::Methods* methods) {
+  (*methods)["/lockstep.v1.Peer/Exchange"] = {
+      .open = [this](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+        if (refuses_) {
+          client->Finish({.code = absl::StatusCode::kUnavailable, .text = "the node is stopping"});
+          return nullptr;
+        }
+        client->SetHeader(net::kAnswerKey, net::DescribeAnswerer(self_));
+        return std::make_unique<Stream>(this, client);
+      }};
+}
+
+void PeerService::HandOn() {
+  if (!gathered_.empty()) {
+    sink_(std::exchange(gathered_, {}));
+  }
+}
+
+void PeerService::Receive(const std::string& sender, std::string_view bytes) {
+  absl::StatusOr<raft::Message> message = net::DecodeMessage(bytes);
+  if (!message.ok()) {
+    ++mangled_;
+    Reject(sender, std::string(message.status().message()));
+  } else if (message->cluster != self_.cluster) {
+    ++foreign_;
+    Reject(sender, absl::StrCat("a message of cluster ", message->cluster.value));
+  } else if (message->to != self_.id) {
+    ++foreign_;
+    Reject(sender, absl::StrCat("a message for node ", message->to.value));
+  } else {
+    ++delivered_;
+    gathered_.push_back(*std::move(message));
+  }
+}
+
+void PeerService::Reject(const std::string& sender, std::string_view why) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  last_rejection_ = sender + ": " + std::string(why);
+}
+
+PeerServiceStats PeerService::stats() const { return {streams_, delivered_, mangled_, foreign_}; }
+
+std::string PeerService::last_rejection() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return last_rejection_;
+}
+
+rpc::PortOptions PeerPortOptions(Duration election_timeout) {
+  // A batch holds one message at least, whatever its length, and little besides it.
+  constexpr std::size_t kBatchFramingBytes = 4096;
+  const Duration timeout = std::clamp(election_timeout, Milliseconds(100), Seconds(3600));
+  rpc::PortOptions options;
+  options.name = "peers";
+  options.message_bytes_max = net::kPeerMessageBytesMax + (64 << 20) + kBatchFramingBytes;
+  options.receiving_bytes_max = 4 * options.message_bytes_max;
+  options.stream_window = 16 << 20;
+  // Its answer may wait behind all that it sends.
+  options.silence = timeout * 5;
+  options.answer_time = timeout * 10;
+  return options;
+}
+
+}  // namespace lockstep::server

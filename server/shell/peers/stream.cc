@@ -1,0 +1,160 @@
+#include "server/shell/peers/stream.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <climits>
+#include <string_view>
+#include <utility>
+
+#include "net/codec.h"
+#include "net/proto/peer.pb.h"
+
+namespace lockstep::server {
+namespace {
+
+// A peer chooses the text with which it ends a call, and the text goes to logs and to the status.
+constexpr std::size_t kFailureBytesMax = 200;
+
+int WholeMilliseconds(std::chrono::nanoseconds time) {
+  return static_cast<int>(std::clamp<std::int64_t>(
+      std::chrono::ceil<std::chrono::milliseconds>(time).count(), 0, INT_MAX));
+}
+
+// A member that was added through the API may have its address as gRPC's library writes one.
+std::string_view WithoutScheme(std::string_view address) {
+  for (const std::string_view scheme : {"dns:///", "dns:", "ipv4:", "ipv6:"}) {
+    if (address.starts_with(scheme) && address.rfind(':') > scheme.size()) {
+      return address.substr(scheme.size());
+    }
+  }
+  return address;
+}
+
+}  // namespace
+
+PeerStream::PeerStream(const std::string& address, const PeerTransportOptions& options,
+                       Duration patience)
+    : ping_after_(options.election_timeout.ns),
+      patience_(patience.ns),
+      wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+  const absl::StatusOr<Address> parsed = ParseAddress(WithoutScheme(address));
+  Check(parsed.status());
+  if (wake_ < 0) {
+    Fail("this node has too many open files");
+  }
+  if (failure_.empty()) {
+    Connect(*parsed, options);
+  }
+}
+
+PeerStream::~PeerStream() {
+  if (wake_ >= 0) {
+    close(wake_);
+  }
+}
+
+void PeerStream::Connect(const Address& address, const PeerTransportOptions& options) {
+  auto opened = rpc::ClientConnection::Open(address, options.backoff_max, options.tls.get(),
+                                            [this](rpc::ClientCall& call) { Fail(call.error()); });
+  if (!opened.ok()) {
+    Check(opened.status());
+    return;
+  }
+  connection_ = *std::move(opened);
+  // Else the system would send what is stale for minutes after the stream was given up.
+  const int unacknowledged_ms = WholeMilliseconds(ping_after_ + patience_);
+  setsockopt(connection_->fd(), IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms,
+             sizeof(unacknowledged_ms));
+  rpc::Metadata headers;
+  if (!options.self.address.empty()) {
+    headers[net::kIntroductionKey] = net::DescribeSender(options.cluster, options.self);
+  }
+  call_.KeepOpen(std::move(headers), net::kAnswerKey);
+  connection_->Begin("/lockstep.v1.Peer/Exchange", &call_);
+  due_ = Clock::now() + std::chrono::nanoseconds(options.backoff_max.ns) + 2 * ping_after_;
+  Check(connection_->Flush());
+}
+
+bool PeerStream::takes_more() const {
+  return failure_.empty() && accepted() && !call_.has_unsent() && !connection_->blocked();
+}
+
+void PeerStream::Write(const std::vector<raft::Message>& messages) {
+  v1::PeerBatch batch;
+  for (const raft::Message& message : messages) {
+    batch.add_messages(net::EncodeMessage(message));
+  }
+  connection_->Send(batch, &call_);
+  Check(connection_->Flush());
+}
+
+void PeerStream::Tend(std::unique_lock<std::mutex>& lock) {
+  if (!failure_.empty()) {
+    return;
+  }
+  std::array<pollfd, 2> ready = {pollfd{connection_->fd(), POLLIN, 0}, pollfd{wake_, POLLIN, 0}};
+  if (connection_->blocked()) {
+    ready[0].events |= POLLOUT;
+  }
+  const int wait_ms = WholeMilliseconds(due_ - Clock::now());
+  lock.unlock();
+  poll(ready.data(), ready.size(), wait_ms);
+  lock.lock();
+  if (ready[1].revents != 0) {
+    eventfd_t count = 0;
+    eventfd_read(wake_, &count);
+  }
+  if (!failure_.empty()) {
+    return;
+  }
+  const std::uint64_t before = connection_->received_bytes();
+  Check(connection_->Receive());
+  KeepAlive(accepted() && connection_->received_bytes() != before);
+  if (failure_.empty()) {
+    Check(connection_->Flush());
+  }
+}
+
+// Without pings, a partition shows only when TCP gives up, and a process that hangs never does.
+void PeerStream::KeepAlive(bool heard) {
+  const Clock::time_point now = Clock::now();
+  if (heard) {
+    awaits_answer_ = false;
+    due_ = now + ping_after_;
+  } else if (now >= due_ && awaits_answer_) {
+    Fail("no answer in time");
+  } else if (now >= due_) {
+    connection_->Ping();
+    awaits_answer_ = true;
+    due_ = now + patience_;
+  }
+}
+
+void PeerStream::Wake() const { eventfd_write(wake_, 1); }
+
+void PeerStream::Fail(const std::string& why) {
+  if (!failure_.empty()) {
+    return;
+  }
+  // The cause comes after the address, or after the name of a status.
+  const std::size_t colon = why.find(": ");
+  const bool has_cause = colon != std::string::npos && colon + 2 < why.size();
+  failure_ = why.substr(has_cause ? colon + 2 : 0, kFailureBytesMax);
+  std::replace_if(
+      failure_.begin(), failure_.end(), [](char c) { return c < ' ' || c > '~'; }, '?');
+}
+
+void PeerStream::Check(const absl::Status& status) {
+  if (!status.ok()) {
+    Fail(std::string(status.message()));
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,149 @@
+#include "server/shell/rpc/certificates.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "net/tls.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr std::chrono::seconds kLookEvery(1);
+constexpr std::chrono::hours kWarnBefore(30 * 24);
+constexpr std::chrono::hours kWarnEvery(24);
+constexpr Duration kRepeatInterval = Seconds(10);
+
+absl::StatusOr<std::unique_ptr<rpc::TlsServer>> LoadFor(const char* setting,
+                                                        rpc::TlsServerSettings settings) {
+  absl::StatusOr<std::unique_ptr<rpc::TlsServer>> tls = rpc::TlsServer::Load(std::move(settings));
+  if (!tls.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(setting, ": ", std::string(tls.status().message())));
+  }
+  return tls;
+}
+
+rpc::TlsPolicy PolicyOf(const Settings& settings) {
+  return {.version_min = settings.tls_version_min,
+          .version_max = settings.tls_version_max,
+          .cipher_suites = settings.cipher_suites};
+}
+
+net::TlsFiles FilesToPeers(const Settings& settings) {
+  return {.enabled = settings.peers_use_tls(),
+          .ca_file = settings.peer_trusted_ca_file,
+          .cert_file = settings.peer_cert_file,
+          .key_file = settings.peer_key_file,
+          .takes_any_certificate = settings.peer_auto_tls};
+}
+
+net::TlsFiles FilesToClientPorts(const Settings& settings) {
+  return {.enabled = settings.clients_use_tls(),
+          .ca_file = settings.trusted_ca_file.empty() ? settings.peer_trusted_ca_file
+                                                      : settings.trusted_ca_file,
+          .cert_file = settings.cert_file,
+          .key_file = settings.key_file,
+          .takes_any_certificate = settings.auto_tls};
+}
+
+}  // namespace
+
+absl::StatusOr<OutgoingTls> OutgoingTls::Load(const Settings& settings) {
+  const auto to_peers = rpc::TlsClient::Load(FilesToPeers(settings), PolicyOf(settings));
+  if (!to_peers.ok()) {
+    return to_peers.status();
+  }
+  const auto to_clients = rpc::TlsClient::Load(FilesToClientPorts(settings), PolicyOf(settings));
+  if (!to_clients.ok()) {
+    return to_clients.status();
+  }
+  return OutgoingTls{.peers = *to_peers, .clients = *to_clients};
+}
+
+absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings& settings,
+                                                                 NodeLog* log) {
+  std::unique_ptr<Certificates> certificates(new Certificates(log));
+  rpc::TlsServerSettings tls;
+  tls.policy = PolicyOf(settings);
+  if (settings.clients_use_tls()) {
+    tls.cert_file = settings.cert_file;
+    tls.key_file = settings.key_file;
+    tls.client_ca_file = settings.trusted_ca_file;
+    tls.demands_client_cert = settings.client_cert_auth || !settings.trusted_ca_file.empty();
+    tls.makes_certificate = settings.auto_tls;
+    auto loaded = LoadFor(certificates->clients_.setting, tls);
+    if (!loaded.ok()) {
+      return loaded.status();
+    }
+    certificates->clients_.tls = *std::move(loaded);
+  }
+  if (settings.peers_use_tls()) {
+    tls.cert_file = settings.peer_cert_file;
+    tls.key_file = settings.peer_key_file;
+    tls.client_ca_file = settings.peer_trusted_ca_file;
+    tls.demands_client_cert = !settings.peer_auto_tls;
+    tls.makes_certificate = settings.peer_auto_tls;
+    auto loaded = LoadFor(certificates->peers_.setting, tls);
+    if (!loaded.ok()) {
+      return loaded.status();
+    }
+    certificates->peers_.tls = *std::move(loaded);
+    certificates->verifies_peer_san_ = !settings.peer_skip_client_san_verification;
+  }
+  absl::StatusOr<OutgoingTls> outgoing = OutgoingTls::Load(settings);
+  if (!outgoing.ok()) {
+    return outgoing.status();
+  }
+  certificates->outgoing_ = *std::move(outgoing);
+  return certificates;
+}
+
+void Certificates::Secure(rpc::PortOptions* clients, rpc::PortOptions* peers) {
+  Secure(clients_, clients);
+  Secure(peers_, peers);
+  peers->verifies_client_san = verifies_peer_san_;
+}
+
+void Certificates::Secure(Port& port, rpc::PortOptions* options) {
+  if (port.tls == nullptr) {
+    return;
+  }
+  options->start_tls = [tls = port.tls.get()](int connection) { return tls->Start(connection); };
+  options->on_tls_error = [this, setting = port.setting](const std::string& peer,
+                                                         const std::string& why) {
+    log_.WriteLimited(LogLevel::kWarning, absl::StrCat("tls ", setting), kRepeatInterval,
+                      "tls-refused", {Field("peer", peer), Field("reason", why)});
+  };
+}
+
+void Certificates::Look() {
+  const auto now = std::chrono::steady_clock::now();
+  if (now < next_) {
+    return;
+  }
+  next_ = now + kLookEvery;
+  for (Port* const port : {&clients_, &peers_}) {
+    if (port->tls == nullptr) {
+      continue;
+    }
+    const absl::StatusOr<bool> renewed = port->tls->Renew();
+    if (!renewed.ok()) {
+      log_.Write(LogLevel::kError, "certificate-refused",
+                 {Field("setting", port->setting),
+                  Field("reason", std::string(renewed.status().message()))});
+    } else if (*renewed) {
+      log_.Write(LogLevel::kInfo, "certificate-renewed", {Field("setting", port->setting)});
+      port->told = {};
+    }
+    const auto wall = std::chrono::system_clock::now();
+    const auto left = port->tls->expires() - wall;
+    if (left < kWarnBefore && wall - port->told > kWarnEvery) {
+      port->told = wall;
+      log_.Write(LogLevel::kWarning, "certificate-expires",
+                 {Field("setting", port->setting),
+                  Field("in_hours", std::chrono::duration_cast<std::chrono::hours>(left).count())});
+    }
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,430 @@
+#include "server/shell/rpc/http2_connection.h"
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/rpc/wire.h"
+#include "server/shell/rpc/http2_callbacks.h"
+#include "server/shell/rpc/http2_stream.h"
+
+namespace lockstep::server::rpc {
+namespace {
+
+// What is announced to the client. gRPC's clients let calls wait for a free stream, and hang when
+// long ones take all of them: memory is bounded by other means.
+constexpr std::uint32_t kStreamsMax = 100'000;
+constexpr std::int32_t kConnectionWindow = 64 << 20;
+constexpr std::size_t kHeaderBytesMax = 16 << 10;
+constexpr std::size_t kHeaderOverhead = 32;  // RFC 9113, 6.5.2
+constexpr std::size_t kPathMax = 256;        // of a page
+
+// Calls of one connection that are served at the same time. The others wait here, so that a client
+// with very many does not keep those of other clients waiting.
+constexpr std::size_t kServedMax = 2048;
+
+// A connection may have so many streams however many others have.
+constexpr std::size_t kOwnStreams = 100;
+
+// Frames without use that a client may send at once, and those that it may send again each second.
+// gRPC's own clients ping after each few answers.
+constexpr int kOdditiesMax = 10'000;
+constexpr int kOdditiesEachSecond = 500;
+constexpr int kFramesOfCall = 2;  // that gRPC's clients send with each
+
+constexpr std::size_t kReserved = 16 << 10;
+
+// A request whose rest does not come, or an answer that nobody takes.
+constexpr Duration kPauseMax = Seconds(60);
+
+Status Failure(absl::StatusCode code, std::string text) {
+  return {.code = code, .text = std::move(text)};
+}
+
+bool IsGrpc(std::string_view content_type) {
+  constexpr std::string_view kType = "application/grpc";
+  return content_type.substr(0, kType.size()) == kType &&
+         (content_type.size() == kType.size() || content_type[kType.size()] == '+' ||
+          content_type[kType.size()] == ';');
+}
+
+// In the words of gRPC for Go, which its clients know.
+std::string UnknownMethod(std::string_view path) {
+  const std::size_t slash = path.rfind('/');
+  if (slash == 0 || slash == std::string_view::npos) {
+    return absl::StrCat("malformed method name: \"", std::string(path), "\"");
+  }
+  return absl::StrCat("unknown method ", std::string(path.substr(slash + 1)), " for service ",
+                      std::string(path.substr(1, slash - 1)));
+}
+
+}  // namespace
+
+Http2Connection::Http2Connection(std::uint64_t id, std::string peer, Surroundings* surroundings)
+    : id_(id),
+      peer_(std::make_shared<const std::string>(std::move(peer))),
+      surroundings_(*surroundings) {
+  static const Callbacks* const callbacks = new Callbacks();
+  session_ = callbacks->NewSession(this);
+  const std::array<nghttp2_settings_entry, 4> settings = {
+      {{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, kStreamsMax},
+       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, surroundings_.stream_window},
+       {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderBytesMax},
+       {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1}}};
+  nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings.data(), settings.size());
+  nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kConnectionWindow);
+}
+
+Http2Connection::~Http2Connection() {
+  for (auto& [id, stream] : streams_) {
+    ReleaseReceived(*stream, stream->receiving);
+  }
+  streams_.clear();
+  nghttp2_session_del(session_);
+}
+
+bool Http2Connection::Receive(std::string_view bytes, Instant now) {
+  now_ = now;
+  const bool taken = filter_.Pass(bytes, [this](std::string_view piece) {
+    return nghttp2_session_mem_recv(session_, reinterpret_cast<const std::uint8_t*>(piece.data()),
+                                    piece.size()) >= 0;
+  });
+  return taken && oddities_ <= kOdditiesMax &&
+         (nghttp2_session_want_read(session_) != 0 || nghttp2_session_want_write(session_) != 0);
+}
+
+void Http2Connection::TakeOutput(std::string* out, std::size_t max) {
+  while (out->size() < max) {
+    const std::uint8_t* frame = nullptr;
+    const ssize_t length = nghttp2_session_mem_send(session_, &frame);
+    if (length > 0) {
+      out->append(reinterpret_cast<const char*>(frame), static_cast<std::size_t>(length));
+      continue;
+    }
+    // What was served only now is to be sent, too.
+    if (length < 0 || !ServeWaiting()) {
+      return;
+    }
+  }
+}
+
+void Http2Connection::Ping() { nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, nullptr); }
+
+void Http2Connection::Tick(Instant now) {
+  now_ = now;
+  const std::int64_t seconds = (now - forgave_).ns / Seconds(1).ns;
+  if (seconds > 0) {
+    oddities_ = static_cast<int>(std::max<std::int64_t>(
+        0, oddities_ - kOdditiesEachSecond * std::min<std::int64_t>(seconds, kOdditiesMax)));
+    forgave_ = now;
+  }
+  for (auto& [id, stream] : streams_) {
+    if (now - stream->moved <= kPauseMax) {
+      continue;
+    }
+    const bool is_unfinished = !stream->ended && stream->untaken.empty() &&
+                               (stream->exchange == nullptr || stream->prefix_size != 0);
+    if (stream->refusal != 0) {
+      RespondHttpError(*stream, stream->refusal);
+    } else if (!stream->answered && is_unfinished) {
+      RespondError(*stream, Failure(absl::StatusCode::kDeadlineExceeded,
+                                    "the rest of the request did not come"));
+    } else if (stream->finished && stream->waiting_bytes() != 0) {
+      nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
+    }
+  }
+}
+
+void Http2Connection::Drain() {
+  nghttp2_submit_shutdown_notice(session_);
+  nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, kGoodbye.data());
+  for (auto& [id, stream] : streams_) {
+    if (stream->exchange != nullptr && !stream->answered) {
+      RespondError(*stream, Failure(absl::StatusCode::kUnavailable, "the node is shutting down"));
+    }
+  }
+}
+
+Http2Connection::Stream* Http2Connection::Find(std::int32_t id) {
+  const auto found = streams_.find(id);
+  return found == streams_.end() ? nullptr : found->second.get();
+}
+
+// The request.
+
+bool Http2Connection::BeginStream(std::int32_t id) {
+  if (surroundings_.streams >= surroundings_.streams_max && streams_.size() >= kOwnStreams) {
+    oddities_ += kWeightOfReset;
+    return false;
+  }
+  current_ = streams_.emplace(id, std::make_unique<Stream>(this, id)).first->second.get();
+  current_->moved = now_;
+  oddities_ = std::max(0, oddities_ - kFramesOfCall);
+  return true;
+}
+
+bool Http2Connection::CountHeader(std::int32_t id, std::size_t bytes) {
+  Stream* const stream = Find(id);
+  if (stream != nullptr) {
+    stream->header_bytes += bytes + kHeaderOverhead;
+  }
+  return stream == nullptr || stream->header_bytes <= kHeaderBytesMax;
+}
+
+void Http2Connection::TakeHeader(Stream& stream, std::string_view name, std::string_view value) {
+  if (name == ":path") {
+    const auto found = surroundings_.methods.find(value);
+    if (found != surroundings_.methods.end()) {
+      stream.method = &found->second;
+    } else if (value.size() <= kPathMax) {
+      stream.path = std::string(value);
+    }
+  } else if (name == ":method") {
+    stream.verb = value == "POST"   ? Stream::Verb::kPost
+                  : value == "GET"  ? Stream::Verb::kGet
+                  : value == "HEAD" ? Stream::Verb::kHead
+                                    : Stream::Verb::kOther;
+  } else if (name == "content-type") {
+    stream.is_grpc = IsGrpc(value);
+  } else if (name == "grpc-timeout") {
+    stream.timeout = ParseTimeout(value);
+    stream.wrong_timeout = !stream.timeout;
+  } else if (name == "grpc-encoding" && value != "identity") {
+    stream.encoding = value == "gzip" || value == "deflate" ? Stream::Encoding::kKnown
+                                                            : Stream::Encoding::kUnknown;
+  } else if (stream.is_exchange()) {
+    stream.headers.emplace_back(name, value);
+  }
+}
+
+void Http2Connection::EndHeaders(Stream& stream) {
+  if (!stream.is_grpc) {
+    RespondPage(stream);
+    return;
+  }
+  if (stream.verb != Stream::Verb::kPost) {
+    RespondHttpError(stream, 405);
+    return;
+  }
+  if (stream.method == nullptr) {
+    RespondError(stream, Failure(absl::StatusCode::kUnimplemented, UnknownMethod(stream.path)));
+    return;
+  }
+  if (stream.wrong_timeout) {
+    RespondError(stream, Failure(absl::StatusCode::kInternal, "grpc-timeout is not a time"));
+    return;
+  }
+  if (stream.method->open != nullptr) {
+    stream.in_counts.emplace(stream.method->counts);
+    stream.exchange = stream.method->open(&stream);
+    stream.headers = {};
+    if (stream.exchange == nullptr) {
+      RespondError(stream, std::move(stream.status));
+    } else {
+      StartResponse(stream);
+    }
+    return;
+  }
+  stream.call = stream.method->make();
+  stream.call->peer = peer_;
+  stream.call->began = now_;
+  if (stream.timeout) {
+    stream.call->deadline = now_ + *stream.timeout;
+  }
+  stream.call->origin = {surroundings_.returns, id_, stream.id};
+}
+
+void Http2Connection::TakeData(Stream& stream, std::string_view data) {
+  const std::size_t length = data.size();
+  stream.moved = now_;
+  while (!data.empty() && !stream.answered) {
+    if (stream.exchange != nullptr && stream.must_wait()) {
+      if (!Receiving(stream, data.size())) {
+        break;
+      }
+      // The window is not opened for it, so that little more than this can come.
+      stream.untaken.append(data);
+      stream.HoldUntaken();
+      nghttp2_session_consume_stream(session_, stream.id, length - data.size());
+      return;
+    }
+    if (stream.prefix_size < Prefix::kBytes) {
+      const std::size_t taken = std::min(Prefix::kBytes - stream.prefix_size, data.size());
+      std::memcpy(stream.prefix_bytes.data() + stream.prefix_size, data.data(), taken);
+      stream.prefix_size += taken;
+      data.remove_prefix(taken);
+      if (stream.prefix_size < Prefix::kBytes) {
+        break;
+      }
+      stream.prefix = Prefix::Read(stream.prefix_bytes);
+      if (stream.prefix.length > surroundings_.message_bytes_max) {
+        // Our clients look for these words (net/status.cc), as they are gRPC's own.
+        RespondError(
+            stream, Failure(absl::StatusCode::kResourceExhausted,
+                            absl::StrCat("Received message larger than max (", stream.prefix.length,
+                                         " vs. ", surroundings_.message_bytes_max, ")")));
+        break;
+      }
+      if (!Receiving(stream, stream.prefix.length)) {
+        break;
+      }
+      // A client may claim what it never sends.
+      stream.message.reserve(std::min<std::size_t>(stream.prefix.length, kReserved));
+    }
+    const std::size_t taken = std::min(stream.prefix.length - stream.message.size(), data.size());
+    stream.message.append(data.substr(0, taken));
+    data.remove_prefix(taken);
+    if (stream.message.size() == stream.prefix.length) {
+      TakeMessage(stream);
+    }
+  }
+  nghttp2_session_consume_stream(session_, stream.id, length);
+}
+
+bool Http2Connection::Receiving(Stream& stream, std::size_t bytes) {
+  std::size_t& all = surroundings_.receiving_bytes;
+  if (all != 0 && all + bytes > surroundings_.receiving_bytes_max) {
+    RespondError(stream, Failure(absl::StatusCode::kResourceExhausted,
+                                 absl::StrCat("requests of ", all, " bytes are on their way")));
+    return false;
+  }
+  all += bytes;
+  stream.receiving += bytes;
+  return true;
+}
+
+void Http2Connection::ReleaseReceived(Stream& stream, std::size_t bytes) {
+  surroundings_.receiving_bytes -= bytes;
+  stream.receiving -= bytes;
+}
+
+void Http2Connection::TakeMessage(Stream& stream) {
+  stream.prefix_size = 0;
+  std::string message = std::exchange(stream.message, {});
+  if (stream.prefix.compressed) {
+    if (stream.encoding != Stream::Encoding::kKnown) {
+      RespondError(stream, stream.encoding == Stream::Encoding::kNone
+                               ? Failure(absl::StatusCode::kInternal,
+                                         "a compressed message without grpc-encoding")
+                               : Failure(absl::StatusCode::kUnimplemented,
+                                         "messages are taken as they are, or as gzip or deflate"));
+      return;
+    }
+    absl::StatusOr<std::string> plain = Decompress(message, surroundings_.message_bytes_max);
+    if (!plain.ok()) {
+      const bool too_large = absl::IsResourceExhausted(plain.status());
+      RespondError(stream, Failure(too_large ? absl::StatusCode::kResourceExhausted
+                                             : absl::StatusCode::kInternal,
+                                   std::string(plain.status().message())));
+      return;
+    }
+    message = *std::move(plain);
+  }
+  ++stream.messages;
+  if (stream.exchange != nullptr) {
+    ReleaseReceived(stream, stream.prefix.length);
+    stream.exchange->OnMessage(std::move(message));
+  } else if (stream.messages > 1) {
+    RespondError(stream, Failure(absl::StatusCode::kUnimplemented,
+                                 "this method takes one message, and there are more"));
+  } else {
+    // A request may wait here for long, and then counts with what it has been inflated to.
+    ReleaseReceived(stream, stream.prefix.length);
+    if (Receiving(stream, message.size())) {
+      stream.call->request = std::move(message);
+    }
+  }
+}
+
+void Http2Connection::EndRequest(Stream& stream) {
+  stream.ended = true;
+  if (stream.refusal != 0) {
+    RespondHttpError(stream, stream.refusal);
+  }
+  if (stream.answered || !stream.untaken.empty()) {
+    return;
+  }
+  if (stream.prefix_size != 0) {
+    RespondError(stream, Failure(absl::StatusCode::kInternal, "the request ends in a message"));
+  } else if (stream.exchange != nullptr) {
+    stream.exchange->OnHalfClosed();
+  } else if (stream.messages == 0) {
+    RespondError(stream, Failure(absl::StatusCode::kUnimplemented,
+                                 "this method takes one message, and there is none"));
+  } else if (CanServe()) {
+    Serve(stream);
+  } else {
+    waiting_.push_back(stream.id);
+  }
+}
+
+bool Http2Connection::CanServe() const {
+  return serving_ < kServedMax && untaken_answers_ <= kUntakenAnswersMax;
+}
+
+void Http2Connection::Serve(Stream& stream) {
+  ReleaseReceived(stream, stream.receiving);
+  ++serving_;
+  // The stream may be gone before the call is back.
+  const Method& method = *stream.method;
+  stream.call->counted.emplace(method.counts);
+  method.serve(std::move(stream.call));
+}
+
+bool Http2Connection::ServeWaiting() {
+  bool served = false;
+  while (CanServe() && !waiting_.empty()) {
+    Stream* const stream = Find(waiting_.front());
+    waiting_.pop_front();  // it may be answered, and this called again, before Serve() returns
+    if (stream != nullptr && !stream->answered) {
+      Serve(*stream);
+    }
+    served = true;
+  }
+  while (page_ == 0 && untaken_answers_ <= kUntakenAnswersMax && !waiting_pages_.empty()) {
+    Stream* const stream = Find(waiting_pages_.front());
+    waiting_pages_.pop_front();
+    if (stream != nullptr) {
+      page_ = stream->id;
+      Call::Return(std::move(stream->call));
+    }
+    served = true;
+  }
+  while (untaken_messages_ <= kUntakenMessagesMax && !held_.empty()) {
+    Stream* const stream = Find(held_.front());
+    held_.pop_front();
+    if (stream == nullptr) {
+      continue;
+    }
+    stream->held = false;
+    if (std::exchange(stream->lacks_room, false) && stream->exchange != nullptr) {
+      stream->exchange->OnRoom();
+    }
+    if (!stream->untaken.empty()) {
+      const std::string untaken = std::exchange(stream->untaken, {});
+      ReleaseReceived(*stream, untaken.size());
+      TakeData(*stream, untaken);
+      if (stream->ended && stream->untaken.empty()) {
+        EndRequest(*stream);
+      }
+    }
+    served = true;
+  }
+  return served;
+}
+
+void Http2Connection::EndStream(std::int32_t id) {
+  const auto found = streams_.find(id);
+  if (found == streams_.end()) {
+    return;
+  }
+  ReleaseReceived(*found->second, found->second->receiving);
+  if (current_ == found->second.get()) {
+    current_ = nullptr;
+  }
+  streams_.erase(found);
+}
+
+}  // namespace lockstep::server::rpc

@@ -1,0 +1,147 @@
+// gRPC on one client's HTTP/2 connection, without the socket: bytes go in and calls come out; calls
+// come back and bytes go out. Whatever the bytes are, they can end this connection and do no more.
+//
+// A connection belongs to one thread.
+
+#ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
+#define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_
+
+#include <nghttp2/nghttp2.h>
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "core/types.h"
+#include "server/node/rpc/call.h"
+#include "server/shell/rpc/frame_filter.h"
+#include "server/shell/rpc/page.h"
+
+namespace lockstep::server::rpc {
+
+// What all connections of a port have in common.
+struct Surroundings {
+  Methods methods;
+  // Pages for browsers and monitors, which may also ask over HTTP/2. Called on other threads.
+  Pages pages = nullptr;
+  // Whether a path is served over HTTP/1.1 only, where clients are then sent.
+  std::function<bool(const std::string& path)> needs_http1 = nullptr;
+  CallReturn* returns = nullptr;
+
+  // A request's message may have so many bytes.
+  std::size_t message_bytes_max = 4 << 20;
+  // All requests together that are being received. One always may be.
+  std::size_t receiving_bytes_max = 256 << 20;
+  std::size_t receiving_bytes = 0;  // now
+  // Bytes of a request that a client may send before any were taken in.
+  std::uint32_t stream_window = 1 << 20;
+
+  // Calls and exchanges that are open, all together. A connection always may have some.
+  std::size_t streams_max = 100'000;
+  std::size_t streams = 0;  // now
+
+  // Connections by their ids whose exchanges have more to send, maybe while nothing came from the client:
+  // TakeOutput() is due. For the port to empty.
+  std::vector<std::uint64_t> speaking;
+};
+
+class Http2Connection {
+ public:
+  // `id` is the connection's name in CallOrigin, `peer` the client's in Call::peer. `surroundings`
+  // must outlive the connection.
+  Http2Connection(std::uint64_t id, std::string peer, Surroundings* surroundings);
+  ~Http2Connection();
+
+  Http2Connection(const Http2Connection&) = delete;
+  Http2Connection& operator=(const Http2Connection&) = delete;
+
+  // Takes in what the client has sent by `now`, and begins the calls that are whole by then. False:
+  // the connection is to be closed, once what TakeOutput() still has is sent.
+  bool Receive(std::string_view bytes, Instant now);
+
+  // Takes back a call that was begun here. The client may have gone away from it.
+  void Answer(std::unique_ptr<Call> call);
+
+  // Appends to `out` what is to be sent, until `out` has `max` bytes or a few more.
+  void TakeOutput(std::string* out, std::size_t max);
+
+  // Asks the client for a sign of life, which Receive() then gets.
+  void Ping();
+
+  // To be called about once a second: what a client does too often is counted by the second, and
+  // ends the connection; a request whose rest does not come is given up, and so is an answer that
+  // nobody takes.
+  void Tick(Instant now);
+
+  // Tells the client to make new calls elsewhere. Those that it has made, or makes before it reads
+  // this, are served; exchanges end.
+  void Drain();
+
+  // No call is under way, and every answer has left TakeOutput().
+  bool idle() const { return streams_.empty(); }
+  // Of answers and messages that the client has not taken.
+  std::size_t untaken_bytes() const { return untaken_answers_ + untaken_messages_; }
+  // As idle() after Drain(), and the client makes no new calls here: it has said so.
+  bool drained() const { return client_leaves_ && idle(); }
+
+ private:
+  struct Stream;
+  class PageCall;
+  class Callbacks;
+
+  Stream* Find(std::int32_t id);
+  // False if there are too many.
+  bool BeginStream(std::int32_t id);
+  // Of a name and a value. False if the request has too many.
+  bool CountHeader(std::int32_t id, std::size_t bytes);
+  void TakeHeader(Stream& stream, std::string_view name, std::string_view value);
+  void EndHeaders(Stream& stream);
+  void TakeData(Stream& stream, std::string_view data);
+  void TakeMessage(Stream& stream);
+  void EndRequest(Stream& stream);
+  bool CanServe() const;
+  void Serve(Stream& stream);
+  // What had to wait and need not any more: requests, and messages of exchanges. False if there was
+  // none.
+  bool ServeWaiting();
+  void EndStream(std::int32_t id);
+  // Counts bytes that wait to be served. False, and the call has ended, if there are too many.
+  bool Receiving(Stream& stream, std::size_t bytes);
+  void ReleaseReceived(Stream& stream, std::size_t bytes);
+
+  void RespondPage(Stream& stream);
+  void RespondError(Stream& stream, Status status);
+  void RespondHttpError(Stream& stream, int status);
+  void StartResponse(Stream& stream);
+  void SubmitTrailer(const Stream& stream);
+  std::size_t FillData(Stream& stream, char* to, std::size_t length, std::uint32_t* flags);
+
+  const std::uint64_t id_;
+  const std::shared_ptr<const std::string> peer_;
+  Surroundings& surroundings_;
+  nghttp2_session* session_ = nullptr;
+  FrameFilter filter_;
+  absl::flat_hash_map<std::int32_t, std::unique_ptr<Stream>> streams_;
+  Stream* current_ = nullptr;         // whose headers are being received
+  std::deque<std::int32_t> waiting_;  // whole requests that cannot be served yet
+  std::deque<std::int32_t> waiting_pages_;
+  std::int32_t page_ = 0;          // the stream whose page is being made
+  std::deque<std::int32_t> held_;  // exchanges with messages that wait, but not for their client
+  std::size_t serving_ = 0;        // calls that have not come back
+  std::size_t untaken_answers_ = 0;
+  std::size_t untaken_messages_ = 0;  // of exchanges
+  int oddities_ = 0;                  // what a client has no need to do often
+  Instant forgave_;                   // some oddities, for the time since then
+  bool client_leaves_ = false;        // has answered to Drain()
+  Instant now_;
+};
+
+}  // namespace lockstep::server::rpc
+
+#endif  // LOCKSTEP_SERVER_SHELL_RPC_HTTP2_CONNECTION_H_

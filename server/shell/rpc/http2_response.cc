@@ -1,0 +1,218 @@
+// What Http2Connection says to its client.
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/assert.h"
+#include "server/node/rpc/wire.h"
+#include "server/shell/rpc/http2_callbacks.h"
+#include "server/shell/rpc/http2_connection.h"
+#include "server/shell/rpc/http2_stream.h"
+
+namespace lockstep::server::rpc {
+namespace {
+
+template <std::size_t kName, std::size_t kValue>
+nghttp2_nv Fixed(const char (&name)[kName], const char (&value)[kValue]) {
+  return {reinterpret_cast<std::uint8_t*>(const_cast<char*>(name)),
+          reinterpret_cast<std::uint8_t*>(const_cast<char*>(value)), kName - 1, kValue - 1,
+          NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE};
+}
+
+// Copied by nghttp2, and kept out of its table of headers that come again.
+nghttp2_nv Copied(std::string_view name, std::string_view value) {
+  return {reinterpret_cast<std::uint8_t*>(const_cast<char*>(name.data())),
+          reinterpret_cast<std::uint8_t*>(const_cast<char*>(value.data())), name.size(),
+          value.size(), NGHTTP2_NV_FLAG_NO_INDEX};
+}
+
+nghttp2_nv GrpcStatus(absl::StatusCode code) {
+  if (code == absl::StatusCode::kOk) {
+    return Fixed("grpc-status", "0");
+  }
+  static constexpr std::array<const char*, 17> kNumbers = {
+      "0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12", "13", "14", "15", "16"};
+  const auto number = static_cast<std::size_t>(code);
+  CORE_ASSERT(number < kNumbers.size());
+  return Copied("grpc-status", kNumbers[number]);
+}
+
+// How a call ended, as headers. What they point to lives as long as this.
+class StatusHeaders {
+ public:
+  explicit StatusHeaders(const Status& status)
+      : status_(status), text_(EscapeText(status.text)), detail_(EncodeBytes(status.detail)) {}
+
+  void AddTo(std::vector<nghttp2_nv>* headers) const {
+    headers->push_back(GrpcStatus(status_.code));
+    headers->push_back(Copied("grpc-message", text_));
+    if (!status_.detail_name.empty()) {
+      headers->push_back(Copied(status_.detail_name, detail_));
+    }
+  }
+
+ private:
+  const Status& status_;
+  const std::string text_;
+  const std::string detail_;
+};
+
+}  // namespace
+
+void Http2Connection::Answer(std::unique_ptr<Call> call) {
+  if (call->origin.stream == page_) {
+    page_ = 0;
+  } else {
+    --serving_;
+  }
+  if (Stream* const stream = Find(call->origin.stream)) {
+    stream->answered = true;
+    stream->moved = now_;
+    if (stream->is_page) {
+      PageCall& asked = static_cast<PageCall&>(*call);
+      if (!asked.page) {
+        RespondHttpError(*stream, 404);
+      } else {
+        stream->out = std::move(asked.page->text);
+        stream->finished = true;
+        stream->CountUntaken();
+        const std::string length = std::to_string(stream->out.size());
+        const std::string code = std::to_string(asked.page->code);
+        const std::array<nghttp2_nv, 3> headers = {
+            {Copied(":status", code), Copied("content-type", asked.page->content_type),
+             Copied("content-length", length)}};
+        const nghttp2_data_provider body{.source = {.ptr = stream},
+                                         .read_callback = &Callbacks::ReadData};
+        nghttp2_submit_response(session_, stream->id, headers.data(), headers.size(),
+                                stream->verb == Stream::Verb::kHead ? nullptr : &body);
+      }
+    } else if (!call->status.ok()) {
+      RespondError(*stream, std::move(call->status));
+    } else {
+      stream->out = std::move(call->message);
+      stream->finished = true;
+      call->request = {};
+      stream->call = std::move(call);  // with what it holds until the client has its answer
+      stream->CountUntaken();
+      StartResponse(*stream);
+    }
+  }
+  ServeWaiting();
+}
+
+void Http2Connection::RespondPage(Stream& stream) {
+  if (surroundings_.needs_http1 != nullptr && surroundings_.needs_http1(stream.path)) {
+    stream.answered = true;
+    nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, stream.id, NGHTTP2_HTTP_1_1_REQUIRED);
+    return;
+  }
+  if (stream.verb != Stream::Verb::kGet && stream.verb != Stream::Verb::kHead) {
+    // Once all is here: curl takes an earlier answer for an error of the connection.
+    stream.answered = true;
+    stream.refusal = stream.method != nullptr ? 415 : 405;
+    return;
+  }
+  if (surroundings_.pages == nullptr || stream.method != nullptr) {
+    RespondHttpError(stream, 404);
+    return;
+  }
+  stream.answered = true;
+  stream.is_page = true;
+  stream.call = std::make_unique<PageCall>(&surroundings_.pages, stream.path);
+  stream.call->origin = {surroundings_.returns, id_, stream.id};
+  waiting_pages_.push_back(stream.id);  // a page is large, and takes long to make: one at a time
+}
+
+void Http2Connection::RespondHttpError(Stream& stream, int status) {
+  stream.answered = true;
+  stream.refusal = 0;
+  const std::string code = std::to_string(status);
+  const std::array<nghttp2_nv, 2> headers = {
+      {Copied(":status", code), Fixed("content-length", "0")}};
+  nghttp2_submit_response(session_, stream.id, headers.data(), headers.size(), nullptr);
+}
+
+// Without a message, all that is to be said goes into one frame.
+void Http2Connection::RespondError(Stream& stream, Status status) {
+  stream.answered = true;
+  // What counts no more must go: the stream stays for as long as the client keeps its half open.
+  ReleaseReceived(stream, stream.receiving);
+  stream.call.reset();
+  std::string().swap(stream.message);
+  std::string().swap(stream.untaken);
+  if (stream.exchange != nullptr) {
+    stream.exchange.reset();
+    stream.Finish(std::move(status));
+    return;
+  }
+  const StatusHeaders end(status);
+  std::vector<nghttp2_nv> headers = {Fixed(":status", "200"),
+                                     Fixed("content-type", "application/grpc")};
+  end.AddTo(&headers);
+  if (stream.encoding == Stream::Encoding::kUnknown) {
+    headers.push_back(Fixed("grpc-accept-encoding", "identity,deflate,gzip"));
+  }
+  nghttp2_submit_response(session_, stream.id, headers.data(), headers.size(), nullptr);
+}
+
+void Http2Connection::StartResponse(Stream& stream) {
+  static const std::array<nghttp2_nv, 2> usual = {
+      {Fixed(":status", "200"), Fixed("content-type", "application/grpc")}};
+  const nghttp2_data_provider body{.source = {.ptr = &stream},
+                                   .read_callback = &Callbacks::ReadData};
+  if (stream.response_headers.empty()) {
+    nghttp2_submit_response(session_, stream.id, usual.data(), usual.size(), &body);
+    return;
+  }
+  std::vector<nghttp2_nv> headers(usual.begin(), usual.end());
+  for (const auto& [name, value] : stream.response_headers) {
+    headers.push_back(Copied(name, value));
+  }
+  nghttp2_submit_response(session_, stream.id, headers.data(), headers.size(), &body);
+}
+
+std::size_t Http2Connection::FillData(Stream& stream, char* to, std::size_t length,
+                                      std::uint32_t* flags) {
+  const std::size_t filled = std::min(length, stream.out.size() - stream.sent);
+  std::memcpy(to, stream.out.data() + stream.sent, filled);
+  stream.sent += filled;
+  if (stream.sent == stream.out.size() && stream.has_tail()) {
+    stream.out.clear();
+    stream.sent = 0;
+    stream.call->ContinueMessage(&stream.out);
+  }
+  stream.moved = now_;
+  stream.CountUntaken();
+  stream.HoldUntaken();
+  if (stream.sent == stream.out.size()) {
+    if (!stream.finished) {
+      stream.deferred = filled == 0;
+    } else {
+      *flags |= NGHTTP2_DATA_FLAG_EOF;
+      if (!stream.is_page) {
+        *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
+        SubmitTrailer(stream);
+      }
+    }
+  }
+  return filled;
+}
+
+void Http2Connection::SubmitTrailer(const Stream& stream) {
+  const Status& status = stream.status;
+  if (status.ok()) {
+    static const nghttp2_nv ok = GrpcStatus(absl::StatusCode::kOk);
+    nghttp2_submit_trailer(session_, stream.id, &ok, 1);
+    return;
+  }
+  const StatusHeaders end(status);
+  std::vector<nghttp2_nv> trailer;
+  end.AddTo(&trailer);
+  nghttp2_submit_trailer(session_, stream.id, trailer.data(), trailer.size());
+}
+
+}  // namespace lockstep::server::rpc

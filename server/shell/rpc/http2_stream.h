@@ -1,0 +1,168 @@
+// What a connection knows of each call that is open on it. For the files of Http2Connection alone.
+
+#ifndef LOCKSTEP_SERVER_SHELL_RPC_HTTP2_STREAM_H_
+#define LOCKSTEP_SERVER_SHELL_RPC_HTTP2_STREAM_H_
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/node/rpc/wire.h"
+#include "server/shell/rpc/http2_connection.h"
+
+namespace lockstep::server::rpc {
+
+// An exchange takes no more messages while so much waits for its client, and neither does any while
+// so much waits on their connection. Calls wait while so much of answers does.
+inline constexpr std::size_t kUntakenMax = Client::kRoomBytes;
+inline constexpr std::size_t kUntakenMessagesMax = 16 << 20;
+inline constexpr std::size_t kUntakenAnswersMax = 16 << 20;
+
+// Asks for a page as a call does, since pages may take a while to make.
+class Http2Connection::PageCall final : public Call {
+ public:
+  PageCall(const Pages* pages, std::string path) : pages_(*pages), path_(std::move(path)) {}
+  void Complete() override { page = pages_(path_); }
+  bool takes_long() const override { return true; }
+
+  std::optional<Page> page;
+
+ private:
+  const Pages& pages_;
+  const std::string path_;
+};
+
+struct Http2Connection::Stream final : public Client {
+  Stream(Http2Connection* of, std::int32_t number) : connection(*of), id(number) {
+    ++connection.surroundings_.streams;
+  }
+  ~Stream() override {
+    --connection.surroundings_.streams;
+    untaken_total() -= counted;
+  }
+
+  void Send(const google::protobuf::MessageLite& next) override { SendOne(next); }
+  void SendBytes(std::string_view next) override { SendOne(next); }
+  void Finish(Status end) override {
+    if (finished) {
+      return;
+    }
+    status = std::move(end);
+    finished = true;
+    answered = true;
+    if (in_counts) {
+      in_counts->code = status.code;
+    }
+    // The client may have waited for long, and has its time to take the answer.
+    moved = connection.now_;
+    Resume();
+  }
+  std::size_t waiting_bytes() const override {
+    return out.size() - sent + (has_tail() ? call->tail->bytes() : 0);
+  }
+  const std::string& peer() const override { return *connection.peer_; }
+  std::string_view Header(std::string_view name) const override {
+    const auto found = std::find_if(headers.begin(), headers.end(),
+                                    [name](const auto& header) { return header.first == name; });
+    return found == headers.end() ? std::string_view() : found->second;
+  }
+  void SetHeader(std::string_view name, std::string_view value) override {
+    response_headers.emplace_back(name, value);
+  }
+
+  template <class Message>
+  void SendOne(const Message& next) {
+    // A slow client never has all. What it has goes once that is as much as the rest, which moves.
+    if (sent >= out.size() - sent) {
+      out.erase(0, std::exchange(sent, 0));
+    }
+    AppendMessage(next, &out);
+    CountUntaken();
+    lacks_room = lacks_room || waiting_bytes() > kUntakenMax;
+    Resume();
+  }
+
+  bool has_tail() const { return call != nullptr && call->tail != nullptr; }
+  bool is_exchange() const { return method != nullptr && method->open != nullptr; }
+  std::size_t& untaken_total() {
+    return is_exchange() ? connection.untaken_messages_ : connection.untaken_answers_;
+  }
+  // After each change of `out` or `sent`.
+  void CountUntaken() {
+    untaken_total() += waiting_bytes() - counted;
+    counted = waiting_bytes();
+  }
+  bool must_wait() const {
+    return !untaken.empty() || waiting_bytes() > kUntakenMax ||
+           connection.untaken_messages_ > kUntakenMessagesMax;
+  }
+  // Once its client has taken enough, an exchange with `untaken` messages, or more to say, waits for its
+  // turn.
+  void HoldUntaken() {
+    if ((!untaken.empty() || lacks_room) && !held && waiting_bytes() <= kUntakenMax) {
+      held = true;
+      connection.held_.push_back(id);
+    }
+  }
+
+  void Resume() {
+    if (deferred) {
+      deferred = false;
+      nghttp2_session_resume_data(connection.session_, id);
+      connection.surroundings_.speaking.push_back(connection.id_);
+    }
+  }
+
+  Http2Connection& connection;
+  const std::int32_t id;
+
+  // The request's headers.
+  std::size_t header_bytes = 0;
+  enum class Verb { kOther, kGet, kHead, kPost } verb = Verb::kOther;
+  std::string path;  // of what may be a page
+  const Method* method = nullptr;
+  bool is_grpc = false;
+  enum class Encoding { kNone, kKnown, kUnknown } encoding = Encoding::kNone;
+  bool wrong_timeout = false;
+  std::optional<Duration> timeout;
+  std::vector<std::pair<std::string, std::string>> headers;  // all others, of an exchange
+
+  // The request's messages.
+  std::array<char, Prefix::kBytes> prefix_bytes{};
+  std::size_t prefix_size = 0;  // so much of it is there
+  Prefix prefix;
+  std::size_t receiving = 0;  // counted in Surroundings::receiving_bytes
+  std::string message;
+  Instant moved;  // when something of the request came, or of the answer went
+  int messages = 0;
+  bool ended = false;     // the client has sent all
+  bool answered = false;  // what still comes is of no use
+  int refusal = 0;        // HTTP's status for it, to be sent when the client has sent all
+
+  std::unique_ptr<Call> call;            // until it is served, and again with its answer
+  std::unique_ptr<Exchange> exchange;    // if messages go in both directions
+  std::optional<CountedCall> in_counts;  // of an exchange
+  std::string untaken;                   // the exchange's input while its client does not read
+  bool held = false;                     // is in held_
+  bool lacks_room = false;               // the exchange waits for OnRoom()
+
+  // The response.
+  std::vector<std::pair<std::string, std::string>> response_headers;
+  std::string out;
+  std::size_t sent = 0;
+  std::size_t counted = 0;  // in untaken_total()
+  bool finished = false;    // nothing follows `out` and the call's tail but `status`
+  bool deferred = false;
+  bool is_page = false;
+  Status status;
+};
+
+}  // namespace lockstep::server::rpc
+
+#endif  // LOCKSTEP_SERVER_SHELL_RPC_HTTP2_STREAM_H_

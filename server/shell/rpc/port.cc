@@ -1,0 +1,642 @@
+#include "server/shell/rpc/port.h"
+
+#include <arpa/inet.h>
+#include <netinet/in.h>
+#include <pthread.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "core/assert.h"
+#include "server/shell/os/deferred_wakes.h"
+#include "server/shell/rpc/relay.h"
+
+namespace lockstep::server::rpc {
+namespace {
+
+constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+// From one connection in one turn: no client keeps the others waiting.
+constexpr std::size_t kReadBytes = 64 << 10;
+constexpr std::size_t kWriteBytes = 128 << 10;
+constexpr int kWritesEachTurn = 8;
+constexpr int kReadsAtTheEnd = 16;
+
+// Until a client has said what it speaks.
+constexpr Duration kPrefaceTime = Seconds(10);
+// Of a client that does not take what is sent to it.
+constexpr Duration kPauseMax = Seconds(60);
+// Of a client of the server for HTTP/1.1 that does not end after its last answer.
+constexpr Duration kRelaySilence = Seconds(10);
+// Of a client that was told the last thing and does not end; and what it may still have sent.
+constexpr Duration kPartingMax = Seconds(2);
+constexpr std::size_t kPartingBytesMax = 1 << 20;
+// While the port drains, or a SAN verification is pending.
+constexpr Duration kPollTick = Milliseconds(20);
+
+constexpr std::uint64_t kWakeId = 0;
+constexpr std::uint64_t kInnerBit = std::uint64_t{1} << 63;  // the other socket of a relay
+
+Instant Now() {
+  return {std::chrono::duration_cast<std::chrono::nanoseconds>(
+              std::chrono::steady_clock::now().time_since_epoch())
+              .count()};
+}
+
+// As gRPC names a client.
+std::string PeerOf(int connection) {
+  sockaddr_storage address{};
+  socklen_t length = sizeof(address);
+  if (getpeername(connection, reinterpret_cast<sockaddr*>(&address), &length) != 0) {
+    return "unknown";
+  }
+  std::array<char, INET6_ADDRSTRLEN> text{};
+  if (address.ss_family == AF_INET6) {
+    const auto& v6 = reinterpret_cast<const sockaddr_in6&>(address);
+    if (IN6_IS_ADDR_V4MAPPED(&v6.sin6_addr)) {
+      inet_ntop(AF_INET, &v6.sin6_addr.s6_addr[12], text.data(), text.size());
+      return absl::StrCat("ipv4:", text.data(), ":", ntohs(v6.sin6_port));
+    }
+    inet_ntop(AF_INET6, &v6.sin6_addr, text.data(), text.size());
+    return absl::StrCat("ipv6:%5B", text.data(), "%5D:", ntohs(v6.sin6_port));
+  }
+  const auto& v4 = reinterpret_cast<const sockaddr_in&>(address);
+  inet_ntop(AF_INET, &v4.sin_addr, text.data(), text.size());
+  return absl::StrCat("ipv4:", text.data(), ":", ntohs(v4.sin_port));
+}
+
+std::string HostOf(const std::string& peer) { return peer.substr(0, peer.rfind(':')); }
+
+}  // namespace
+
+struct Port::Connection {
+  Connection(std::uint64_t number, int descriptor, Socket::Tls tls, Instant now)
+      : id(number),
+        socket(descriptor, std::move(tls)),
+        peer(PeerOf(descriptor)),
+        opened(now),
+        heard(now) {}
+
+  const std::uint64_t id;
+  Socket socket;
+  const std::string peer;
+  const Instant opened;
+  Instant heard;
+  Instant moved;  // when it took something, if anything waits
+  Instant asked;  // whether it is there, if later than `heard`
+  std::uint32_t watched = 0;
+  std::uint32_t inner_watched = 0;
+
+  std::string first;  // until it is known what the client speaks
+  std::unique_ptr<Http2Connection> http2;
+  std::unique_ptr<Relay> relay;
+
+  std::string unsent;
+  bool verifying = false;  // it is in verifying_
+  bool touched = false;
+  bool ending = false;  // once all is sent
+  // When it was told the last thing; what it still says is not read. Never: it was not yet.
+  Instant parted = Instant::Never();
+  std::size_t skipped = 0;  // bytes since
+};
+
+Port::Port(PortOptions options)
+    : options_(std::move(options)),
+      input_(kReadBytes),
+      tick_(std::clamp(options_.silence / 4, Milliseconds(50), Seconds(1))) {
+  surroundings_.methods = std::move(options_.methods);
+  surroundings_.returns = this;
+  surroundings_.message_bytes_max = options_.message_bytes_max;
+  surroundings_.receiving_bytes_max = options_.receiving_bytes_max;
+  surroundings_.stream_window = options_.stream_window;
+  surroundings_.pages = std::move(options_.pages);
+  surroundings_.needs_http1 = std::move(options_.needs_http1);
+  epoll_ = epoll_create1(EPOLL_CLOEXEC);
+  wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+  CORE_ASSERT(epoll_ >= 0 && wake_ >= 0);
+  std::uint32_t watched = 0;
+  Watch(wake_, kWakeId, &watched, EPOLLIN);
+  thread_ = std::thread([this] { Loop(); });
+  long_thread_ = std::thread([this] { RunLong(); });
+}
+
+Port::~Port() {
+  Stop(Duration{0});
+  close(epoll_);
+  close(wake_);
+  for (const int descriptor : accepted_) {
+    close(descriptor);
+  }
+}
+
+// Other threads.
+
+void Port::WakeLocked() {
+  if (std::exchange(asleep_, false)) {
+    DeferredWakes::Wake(wake_);
+  }
+}
+
+void Port::Serve(int connection) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  accepted_.push_back(connection);
+  WakeLocked();
+}
+
+void Port::Return(std::unique_ptr<Call> call) {
+  if (call->takes_long()) {
+    long_calls_.Put(std::move(call));
+    return;
+  }
+  const std::lock_guard<std::mutex> lock(mutex_);
+  returned_.push_back(std::move(call));
+  WakeLocked();
+}
+
+void Port::Run(std::function<void()> task) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  tasks_.push_back(std::move(task));
+  WakeLocked();
+}
+
+std::size_t Port::waiting_answers() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return returned_.size() + long_calls_.size();
+}
+
+void Port::Drain(Duration grace) {
+  const auto drained = std::make_shared<std::promise<void>>();  // perhaps after this has returned
+  Run([this, drained] {
+    StartDraining();
+    drained_ = drained;
+  });
+  drained->get_future().wait_for(std::chrono::nanoseconds(grace.ns));
+}
+
+void Port::Stop(Duration grace) {
+  if (!thread_.joinable()) {
+    return;
+  }
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    stopping_ = true;
+    stop_at_ = Now() + grace;
+    asleep_ = false;
+    eventfd_write(wake_, 1);
+  }
+  thread_.join();
+  long_calls_.Close();
+  long_thread_.join();
+}
+
+void Port::RunLong() {
+  pthread_setname_np(pthread_self(), (std::string(options_.name) + "-long").c_str());
+  std::vector<std::unique_ptr<Call>> calls;
+  while (long_calls_.TakeAll(std::nullopt, &calls)) {
+    for (std::unique_ptr<Call>& call : calls) {
+      call->Complete();
+      const std::lock_guard<std::mutex> lock(mutex_);
+      completed_.push_back(std::move(call));
+      WakeLocked();
+    }
+    calls.clear();
+  }
+}
+
+// The port's thread.
+
+void Port::Loop() {
+  pthread_setname_np(pthread_self(), options_.name);
+  std::array<epoll_event, 256> events;
+  now_ = Now();
+  next_tick_ = now_ + tick_;
+  while (!Finished()) {
+    TakeArrivals();
+    options_.after_turn();
+    for (const std::uint64_t id : std::exchange(surroundings_.speaking, {})) {
+      if (const auto found = connections_.find(id); found != connections_.end()) {
+        Touch(*found->second);
+      }
+    }
+    for (const std::uint64_t id : std::exchange(touched_, {})) {
+      if (const auto found = connections_.find(id); found != connections_.end()) {
+        found->second->touched = false;
+        Write(*found->second);
+      }
+    }
+    const Duration rest =
+        draining_ || !verifying_.empty() ? kPollTick : std::max(next_tick_ - now_, Duration{0});
+    const int wait = unread_.empty() && touched_.empty() && MaySleep()
+                         ? static_cast<int>(rest.ns / Milliseconds(1).ns) + 1
+                         : 0;
+    const int ready = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), wait);
+    now_ = Now();
+    for (int i = 0; i < ready; ++i) {
+      OnReady(events[static_cast<std::size_t>(i)].data.u64,
+              events[static_cast<std::size_t>(i)].events);
+    }
+    for (const std::uint64_t id : std::exchange(unread_, {})) {
+      OnReady(id, EPOLLIN);
+    }
+    for (const std::uint64_t id : std::exchange(verifying_, {})) {
+      if (const auto found = connections_.find(id); found != connections_.end()) {
+        Admit(*found->second);
+      }
+    }
+    if (now_ >= next_tick_) {
+      next_tick_ = now_ + tick_;
+      Tick();
+    }
+  }
+  for (auto& [id, connection] : connections_) {
+    shutdown(connection->socket.descriptor(), SHUT_WR);
+    for (int i = 0; i < kReadsAtTheEnd && SkipInput(*connection); ++i) {
+    }
+  }
+  connections_.clear();
+}
+
+void Port::TakeArrivals() {
+  std::vector<std::unique_ptr<Call>> returned;
+  std::vector<std::unique_ptr<Call>> completed;
+  std::vector<int> accepted;
+  std::vector<std::function<void()>> tasks;
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    returned.swap(returned_);
+    completed.swap(completed_);
+    accepted.swap(accepted_);
+    tasks.swap(tasks_);
+    asleep_ = false;
+  }
+  for (const int descriptor : accepted) {
+    Open(descriptor);
+  }
+  for (const std::function<void()>& task : tasks) {
+    task();
+  }
+  for (std::unique_ptr<Call>& call : returned) {
+    call->Complete();
+    completed.push_back(std::move(call));
+  }
+  for (std::unique_ptr<Call>& call : completed) {
+    const auto found = connections_.find(call->origin.connection);
+    if (found != connections_.end() && found->second->http2 != nullptr) {
+      found->second->http2->Answer(std::move(call));
+      Touch(*found->second);
+    }
+  }
+}
+
+bool Port::MaySleep() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  asleep_ = returned_.empty() && completed_.empty() && accepted_.empty() && tasks_.empty() &&
+            stopping_ == draining_;
+  return asleep_;
+}
+
+void Port::Open(int descriptor) {
+  if (draining_) {
+    close(descriptor);
+    return;
+  }
+  Socket::Tls tls;
+  if (options_.start_tls != nullptr) {
+    tls = options_.start_tls(descriptor);
+    if (tls == nullptr) {
+      close(descriptor);
+      return;
+    }
+  }
+  const std::uint64_t id = ++last_id_;
+  Connection& connection =
+      *connections_.emplace(id, std::make_unique<Connection>(id, descriptor, std::move(tls), now_))
+           .first->second;
+  const std::size_t of_host = ++connections_of_host_[HostOf(connection.peer)];
+  if (of_host > 1 && 2 * of_host > connections_.size() && !options_.admits_greedy(descriptor)) {
+    Close(connection);
+    return;
+  }
+  Watch(descriptor, id, &connection.watched, EPOLLIN);
+}
+
+void Port::OnReady(std::uint64_t id, std::uint32_t events) {
+  if (id == kWakeId) {
+    eventfd_t count = 0;
+    eventfd_read(wake_, &count);
+    return;
+  }
+  const auto found = connections_.find(id & ~kInnerBit);
+  if (found == connections_.end()) {
+    return;  // it was closed in this turn
+  }
+  Connection& connection = *found->second;
+  if (connection.verifying) {
+    return;
+  }
+  if (connection.parted != Instant::Never()) {
+    if (!SkipInput(connection)) {
+      Close(connection);
+    }
+    return;
+  }
+  if (connection.relay != nullptr) {
+    PumpRelay(connection);
+    return;
+  }
+  if ((events & EPOLLOUT) != 0) {
+    Touch(connection);
+  }
+  if ((events & ~EPOLLOUT) != 0 || connection.socket.is_tls()) {
+    Read(connection);
+  }
+}
+
+void Port::Read(Connection& connection) {
+  const ssize_t read = connection.socket.Read(input_.data(), input_.size());
+  if (read == Socket::kClosed) {
+    if (!connection.socket.tls_error().empty()) {
+      options_.on_tls_error(connection.peer, connection.socket.tls_error());
+      Part(connection);  // TLS has told the client why
+      return;
+    }
+    Close(connection);
+    return;
+  }
+  if (read == Socket::kLater) {
+    Touch(connection);  // TLS may have to write
+    return;
+  }
+  if (connection.socket.holds_bytes()) {
+    unread_.push_back(connection.id);
+  }
+  const std::string_view bytes(input_.data(), static_cast<std::size_t>(read));
+  connection.heard = now_;
+  if (connection.http2 != nullptr) {
+    Hear(connection, bytes);
+  } else {
+    connection.first.append(bytes);
+    Admit(connection);
+  }
+}
+
+void Port::Admit(Connection& connection) {
+  using Verdict = SanVerifier::Verdict;
+  const Verdict verdict =
+      options_.verifies_client_san ? san_verifier_.Verify(connection.socket) : Verdict::kMatch;
+  const bool waited = std::exchange(connection.verifying, verdict == Verdict::kPending);
+  switch (verdict) {
+    case Verdict::kPending:
+      verifying_.push_back(connection.id);
+      Watch(connection.socket.descriptor(), connection.id, &connection.watched, 0);
+      return;
+    case Verdict::kMismatch:
+      options_.on_tls_error(connection.peer,
+                            "the certificate's subjectAltName does not match the source address: "
+                            "add the address to it, or set peer-skip-client-san-verification");
+      Part(connection);
+      return;
+    case Verdict::kMatch:
+      if (waited) {
+        Watch(connection.socket.descriptor(), connection.id, &connection.watched, EPOLLIN);
+        unread_.push_back(connection.id);
+      }
+      Begin(connection, std::exchange(connection.first, {}));
+  }
+}
+
+void Port::Begin(Connection& connection, std::string first) {
+  if (draining_) {
+    Close(connection);  // before it was greeted: its client tries another node
+    return;
+  }
+  if (kPreface.substr(0, first.size()) == std::string_view(first).substr(0, kPreface.size())) {
+    if (first.size() < kPreface.size()) {
+      connection.first = std::move(first);
+      return;
+    }
+    connection.http2 =
+        std::make_unique<Http2Connection>(connection.id, connection.peer, &surroundings_);
+    Hear(connection, first);
+    return;
+  }
+  std::array<int, 2> pair{-1, -1};
+  if (options_.serve_http == nullptr ||
+      socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair.data()) != 0) {
+    Close(connection);
+    return;
+  }
+  options_.serve_http(pair[1]);
+  connection.relay = std::make_unique<Relay>(pair[0], std::move(first));
+  PumpRelay(connection);
+}
+
+void Port::Hear(Connection& connection, std::string_view bytes) {
+  received_bytes_.fetch_add(bytes.size(), std::memory_order_relaxed);
+  connection.ending = !connection.http2->Receive(bytes, now_) || connection.ending;
+  Touch(connection);
+}
+
+void Port::PumpRelay(Connection& connection) {
+  Relay& relay = *connection.relay;
+  if (!relay.Pump(connection.socket)) {
+    Close(connection);
+    return;
+  }
+  if (!relay.server_ended()) {
+    connection.heard = now_;
+  }
+  if (connection.socket.holds_bytes() && (relay.client_events(connection.socket) & EPOLLIN) != 0) {
+    unread_.push_back(connection.id);
+  }
+  Watch(connection.socket.descriptor(), connection.id, &connection.watched,
+        relay.client_events(connection.socket));
+  Watch(relay.inner(), connection.id | kInnerBit, &connection.inner_watched, relay.inner_events());
+}
+
+void Port::Touch(Connection& connection) {
+  if (!std::exchange(connection.touched, true)) {
+    touched_.push_back(connection.id);
+  }
+}
+
+void Port::Write(Connection& connection) {
+  if (connection.verifying || connection.parted != Instant::Never()) {
+    return;
+  }
+  for (int i = 0; i < kWritesEachTurn; ++i) {
+    if (connection.unsent.empty() && connection.http2 != nullptr) {
+      scratch_.clear();
+      connection.http2->TakeOutput(&scratch_, kWriteBytes);
+    }
+    const std::string& out = connection.unsent.empty() ? scratch_ : connection.unsent;
+    if (out.empty() || connection.http2 == nullptr) {
+      break;
+    }
+    const ssize_t taken = connection.socket.Write(out);
+    if (taken == Socket::kClosed) {
+      Close(connection);
+      return;
+    }
+    const std::size_t sent = taken == Socket::kLater ? 0 : static_cast<std::size_t>(taken);
+    sent_bytes_.fetch_add(sent, std::memory_order_relaxed);
+    if (sent > 0 || connection.unsent.empty()) {
+      connection.moved = now_;
+    }
+    if (connection.unsent.empty()) {
+      connection.unsent.assign(scratch_, sent);
+      scratch_.clear();
+    } else {
+      // There was no room, and now there is: the client reads.
+      connection.heard = sent > 0 ? now_ : connection.heard;
+      connection.unsent.erase(0, sent);
+    }
+    if (taken == Socket::kLater) {
+      break;
+    }
+    if (i + 1 == kWritesEachTurn) {
+      Touch(connection);
+    }
+  }
+  if (connection.ending && connection.unsent.empty()) {
+    Part(connection);
+    return;
+  }
+  const bool to_write = !connection.unsent.empty() || connection.socket.waits_to_write();
+  Watch(connection.socket.descriptor(), connection.id, &connection.watched,
+        EPOLLIN | (to_write ? EPOLLOUT : 0U));
+}
+
+void Port::Watch(int descriptor, std::uint64_t id, std::uint32_t* watched, std::uint32_t events) {
+  if (*watched == events) {
+    return;
+  }
+  epoll_event event{.events = events, .data = {.u64 = id}};
+  // One that is watched for nothing would still tell of its end, again and again.
+  epoll_ctl(epoll_,
+            *watched == 0 ? EPOLL_CTL_ADD
+            : events == 0 ? EPOLL_CTL_DEL
+                          : EPOLL_CTL_MOD,
+            descriptor, &event);
+  *watched = events;
+}
+
+void Port::Part(Connection& connection) {
+  connection.parted = now_;
+  connection.unsent.clear();
+  connection.http2.reset();  // its calls are over
+  shutdown(connection.socket.descriptor(), SHUT_WR);
+  Watch(connection.socket.descriptor(), connection.id, &connection.watched, EPOLLIN);
+}
+
+bool Port::SkipInput(Connection& connection) {
+  const ssize_t read = recv(connection.socket.descriptor(), input_.data(), input_.size(), 0);
+  if (read <= 0) {
+    return read < 0 && (errno == EAGAIN || errno == EINTR);
+  }
+  connection.skipped += static_cast<std::size_t>(read);
+  return connection.skipped <= kPartingBytesMax;
+}
+
+// The system stops to watch what is closed.
+void Port::Close(Connection& connection) {
+  const auto host = connections_of_host_.find(HostOf(connection.peer));
+  if (--host->second == 0) {
+    connections_of_host_.erase(host);
+  }
+  connections_.erase(connection.id);
+}
+
+void Port::Tick() {
+  std::vector<std::uint64_t> gone;
+  for (auto& [id, connection] : connections_) {
+    if (connection->parted != Instant::Never()) {
+      if (now_ - connection->parted > kPartingMax) {
+        gone.push_back(id);
+      }
+      continue;
+    }
+    if (connection->relay != nullptr) {
+      const bool has_ended = connection->relay->server_ended();
+      if (!has_ended && !connection->relay->holds_answer()) {
+        connection->heard = now_;  // the server has limits of its own, and may have nothing to say
+      } else if (now_ - connection->heard > (has_ended ? kRelaySilence : kPauseMax)) {
+        gone.push_back(id);
+      }
+      continue;
+    }
+    if (connection->http2 == nullptr) {
+      if (now_ - connection->opened > kPrefaceTime) {
+        gone.push_back(id);
+      }
+      continue;
+    }
+    if (!connection->unsent.empty() && now_ - connection->moved > kPauseMax) {
+      gone.push_back(id);  // it may go on asking
+      continue;
+    }
+    connection->http2->Tick(now_);
+    if (connection->asked > connection->heard) {
+      if (now_ - connection->asked > options_.answer_time) {
+        gone.push_back(id);
+        continue;
+      }
+    } else if (now_ - connection->heard > options_.silence) {
+      connection->asked = now_;
+      connection->http2->Ping();
+    }
+    Touch(*connection);
+  }
+  for (const std::uint64_t id : gone) {
+    Close(*connections_.at(id));
+  }
+}
+
+void Port::StartDraining() {
+  if (std::exchange(draining_, true)) {
+    return;
+  }
+  for (auto& [id, connection] : connections_) {
+    if (connection->http2 != nullptr) {
+      connection->http2->Drain();
+      Touch(*connection);
+    }
+  }
+}
+
+bool Port::Drained() const {
+  return std::all_of(connections_.begin(), connections_.end(), [](const auto& each) {
+    const Connection& connection = *each.second;
+    return connection.http2 != nullptr
+               ? connection.http2->drained() && connection.unsent.empty() && !connection.touched
+               : connection.relay == nullptr || !connection.relay->owes_answer();
+  });
+}
+
+bool Port::Finished() {
+  if (stop_by_ == Instant::Never()) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (stopping_) {
+      stop_by_ = stop_at_;
+      StartDraining();
+    }
+  }
+  if (!draining_) {
+    return false;
+  }
+  const bool drained = Drained();
+  if (drained && drained_ != nullptr) {
+    std::exchange(drained_, nullptr)->set_value();
+  }
+  return stop_by_ != Instant::Never() && (drained || now_ >= stop_by_);
+}
+
+}  // namespace lockstep::server::rpc

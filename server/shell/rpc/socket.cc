@@ -1,0 +1,68 @@
+#include "server/shell/rpc/socket.h"
+
+#include <openssl/err.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <climits>
+#include <utility>
+
+namespace lockstep::server::rpc {
+
+Socket::Socket(int descriptor, Tls tls) : descriptor_(descriptor), tls_(std::move(tls)) {}
+
+Socket::~Socket() { close(descriptor_); }
+
+ssize_t Socket::Read(char* to, std::size_t max) {
+  if (tls_ != nullptr) {
+    ERR_clear_error();
+    return Judge(SSL_read(tls_.get(), to, static_cast<int>(std::min<std::size_t>(max, INT_MAX))));
+  }
+  const ssize_t bytes = recv(descriptor_, to, max, 0);
+  if (bytes > 0) {
+    return bytes;
+  }
+  return bytes < 0 && (errno == EAGAIN || errno == EINTR) ? kLater : kClosed;
+}
+
+ssize_t Socket::Write(std::string_view bytes) {
+  if (tls_ != nullptr) {
+    ERR_clear_error();
+    return Judge(SSL_write(tls_.get(), bytes.data(),
+                           static_cast<int>(std::min<std::size_t>(bytes.size(), INT_MAX))));
+  }
+  const ssize_t taken = send(descriptor_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+  if (taken > 0) {
+    return taken;
+  }
+  return errno == EAGAIN || errno == EINTR ? kLater : kClosed;
+}
+
+ssize_t Socket::Judge(int result) {
+  waits_to_write_ = false;
+  if (result > 0) {
+    return result;
+  }
+  switch (SSL_get_error(tls_.get(), result)) {
+    case SSL_ERROR_WANT_READ:
+      return kLater;
+    case SSL_ERROR_WANT_WRITE:
+      waits_to_write_ = true;
+      return kLater;
+    case SSL_ERROR_SSL: {
+      const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
+      tls_error_ = reason != nullptr ? reason : "a broken TLS connection";
+      if (ERR_GET_REASON(ERR_peek_last_error()) == SSL_R_CERTIFICATE_VERIFY_FAILED) {
+        tls_error_.append(": ").append(
+            X509_verify_cert_error_string(SSL_get_verify_result(tls_.get())));
+      }
+      return kClosed;
+    }
+    default:
+      return kClosed;
+  }
+}
+
+}  // namespace lockstep::server::rpc

@@ -1,0 +1,295 @@
+#include "server/shell/rpc/tls.h"
+
+#include <openssl/err.h>
+#include <openssl/x509v3.h>
+#include <sys/stat.h>
+
+#include <array>
+#include <ctime>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "server/shell/rpc/certificate.h"
+
+namespace lockstep::server::rpc {
+namespace {
+
+// HTTP/2 forbids all others of TLS 1.2 that OpenSSL has.
+constexpr char kUsualCiphers[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
+
+constexpr std::chrono::hours kRenewOwnBefore(31 * 24);
+
+absl::Status Invalid(const std::string& what) {
+  const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
+  return absl::InvalidArgumentError(absl::StrCat(what, ": ", reason != nullptr ? reason : "wrong"));
+}
+
+int NumberOf(TlsVersion version) {
+  return version == TlsVersion::kTls12 ? TLS1_2_VERSION : TLS1_3_VERSION;
+}
+
+// OpenSSL has names of its own.
+absl::StatusOr<std::string> TranslateCiphers(const std::string& suites) {
+  std::vector<std::string> translated;
+  for (const std::string& suite : std::vector<std::string>(absl::StrSplit(suites, ','))) {
+    const std::string_view name = OPENSSL_cipher_name(suite.c_str());
+    if (name == "(NONE)") {
+      return absl::InvalidArgumentError(absl::StrCat("cipher-suites: there is no '", suite, "'"));
+    }
+    translated.emplace_back(name);
+  }
+  return absl::StrJoin(translated, ":");
+}
+
+absl::Status Enforce(SSL_CTX* tls, const TlsPolicy& policy) {
+  if (SSL_CTX_set_min_proto_version(tls, NumberOf(policy.version_min)) != 1 ||
+      SSL_CTX_set_max_proto_version(tls, NumberOf(policy.version_max)) != 1) {
+    return Invalid("tls-min-version, tls-max-version");
+  }
+  const absl::StatusOr<std::string> ciphers = policy.cipher_suites.empty()
+                                                  ? absl::StatusOr<std::string>(kUsualCiphers)
+                                                  : TranslateCiphers(policy.cipher_suites);
+  if (!ciphers.ok()) {
+    return ciphers.status();
+  }
+  return SSL_CTX_set_cipher_list(tls, ciphers->c_str()) == 1 ? absl::OkStatus()
+                                                             : Invalid("cipher-suites");
+}
+
+// "h2" for gRPC, "http/1.1" for pages. Who offers neither is let in, too: the first bytes tell.
+int ChooseProtocol(SSL*, const unsigned char** chosen, unsigned char* chosen_length,
+                   const unsigned char* offered, unsigned int offered_length, void*) {
+  static constexpr std::array<unsigned char, 12> kServed = {2,   'h', '2', 8,   'h', 't',
+                                                            't', 'p', '/', '1', '.', '1'};
+  unsigned char* found = nullptr;
+  if (SSL_select_next_proto(&found, chosen_length, kServed.data(), kServed.size(), offered,
+                            offered_length) != OPENSSL_NPN_NEGOTIATED) {
+    return SSL_TLSEXT_ERR_ALERT_FATAL;
+  }
+  *chosen = found;
+  return SSL_TLSEXT_ERR_OK;
+}
+
+// A text that changes when one of the files does.
+std::string StampOf(const std::vector<std::string>& paths) {
+  std::string stamp;
+  for (const std::string& path : paths) {
+    struct stat file {};
+    stat(path.c_str(), &file);
+    absl::StrAppend(&stamp, file.st_ino, " ", file.st_size, " ", file.st_mtim.tv_sec, ".",
+                    file.st_mtim.tv_nsec, ";");
+  }
+  return stamp;
+}
+
+// Makes this certificate the one that the other end is shown.
+absl::Status Show(SSL_CTX* tls, const std::string& cert_file, const std::string& key_file) {
+  if (SSL_CTX_use_certificate_chain_file(tls, cert_file.c_str()) != 1) {
+    return Invalid(cert_file);
+  }
+  if (SSL_CTX_use_PrivateKey_file(tls, key_file.c_str(), SSL_FILETYPE_PEM) != 1 ||
+      SSL_CTX_check_private_key(tls) != 1) {
+    return Invalid(key_file);
+  }
+  return absl::OkStatus();
+}
+
+// Without a file, those are trusted whom the system trusts.
+bool Trust(SSL_CTX* tls, const std::string& ca_file) {
+  return (ca_file.empty() ? SSL_CTX_set_default_verify_paths(tls)
+                          : SSL_CTX_load_verify_locations(tls, ca_file.c_str(), nullptr)) == 1;
+}
+
+// Certificates have neither the zone of an IPv6 address nor the dot that may end a name.
+std::string AsCertified(const std::string& host) {
+  return host.substr(0, host.ends_with('.') ? host.size() - 1 : host.find('%'));
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings settings) {
+  std::unique_ptr<TlsServer> server(new TlsServer(std::move(settings)));
+  server->stamp_ = server->Stamp();
+  absl::StatusOr<TlsContext> context = server->Read();
+  if (!context.ok()) {
+    return context.status();
+  }
+  server->context_ = *std::move(context);
+  return server;
+}
+
+absl::StatusOr<TlsContext> TlsServer::Read() const {
+  ERR_clear_error();
+  TlsContext context(SSL_CTX_new(TLS_server_method()));
+  if (context == nullptr) {
+    return Invalid("TLS");
+  }
+  SSL_CTX* const tls = context.get();
+  SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF |
+                               SSL_OP_CIPHER_SERVER_PREFERENCE);
+  SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
+                            SSL_MODE_RELEASE_BUFFERS);
+  // Clients keep their connections, and do not resume them.
+  SSL_CTX_set_num_tickets(tls, 0);
+  SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_alpn_select_cb(tls, &ChooseProtocol, nullptr);
+
+  if (absl::Status status = Enforce(tls, settings_.policy); !status.ok()) {
+    return status;
+  }
+  if (settings_.makes_certificate) {
+    const CertifiedKey own = MakeCertificate({.name = "lockstep", .hosts = {"localhost"}}, nullptr);
+    if (own.key == nullptr || SSL_CTX_use_certificate(tls, own.certificate.get()) != 1 ||
+        SSL_CTX_use_PrivateKey(tls, own.key.get()) != 1) {
+      return Invalid("a certificate cannot be made");
+    }
+    return context;
+  }
+  if (absl::Status shown = Show(tls, settings_.cert_file, settings_.key_file); !shown.ok()) {
+    return shown;
+  }
+  if (settings_.demands_client_cert) {
+    SSL_CTX_set_verify(tls, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
+    const std::string& ca = settings_.client_ca_file;
+    if (!Trust(tls, ca)) {
+      return Invalid(ca);
+    }
+    if (!ca.empty()) {
+      SSL_CTX_set_client_CA_list(tls, SSL_load_client_CA_file(ca.c_str()));
+    }
+  }
+  return context;
+}
+
+std::string TlsServer::Stamp() const {
+  return StampOf({settings_.cert_file, settings_.key_file, settings_.client_ca_file});
+}
+
+Socket::Tls TlsServer::Start(int descriptor) {
+  Socket::Tls tls;
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    tls.reset(SSL_new(context_.get()));  // which holds the context for as long as it lives
+  }
+  if (tls != nullptr) {
+    SSL_set_fd(tls.get(), descriptor);
+    SSL_set_accept_state(tls.get());
+  }
+  return tls;
+}
+
+absl::StatusOr<bool> TlsServer::Renew() {
+  const std::string stamp = Stamp();
+  const bool is_due =
+      settings_.makes_certificate && expires() < std::chrono::system_clock::now() + kRenewOwnBefore;
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (stamp == stamp_ && !is_due) {
+      return false;
+    }
+    stamp_ = stamp;
+  }
+  absl::StatusOr<TlsContext> context = Read();
+  if (!context.ok()) {
+    return context.status();
+  }
+  const std::lock_guard<std::mutex> lock(mutex_);
+  context_ = *std::move(context);
+  return true;
+}
+
+std::chrono::system_clock::time_point TlsServer::expires() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  std::tm time{};
+  ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(context_.get())), &time);
+  return std::chrono::system_clock::from_time_t(timegm(&time));
+}
+
+absl::StatusOr<std::shared_ptr<const TlsClient>> TlsClient::Load(const net::TlsFiles& files,
+                                                                 const TlsPolicy& policy) {
+  if (!files.enabled) {
+    return nullptr;
+  }
+  const std::shared_ptr<const TlsClient> client(new TlsClient(files, policy));
+  const std::lock_guard<std::mutex> lock(client->mutex_);
+  if (absl::Status read = client->Renew(); !read.ok()) {
+    return read;
+  }
+  return client;
+}
+
+absl::StatusOr<TlsContext> TlsClient::Read() const {
+  ERR_clear_error();
+  TlsContext context(SSL_CTX_new(TLS_client_method()));
+  SSL_CTX* const tls = context.get();
+  if (tls == nullptr) {
+    return Invalid("TLS");
+  }
+  if (absl::Status status = Enforce(tls, policy_); !status.ok()) {
+    return status;
+  }
+  SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
+  SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+  static constexpr std::array<unsigned char, 3> kHttp2 = {2, 'h', '2'};
+  SSL_CTX_set_alpn_protos(tls, kHttp2.data(), kHttp2.size());
+  if (!files_.takes_any_certificate) {
+    SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, nullptr);
+    if (!Trust(tls, files_.ca_file)) {
+      return Invalid(files_.ca_file);
+    }
+  }
+  if (!files_.cert_file.empty()) {
+    if (absl::Status shown = Show(tls, files_.cert_file, files_.key_file); !shown.ok()) {
+      return shown;
+    }
+  }
+  return context;
+}
+
+absl::Status TlsClient::Renew() const {
+  const std::string stamp = StampOf({files_.cert_file, files_.key_file, files_.ca_file});
+  if (stamp == stamp_) {
+    return absl::OkStatus();
+  }
+  absl::StatusOr<TlsContext> context = Read();
+  if (!context.ok()) {
+    return context.status();
+  }
+  context_ = *std::move(context);
+  stamp_ = stamp;
+  return absl::OkStatus();
+}
+
+Socket::Tls TlsClient::Start(int descriptor, const std::string& host) const {
+  Socket::Tls tls;
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    Renew().IgnoreError();
+    tls.reset(SSL_new(context_.get()));
+  }
+  if (tls == nullptr) {
+    return nullptr;
+  }
+  std::string name = AsCertified(host);
+  if (name.empty()) {
+    return nullptr;  // OpenSSL would check no name at all
+  }
+  if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(tls.get()), name.c_str()) != 1) {
+    SSL_set_hostflags(tls.get(),
+                      X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+    if (SSL_set1_host(tls.get(), name.c_str()) != 1) {
+      return nullptr;
+    }
+    // What the macro SSL_set_tlsext_host_name() does, with a cast that compilers warn of.
+    SSL_ctrl(tls.get(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name.data());
+  }
+  SSL_set_fd(tls.get(), descriptor);
+  SSL_set_connect_state(tls.get());
+  return tls;
+}
+
+}  // namespace lockstep::server::rpc

@@ -1,0 +1,64 @@
+#include "server/tools/bench/client.h"
+
+#include <optional>
+#include <utility>
+
+namespace lockstep::server::bench {
+
+void Client::Next(std::uint64_t keys, Request* request) {
+  workload_.Next(keys, request);
+  switch (request->operation) {
+    case Operation::kCompareAndSet:
+      workload_.SetOwnKey(number_, request);
+      request->mod_revision = revision_;
+      break;
+    case Operation::kTxn:
+      request->mod_revision = revisions_[request->number];
+      break;
+    case Operation::kLease:
+      request->lease = lease_;
+      break;
+    default:
+      break;
+  }
+}
+
+std::string Client::Judge(const Request& request, const rpc::ClientCall& call, Api& api) {
+  if (!call.error().empty()) {
+    knows_revision_ = false;
+    lease_ = 0;
+    // An earlier measurement may have granted it.
+    const bool is_there = request.operation == Operation::kGrant &&
+                          call.error().find("lease already exists") != std::string::npos;
+    return is_there ? "" : call.error();
+  }
+  const std::optional<Answer> answer = api.Decode(request, call.response());
+  return answer ? JudgeAnswer(request, *answer) : "the answer cannot be read";
+}
+
+std::string Client::JudgeAnswer(const Request& request, const Answer& answer) {
+  switch (request.operation) {
+    case Operation::kRange:
+      return answer.found == request.keys ? ""
+                                          : "keys of the range are missing: --fill puts them all";
+    case Operation::kCompareAndSet: {
+      const bool is_strange = !answer.succeeded && std::exchange(knows_revision_, true);
+      revision_ = answer.mod_revision;
+      return is_strange ? "another client changed a key that is this one's own" : "";
+    }
+    case Operation::kTxn:
+      revisions_[request.number] = answer.mod_revision;
+      return "";
+    case Operation::kLease:
+      lease_ = answer.lease;
+      return "";
+    case Operation::kKeepAlive:
+      return answer.lease != 0 ? "" : "the lease has ended";
+    default:
+      return !IsRead(request.operation) || answer.found == 1
+                 ? ""
+                 : "there is no such key: --fill puts them all";
+  }
+}
+
+}  // namespace lockstep::server::bench

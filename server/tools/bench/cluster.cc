@@ -1,0 +1,207 @@
+#include "server/tools/bench/cluster.h"
+
+#include <arpa/inet.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <fstream>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/shell/os/interrupt.h"
+#include "server/tools/bench/clock.h"
+#include "server/tools/bench/find_leader.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+constexpr Duration kPatience = Seconds(120);  // for a start with many keys on a slow disk
+
+bool IsFree(std::uint16_t port) {
+  const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  sockaddr_in address{};
+  address.sin_family = AF_INET;
+  address.sin_port = htons(port);
+  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  const bool free = bind(fd, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) == 0;
+  close(fd);
+  return free;
+}
+
+// Below those that systems draw for outgoing connections, so that a node that is down finds its own
+// still free. Two of these programs begin at different ones.
+Address FreeAddress() {
+  constexpr int kFirst = 10'000;
+  constexpr int kCount = 22'000;
+  static int next = getpid() * 97;
+  for (int tried = 0; tried < kCount; ++tried) {
+    const auto port = static_cast<std::uint16_t>(kFirst + next++ % kCount);
+    if (IsFree(port)) {
+      return {"127.0.0.1", port};
+    }
+  }
+  return {"127.0.0.1", 0};  // the node says what is wrong with it
+}
+
+std::string LastLines(const std::filesystem::path& file) {
+  std::ifstream in(file);
+  std::string before;
+  std::string last;
+  for (std::string line; std::getline(in, line);) {
+    before = std::exchange(last, line);
+  }
+  return before.empty() ? last : before + "\n" + last;
+}
+
+}  // namespace
+
+Cluster::Cluster(Contender contender, std::filesystem::path folder,
+                 std::shared_ptr<const rpc::TlsClient> tls)
+    : contender_(std::move(contender)),
+      folder_(std::move(folder)),
+      tls_(std::move(tls)),
+      api_(contender_.speaks_etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(contender_.max_age, tls_)) {
+  nodes_.resize(contender_.nodes);
+  for (std::size_t node = 0; node < size(); ++node) {
+    endpoints_.push_back(FreeAddress());
+    peers_.push_back(FreeAddress());
+  }
+}
+
+absl::StatusOr<std::unique_ptr<Cluster>> Cluster::Start(const Contender& contender,
+                                                        const std::filesystem::path& folder) {
+  absl::StatusOr<std::shared_ptr<const rpc::TlsClient>> tls = rpc::TlsClient::Load(contender.tls);
+  if (!tls.ok()) {
+    return tls.status();
+  }
+  std::unique_ptr<Cluster> cluster(new Cluster(contender, folder, *std::move(tls)));
+  std::filesystem::create_directory(folder);
+  for (std::size_t node = 0; node < cluster->size(); ++node) {
+    if (const absl::Status status = cluster->StartNode(node); !status.ok()) {
+      return status;
+    }
+  }
+  if (const absl::StatusOr<std::size_t> leader = cluster->Leader(); !leader.ok()) {
+    return leader.status();
+  }
+  return cluster;
+}
+
+absl::StatusOr<std::string> Cluster::Version() {
+  const std::unique_ptr<Api> own =
+      contender_.etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(contender_.max_age, tls_);
+  const absl::StatusOr<NodeStatus> status = own->Status(endpoints_.front(), Seconds(10));
+  return status.ok() ? absl::StatusOr<std::string>(status->version) : status.status();
+}
+
+std::vector<std::string> Cluster::CommandOf(std::size_t node) const {
+  const std::string number = std::to_string(node + 1);
+  const std::string data = folder_ / number;
+  std::vector<std::string> command = {contender_.program};
+  if (contender_.etcd) {
+    const std::string scheme = contender_.tls.enabled ? "https://" : "http://";
+    const std::string client = scheme + endpoints_[node].ToString();
+    const std::string peer = scheme + peers_[node].ToString();
+    std::string all;
+    for (std::size_t i = 0; i < size(); ++i) {
+      absl::StrAppend(&all, all.empty() ? "" : ",", i + 1, "=", scheme, peers_[i].ToString());
+    }
+    command.insert(command.end(),
+                   {"--name", number, "--data-dir", data, "--listen-client-urls", client,
+                    "--advertise-client-urls", client, "--listen-peer-urls", peer,
+                    "--initial-advertise-peer-urls", peer, "--initial-cluster", all, "--log-level",
+                    "warn", "--quota-backend-bytes", "8589934592"});
+  } else {
+    command.insert(command.end(), {"--node-id", number, "--data-dir", data, "--listen-metrics",
+                                   "off", "--log-level", "warning"});
+    for (std::size_t i = 0; i < size(); ++i) {
+      command.insert(command.end(), {"--peer", absl::StrCat(i + 1, "=", peers_[i].ToString(), ",",
+                                                            endpoints_[i].ToString())});
+    }
+  }
+  if (const net::TlsFiles& tls = contender_.tls; tls.enabled) {  // both have the same flags for it
+    command.insert(command.end(), {"--cert-file", tls.cert_file, "--key-file", tls.key_file,
+                                   "--peer-cert-file", tls.cert_file, "--peer-key-file",
+                                   tls.key_file, "--peer-trusted-ca-file", tls.ca_file});
+  }
+  command.insert(command.end(), contender_.flags.begin(), contender_.flags.end());
+  return command;
+}
+
+absl::Status Cluster::StartNode(std::size_t node) {
+  absl::StatusOr<std::unique_ptr<Child>> child =
+      Child::Start(CommandOf(node), folder_ / absl::StrCat(node + 1, ".log"));
+  if (!child.ok()) {
+    return child.status();
+  }
+  nodes_[node] = *std::move(child);
+  return absl::OkStatus();
+}
+
+std::vector<ServerProcess> Cluster::servers() const {
+  std::vector<ServerProcess> servers;
+  for (std::size_t node = 0; node < size(); ++node) {
+    servers.push_back({std::to_string(node + 1), nodes_[node]->pid()});
+  }
+  return servers;
+}
+
+absl::Status Cluster::CheckRunning() {
+  for (std::size_t node = 0; node < size(); ++node) {
+    if (!nodes_[node]->running()) {
+      return absl::UnavailableError(absl::StrCat(
+          contender_.program, " has ended: ", LastLines(folder_ / absl::StrCat(node + 1, ".log"))));
+    }
+  }
+  return CheckInterrupted();
+}
+
+absl::StatusOr<std::size_t> Cluster::Leader() {
+  for (const Instant deadline = Now() + kPatience;;) {
+    const absl::StatusOr<Address> leader = FindLeader(*api_, endpoints_, Milliseconds(500));
+    if (leader.ok()) {
+      return static_cast<std::size_t>(std::find(endpoints_.begin(), endpoints_.end(), *leader) -
+                                      endpoints_.begin());
+    }
+    absl::Status status = CheckRunning();
+    status.Update(Now() < deadline ? absl::OkStatus() : leader.status());
+    if (!status.ok()) {
+      return status;
+    }
+  }
+}
+
+void Cluster::TerminateAll() {
+  for (const std::unique_ptr<Child>& node : nodes_) {
+    node->Terminate(Seconds(30));
+  }
+}
+
+absl::Status Cluster::WaitForCatchUp(std::size_t node) {
+  const absl::StatusOr<std::size_t> leader = Leader();
+  if (!leader.ok()) {
+    return leader.status();
+  }
+  const absl::StatusOr<NodeStatus> wanted = api_->Status(endpoints_[*leader], Seconds(10));
+  if (!wanted.ok()) {
+    return wanted.status();
+  }
+  for (const Instant deadline = Now() + kPatience; Now() < deadline;) {
+    const absl::StatusOr<NodeStatus> reached = api_->Status(endpoints_[node], Seconds(1));
+    if (reached.ok() && reached->applied_index >= wanted->applied_index) {
+      return absl::OkStatus();
+    }
+    if (const absl::Status status = CheckRunning(); !status.ok()) {
+      return status;
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+  }
+  return absl::UnavailableError(
+      absl::StrCat(contender_.name, ": a node did not catch up in ", ToSeconds(kPatience), " s"));
+}
+
+}  // namespace lockstep::server::bench

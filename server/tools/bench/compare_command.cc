@@ -1,0 +1,225 @@
+#include "server/tools/bench/compare_command.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <fstream>
+#include <iostream>
+#include <memory>
+#include <stdexcept>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/tools/bench/certificates.h"
+#include "server/tools/bench/child.h"
+#include "server/tools/bench/cluster.h"
+#include "server/tools/bench/comparison.h"
+#include "server/tools/bench/page.h"
+#include "server/tools/bench/progress.h"
+#include "server/tools/bench/scenarios.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+class Comparer {
+ public:
+  Comparer(const CompareCommand& command, bool json) : command_(command), json_(json) {}
+
+  absl::Status Run() {
+    absl::Status status = StartBoth();
+    if (!status.ok()) {
+      return status;
+    }
+    if (!json_) {
+      std::cout << comparison_.Title() << "\n" << std::flush;
+    }
+    status.Update(CompareLoad(command_.series.FillAtOnce()));
+    for (int round = 0; round < command_.rounds; ++round) {
+      for (std::size_t i = 0; status.ok() && i < command_.series.mixes.size(); ++i) {
+        for (const int concurrency : command_.series.concurrencies) {
+          status.Update(
+              CompareLoad(command_.series.LoadFor(command_.series.mixes[i], concurrency)));
+        }
+      }
+    }
+    for (const Scenario& scenario : kScenarios) {
+      const bool wanted = std::find(command_.scenarios.begin(), command_.scenarios.end(),
+                                    scenario.name) != command_.scenarios.end();
+      status.Update(wanted && status.ok() ? CompareScenario(scenario) : status);
+    }
+    return status;
+  }
+
+  // What there is of it, also after a failure.
+  absl::Status Tell() const {
+    std::cout << (json_ ? ToJson(comparison_) : ToText(comparison_)) << std::flush;
+    if (!std::cout) {
+      return absl::UnavailableError("cannot write to standard output");
+    }
+    if (command_.html.empty()) {
+      return absl::OkStatus();
+    }
+    std::ofstream file(command_.html);
+    file << ToPage(comparison_);
+    file.close();
+    return file ? absl::OkStatus()
+                : absl::UnavailableError(
+                      absl::StrCat("cannot write ", command_.html, ": ", std::strerror(errno)));
+  }
+
+  bool failed() const { return failed_; }
+
+ private:
+  absl::Status StartBoth() {
+    absl::StatusOr<std::unique_ptr<OwnFolder>> folder = OwnFolder::Make(command_.folder);
+    if (!folder.ok()) {
+      return folder.status();
+    }
+    folder_ = *std::move(folder);
+    if (folder_->in_memory()) {
+      std::cerr
+          << "lockstep-bench: " << command_.folder
+          << " lies in memory, so that no write waits for a disk: --dir names another folder\n";
+    }
+    const absl::StatusOr<net::TlsFiles> tls = MakeCertificates();
+    if (!tls.ok()) {
+      return tls.status();
+    }
+    for (std::size_t store = 0; store < 2; ++store) {
+      Contender contender = command_.contenders.at(store);
+      contender.tls = *tls;
+      absl::StatusOr<std::unique_ptr<Cluster>> cluster =
+          Cluster::Start(contender, folder_->path() / std::to_string(store));
+      if (!cluster.ok()) {
+        return cluster.status();
+      }
+      clusters_.at(store) = *std::move(cluster);
+      const absl::StatusOr<std::string> version = clusters_.at(store)->Version();
+      if (!version.ok()) {
+        return version.status();
+      }
+      comparison_.names.at(store) = contender.name;
+      comparison_.versions.at(store) = *version;
+    }
+    comparison_.space = command_.series.load.space;
+    comparison_.to_follower = command_.to_follower;
+    comparison_.tls = command_.tls;
+    comparison_.speaks_etcd = command_.contenders.front().speaks_etcd;
+    comparison_.nodes = clusters_.front()->size();
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<net::TlsFiles> MakeCertificates() const {
+    if (!command_.tls) {
+      return net::TlsFiles();
+    }
+    const std::string folder = folder_->path();
+    try {
+      const Authority authority(folder, "ca");
+      authority.Issue("node");
+      return net::TlsFiles{.enabled = true,
+                           .ca_file = authority.file(),
+                           .cert_file = folder + "/node.pem",
+                           .key_file = folder + "/node.key"};
+    } catch (const std::runtime_error& error) {
+      return absl::UnavailableError(error.what());
+    }
+  }
+
+  absl::Status CompareLoad(const LoadOptions& options) {
+    Pair<Measurement> pair;
+    for (std::size_t store = 0; store < 2; ++store) {
+      absl::StatusOr<Measurement> measurement = Measure(*clusters_.at(store), options);
+      if (!measurement.ok()) {
+        return measurement.status();
+      }
+      pair.at(store) = *std::move(measurement);
+    }
+    const auto same = std::find_if(comparison_.loads.begin(), comparison_.loads.end(),
+                                   [&pair](const ComparedLoad& load) {
+                                     return load.first().what == pair[0].what &&
+                                            load.first().concurrency == pair[0].concurrency;
+                                   });
+    (same == comparison_.loads.end() ? comparison_.loads.emplace_back() : *same)
+        .pairs.push_back(std::move(pair));
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<Measurement> Measure(Cluster& cluster, LoadOptions options) {
+    const absl::StatusOr<std::size_t> leader = cluster.Leader();
+    if (!leader.ok()) {
+      return leader.status();
+    }
+    const std::string& name = cluster.contender().name;
+    const bool fills = options.requests != 0;
+    const std::string what = fills ? "fill" : options.mix.ToString();
+    Progress progress(absl::StrCat(name, ", ", what, ", ", options.concurrency, " at once"));
+    options.progress = [&progress](int percent) { progress.Show(percent); };
+    options.sessions = options.sessions && !cluster.contender().speaks_etcd;
+    const std::size_t asked =
+        command_.to_follower && !fills ? (*leader + 1) % cluster.size() : *leader;
+    absl::StatusOr<LoadResult> result =
+        RunLoad(cluster.api(), {cluster.endpoints()[asked]}, options, cluster.servers());
+    progress.Clear();
+    if (!result.ok()) {
+      return result.status();
+    }
+    Measurement measurement{.store = name,
+                            .what = what,
+                            .mix = options.mix,
+                            .concurrency = options.concurrency,
+                            .rate = options.rate,
+                            .result = *std::move(result)};
+    if (json_) {
+      std::cout << ToJson(measurement) << std::flush;
+    }
+    std::cerr << Complaints(measurement);
+    failed_ = failed_ || measurement.failed();
+    return measurement;
+  }
+
+  absl::Status CompareScenario(const Scenario& scenario) {
+    ComparedScenario compared{
+        .name = scenario.name, .unit = scenario.unit, .meaning = scenario.meaning};
+    for (int round = 0; round < command_.rounds; ++round) {
+      Pair<double> numbers{};
+      for (std::size_t store = 0; store < 2; ++store) {
+        Progress progress(absl::StrCat(command_.contenders.at(store).name, ", ", scenario.name));
+        progress.Show(100 * round / command_.rounds);
+        const absl::StatusOr<double> number =
+            scenario.measure(*clusters_.at(store), command_.series.Fill());
+        if (!number.ok()) {
+          return number.status();
+        }
+        numbers.at(store) = *number;
+      }
+      compared.numbers.push_back(numbers);
+    }
+    comparison_.scenarios.push_back(std::move(compared));
+    return absl::OkStatus();
+  }
+
+  const CompareCommand& command_;
+  const bool json_;
+  std::unique_ptr<OwnFolder> folder_;  // outlives the nodes
+  Pair<std::unique_ptr<Cluster>> clusters_;
+  Comparison comparison_;
+  bool failed_ = false;
+};
+
+}  // namespace
+
+ExitCode Compare(const CompareCommand& command, bool json) {
+  Comparer comparer(command, json);
+  absl::Status status = comparer.Run();
+  const absl::Status told = comparer.Tell();
+  for (const absl::Status& one : {status, told}) {
+    if (!one.ok()) {
+      std::cerr << "lockstep-bench: " << std::string(one.message()) << "\n";
+    }
+  }
+  return status.ok() && told.ok() && !comparer.failed() ? ExitCode::kOk : ExitCode::kFailed;
+}
+
+}  // namespace lockstep::server::bench

@@ -1,0 +1,249 @@
+#include "server/tools/bench/comparison.h"
+
+#include <algorithm>
+#include <cmath>
+#include <nlohmann/json.hpp>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+double Rate(const Measurement& m) { return m.result.rate(); }
+
+double Each(const Measurement& m, double sum) {
+  return m.result.operations == 0 ? 0 : sum / static_cast<double>(m.result.operations);
+}
+
+double ServersMicroseconds(const Measurement& m) {
+  return Each(m, 1e6 * m.result.usage.servers_cpu_seconds());
+}
+
+double ClientMicroseconds(const Measurement& m) {
+  return Each(m, 1e6 * m.result.usage.client_cpu_seconds);
+}
+
+double WrittenBytes(const Measurement& m) {
+  double sum = 0;
+  for (const Usage::Process& server : m.result.usage.servers) {
+    sum += static_cast<double>(server.written_bytes.value_or(0));
+  }
+  return Each(m, sum);
+}
+
+// Of all servers together.
+double MemoryMebibytes(const Measurement& m) {
+  double sum = 0;
+  for (const Usage::Process& server : m.result.usage.servers) {
+    sum += static_cast<double>(server.resident_bytes);
+  }
+  return sum / (1 << 20);
+}
+
+std::function<double(const Measurement&)> LatencyMilliseconds(double part) {
+  return [part](const Measurement& m) {
+    return static_cast<double>(m.result.AllLatencies().Quantile(part)) * 1e-6;
+  };
+}
+
+// The medians of both stores.
+std::string Both(const ComparedLoad& load,
+                 const std::function<double(const Measurement&)>& number) {
+  return absl::StrCat(Short(load.Of(0, number).median), " / ", Short(load.Of(1, number).median));
+}
+
+std::string WithEnds(const Spread& spread) {
+  return absl::StrCat(Short(spread.median), " (", Short(spread.min), "-", Short(spread.max), ")");
+}
+
+Json ToJson(const Spread& spread) {
+  return {{"median", spread.median}, {"min", spread.min}, {"max", spread.max}};
+}
+
+// In columns: the first one to the left, the others to the right.
+std::string Aligned(const Table& table) {
+  std::vector<std::size_t> widths(table.front().size());
+  for (const std::vector<std::string>& row : table) {
+    for (std::size_t i = 0; i < row.size(); ++i) {
+      widths[i] = std::max(widths[i], row[i].size());
+    }
+  }
+  std::string text;
+  for (const std::vector<std::string>& row : table) {
+    std::string line;
+    for (std::size_t i = 0; i < row.size(); ++i) {
+      const std::string room(widths[i] - row[i].size(), ' ');
+      absl::StrAppend(&line, i == 0 ? "" : "  ", i == 0 ? row[i] + room : room + row[i]);
+    }
+    absl::StrAppend(&text, absl::StripTrailingAsciiWhitespace(line), "\n");
+  }
+  return text;
+}
+
+std::string Dump(const Json& json) {
+  return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
+}
+
+}  // namespace
+
+Spread SpreadOf(std::vector<double> numbers) {
+  if (numbers.empty()) {
+    return {};
+  }
+  std::sort(numbers.begin(), numbers.end());
+  const std::size_t half = numbers.size() / 2;
+  const double median =
+      numbers.size() % 2 == 1 ? numbers[half] : (numbers[half - 1] + numbers[half]) / 2;
+  return {median, numbers.front(), numbers.back()};
+}
+
+Spread ComparedLoad::Of(std::size_t store,
+                        const std::function<double(const Measurement&)>& number) const {
+  std::vector<double> numbers;
+  for (const Pair<Measurement>& pair : pairs) {
+    numbers.push_back(number(pair.at(store)));
+  }
+  return SpreadOf(numbers);
+}
+
+Spread ComparedLoad::Ratio() const {
+  std::vector<double> ratios;
+  for (const Pair<Measurement>& pair : pairs) {
+    if (pair[1].result.operations > 0) {
+      ratios.push_back(Rate(pair[0]) / Rate(pair[1]));
+    }
+  }
+  return SpreadOf(ratios);
+}
+
+bool ComparedLoad::disturbed() const {
+  return std::any_of(pairs.begin(), pairs.end(), [](const Pair<Measurement>& pair) {
+    return pair[0].disturbed() || pair[1].disturbed();
+  });
+}
+
+Spread ComparedScenario::Of(std::size_t store) const {
+  std::vector<double> own;
+  for (const Pair<double>& pair : numbers) {
+    own.push_back(pair.at(store));
+  }
+  return SpreadOf(own);
+}
+
+std::string Comparison::Title() const {
+  return absl::StrCat(names[0], " ", versions[0], " and ", names[1], " ", versions[1], ", ", nodes,
+                      nodes == 1 ? " node" : " nodes", " each on this machine, ",
+                      WithCommas(space.keys), " keys of ", space.key_size, " bytes, values of ",
+                      WithCommas(space.value_size), " bytes", tls ? ", over TLS" : "",
+                      speaks_etcd ? ", through etcd's API" : "",
+                      to_follower ? ", at a follower" : "");
+}
+
+std::string Short(double number) {
+  if (number >= 99.95) {
+    return WithCommas(static_cast<std::uint64_t>(std::llround(number)));
+  }
+  return absl::StrFormat("%.*f", number >= 9.995 ? 1 : 2, number);
+}
+
+Table LoadTable(const Comparison& comparison) {
+  const Pair<std::string>& names = comparison.names;
+  Table table = {{"operation", "at once", names[0] + " ops/s", names[1] + " ops/s", "ratio",
+                  "p50 ms", "p99 ms", ""}};
+  for (const ComparedLoad& load : comparison.loads) {
+    table.push_back({load.first().what, std::to_string(load.first().concurrency),
+                     WithEnds(load.Of(0, &Rate)), WithEnds(load.Of(1, &Rate)),
+                     WithEnds(load.Ratio()), Both(load, LatencyMilliseconds(0.5)),
+                     Both(load, LatencyMilliseconds(0.99)), load.disturbed() ? "*" : ""});
+  }
+  return table;
+}
+
+std::string CostTitle(const Comparison& comparison) {
+  return absl::StrCat("What an operation cost, ", comparison.names[0], " / ", comparison.names[1]);
+}
+
+Table CostTable(const Comparison& comparison) {
+  Table table = {{"operation", "at once", "servers' CPU us", "client's CPU us", "bytes written",
+                  "memory held, MiB"}};
+  for (const ComparedLoad& load : comparison.loads) {
+    table.push_back({load.first().what, std::to_string(load.first().concurrency),
+                     Both(load, &ServersMicroseconds), Both(load, &ClientMicroseconds),
+                     Both(load, &WrittenBytes), Both(load, &MemoryMebibytes)});
+  }
+  return table;
+}
+
+Table ScenarioTable(const Comparison& comparison, const std::string& unit) {
+  Table table;
+  for (const ComparedScenario& scenario : comparison.scenarios) {
+    if (scenario.unit != unit) {
+      continue;
+    }
+    if (table.empty()) {
+      table.push_back({unit, comparison.names[0], comparison.names[1]});
+    }
+    table.push_back({absl::StrCat(scenario.name, ": ", scenario.meaning), WithEnds(scenario.Of(0)),
+                     WithEnds(scenario.Of(1))});
+  }
+  return table;
+}
+
+std::string NoteOnLoad(const Comparison& comparison) {
+  const bool disturbed = std::any_of(comparison.loads.begin(), comparison.loads.end(),
+                                     [](const ComparedLoad& load) { return load.disturbed(); });
+  return disturbed ? "* other programs used much of the machine in some of the rounds\n" : "";
+}
+
+std::string ToText(const Comparison& comparison) {
+  std::string text;
+  if (!comparison.loads.empty()) {
+    text += Aligned(LoadTable(comparison)) + NoteOnLoad(comparison) + "\n" + CostTitle(comparison) +
+            ":\n" + Aligned(CostTable(comparison));
+  }
+  for (const char* const unit : {"seconds", "bytes"}) {
+    if (const Table table = ScenarioTable(comparison, unit); !table.empty()) {
+      text += (text.empty() ? "" : "\n") + Aligned(table);
+    }
+  }
+  return text;
+}
+
+std::string ToJson(const Comparison& comparison) {
+  std::string text;
+  for (const ComparedLoad& load : comparison.loads) {
+    Json json = {{"compared", load.first().what},
+                 {"concurrency", load.first().concurrency},
+                 {"rounds", load.pairs.size()},
+                 {"ratio", ToJson(load.Ratio())},
+                 {"disturbed", load.disturbed()}};
+    for (std::size_t store = 0; store < 2; ++store) {
+      json["stores"].push_back(
+          {{"name", comparison.names.at(store)},
+           {"version", comparison.versions.at(store)},
+           {"ops_per_s", ToJson(load.Of(store, &Rate))},
+           {"p50_ms", ToJson(load.Of(store, LatencyMilliseconds(0.5)))},
+           {"p99_ms", ToJson(load.Of(store, LatencyMilliseconds(0.99)))},
+           {"servers_cpu_us_per_op", ToJson(load.Of(store, &ServersMicroseconds))},
+           {"written_bytes_per_op", ToJson(load.Of(store, &WrittenBytes))},
+           {"servers_memory_mib", ToJson(load.Of(store, &MemoryMebibytes))}});
+    }
+    text += Dump(json);
+  }
+  for (const ComparedScenario& scenario : comparison.scenarios) {
+    Json json = {{"compared", scenario.name}, {"rounds", scenario.numbers.size()}};
+    for (std::size_t store = 0; store < 2; ++store) {
+      json["stores"].push_back({{"name", comparison.names.at(store)},
+                                {"version", comparison.versions.at(store)},
+                                {scenario.unit, ToJson(scenario.Of(store))}});
+    }
+    text += Dump(json);
+  }
+  return text;
+}
+
+}  // namespace lockstep::server::bench

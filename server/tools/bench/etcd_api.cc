@@ -1,0 +1,205 @@
+#include "core/kv/canonical_reader.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "server/tools/bench/api.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+namespace pb = etcdserverpb;
+
+// Of what a benchmark leaves behind, if it is not renewed.
+constexpr std::int64_t kShortLeaseSeconds = 60;
+constexpr std::int64_t kLongLeaseSeconds = 3600;
+
+// How many keys a RangeResponse has; nullopt if `message` is none. To make objects of thousands of keys
+// would cost this program more than the server.
+std::optional<std::uint64_t> CountKeys(std::string_view message) {
+  kv::CanonicalReader reader(message);
+  (void)reader.Present(pb::RangeResponse::kHeaderFieldNumber);
+  std::uint64_t keys = 0;
+  while (reader.Present(pb::RangeResponse::kKvsFieldNumber)) {
+    ++keys;
+  }
+  (void)reader.Number(pb::RangeResponse::kMoreFieldNumber);
+  (void)reader.Number(pb::RangeResponse::kCountFieldNumber);
+  return reader.Done() ? std::optional(keys) : std::nullopt;
+}
+
+class EtcdApi : public Api {
+ public:
+  using Api::Api;
+
+  const char* name() const override { return "etcd"; }
+
+  std::string_view Encode(const Request& request, rpc::ClientCall* call) override {
+    switch (request.operation) {
+      case Operation::kPut:
+        if (!request.more.empty()) {
+          EncodePuts(request);
+          call->SetRequest(transaction_);
+          return "/etcdserverpb.KV/Txn";
+        }
+        [[fallthrough]];
+      case Operation::kWatch:
+        put_.set_key(request.key);
+        put_.set_value(request.value);
+        call->SetRequest(put_);
+        return "/etcdserverpb.KV/Put";
+      case Operation::kCompareAndSet:
+      case Operation::kTxn:
+        EncodeTransaction(request);
+        call->SetRequest(transaction_);
+        return "/etcdserverpb.KV/Txn";
+      case Operation::kLease:
+      case Operation::kGrant:
+      case Operation::kKeepAlive:
+        return EncodeLease(request, call);
+      default:
+        range_.set_key(request.key);
+        range_.set_range_end(request.operation == Operation::kRange ? request.range_end : "");
+        range_.set_serializable(request.operation == Operation::kGetSerializable);
+        call->SetRequest(range_);
+        return "/etcdserverpb.KV/Range";
+    }
+  }
+
+  std::optional<Answer> Decode(const Request& request, std::string_view message) override {
+    const int size = static_cast<int>(message.size());
+    switch (request.operation) {
+      case Operation::kPut:
+        if (!request.more.empty()) {
+          return transacted_.ParseFromArray(message.data(), size) && transacted_.succeeded()
+                     ? std::optional(Answer())
+                     : std::nullopt;
+        }
+        [[fallthrough]];
+      case Operation::kWatch:
+        return put_done_.ParseFromArray(message.data(), size) ? std::optional(Answer())
+                                                              : std::nullopt;
+      case Operation::kCompareAndSet:
+      case Operation::kTxn:
+        return DecodeTransaction(message);
+      case Operation::kLease:
+      case Operation::kGrant:
+      case Operation::kKeepAlive:
+        return DecodeLease(request, message);
+      default:
+        const std::optional<std::uint64_t> found = CountKeys(message);
+        return found ? std::optional(Answer{.found = *found}) : std::nullopt;
+    }
+  }
+
+  absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
+    const absl::StatusOr<std::string> answer =
+        rpc::Ask(address, "/etcdserverpb.Maintenance/Status", pb::StatusRequest(), timeout, tls());
+    if (!answer.ok()) {
+      return answer.status();
+    }
+    pb::StatusResponse status;
+    if (!status.ParseFromString(*answer)) {
+      return absl::UnavailableError(address.ToString() + ": its status is not etcd's");
+    }
+    return NodeStatus{
+        .leads = status.leader() != 0 && status.leader() == status.header().member_id(),
+        .version = status.version(),
+        .applied_index = status.raftappliedindex()};
+  }
+
+  absl::StatusOr<SessionId> OpenSession(const Address&, Duration) override {
+    return absl::UnimplementedError("etcd has no sessions");
+  }
+  void CloseSession(const Address&, SessionId, Duration) override {}
+
+ private:
+  void AddPut(const std::string& key, const std::string& value) {
+    pb::PutRequest& put = *transaction_.add_success()->mutable_request_put();
+    put.set_key(key);
+    put.set_value(value);
+  }
+
+  void EncodePuts(const Request& request) {
+    transaction_.Clear();
+    AddPut(request.key, request.value);
+    for (const auto& [key, value] : request.more) {
+      AddPut(key, value);
+    }
+  }
+
+  void EncodeTransaction(const Request& request) {
+    transaction_.Clear();
+    pb::Compare& compare = *transaction_.add_compare();
+    compare.set_result(pb::Compare::EQUAL);
+    compare.set_target(pb::Compare::MOD);
+    compare.set_key(request.key);
+    compare.set_mod_revision(static_cast<std::int64_t>(request.mod_revision));
+    AddPut(request.key, request.value);
+    transaction_.add_failure()->mutable_request_range()->set_key(request.key);
+  }
+
+  std::optional<Answer> DecodeTransaction(std::string_view message) {
+    if (!transacted_.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
+        transacted_.responses_size() != 1) {
+      return std::nullopt;
+    }
+    const auto& kvs = transacted_.responses(0).response_range().kvs();
+    const std::int64_t now = transacted_.succeeded() ? transacted_.header().revision()
+                             : kvs.empty()           ? 0
+                                                     : kvs[0].mod_revision();
+    return Answer{.succeeded = transacted_.succeeded(),
+                  .mod_revision = static_cast<std::uint64_t>(now)};
+  }
+
+  static std::string_view EncodeLease(const Request& request, rpc::ClientCall* call) {
+    const auto lease = static_cast<std::int64_t>(request.lease);
+    if (request.operation == Operation::kKeepAlive) {
+      pb::LeaseKeepAliveRequest renewal;
+      renewal.set_id(lease);
+      call->SetRequest(renewal);
+      return "/etcdserverpb.Lease/LeaseKeepAlive";
+    }
+    if (request.operation == Operation::kLease && lease != 0) {
+      pb::LeaseRevokeRequest end;
+      end.set_id(lease);
+      call->SetRequest(end);
+      return "/etcdserverpb.Lease/LeaseRevoke";
+    }
+    pb::LeaseGrantRequest grant;
+    grant.set_id(lease);
+    grant.set_ttl(request.operation == Operation::kGrant ? kLongLeaseSeconds : kShortLeaseSeconds);
+    call->SetRequest(grant);
+    return "/etcdserverpb.Lease/LeaseGrant";
+  }
+
+  static std::optional<Answer> DecodeLease(const Request& request, std::string_view message) {
+    const std::string bytes(message);
+    if (request.operation == Operation::kKeepAlive) {
+      pb::LeaseKeepAliveResponse renewed;
+      return renewed.ParseFromString(bytes) && renewed.id() != 0
+                 ? std::optional(Answer{.lease = renewed.ttl() > 0 ? request.lease : 0})
+                 : std::nullopt;
+    }
+    if (request.operation == Operation::kLease && request.lease != 0) {
+      pb::LeaseRevokeResponse ended;
+      return ended.ParseFromString(bytes) ? std::optional(Answer()) : std::nullopt;
+    }
+    pb::LeaseGrantResponse granted;
+    return granted.ParseFromString(bytes) && granted.id() != 0
+               ? std::optional(Answer{.lease = static_cast<std::uint64_t>(granted.id())})
+               : std::nullopt;
+  }
+
+  // Used again, so that no message allocates.
+  pb::PutRequest put_;
+  pb::PutResponse put_done_;
+  pb::RangeRequest range_;
+  pb::TxnRequest transaction_;
+  pb::TxnResponse transacted_;
+};
+
+}  // namespace
+
+std::unique_ptr<Api> MakeEtcdApi(std::shared_ptr<const rpc::TlsClient> tls) {
+  return std::make_unique<EtcdApi>(std::move(tls));
+}
+
+}  // namespace lockstep::server::bench

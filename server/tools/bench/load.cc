@@ -1,0 +1,496 @@
+#include "server/tools/bench/load.h"
+
+#include <sys/epoll.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cmath>
+#include <cstring>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "net/client_session.h"
+#include "server/shell/os/interrupt.h"
+#include "server/shell/rpc/client_connection.h"
+#include "server/tools/bench/client.h"
+#include "server/tools/bench/clock.h"
+#include "server/tools/bench/key_revisions.h"
+#include "server/tools/bench/watches.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+constexpr Duration kHousekeeping = Milliseconds(100);
+// Reasons may quote what differs each time.
+constexpr std::size_t kReasonsMax = 20;
+
+struct Channel;
+
+// One of the requests that are outstanding at a time, and after its answer the next one.
+struct Slot : rpc::ClientCall {
+  Slot(std::uint64_t place, Channel* to, Client who) : number(place), channel(to), client(who) {}
+
+  const std::uint64_t number;
+  Channel* const channel;
+  Client client;
+  Request request;
+  Instant intended;  // when the request was due
+  Instant sent;
+  bool outstanding = false;
+  std::uint64_t unheard = 0;  // kWatch: events of this put that are still to come
+};
+
+// At the beginning of a value that kWatch puts: which request did it.
+struct PutStamp {
+  std::uint64_t slot = 0;
+  std::int64_t intended = 0;  // Instant::ns
+};
+
+struct Channel {
+  Address address;
+  std::unique_ptr<rpc::ClientConnection> connection;
+  std::unique_ptr<net::ClientSession> session;
+  std::deque<Slot*> held_back;  // until the session takes more
+  bool watches_for_room = false;
+};
+
+class Load {
+ public:
+  Load(Api& api, const LoadOptions& options, const std::vector<ServerProcess>& servers)
+      : api_(api),
+        options_(options),
+        workload_(options.space, options.mix, options.seed, options.leases),
+        meter_(servers),
+        epoll_(epoll_create1(EPOLL_CLOEXEC)),
+        timer_(timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC)) {}
+
+  ~Load() {
+    for (const std::unique_ptr<Channel>& channel : channels_) {
+      if (channel->session != nullptr) {
+        api_.CloseSession(channel->address, channel->session->id(), Seconds(1));
+      }
+    }
+    close(timer_);
+    close(epoll_);
+  }
+  Load(const Load&) = delete;
+  Load& operator=(const Load&) = delete;
+
+  absl::Status Connect(const std::vector<Address>& addresses);
+  absl::StatusOr<LoadResult> Run();
+
+ private:
+  absl::Status Watch(const std::vector<Address>& addresses);
+  bool open_loop() const { return options_.rate > 0; }
+  bool no_more() const {
+    return stopped_ || (options_.requests != 0 && begun_ == options_.requests);
+  }
+  // When the time is up, but not before the first answer to what was asked.
+  bool measured() const {
+    return now_ >= until_ &&
+           (result_.operations > 0 || !result_.errors.empty() || outstanding_ == 0);
+  }
+
+  void BeginNext(Slot* slot, Instant intended);
+  void Send(Slot* slot);
+  void SendDue();
+  void OnEnded(Slot* slot);
+  void OnEvent(std::string_view value);
+  // After the slot's request is over.
+  void GoOn(Slot* slot);
+  void Count(const std::string& reason);
+
+  absl::Status StartMeasuring();
+  absl::Status Stop();
+  absl::Status KeepHouse();
+  absl::Status FlushAll();
+  absl::Status Flush(Channel* channel);
+  absl::Status WaitAndReceive();
+
+  Api& api_;
+  const LoadOptions options_;
+  Workload workload_;
+  UsageMeter meter_;
+  const int epoll_;
+  const int timer_;
+  std::vector<std::unique_ptr<Channel>> channels_;
+  std::deque<Slot> slots_;
+  std::vector<Slot*> idle_;  // open loop: those without a request
+  std::unique_ptr<Watches> watches_;
+  std::vector<std::uint64_t> revisions_;  // kTxn: of the keys, as they were last seen
+
+  LoadResult result_;
+  Instant now_;  // when what is worked on had arrived
+  Instant from_;
+  Instant until_;
+  Instant next_due_;
+  Instant next_housekeeping_;
+  std::uint64_t begun_ = 0;
+  std::uint64_t outstanding_ = 0;  // slots whose request was sent and is not over
+  bool measuring_ = false;
+  bool stopped_ = false;
+};
+
+absl::Status Load::Connect(const std::vector<Address>& addresses) {
+  if (options_.mix.Has(Operation::kTxn)) {
+    absl::StatusOr<std::vector<std::uint64_t>> revisions =
+        ListRevisions(addresses.front(), options_.space, options_.timeout, api_.tls());
+    if (!revisions.ok()) {
+      return revisions.status();
+    }
+    revisions_ = *std::move(revisions);
+  }
+  for (int i = 0; i < options_.connections; ++i) {
+    auto channel = std::make_unique<Channel>();
+    channel->address = addresses[static_cast<std::size_t>(i) % addresses.size()];
+    absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection = rpc::ClientConnection::Open(
+        channel->address, options_.timeout, api_.tls(),
+        [this](rpc::ClientCall& call) { OnEnded(static_cast<Slot*>(&call)); });
+    if (!connection.ok()) {
+      return connection.status();
+    }
+    channel->connection = *std::move(connection);
+    if (options_.sessions && options_.mix.Writes()) {
+      const absl::StatusOr<SessionId> id = api_.OpenSession(channel->address, options_.timeout);
+      if (!id.ok()) {
+        return id.status();
+      }
+      channel->session = std::make_unique<net::ClientSession>(*id);
+    }
+    epoll_event event{.events = EPOLLIN, .data = {.ptr = channel.get()}};
+    epoll_ctl(epoll_, EPOLL_CTL_ADD, channel->connection->fd(), &event);
+    channels_.push_back(std::move(channel));
+  }
+  epoll_event event{.events = EPOLLIN, .data = {.ptr = nullptr}};
+  epoll_ctl(epoll_, EPOLL_CTL_ADD, timer_, &event);
+  return options_.mix.Has(Operation::kWatch) ? Watch(addresses) : absl::OkStatus();
+}
+
+// All keys, with as many streams as there are connections for requests.
+absl::Status Load::Watch(const std::vector<Address>& addresses) {
+  const std::size_t size = options_.space.key_size;
+  const std::vector<WatchedKeys> all(options_.mix.watchers,
+                                     {KeyOf(0, size), KeyOf(options_.space.keys, size)});
+  absl::StatusOr<std::unique_ptr<Watches>> watches =
+      Watches::Open(addresses, api_.tls(), all, static_cast<std::size_t>(options_.connections),
+                    options_.timeout, [this](std::string_view value) { OnEvent(value); });
+  if (!watches.ok()) {
+    return watches.status();
+  }
+  watches_ = *std::move(watches);
+  epoll_event event{.events = EPOLLIN, .data = {.ptr = watches_.get()}};
+  epoll_ctl(epoll_, EPOLL_CTL_ADD, watches_->fd(), &event);
+  return absl::OkStatus();
+}
+
+void Load::BeginNext(Slot* slot, Instant intended) {
+  slot->intended = intended;
+  const std::uint64_t keys =
+      options_.requests == 0 ? 1 : std::min(options_.keys_at_once, options_.requests - begun_);
+  begun_ += keys;
+  slot->client.Next(keys, &slot->request);
+  if (slot->request.operation == Operation::kWatch) {
+    const PutStamp stamp{slot->number, intended.ns};
+    std::memcpy(slot->request.value.data(), &stamp, sizeof(stamp));
+    slot->unheard = options_.mix.watchers;
+  }
+  Send(slot);
+}
+
+void Load::Send(Slot* slot) {
+  Channel& channel = *slot->channel;
+  if (channel.session != nullptr && !IsRead(slot->request.operation)) {
+    const std::optional<std::uint64_t> sequence = channel.session->Begin();
+    if (!sequence) {
+      channel.held_back.push_back(slot);
+      return;
+    }
+    slot->request.session = {channel.session->id().value, *sequence,
+                             channel.session->Acknowledged()};
+  }
+  const std::string_view path = api_.Encode(slot->request, slot);
+  slot->sent = now_;
+  slot->outstanding = true;
+  ++outstanding_;
+  channel.connection->Begin(path, slot);
+}
+
+// Open loop: sends what is due, as long as there are slots, and sets the timer for what is next.
+void Load::SendDue() {
+  const Duration interval{std::max<std::int64_t>(1, std::llround(1e9 / options_.rate))};
+  while (!no_more() && next_due_ <= now_ && !idle_.empty()) {
+    Slot* const slot = idle_.back();
+    idle_.pop_back();
+    BeginNext(slot, next_due_);
+    next_due_ = next_due_ + interval;
+  }
+  itimerspec when{};
+  if (!idle_.empty()) {
+    when.it_value = {.tv_sec = next_due_.ns / 1'000'000'000,
+                     .tv_nsec = next_due_.ns % 1'000'000'000};
+  }
+  timerfd_settime(timer_, TFD_TIMER_ABSTIME, &when, nullptr);
+}
+
+void Load::Count(const std::string& reason) {
+  const bool known = result_.errors.count(reason) > 0 || result_.errors.size() < kReasonsMax;
+  ++result_.errors[known ? reason : "other reasons"];
+}
+
+void Load::OnEvent(std::string_view value) {
+  PutStamp stamp;
+  if (value.size() < sizeof(stamp)) {
+    return;  // of another client
+  }
+  std::memcpy(&stamp, value.data(), sizeof(stamp));
+  if (stamp.slot >= slots_.size()) {
+    return;
+  }
+  Slot& slot = slots_[stamp.slot];
+  if (slot.unheard == 0 || slot.intended.ns != stamp.intended) {
+    return;  // it was given up
+  }
+  if (measuring_) {
+    result_.latencies[static_cast<std::size_t>(Operation::kWatch)].Add(
+        static_cast<std::uint64_t>((now_ - slot.intended).ns));
+    result_.operations += stopped_ ? 0 : 1;
+  }
+  if (--slot.unheard == 0 && !slot.outstanding) {
+    GoOn(&slot);
+  }
+}
+
+void Load::OnEnded(Slot* slot) {
+  slot->outstanding = false;
+  Channel& channel = *slot->channel;
+  if (channel.session != nullptr && !IsRead(slot->request.operation)) {
+    channel.session->Finish(slot->request.session.sequence);
+    for (std::size_t waiting = channel.held_back.size(); waiting > 0 && !stopped_; --waiting) {
+      Slot* const next = channel.held_back.front();
+      channel.held_back.pop_front();
+      Send(next);
+    }
+  }
+  const bool is_watched = slot->request.operation == Operation::kWatch;
+  if (const std::string wrong = slot->client.Judge(slot->request, *slot, api_); !wrong.empty()) {
+    Count(wrong);
+    slot->unheard = 0;
+  } else if (measuring_ && !is_watched) {
+    result_.latencies[static_cast<std::size_t>(slot->request.operation)].Add(
+        static_cast<std::uint64_t>((now_ - slot->intended).ns));
+    result_.operations += stopped_ ? 0 : 1 + slot->request.more.size();
+  }
+  if (slot->unheard == 0) {
+    GoOn(slot);
+  }
+}
+
+void Load::GoOn(Slot* slot) {
+  --outstanding_;
+  if (open_loop()) {
+    idle_.push_back(slot);
+  } else if (!no_more()) {
+    BeginNext(slot, now_);
+  }
+}
+
+absl::Status Load::StartMeasuring() {
+  measuring_ = true;
+  from_ = Now();
+  until_ = from_ + options_.duration;
+  return meter_.Begin();
+}
+
+absl::Status Load::Stop() {
+  stopped_ = true;
+  result_.seconds = ToSeconds(now_ - from_);
+  if (open_loop() && idle_.empty() && next_due_ < until_) {
+    result_.unsent = static_cast<std::uint64_t>(ToSeconds(until_ - next_due_) * options_.rate);
+  }
+  absl::StatusOr<Usage> usage = meter_.End();
+  if (!usage.ok()) {
+    return usage.status();
+  }
+  result_.usage = *std::move(usage);
+  return absl::OkStatus();
+}
+
+// What is not urgent: calls without an answer, signals, and people who watch.
+absl::Status Load::KeepHouse() {
+  next_housekeeping_ = now_ + kHousekeeping;
+  for (Slot& slot : slots_) {
+    if (slot.outstanding && now_ - slot.sent > options_.timeout) {
+      slot.channel->connection->Cancel(
+          &slot, absl::StrCat("no answer in ", ToSeconds(options_.timeout), " s"));
+      slot.sent = now_;
+    } else if (!slot.outstanding && slot.unheard > 0 && now_ - slot.sent > options_.timeout) {
+      slot.unheard = 0;
+      Count(absl::StrCat("not all watches told of a put in ", ToSeconds(options_.timeout), " s"));
+      GoOn(&slot);
+    }
+  }
+  if (options_.progress) {
+    const double part =
+        options_.requests != 0
+            ? static_cast<double>(begun_) / static_cast<double>(options_.requests)
+            : 1 - ToSeconds(until_ - now_) / ToSeconds(options_.warmup + options_.duration);
+    options_.progress(std::clamp(static_cast<int>(part * 100), 0, 100));
+  }
+  return CheckInterrupted();
+}
+
+absl::Status Load::FlushAll() {
+  for (const std::unique_ptr<Channel>& channel : channels_) {
+    if (absl::Status status = Flush(channel.get()); !status.ok()) {
+      return status;
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Load::Flush(Channel* channel) {
+  rpc::ClientConnection& connection = *channel->connection;
+  const absl::Status status = connection.Flush();
+  if (connection.blocked() != channel->watches_for_room) {
+    channel->watches_for_room = connection.blocked();
+    const std::uint32_t events = channel->watches_for_room ? EPOLLIN | EPOLLOUT : EPOLLIN;
+    epoll_event event{.events = events, .data = {.ptr = channel}};
+    epoll_ctl(epoll_, EPOLL_CTL_MOD, connection.fd(), &event);
+  }
+  return status;
+}
+
+absl::Status Load::WaitAndReceive() {
+  std::array<epoll_event, 64> events;
+  const std::int64_t wait =
+      std::min(next_housekeeping_, stopped_ ? next_housekeeping_ : until_).ns - now_.ns;
+  const int count = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()),
+                               static_cast<int>(std::max<std::int64_t>(0, wait) / 1'000'000) + 1);
+  for (int i = 0; i < count; ++i) {
+    void* const ready = events[static_cast<std::size_t>(i)].data.ptr;
+    now_ = Now();
+    if (ready == nullptr) {
+      std::uint64_t expirations = 0;
+      (void)!read(timer_, &expirations, sizeof(expirations));
+      continue;
+    }
+    if (ready == watches_.get()) {
+      // Those who have heard all go on, on connections of their own.
+      absl::Status status = watches_->Receive();
+      status.Update(FlushAll());
+      if (!status.ok()) {
+        return status;
+      }
+      continue;
+    }
+    auto* const channel = static_cast<Channel*>(ready);
+    if (absl::Status status = channel->connection->Receive(); !status.ok()) {
+      return status;
+    }
+    if (absl::Status status = Flush(channel); !status.ok()) {
+      return status;
+    }
+  }
+  now_ = Now();
+  return absl::OkStatus();
+}
+
+absl::StatusOr<LoadResult> Load::Run() {
+  now_ = Now();
+  from_ = now_ + options_.warmup;
+  until_ = from_ + options_.duration;
+  if (options_.requests != 0) {
+    if (const absl::Status status = StartMeasuring(); !status.ok()) {
+      return status;
+    }
+    until_ = Instant::Never();
+    now_ = Now();
+  }
+  next_due_ = now_;
+  for (int i = 0; i < options_.concurrency; ++i) {
+    const auto number = static_cast<std::uint64_t>(i);
+    Slot& slot = slots_.emplace_back(number, channels_[number % channels_.size()].get(),
+                                     Client(number, &workload_, &revisions_));
+    if (open_loop()) {
+      idle_.push_back(&slot);
+    } else if (!no_more()) {
+      BeginNext(&slot, now_);
+    }
+  }
+  while (!no_more() || outstanding_ > 0) {
+    absl::Status status;
+    if (!measuring_ && now_ >= from_) {
+      status = StartMeasuring();
+    } else if (!stopped_ && measured()) {
+      status = Stop();
+    }
+    const bool house = now_ >= next_housekeeping_;
+    if (status.ok() && house) {
+      status = KeepHouse();
+    }
+    if (status.ok() && open_loop() && !stopped_) {
+      SendDue();
+    }
+    if (status.ok() && (house || open_loop())) {
+      status = FlushAll();
+    }
+    if (status.ok()) {
+      status = WaitAndReceive();
+    }
+    if (!status.ok()) {
+      return status;
+    }
+  }
+  if (!stopped_) {
+    if (const absl::Status status = Stop(); !status.ok()) {
+      return status;
+    }
+  }
+  return std::move(result_);
+}
+
+}  // namespace
+
+Histogram LoadResult::AllLatencies() const {
+  Histogram all;
+  for (const Histogram& one : latencies) {
+    all.Merge(one);
+  }
+  return all;
+}
+
+absl::StatusOr<LoadResult> RunLoad(Api& api, const std::vector<Address>& addresses,
+                                   const LoadOptions& options,
+                                   const std::vector<ServerProcess>& servers) {
+  if (options.mix.Has(Operation::kKeepAlive)) {
+    LoadOptions leases = options;
+    leases.requests = options.leases;
+    if (absl::Status status = GrantLeases(api, addresses, std::move(leases)); !status.ok()) {
+      return status;
+    }
+  }
+  Load load(api, options, servers);
+  if (const absl::Status status = load.Connect(addresses); !status.ok()) {
+    return status;
+  }
+  return load.Run();
+}
+
+absl::Status GrantLeases(Api& api, const std::vector<Address>& addresses, LoadOptions options) {
+  options.mix = Mix{{{Operation::kGrant, 100}}};
+  options.concurrency = 256;
+  options.rate = 0;
+  options.progress = nullptr;
+  const absl::StatusOr<LoadResult> granted = RunLoad(api, addresses, options, {});
+  return !granted.ok() ? granted.status()
+         : granted->errors.empty()
+             ? absl::OkStatus()
+             : absl::UnavailableError("a lease was not granted: " + granted->errors.begin()->first);
+}
+
+}  // namespace lockstep::server::bench

@@ -1,0 +1,180 @@
+#include "net/proto/cluster.pb.h"
+#include "net/proto/kv.pb.h"
+#include "server/tools/bench/api.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+class LockstepApi : public Api {
+ public:
+  LockstepApi(Duration max_age, std::shared_ptr<const rpc::TlsClient> tls)
+      : Api(std::move(tls)), max_age_(max_age) {}
+
+  const char* name() const override { return "lockstep"; }
+
+  std::string_view Encode(const Request& request, rpc::ClientCall* call) override {
+    switch (request.operation) {
+      case Operation::kPut:
+        if (!request.more.empty()) {
+          EncodePuts(request);
+          call->SetRequest(transaction_);
+          return "/lockstep.v1.Kv/Txn";
+        }
+        SetSession(request, &put_);
+        put_.set_key(request.key);
+        put_.set_value(request.value);
+        put_.set_without_previous(true);
+        call->SetRequest(put_);
+        return "/lockstep.v1.Kv/Put";
+      case Operation::kCompareAndSet:
+        EncodeTransaction(request);
+        call->SetRequest(transaction_);
+        return "/lockstep.v1.Kv/Txn";
+      default:
+        get_.Clear();
+        get_.add_keys(request.key);
+        get_.set_consistency(ConsistencyOf(request.operation));
+        if (request.operation == Operation::kGetBounded) {
+          get_.set_max_age_ms(max_age_.ns / 1'000'000);
+        }
+        call->SetRequest(get_);
+        return "/lockstep.v1.Kv/Get";
+    }
+  }
+
+  std::optional<Answer> Decode(const Request& request, std::string_view message) override {
+    const int size = static_cast<int>(message.size());
+    if (request.operation == Operation::kPut && request.more.empty()) {
+      return put_done_.ParseFromArray(message.data(), size) ? std::optional(Answer())
+                                                            : std::nullopt;
+    }
+    if (request.operation == Operation::kPut) {
+      return transacted_.ParseFromArray(message.data(), size) && transacted_.succeeded()
+                 ? std::optional(Answer())
+                 : std::nullopt;
+    }
+    if (request.operation != Operation::kCompareAndSet) {
+      if (!found_.ParseFromArray(message.data(), size)) {
+        return std::nullopt;
+      }
+      const bool is_there = found_.results_size() == 1 && found_.results(0).has_found();
+      return Answer{.found = is_there ? 1U : 0U};
+    }
+    if (!transacted_.ParseFromArray(message.data(), size) || transacted_.results_size() != 1) {
+      return std::nullopt;
+    }
+    return Answer{.succeeded = transacted_.succeeded(),
+                  .mod_revision = transacted_.succeeded()
+                                      ? transacted_.header().revision()
+                                      : transacted_.results(0).get().found().mod_revision()};
+  }
+
+  absl::StatusOr<NodeStatus> Status(const Address& address, Duration timeout) override {
+    const absl::StatusOr<std::string> answer =
+        rpc::Ask(address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), timeout, tls());
+    if (!answer.ok()) {
+      return answer.status();
+    }
+    v1::StatusResponse status;
+    if (!status.ParseFromString(*answer)) {
+      return absl::UnavailableError(address.ToString() + ": its status is not Lockstep's");
+    }
+    return NodeStatus{.leads = status.role() == v1::LEADER,
+                      .version = status.version(),
+                      .applied_index = status.applied_index()};
+  }
+
+  absl::StatusOr<SessionId> OpenSession(const Address& address, Duration timeout) override {
+    v1::OpenSessionRequest request;
+    request.set_time_to_live_ms(60'000);
+    request.set_owner("lockstep-bench");
+    const absl::StatusOr<std::string> answer =
+        rpc::Ask(address, "/lockstep.v1.Kv/OpenSession", request, timeout, tls());
+    if (!answer.ok()) {
+      return answer.status();
+    }
+    v1::OpenSessionResponse opened;
+    if (!opened.ParseFromString(*answer) || opened.session_id() == 0) {
+      return absl::UnavailableError(address.ToString() + ": it opened no session");
+    }
+    return SessionId{opened.session_id()};
+  }
+
+  // One that cannot be closed ends by itself.
+  void CloseSession(const Address& address, SessionId session, Duration timeout) override {
+    v1::CloseSessionRequest request;
+    request.set_session_id(session.value);
+    (void)rpc::Ask(address, "/lockstep.v1.Kv/CloseSession", request, timeout, tls());
+  }
+
+ private:
+  static v1::GetRequest::Consistency ConsistencyOf(Operation operation) {
+    switch (operation) {
+      case Operation::kGetLease:
+        return v1::GetRequest::LEASE;
+      case Operation::kGetSerializable:
+        return v1::GetRequest::SERIALIZABLE;
+      case Operation::kGetBounded:
+        return v1::GetRequest::BOUNDED_STALENESS;
+      default:
+        return v1::GetRequest::LINEARIZABLE;
+    }
+  }
+
+  template <class Message>
+  static void SetSession(const Request& request, Message* message) {
+    if (request.session.id == 0) {
+      message->clear_session();
+      return;
+    }
+    v1::Session& session = *message->mutable_session();
+    session.set_id(request.session.id);
+    session.set_sequence(request.session.sequence);
+    session.set_acknowledged(request.session.acknowledged);
+  }
+
+  void AddPut(const std::string& key, const std::string& value) {
+    v1::Operation::Put& put = *transaction_.add_then()->mutable_put();
+    put.set_without_previous(true);
+    put.set_key(key);
+    put.set_value(value);
+  }
+
+  void EncodePuts(const Request& request) {
+    transaction_.Clear();
+    SetSession(request, &transaction_);
+    AddPut(request.key, request.value);
+    for (const auto& [key, value] : request.more) {
+      AddPut(key, value);
+    }
+  }
+
+  void EncodeTransaction(const Request& request) {
+    transaction_.Clear();
+    SetSession(request, &transaction_);
+    v1::Condition& condition = *transaction_.add_conditions();
+    condition.set_key(request.key);
+    condition.set_target(v1::Condition::MOD_REVISION);
+    condition.set_comparison(v1::Condition::EQUAL);
+    condition.set_number(request.mod_revision);
+    AddPut(request.key, request.value);
+    transaction_.add_otherwise()->mutable_get()->set_key(request.key);
+  }
+
+  const Duration max_age_;
+  // Used again, so that no message allocates.
+  v1::PutRequest put_;
+  v1::PutResponse put_done_;
+  v1::GetRequest get_;
+  v1::GetResponse found_;
+  v1::TxnRequest transaction_;
+  v1::TxnResponse transacted_;
+};
+
+}  // namespace
+
+std::unique_ptr<Api> MakeLockstepApi(Duration max_age, std::shared_ptr<const rpc::TlsClient> tls) {
+  return std::make_unique<LockstepApi>(max_age, std::move(tls));
+}
+
+}  // namespace lockstep::server::bench

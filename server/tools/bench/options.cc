@@ -1,0 +1,337 @@
+#include "server/tools/bench/options.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <filesystem>
+#include <utility>
+
+#include "absl/strings/str_split.h"
+#include "server/tools/bench/scenarios.h"
+#include "server/tools/bench/series_flags.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+constexpr char kFooter[] =
+    "Exit codes:\n"
+    "  0  measured, and every request was answered as it should\n"
+    "  1  requests failed, or nothing could be measured\n"
+    "  2  wrong arguments; nothing was sent\n";
+
+struct RunArguments {
+  SeriesArguments series;
+  std::string api = "lockstep";
+  std::string endpoints;
+  std::string to = "leader";
+  std::string pids;
+  bool fill = false;
+  net::TlsFiles tls;
+};
+
+void AddRun(CLI::App& app, RunArguments* a) {
+  app.add_option("--api", a->api, "What the servers speak.")
+      ->type_name("lockstep|etcd")
+      ->default_str(a->api);
+  app.add_option("--endpoints", a->endpoints,
+                 "Client addresses of members, separated by commas. Default: 127.0.0.1:7201, with "
+                 "--api etcd 127.0.0.1:2379. Environment: LOCKSTEP_ENDPOINTS.")
+      ->type_name("HOST:PORT,...")
+      ->envname("LOCKSTEP_ENDPOINTS");
+  app.add_option(
+         "--to", a->to,
+         "Ask the endpoint that leads, or all in turn. Followers take writes with --api etcd.")
+      ->type_name("leader|all")
+      ->default_str(a->to);
+  app.add_flag("--fill", a->fill, "Put each key once before all else. Reads need that.");
+  app.add_flag(
+      "--tls", a->tls.enabled,
+      "Speak TLS with servers whose certificates are signed by whom the system trusts. The "
+      "next three do so, too.");
+  app.add_option("--cacert", a->tls.ca_file, "Certificates of those who sign the servers', as PEM.")
+      ->type_name("PATH");
+  app.add_option("--cert", a->tls.cert_file, "Certificate to show the servers, as PEM.")
+      ->type_name("PATH");
+  app.add_option("--key", a->tls.key_file, "Its key.")->type_name("PATH");
+  AddSeriesFlags(app, &a->series);
+  app.add_option("--pids", a->pids,
+                 "The servers' processes on this machine, if need be with names: tells what each "
+                 "operation costs them.")
+      ->type_name("[NAME=]PID,...");
+}
+
+absl::Status TakeServers(const std::string& pids, std::vector<ServerProcess>* servers) {
+  for (const absl::string_view part : absl::StrSplit(pids, ',', absl::SkipEmpty())) {
+    const std::vector<std::string> split = absl::StrSplit(part, absl::MaxSplits('=', 1));
+    const absl::StatusOr<int> pid = ParseNumber("--pids", split.back(), 1, INT32_MAX);
+    if (!pid.ok()) {
+      return pid.status();
+    }
+    servers->push_back({split.front(), *pid});
+  }
+  return absl::OkStatus();
+}
+
+absl::Status TakeEndpoints(const std::string& text, std::vector<Address>* endpoints) {
+  for (const absl::string_view part : absl::StrSplit(text, ',')) {
+    const absl::StatusOr<Address> address = ParseAddress(std::string(part));
+    if (!address.ok()) {
+      return Invalid(absl::StrCat("--endpoints: ", std::string(address.status().message())));
+    }
+    endpoints->push_back(*address);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckHas(bool etcd, const std::vector<Mix>& mixes) {
+  for (const Mix& mix : mixes) {
+    for (const Mix::Part& part : mix.parts) {
+      if (etcd && !EtcdHas(part.operation)) {
+        return Invalid(absl::StrCat("--op: etcd has no ", NameOf(part.operation)));
+      }
+      if (!etcd && !LockstepHas(part.operation)) {
+        return Invalid(absl::StrCat("--op: ", NameOf(part.operation), " takes --api etcd"));
+      }
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> ParseApi(const std::string& text) {
+  if (text != "lockstep" && text != "etcd") {
+    return Invalid(absl::StrCat("--api: '", text, "' is neither lockstep nor etcd"));
+  }
+  return text == "etcd";
+}
+
+absl::Status CheckSessions(bool etcd, const Series& series) {
+  return etcd && series.load.sessions ? Invalid("--sessions: etcd has none") : absl::OkStatus();
+}
+
+absl::Status CheckWrites(const std::string& to, bool etcd, const Series& series) {
+  for (const Mix& mix : series.mixes) {
+    if (!etcd && to != "leader" && mix.Writes()) {
+      return Invalid(
+          absl::StrCat("--to ", to, ": without --api etcd, only Lockstep's leader takes writes"));
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Command> MakeRun(const RunArguments& a) {
+  absl::StatusOr<Series> series = MakeSeries(a.series);
+  if (!series.ok()) {
+    return series.status();
+  }
+  const absl::StatusOr<bool> etcd = ParseApi(a.api);
+  if (!etcd.ok()) {
+    return etcd.status();
+  }
+  RunCommand command{.series = *std::move(series), .etcd = *etcd, .fill = a.fill, .tls = a.tls};
+  if (a.tls.cert_file.empty() != a.tls.key_file.empty()) {
+    return Invalid("--cert and --key go together");
+  }
+  command.tls.enabled = a.tls.enabled || !a.tls.ca_file.empty() || !a.tls.cert_file.empty();
+  command.all_endpoints = a.to == "all";
+  if (!command.all_endpoints && a.to != "leader") {
+    return Invalid(absl::StrCat("--to: '", a.to, "' is neither leader nor all"));
+  }
+  const std::string standard = command.etcd ? "127.0.0.1:2379" : "127.0.0.1:7201";
+  absl::Status status =
+      TakeEndpoints(a.endpoints.empty() ? standard : a.endpoints, &command.endpoints);
+  status.Update(TakeServers(a.pids, &command.servers));
+  status.Update(CheckHas(command.etcd, command.series.mixes));
+  status.Update(CheckWrites(a.to, command.etcd, command.series));
+  status.Update(CheckSessions(command.etcd, command.series));
+  if (!status.ok()) {
+    return status;
+  }
+  return command;
+}
+
+struct CompareArguments {
+  SeriesArguments series = {.operations = "put,get", .concurrency = "1,64,256"};
+  std::string api = "lockstep";
+  std::string to = "leader";
+  std::string lockstepd;
+  std::string lockstepd_flags;
+  std::string etcd = "etcd";
+  std::string against;
+  std::string against_flags;
+  std::string rounds = "4";
+  std::string nodes = "3";
+  std::string folder = "/var/tmp";
+  std::string html;
+  std::vector<std::string> scenarios;
+  bool tls = false;
+};
+
+void AddCompare(CLI::App& app, CompareArguments* a) {
+  app.add_option("--lockstepd", a->lockstepd,
+                 "The program to measure. Default: the one beside this.")
+      ->type_name("PATH");
+  app.add_option("--lockstepd-flags", a->lockstepd_flags,
+                 "More flags for its nodes, such as '--lease-reads on'.")
+      ->type_name("TEXT");
+  app.add_option("--api", a->api, "What lockstepd is asked through: its own API, or etcd's.")
+      ->type_name("lockstep|etcd")
+      ->default_str(a->api);
+  app.add_option("--to", a->to,
+                 "Which node gets the load. A follower takes writes with --api etcd.")
+      ->type_name("leader|follower")
+      ->default_str(a->to);
+  app.add_option("--etcd", a->etcd, "What to compare it with. Default: the one in PATH.")
+      ->type_name("PATH");
+  app.add_option("--against", a->against, "Another lockstepd, in the place of etcd.")
+      ->type_name("PATH")
+      ->excludes("--etcd");
+  app.add_option("--against-flags", a->against_flags,
+                 "More flags for the nodes of that or of etcd.")
+      ->type_name("TEXT");
+  app.add_option("--rounds", a->rounds, "How many times to measure each, in turns.")
+      ->type_name("N")
+      ->default_str(a->rounds);
+  app.add_option("--nodes", a->nodes, "How many nodes each of the two has.")
+      ->type_name("N")
+      ->default_str(a->nodes);
+  for (const Scenario& scenario : kScenarios) {
+    app.add_flag_callback(
+        absl::StrCat("--", scenario.name),
+        [a, &scenario] { a->scenarios.emplace_back(scenario.name); },
+        absl::StrCat("Also measure the ", scenario.unit, " ", scenario.meaning, "."));
+  }
+  app.add_flag("--tls", a->tls,
+               "Encrypt what clients and nodes say, with certificates that are made for it.");
+  AddSeriesFlags(app, &a->series);
+  app.add_option("--dir", a->folder, "Where to keep the nodes' data meanwhile.")
+      ->type_name("PATH")
+      ->default_str(a->folder);
+  app.add_option("--html", a->html, "Also write a page with plots to this file.")
+      ->type_name("FILE");
+  app.footer(
+      "With one of the flags from --failover to --lease-memory, other load is measured only if\n"
+      "--op asks for it.");
+}
+
+absl::Status CheckComparedNode(const std::string& to, std::size_t nodes, bool etcd,
+                               const Series& series) {
+  if (to == "leader") {
+    return absl::OkStatus();
+  }
+  if (to != "follower") {
+    return Invalid(absl::StrCat("--to: '", to, "' is neither leader nor follower"));
+  }
+  return nodes < 2 ? Invalid("--to follower takes at least two --nodes")
+                   : CheckWrites(to, etcd, series);
+}
+
+absl::StatusOr<Command> MakeCompare(const CompareArguments& a, bool asks_for_load) {
+  absl::StatusOr<Series> series = MakeSeries(a.series);
+  if (!series.ok()) {
+    return series.status();
+  }
+  CompareCommand command{.series = *std::move(series),
+                         .scenarios = a.scenarios,
+                         .folder = a.folder,
+                         .html = a.html,
+                         .to_follower = a.to == "follower",
+                         .tls = a.tls};
+  if (!asks_for_load && !a.scenarios.empty()) {
+    command.series.mixes.clear();
+  }
+  const absl::StatusOr<bool> speaks_etcd = ParseApi(a.api);
+  if (!speaks_etcd.ok()) {
+    return speaks_etcd.status();
+  }
+  const bool etcd = a.against.empty();
+  const std::string beside =
+      std::filesystem::read_symlink("/proc/self/exe").parent_path() / "lockstepd";
+  command.contenders = {
+      Contender{.name = "lockstep",
+                .speaks_etcd = *speaks_etcd,
+                .program = a.lockstepd.empty() ? beside : a.lockstepd,
+                .flags = absl::StrSplit(a.lockstepd_flags, ' ', absl::SkipEmpty())},
+      Contender{.name = etcd ? "etcd" : "other",
+                .etcd = etcd,
+                .speaks_etcd = etcd || *speaks_etcd,
+                .program = etcd ? a.etcd : a.against,
+                .flags = absl::StrSplit(a.against_flags, ' ', absl::SkipEmpty())}};
+  absl::Status status = Take(ParseNumber("--rounds", a.rounds, 1, 1000), &command.rounds);
+  std::size_t nodes = 0;
+  status.Update(Take(ParseNumber<std::size_t>("--nodes", a.nodes, 1, 9), &nodes));
+  for (const Scenario& scenario : kScenarios) {
+    const bool is_asked_for =
+        std::find(a.scenarios.begin(), a.scenarios.end(), scenario.name) != a.scenarios.end();
+    if (status.ok() && is_asked_for && nodes < scenario.nodes_min) {
+      status = Invalid(absl::StrCat("--", scenario.name, " takes at least three --nodes"));
+    }
+  }
+  status.Update(CheckSessions(*speaks_etcd, command.series));
+  status.Update(CheckComparedNode(a.to, nodes, *speaks_etcd, command.series));
+  for (Contender& contender : command.contenders) {
+    contender.nodes = nodes;
+    contender.max_age = command.series.max_age;
+    status.Update(Take(FindProgram(contender.program), &contender.program));
+    status.Update(CheckHas(contender.speaks_etcd, command.series.mixes));
+  }
+  if (!status.ok()) {
+    return Invalid(std::string(status.message()));
+  }
+  return command;
+}
+
+std::string OneLine(std::string text) {
+  std::replace(text.begin(), text.end(), '\n', ' ');
+  return text;
+}
+
+}  // namespace
+
+absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments) {
+  CLI::App app("Loads a key-value store, Lockstep or etcd, and measures it.", "lockstep-bench");
+  app.fallthrough();  // common flags may follow the subcommand
+  app.get_formatter()->column_width(34);
+  bool version = false;
+  Invocation invocation;
+  app.add_flag("--json", invocation.json,
+               "Print JSON, one object on one line for each measurement.");
+  app.add_flag("--version", version, "Print the program's version.");
+  RunArguments run_arguments;
+  CLI::App* const run = app.add_subcommand("run", "Measure servers that run already.");
+  AddRun(*run, &run_arguments);
+  CompareArguments compare_arguments;
+  CLI::App* const compare = app.add_subcommand(
+      "compare", "Start Lockstep and another store here, and measure them in turns.");
+  AddCompare(*compare, &compare_arguments);
+  app.require_subcommand(0, 1);
+  app.footer(kFooter);
+  try {
+    app.parse(std::vector<std::string>(arguments.rbegin(), arguments.rend()));
+  } catch (const CLI::CallForHelp&) {
+    const std::vector<CLI::App*> chosen = app.get_subcommands();
+    invocation.print = chosen.empty() ? app.help() : chosen.front()->help(app.get_name());
+    return invocation;
+  } catch (const CLI::ExtrasError&) {
+    const std::vector<std::string> extras = app.remaining(true);
+    return Invalid(
+        absl::StrCat("unknown argument '", extras.empty() ? std::string() : extras.front(), "'"));
+  } catch (const CLI::ParseError& error) {
+    return Invalid(OneLine(error.what()));
+  }
+  if (version) {
+    invocation.print = "lockstep-bench " LOCKSTEP_VERSION "\n";
+    return invocation;
+  }
+  if (!run->parsed() && !compare->parsed()) {
+    return Invalid("expected run or compare; --help tells more");
+  }
+  absl::StatusOr<Command> command =
+      run->parsed() ? MakeRun(run_arguments)
+                    : MakeCompare(compare_arguments, compare->count("--op") > 0);
+  if (!command.ok()) {
+    return command.status();
+  }
+  invocation.command = *std::move(command);
+  return invocation;
+}
+
+}  // namespace lockstep::server::bench

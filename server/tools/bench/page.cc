@@ -1,0 +1,261 @@
+#include "server/tools/bench/page.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+constexpr char kHead[] = R"(<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<title>lockstep-bench</title>
+<style>
+:root { color-scheme: light dark; --ground: #fff; --ink: #1b2430; --faint: #64707d; --line: #d3d9e0;
+        --store0: #0b62a8; --store1: #b35c00; }
+@media (prefers-color-scheme: dark) {
+  :root { --ground: #12171d; --ink: #e6ebf0; --faint: #97a3b0; --line: #36414d;
+          --store0: #6ab7f0; --store1: #f0a050; }
+}
+body { margin: 0 auto; padding: 16px; max-width: 1200px; background: var(--ground); color: var(--ink);
+       font: 14px/1.45 system-ui, "DejaVu Sans", sans-serif; }
+h1 { font-size: 18px; margin: 0 0 4px; }
+h2 { font-size: 15px; margin: 24px 0 8px; }
+p { margin: 4px 0; }
+.plots { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 480px), 1fr)); gap: 16px; }
+figure { margin: 0; }
+figcaption { font-weight: 600; }
+svg { display: block; width: 100%; height: auto; font-size: 12px; }
+svg text { fill: var(--faint); }
+.grid { stroke: var(--line); }
+.store0 { --store: var(--store0); }
+.store1 { --store: var(--store1); }
+polyline { fill: none; stroke: var(--store); stroke-width: 2; }
+polyline.p99 { stroke-dasharray: 5 4; }
+circle { fill: var(--store); }
+svg .at { fill: var(--store); }
+.key { display: inline-block; width: 12px; height: 12px; border-radius: 6px; margin: 0 4px 0 8px;
+       background: var(--store); vertical-align: -1px; }
+.scroll { overflow-x: auto; }
+table { border-collapse: collapse; font-variant-numeric: tabular-nums; }
+th, td { padding: 3px 12px 3px 0; text-align: right; border-bottom: 1px solid var(--line); white-space: nowrap; }
+th:first-child, td:first-child { text-align: left; }
+th { color: var(--faint); font-weight: 400; }
+</style>
+)";
+
+// Where a plot draws.
+constexpr double kLeft = 48;
+constexpr double kRight = 456;
+constexpr double kTop = 12;
+constexpr double kBottom = 262;
+
+struct Point {
+  int concurrency;
+  double rate;
+  Pair<double> latency;  // p50 and p99, in ms
+};
+constexpr Pair<double> kParts = {0.5, 0.99};
+constexpr Pair<const char*> kPartNames = {"p50", "p99"};
+
+Point PointOf(const ComparedLoad& load, std::size_t store) {
+  Point point{.concurrency = load.first().concurrency,
+              .rate = load.Of(store, [](const Measurement& m) { return m.result.rate(); }).median,
+              .latency = {}};
+  for (std::size_t part = 0; part < 2; ++part) {
+    const auto latency = [part](const Measurement& m) {
+      return static_cast<double>(m.result.AllLatencies().Quantile(kParts.at(part))) * 1e-6;
+    };
+    point.latency.at(part) = load.Of(store, latency).median;
+  }
+  return point;
+}
+
+// Throughput to the right from 0, latency upwards by powers of ten.
+class Plot {
+ public:
+  explicit Plot(const Pair<std::vector<Point>>& stores) {
+    double highest_rate = 1;
+    double lowest = 1e9;
+    double highest = 1e-3;
+    for (const std::vector<Point>& points : stores) {
+      for (const Point& point : points) {
+        highest_rate = std::max(highest_rate, point.rate);
+        lowest = std::min(lowest, std::max(1e-3, point.latency[0]));
+        highest = std::max(highest, point.latency[1]);
+      }
+    }
+    const double magnitude = std::pow(10, std::floor(std::log10(highest_rate)));
+    step_ = highest_rate / magnitude > 5   ? 2 * magnitude
+            : highest_rate / magnitude > 2 ? magnitude
+                                           : magnitude / 2;
+    steps_ = static_cast<int>(std::ceil(highest_rate / step_));
+    low_ = static_cast<int>(std::floor(std::log10(lowest)));
+    high_ = std::max(low_ + 1, static_cast<int>(std::ceil(std::log10(highest))));
+  }
+
+  double X(double rate) const { return kLeft + (kRight - kLeft) * rate / (step_ * steps_); }
+  double Y(double latency) const {
+    return kBottom -
+           (kBottom - kTop) * (std::log10(std::max(latency, 1e-3)) - low_) / (high_ - low_);
+  }
+
+  std::string Axes() const {
+    std::string svg;
+    for (int i = 0; i <= steps_; ++i) {
+      const double x = X(step_ * i);
+      absl::StrAppendFormat(&svg, R"(<path class="grid" d="M%.1f %.1fV%.1f"/>)", x, kTop, kBottom);
+      absl::StrAppendFormat(&svg, R"(<text x="%.1f" y="%.1f" text-anchor="middle">%s</text>)", x,
+                            kBottom + 16, i == 0 ? "0" : Short(step_ * i));
+    }
+    for (int power = low_; power <= high_; ++power) {
+      const double latency = std::pow(10, power);
+      absl::StrAppendFormat(&svg, R"(<path class="grid" d="M%.1f %.1fH%.1f"/>)", kLeft, Y(latency),
+                            kRight);
+      absl::StrAppendFormat(&svg, R"(<text x="%.1f" y="%.1f" text-anchor="end">%g</text>)",
+                            kLeft - 6, Y(latency) + 4, latency);
+    }
+    absl::StrAppendFormat(&svg,
+                          R"(<text x="%.1f" y="%.1f" text-anchor="end">operations a second</text>)",
+                          kRight, kBottom + 34);
+    absl::StrAppendFormat(&svg, R"(<text x="%.1f" y="%.1f">ms</text>)", kLeft + 4, kTop + 10);
+    return svg;
+  }
+
+ private:
+  double step_ = 1;
+  int steps_ = 1;
+  int low_ = 0;  // powers of ten
+  int high_ = 1;
+};
+
+std::string Line(const Plot& plot, const std::vector<Point>& points, std::size_t part,
+                 const std::string& name) {
+  std::string line;
+  std::string dots;
+  for (const Point& point : points) {
+    const double x = plot.X(point.rate);
+    const double y = plot.Y(point.latency.at(part));
+    absl::StrAppendFormat(&line, "%.1f,%.1f ", x, y);
+    absl::StrAppendFormat(
+        &dots,
+        R"(<circle cx="%.1f" cy="%.1f" r="4"><title>%s, %d at once: %s/s, %s %s ms</title></circle>)",
+        x, y, name, point.concurrency, Short(point.rate), kPartNames.at(part),
+        Short(point.latency.at(part)));
+    if (part == 0) {
+      absl::StrAppendFormat(&dots, R"(<text class="at" x="%.1f" y="%.1f">%d</text>)", x + 6, y + 14,
+                            point.concurrency);
+    }
+  }
+  return absl::StrCat("<polyline class=\"", kPartNames.at(part), "\" points=\"", line, "\"/>",
+                      dots);
+}
+
+std::string Figure(const Comparison& comparison, const std::string& what) {
+  Pair<std::vector<Point>> stores;
+  for (const ComparedLoad& load : comparison.loads) {
+    for (std::size_t store = 0; load.first().what == what && store < 2; ++store) {
+      stores.at(store).push_back(PointOf(load, store));
+    }
+  }
+  const Plot plot(stores);
+  std::string svg = plot.Axes();
+  for (std::size_t store = 0; store < 2; ++store) {
+    const std::string name = Escaped(comparison.names.at(store));
+    absl::StrAppend(&svg, "<g class=\"store", store, "\">", Line(plot, stores.at(store), 0, name),
+                    Line(plot, stores.at(store), 1, name), "</g>");
+  }
+  return absl::StrCat(
+      "<figure><figcaption>", Escaped(what),
+      "</figcaption><svg viewBox=\"0 0 480 300\" role=\"img\" aria-label=\"latency of ",
+      Escaped(what), " by throughput\">", svg, "</svg></figure>\n");
+}
+
+std::string ToHtml(const Table& rows) {
+  std::string html = "<div class=\"scroll\"><table>\n";
+  for (const std::vector<std::string>& row : rows) {
+    const char* const cell = &row == &rows.front() ? "th" : "td";
+    html += "<tr>";
+    for (const std::string& text : row) {
+      absl::StrAppend(&html, "<", cell, ">", Escaped(text), "</", cell, ">");
+    }
+    html += "</tr>\n";
+  }
+  return html + "</table></div>\n";
+}
+
+}  // namespace
+
+std::string Escaped(std::string_view text) {
+  std::string escaped;
+  for (const char c : text) {
+    switch (c) {
+      case '&':
+        escaped += "&amp;";
+        break;
+      case '<':
+        escaped += "&lt;";
+        break;
+      case '>':
+        escaped += "&gt;";
+        break;
+      case '"':
+        escaped += "&quot;";
+        break;
+      case '\'':
+        escaped += "&#39;";
+        break;
+      default:
+        escaped += c;
+    }
+  }
+  return escaped;
+}
+
+std::string ToPage(const Comparison& comparison) {
+  std::string page = absl::StrCat(kHead, "<h1>", Escaped(comparison.names[0]), " and ",
+                                  Escaped(comparison.names[1]), "</h1>\n<p>",
+                                  Escaped(comparison.Title()), "</p>\n");
+  std::vector<std::string> operations;
+  for (const ComparedLoad& load : comparison.loads) {
+    const std::string& what = load.first().what;
+    if (what != "fill" &&
+        std::find(operations.begin(), operations.end(), what) == operations.end()) {
+      operations.push_back(what);
+    }
+  }
+  if (!operations.empty()) {
+    page += "<h2>Throughput and latency</h2>\n<p>";
+    for (std::size_t store = 0; store < 2; ++store) {
+      absl::StrAppend(&page, "<span class=\"key store", store, "\"></span>",
+                      Escaped(comparison.names.at(store)));
+    }
+    page +=
+        ". Solid: p50; dashed: p99. The numbers say how many requests were outstanding.</p>\n"
+        "<div class=\"plots\">\n";
+    for (const std::string& what : operations) {
+      page += Figure(comparison, what);
+    }
+    page += "</div>\n";
+  }
+  if (!comparison.loads.empty()) {
+    page += "<h2>Load</h2>\n" + ToHtml(LoadTable(comparison)) + "<p>" + NoteOnLoad(comparison) +
+            "</p>\n<h2>" + Escaped(CostTitle(comparison)) + "</h2>\n" +
+            ToHtml(CostTable(comparison));
+  }
+  for (const auto& [unit, title] : {std::pair("seconds", "Until it serves again, in seconds"),
+                                    std::pair("bytes", "Memory, in bytes")}) {
+    if (const Table table = ScenarioTable(comparison, unit); !table.empty()) {
+      page += absl::StrCat("<h2>", title, "</h2>\n", ToHtml(table));
+    }
+  }
+  return page + "</html>\n";
+}
+
+}  // namespace lockstep::server::bench

@@ -1,0 +1,26 @@
+#include "server/tools/bench/progress.h"
+
+#include <unistd.h>
+
+#include <iostream>
+#include <utility>
+
+namespace lockstep::server::bench {
+
+Progress::Progress(std::string what)
+    : what_(std::move(what)), terminal_(isatty(STDERR_FILENO) == 1) {}
+
+void Progress::Show(int percent) {
+  if (terminal_) {
+    std::cerr << "\r\x1b[K" << what_ << ": " << percent << " %" << std::flush;
+    shown_ = true;
+  }
+}
+
+void Progress::Clear() {
+  if (std::exchange(shown_, false)) {
+    std::cerr << "\r\x1b[K" << std::flush;
+  }
+}
+
+}  // namespace lockstep::server::bench

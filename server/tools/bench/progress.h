@@ -1,0 +1,30 @@
+// A line on standard error that tells how far something is, for people who watch.
+
+#ifndef LOCKSTEP_SERVER_TOOLS_BENCH_PROGRESS_H_
+#define LOCKSTEP_SERVER_TOOLS_BENCH_PROGRESS_H_
+
+#include <string>
+
+namespace lockstep::server::bench {
+
+// Writes nothing if standard error is no terminal.
+class Progress {
+ public:
+  explicit Progress(std::string what);
+  ~Progress() { Clear(); }
+  Progress(const Progress&) = delete;
+  Progress& operator=(const Progress&) = delete;
+
+  void Show(int percent);
+  // Takes the line away.
+  void Clear();
+
+ private:
+  const std::string what_;
+  const bool terminal_;
+  bool shown_ = false;
+};
+
+}  // namespace lockstep::server::bench
+
+#endif  // LOCKSTEP_SERVER_TOOLS_BENCH_PROGRESS_H_

@@ -1,0 +1,165 @@
+#include "server/tools/bench/report.h"
+
+#include <algorithm>
+#include <cmath>
+#include <nlohmann/json.hpp>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+double Milliseconds(double nanoseconds) { return nanoseconds * 1e-6; }
+double Milliseconds(std::uint64_t nanoseconds) {
+  return Milliseconds(static_cast<double>(nanoseconds));
+}
+
+std::string Line(const std::string& name, const std::string& concurrency, double rate,
+                 const Histogram& latency, const char* mark) {
+  return absl::StrFormat("%-22s %7s %10s %8.2f %8.2f %8.2f %8.2f %8.2f %8.2f%s\n", name,
+                         concurrency, WithCommas(static_cast<std::uint64_t>(std::llround(rate))),
+                         Milliseconds(latency.Mean()), Milliseconds(latency.Quantile(0.5)),
+                         Milliseconds(latency.Quantile(0.9)), Milliseconds(latency.Quantile(0.99)),
+                         Milliseconds(latency.Quantile(0.999)), Milliseconds(latency.max()), mark);
+}
+
+Json LatencyJson(const Histogram& latency) {
+  const auto microseconds = [](double ns) { return std::round(ns / 100) / 10; };
+  const auto quantile = [&](double part) {
+    return microseconds(static_cast<double>(latency.Quantile(part)));
+  };
+  return {{"mean_us", microseconds(latency.Mean())},
+          {"p50_us", quantile(0.5)},
+          {"p90_us", quantile(0.9)},
+          {"p99_us", quantile(0.99)},
+          {"p999_us", quantile(0.999)},
+          {"max_us", microseconds(static_cast<double>(latency.max()))}};
+}
+
+double Each(const LoadResult& result, double sum) {
+  return result.operations == 0 ? 0 : sum / static_cast<double>(result.operations);
+}
+
+// What an operation cost this program and each server, in the order of --pids.
+std::string CostLine(const LoadResult& result) {
+  std::string cpu;
+  std::string written;
+  std::string memory;
+  for (const Usage::Process& server : result.usage.servers) {
+    const char* const comma = cpu.empty() ? "" : ", ";
+    absl::StrAppendFormat(&cpu, "%s%s %.1f", comma, server.name,
+                          1e6 * Each(result, server.cpu_seconds));
+    const double bytes = Each(result, static_cast<double>(server.written_bytes.value_or(0)));
+    absl::StrAppend(&written, comma,
+                    server.written_bytes ? WithCommas(static_cast<std::uint64_t>(bytes)) : "?");
+    absl::StrAppend(&memory, comma, WithCommas(server.resident_bytes >> 20));
+  }
+  return absl::StrFormat(
+      "  each: processor us: client %.1f, servers %.1f (%s); bytes written: %s; memory, MiB: %s\n",
+      1e6 * Each(result, result.usage.client_cpu_seconds),
+      1e6 * Each(result, result.usage.servers_cpu_seconds()), cpu, written, memory);
+}
+
+}  // namespace
+
+bool Measurement::disturbed() const {
+  // The system writes for the servers, too, and that is in nobody's account.
+  return result.usage.others() > (mix.Writes() ? 0.45 : 0.25);
+}
+
+std::string WithCommas(std::uint64_t number) {
+  std::string text = std::to_string(number);
+  for (std::size_t at = text.size(); at > 3;) {
+    at -= 3;
+    text.insert(at, ",");
+  }
+  return text;
+}
+
+std::string TableHead() {
+  return absl::StrFormat("%-22s %7s %10s %8s %8s %8s %8s %8s %8s\n", "operation", "at once",
+                         "ops/s", "mean ms", "p50", "p90", "p99", "p99.9", "max");
+}
+
+std::string TableLines(const Measurement& m) {
+  const LoadResult& result = m.result;
+  std::string text = Line(m.what, std::to_string(m.concurrency), result.rate(),
+                          result.AllLatencies(), m.disturbed() ? " *" : "");
+  if (m.mix.parts.size() > 1) {
+    for (const Mix::Part& part : m.mix.parts) {
+      const auto operation = static_cast<std::size_t>(part.operation);
+      absl::StrAppend(&text,
+                      Line(absl::StrCat("  ", NameOf(part.operation)), "",
+                           result.rate() * part.percent / 100, result.latencies[operation], ""));
+    }
+  }
+  if (!result.usage.servers.empty()) {
+    absl::StrAppend(&text, CostLine(result));
+  }
+  if (m.disturbed()) {
+    absl::StrAppendFormat(&text, "  * other programs used %.2f processors meanwhile\n",
+                          result.usage.others());
+  }
+  return text;
+}
+
+std::string Complaints(const Measurement& m) {
+  std::string text;
+  const std::string what = absl::StrCat(m.store, ", ", m.what, ", ", m.concurrency, " at once: ");
+  for (const auto& [reason, times] : m.result.errors) {
+    absl::StrAppend(&text, what, WithCommas(times), " failed: ", reason, "\n");
+  }
+  if (m.result.operations == 0) {
+    absl::StrAppend(&text, what, "no request was answered as it should\n");
+  }
+  if (m.result.unsent > 0) {
+    absl::StrAppend(&text, what,
+                    "the store did not keep up with --rate: ", WithCommas(m.result.unsent),
+                    " requests were never sent\n");
+  }
+  return text;
+}
+
+std::string ToJson(const Measurement& m) {
+  const LoadResult& result = m.result;
+  Json json = {{"store", m.store},
+               {"op", m.what},
+               {"concurrency", m.concurrency},
+               {"seconds", result.seconds},
+               {"operations", result.operations},
+               {"ops_per_s", std::round(result.rate() * 10) / 10}};
+  if (m.rate > 0) {
+    json["rate"] = m.rate;
+    json["unsent"] = result.unsent;
+  }
+  json.update(LatencyJson(result.AllLatencies()));
+  if (m.mix.parts.size() > 1) {
+    for (const Mix::Part& part : m.mix.parts) {
+      const auto operation = static_cast<std::size_t>(part.operation);
+      json["by_op"][NameOf(part.operation)] = LatencyJson(result.latencies[operation]);
+    }
+  }
+  json["errors"] = result.errors;
+  json["client_cpu_ms_per_op"] = 1e3 * Each(result, result.usage.client_cpu_seconds);
+  json["machine_cpu_s"] = result.usage.machine_cpu_seconds;
+  if (!result.usage.servers.empty()) {
+    json["servers_cpu_ms_per_op"] = 1e3 * Each(result, result.usage.servers_cpu_seconds());
+    json["others_processors"] = result.usage.others();
+    json["disturbed"] = m.disturbed();
+    for (const Usage::Process& server : result.usage.servers) {
+      Json one = {{"name", server.name},
+                  {"cpu_ms_per_op", 1e3 * Each(result, server.cpu_seconds)},
+                  {"resident_bytes", server.resident_bytes}};
+      if (server.written_bytes) {
+        one["written_bytes_per_op"] = Each(result, static_cast<double>(*server.written_bytes));
+      }
+      json["servers"].push_back(one);
+    }
+  }
+  return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
+}
+
+}  // namespace lockstep::server::bench

@@ -1,0 +1,250 @@
+#include "server/tools/bench/series_flags.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <tuple>
+#include <vector>
+
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "core/spelling.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+constexpr int kConcurrencyMax = 100'000;
+constexpr std::uint64_t kKeysMax = 1'000'000'000'000;
+constexpr std::uint64_t kKeysOfTxnMax = 100'000'000;  // the revision of each is held in memory
+constexpr std::uint64_t kWatchersMax = 100'000;
+constexpr std::uint64_t kLeasesMax = 1'000'000;
+constexpr std::size_t kWatchedValueMin = 16;  // has room for who put it
+
+// Unless flags say more.
+constexpr char kRangeKeys[] = "1,100,10000";
+constexpr char kWatchers[] = "1,100,1000";
+constexpr char kLeases[] = "10000";
+
+// "get:80+put:20", or one operation.
+absl::StatusOr<Mix> ParseMix(const std::string& text) {
+  Mix mix;
+  int sum = 0;
+  for (const absl::string_view part : absl::StrSplit(text, '+')) {
+    const std::pair<std::string, std::string> split = absl::StrSplit(part, absl::MaxSplits(':', 1));
+    const auto* const end = kOperationNames.begin() + kOperationsToAskFor;
+    const auto* const name = std::find(kOperationNames.begin(), end, split.first);
+    if (name == end) {
+      return Invalid(absl::StrCat("--op: '", split.first, "' is none of ",
+                                  absl::StrJoin(kOperationNames.begin(), end, ", ")));
+    }
+    const bool alone = part == text && split.second.empty();
+    const absl::StatusOr<int> percent =
+        alone ? 100 : ParseNumber("--op: percentage", split.second, 1, 100);
+    if (!percent.ok()) {
+      return percent.status();
+    }
+    sum += *percent;
+    mix.parts.push_back({static_cast<Operation>(name - kOperationNames.begin()), *percent});
+  }
+  if (sum != 100) {
+    return Invalid(absl::StrCat("--op: the percentages of '", text, "' add up to ", sum));
+  }
+  if (mix.Has(Operation::kWatch) && mix.parts.size() > 1) {
+    return Invalid("--op: watch cannot be part of a mix");
+  }
+  return mix;
+}
+
+// "1,100,10000".
+absl::Status TakeNumbers(const std::string& flag, const std::string& text, std::uint64_t max,
+                         std::vector<std::uint64_t>* numbers) {
+  absl::Status status;
+  for (const absl::string_view part : absl::StrSplit(text, ',')) {
+    status.Update(Take(ParseNumber<std::uint64_t>(flag, std::string(part), 1, max),
+                       &numbers->emplace_back()));
+  }
+  return status;
+}
+
+// Whether there are keys, values and flags as the operations need them.
+absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
+                        const std::vector<Mix>& mixes) {
+  const auto has = [&mixes](Operation operation) {
+    return std::any_of(mixes.begin(), mixes.end(),
+                       [operation](const Mix& mix) { return mix.Has(operation); });
+  };
+  for (const auto& [flag, is_given, operation] :
+       {std::tuple("--range-keys", a.range_keys.has_value(), Operation::kRange),
+        std::tuple("--watchers", a.watchers.has_value(), Operation::kWatch),
+        std::tuple("--leases", a.leases.has_value(), Operation::kKeepAlive)}) {
+    if (is_given && !has(operation)) {
+      return Invalid(absl::StrCat(flag, " goes with --op ", NameOf(operation)));
+    }
+  }
+  for (const Mix& mix : mixes) {
+    if (mix.range_keys > space.keys) {
+      return Invalid(absl::StrCat("--range-keys: a range of ", mix.range_keys,
+                                  " keys, and there are ", space.keys, " (--keys)"));
+    }
+  }
+  if (has(Operation::kTxn) && space.keys > kKeysOfTxnMax) {
+    return Invalid(absl::StrCat("--keys: at most ", kKeysOfTxnMax, " with --op txn"));
+  }
+  if (has(Operation::kWatch) && space.value_size < kWatchedValueMin) {
+    return Invalid(absl::StrCat("--value-size: at least ", kWatchedValueMin, " with --op watch"));
+  }
+  return absl::OkStatus();
+}
+
+// Ranges are measured with each number of keys, and watches with each number of watchers.
+absl::Status TakeMixes(const SeriesArguments& a, const KeySpace& space, std::vector<Mix>* mixes) {
+  std::vector<std::uint64_t> range_keys;
+  std::vector<std::uint64_t> watchers;
+  absl::Status status =
+      TakeNumbers("--range-keys", a.range_keys.value_or(kRangeKeys), kKeysMax, &range_keys);
+  status.Update(TakeNumbers("--watchers", a.watchers.value_or(kWatchers), kWatchersMax, &watchers));
+  for (const absl::string_view part : absl::StrSplit(a.operations, ',')) {
+    Mix mix;
+    status.Update(Take(ParseMix(std::string(part)), &mix));
+    if (mix.Has(Operation::kRange)) {
+      for (const std::uint64_t keys : range_keys) {
+        mixes->push_back({.parts = mix.parts, .range_keys = keys});
+      }
+    } else if (mix.Has(Operation::kWatch)) {
+      for (const std::uint64_t number : watchers) {
+        mixes->push_back({.parts = mix.parts, .watchers = number});
+      }
+    } else {
+      mixes->push_back(std::move(mix));
+    }
+  }
+  status.Update(CheckMixes(a, space, *mixes));
+  return status;
+}
+
+absl::Status TakeKeySpace(const SeriesArguments& a, KeySpace* space) {
+  absl::Status status =
+      Take(ParseNumber<std::uint64_t>("--keys", a.keys, 1, kKeysMax), &space->keys);
+  status.Update(Take(ParseNumber<std::size_t>("--key-size", a.key_size, kKeySizeMin, 65536),
+                     &space->key_size));
+  status.Update(
+      Take(ParseNumber<std::size_t>("--value-size", a.value_size, 1, 1 << 30), &space->value_size));
+  if (a.distribution == "zipf") {
+    space->distribution = Distribution::kZipf;
+  } else if (a.distribution == "sequential") {
+    space->distribution = Distribution::kSequential;
+  } else if (a.distribution != "uniform") {
+    status.Update(Invalid(absl::StrCat("--distribution: '", a.distribution,
+                                       "' is none of uniform, zipf and sequential")));
+  }
+  return status;
+}
+
+}  // namespace
+
+absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& text,
+                                   Duration least) {
+  const std::optional<Duration> time = ParseDuration(text, Seconds(1));
+  if (!time || *time < least || *time > Seconds(86'400)) {
+    return Invalid(absl::StrCat(what, ": '", text, "' is not a time such as 500ms or 10s"));
+  }
+  return *time;
+}
+
+void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
+  app.add_option("--op", a->operations,
+                 "What to measure, one after the other: put, get (linearizable), get-lease, "
+                 "get-serializable, get-bounded, cas (a transaction that puts if the key was not "
+                 "changed since), or a mix such as get:80+put:20. With --api etcd also range; txn "
+                 "(cas with any key, as Kubernetes updates objects); watch (from a put to the "
+                 "event at each watcher); lease (one is granted, then revoked); keep-alive.")
+      ->type_name("OP,...")
+      ->default_str(a->operations);
+  app.add_option("--concurrency", a->concurrency,
+                 "How many requests wait for their answer at any time, one number after the other. "
+                 "With --rate: how many may.")
+      ->type_name("N,...")
+      ->default_str(a->concurrency);
+  app.add_option("--range-keys", a->range_keys,
+                 absl::StrCat("How many keys a range has, one number after the other. Default: ",
+                              kRangeKeys, "."))
+      ->type_name("N,...");
+  app.add_option("--watchers", a->watchers,
+                 absl::StrCat("How many watch all keys, one number after the other. Default: ",
+                              kWatchers, "."))
+      ->type_name("N,...");
+  app.add_option("--leases", a->leases,
+                 absl::StrCat("How many leases are kept alive. Default: ", kLeases, "."))
+      ->type_name("N");
+  app.add_option("--connections", a->connections,
+                 "Default: 1 if --concurrency is below 16, else 10.")
+      ->type_name("N");
+  app.add_option("--rate", a->rate,
+                 "Send so many requests a second, answered or not, and measure latency from when "
+                 "each was due. 0: the next request follows an answer.")
+      ->type_name("N")
+      ->default_str(a->rate);
+  app.add_option("--keys", a->keys, "How many keys there are.")
+      ->type_name("N")
+      ->default_str(a->keys);
+  app.add_option("--key-size", a->key_size, "Size of a key.")
+      ->type_name("BYTES")
+      ->default_str(a->key_size);
+  app.add_option("--value-size", a->value_size, "Size of a value. Every put has a new one.")
+      ->type_name("BYTES")
+      ->default_str(a->value_size);
+  app.add_option("--distribution", a->distribution, "Which keys are asked for.")
+      ->type_name("uniform|zipf|sequential")
+      ->default_str(a->distribution);
+  app.add_option("--warmup", a->warmup, "Load without measuring, first.")
+      ->type_name("TIME")
+      ->default_str(a->warmup);
+  app.add_option("--duration", a->duration,
+                 "How long to measure, each time; in any case until the first answer.")
+      ->type_name("TIME")
+      ->default_str(a->duration);
+  app.add_option("--seed", a->seed, "Of the random keys, values and mixes.")
+      ->type_name("N")
+      ->default_str(a->seed);
+  app.add_option("--timeout", a->timeout, "How long to wait for a connection and for an answer.")
+      ->type_name("TIME")
+      ->default_str(a->timeout);
+  app.add_option("--max-age", a->max_age, "Of what get-bounded reads.")
+      ->type_name("TIME")
+      ->default_str(a->max_age);
+  app.add_flag("--sessions", a->sessions,
+               "Writes belong to sessions, one for each connection, as those of Lockstep's C++ "
+               "client do. etcd has none.");
+}
+
+absl::StatusOr<Series> MakeSeries(const SeriesArguments& a) {
+  Series series;
+  LoadOptions& load = series.load;
+  absl::Status status = TakeKeySpace(a, &load.space);
+  status.Update(TakeMixes(a, load.space, &series.mixes));
+  for (const absl::string_view part : absl::StrSplit(a.concurrency, ',')) {
+    status.Update(Take(ParseNumber("--concurrency", std::string(part), 1, kConcurrencyMax),
+                       &series.concurrencies.emplace_back()));
+  }
+  if (a.connections) {
+    status.Update(Take(ParseNumber("--connections", *a.connections, 1, 10'000),
+                       &series.connections.emplace()));
+  }
+  int rate = 0;
+  status.Update(Take(ParseNumber("--rate", a.rate, 0, 100'000'000), &rate));
+  load.rate = rate;
+  status.Update(
+      Take(ParseNumber<std::uint64_t>("--leases", a.leases.value_or(kLeases), 1, kLeasesMax),
+           &load.leases));
+  status.Update(Take(ParseTime("--warmup", a.warmup, Duration()), &load.warmup));
+  status.Update(Take(ParseTime("--duration", a.duration, Milliseconds(1)), &load.duration));
+  status.Update(Take(ParseNumber<std::uint64_t>("--seed", a.seed, 0, UINT64_MAX), &load.seed));
+  status.Update(Take(ParseTime("--timeout", a.timeout, Milliseconds(1)), &load.timeout));
+  status.Update(Take(ParseTime("--max-age", a.max_age, Milliseconds(1)), &series.max_age));
+  load.sessions = a.sessions;
+  if (!status.ok()) {
+    return status;
+  }
+  return series;
+}
+
+}  // namespace lockstep::server::bench

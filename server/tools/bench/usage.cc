@@ -1,0 +1,116 @@
+#include "server/tools/bench/usage.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <ctime>
+#include <fstream>
+
+#include "absl/strings/str_cat.h"
+#include "server/tools/bench/clock.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+double ReadClock(clockid_t clock) {
+  timespec time{};
+  clock_gettime(clock, &time);
+  return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) * 1e-9;
+}
+
+std::uint64_t ResidentBytes(pid_t pid) {
+  std::ifstream file(absl::StrCat("/proc/", pid, "/statm"));
+  std::uint64_t all = 0;
+  std::uint64_t resident = 0;
+  file >> all >> resident;
+  return resident * static_cast<std::uint64_t>(sysconf(_SC_PAGESIZE));
+}
+
+std::optional<std::uint64_t> WrittenBytes(pid_t pid) {
+  std::ifstream file(absl::StrCat("/proc/", pid, "/io"));
+  std::string name;
+  for (std::uint64_t number = 0; file >> name >> number;) {
+    if (name == "write_bytes:") {
+      return number;
+    }
+  }
+  return std::nullopt;
+}
+
+// Of all processors since the start, without idle time and waiting for disks.
+double MachineSeconds() {
+  std::ifstream file("/proc/stat");
+  std::string name;
+  double ticks = 0;
+  file >> name;
+  for (int field = 0; field < 8; ++field) {  // user nice system idle iowait irq softirq steal
+    double number = 0;
+    file >> number;
+    ticks += field == 3 || field == 4 ? 0 : number;
+  }
+  return ticks / static_cast<double>(sysconf(_SC_CLK_TCK));
+}
+
+}  // namespace
+
+double Usage::servers_cpu_seconds() const {
+  double sum = 0;
+  for (const Process& server : servers) {
+    sum += server.cpu_seconds;
+  }
+  return sum;
+}
+
+double Usage::others() const {
+  if (servers.empty() || seconds <= 0) {
+    return 0;
+  }
+  return std::max(0.0, machine_cpu_seconds - servers_cpu_seconds() - client_cpu_seconds) / seconds;
+}
+
+absl::Status UsageMeter::Begin() {
+  absl::StatusOr<Usage> usage = Read();
+  if (!usage.ok()) {
+    return usage.status();
+  }
+  begin_ = *std::move(usage);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Usage> UsageMeter::End() const {
+  absl::StatusOr<Usage> usage = Read();
+  if (!usage.ok()) {
+    return usage.status();
+  }
+  usage->seconds -= begin_.seconds;
+  usage->client_cpu_seconds -= begin_.client_cpu_seconds;
+  usage->machine_cpu_seconds -= begin_.machine_cpu_seconds;
+  for (std::size_t i = 0; i < servers_.size(); ++i) {
+    Usage::Process& server = usage->servers[i];
+    server.cpu_seconds -= begin_.servers[i].cpu_seconds;
+    if (server.written_bytes && begin_.servers[i].written_bytes) {
+      *server.written_bytes -= *begin_.servers[i].written_bytes;
+    }
+  }
+  return usage;
+}
+
+absl::StatusOr<Usage> UsageMeter::Read() const {
+  Usage usage;
+  usage.seconds = ToSeconds(Now() - Instant());
+  usage.client_cpu_seconds = ReadClock(CLOCK_PROCESS_CPUTIME_ID);
+  usage.machine_cpu_seconds = MachineSeconds();
+  for (const ServerProcess& server : servers_) {
+    clockid_t clock = 0;
+    if (clock_getcpuclockid(server.pid, &clock) != 0) {
+      return absl::NotFoundError(absl::StrCat("process ", server.pid, " does not run"));
+    }
+    usage.servers.push_back({.name = server.name,
+                             .cpu_seconds = ReadClock(clock),
+                             .resident_bytes = ResidentBytes(server.pid),
+                             .written_bytes = WrittenBytes(server.pid)});
+  }
+  return usage;
+}
+
+}  // namespace lockstep::server::bench

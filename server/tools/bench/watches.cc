@@ -1,0 +1,151 @@
+#include "server/tools/bench/watches.h"
+
+#include <sys/epoll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "core/kv/canonical_reader.h"
+#include "net/proto/etcd/kv.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "server/shell/os/interrupt.h"
+#include "server/tools/bench/clock.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+namespace pb = etcdserverpb;
+
+// The value that an event says was put; nullopt if it is no put. To make objects of them would cost this
+// program more than the server.
+std::optional<std::string_view> ValueOf(std::string_view event) {
+  kv::CanonicalReader reader(event);
+  if (reader.Number(mvccpb::Event::kTypeFieldNumber) != mvccpb::Event::PUT) {
+    return std::nullopt;
+  }
+  kv::CanonicalReader key_value(
+      reader.Present(mvccpb::Event::kKvFieldNumber).value_or(std::string_view()));
+  (void)key_value.Bytes(mvccpb::KeyValue::kKeyFieldNumber);
+  (void)key_value.Number(mvccpb::KeyValue::kCreateRevisionFieldNumber);
+  (void)key_value.Number(mvccpb::KeyValue::kModRevisionFieldNumber);
+  (void)key_value.Number(mvccpb::KeyValue::kVersionFieldNumber);
+  return key_value.Bytes(mvccpb::KeyValue::kValueFieldNumber);
+}
+
+}  // namespace
+
+struct Watches::Stream {
+  Address address;
+  rpc::ClientCall call;
+  std::unique_ptr<rpc::ClientConnection> connection;
+  std::string ended;  // why; empty if it has not
+};
+
+Watches::Watches(Heard heard) : heard_(std::move(heard)), epoll_(epoll_create1(EPOLL_CLOEXEC)) {}
+
+Watches::~Watches() { close(epoll_); }
+
+absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address>& addresses,
+                                                       const rpc::TlsClient* tls,
+                                                       const std::vector<WatchedKeys>& keys,
+                                                       std::size_t streams, Duration timeout,
+                                                       Heard heard) {
+  std::unique_ptr<Watches> watches(new Watches(std::move(heard)));
+  for (std::size_t i = 0; i < std::min(streams, keys.size()); ++i) {
+    Stream& stream = *watches->streams_.emplace_back(std::make_unique<Stream>());
+    stream.address = addresses[i % addresses.size()];
+    stream.call.Listen(
+        [all = watches.get(), &stream](std::string_view message) { all->Take(stream, message); });
+    absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection =
+        rpc::ClientConnection::Open(stream.address, timeout, tls, [&stream](rpc::ClientCall& call) {
+          stream.ended =
+              call.error().empty() ? "the server has ended the stream of watches" : call.error();
+        });
+    if (!connection.ok()) {
+      return connection.status();
+    }
+    stream.connection = *std::move(connection);
+    epoll_event event{.events = EPOLLIN, .data = {.ptr = &stream}};
+    epoll_ctl(watches->epoll_, EPOLL_CTL_ADD, stream.connection->fd(), &event);
+  }
+  for (std::size_t i = 0; i < keys.size(); ++i) {
+    pb::WatchRequest request;
+    request.mutable_create_request()->set_key(keys[i].key);
+    request.mutable_create_request()->set_range_end(keys[i].range_end);
+    watches->streams_[i % watches->streams_.size()]->call.AddRequest(request);
+  }
+  watches->missing_ = keys.size();
+  for (const std::unique_ptr<Stream>& stream : watches->streams_) {
+    stream->connection->Begin("/etcdserverpb.Watch/Watch", &stream->call);
+  }
+  if (absl::Status status = watches->Wait(timeout); !status.ok()) {
+    return status;
+  }
+  return watches;
+}
+
+absl::Status Watches::Wait(Duration timeout) {
+  for (const Instant deadline = Now() + timeout; missing_ > 0;) {
+    for (const std::unique_ptr<Stream>& stream : streams_) {
+      if (absl::Status status = stream->connection->Flush(); !status.ok()) {
+        return status;
+      }
+    }
+    std::array<epoll_event, 1> event;
+    epoll_wait(epoll_, event.data(), 1, 10);  // there may be more to send by then
+    absl::Status status = Receive();
+    status.Update(CheckInterrupted());
+    if (status.ok() && Now() >= deadline) {
+      status = absl::UnavailableError(absl::StrCat(streams_.front()->address.ToString(), ": ",
+                                                   missing_, " watches were not made in time"));
+    }
+    if (!status.ok()) {
+      return status;
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Watches::Receive() {
+  std::array<epoll_event, 64> events;
+  const int count = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), 0);
+  for (int i = 0; i < count; ++i) {
+    Stream& stream = *static_cast<Stream*>(events[static_cast<std::size_t>(i)].data.ptr);
+    absl::Status status = stream.connection->Receive();
+    if (!stream.ended.empty()) {
+      return absl::UnavailableError(absl::StrCat(stream.address.ToString(), ": ", stream.ended));
+    }
+    status.Update(stream.connection->Flush());
+    if (!status.ok()) {
+      return status;
+    }
+  }
+  return absl::OkStatus();
+}
+
+void Watches::Take(Stream& stream, std::string_view message) {
+  kv::CanonicalReader reader(message);
+  (void)reader.Present(pb::WatchResponse::kHeaderFieldNumber);
+  (void)reader.Number(pb::WatchResponse::kWatchIdFieldNumber);
+  const bool is_created = reader.Number(pb::WatchResponse::kCreatedFieldNumber) != 0;
+  const bool is_canceled = reader.Number(pb::WatchResponse::kCanceledFieldNumber) != 0;
+  (void)reader.Number(pb::WatchResponse::kCompactRevisionFieldNumber);
+  const std::string_view reason = reader.Bytes(pb::WatchResponse::kCancelReasonFieldNumber);
+  (void)reader.Number(pb::WatchResponse::kFragmentFieldNumber);
+  missing_ -= is_created && !is_canceled ? 1 : 0;
+  while (const auto event = reader.Present(pb::WatchResponse::kEventsFieldNumber)) {
+    if (const auto value = ValueOf(*event)) {
+      heard_(*value);
+    }
+  }
+  if (is_canceled || !reader.Done()) {
+    stream.ended = is_canceled ? absl::StrCat("a watch was canceled: ", std::string(reason))
+                               : "what a watch tells cannot be read";
+  }
+}
+
+}  // namespace lockstep::server::bench

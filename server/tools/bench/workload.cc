@@ -1,0 +1,153 @@
+#include "server/tools/bench/workload.h"
+
+#include <algorithm>
+#include <cmath>
+#include <cstring>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+
+namespace lockstep::server::bench {
+namespace {
+
+constexpr double kExponent = 0.99;
+
+// The density that a rank's weight is cut out of, its integral, and the integral's inverse.
+double Density(double x) { return std::pow(x, -kExponent); }
+double Integral(double x) { return (std::pow(x, 1 - kExponent) - 1) / (1 - kExponent); }
+double Inverse(double y) { return std::pow(1 + y * (1 - kExponent), 1 / (1 - kExponent)); }
+
+// The letters that numbers of 0 to 15 have in keys.
+constexpr char kLetters[] = "0123456789abcdef";
+
+// Of leases whose numbers are the client's choice: no server draws such.
+constexpr std::uint64_t kFirstLease = std::uint64_t{0x62656e6368} << 20;
+
+// `prefix`, then `number` with leading zeros up to the size.
+void SetKey(char prefix, std::uint64_t number, std::size_t size, std::string* key) {
+  key->assign(size, '0');
+  key->front() = prefix;
+  for (std::size_t i = size; number != 0 && i > 1; number >>= 4) {
+    (*key)[--i] = kLetters[number & 15];
+  }
+}
+
+}  // namespace
+
+bool Mix::Has(Operation operation) const {
+  return std::any_of(parts.begin(), parts.end(),
+                     [operation](const Part& part) { return part.operation == operation; });
+}
+
+bool Mix::Writes() const {
+  return std::any_of(parts.begin(), parts.end(),
+                     [](const Part& part) { return !IsRead(part.operation); });
+}
+
+std::string Mix::ToString() const {
+  std::string text;
+  for (const Part& part : parts) {
+    absl::StrAppend(&text, text.empty() ? "" : "+", NameOf(part.operation));
+    if (part.operation == Operation::kRange) {
+      absl::StrAppend(&text, "-", range_keys);
+    } else if (part.operation == Operation::kWatch) {
+      absl::StrAppend(&text, "-", watchers);
+    }
+    if (parts.size() > 1) {
+      absl::StrAppend(&text, ":", part.percent);
+    }
+  }
+  return text;
+}
+
+std::string KeyOf(std::uint64_t number, std::size_t size) {
+  std::string key;
+  SetKey('k', number, size, &key);
+  return key;
+}
+
+Zipf::Zipf(std::uint64_t count)
+    : count_(static_cast<double>(count)),
+      from_(Integral(1.5) - 1),
+      to_(Integral(count_ + 0.5)),
+      shortcut_(2 - Inverse(Integral(2.5) - Density(2))) {}
+
+std::uint64_t Zipf::Draw(Random& random) const {
+  for (;;) {
+    const double part = static_cast<double>(random.Next() >> 11) * 0x1p-53;
+    const double y = to_ + part * (from_ - to_);
+    const double x = Inverse(y);
+    const double rank = std::clamp(std::floor(x + 0.5), 1.0, count_);
+    if (rank - x <= shortcut_ || y >= Integral(rank + 0.5) - Density(rank)) {
+      return static_cast<std::uint64_t>(rank);
+    }
+  }
+}
+
+Workload::Workload(const KeySpace& space, Mix mix, std::uint64_t seed, std::uint64_t leases)
+    : space_(space), mix_(std::move(mix)), leases_(leases), random_(seed), zipf_(space.keys) {}
+
+std::uint64_t Workload::NextKey() {
+  switch (space_.distribution) {
+    case Distribution::kSequential:
+      return next_++ % space_.keys;
+    case Distribution::kZipf:
+      // Ranks are spread over the keys, so that those asked for most are no neighbours.
+      return Random(zipf_.Draw(random_)).Below(space_.keys);
+    default:
+      return random_.Below(space_.keys);
+  }
+}
+
+void Workload::Next(std::uint64_t keys, Request* request) {
+  int left = static_cast<int>(mix_.parts.size() > 1 ? random_.Below(100) : 0);
+  std::size_t part = 0;
+  while (left >= mix_.parts[part].percent) {
+    left -= mix_.parts[part++].percent;
+  }
+  request->operation = mix_.parts[part].operation;
+  switch (request->operation) {
+    case Operation::kLease:
+      return;
+    case Operation::kGrant:
+      request->lease = leases_ == 0 ? 0 : kFirstLease + next_lease_++ % leases_;
+      return;
+    case Operation::kKeepAlive:
+      request->lease = kFirstLease + random_.Below(leases_);
+      return;
+    case Operation::kRange:
+      request->keys = mix_.range_keys;
+      request->number = NextKey() % (space_.keys - mix_.range_keys + 1);
+      SetKey('k', request->number, space_.key_size, &request->key);
+      SetKey('k', request->number + mix_.range_keys, space_.key_size, &request->range_end);
+      return;
+    case Operation::kCompareAndSet:
+      break;  // the key is the caller's
+    default:
+      request->number = NextKey();
+      SetKey('k', request->number, space_.key_size, &request->key);
+  }
+  if (IsRead(request->operation)) {
+    return;
+  }
+  DrawValue(&request->value);
+  request->more.resize(request->operation == Operation::kPut ? keys - 1 : 0);
+  for (auto& [key, value] : request->more) {
+    SetKey('k', NextKey(), space_.key_size, &key);
+    DrawValue(&value);
+  }
+}
+
+void Workload::DrawValue(std::string* value) {
+  value->resize(space_.value_size);
+  for (std::size_t i = 0; i < value->size(); i += sizeof(std::uint64_t)) {
+    const std::uint64_t bytes = random_.Next();
+    std::memcpy(&(*value)[i], &bytes, std::min(sizeof(bytes), value->size() - i));
+  }
+}
+
+void Workload::SetOwnKey(std::uint64_t owner, Request* request) const {
+  SetKey('c', owner, space_.key_size, &request->key);
+}
+
+}  // namespace lockstep::server::bench

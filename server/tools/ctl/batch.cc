@@ -1,0 +1,58 @@
+#include "server/tools/ctl/batch.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace lockstep::server::ctl {
+namespace {
+
+// Well below what a cluster takes with its default settings, and etcd.
+constexpr std::size_t kChangesMax = 64;
+constexpr std::size_t kBytesMax = 512 << 10;
+
+}  // namespace
+
+Batch::Change Batch::Put(const std::string& key, const std::string& value, std::int64_t lease) {
+  Change change{
+      .key = key, .bytes = key.size() + value.size(), .has_lease = lease != 0, .operation = {}};
+  pb::PutRequest& put = *change.operation.mutable_request_put();
+  put.set_key(key);
+  put.set_value(value);
+  put.set_lease(lease);
+  return change;
+}
+
+Batch::Change Batch::Delete(const std::string& key) {
+  Change change{.key = key, .bytes = key.size(), .has_lease = false, .operation = {}};
+  change.operation.mutable_request_delete_range()->set_key(key);
+  return change;
+}
+
+bool Batch::Takes(const Change& change) const {
+  return empty() || (!has_lease_ && !change.has_lease && size() < kChangesMax &&
+                     bytes_ + change.bytes <= kBytesMax && keys_.count(change.key) == 0);
+}
+
+bool Batch::Takes(const std::vector<Change>& changes) const {
+  Batch all = *this;
+  return std::all_of(changes.begin(), changes.end(), [&all](const Change& change) {
+    const bool takes = all.Takes(change);
+    all.bytes_ += change.bytes;
+    all.has_lease_ |= change.has_lease;
+    all.keys_.insert(change.key);
+    return takes;
+  });
+}
+
+void Batch::Add(Change change) {
+  bytes_ += change.bytes;
+  has_lease_ = change.has_lease;
+  keys_.insert(std::move(change.key));
+  *request_.add_success() = std::move(change.operation);
+}
+
+void Batch::AddTo(pb::TxnRequest* request) const {
+  request->mutable_success()->MergeFrom(request_.success());
+}
+
+}  // namespace lockstep::server::ctl

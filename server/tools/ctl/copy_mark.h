@@ -1,0 +1,67 @@
+// Marks a target whose import is unfinished. The mark is a key that changes in the same transactions as
+// the copied keys, so each of them is executed once however often it is sent, and two imports never mix.
+
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_COPY_MARK_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_COPY_MARK_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "net/client.h"
+#include "server/tools/ctl/batch.h"
+#include "server/tools/ctl/etcd_client.h"
+
+namespace lockstep::server::ctl {
+
+// In the target, while a copy is under way.
+inline constexpr char kCopyMarkKey[] = "lockstep/import";
+
+struct CopyMark {
+  std::string source;  // the cluster ID
+  std::string prefix;
+  std::int64_t revision = 0;     // the highest seen in the source
+  std::int64_t advanced_to = 0;  // the target's revision was raised to this; 0: it was not
+  // Together they make each mark unique.
+  std::uint64_t writer = 0;  // random, for each process
+  std::uint64_t step = 0;
+
+  std::string ToText() const;
+  // Nullopt: it is none.
+  static std::optional<CopyMark> FromText(const std::string& text);
+};
+
+// Writes to the target, each time with the next mark.
+class MarkedWriter {
+ public:
+  explicit MarkedWriter(EtcdClient* target);
+
+  // The mark that is there; nullopt: none. To be called before all others.
+  net::Outcome<std::optional<CopyMark>> Load();
+  // Executes the batch's changes and takes `next` for the mark. Fails for good if somebody else has
+  // changed the mark.
+  net::Outcome<pb::TxnResponse> Write(const Batch& batch, CopyMark next);
+  // Takes the mark away.
+  net::Outcome<pb::TxnResponse> Finish();
+
+  const CopyMark& mark() const { return mark_; }
+  // Whether the target has a mark, as far as is known.
+  bool marked() const { return !text_.empty(); }
+  // Whether another client has made this revision of the target. Known only for those after the first
+  // mark that was loaded or written.
+  bool IsForeign(std::int64_t revision) const;
+
+ private:
+  net::Outcome<pb::TxnResponse> Execute(pb::TxnRequest request, const std::string& next);
+
+  EtcdClient& target_;
+  const std::uint64_t id_;
+  std::map<std::int64_t, std::int64_t> own_revisions_;  // ranges: first to last
+  CopyMark mark_;
+  std::string text_;  // of the mark that is there; empty: none
+};
+
+}  // namespace lockstep::server::ctl
+
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_COPY_MARK_H_

@@ -1,0 +1,130 @@
+#include <memory>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/base/address.h"
+#include "server/tools/ctl/subcommands.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+struct RecoverArguments {
+  std::string data_dir;
+  std::string new_cluster_name;
+  std::string cluster_name;
+  std::string node;
+  std::string peer_address;
+  std::string client_address;
+  bool confirmed = false;
+};
+
+absl::StatusOr<Command> MakeRecover(const RecoverArguments& a) {
+  RecoverCommand command;
+  command.confirmed = a.confirmed;
+  command.options = {.data_dir = a.data_dir,
+                     .cluster_name = a.cluster_name,
+                     .new_cluster_name = a.new_cluster_name,
+                     .node = {},
+                     .peer_address = a.peer_address,
+                     .client_address = a.client_address};
+  if (a.new_cluster_name.empty() || a.new_cluster_name == a.cluster_name) {
+    return Invalid("recover: --new-cluster-name must be another name than --cluster-name");
+  }
+  for (const std::string& text : {a.peer_address, a.client_address}) {
+    const absl::StatusOr<Address> address = ParseAddress(text);
+    if (!address.ok()) {
+      return Invalid(absl::StrCat("recover: ", std::string(address.status().message())));
+    }
+    if (address->port == 0) {
+      return Invalid(absl::StrCat("recover: '", text, "' is not an address of a member"));
+    }
+  }
+  if (a.node.empty()) {
+    return command;
+  }
+  return WithNode("recover: --node-id", a.node, [&command](NodeId node) {
+    command.options.node = node;
+    return command;
+  });
+}
+
+void AddRecover(CLI::App& app, Subcommands* all) {
+  const auto a = std::make_shared<RecoverArguments>();
+  CLI::App* const recover = app.add_subcommand(
+      "recover",
+      "When a majority of the members is lost for good: make a new cluster of one from the files "
+      "of one node that does not run. What only the others had is lost.");
+  recover->add_option("--data-dir", a->data_dir, "The node's data folder. A copy is made first.")
+      ->type_name("PATH")
+      ->required();
+  recover
+      ->add_option("--new-cluster-name", a->new_cluster_name,
+                   "Name of the new cluster: another one, so that members of the old cluster that "
+                   "come back are strangers to it.")
+      ->type_name("NAME")
+      ->required();
+  recover
+      ->add_option("--cluster-name", a->cluster_name,
+                   "Name of the old cluster, to be sure that it is the right folder. Without it "
+                   "the folder says whose it is.")
+      ->type_name("NAME");
+  recover
+      ->add_option("--node-id", a->node,
+                   "The node's number, if the file 'members' in its folder does not tell.")
+      ->type_name("ID");
+  recover->add_option("--peer-address", a->peer_address, "Where other members will reach it.")
+      ->type_name("HOST:PORT")
+      ->required();
+  recover->add_option("--client-address", a->client_address, "Where clients will reach it.")
+      ->type_name("HOST:PORT")
+      ->required();
+  recover->add_flag("--yes-lose-what-only-others-had", a->confirmed,
+                    "Do not ask. Without a terminal to ask at, nothing is done without this.");
+  all->push_back({recover, [a] { return MakeRecover(*a); }});
+}
+
+struct DowngradeArguments {
+  std::string data_dir;
+  std::string cluster_name;
+  std::string node;
+};
+
+absl::StatusOr<Command> MakeDowngrade(const DowngradeArguments& a) {
+  DowngradeCommand command{.data_dir = a.data_dir, .cluster_name = a.cluster_name, .node = {}};
+  if (a.node.empty()) {
+    return command;
+  }
+  return WithNode("downgrade: --node-id", a.node, [&command](NodeId node) {
+    command.node = node;
+    return command;
+  });
+}
+
+void AddDowngrade(CLI::App& app, Subcommands* all) {
+  const auto a = std::make_shared<DowngradeArguments>();
+  CLI::App* const downgrade = app.add_subcommand(
+      "downgrade",
+      "Prepare a stopped node for a rollback, and print the oldest release that can open its "
+      "files: 0.1 or 0.2. Possible while one member still runs that release.");
+  downgrade->add_option("--data-dir", a->data_dir, "The node's data folder.")
+      ->type_name("PATH")
+      ->required();
+  downgrade
+      ->add_option("--cluster-name", a->cluster_name,
+                   "Name of the cluster, to be sure that it is the right folder.")
+      ->type_name("NAME");
+  downgrade
+      ->add_option("--node-id", a->node,
+                   "The node's number, if the file 'members' in its folder does not tell.")
+      ->type_name("ID");
+  all->push_back({downgrade, [a] { return MakeDowngrade(*a); }});
+}
+
+}  // namespace
+
+void AddFileSubcommands(CLI::App& app, Subcommands* all) {
+  AddRecover(app, all);
+  AddDowngrade(app, all);
+}
+
+}  // namespace lockstep::server::ctl

@@ -1,0 +1,46 @@
+// The process between lockstepctl and the command of `lock` or `elect`. It stops the command and all
+// its descendants before the lease expires, even if lockstepctl has been killed or suspended.
+//
+// The command stays in lockstepctl's process group, so terminals and pipelines work as usual. The
+// supervisor is a subreaper: no descendant escapes it through a new process group or session.
+
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_JOB_SUPERVISOR_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_JOB_SUPERVISOR_H_
+
+#include <chrono>
+#include <string>
+#include <vector>
+
+namespace lockstep::server::ctl {
+
+// lockstepctl executes itself with this argument, the number of a socket, and the command.
+inline constexpr char kSupervisorArgument[] = "--supervise-job";
+
+// When the job is stopped, unless a later order extends it.
+struct JobDeadlines {
+  std::chrono::steady_clock::time_point terminate;  // SIGTERM
+  std::chrono::steady_clock::time_point kill;       // SIGKILL
+
+  friend bool operator==(const JobDeadlines&, const JobDeadlines&) = default;
+};
+
+// A message to the supervisor. The end of the stream stops the job.
+struct JobOrder {
+  JobDeadlines deadlines;
+  int signal = 0;     // that lockstepctl has received
+  int delivered = 0;  // 1: the terminal has sent it to the job, too
+};
+
+// A message from the supervisor, which does not print while the job runs: that could block.
+enum class JobEvent : char {
+  kLingering,   // the command has exited, and some of its descendants have not
+  kTerminated,  // the job is being stopped because the lease is lost
+  kFinished,
+};
+
+// `arguments` are those after kSupervisorArgument. Returns the command's exit status.
+int SuperviseJob(const std::vector<std::string>& arguments);
+
+}  // namespace lockstep::server::ctl
+
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_JOB_SUPERVISOR_H_

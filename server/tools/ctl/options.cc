@@ -1,0 +1,370 @@
+#include "server/tools/ctl/options.h"
+
+#include <algorithm>
+#include <charconv>
+#include <cstdlib>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "core/spelling.h"
+#include "server/node/base/address.h"
+#include "server/node/base/version.h"
+#include "server/tools/ctl/completion.h"
+#include "server/tools/ctl/json.h"
+#include "server/tools/ctl/key_variables.h"
+#include "server/tools/ctl/subcommands.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+constexpr char kDefaultEndpoints[] = "127.0.0.1:7201";
+
+constexpr char kFooter[] =
+    "A key or a value that begins with a dash comes after --, as in: lockstepctl put -- -k -v\n\n"
+    "Exit codes:\n"
+    "  0  done\n"
+    "  1  there is no such key, lease or session\n"
+    "  2  wrong arguments; nothing was sent (import: nothing from the bad line on)\n"
+    "  3  put-if-absent, cas, txn: the condition did not hold (txn: 'else' was executed); import: "
+    "keys with other values or leases were there\n"
+    "  4  it certainly had no effect; status: a node did not answer\n"
+    "  5  unknown: it may have had its effect, or may yet have it; lock, elect: lost before the "
+    "end; import: only partly done\n"
+    "  6  done, but the answer could not be written to standard output\n"
+    "lock and elect pass the exit status of their command on.\n";
+
+absl::StatusOr<std::vector<std::string>> ParseEndpoints(const std::string& text) {
+  std::vector<std::string> endpoints;
+  for (absl::string_view part : absl::StrSplit(text, ',')) {
+    const std::string endpoint(absl::StripAsciiWhitespace(part));
+    const absl::StatusOr<Address> address = ParseAddress(endpoint);
+    if (!address.ok()) {
+      return Invalid(absl::StrCat("--endpoints: ", std::string(address.status().message())));
+    }
+    endpoints.push_back(endpoint);
+  }
+  return endpoints;
+}
+
+// What CLI11 writes the common flags into; all of it as text.
+struct Arguments {
+  std::string endpoints;
+  std::string discovery_srv;
+  std::string dns_server;
+  bool tls = false;
+  std::string ca_file;
+  std::string cert_file;
+  std::string key_file;
+  bool takes_any_certificate = false;
+  std::string timeout = "10s";
+  bool json = false;
+  bool version = false;
+};
+
+// CLI11 takes a word from [ to ] for a list of words. So it sees such a word, and others that mean
+// nothing to it, with a mark before them.
+constexpr char kMark = '\x02';
+
+std::string Marked(const std::string& word) {
+  const bool list = !word.empty() && word.front() == '[' && word.back() == ']';
+  return list || (!word.empty() && word.front() == kMark) ? kMark + word : word;
+}
+
+std::string Unmarked(std::string word) {
+  if (!word.empty() && word.front() == kMark) {
+    word.erase(0, 1);
+  }
+  return word;
+}
+
+// Sees to it that no argument has the mark once it is parsed.
+void TakeMarks(CLI::App* app) {
+  for (CLI::Option* const option : app->get_options()) {
+    option->transform(&Unmarked);
+  }
+  for (CLI::App* const sub : app->get_subcommands([](CLI::App*) { return true; })) {
+    TakeMarks(sub);
+  }
+}
+
+void AddCommonFlags(CLI::App& app, Arguments* arguments) {
+  app.add_option("--endpoints", arguments->endpoints,
+                 "Client addresses of members, separated by commas. Environment: "
+                 "LOCKSTEP_ENDPOINTS.")
+      ->type_name("HOST:PORT,...")
+      ->default_str(kDefaultEndpoints)
+      ->envname("LOCKSTEP_ENDPOINTS");
+  app.add_option("--discovery-srv", arguments->discovery_srv,
+                 "Takes the place of --endpoints: the domain whose SRV records "
+                 "_lockstep-client._tcp.DOMAIN name them. Environment: LOCKSTEP_DISCOVERY_SRV.")
+      ->type_name("DOMAIN")
+      ->envname("LOCKSTEP_DISCOVERY_SRV");
+  app.add_option("--dns-server", arguments->dns_server,
+                 "The name server to ask for them, instead of the system's. Environment: "
+                 "LOCKSTEP_DNS_SERVER.")
+      ->type_name("IP:PORT")
+      ->envname("LOCKSTEP_DNS_SERVER");
+  app.add_flag("--tls", arguments->tls,
+               "Speak TLS with nodes whose certificates are signed by whom the system trusts. The "
+               "next three do so, too. Environment: LOCKSTEP_TLS.")
+      ->envname("LOCKSTEP_TLS");
+  app.add_option("--cacert", arguments->ca_file,
+                 "Certificates of those who sign the nodes', as PEM. Environment: LOCKSTEP_CACERT.")
+      ->type_name("PATH")
+      ->envname("LOCKSTEP_CACERT");
+  app.add_option("--cert", arguments->cert_file,
+                 "Certificate to show the nodes, as PEM. Environment: LOCKSTEP_CERT.")
+      ->type_name("PATH")
+      ->envname("LOCKSTEP_CERT");
+  app.add_option(
+         "--key", arguments->key_file,
+         "Private key (PEM) of --cert. Environment: LOCKSTEP_TLS_KEY, or else LOCKSTEP_KEY.")
+      ->type_name("PATH")
+      ->envname("LOCKSTEP_TLS_KEY");
+  app.add_flag("--insecure-skip-tls-verify", arguments->takes_any_certificate,
+               "Speak TLS, and do not check the nodes' certificates: for those that make their own "
+               "(auto-tls). Whoever answers may be anybody.");
+  app.add_option("--timeout", arguments->timeout, "How long to try, such as 500ms or 10s.")
+      ->type_name("TIME")
+      ->default_str("10s");
+  app.add_flag("--json", arguments->json, "Print JSON, one object on one line.");
+  app.add_flag("--version", arguments->version, "Print the program's version.");
+}
+
+// Whom to ask, or how to find out.
+absl::Status SetEndpoints(const Arguments& a, Invocation* invocation) {
+  if (!a.dns_server.empty()) {
+    if (const absl::Status status = net::CheckDnsServer(a.dns_server); !status.ok()) {
+      return Invalid(absl::StrCat("--dns-server: ", std::string(status.message())));
+    }
+    invocation->dns.server = a.dns_server;
+  }
+  if (a.discovery_srv.empty()) {
+    absl::StatusOr<std::vector<std::string>> endpoints =
+        ParseEndpoints(a.endpoints.empty() ? kDefaultEndpoints : a.endpoints);
+    if (!endpoints.ok()) {
+      return endpoints.status();
+    }
+    invocation->endpoints = *std::move(endpoints);
+    return absl::OkStatus();
+  }
+  if (!a.endpoints.empty()) {
+    return Invalid(
+        "--endpoints and --discovery-srv contradict each other (either may also come from "
+        "the environment)");
+  }
+  if (const absl::Status status = net::CheckDomain(a.discovery_srv); !status.ok()) {
+    return Invalid(absl::StrCat("--discovery-srv: ", std::string(status.message())));
+  }
+  invocation->discovery_srv = a.discovery_srv;
+  return absl::OkStatus();
+}
+
+std::string OneLine(std::string text) {
+  for (char& c : text) {
+    c = c == '\n' ? ' ' : c;
+  }
+  return text;
+}
+
+absl::StatusOr<Command> MakeCommand(const CLI::App& app, const Subcommands& all) {
+  for (const Subcommand& one : all) {
+    if (one.app->parsed()) {
+      return one.make();
+    }
+  }
+  std::vector<std::string> names;
+  for (const CLI::App* const sub : app.get_subcommands({})) {
+    names.push_back(sub->get_name());
+  }
+  return Invalid(
+      absl::StrCat("expected one of ", absl::StrJoin(names, ", "), "; --help tells more"));
+}
+
+// How many arguments stand before the "--" that begins a program's words; all if there is none.
+std::size_t FindProgram(const CLI::App& app, const std::vector<std::string>& arguments) {
+  std::size_t command = 0;
+  while (command < arguments.size() && arguments[command].rfind("-", 0) == 0) {
+    const CLI::Option* const option = app.get_option_no_throw(arguments[command]);
+    command += option != nullptr && option->get_items_expected_max() > 0 ? 2 : 1;
+  }
+  if (command >= arguments.size() || std::find(std::begin(kWithProgram), std::end(kWithProgram),
+                                               arguments[command]) == std::end(kWithProgram)) {
+    return arguments.size();
+  }
+  const auto begin = arguments.begin() + static_cast<std::ptrdiff_t>(command);
+  return static_cast<std::size_t>(std::find(begin, arguments.end(), "--") - arguments.begin());
+}
+
+}  // namespace
+
+absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentError(text); }
+
+absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& text) {
+  const std::optional<Duration> time = ParseDuration(text, Seconds(1));
+  if (!time || *time < Milliseconds(1) || *time > Seconds(86'400'000)) {
+    return Invalid(absl::StrCat(what, ": '", text, "' is not a time above 0 such as 500ms or 10s"));
+  }
+  return *time;
+}
+
+absl::StatusOr<std::int64_t> ParseSeconds(const std::string& what, const std::string& text) {
+  const absl::StatusOr<Duration> time = ParseTime(what, text);
+  if (!time.ok()) {
+    return time.status();
+  }
+  return (time->ns + Seconds(1).ns - 1) / Seconds(1).ns;
+}
+
+absl::StatusOr<std::uint64_t> ParseNumber(const std::string& what, const std::string& text,
+                                          std::uint64_t low, std::uint64_t high) {
+  std::uint64_t number = 0;
+  const char* const last = text.data() + text.size();
+  const auto [end, error] = std::from_chars(text.data(), last, number);
+  if (error != std::errc() || end != last || number < low || number > high) {
+    return Invalid(
+        absl::StrCat(what, ": '", text, "' is not a whole number from ", low, " to ", high));
+  }
+  return number;
+}
+
+absl::StatusOr<std::size_t> ParseChoice(const std::string& what, const std::string& text,
+                                        const std::vector<std::string>& choices) {
+  const auto found = std::find(choices.begin(), choices.end(), LowerCase(text));
+  if (found == choices.end()) {
+    return Invalid(absl::StrCat(what, ": '", text, "' is none of ", absl::StrJoin(choices, ", ")));
+  }
+  return static_cast<std::size_t>(found - choices.begin());
+}
+
+absl::Status ParseRevision(const std::string& what, const std::optional<std::string>& text,
+                           std::int64_t* number) {
+  if (!text) {
+    return absl::OkStatus();
+  }
+  const absl::StatusOr<std::uint64_t> parsed = ParseNumber(what, *text, 1, INT64_MAX);
+  if (parsed.ok()) {
+    *number = static_cast<std::int64_t>(*parsed);
+  }
+  return parsed.status();
+}
+
+absl::StatusOr<std::int64_t> ParseLease(const std::string& what, const std::string& text) {
+  absl::StatusOr<std::int64_t> lease = ReadLease(text);
+  return lease.ok() ? lease
+                    : Invalid(absl::StrCat(what, ": ", std::string(lease.status().message())));
+}
+
+WordsAndProgram SplitProgram(std::vector<std::string> all, std::size_t least) {
+  const std::string kMarkOfProgram = "--";
+  auto mark = std::find(all.begin(), all.end(), kMarkOfProgram);
+  if (mark != all.end() && static_cast<std::size_t>(mark - all.begin()) < least) {
+    mark = std::find(all.erase(mark), all.end(), kMarkOfProgram);
+  }
+  WordsAndProgram split{.words = {all.begin(), mark}, .program = {}};
+  if (mark != all.end()) {
+    split.program.assign(mark + 1, all.end());
+  }
+  return split;
+}
+
+absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments) {
+  CLI::App app("Reads and writes a Lockstep cluster, and changes its members.", "lockstepctl");
+  app.fallthrough();  // common flags may follow the subcommand
+  app.get_formatter()->column_width(34);
+  Arguments parsed;
+  AddCommonFlags(app, &parsed);
+  Subcommands subcommands;
+  AddKeySubcommands(app, &parsed.json, &subcommands);
+  AddLeaseSubcommands(app, &subcommands);
+  AddCoordinationSubcommands(app, &subcommands);
+  AddDataSubcommands(app, &subcommands);
+  AddClusterSubcommands(app, &subcommands);
+  AddFileSubcommands(app, &subcommands);
+  AddSnapshotSubcommands(app, &subcommands);
+  std::string shell;
+  CLI::App* const completion = app.add_subcommand(
+      "completion", "Print a script by which a shell completes lockstepctl's command line.");
+  completion->add_option("SHELL", shell, "bash, zsh or fish.")->required();
+  completion->footer(
+      "For this session, in bash and zsh: source <(lockstepctl completion bash)\n"
+      "In fish: lockstepctl completion fish | source");
+  TakeMarks(&app);
+  app.require_subcommand(0, 1);
+  app.footer(kFooter);
+
+  Invocation invocation;
+  try {
+    std::vector<std::string> reversed(arguments.size());
+    std::transform(arguments.rbegin(), arguments.rend(), reversed.begin(), Marked);
+    // CLI11 is not to look for flags and subcommands in a program's words.
+    const auto program = reversed.end() - static_cast<std::ptrdiff_t>(FindProgram(app, arguments));
+    std::transform(arguments.rbegin(), arguments.rbegin() + (program - reversed.begin()),
+                   reversed.begin(), [](const std::string& word) { return kMark + word; });
+    // As many programs have it: "help put", and "version".
+    if (!arguments.empty() && (arguments.front() == "help" || arguments.front() == "version")) {
+      reversed.back() = "--" + arguments.front();
+      std::rotate(reversed.begin(), reversed.end() - 1, reversed.end());
+    }
+    app.parse(std::move(reversed));
+  } catch (const CLI::CallForHelp&) {
+    const CLI::App* chosen = &app;
+    std::string path;
+    while (!chosen->get_subcommands().empty()) {
+      path += chosen->get_name() + " ";
+      chosen = chosen->get_subcommands().front();
+    }
+    invocation.print = path.empty() ? app.help() : chosen->help(path.substr(0, path.size() - 1));
+    return invocation;
+  } catch (const CLI::ExtrasError&) {
+    const std::vector<std::string> extras = app.remaining(true);
+    return Invalid(
+        absl::StrCat("unknown argument '", extras.empty() ? std::string() : extras.front(), "'"));
+  } catch (const CLI::ParseError& error) {
+    return Invalid(OneLine(error.what()));
+  }
+  if (parsed.version) {
+    invocation.print = DescribeVersion("lockstepctl");
+    return invocation;
+  }
+  if (completion->parsed()) {
+    absl::StatusOr<std::string> script = CompletionScript(app, shell);
+    if (!script.ok()) {
+      return script.status();
+    }
+    invocation.print = *std::move(script);
+    return invocation;
+  }
+  const absl::StatusOr<Duration> timeout = ParseTime("--timeout", parsed.timeout);
+  if (!timeout.ok()) {
+    return timeout.status();
+  }
+  if (absl::Status status = SetEndpoints(parsed, &invocation); !status.ok()) {
+    return status;
+  }
+  if (app.count("--key") == 0) {
+    parsed.key_file = TlsKeyOfKeyVariable();
+  }
+  invocation.tls = {.enabled = parsed.tls || !parsed.ca_file.empty() || !parsed.cert_file.empty() ||
+                               !parsed.key_file.empty() || parsed.takes_any_certificate,
+                    .ca_file = parsed.ca_file,
+                    .cert_file = parsed.cert_file,
+                    .key_file = parsed.key_file,
+                    .takes_any_certificate = parsed.takes_any_certificate};
+  if (const absl::Status status = net::Check(invocation.tls); !status.ok()) {
+    return status;
+  }
+  absl::StatusOr<Command> command = MakeCommand(app, subcommands);
+  if (!command.ok()) {
+    return command.status();
+  }
+  invocation.timeout = *timeout;
+  invocation.json = parsed.json;
+  invocation.command = *std::move(command);
+  return invocation;
+}
+
+}  // namespace lockstep::server::ctl

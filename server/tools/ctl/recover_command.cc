@@ -1,0 +1,97 @@
+#include "server/tools/ctl/recover_command.h"
+
+#include <unistd.h>
+
+#include <filesystem>
+#include <iostream>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "server/node/datadir/recover.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+void Explain(const RecoverCommand& command, const RecoverPlan& plan) {
+  std::cerr << "This makes a NEW cluster, '" << command.options.new_cluster_name << "', of node "
+            << plan.node.value << " alone, from " << command.options.data_dir.string() << ".\n"
+            << "It will hold what this node has: up to index " << plan.last.index.value
+            << " of term " << plan.last.term.value << ", revision " << plan.held.revision.value
+            << ", with " << plan.keys << " keys and digest "
+            << absl::StrFormat("%016x", plan.held.digest) << ".\n"
+            << "Certainly committed was index " << plan.applied.value
+            << "; all after that in this node's log will count as committed.\n"
+            << "LOST is every write that was acknowledged and has not reached this node.\n"
+            << "So that no number stands for two things, it begins at index "
+            << plan.summary.applied_index.value << " and revision " << plan.summary.revision.value
+            << ", and knows no session.\n"
+            << "All history is compacted, so watchers must list again. Each lease restarts with "
+               "its full TTL.\n"
+            << "The old cluster was: " << raft::ToText(plan.members)
+            << ". None of its other members may come back: they are strangers to the new cluster,\n"
+            << "and a majority of them, started, would go on as the old one. Take their folders "
+               "away.\n";
+}
+
+// Whether the person at the terminal means it.
+bool Confirmed(const RecoverCommand& command) {
+  if (command.confirmed) {
+    return true;
+  }
+  if (isatty(STDIN_FILENO) == 0) {
+    std::cerr << "lockstepctl: nothing was done: confirm with --yes-lose-what-only-others-had\n";
+    return false;
+  }
+  std::cerr << "Type the new cluster's name to go on: " << std::flush;
+  std::string typed;
+  std::getline(std::cin, typed);
+  if (typed != command.options.new_cluster_name) {
+    std::cerr << "lockstepctl: nothing was done\n";
+    return false;
+  }
+  return true;
+}
+
+std::string HowToGoOn(const RecoverOptions& options, const RecoverPlan& plan) {
+  const std::string node = plan.node == NodeId() ? "N" : absl::StrCat(plan.node.value);
+  std::string text = absl::StrCat(
+      "start it with: lockstepd --cluster-name ", options.new_cluster_name, " --node-id ", node,
+      " --data-dir ", options.data_dir.string(), " --initial-cluster-state existing --peer ", node,
+      "=", options.peer_address, ",", options.client_address, "\n");
+  if (plan.had_joined) {
+    absl::StrAppend(&text, "or as it was last started, with the cluster-name ",
+                    options.new_cluster_name, "\n");
+  }
+  return text;
+}
+
+}  // namespace
+
+Printed RunRecover(const RecoverCommand& command, bool json) {
+  const auto fail = [json](const absl::Status& status) {
+    return Print(net::NotDone{net::ErrorKind::kInvalid, std::string(status.message())}, json);
+  };
+  const absl::StatusOr<RecoverPlan> plan = PlanRecovery(command.options);
+  if (!plan.ok()) {
+    return fail(plan.status());
+  }
+  if (plan->unfinished.empty()) {
+    Explain(command, *plan);
+    if (!Confirmed(command)) {
+      return {.code = ExitCode::kNotDone, .out = {}, .err = {}};
+    }
+  }
+  const absl::StatusOr<std::filesystem::path> copy = Recover(command.options);
+  if (!copy.ok()) {
+    return fail(copy.status());
+  }
+  Printed printed;
+  printed.out = json ? "{\"ok\": true}\n"
+                     : absl::StrCat("done; the old files are in ", copy->string(), "\n",
+                                    HowToGoOn(command.options, *plan));
+  return printed;
+}
+
+}  // namespace lockstep::server::ctl

@@ -1,0 +1,296 @@
+#include "server/tools/ctl/snapshot_commands.h"
+
+#include <fcntl.h>
+#include <grpcpp/channel.h>
+#include <grpcpp/client_context.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <chrono>
+#include <cstdint>
+#include <cstdio>
+#include <memory>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "net/proto/etcd/rpc.grpc.pb.h"
+#include "server/node/base/text.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/etcd_files/bolt_reader.h"
+#include "server/node/etcd_files/crc32c.h"
+#include "server/node/etcd_files/records.h"
+#include "server/shell/os/write_back.h"
+#include "server/tools/ctl/etcd_client.h"
+#include "server/tools/ctl/output.h"
+#include "storage/status.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+namespace fs = std::filesystem;
+namespace pb = etcdserverpb;
+
+Printed NotDone(const absl::Status& status, bool json) {
+  const auto kind = absl::IsUnavailable(status)         ? net::ErrorKind::kUnreachable
+                    : absl::IsResourceExhausted(status) ? net::ErrorKind::kOverloaded
+                                                        : net::ErrorKind::kInvalid;
+  return Print(net::NotDone{kind, std::string(status.message())}, json);
+}
+
+// ---- save
+
+// Takes the place of `path` once it is whole.
+class PartFile {
+ public:
+  explicit PartFile(const fs::path& path)
+      : path_(path),
+        part_(path.string() + ".part"),
+        file_(open(part_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)),
+        error_(file_ < 0 ? errno : 0) {}
+  ~PartFile() {
+    if (file_ >= 0) {
+      close(file_);
+    }
+    if (!is_kept_ && error_ == 0) {
+      unlink(part_.c_str());
+    }
+  }
+  PartFile(const PartFile&) = delete;
+  PartFile& operator=(const PartFile&) = delete;
+
+  const fs::path& part() const { return part_; }
+  // Whether it was renamed. If Keep() has failed, that may not be durable.
+  bool is_kept() const { return is_kept_; }
+  absl::Status status() const { return error_ == 0 ? absl::OkStatus() : Failure(error_); }
+
+  absl::Status Write(std::string_view bytes) {
+    const std::size_t size = bytes.size();
+    while (!bytes.empty()) {
+      const ssize_t written = write(file_, bytes.data(), bytes.size());
+      if (written < 0 && errno != EINTR) {
+        return Failure(errno);
+      }
+      bytes.remove_prefix(written < 0 ? 0 : static_cast<std::size_t>(written));
+    }
+    if (const std::error_code error = write_back_.Written(file_, written_, size)) {
+      return Failure(error.value());
+    }
+    written_ += size;
+    return absl::OkStatus();
+  }
+
+  absl::Status Keep() {
+    if (fsync(file_) != 0) {
+      return Failure(errno);
+    }
+    const std::string failure = MoveFile(part_, path_);
+    is_kept_ = failure.empty() || !MayExist(part_);
+    return failure.empty() ? absl::OkStatus() : absl::InternalError(failure);
+  }
+
+ private:
+  absl::Status Failure(int error) const {
+    return absl::InternalError(absl::StrCat(
+        part_.string(), ": ", std::error_code(error, std::generic_category()).message()));
+  }
+
+  const fs::path path_;
+  const fs::path part_;
+  const int file_;
+  const int error_;  // of opening it
+  WriteBack write_back_;
+  std::uint64_t written_ = 0;
+  bool is_kept_ = false;
+};
+
+absl::Status Receive(EtcdClient* client, const EtcdClient::Member& member, PartFile* file) {
+  grpc::ClientContext context;
+  if (const std::optional<net::Error> error = client->Introduce(member, &context)) {
+    return absl::PermissionDeniedError(error->text);
+  }
+  const auto server = pb::Maintenance::NewStub(member.channel);
+  const auto stream = server->Snapshot(&context, pb::SnapshotRequest());
+  pb::SnapshotResponse response;
+  while (stream->Read(&response)) {
+    if (const absl::Status written = file->Write(response.blob()); !written.ok()) {
+      context.TryCancel();
+      return written;
+    }
+  }
+  const grpc::Status status = stream->Finish();
+  return status.ok() ? absl::OkStatus()
+                     : absl::Status(static_cast<absl::StatusCode>(status.error_code()),
+                                    status.error_message());
+}
+
+// The first endpoint that serves a linearizable read: it has applied every write that was acknowledged before.
+absl::StatusOr<std::string> FindUpToDate(const EtcdClientOptions& cluster, Duration within) {
+  pb::RangeRequest read;
+  read.set_key("a");
+  read.set_count_only(true);
+  std::string reasons;
+  for (const std::string& endpoint : cluster.endpoints) {
+    EtcdClientOptions one = cluster;
+    one.endpoints = {endpoint};
+    one.timeout = within / static_cast<std::int64_t>(cluster.endpoints.size());
+    const net::Outcome<pb::RangeResponse> outcome = EtcdClient(one).Range(read);
+    if (outcome.done()) {
+      return endpoint;
+    }
+    absl::StrAppend(
+        &reasons, "; ",
+        outcome.not_done() != nullptr ? outcome.not_done()->reason : outcome.unknown()->reason);
+  }
+  return absl::UnavailableError(
+      absl::StrCat("no quorum confirmed that an endpoint is up to date", reasons));
+}
+
+absl::Status Save(const EtcdClientOptions& cluster, PartFile* file) {
+  EtcdClient client(cluster);
+  const auto deadline =
+      std::chrono::steady_clock::now() + std::chrono::nanoseconds(cluster.timeout.ns);
+  std::optional<EtcdClient::Member> member;
+  while (!member && std::chrono::steady_clock::now() < deadline) {
+    member = client.Connected();
+  }
+  if (!member) {
+    return absl::UnavailableError("no endpoint was reached in time (--timeout)");
+  }
+  if (const absl::Status received = Receive(&client, *member, file); !received.ok()) {
+    return {received.code(), absl::StrCat(member->address, ": ", std::string(received.message()))};
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(file->part().string()));
+  LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
+  return file->Keep();
+}
+
+// ---- status
+
+struct FileStatus {
+  std::uint32_t hash = 0;
+  std::uint64_t revision = 0;
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+  std::string version;
+};
+
+absl::StatusOr<FileStatus> Look(const fs::path& path) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(path.string()));
+  if (reader.has_hash()) {
+    LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
+  }
+  FileStatus status{.bytes = reader.bytes()};
+  Crc32c crc;
+  LOCKSTEP_RETURN_IF_ERROR(
+      reader.WalkAll([&](std::string_view bucket, std::string_view key, std::string_view value) {
+        if (key.empty()) {
+          crc.Add(bucket);
+          return absl::OkStatus();
+        }
+        crc.Add(key);
+        crc.Add(value);
+        ++status.records;
+        if (bucket == etcd_files::kKeyBucket) {
+          const std::optional<etcd_files::ChangeKey> change = etcd_files::ReadChangeKey(key);
+          status.revision = change ? change->revision : status.revision;
+        } else if (bucket == etcd_files::kMetaBucket && key == etcd_files::kStorageVersion) {
+          status.version = value;
+        }
+        return absl::OkStatus();
+      }));
+  status.hash = crc.value();
+  return status;
+}
+
+Printed Print(const FileStatus& status, bool json) {
+  Printed printed;
+  printed.out =
+      json ? absl::StrFormat(
+                 "{\"ok\":true,\"revision\":%d,\"records\":%d,\"bytes\":%d,"
+                 "\"hash\":\"%08x\",\"version\":%s}\n",
+                 status.revision, status.records, status.bytes, status.hash,
+                 JsonString(status.version))
+           : absl::StrFormat("revision %d, %d records, %.1f MB, hash %08x\n", status.revision,
+                             status.records, static_cast<double>(status.bytes) / 1e6, status.hash);
+  return printed;
+}
+
+// ---- the commands
+
+struct Runner {
+  Printed operator()(const SnapshotSave& save) const {
+    const Duration search = save.require_quorum ? cluster.timeout : cluster.timeout / 2;
+    const absl::StatusOr<std::string> up_to_date = FindUpToDate(cluster, search);
+    EtcdClientOptions source = cluster;
+    if (up_to_date.ok()) {
+      source.endpoints = {*up_to_date};
+    } else if (save.require_quorum) {
+      return NotDone(up_to_date.status(), json);
+    } else {
+      source.timeout = cluster.timeout - search;
+    }
+    PartFile file(save.file);
+    if (!file.status().ok()) {
+      return NotDone(file.status(), json);
+    }
+    if (const absl::Status saved = Save(source, &file); !saved.ok()) {
+      return file.is_kept() ? ctl::Print(net::Unknown{.reason = std::string(saved.message())}, json)
+                            : NotDone(saved, json);
+    }
+    Printed printed;
+    if (!up_to_date.ok()) {
+      printed.err =
+          absl::StrCat("lockstepctl: warning: the snapshot may lack acknowledged writes: ",
+                       std::string(up_to_date.status().message()), "\n");
+    }
+    printed.out =
+        json ? absl::StrCat("{\"ok\":true", up_to_date.ok() ? "" : ",\"may_be_stale\":true", "}\n")
+             : absl::StrCat("Snapshot saved at ", save.file.string(), "\n");
+    return printed;
+  }
+
+  Printed operator()(const SnapshotStatus& status) const {
+    const absl::StatusOr<FileStatus> found = Look(status.file);
+    return found.ok() ? Print(*found, json) : NotDone(found.status(), json);
+  }
+
+  Printed operator()(const SnapshotRestore& restore) const {
+    umask(umask(0) | 0007);  // as lockstepd does
+    RestoreOptions options = restore.options;
+    options.inherits_owner = geteuid() == 0;
+    const absl::StatusOr<Restored> restored = RestoreFromEtcd(restore.file, options);
+    if (!restored.ok()) {
+      return NotDone(restored.status(), json);
+    }
+    Printed printed;
+    if (!restored->warning.empty()) {
+      printed.err = absl::StrCat("lockstepctl: warning: ", restored->warning, "\n");
+    }
+    printed.out =
+        json ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",
+                               restored->revision.value, restored->keys, restored->leases)
+             : absl::StrFormat(
+                   "%s holds node %d of a new cluster: revision %d, %d keys, %d leases\n"
+                   "start it with: lockstepd %s\n",
+                   restore.options.data_dir.string(), restore.options.identity.node.value,
+                   restored->revision.value, restored->keys, restored->leases, restore.start_flags);
+    return printed;
+  }
+
+  const EtcdClientOptions& cluster;
+  bool json;
+};
+
+}  // namespace
+
+Printed RunSnapshot(const SnapshotCommand& command, const EtcdClientOptions& cluster, bool json) {
+  return std::visit(Runner{cluster, json}, command);
+}
+
+}  // namespace lockstep::server::ctl
