@@ -99,6 +99,7 @@ deflate_dep = dependency('libdeflate')
 subdir('storage')
 subdir('server')
 subdir('sim')
+subdir('server/packaging')
 if get_option('tests')
   subdir('tests')
 endif

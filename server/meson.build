@@ -25,4 +25,3 @@ if with_grpc
   lockstep_bench = executable('lockstep-bench', files('tools/bench/main.cc'), dependencies : bench_dep,
     install : true, install_tag : 'tools')
 endif
-subdir('packaging')
