@@ -33,7 +33,7 @@ e2e_tests = {
   'moved cluster' : ['moved_cluster_test.cc'],
   'bench programs' : ['bench_test.cc'],
 }
-e2e_test_src = files('workload.cc', '../net/name_server.cc', '../../server/bench/certificates.cc')
+e2e_test_src = files('workload.cc', '../net/name_server.cc', '../../server/tools/bench/certificates.cc')
 foreach name, sources : e2e_tests
   e2e_test_src += files(sources)
 endforeach
