@@ -7,6 +7,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "net/grpc/call_status.h"
 #include "net/status.h"
 
 namespace lockstep::net {
@@ -171,7 +172,7 @@ std::optional<Error> Client::Impl::Attempt(const Endpoints::Node& node, const Ca
   if (status.ok()) {
     return std::nullopt;
   }
-  return ErrorOf(status, context);
+  return ErrorOf(CallStatusOf(status, context));
 }
 
 std::string Client::Impl::Describe(const std::string& address, const Error& error) {
@@ -351,7 +352,7 @@ void Client::Impl::GiveSessionBack() {
     if (status.ok()) {
       return;
     }
-    const std::string leader = ErrorOf(status, context).leader_address;
+    const std::string leader = ErrorOf(CallStatusOf(status, context)).leader_address;
     node = leader.empty() || leader == node->address ? nullptr : endpoints_.At(leader);
   }
 }

@@ -35,6 +35,7 @@ net_api_src = files(
   'introduction.cc',
   'kv_codec.cc',
   'retry.cc',
+  'status.cc',
 )
 if grouped
   net_api_src = custom_target('net_api_groups', input : net_api_src, kwargs : named_groups['net'])
@@ -61,7 +62,7 @@ if with_grpc
     include_directories : root_inc, dependencies : [grpcpp_dep, protobuf_dep],
     override_options : generated_options)
 
-  net_src = files('client.cc', 'client_impl.cc', 'endpoints.cc', 'srv.cc', 'status.cc', 'tls.cc')
+  net_src = files('client.cc', 'client_impl.cc', 'endpoints.cc', 'srv.cc', 'tls.cc')
   if grouped
     net_src = custom_target('net_groups', input : net_src, kwargs : in_groups)
   endif

@@ -81,33 +81,33 @@ std::optional<ErrorKind> Decode(v1::ErrorDetail::Kind kind) {
 
 }  // namespace
 
-grpc::StatusCode CodeOf(ErrorKind kind) {
+absl::StatusCode CodeOf(ErrorKind kind) {
   switch (kind) {
     case ErrorKind::kNotLeader:
     case ErrorKind::kShuttingDown:
     case ErrorKind::kUnreachable:
-      return grpc::StatusCode::UNAVAILABLE;
+      return absl::StatusCode::kUnavailable;
     case ErrorKind::kOverloaded:
     case ErrorKind::kNoSpace:
     case ErrorKind::kTooManyUnacknowledged:
     case ErrorKind::kTooManySessions:
-      return grpc::StatusCode::RESOURCE_EXHAUSTED;
+      return absl::StatusCode::kResourceExhausted;
     case ErrorKind::kInvalid:
-      return grpc::StatusCode::INVALID_ARGUMENT;
+      return absl::StatusCode::kInvalidArgument;
     case ErrorKind::kDropped:
-      return grpc::StatusCode::ABORTED;
+      return absl::StatusCode::kAborted;
     case ErrorKind::kUnknown:
-      return grpc::StatusCode::UNKNOWN;
+      return absl::StatusCode::kUnknown;
     case ErrorKind::kNotReady:
     case ErrorKind::kUnknownSession:
     case ErrorKind::kAcknowledged:
-      return grpc::StatusCode::FAILED_PRECONDITION;
+      return absl::StatusCode::kFailedPrecondition;
     case ErrorKind::kUndecodable:
-      return grpc::StatusCode::UNIMPLEMENTED;
+      return absl::StatusCode::kUnimplemented;
     case ErrorKind::kDeadline:
-      return grpc::StatusCode::DEADLINE_EXCEEDED;
+      return absl::StatusCode::kDeadlineExceeded;
     case ErrorKind::kClosed:
-      return grpc::StatusCode::CANCELLED;
+      return absl::StatusCode::kCancelled;
   }
   CORE_ASSERT(false);
 }
@@ -121,25 +121,24 @@ std::string EncodeDetail(const Error& error) {
   return detail.SerializeAsString();
 }
 
-Error ErrorOf(const grpc::Status& status, const grpc::ClientContext& context) {
-  Error error{.kind = status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED
-                          ? ErrorKind::kDeadline
-                          : ErrorKind::kUnknown,
+Error ErrorOf(const CallStatus& status) {
+  if (!status.was_sent) {
+    return {.kind = ErrorKind::kUnreachable, .certain = true, .text = status.text};
+  }
+  Error error{.kind = status.code == absl::StatusCode::kDeadlineExceeded ? ErrorKind::kDeadline
+                                                                         : ErrorKind::kUnknown,
               .certain = false,
-              .text = status.error_message()};
+              .text = status.text};
   // What gRPC says for a node that takes no messages of this size, before it reads one.
-  if (status.error_code() == grpc::StatusCode::RESOURCE_EXHAUSTED &&
+  if (status.code == absl::StatusCode::kResourceExhausted &&
       error.text.find("message larger than max") != std::string::npos) {
     return {.kind = ErrorKind::kInvalid,
             .certain = true,
             .text = "the request is larger than the node takes: " + error.text};
   }
-  const auto& metadata = context.GetServerTrailingMetadata();
-  const auto found = metadata.find(kErrorMetadataKey);
   v1::ErrorDetail detail;
-  if (found == metadata.end() ||
-      !detail.ParseFromArray(found->second.data(), static_cast<int>(found->second.size()))) {
-    if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
+  if (status.detail.empty() || !detail.ParseFromString(status.detail)) {
+    if (status.code == absl::StatusCode::kUnimplemented) {
       return {.kind = ErrorKind::kUnreachable,
               .certain = true,
               .text =

@@ -1,4 +1,4 @@
-// net::Error <-> grpc::Status. Codes are for tools that know gRPC only; our own client reads the
+// net::Error <-> the status of a gRPC call. Codes are for tools that know gRPC only; our own client reads the
 // detail, a v1::ErrorDetail in the binary trailing metadata kErrorMetadataKey.
 //
 //   kind                     code                 certain  what to do
@@ -28,18 +28,17 @@
 #ifndef LOCKSTEP_NET_STATUS_H_
 #define LOCKSTEP_NET_STATUS_H_
 
-#include <grpcpp/client_context.h>
-#include <grpcpp/support/status.h>
-
 #include <string>
 
+#include "absl/status/status.h"
 #include "net/error.h"
+#include "net/transport.h"
 
 namespace lockstep::net {
 
 inline constexpr char kErrorMetadataKey[] = "lockstep-error-bin";
 
-grpc::StatusCode CodeOf(ErrorKind kind);
+absl::StatusCode CodeOf(ErrorKind kind);
 
 // The detail, as kErrorMetadataKey carries it. REQUIRES: `error.kind` is one that travels (not
 // client-only).
@@ -47,9 +46,8 @@ std::string EncodeDetail(const Error& error);
 
 // Of a call that ended with a status that is not OK. Without a detail that this version can read,
 // the error is of kind kUnknown (kDeadline for DEADLINE_EXCEEDED) and not certain, but for the two
-// that are named above: kUnreachable and kInvalid.
-// REQUIRES: the call has ended.
-Error ErrorOf(const grpc::Status& status, const grpc::ClientContext& context);
+// that are named above: kUnreachable and kInvalid. A call that was not sent is kUnreachable too.
+Error ErrorOf(const CallStatus& status);
 
 }  // namespace lockstep::net
 

@@ -19,7 +19,7 @@ class Hanging final : public grpc::ServerUnaryReactor {
 // Adds the error's detail to the call's trailing metadata; the status to finish it with.
 grpc::Status FinishWith(const Error& error, grpc::ServerContextBase& context) {
   context.AddTrailingMetadata(kErrorMetadataKey, EncodeDetail(error));
-  return {CodeOf(error.kind), error.text};
+  return {static_cast<grpc::StatusCode>(CodeOf(error.kind)), error.text};
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "net/grpc/call_status.h"
 #include "net/proto/kv.grpc.pb.h"
 #include "tests/net/fake_kv.h"
 
@@ -70,7 +71,7 @@ TEST_F(StatusTest, EveryErrorArrivesAsItWasSentWithTheCodeOfTheTable) {
     grpc::ClientContext context;
     const grpc::Status status = Ask({.step = {}, .error = row.error}, &context);
     EXPECT_EQ(status.error_code(), row.code) << row.error.text;
-    EXPECT_EQ(ErrorOf(status, context), row.error) << row.error.text;
+    EXPECT_EQ(ErrorOf(CallStatusOf(status, context)), row.error) << row.error.text;
     EXPECT_EQ(row.error.certain, row.certain) << row.error.text;
   }
 }
@@ -79,7 +80,7 @@ TEST_F(StatusTest, ABrokenConnectionLeavesOpenWhatHappened) {
   grpc::ClientContext context;
   const grpc::Status status =
       Ask({.step = FakeNode::Step::kLoseReply, .error = std::nullopt}, &context);
-  const Error error = ErrorOf(status, context);
+  const Error error = ErrorOf(CallStatusOf(status, context));
   // The same code as "not the leader", which is certain.
   EXPECT_EQ(status.error_code(), grpc::StatusCode::UNAVAILABLE);
   EXPECT_EQ(error.kind, ErrorKind::kUnknown);
@@ -90,7 +91,7 @@ TEST_F(StatusTest, ADeadlineThatPassedLeavesOpenWhatHappened) {
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() + std::chrono::milliseconds(30));
   const grpc::Status status = Ask({.step = FakeNode::Step::kHang, .error = std::nullopt}, &context);
-  const Error error = ErrorOf(status, context);
+  const Error error = ErrorOf(CallStatusOf(status, context));
   EXPECT_EQ(error.kind, ErrorKind::kDeadline);
   EXPECT_FALSE(error.certain);
 }

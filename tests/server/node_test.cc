@@ -20,6 +20,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/grpc/call_status.h"
 #include "net/proto/cluster.grpc.pb.h"
 #include "net/proto/etcd/rpc.grpc.pb.h"
 #include "net/proto/kv.grpc.pb.h"
@@ -108,7 +109,7 @@ class NodeTest : public ::testing::Test {
     Answer answer;
     answer.status = kv_->Put(&context, request, &response);
     if (!answer.status.ok()) {
-      answer.error = net::ErrorOf(answer.status, context);
+      answer.error = net::ErrorOf(net::CallStatusOf(answer.status, context));
     }
     return answer;
   }
@@ -321,7 +322,7 @@ TEST_F(NodeTest, AnswersThatNobodyTakesCountUntilTheClientIsGone) {
       EXPECT_GT(response.header().term(), 0u);
       EXPECT_FALSE(response.results(0).found().value().empty());
     } else {
-      answer.error = net::ErrorOf(answer.status, context);
+      answer.error = net::ErrorOf(net::CallStatusOf(answer.status, context));
     }
     return answer;
   };
@@ -414,7 +415,7 @@ TEST_F(NodeTest, TheMembershipIsShownAndChangedOverGrpc) {
     Answer answer;
     answer.status = (cluster_.get()->*method)(&context, request, response);
     if (!answer.status.ok()) {
-      answer.error = net::ErrorOf(answer.status, context);
+      answer.error = net::ErrorOf(net::CallStatusOf(answer.status, context));
     }
     return answer;
   };

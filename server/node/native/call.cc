@@ -50,8 +50,7 @@ void NodeCall::Succeed(const google::protobuf::MessageLite& answer) {
 void NodeCall::Fail(const net::Error& error) {
   // Client and node look at the deadline at the same moment. Whoever is first, it is the reason.
   const bool is_late = Driver::Now() >= deadline;
-  status = {.code = is_late ? absl::StatusCode::kDeadlineExceeded
-                            : static_cast<absl::StatusCode>(net::CodeOf(error.kind)),
+  status = {.code = is_late ? absl::StatusCode::kDeadlineExceeded : net::CodeOf(error.kind),
             .text = error.text,
             .detail_name = net::kErrorMetadataKey,
             .detail = net::EncodeDetail(error)};

@@ -17,6 +17,7 @@
 #include "absl/strings/strip.h"
 #include "core/kv/types.h"
 #include "net/endpoints.h"
+#include "net/grpc/call_status.h"
 #include "net/proto/etcd/election.grpc.pb.h"
 #include "net/proto/etcd/lock.grpc.pb.h"
 #include "net/proto/etcd/rpc.grpc.pb.h"
@@ -369,7 +370,7 @@ net::Outcome<bool> EtcdClient::AdvanceRevision(std::int64_t at_least) {
     if (status.ok() || status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
       return grpc::Status::OK;
     }
-    const net::Error error = net::ErrorOf(status, *context);
+    const net::Error error = net::ErrorOf(net::CallStatusOf(status, *context));
     if (error.kind == ErrorKind::kNotReady) {
       return grpc::Status::OK;  // the cluster version is too low
     }
