@@ -77,6 +77,7 @@ server_src = node_impure_src + files(
   'os/process_stats.cc',
   'os/repeated.cc',
   'rpc/certificates.cc',
+  'rpc/node_transport.cc',
 )
 if grouped
   server_src = custom_target('server_groups', input : server_src, kwargs : in_groups)

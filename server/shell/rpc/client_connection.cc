@@ -149,43 +149,6 @@ absl::StatusOr<int> Connect(const Address& address, Duration timeout,
   return absl::UnavailableError(absl::StrCat(address.ToString(), ": ", SystemError(error)));
 }
 
-// Over a connection of its own. OK if the call has ended, also with an error.
-absl::Status RunCall(const Address& address, std::string_view path, const InvokeOptions& options,
-                     ClientCall* call) {
-  bool ended = false;
-  const auto deadline =
-      std::chrono::steady_clock::now() + std::chrono::nanoseconds(options.timeout.ns);
-  absl::StatusOr<std::unique_ptr<ClientConnection>> connection = ClientConnection::Open(
-      address, options.timeout, options.tls, [&ended](ClientCall&) { ended = true; },
-      options.cancelled);
-  if (!connection.ok()) {
-    return connection.status();
-  }
-  (*connection)->Begin(path, call);
-  while (!ended) {
-    if (options.cancelled()) {
-      return absl::CancelledError(absl::StrCat(address.ToString(), ": cancelled"));
-    }
-    if (const absl::Status status = (*connection)->Flush(); !status.ok()) {
-      return status;
-    }
-    const Duration left{(deadline - std::chrono::steady_clock::now()) /
-                        std::chrono::nanoseconds(1)};
-    if (left.ns <= 0) {
-      return absl::DeadlineExceededError(absl::StrCat(address.ToString(), ": no answer in time"));
-    }
-    pollfd ready{(*connection)->fd(), POLLIN, 0};
-    if ((*connection)->blocked()) {
-      ready.events |= POLLOUT;
-    }
-    poll(&ready, 1, static_cast<int>(std::min(left, kCancelPollInterval).ns / 1'000'000) + 1);
-    if (const absl::Status status = (*connection)->Receive(); !status.ok() && !ended) {
-      return status;
-    }
-  }
-  return absl::OkStatus();
-}
-
 }  // namespace
 
 void ClientCall::SetRequest(const google::protobuf::MessageLite& message) {
@@ -495,6 +458,8 @@ absl::Status ClientConnection::Flush() {
       return absl::OkStatus();
     }
     const ssize_t written = socket_.Write(unsent_);
+    // A TLS write that does not complete may still have sent some records.
+    has_sent_ = has_sent_ || written > 0 || socket_.is_established();
     if (written < 0) {
       return written == Socket::kLater ? absl::OkStatus() : Closed();
     }
@@ -502,12 +467,55 @@ absl::Status ClientConnection::Flush() {
   }
 }
 
+CallOutcome RunCall(const Address& address, std::string_view path, const InvokeOptions& options,
+                    ClientCall* call) {
+  bool ended = false;
+  const auto start = std::chrono::steady_clock::now();
+  const Duration connect_timeout =
+      std::min(options.timeout, options.connect_timeout.value_or(options.timeout));
+  const absl::StatusOr<std::unique_ptr<ClientConnection>> opened = ClientConnection::Open(
+      address, connect_timeout, options.tls, [&ended](ClientCall&) { ended = true; },
+      options.cancelled);
+  const absl::Status cancelled =
+      absl::CancelledError(absl::StrCat(address.ToString(), ": cancelled"));
+  if (!opened.ok()) {
+    return {options.cancelled() ? cancelled : opened.status()};
+  }
+  ClientConnection& connection = **opened;
+  connection.Begin(path, call);
+  while (!ended) {
+    if (options.cancelled()) {
+      return {cancelled, connection.has_sent()};
+    }
+    if (const absl::Status status = connection.Flush(); !status.ok()) {
+      return {status, connection.has_sent()};
+    }
+    const Duration elapsed{(std::chrono::steady_clock::now() - start) /
+                           std::chrono::nanoseconds(1)};
+    const Duration left = (connection.has_sent() ? options.timeout : connect_timeout) - elapsed;
+    if (left.ns <= 0) {
+      return {absl::DeadlineExceededError(absl::StrCat(address.ToString(), ": no answer in time")),
+              connection.has_sent()};
+    }
+    pollfd ready{connection.fd(), POLLIN, 0};
+    if (connection.blocked()) {
+      ready.events |= POLLOUT;
+    }
+    poll(&ready, 1, static_cast<int>(std::min(left, kCancelPollInterval).ns / 1'000'000) + 1);
+    if (const absl::Status status = connection.Receive(); !status.ok() && !ended) {
+      return {status, connection.has_sent()};
+    }
+  }
+  return {absl::OkStatus(), true};
+}
+
 absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
                                 const google::protobuf::MessageLite& request, Duration timeout,
                                 const TlsClient* tls) {
   ClientCall call;
   call.SetRequest(request);
-  if (const absl::Status status = RunCall(address, path, {.timeout = timeout, .tls = tls}, &call);
+  if (const absl::Status status =
+          RunCall(address, path, {.timeout = timeout, .tls = tls}, &call).status;
       !status.ok()) {
     return absl::UnavailableError(status.message());
   }
@@ -527,7 +535,7 @@ absl::StatusOr<std::string> InvokeSerialized(const std::string& address, std::st
   ClientCall call;
   call.SetRequest(request);
   call.SetTimeout(options.timeout);
-  absl::Status status = RunCall(*parsed, path, options, &call);
+  absl::Status status = RunCall(*parsed, path, options, &call).status;
   status.Update(call.status());
   if (!status.ok()) {
     return status;

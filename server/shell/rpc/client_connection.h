@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -35,6 +36,9 @@ class ClientCall {
   void SetRequest(std::string_view serialized);
   // Sends the server a deadline with the request.
   void SetTimeout(Duration timeout);
+  void SetHeader(const std::string& name, std::string value) { headers_[name] = std::move(value); }
+  // Keeps the server's header or trailer with this name: see wanted_header().
+  void WantHeader(std::string name) { wanted_name_ = std::move(name); }
   // One more message, for methods that take several. They all leave at once.
   void AddRequest(const google::protobuf::MessageLite& message);
 
@@ -109,6 +113,8 @@ class ClientConnection {
   bool blocked() const { return socket_.is_tls() ? socket_.waits_to_write() : !unsent_.empty(); }
   // Of HTTP/2, since the start.
   std::uint64_t received_bytes() const { return received_bytes_; }
+  // False: the server cannot have received any part of a request.
+  bool has_sent() const { return has_sent_; }
 
   // Sends it with the next Flush(). `path` is the method's, and outlives the call, as `call` does.
   void Begin(std::string_view path, ClientCall* call);
@@ -139,6 +145,7 @@ class ClientConnection {
   const Ended ended_;
   nghttp2_session* session_ = nullptr;
   std::uint64_t received_bytes_ = 0;
+  bool has_sent_ = false;
   bool has_open_call_ = false;  // it goes on when the server takes no new calls
   std::string unsent_;
   std::string going_away_;  // why the connection takes no more calls, if it does not
@@ -154,7 +161,18 @@ struct InvokeOptions {
   const TlsClient* tls;  // null: plaintext
   // Polled while the call waits; true ends the call.
   std::function<bool()> cancelled = [] { return false; };
+  std::optional<Duration> connect_timeout = std::nullopt;  // if shorter than `timeout`
 };
+
+struct CallOutcome {
+  // OK if the call has ended, also with an error. Otherwise Unavailable, DeadlineExceeded or Cancelled.
+  absl::Status status;
+  bool was_sent = false;  // see ClientConnection::has_sent()
+};
+
+// Runs `call` over a connection of its own.
+CallOutcome RunCall(const Address& address, std::string_view path, const InvokeOptions& options,
+                    ClientCall* call);
 
 // As Ask(), for callers that act on the status code. An error of the server is returned unchanged.
 // Other errors are Unavailable, DeadlineExceeded or Cancelled. `address` is HOST:PORT.

@@ -33,6 +33,8 @@ class Socket {
 
   int descriptor() const { return descriptor_; }
   bool is_tls() const { return tls_ != nullptr; }
+  // False during the TLS handshake.
+  bool is_established() const { return !is_tls() || SSL_is_init_finished(tls_.get()) != 0; }
   // Null if the other end has presented none.
   const X509* peer_certificate() const {
     return is_tls() ? SSL_get0_peer_certificate(tls_.get()) : nullptr;

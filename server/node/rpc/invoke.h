@@ -1,0 +1,37 @@
+// Unary calls with protobuf messages over a net::Transport.
+
+#ifndef LOCKSTEP_SERVER_NODE_RPC_INVOKE_H_
+#define LOCKSTEP_SERVER_NODE_RPC_INVOKE_H_
+
+#include <string>
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "google/protobuf/message_lite.h"
+#include "net/transport.h"
+
+namespace lockstep::server::rpc {
+
+// A server's error keeps its code and text. Callers that need CallStatus::was_sent or the error's detail
+// use the transport directly.
+template <class Response>
+absl::StatusOr<Response> Invoke(net::Transport& transport, const std::string& address,
+                                std::string_view method,
+                                const google::protobuf::MessageLite& request,
+                                const net::CallParameters& parameters) {
+  const net::CallResult result =
+      transport.Call(address, method, request.SerializeAsString(), parameters);
+  if (!result.status.ok()) {
+    return absl::Status(result.status.code, result.status.text);
+  }
+  Response response;
+  if (!response.ParseFromString(result.response)) {
+    return absl::UnavailableError(address + ": malformed response");
+  }
+  return response;
+}
+
+}  // namespace lockstep::server::rpc
+
+#endif  // LOCKSTEP_SERVER_NODE_RPC_INVOKE_H_
