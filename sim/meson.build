@@ -4,16 +4,16 @@ subdir('history')
 
 # The simulated world. Without implicit_include_directories : false, standard headers would be looked
 # for among ours first.
-foreach part : ['explore', 'faults', 'oracles', 'plan', 'story', 'workloads', 'world']
-  subdir(part)
+sim_src = []
+foreach layer : ['base', 'trace', 'plan', 'workloads', 'machine', 'oracles', 'story', 'clients', 'faults',
+    'planner', 'page', 'world', 'explore']
+  subdir(layer)
 endforeach
-sim_src = files('describe.cc', 'probes.cc', 'trace.cc') + sim_explore_src + sim_faults_src + \
-  sim_oracles_src + sim_plan_src + sim_story_src + sim_workloads_src + sim_world_src
 if grouped
   sim_src = custom_target('sim_groups', input : sim_src, kwargs : in_groups)
 endif
 # run.cc is in no group: tests/rooms_test.py lets only its object file read the real clock.
-sim_lib = static_library('sim', sim_src, 'run.cc', page_template,
+sim_lib = static_library('sim', sim_src, 'world/run.cc', page_template,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [core_dep, storage_dep, net_codec_dep, sim_disk_dep, sim_check_dep,
     dependency('nlohmann_json')])
@@ -33,7 +33,8 @@ if get_option('b_sanitize') == 'none'
 endif
 
 # CLI11 is heavy to compile: it is in main.cc alone.
-sim_program_src = files('main.cc', 'run_command.cc') + sim_explore_command_src + sim_shrink_command_src
+sim_program_src = files('cli/explore_command.cc', 'cli/main.cc', 'cli/run_command.cc',
+  'cli/shrink_command.cc')
 if grouped
   sim_program_src = custom_target('sim_program_groups', input : sim_program_src, kwargs : few_in_groups)
 endif

@@ -57,13 +57,13 @@ INCLUDE_EXCEPTIONS = {
     ('sim/disk/disk.h', 'thread'): 'asserts that one thread owns a disk; starts none',
     ('storage/raw_file.cc', 'unistd.h'): 'syncs a directory of the real file system, never a simulated one',
     # Around the simulation, not in it: how long it took, how long to go on, with how many processes.
-    ('sim/run.cc', 'chrono'): 'measures real time for people',
-    ('sim/run.cc', 'ctime'): 'measures real time for people',
+    ('sim/world/run.cc', 'chrono'): 'measures real time for people',
+    ('sim/world/run.cc', 'ctime'): 'measures real time for people',
     ('sim/search/stopwatch.h', 'chrono'): 'searches for a given real time',
     ('sim/search/worker_pool.cc', 'unistd.h'): 'forks a process for each job',
     ('sim/search/hunt.cc', 'unistd.h'): 'asks whether people see the progress',
-    ('sim/explore/explore_command.cc', 'unistd.h'): 'asks whether a person watches the progress',
-    ('sim/main.cc', 'thread'): 'asks how many processors there are; starts none',
+    ('sim/cli/explore_command.cc', 'unistd.h'): 'asks whether a person watches the progress',
+    ('sim/cli/main.cc', 'thread'): 'asks how many processors there are; starts none',
 }
 
 # What core's object files may import from C: memory, exceptions, and what compilers add.
@@ -100,7 +100,7 @@ IMPORT_EXCEPTIONS = [
     # The checker looks up in hash tables and never iterates over them.
     ('sim', r'(^|_)linearizability', r'hash_internal|container_internal|_Hash_bytes'),
     # Real time for people, as for the include above.
-    ('sim', r'^run\.cc', r'^std::chrono::\w+::steady_clock::now|^clock_gettime$'),
+    ('sim', r'^world_run\.cc', r'^std::chrono::\w+::steady_clock::now|^clock_gettime$'),
 ]
 
 

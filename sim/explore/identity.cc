@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "sim/trace.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim::explore {
 namespace {

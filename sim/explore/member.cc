@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "core/assert.h"
-#include "sim/describe.h"
+#include "sim/base/violation.h"
 #include "sim/oracles/promises.h"
-#include "sim/violation.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim::explore {
 namespace {

@@ -1,3 +1,9 @@
-sim_explore_src = files('identity.cc', 'member.cc', 'numbering.cc', 'scope.cc', 'search.cc',
-  'space.cc', 'world.cc')
-sim_explore_command_src = files('explore_command.cc')
+sim_src += files(
+  'identity.cc',
+  'member.cc',
+  'numbering.cc',
+  'scope.cc',
+  'search.cc',
+  'space.cc',
+  'world.cc',
+)

@@ -3,10 +3,10 @@
 #include <algorithm>
 
 #include "core/assert.h"
-#include "sim/describe.h"
+#include "sim/base/violation.h"
 #include "sim/oracles/leader_completeness.h"
 #include "sim/oracles/majorities.h"
-#include "sim/violation.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim::explore {
 namespace {

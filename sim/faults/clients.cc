@@ -1,7 +1,7 @@
 // Faults of clients, and of the way between them and the nodes.
 
 #include "sim/faults/faults.h"
-#include "sim/world/nemesis.h"
+#include "sim/faults/nemesis.h"
 
 namespace lockstep::sim {
 

@@ -1,9 +1,9 @@
 // Faults of clocks: they jump, stand still, run at another rate and even step back.
 
+#include "sim/base/pick.h"
 #include "sim/faults/faults.h"
-#include "sim/pick.h"
+#include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"
-#include "sim/world/nemesis.h"
 
 namespace lockstep::sim {
 

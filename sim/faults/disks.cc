@@ -4,10 +4,10 @@
 #include <algorithm>
 #include <memory>
 
+#include "sim/base/pick.h"
 #include "sim/faults/faults.h"
-#include "sim/pick.h"
+#include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"
-#include "sim/world/nemesis.h"
 
 namespace lockstep::sim {
 namespace {

@@ -3,7 +3,10 @@
 #include <algorithm>
 #include <cstddef>
 
+#include "absl/strings/str_join.h"
 #include "core/assert.h"
+#include "sim/trace/describe.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 namespace {
@@ -31,5 +34,29 @@ const std::vector<FaultRow>& FaultRows() {
 }
 
 const FaultRow& RowOf(FaultKind kind) { return FaultRows()[static_cast<std::size_t>(kind) - 1]; }
+
+std::string Describe(const Fault& fault) {
+  const FaultRow& row = RowOf(fault.kind);
+  std::string text = row.name;
+  if (row.node) {
+    text += " node=" + (fault.node == kWhoeverLeads ? "leader" : std::to_string(fault.node));
+  }
+  if (row.client) {
+    text += " client=" + std::to_string(fault.client);
+  }
+  if (row.peer) {
+    text += " peer=" + std::to_string(fault.peer);
+  }
+  if (row.group) {
+    text += " group=" + absl::StrJoin(MembersOf(fault.group), ",");
+  }
+  if (row.lasts) {
+    text += " for=" + FormatTime(SimTime{} + fault.lasts);
+  }
+  if (row.amount != nullptr) {
+    text += std::string(" ") + row.amount + "=" + std::to_string(fault.amount);
+  }
+  return text;
+}
 
 }  // namespace lockstep::sim

@@ -6,6 +6,7 @@
 #define LOCKSTEP_SIM_FAULTS_FAULTS_H_
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "core/random.h"
@@ -15,9 +16,6 @@ namespace lockstep::sim {
 
 struct Settings;
 struct Strike;
-
-inline constexpr std::int64_t kHour = 3'600'000'000;  // in microseconds
-inline constexpr std::int64_t kMany = 1'000'000'000'000;
 
 struct FaultRow {
   FaultKind kind;
@@ -69,6 +67,9 @@ std::vector<FaultRow> OperatorFaults();
 // All of them, in the order of FaultKind.
 const std::vector<FaultRow>& FaultRows();
 const FaultRow& RowOf(FaultKind kind);
+
+// One line, as in a plan.
+std::string Describe(const Fault& fault);
 
 }  // namespace lockstep::sim
 

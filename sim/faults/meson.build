@@ -1,2 +1,10 @@
-sim_faults_src = files('clients.cc', 'clocks.cc', 'disks.cc', 'faults.cc', 'network.cc',
-  'operators.cc', 'processes.cc')
+sim_src += files(
+  'clients.cc',
+  'clocks.cc',
+  'disks.cc',
+  'faults.cc',
+  'nemesis.cc',
+  'network.cc',
+  'operators.cc',
+  'processes.cc',
+)

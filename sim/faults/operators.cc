@@ -1,10 +1,10 @@
 // What operators do: ask the cluster for other members or another leader (world/operator.h), and
 // try and recover machines by themselves.
 
+#include "sim/clients/recovery_drill.h"
 #include "sim/faults/faults.h"
+#include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"
-#include "sim/world/nemesis.h"
-#include "sim/world/recovery_drill.h"
 
 namespace lockstep::sim {
 namespace {

@@ -3,8 +3,8 @@
 #include <cstddef>
 
 #include "sim/faults/faults.h"
+#include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"
-#include "sim/world/nemesis.h"
 
 namespace lockstep::sim {
 namespace {

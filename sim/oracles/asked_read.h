@@ -6,7 +6,7 @@
 
 #include "core/request_limits.h"
 #include "core/types.h"
-#include "sim/sim_time.h"
+#include "sim/base/sim_time.h"
 
 namespace lockstep::sim {
 

@@ -8,7 +8,7 @@
 #include "core/raft/message.h"
 #include "core/raft/node.h"
 #include "core/types.h"
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "core/assert.h"
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 

@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/base/sim_time.h"
 #include "sim/oracles/asked_read.h"
 #include "sim/oracles/clock_bounds.h"
-#include "sim/sim_time.h"
 
 namespace lockstep::sim {
 

@@ -4,7 +4,7 @@
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 namespace {

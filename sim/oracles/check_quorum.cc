@@ -2,8 +2,8 @@
 
 #include <string>
 
+#include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
-#include "sim/violation.h"
 
 namespace lockstep::sim {
 

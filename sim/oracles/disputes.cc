@@ -9,8 +9,8 @@
 #include "core/raft/node.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
-#include "sim/violation.h"
 
 namespace lockstep::sim {
 namespace {

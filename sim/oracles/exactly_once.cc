@@ -5,7 +5,7 @@
 
 #include "core/kv/codec.h"
 #include "core/kv/requests.h"
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 namespace {

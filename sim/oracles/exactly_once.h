@@ -14,10 +14,10 @@
 #include "core/kv/machine.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/base/sim_time.h"
+#include "sim/base/violation.h"
 #include "sim/oracles/canonical_log.h"
 #include "sim/oracles/reference.h"
-#include "sim/sim_time.h"
-#include "sim/violation.h"
 
 namespace lockstep::sim {
 

@@ -6,13 +6,13 @@
 #include "core/assert.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
+#include "sim/base/violation.h"
 #include "sim/oracles/acknowledgements.h"
 #include "sim/oracles/fresh_reads.h"
 #include "sim/oracles/leader_completeness.h"
 #include "sim/oracles/lease_reads.h"
 #include "sim/oracles/majorities.h"
 #include "sim/oracles/promises.h"
-#include "sim/violation.h"
 
 namespace lockstep::sim {
 namespace {

@@ -17,6 +17,8 @@
 #include "core/raft/message.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/base/probes.h"
+#include "sim/base/sim_time.h"
 #include "sim/oracles/acknowledgements.h"
 #include "sim/oracles/asked_read.h"
 #include "sim/oracles/bounded_reads.h"
@@ -31,8 +33,6 @@
 #include "sim/oracles/log_shadow.h"
 #include "sim/oracles/read_states.h"
 #include "sim/oracles/rounds.h"
-#include "sim/probes.h"
-#include "sim/sim_time.h"
 
 namespace lockstep::sim {
 

@@ -3,8 +3,8 @@
 #include <cstddef>
 #include <string>
 
+#include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
-#include "sim/violation.h"
 
 namespace lockstep::sim {
 namespace {

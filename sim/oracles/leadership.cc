@@ -6,9 +6,9 @@
 
 #include "core/raft/node.h"
 #include "core/raft/progress.h"
+#include "sim/base/violation.h"
+#include "sim/machine/node.h"
 #include "sim/oracles/majorities.h"
-#include "sim/violation.h"
-#include "sim/world/node.h"
 
 namespace lockstep::sim {
 namespace {

@@ -13,9 +13,9 @@
 
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/base/sim_time.h"
 #include "sim/oracles/clock_bounds.h"
 #include "sim/oracles/session_times.h"
-#include "sim/sim_time.h"
 
 namespace lockstep::sim {
 

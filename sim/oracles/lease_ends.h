@@ -16,10 +16,10 @@
 
 #include "core/raft/message.h"
 #include "core/types.h"
+#include "sim/base/sim_time.h"
 #include "sim/oracles/canonical_log.h"
 #include "sim/oracles/clock_bounds.h"
 #include "sim/oracles/reference.h"
-#include "sim/sim_time.h"
 
 namespace lockstep::sim {
 

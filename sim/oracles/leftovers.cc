@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 

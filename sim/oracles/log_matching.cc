@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 

@@ -1,7 +1,7 @@
 #include "sim/oracles/log_shadow.h"
 
 #include "core/assert.h"
-#include "sim/trace.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 namespace {

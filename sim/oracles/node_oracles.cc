@@ -6,9 +6,10 @@
 #include "core/kv/codec.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
+#include "sim/base/violation.h"
 #include "sim/oracles/disputes.h"
+#include "sim/oracles/quota.h"
 #include "sim/oracles/senders.h"
-#include "sim/violation.h"
 
 namespace lockstep::sim {
 namespace {
@@ -299,6 +300,12 @@ void NodeOracles::DidWhatWasDue(const SimNode& node) {
 }
 
 void NodeOracles::SawSpace(const SimNode&, const DiskSpace& space) { space_rule_.Told(space); }
+
+void NodeOracles::MeasuredSpace(const SimNode& node, const DiskSpace& space) {
+  if (settings_.data_bytes_max != 0 && space.free_bytes == Disk::kPlenty) {
+    CheckQuota(node.replica(), static_cast<std::uint64_t>(settings_.data_bytes_max));
+  }
+}
 
 // ---- Effects
 

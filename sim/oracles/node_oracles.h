@@ -12,6 +12,10 @@
 #include "core/raft/message.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/base/probes.h"
+#include "sim/base/quiet.h"
+#include "sim/machine/node.h"
+#include "sim/machine/node_listener.h"
 #include "sim/oracles/bootstrap.h"
 #include "sim/oracles/campaign_rule.h"
 #include "sim/oracles/check_quorum.h"
@@ -30,10 +34,6 @@
 #include "sim/oracles/transfer_rule.h"
 #include "sim/oracles/watch_answers.h"
 #include "sim/plan/plan.h"
-#include "sim/probes.h"
-#include "sim/world/node.h"
-#include "sim/world/node_listener.h"
-#include "sim/world/quiet.h"
 
 namespace lockstep::sim {
 
@@ -63,6 +63,7 @@ class NodeOracles : public NodeListener {
   void WatchEnds(const SimNode& node, WatchStreamId stream) override;
   void DidWhatWasDue(const SimNode& node) override;
   void SawSpace(const SimNode& node, const DiskSpace& space) override;
+  void MeasuredSpace(const SimNode& node, const DiskSpace& space) override;
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override;
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override;

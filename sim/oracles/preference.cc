@@ -4,8 +4,8 @@
 #include <string>
 #include <utility>
 
+#include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
-#include "sim/violation.h"
 
 namespace lockstep::sim {
 namespace {

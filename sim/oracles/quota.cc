@@ -8,7 +8,7 @@
 #include "core/kv/types.h"
 #include "core/replica.h"
 #include "core/types.h"
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <string>
 
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 

@@ -1,6 +1,6 @@
 #include "sim/oracles/reign.h"
 
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 

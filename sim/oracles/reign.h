@@ -7,7 +7,7 @@
 #include <string>
 
 #include "core/types.h"
-#include "sim/sim_time.h"
+#include "sim/base/sim_time.h"
 
 namespace lockstep::sim {
 

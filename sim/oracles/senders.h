@@ -4,7 +4,7 @@
 #define LOCKSTEP_SIM_ORACLES_SENDERS_H_
 
 #include "core/raft/message.h"
-#include "sim/world/node.h"
+#include "sim/machine/node.h"
 
 namespace lockstep::sim {
 

@@ -10,7 +10,7 @@
 #include "core/raft/node.h"
 #include "core/replica.h"
 #include "core/types.h"
-#include "sim/sim_time.h"
+#include "sim/base/sim_time.h"
 
 namespace lockstep::sim {
 

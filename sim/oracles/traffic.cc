@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "core/kv/part.h"
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 namespace {

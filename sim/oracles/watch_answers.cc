@@ -7,7 +7,7 @@
 #include <variant>
 #include <vector>
 
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 namespace {

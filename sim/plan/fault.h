@@ -6,9 +6,12 @@
 #include <cstdint>
 
 #include "core/types.h"
-#include "sim/sim_time.h"
+#include "sim/base/sim_time.h"
 
 namespace lockstep::sim {
+
+inline constexpr std::int64_t kHour = 3'600'000'000;  // in microseconds
+inline constexpr std::int64_t kMany = 1'000'000'000'000;
 
 // What each does is said in sim/faults, where it has its row. The numbers are part of what a seed
 // means, and of the trace: new kinds come last.

@@ -1,1 +1,3 @@
-sim_plan_src = files('draw.cc', 'edit.cc', 'plan.cc', 'scenarios.cc', 'text.cc')
+sim_src += files(
+  'plan.cc',
+)

@@ -8,7 +8,7 @@
 
 #include "core/replica.h"
 #include "core/types.h"
-#include "sim/sim_time.h"
+#include "sim/base/sim_time.h"
 
 namespace lockstep::sim {
 

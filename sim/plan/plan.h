@@ -1,5 +1,5 @@
 // A run as data: the cluster, its settings, every fault and every client operation with its time. A
-// plan is drawn from a seed (draw.h) or read from text (text.h), and executed by a World.
+// plan is drawn from a seed or read from text (sim/planner), and executed by a World.
 
 #ifndef LOCKSTEP_SIM_PLAN_PLAN_H_
 #define LOCKSTEP_SIM_PLAN_PLAN_H_
@@ -14,10 +14,9 @@
 #include "core/random.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/base/sim_time.h"
 #include "sim/plan/fault.h"
 #include "sim/plan/operation.h"
-#include "sim/sim_time.h"
-#include "sim/world/network.h"
 
 namespace lockstep::sim {
 
@@ -143,9 +142,6 @@ struct Plan {
   friend bool operator==(const Plan&, const Plan&) = default;
 };
 
-// Empty if `plan` can be run, else what is wrong with it, in words.
-std::string Validate(const Plan& plan);
-
 // The settings as those who need them speak.
 ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id);
 
@@ -158,7 +154,6 @@ std::size_t Minority(const Settings& settings);
 
 // The members of the cluster as it begins.
 raft::Membership BeginningOf(const Settings& settings);
-NetworkSettings NetworkSettingsOf(const Settings& settings);
 
 }  // namespace lockstep::sim
 

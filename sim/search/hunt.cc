@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/plan/draw.h"
+#include "sim/planner/draw.h"
 #include "sim/search/hunt_record.h"
 #include "sim/search/hunt_report.h"
 #include "sim/search/interrupt.h"
@@ -20,7 +20,7 @@
 #include "sim/search/shrink_report.h"
 #include "sim/search/stopwatch.h"
 #include "sim/search/worker_pool.h"
-#include "sim/trace.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 namespace {

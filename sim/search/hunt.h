@@ -8,7 +8,7 @@
 #include <string>
 
 #include "core/types.h"
-#include "sim/plan/draw.h"
+#include "sim/planner/draw.h"
 #include "sim/search/run_report.h"
 
 namespace lockstep::sim {

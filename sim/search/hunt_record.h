@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "core/types.h"
-#include "sim/run.h"
+#include "sim/world/run.h"
 
 namespace lockstep::sim {
 

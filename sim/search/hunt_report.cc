@@ -12,8 +12,8 @@
 #include <stdexcept>
 
 #include "sim/faults/faults.h"
-#include "sim/plan/draw.h"
-#include "sim/plan/text.h"
+#include "sim/planner/draw.h"
+#include "sim/planner/text.h"
 #include "sim/search/shrink_report.h"
 #include "sim/search/worker_pool.h"
 #include "sim/workloads/actions.h"

@@ -8,4 +8,3 @@ sim_search_lib = static_library('sim_search', sim_search_src,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [sim_dep, dependency('nlohmann_json')])
 sim_search_dep = declare_dependency(link_with : sim_search_lib, dependencies : sim_dep)
-sim_shrink_command_src = files('shrink_command.cc')

@@ -9,8 +9,8 @@
 #include <string>
 #include <string_view>
 
-#include "sim/run.h"
 #include "sim/search/worker_pool.h"
+#include "sim/world/run.h"
 
 namespace lockstep::sim {
 

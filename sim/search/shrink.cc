@@ -10,10 +10,11 @@
 #include <vector>
 
 #include "sim/faults/faults.h"
-#include "sim/plan/text.h"
+#include "sim/planner/text.h"
+#include "sim/planner/validate.h"
 #include "sim/search/stopwatch.h"
 #include "sim/search/worker_pool.h"
-#include "sim/trace.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 namespace {

@@ -17,8 +17,8 @@
 #include <string>
 
 #include "core/types.h"
-#include "sim/plan/edit.h"
 #include "sim/plan/plan.h"
+#include "sim/planner/edit.h"
 #include "sim/search/run_report.h"
 
 namespace lockstep::sim {

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
-#include "sim/plan/text.h"
+#include "sim/planner/text.h"
 
 namespace lockstep::sim {
 namespace {

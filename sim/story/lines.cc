@@ -2,8 +2,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "sim/describe.h"
-#include "sim/trace.h"
+#include "sim/trace/describe.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim::story {
 namespace {
@@ -31,16 +31,6 @@ Json EvidenceJson(const Evidence& evidence) {
     json["operation"] = evidence.operation;
   }
   return json;
-}
-
-std::vector<std::uint64_t> MembersOf(std::uint64_t group) {
-  std::vector<std::uint64_t> members;
-  for (std::uint64_t id = 1; group >> (id - 1) != 0; ++id) {
-    if ((group >> (id - 1) & 1) != 0) {
-      members.push_back(id);
-    }
-  }
-  return members;
 }
 
 }  // namespace

@@ -6,7 +6,7 @@
 #include <cstdio>
 #include <string>
 
-#include "sim/story/event.h"
+#include "sim/trace/event.h"
 
 namespace lockstep::sim::story {
 

@@ -4,7 +4,7 @@
 #include <functional>
 #include <initializer_list>
 
-#include "sim/describe.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim::story {
 namespace {

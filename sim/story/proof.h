@@ -6,7 +6,7 @@
 #include <cstddef>
 #include <vector>
 
-#include "sim/story/event.h"
+#include "sim/trace/event.h"
 
 namespace lockstep::sim::story {
 

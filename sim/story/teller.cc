@@ -5,10 +5,8 @@
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
-#include "sim/describe.h"
-#include "sim/faults/faults.h"
-#include "sim/plan/text.h"
-#include "sim/world/node.h"
+#include "sim/machine/node.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim::story {
 namespace {
@@ -411,33 +409,6 @@ void Teller::RequestLost(std::size_t client, NodeId node, RequestId request, boo
 }
 
 // ---- Faults
-
-void Teller::TellFault(Kind kind, std::size_t number, const Fault& fault, NodeId node,
-                       std::string text) {
-  const FaultRow& row = RowOf(fault.kind);
-  Tell({.kind = kind,
-        .what = row.name,
-        .node = row.node ? node : NodeId(),
-        .peer = row.peer ? NodeId{fault.peer} : NodeId(),
-        .client = row.client ? std::optional<std::uint64_t>(fault.client) : std::nullopt,
-        .number = number,
-        .group = row.group ? fault.group : 0,
-        .text = std::move(text)});
-}
-
-void Teller::FaultBegan(std::size_t number, const Fault& fault, NodeId node) {
-  if (on()) {
-    const bool drawn = RowOf(fault.kind).node && fault.node == kWhoeverLeads;
-    TellFault(Kind::kFault, number, fault, node,
-              sim::Describe(fault) + (drawn ? ", which is " + NodeName(node) : ""));
-  }
-}
-
-void Teller::FaultEnded(std::size_t number, const Fault& fault, NodeId node) {
-  if (on()) {
-    TellFault(Kind::kFaultEnd, number, fault, node, "ends: " + sim::Describe(fault));
-  }
-}
 
 void Teller::Healed() {
   if (on()) {

@@ -12,19 +12,24 @@
 #include <vector>
 
 #include "core/replica.h"
+#include "sim/base/scheduler.h"
 #include "sim/history/history.h"
+#include "sim/machine/network.h"
+#include "sim/machine/node_listener.h"
 #include "sim/plan/plan.h"
-#include "sim/story/event.h"
-#include "sim/trace.h"
-#include "sim/world/node_listener.h"
-#include "sim/world/scheduler.h"
+#include "sim/trace/event.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim::story {
 
-class Teller : public NodeListener {
+class Teller : public NodeListener, public NetworkListener {
  public:
   Teller(Trace& trace, const Scheduler& scheduler, std::size_t nodes)
       : trace_(trace), scheduler_(scheduler), nodes_(nodes) {}
+
+  // For events that others put into words.
+  bool on() const { return trace_.on(); }
+  void Tell(Event event);
 
   // ---- Nodes
 
@@ -42,13 +47,10 @@ class Teller : public NodeListener {
   // ---- Messages, each with a number of its own
 
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override;
-  // Reaches `target`, which it is not meant for.
-  void Straying(const raft::Message& message, std::uint64_t number, NodeId target);
-  void Duplicated(const raft::Message& message, std::uint64_t number);
-  void Lost(const raft::Message& message, std::uint64_t number, const char* why);
-  // Has reached the machine; perhaps no process runs there.
-  // It is a stray if `target` is not the one that it is meant for.
-  void Delivered(const raft::Message& message, std::uint64_t number, NodeId target);
+  void Straying(const raft::Message& message, std::uint64_t number, NodeId target) override;
+  void Duplicated(const raft::Message& message, std::uint64_t number) override;
+  void Lost(const raft::Message& message, std::uint64_t number, const char* why) override;
+  void Delivered(const raft::Message& message, std::uint64_t number, NodeId target) override;
 
   // ---- Clients. An operation is its position in the history; none while a session is opened.
 
@@ -63,9 +65,6 @@ class Teller : public NodeListener {
 
   // ---- Faults
 
-  // `node` is the one that it struck, 0 if none.
-  void FaultBegan(std::size_t number, const Fault& fault, NodeId node);
-  void FaultEnded(std::size_t number, const Fault& fault, NodeId node);
   void Healed();
 
   // ---- The end
@@ -81,13 +80,10 @@ class Teller : public NodeListener {
     std::optional<State> told;
   };
 
-  bool on() const { return trace_.on(); }
-  void Tell(Event event);
   void TellWrite(NodeId node, const raft::Write& write);
   void TellState(NodeId node, const State& state);
   void TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb);
   void TellMessage(Kind kind, const raft::Message& message, std::uint64_t number, std::string text);
-  void TellFault(Kind kind, std::size_t number, const Fault& fault, NodeId node, std::string text);
   Node& At(NodeId node) { return nodes_[node.value - 1]; }
 
   Trace& trace_;

@@ -1,6 +1,8 @@
 #include "sim/workloads/actions.h"
 
+#include "absl/strings/str_join.h"
 #include "core/assert.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 namespace {
@@ -49,6 +51,18 @@ void BelieveWhatWasRead(const Learning& learning) {
       learning.believed[learning.operation.keys[i]] = ValueOf(get->found);
     }
   }
+}
+
+std::string Describe(const PlannedOperation& operation) {
+  std::string text = "client=" + std::to_string(operation.client) + " " +
+                     RowOf(operation.action).name + " keys=" + absl::StrJoin(operation.keys, ",");
+  if (operation.consistency != Consistency::kLinearizable) {
+    text += std::string(" consistency=") + Name(operation.consistency);
+  }
+  if (operation.max_age != Duration{}) {
+    text += " max_age=" + FormatTime(SimTime{} + operation.max_age);
+  }
+  return text;
 }
 
 }  // namespace lockstep::sim

@@ -87,7 +87,7 @@ struct ActionRow {
 
   // In place of both: makes a request that the history says nothing of.
   StoreRequest (*ask_store)(const StoreAsking& asking) = nullptr;
-  // Or somebody begins to watch, and does so to the end (sim/world/watchers.h).
+  // Or somebody begins to watch, and does so to the end (sim/clients/watchers.h).
   bool watches = false;
 };
 
@@ -101,6 +101,9 @@ std::vector<ActionRow> StoreActions();
 // All of them, in the order of ClientAction.
 const std::vector<ActionRow>& ActionRows();
 const ActionRow& RowOf(ClientAction action);
+
+// One line, as in a plan.
+std::string Describe(const PlannedOperation& operation);
 
 // ---- For the rows
 

@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "sim/pick.h"
+#include "sim/base/pick.h"
 #include "sim/workloads/actions.h"
 
 namespace lockstep::sim {

@@ -1,1 +1,8 @@
-sim_workloads_src = files('actions.cc', 'draw.cc', 'keys.cc', 'sessions.cc', 'store.cc', 'transactions.cc')
+sim_src += files(
+  'actions.cc',
+  'draw.cc',
+  'keys.cc',
+  'sessions.cc',
+  'store.cc',
+  'transactions.cc',
+)

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 namespace {

@@ -1,3 +1,7 @@
-sim_world_src = files('client.cc', 'client_transport.cc', 'clock.cc', 'first_release.cc',
-  'lone_node.cc', 'nemesis.cc', 'network.cc', 'node.cc', 'node_probes.cc', 'node_storage.cc',
-  'operator.cc', 'recovery_drill.cc', 'scheduler.cc', 'transport_codec.cc', 'watchers.cc', 'world.cc')
+sim_src += files(
+  'catching_up.cc',
+  'liveness.cc',
+  'pace.cc',
+  'service.cc',
+  'world.cc',
+)

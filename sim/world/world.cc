@@ -5,16 +5,15 @@
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
-#include "sim/describe.h"
+#include "sim/base/violation.h"
 #include "sim/disk/vfs.h"
 #include "sim/history/linearizability.h"
 #include "sim/history/linearizability_proof.h"
 #include "sim/oracles/lease_reads.h"
-#include "sim/oracles/liveness.h"
 #include "sim/oracles/majorities.h"
-#include "sim/plan/text.h"
-#include "sim/violation.h"
+#include "sim/trace/describe.h"
 #include "sim/workloads/actions.h"
+#include "sim/world/liveness.h"
 
 namespace lockstep::sim {
 namespace {

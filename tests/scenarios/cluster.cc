@@ -9,7 +9,8 @@
 
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
-#include "sim/oracles/liveness.h"
+#include "sim/planner/validate.h"
+#include "sim/world/liveness.h"
 
 namespace lockstep {
 namespace {

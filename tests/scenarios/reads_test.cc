@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 #include "tests/scenarios/cluster.h"
 
 namespace lockstep {

@@ -16,7 +16,8 @@
 
 #include "sim/faults/faults.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/text.h"
+#include "sim/planner/text.h"
+#include "sim/planner/validate.h"
 #include "sim/search/run_report.h"
 #include "sim/search/shrink.h"
 #include "sim/search/shrink_report.h"

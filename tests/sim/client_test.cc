@@ -1,7 +1,7 @@
 // Clients with many commands under way in one session: each command has its effect once and its own
 // answer, whatever overtakes what, and all of them settle.
 
-#include "sim/world/client.h"
+#include "sim/clients/client.h"
 
 #include <gtest/gtest.h>
 
@@ -13,8 +13,9 @@
 
 #include "sim/faults/faults.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/text.h"
-#include "sim/run.h"
+#include "sim/planner/text.h"
+#include "sim/planner/validate.h"
+#include "sim/world/run.h"
 
 namespace lockstep::sim {
 namespace {

@@ -1,4 +1,4 @@
-#include "sim/world/clock.h"
+#include "sim/base/clock.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

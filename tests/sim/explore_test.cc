@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "core/random.h"
+#include "sim/base/violation.h"
 #include "sim/explore/identity.h"
 #include "sim/explore/numbering.h"
 #include "sim/explore/scope.h"
 #include "sim/explore/search.h"
 #include "sim/explore/world.h"
-#include "sim/violation.h"
 
 namespace lockstep::sim::explore {
 namespace {

@@ -9,8 +9,9 @@
 #include <string>
 
 #include "sim/plan/plan.h"
-#include "sim/plan/text.h"
-#include "sim/run.h"
+#include "sim/planner/text.h"
+#include "sim/planner/validate.h"
+#include "sim/world/run.h"
 
 namespace lockstep::sim {
 namespace {

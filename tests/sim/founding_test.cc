@@ -10,10 +10,10 @@
 
 #include "core/kv/codec.h"
 #include "core/raft/membership.h"
+#include "sim/base/violation.h"
+#include "sim/machine/first_release.h"
 #include "sim/plan/plan.h"
-#include "sim/trace.h"
-#include "sim/violation.h"
-#include "sim/world/first_release.h"
+#include "sim/trace/trace.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {

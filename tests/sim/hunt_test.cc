@@ -17,8 +17,8 @@
 #include <sstream>
 #include <string>
 
-#include "sim/plan/draw.h"
-#include "sim/plan/text.h"
+#include "sim/planner/draw.h"
+#include "sim/planner/text.h"
 #include "sim/search/hunt_record.h"
 
 namespace lockstep::sim {

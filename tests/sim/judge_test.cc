@@ -14,7 +14,7 @@
 #include "core/kv/requests.h"
 #include "core/raft/node.h"
 #include "core/random.h"
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 
 namespace lockstep::sim {
 namespace {

@@ -1,15 +1,15 @@
 // Liveness: a cluster that could come right and does not is a failure, one that cannot is none; the
 // post-mortem tells which and why.
 
-#include "sim/oracles/liveness.h"
+#include "sim/world/liveness.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 
+#include "sim/base/violation.h"
 #include "sim/plan/plan.h"
-#include "sim/trace.h"
-#include "sim/violation.h"
+#include "sim/trace/trace.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {

@@ -1,4 +1,4 @@
-#include "sim/world/network.h"
+#include "sim/machine/network.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // A simulated machine tells whoever listens what befalls it, in the order in which it happens.
 
-#include "sim/world/node_listener.h"
+#include "sim/machine/node_listener.h"
 
 #include <gtest/gtest.h>
 
@@ -11,8 +11,8 @@
 #include "core/kv/requests.h"
 #include "core/raft/node.h"
 #include "sim/disk/vfs.h"
+#include "sim/machine/node.h"
 #include "sim/plan/plan.h"
-#include "sim/world/node.h"
 
 namespace lockstep::sim {
 namespace {

@@ -13,6 +13,7 @@
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
 #include "core/raft/node.h"
+#include "sim/base/violation.h"
 #include "sim/oracles/acknowledgements.h"
 #include "sim/oracles/bounded_reads.h"
 #include "sim/oracles/bounds.h"
@@ -37,7 +38,6 @@
 #include "sim/oracles/space_rule.h"
 #include "sim/oracles/transfer_rule.h"
 #include "sim/oracles/watch_answers.h"
-#include "sim/violation.h"
 
 namespace lockstep::sim {
 namespace {

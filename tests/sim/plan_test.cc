@@ -7,8 +7,9 @@
 #include <string>
 
 #include "sim/faults/faults.h"
-#include "sim/plan/draw.h"
-#include "sim/plan/text.h"
+#include "sim/planner/draw.h"
+#include "sim/planner/text.h"
+#include "sim/planner/validate.h"
 #include "sim/workloads/actions.h"
 
 namespace lockstep::sim {

@@ -1,4 +1,4 @@
-#include "sim/world/scheduler.h"
+#include "sim/base/scheduler.h"
 
 #include <gtest/gtest.h>
 

@@ -12,8 +12,9 @@
 #include <string>
 #include <vector>
 
-#include "sim/plan/draw.h"
-#include "sim/plan/text.h"
+#include "sim/planner/draw.h"
+#include "sim/planner/text.h"
+#include "sim/planner/validate.h"
 
 namespace lockstep::sim {
 namespace {

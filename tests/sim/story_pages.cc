@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "sim/plan/draw.h"
-#include "sim/story/event.h"
-#include "sim/story/page.h"
+#include "sim/page/page.h"
+#include "sim/planner/draw.h"
+#include "sim/trace/event.h"
 #include "sim/world/world.h"
 
 namespace {

@@ -11,13 +11,13 @@
 #include <vector>
 
 #include "core/raft/node.h"
-#include "sim/plan/draw.h"
-#include "sim/run.h"
-#include "sim/story/event.h"
+#include "sim/base/violation.h"
+#include "sim/page/page.h"
+#include "sim/planner/draw.h"
 #include "sim/story/lines.h"
-#include "sim/story/page.h"
 #include "sim/story/proof.h"
-#include "sim/violation.h"
+#include "sim/trace/event.h"
+#include "sim/world/run.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim::story {

@@ -9,13 +9,13 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/violation.h"
+#include "sim/machine/network.h"
 #include "sim/oracles/preference.h"
 #include "sim/oracles/reign.h"
 #include "sim/oracles/traffic.h"
 #include "sim/plan/plan.h"
-#include "sim/trace.h"
-#include "sim/violation.h"
-#include "sim/world/network.h"
+#include "sim/trace/trace.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {

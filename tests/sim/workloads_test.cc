@@ -6,7 +6,7 @@
 #include <string>
 
 #include "core/kv/requests.h"
-#include "sim/violation.h"
+#include "sim/base/violation.h"
 #include "sim/workloads/actions.h"
 #include "sim/workloads/sessions.h"
 

@@ -8,9 +8,9 @@
 #include <string>
 
 #include "sim/history/file.h"
-#include "sim/plan/draw.h"
-#include "sim/plan/text.h"
-#include "sim/run.h"
+#include "sim/planner/draw.h"
+#include "sim/planner/text.h"
+#include "sim/world/run.h"
 
 namespace lockstep::sim {
 namespace {

@@ -1,0 +1,5 @@
+sim_src += files(
+  'clock.cc',
+  'probes.cc',
+  'scheduler.cc',
+)

@@ -1,0 +1,237 @@
+#include "sim/faults/nemesis.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "core/raft/node.h"
+#include "sim/faults/faults.h"
+#include "sim/trace/describe.h"
+
+namespace lockstep::sim {
+
+namespace {
+
+story::Event EventOf(story::Kind kind, const Strike& strike, std::string text) {
+  const Fault& fault = strike.fault;
+  const FaultRow& row = RowOf(fault.kind);
+  return {.kind = kind,
+          .what = row.name,
+          .node = strike.id,
+          .peer = row.peer ? NodeId{fault.peer} : NodeId(),
+          .client = row.client ? std::optional<std::uint64_t>(fault.client) : std::nullopt,
+          .number = strike.number,
+          .group = row.group ? fault.group : 0,
+          .text = std::move(text)};
+}
+
+}  // namespace
+
+NodeId LeaderOf(const Nodes& nodes) {
+  NodeId leader;
+  Term term;
+  for (const std::unique_ptr<SimNode>& node : nodes) {
+    if (node->running() && !node->is_another() && node->replica().node().role() == Role::kLeader &&
+        node->replica().node().current_term() > term) {
+      leader = node->id();
+      term = node->replica().node().current_term();
+    }
+  }
+  return leader;
+}
+
+Nemesis::Nemesis(const Targets& targets, Trace& trace, story::Teller& story, Quiet& quiet)
+    : targets_(targets),
+      trace_(trace),
+      story_(story),
+      quiet_(quiet),
+      downtime_(static_cast<std::size_t>(targets.plan.settings.nodes),
+                Microseconds(targets.plan.settings.election_timeout_us)) {}
+
+// ---- Faults
+
+void Strike::Crash(void (SimNode::*how)()) const {
+  nemesis.CrashIfRunning(node(), fault.lasts, how);
+}
+
+void Strike::StaysDownFor(Duration downtime) const { nemesis.downtime(id) = downtime; }
+
+void Strike::TurnAfter(Duration delay) const {
+  at.scheduler.After(delay, EventKind::kFaultTurn, 0, 0, number);
+}
+
+std::vector<FaultKind> Nemesis::Begun() const {
+  std::vector<FaultKind> kinds;
+  for (const Strike& strike : strikes_) {
+    if (!RowOf(strike.fault.kind).node || strike.id != NodeId()) {
+      kinds.push_back(strike.fault.kind);
+    }
+  }
+  return kinds;
+}
+
+std::size_t Nemesis::Begin(const Fault& fault) {
+  const std::size_t number = strikes_.size();
+  Strike& strike = strikes_.emplace_back(
+      Strike{.nemesis = *this, .at = targets_, .fault = fault, .number = number});
+  const FaultRow& row = RowOf(fault.kind);
+  if (row.node) {
+    strike.id = fault.node == kWhoeverLeads ? LeaderOf(targets_.nodes) : NodeId{fault.node};
+    if (strike.id == NodeId()) {
+      strike.ended = true;  // nobody leads
+      return number;
+    }
+  }
+  if (story_.on()) {
+    const bool drawn = row.node && fault.node == kWhoeverLeads;
+    story_.Tell(EventOf(story::Kind::kFault, strike,
+                        Describe(fault) + (drawn ? ", which is " + NodeName(strike.id) : "")));
+  }
+  trace_.Add(static_cast<std::uint64_t>(fault.kind) << 8 | strike.id.value);
+  quiet_.Begins();
+  if (row.harms_node) {
+    strike.node().HarmBegins();
+  }
+  row.begin(strike);
+  if (row.lasts) {
+    targets_.scheduler.After(fault.lasts, EventKind::kFaultEnd, 0, 0, number);
+  } else {
+    HarmEnds(strike);
+  }
+  return number;
+}
+
+void Nemesis::HarmEnds(const Strike& strike) {
+  quiet_.Ends(strike.now());
+  if (RowOf(strike.fault.kind).harms_node) {
+    strike.node().HarmEnds();
+  }
+}
+
+void Nemesis::End(std::size_t number) {
+  Strike& strike = strikes_[number];
+  if (strike.ended) {
+    return;
+  }
+  strike.ended = true;
+  const FaultRow& row = RowOf(strike.fault.kind);
+  if (row.lasts) {
+    HarmEnds(strike);
+  }
+  if (row.end != nullptr) {
+    row.end(strike);
+    if (story_.on()) {
+      story_.Tell(EventOf(story::Kind::kFaultEnd, strike, "ends: " + Describe(strike.fault)));
+    }
+  }
+}
+
+void Nemesis::Handle(const Event& event) {
+  if (event.kind == EventKind::kFaultEnd) {
+    End(event.payload);
+  } else if (event.kind == EventKind::kFaultTurn) {
+    if (Strike& strike = strikes_[event.payload]; !strike.ended) {
+      RowOf(strike.fault.kind).turn(strike);
+    }
+  } else {
+    Restart(event);
+  }
+}
+
+void Nemesis::Heal() {
+  healed_ = true;
+  targets_.operators.Heal();
+  story_.Healed();
+  for (std::size_t i = 0; i < strikes_.size(); ++i) {
+    End(i);
+  }
+  targets_.network.Calm();
+  CrashWhatIsDue();  // work that waited for the end of a pause may have met an armed power cut
+  for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
+    node->DisarmCrashes();
+    node->Calm();
+    node->clock().CatchUp(targets_.scheduler.now());
+    node->ClockChanged();
+    if (node->running() && node->has_altered_data()) {
+      // Without new entries nobody compares, and whom it sends its data would never be content.
+      Crash(*node, {});
+    }
+    if (!node->running() && node->may_start()) {
+      node->Start();
+    }
+  }
+  CrashWhatIsDue();  // or the files of a node that started just now
+}
+
+// ---- Processes
+
+void Nemesis::CrashWhatIsDue() {
+  for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
+    if (node->crash_is_due()) {
+      Crash(*node, downtime(node->id()));
+    } else if (IsToBeUpgraded(*node)) {
+      Upgrade(*node);
+    }
+    if (node->life() != 0 && upgrades_.erase(node->id()) != 0) {
+      node->HarmEnds();
+      quiet_.Ends(targets_.scheduler.now());
+    }
+  }
+}
+
+bool Nemesis::IsToBeUpgraded(const SimNode& node) const {
+  return targets_.plan.settings.upgrade != 0 && node.running() &&
+         (node.IsOfFirstRelease() || node.IsOfRelease02()) &&
+         std::any_of(targets_.nodes.begin(), targets_.nodes.end(), [&node](const auto& each) {
+           return each->running() && each->replica().node().IsOutdated(node.id());
+         });
+}
+
+// Operators take their time: until then the cluster does without the node.
+void Nemesis::Upgrade(SimNode& node) {
+  const SimTime later =
+      targets_.scheduler.now() + Microseconds(3 * targets_.plan.settings.election_timeout_us);
+  const auto [due, is_new] = upgrades_.emplace(node.id(), later);
+  if (is_new) {
+    node.HarmBegins();
+    quiet_.Begins();
+  }
+  if (healed_ || targets_.scheduler.now() >= due->second) {
+    Crash(node, {});
+  }
+}
+
+void Nemesis::Crash(SimNode& node, Duration downtime, void (SimNode::*how)()) {
+  // A supervisor does not start a process that stops at once again and again without a pause.
+  const Duration pause = Microseconds(targets_.plan.settings.election_timeout_us / 10 + 1);
+  const Duration down = node.stops_by_itself() ? std::max(downtime, pause) : downtime;
+  (node.*how)();
+  targets_.probes.Count(down < Microseconds(targets_.plan.settings.election_timeout_us)
+                            ? Probe::kRestartWithinElectionTimeout
+                            : Probe::kRestartAfterElectionTimeout);
+  if (std::none_of(targets_.nodes.begin(), targets_.nodes.end(),
+                   [](const auto& each) { return each->running(); })) {
+    targets_.probes.Count(Probe::kWholeClusterDown);
+  }
+  targets_.scheduler.After(healed_ ? pause : down, EventKind::kRestart,
+                           static_cast<std::uint16_t>(node.id().value), node.life());
+  if (targets_.plan.settings.repair != 0 && node.has_lost_files()) {
+    targets_.operators.Repair(node.id());
+  }
+}
+
+void Nemesis::CrashIfRunning(SimNode& node, Duration downtime, void (SimNode::*how)()) {
+  if (node.running()) {
+    Crash(node, downtime, how);
+  }
+}
+
+void Nemesis::Restart(const Event& event) {
+  SimNode& target = *targets_.nodes[std::size_t{event.target} - 1];
+  if (!target.running() && target.may_start() && target.life() == event.life) {
+    target.Start();
+  }
+}
+
+}  // namespace lockstep::sim

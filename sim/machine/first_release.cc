@@ -1,0 +1,103 @@
+#include "sim/machine/first_release.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "core/kv/codec.h"
+#include "core/kv/part.h"
+#include "core/kv/tables.h"
+#include "core/raft/membership.h"
+#include "sim/base/violation.h"
+
+namespace lockstep::sim {
+namespace {
+
+bool IsReadable(const raft::Entry& entry, std::uint32_t rules) {
+  if (entry.kind == raft::EntryKind::kMembership) {
+    const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
+    return membership.has_value() &&
+           (rules == 1 ? membership->IsPlain() : membership->rules <= rules);
+  }
+  if (entry.kind != raft::EntryKind::kCommand) {
+    return true;
+  }
+  const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view());
+  return !command.has_value() ||
+         kv::VersionOf(*command) <= rules;  // what nobody can read is skipped
+}
+
+bool IsReadable(const raft::SnapshotPart& part) {
+  std::string error;
+  std::optional<kv::Image> image = kv::DecodePart(part, &error);
+  if (!image.has_value()) {
+    return true;  // what is damaged is refused
+  }
+  const std::optional<kv::Contents> contents = kv::ReadRows(std::move(image->rows), &error);
+  return image->membership.membership.IsPlain() && contents.has_value() &&
+         std::all_of(contents->sessions.begin(), contents->sessions.end(),
+                     [](const kv::SessionRow& session) {
+                       return session.forgotten.empty() && session.owner.empty();
+                     });
+}
+
+[[noreturn]] void Fail(const raft::Message& message, const std::string& what) {
+  throw Violation("members of the first release can read it",
+                  "node " + std::to_string(message.from.value) + " has sent node " +
+                      std::to_string(message.to.value) + ", which is of the first release, " + what,
+                  {{.kind = Evidence::Kind::kSent, .node = message.from}});
+}
+
+}  // namespace
+
+void AsFirstRelease(raft::Message* message) {
+  message->origin = Origin();
+  message->rules_known = 0;
+  if (auto* append = std::get_if<raft::AppendEntries>(&message->body)) {
+    append->previous_time = ClusterTime();
+    append->disputed = Index();
+  }
+}
+
+void CheckFirstReleaseReads(const raft::Message& message) {
+  if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
+    for (const raft::Entry& entry : append->entries) {
+      if (!IsReadable(entry, 1)) {
+        Fail(message,
+             "the entry at index " + std::to_string(entry.index.value) + ", which it cannot read");
+      }
+    }
+  } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
+    if (!IsReadable(snapshot->part)) {
+      Fail(message, "a part of a snapshot that it cannot read");
+    }
+  } else if (const auto* refused = std::get_if<raft::Refused>(&message.body)) {
+    if (refused->reason > raft::Refused::Reason::kForgotten) {
+      Fail(message, "a refusal for a reason that it does not know");
+    }
+  }
+}
+
+void CheckRelease02Reads(const raft::Message& message) {
+  bool is_readable = true;
+  if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
+    is_readable = std::all_of(
+        append->entries.begin(), append->entries.end(),
+        [](const raft::Entry& entry) { return IsReadable(entry, raft::kRulesOfRelease02); });
+  } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
+    std::string error;
+    const std::optional<kv::Image> image = kv::DecodePart(snapshot->part, &error);
+    is_readable =
+        !image.has_value() || image->membership.membership.rules <= raft::kRulesOfRelease02;
+  }
+  if (!is_readable) {
+    throw Violation("members of release 0.2 can read it",
+                    "node " + std::to_string(message.from.value) + " has sent node " +
+                        std::to_string(message.to.value) + " data of a later cluster version",
+                    {{.kind = Evidence::Kind::kSent, .node = message.from}});
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,624 @@
+#include "sim/machine/node.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/kv/machine.h"
+#include "core/kv/part.h"
+#include "core/kv/requests.h"
+#include "core/kv/tables.h"
+#include "core/raft/node.h"
+#include "sim/base/violation.h"
+#include "sim/machine/first_release.h"
+#include "sim/machine/lone_node.h"
+#include "sim/trace/describe.h"
+
+namespace lockstep::sim {
+namespace {
+
+// The streams of a node's generator.
+enum Stream : std::uint64_t { kElections = 1, kDisk, kCrashes, kSqlite, kIncarnation, kLimits };
+
+bool IsSpare(const Settings& settings, NodeId id) {
+  return id.value > static_cast<std::uint64_t>(settings.nodes - settings.spares);
+}
+
+}  // namespace
+
+SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, const Random& random,
+                 Surroundings surroundings, std::vector<NodeListener*> listeners,
+                 std::function<void(NodeId, Reply)> replies)
+    : id_(id),
+      settings_(settings),
+      config_(ReplicaConfigOf(settings, id)),
+      first_start_{
+          .incarnation = {(random.Child(kIncarnation).Next() >> 1) | 1},
+          .membership = IsSpare(settings, id) ? raft::Membership() : BeginningOf(settings)},
+      world_(surroundings),
+      listeners_(std::move(listeners)),
+      replies_(std::move(replies)),
+      election_random_(random.Child(kElections)),
+      disk_random_(random.Child(kDisk)),
+      crash_random_(random.Child(kCrashes)),
+      limits_random_(random.Child(kLimits)),
+      clock_(clock.offset, clock.drift_ppm),
+      vfs_(disk_, "simulated-" + std::to_string(id.value), random.Child(kSqlite)),
+      joined_(!IsSpare(settings, id)) {
+  disk_.SetSectorBytes(static_cast<std::uint64_t>(settings.sector_bytes));
+  Tell(&NodeListener::ClockChanged);
+}
+
+SimNode::~SimNode() {
+  // Without this, closing the databases would be work for the disk.
+  disk_.KillProcess();
+}
+
+// ---- Life
+
+void SimNode::Start() {
+  if (!disk_.alive()) {
+    disk_.StartProcess();
+  }
+  if (BeganWithFirstRelease() && life_ == 1 && has_started_) {
+    WriteAsFirstRelease();
+  }
+  const std::uint64_t cut = std::exchange(cut_in_start_, 0);
+  if (cut > 0) {
+    disk_.CutPowerAt(cut);
+  }
+  if (fault_in_start_.has_value()) {
+    disk_.Arm(*std::exchange(fault_in_start_, std::nullopt));
+  }
+  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
+      "", vfs_.name(), storage::Identity{.cluster = kCluster, .node = id_}, first_start_,
+      has_started_ ? storage::Expect::kFiles : storage::Expect::kFilesOrNone,
+      static_cast<std::uint64_t>(settings_.page_bytes),
+      has_altered_data_ || alter_in_start_ ? storage::Data::kRows : storage::Data::kMachine);
+  if (!Stored(store.status(), "opening the node's files")) {
+    CountFailedStart(store.status(), cut > 0);
+    return;
+  }
+  has_started_ = true;
+  if (BeganWithFirstRelease() && life_ == 1) {
+    world_.probes.Count(Probe::kUpgraded);
+  }
+  store_.emplace(*std::move(store));
+  files_.emplace(&*store_, disk_);
+  StoredState stored = store_->TakeStored();
+  config_ = ReplicaConfigOf(settings_, id_);
+  config_.raft.incarnation = store_->incarnation();
+  if (settings_.own_limits != 0) {
+    DrawLimits(limits_random_.Child(life_), &config_);
+  }
+  SetAltered(has_altered_data_ && !kv::Machine::FromImage(stored.image).has_value());
+  Tell(&NodeListener::Loaded, stored);
+  if (std::exchange(alter_in_start_, false)) {
+    AlterMemory(&stored.image);
+  }
+  std::string error;
+  replica_ = Replica::Start(config_, std::move(stored), election_random_.Child(life_), LocalTime(),
+                            &error);
+  if (!replica_.has_value() &&
+      (disk_.may_have_forgotten() || disk_.may_have_lost_transactions() || has_altered_data_)) {
+    // Each file, or each row, may be whole by itself, and one of them older than it was; or a
+    // checkpoint has summed up what was in the memory.
+    const absl::Status damage = absl::DataLossError(error);
+    StopBecause(damage);
+    CountFailedStart(damage, false);
+    return;
+  }
+  if (!replica_.has_value()) {
+    throw Violation("a node starts on its own files",
+                    "node " + std::to_string(id_.value) + ": " + error,
+                    {{.kind = Evidence::Kind::kStarted, .node = id_}});
+  }
+  refusals_ = 0;
+  world_.quiet.Disturbed(now());
+  stepped_back_ = false;
+  Tell(&NodeListener::Started);
+  Step([](Replica&, Instant) {});
+  LookAtDiskIfShort();
+}
+
+void SimNode::Join() {
+  world_.probes.Count(Probe::kMachineJoined);
+  joined_ = true;
+  Start();
+}
+
+void SimNode::Crash() {
+  world_.quiet.Disturbed(now());  // the fault that causes it may have ended long ago
+  const std::uint64_t how = crash_random_.Below(4);
+  const bool power_cut = !stops_by_itself_ && (how != 0 || disk_.crashed());
+  Tell(&NodeListener::Stops, power_cut);
+  if (power_cut) {
+    disk_.Crash(crash_random_, how <= 1 ? CrashMode::kDropAll : CrashMode::kRandom);
+  } else {
+    disk_.KillProcess();
+  }
+  if (stops_by_itself_) {
+    disk_.DisarmFaults();
+  }
+  replica_.reset();
+  files_.reset();
+  store_.reset();
+  log_queue_.clear();
+  log_group_.clear();
+  state_queue_.clear();
+  state_busy_ = false;
+  state_result_ = {};
+  waiting_.clear();
+  deadline_ = Instant::Never();
+  deadline_event_ = SimTime::Never();
+  effects_wait_ = false;
+  crash_is_due_ = false;
+  stops_by_itself_ = false;
+  crash_point_ = CrashPoint::kNone;
+  ++life_;
+}
+
+void SimNode::Wipe() {
+  Crash();
+  EmptyDisk();
+  disk_is_gone_ = has_started_;
+}
+
+void SimNode::EmptyDisk() {
+  disk_.Wipe();
+  Tell(&NodeListener::DiskEmptied);
+}
+
+void SimNode::WipeAndForget() {
+  Wipe();
+  has_started_ = false;
+  disk_is_gone_ = false;
+  is_another_ = true;
+  ++first_start_.incarnation.value;
+  Tell(&NodeListener::IdentityChanged);
+  world_.probes.Count(Probe::kStartedAnew);
+}
+
+void SimNode::TryAlone(std::uint64_t writes) {
+  if (has_started_ || life_ > 0 || running() || disk_.room() < Disk::kPlenty ||
+      settings_.upgrade != 0) {
+    return;
+  }
+  const auto failure = [this](const std::string& why) {
+    return Violation("a node serves alone", "node " + std::to_string(id_.value) + ": " + why);
+  };
+  storage::FirstStart first = first_start_;
+  first.membership = raft::MembershipOf({id_});
+  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
+      "", vfs_.name(), {kCluster, id_}, first, storage::Expect::kFilesOrNone,
+      static_cast<std::uint64_t>(settings_.page_bytes));
+  if (!store.ok()) {
+    throw failure(store.status().ToString());
+  }
+  LoneNode alone(ReplicaConfigOf(settings_, id_), *std::move(store), election_random_, failure);
+  alone.GoOn([&] { return alone.replica().node().commit_index() > Index(); });
+  for (std::uint64_t i = 0; i < writes; ++i) {
+    // Keys of clients, too: nobody may be answered with them.
+    alone.Ask(kv::Transact{.transaction = kv::PutTransaction("k" + std::to_string(i % 10), "old")});
+  }
+  trial_revision_ = alone.replica().machine().summary().revision;
+  has_started_ = true;
+  is_another_ = true;
+  Tell(&NodeListener::IdentityChanged);
+  world_.probes.Count(Probe::kTriedAlone);
+}
+
+void SimNode::ForgetTrial() {
+  Tell(&NodeListener::TrialEnds);
+  if (running()) {
+    Crash();
+  }
+  EmptyDisk();
+  has_started_ = false;
+  disk_is_gone_ = false;
+  is_another_ = false;
+  trial_revision_ = Revision();
+  refusals_ = 0;
+  expulsions_ = 0;
+  alter_in_start_ = false;
+  SetAltered(false);
+  ++first_start_.incarnation.value;
+  Tell(&NodeListener::IdentityChanged);
+}
+
+void SimNode::Pause() {
+  ++pauses_;
+  Tell(&NodeListener::Paused);
+}
+
+void SimNode::Resume() {
+  --pauses_;
+  if (pauses_ > 0) {
+    return;
+  }
+  Tell(&NodeListener::Resumed);
+  handles_what_waited_ = true;
+  for (const std::function<void()>& work : std::exchange(waiting_, {})) {
+    // What crashes on the way needs the rest no more.
+    if (running() && !crash_is_due_) {
+      work();
+    }
+  }
+  handles_what_waited_ = false;
+  if (effects_wait_ && !crash_is_due_) {
+    TakeEffects();
+  }
+}
+
+void SimNode::Handle(const Event& event) {
+  if (event.life != life_ || !running()) {
+    return;
+  }
+  if (paused()) {
+    waiting_.push_back([this, event] { Handle(event); });
+    return;
+  }
+  switch (event.kind) {
+    case EventKind::kDeadline:
+      if (event.time == deadline_event_) {
+        deadline_event_ = SimTime::Never();
+      }
+      if (LocalTime() < deadline_) {
+        ScheduleDeadline();
+        return;
+      }
+      Step([](Replica& replica, Instant local) { replica.Advance(local); });
+      return Tell(&NodeListener::DidWhatWasDue);
+    case EventKind::kLogExecute:
+      return ExecuteLog();
+    case EventKind::kLogReport:
+      return ReportLog();
+    case EventKind::kStateExecute:
+      return DoStateJob();
+    case EventKind::kStateReport:
+      return ReportStateJob();
+    default:
+      return;
+  }
+}
+
+void SimNode::Receive(const raft::Message& message) {
+  if (!running()) {
+    return;
+  }
+  if (paused()) {
+    waiting_.push_back([this, message] { Receive(message); });
+    return;
+  }
+  if (IsOfFirstRelease() && message.rules_known != 0) {
+    if (message.cluster == kCluster && message.to == id_) {
+      CheckFirstReleaseReads(message);  // it looks at no more than the address of others' messages
+    }
+    raft::Message heard = message;
+    AsFirstRelease(&heard);
+    return Receive(heard);
+  }
+  if (IsOfRelease02() && message.rules_known > raft::kRulesOfRelease02) {
+    if (message.cluster == kCluster && message.to == id_) {
+      CheckRelease02Reads(message);
+    }
+    raft::Message heard = message;
+    heard.rules_known = raft::kRulesOfRelease02;  // as a leader it raises the version no further
+    return Receive(heard);
+  }
+  Tell(&NodeListener::MessageArrives, message);
+  Step([&](Replica& replica, Instant local) {
+    replica.Receive(message, local);
+    Tell(&NodeListener::MessageHandled, message);
+  });
+  Tell(&NodeListener::MessageDone, message);
+}
+
+void SimNode::Submit(Request request, Duration patience) {
+  if (!running()) {
+    return;
+  }
+  if (paused()) {
+    waiting_.push_back([this, request, patience] { Submit(request, patience); });
+    return;
+  }
+  Tell(&NodeListener::RequestArrives, request);
+  Step([&](Replica& replica, Instant local) {
+    const bool waits = settings_.reads_wait != 0 && std::holds_alternative<Read>(request.body);
+    request.deadline = waits ? Instant::Never() : local + patience;
+    const RequestId id = request.id;
+    replica.Submit(std::move(request), local);
+    Tell(&NodeListener::RequestHandled, id);
+  });
+}
+
+void SimNode::Watch(WatchStreamId stream, const WatchRequest& request) {
+  if (!running()) {
+    return;
+  }
+  if (paused()) {
+    waiting_.push_back([this, stream, request] { Watch(stream, request); });
+    return;
+  }
+  Tell(&NodeListener::WatchArrives, stream, request);
+  Step([&](Replica& replica, Instant local) { replica.Watch(stream, request, local); });
+}
+
+void SimNode::WatchTaken(WatchStreamId stream, std::uint64_t bytes) {
+  if (!running()) {
+    return;
+  }
+  if (paused()) {
+    waiting_.push_back([this, stream, bytes] { WatchTaken(stream, bytes); });
+    return;
+  }
+  Step([&](Replica& replica, Instant local) { replica.WatchTaken(stream, bytes, local); });
+}
+
+void SimNode::EndWatch(WatchStreamId stream) {
+  if (!running()) {
+    return;
+  }
+  if (paused()) {
+    waiting_.push_back([this, stream] { EndWatch(stream); });
+    return;
+  }
+  Tell(&NodeListener::WatchEnds, stream);
+  Step([stream](Replica& replica, Instant) { replica.EndWatch(stream); });
+}
+
+void SimNode::RequestCheckpoint() {
+  if (running() && !paused()) {
+    Step([](Replica& replica, Instant local) { replica.RequestCheckpoint(local); });
+  }
+}
+
+void SimNode::MessagesLost(NodeId peer) {
+  if (!running()) {
+    return;
+  }
+  if (paused()) {
+    waiting_.push_back([this, peer] { MessagesLost(peer); });
+    return;
+  }
+  Step([peer](Replica& replica, Instant local) { replica.MessagesLost(peer, local); });
+}
+
+bool SimNode::IsWell() const { return harms_ == 0 && IsWellOrSlow(); }
+
+bool SimNode::IsWellOrSlow() const {
+  return running() && !paused() && harms_ == slowdowns_ && !is_another_ &&
+         replica_->node().WhyItWaits().empty();
+}
+
+void SimNode::DisarmCrashes() {
+  disk_.DisarmFaults();
+  crash_point_ = CrashPoint::kNone;
+}
+
+void SimNode::Calm() {
+  disk_stalls_ = false;
+  disk_slower_ = Duration{};
+  disk_stalled_until_ = now();
+  cut_in_start_ = 0;
+  fault_in_start_.reset();
+  cut_in_state_write_ = 0;
+  alter_in_start_ = false;
+}
+
+// What has refused the files for good is told from what may pass.
+void SimNode::CountFailedStart(const absl::Status& status, bool cut) {
+  Tell(&NodeListener::DidNotStart, status, cut);
+  if (!disk_.crashed() && !disk_.has_failed()) {
+    ++refusals_;
+    if (given_up()) {
+      Tell(&NodeListener::GivenUp);
+    }
+  }
+}
+
+// The process before this one was of the first release: so are its files, and whatever happens to
+// this start happens while they are lifted. Files that are damaged stay as they are.
+void SimNode::WriteAsFirstRelease() {
+  absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles(
+      "", vfs_.name(), {.cluster = kCluster, .node = id_}, storage::Expect::kFiles,
+      static_cast<std::uint64_t>(settings_.page_bytes));
+  if (files.ok() && storage::LowerNodeFiles(*std::move(files)).ok()) {
+    world_.probes.Count(Probe::kFilesLifted);
+    Tell(&NodeListener::FilesLowered);
+  }
+}
+
+// ---- Data that is not that of the others
+
+void SimNode::SetAltered(bool altered) {
+  has_altered_data_ = altered;
+  Tell(&NodeListener::DataAltered);
+}
+
+// A key that no client asks for: until the node is found out, nobody may be answered wrongly. The
+// digest that goes with the data is that of what is in the memory, as if it had been applied so.
+void SimNode::AlterMemory(kv::Image* image) {
+  const Revision revision = image->summary.revision;
+  if (revision < Revision{2}) {
+    return;
+  }
+  // No two alterations are the same: a quorum of them would be the truth.
+  const std::string value = std::to_string(id_.value) + "." + std::to_string(life_);
+  std::string error;
+  std::optional<kv::Contents> contents = kv::ReadRows(std::move(image->rows), &error);
+  CORE_ASSERT(contents.has_value());
+  contents->keys.push_back({.id = {revision, kv::kRowSubMax},
+                            .key_value = {.key = "nobody wrote this",
+                                          .value = value,
+                                          .create_revision = revision,
+                                          .mod_revision = revision,
+                                          .version = 1}});
+  *image = kv::MakeImage(image->summary, image->membership, *contents);
+  world_.probes.Count(Probe::kMemoryAltered);
+  SetAltered(true);
+}
+
+// As the server does it: the files count as damaged from now on.
+void SimNode::Diverged(const std::string& why) {
+  Tell(&NodeListener::Diverged, why);
+  if (crash_is_due_) {
+    return;
+  }
+  stop_reason_ = why;
+  stops_by_itself_ = true;
+  crash_is_due_ = true;
+  refusals_ = kRefusalsMax;
+  Tell(&NodeListener::GivenUp);
+}
+
+// ---- The replica
+
+void SimNode::Step(absl::FunctionRef<void(Replica&, Instant)> input) {
+  if (!effects_wait_) {
+    role_before_ = replica_->node().role();
+    commit_before_ = replica_->node().commit_index();
+  }
+  LookAtClock();
+  const Instant local = LocalTime();
+  Tell(&NodeListener::BeforeInput, local);
+  input(*replica_, local);
+  effects_wait_ = true;
+  if (!handles_what_waited_ || !MayHandleMore()) {
+    TakeEffects();
+  }
+}
+
+// Oracles judge what a node does by what it is when its effects are taken: what it does as a leader
+// or as a candidate must be seen before it is something else.
+bool SimNode::MayHandleMore() const {
+  const raft::Node& node = replica_->node();
+  const bool leads_on = node.role() == Role::kLeader && role_before_ == Role::kLeader;
+  return node.commit_index() == commit_before_ && (node.role() == Role::kFollower || leads_on);
+}
+
+void SimNode::TakeEffects() {
+  effects_wait_ = false;
+  Effects effects = replica_->TakeEffects();
+  if (effects.diverged.has_value()) {
+    return Diverged(*effects.diverged);  // it does nothing any more
+  }
+  Tell(&NodeListener::EffectsTaken, effects);
+  TraceState();
+  CarryOut(std::move(effects));
+  Tell(&NodeListener::Rested);
+}
+
+void SimNode::CarryOut(Effects&& effects) {
+  if (std::any_of(effects.events.begin(), effects.events.end(), [](const raft::Event& event) {
+        return event.kind == raft::Event::Kind::kSnapshotInstalled;
+      })) {
+    SetAltered(false);  // all of it is that of others now
+  }
+  if (effects.write.has_value()) {
+    log_queue_.push_back(*std::move(effects.write));
+    StoreLog();
+  }
+  for (storage::StateJob& job : storage::TakeStateJobs(effects)) {
+    state_queue_.push_back(std::move(job));
+  }
+  BeginStateJob();
+  for (raft::Message& message : effects.messages) {
+    if (IsOfFirstRelease()) {
+      AsFirstRelease(&message);
+    } else if (IsOfRelease02()) {
+      message.rules_known = raft::kRulesOfRelease02;
+    }
+    Tell(&NodeListener::Sends, message, world_.network.sent() + 1);
+    AddTo(world_.trace, message);
+    world_.network.Send(std::move(message));
+  }
+  for (Reply& reply : effects.replies) {
+    Tell(&NodeListener::Answers, reply);
+    world_.trace.Add(reply.id.value << 8 | reply.result.index());
+    replies_(id_, std::move(reply));
+  }
+  for (WatchAnswer& answer : effects.watch_answers) {
+    if (watchers_) {
+      watchers_(id_, std::move(answer));
+    }
+  }
+  deadline_ = effects.deadline;
+  ScheduleDeadline();
+  if (effects.expelled.has_value() && !crash_is_due_) {
+    stop_reason_ = *effects.expelled;
+    Tell(&NodeListener::Expelled);
+    ++expulsions_;
+    stops_by_itself_ = true;
+    crash_is_due_ = true;
+  }
+}
+
+// One that is all of its cluster finds that everybody knows the latest rules, and writes them.
+bool SimNode::IsOfFirstRelease() const {
+  return BeganWithFirstRelease() && life_ == 0 && !IsSpare(settings_, id_) &&
+         replica_->node().membership().membership.IsPlain();
+}
+
+bool SimNode::IsOfRelease02() const {
+  return settings_.upgrade == 3 && id_.value % 2 == 0 && life_ == 0 && !IsSpare(settings_, id_) &&
+         replica_->node().membership().membership.rules <= raft::kRulesOfRelease02;
+}
+
+void SimNode::ScheduleDeadline() {
+  const SimTime due = clock_.WhenReads(deadline_, now());
+  // A deadline that moved later is noticed when the event that is there already comes.
+  if (running() && due < deadline_event_) {
+    deadline_event_ = due;
+    world_.scheduler.At(due, EventKind::kDeadline, static_cast<std::uint16_t>(id_.value), life_);
+  }
+}
+
+// ---- Small things
+
+void SimNode::TraceState() {
+  const raft::Node& node = replica_->node();
+  const kv::Summary summary = replica_->machine().summary();
+  Trace& trace = world_.trace;
+  trace.Add(node.current_term().value << 8 | static_cast<std::uint64_t>(node.role()));
+  trace.Add(node.commit_index().value);
+  trace.Add(node.log().last_index().value);
+  trace.Add(summary.applied_index.value);
+  trace.Add(summary.digest);
+}
+
+Instant SimNode::LocalTime() const { return clock_.Read(now()); }
+
+void SimNode::ClockChanged() {
+  // Who was told a later time waits for that, and does nothing by time until then.
+  if (const SimTime again = clock_.WhenCaughtUp(now()); again != SimTime::Never()) {
+    world_.quiet.Disturbed(again);
+  }
+  ScheduleDeadline();
+  Tell(&NodeListener::ClockChanged);
+}
+
+bool SimNode::HoldsLease() const {
+  return running() && !(stepped_back_ && LocalTime() >= told_) &&
+         replica_->node().HoldsLease(LocalTime());
+}
+
+// A step back that ended before anybody looked is one that nobody can know of.
+void SimNode::LookAtClock() {
+  if (std::exchange(stepped_back_, false) && LocalTime() >= told_) {
+    clock_.StepBackUnnoticed();
+    Tell(&NodeListener::ClockChanged);
+  }
+  told_ = LocalTime();
+}
+
+void SimNode::StepClockBack(Duration by) {
+  clock_.StepBack(by, now());
+  stepped_back_ = running();
+  ClockChanged();
+}
+
+void SimNode::After(Duration delay, EventKind kind, std::uint64_t payload) {
+  world_.scheduler.After(delay, kind, static_cast<std::uint16_t>(id_.value), life_, payload);
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,55 @@
+// Counts the rare states that one node gets into.
+
+#ifndef LOCKSTEP_SIM_MACHINE_NODE_PROBES_H_
+#define LOCKSTEP_SIM_MACHINE_NODE_PROBES_H_
+
+#include <cstdint>
+#include <span>
+#include <string>
+
+#include "core/raft/event.h"
+#include "core/raft/membership.h"
+#include "core/raft/message.h"
+#include "core/replica.h"
+#include "sim/base/probes.h"
+#include "sim/machine/node_listener.h"
+
+namespace lockstep::sim {
+
+class NodeProbes : public NodeListener {
+ public:
+  // REQUIRES: `counts` outlives this.
+  explicit NodeProbes(ProbeCounts& counts) : counts_(counts) {}
+
+  void Started(const SimNode& node) override;
+  void DidNotStart(const SimNode& node, const absl::Status& status, bool cut) override;
+  void Stops(const SimNode& node, bool power_cut) override;
+  void GivenUp(const SimNode& node) override;
+  void Paused(const SimNode& node) override;
+  void MessageArrives(const SimNode& node, const raft::Message& message) override;
+  void RequestArrives(const SimNode& node, const Request& request) override;
+  void EffectsTaken(const SimNode& node, const Effects& effects) override;
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override;
+  void Rested(const SimNode& node) override;
+  void Diverged(const SimNode& node, const std::string& why) override;
+  void Expelled(const SimNode& node) override;
+  void LogWaits(const SimNode& node, std::span<const raft::Write> writes) override;
+  void StoresState(const SimNode& node, const StateWork& work) override;
+  void PartRead(const SimNode& node, const PartWanted& part) override;
+  void StopsBecause(const SimNode& node, const absl::Status& status) override;
+
+ private:
+  void Notice(const SimNode& node, const raft::Event& event);
+  void NoticeSteppedDown(raft::Event::Reason reason);
+  void NoticeMembership(const raft::Node& node);
+
+  ProbeCounts& counts_;
+  raft::MembershipAt membership_before_;  // the last change
+  bool has_stored_parts_ = false;         // in this life
+  PartWanted last_read_;                  // in this life
+  std::uint64_t failed_syncs_ = 0;        // of the disk, when the node last stopped because of it
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_MACHINE_NODE_PROBES_H_

@@ -1,0 +1,215 @@
+// What a simulated process asks of its disk, in the order in which the server does, and what
+// becomes of it.
+
+#include <algorithm>
+#include <utility>
+
+#include "core/kv/machine.h"
+#include "core/kv/part.h"
+#include "core/raft/node.h"
+#include "sim/machine/node.h"
+
+namespace lockstep::sim {
+namespace {
+
+// What the data in state.db is to be of, if the write changes that.
+std::optional<kv::Summary> NewSummary(const StateWrite& write) {
+  if (const auto* checkpoint = std::get_if<Checkpoint>(&write)) {
+    return checkpoint->deltas.back().summary;
+  }
+  const auto* received = std::get_if<ReceivedPart>(&write);
+  if (received == nullptr || received->part.next != 0) {
+    return std::nullopt;
+  }
+  std::string error;
+  const std::optional<kv::Image> image = kv::DecodePart(received->part, &error);
+  return image.has_value() ? std::optional(image->summary) : std::nullopt;
+}
+
+}  // namespace
+
+// ---- log.db: one transaction at a time, with all writes that wait
+
+void SimNode::StoreLog() {
+  if (!log_group_.empty() || log_queue_.empty()) {
+    return;
+  }
+  log_group_.assign(std::make_move_iterator(log_queue_.begin()),
+                    std::make_move_iterator(log_queue_.end()));
+  log_queue_.clear();
+  Tell(&NodeListener::LogWaits, log_group_);
+  After(DrawDiskTime(), EventKind::kLogExecute);
+}
+
+void SimNode::ExecuteLog() {
+  if (crash_point_ == CrashPoint::kBeforeStoring) {
+    crash_is_due_ = true;
+    return;
+  }
+  Tell(&NodeListener::StoresLog, log_group_);
+  if (Stored(files_->Save(log_group_), "saving to log.db")) {
+    Tell(&NodeListener::LogStored, log_group_.back().id);
+  }
+  world_.trace.Add(log_group_.back().id.value);
+  if (crash_point_ == CrashPoint::kAfterStoring) {
+    crash_is_due_ = true;
+  }
+  if (!crash_is_due_) {
+    After(Microseconds(1 + static_cast<std::int64_t>(disk_random_.Below(
+                               static_cast<std::uint64_t>(settings_.disk_min_us) + 1))),
+          EventKind::kLogReport);
+  }
+}
+
+void SimNode::ReportLog() {
+  const WriteId stored = log_group_.back().id;
+  log_group_.clear();
+  StoreLog();
+  Tell(&NodeListener::LogReported, stored);
+  Step([&](Replica& replica, Instant local) { replica.Persisted(stored, local); });
+  LookAtDiskIfShort();
+}
+
+// ---- state.db: one job after the other
+
+void SimNode::BeginStateJob() {
+  if (state_busy_ || state_queue_.empty()) {
+    return;
+  }
+  state_busy_ = true;
+  if (const auto* write = std::get_if<StateWrite>(&state_queue_.front())) {
+    state_summary_ = NewSummary(*write);
+    Tell(&NodeListener::StateWaits, NodeListener::StateWork{*write, state_summary_});
+  }
+  After(DrawDiskTime(), EventKind::kStateExecute);
+}
+
+void SimNode::DoStateJob() {
+  storage::StateJob& job = state_queue_.front();
+  const auto* write = std::get_if<StateWrite>(&job);
+  if (write != nullptr) {
+    Tell(&NodeListener::StoresState, NodeListener::StateWork{*write, state_summary_});
+    if (cut_in_state_write_ > 0) {
+      disk_.CutPowerAt(std::exchange(cut_in_state_write_, 0));
+    }
+  }
+  absl::StatusOr<storage::StateResult> result = storage::Do(job, *files_);
+  if (Stored(result.status(), write != nullptr ? "saving to state.db" : "reading state.db")) {
+    state_result_ = *std::move(result);
+    TellStateJob(write);
+  } else if (write != nullptr) {
+    Tell(&NodeListener::StateNotStored);
+  }
+  if (!crash_is_due_) {
+    After(Microseconds(1), EventKind::kStateReport);
+  }
+}
+
+// Tells what came of the job, which is `write` unless that is null.
+void SimNode::TellStateJob(const StateWrite* write) const {
+  if (write != nullptr) {
+    const auto* stored = std::get_if<storage::PartStored>(&state_result_);
+    static const PartOutcome kNothing;
+    Tell(&NodeListener::StateStored, NodeListener::StateWork{*write, state_summary_},
+         stored != nullptr ? stored->outcome : kNothing);
+  } else if (const auto* read = std::get_if<storage::PartRead>(&state_result_)) {
+    Tell(&NodeListener::PartRead, read->wanted);
+  } else {
+    Tell(&NodeListener::ViewClosed);
+  }
+}
+
+void SimNode::ReportStateJob() {
+  state_queue_.pop_front();
+  state_busy_ = false;
+  storage::StateResult result = std::exchange(state_result_, {});
+  BeginStateJob();
+  if (!std::holds_alternative<std::monostate>(result)) {
+    Step([&](Replica& replica, Instant local) {
+      storage::Report(std::move(result), replica, local);
+    });
+  }
+}
+
+const StateWrite* SimNode::storing_state() const {
+  for (const storage::StateJob& job : state_queue_) {
+    if (const auto* write = std::get_if<StateWrite>(&job)) {
+      return write;
+    }
+  }
+  return nullptr;
+}
+
+bool SimNode::reads_parts() const {
+  return std::any_of(state_queue_.begin(), state_queue_.end(), [](const storage::StateJob& job) {
+    return !std::holds_alternative<StateWrite>(job);
+  });
+}
+
+// ---- How it went
+
+bool SimNode::Stored(const absl::Status& status, const char* what) {
+  if (disk_.crashed()) {
+    crash_is_due_ = true;
+  }
+  if (!status.ok() && !disk_.crashed()) {
+    Tell(&NodeListener::StorageFailed, status, what);
+    StopBecause(status);
+  }
+  return status.ok();
+}
+
+// Any error of the disk is final for the process: a later success proves nothing.
+void SimNode::StopBecause(const absl::Status& status) {
+  stop_reason_ = status.ToString();
+  stops_by_itself_ = true;
+  crash_is_due_ = true;
+  Tell(&NodeListener::StopsBecause, status);
+}
+
+Duration SimNode::DrawDiskTime() {
+  Duration harm = std::max(Duration{}, disk_stalled_until_ - now()) + disk_slower_;
+  std::int64_t micros = settings_.disk_min_us;
+  micros += disk_random_.Between(0, settings_.disk_spread_us);
+  if (disk_stalls_ && settings_.disk_stall_permille > 0 &&
+      disk_random_.Chance(static_cast<std::uint64_t>(settings_.disk_stall_permille), 1000)) {
+    harm = harm + Microseconds(settings_.disk_stall_us);
+  }
+  const Duration time = Microseconds(micros) + harm;
+  if (harm > Duration{}) {
+    world_.quiet.Disturbed(now() + time);  // also if what slows it down ends before
+  }
+  return time;
+}
+
+// ---- Room
+
+DiskSpace SimNode::Files::Space() const {
+  return {.free_bytes = disk_.room(),
+          .log_file_bytes = disk_.Content("/log.db-entries").size(),
+          .state_free_bytes = state_free_bytes_};
+}
+
+void SimNode::LookAtDisk() {
+  if (!running() || crash_is_due_) {
+    return;
+  }
+  if (paused()) {
+    waiting_.push_back([this] { LookAtDisk(); });
+    return;
+  }
+  const DiskSpace space = files_->Space();
+  Tell(&NodeListener::SawSpace, space);
+  Step([&](Replica& replica, Instant local) {
+    replica.DiskHas(space, local);
+    Tell(&NodeListener::MeasuredSpace, space);
+  });
+}
+
+void SimNode::LookAtDiskIfShort() {
+  if (disk_.room() != Disk::kPlenty || settings_.data_bytes_max != 0) {
+    LookAtDisk();
+  }
+}
+
+}  // namespace lockstep::sim

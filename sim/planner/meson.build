@@ -1,0 +1,7 @@
+sim_src += files(
+  'draw.cc',
+  'edit.cc',
+  'scenarios.cc',
+  'text.cc',
+  'validate.cc',
+)

@@ -1,0 +1,5 @@
+sim_src += files(
+  'describe.cc',
+  'event.cc',
+  'trace.cc',
+)
