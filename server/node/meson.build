@@ -15,9 +15,18 @@ node_base_dep = declare_dependency(dependencies : node_deps, compile_args : vers
   link_with : static_library('node_base', node_base_lib_src, cpp_args : version_arg,
     include_directories : root_inc, dependencies : node_deps))
 
+# The data directory and etcd's file formats.
+node_files_lib_src = node_etcd_files_src + node_datadir_src
+if grouped
+  node_files_lib_src = custom_target('node_files_groups', input : node_files_lib_src,
+    kwargs : named_groups['node_files'])
+endif
+node_files_dep = declare_dependency(dependencies : node_base_dep,
+  link_with : static_library('node_files', node_files_lib_src, include_directories : root_inc,
+    dependencies : node_base_dep))
+
 # Sources that still depend on the shell.
 node_impure_src = []
-node_impure_src += node_etcd_files_src + node_datadir_src
 
 node_impure_src += node_runtime_src + node_native_src + node_etcd_src
 

@@ -1,9 +1,15 @@
 # What connects a node to the operating system: sockets, TLS, HTTP framing, threads and system calls.
 
+# The real file system, for nodes and for tools.
+system_host_deps = [net_threads_dep, sqlite_dep, absl_dep]
+system_host_dep = declare_dependency(dependencies : system_host_deps,
+  link_with : static_library('system_host', files('os/system_host.cc', 'os/write_back.cc'),
+    include_directories : root_inc, dependencies : system_host_deps))
+
 # The threads that run a replica. Also built with -Dgrpc=false, for ThreadSanitizer.
-server_driver_deps = [storage_dep, core_dep, absl_dep, threads_dep]
+server_driver_deps = [system_host_dep, storage_dep, core_dep, absl_dep, threads_dep]
 server_driver_dep = declare_dependency(dependencies : server_driver_deps,
-  link_with : static_library('server_driver', files('driver/driver.cc', 'os/sqlite_disk.cc', 'os/write_back.cc'),
+  link_with : static_library('server_driver', files('driver/driver.cc', 'os/sqlite_disk.cc'),
     include_directories : root_inc, dependencies : server_driver_deps))
 
 if not with_grpc
@@ -82,7 +88,7 @@ server_src = node_impure_src + files(
 if grouped
   server_src = custom_target('server_groups', input : server_src, kwargs : in_groups)
 endif
-server_deps = [server_driver_dep, peers_dep, net_dep, dependency('prometheus-cpp-core'),
+server_deps = [server_driver_dep, node_files_dep, peers_dep, net_dep, dependency('prometheus-cpp-core'),
   dependency('libmicrohttpd')]
 server_lib = static_library('server', server_src, include_directories : root_inc,
   dependencies : server_deps + [cli11_dep, dependency('tomlplusplus'), dependency('yaml-0.1')])

@@ -31,6 +31,7 @@
 #include "server/node/base/settings.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
+#include "server/shell/os/system_host.h"
 #include "storage/little_endian.h"
 #include "storage/node_store.h"
 #include "storage/sqlite.h"
@@ -643,7 +644,7 @@ TEST_F(DamagedNodeTest, ARecoveryThatWasCutOffIsFinished) {
                                  .client_address = "127.0.0.1:2"};
   const storage::TemporaryFolder before;
   fs::copy(DataOf(1), before.path(), fs::copy_options::recursive);
-  const auto done = server::Recover(recover);
+  const auto done = server::Recover(server::SystemHost(), recover);
   ASSERT_TRUE(done.ok()) << done.status();
   for (const char* name : {"log.db", "state.db", "members"}) {
     EXPECT_TRUE(fs::exists(*done / name)) << name << " was not copied";
@@ -653,7 +654,7 @@ TEST_F(DamagedNodeTest, ARecoveryThatWasCutOffIsFinished) {
   fs::rename(DataOf(1) / "state.db", DataOf(1) / "recovered.new" / "state.db");
   fs::copy_file(before / "state.db", DataOf(1) / "state.db");
   std::ofstream(DataOf(1) / server::kRecoveryName) << done->string();
-  const auto finished = server::Recover(recover);
+  const auto finished = server::Recover(server::SystemHost(), recover);
   ASSERT_TRUE(finished.ok()) << finished.status();
   EXPECT_EQ(*finished, *done);
   const auto store = storage::NodeStore::Open(DataOf(1).string(), "",

@@ -3,15 +3,15 @@
 #ifndef LOCKSTEP_TESTS_SERVER_BOLT_FILES_H_
 #define LOCKSTEP_TESTS_SERVER_BOLT_FILES_H_
 
-#include <sys/mman.h>
-#include <unistd.h>
-
+#include <algorithm>
 #include <map>
+#include <memory>
 #include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
 #include "core/assert.h"
+#include "server/node/base/file_system.h"
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/bolt_writer.h"
 
@@ -20,11 +20,38 @@ namespace lockstep::server::bolt {
 using Records = std::map<std::string, std::string>;
 using Buckets = std::map<std::string, Records>;
 
+class MemoryFile final : public File {
+ public:
+  explicit MemoryFile(std::string_view bytes = {}) : bytes_(bytes) {}
+
+  const std::string& bytes() const { return bytes_; }
+
+  absl::StatusOr<std::size_t> Read(std::uint64_t offset, char* to, std::size_t size) override {
+    return offset < bytes_.size() ? bytes_.copy(to, size, offset) : 0;
+  }
+  absl::Status Write(std::uint64_t offset, std::string_view bytes) override {
+    bytes_.resize(std::max<std::size_t>(bytes_.size(), offset + bytes.size()));
+    bytes_.replace(offset, bytes.size(), bytes);
+    return absl::OkStatus();
+  }
+  absl::Status WriteBack(std::uint64_t, std::uint64_t) override { return absl::OkStatus(); }
+  absl::Status Sync() override { return absl::OkStatus(); }
+  absl::StatusOr<FileInfo> Stat() override {
+    FileInfo info;
+    info.size = bytes_.size();
+    return info;
+  }
+  bool TryLockShared() override { return true; }
+  absl::Status Close() override { return absl::OkStatus(); }
+
+ private:
+  std::string bytes_;
+};
+
 // The bytes of a database that holds these.
 inline std::string BytesOf(const Buckets& buckets) {
-  const int file = memfd_create("database", MFD_CLOEXEC);
-  CORE_ASSERT(file >= 0);
-  Writer writer(file);
+  MemoryFile file;
+  Writer writer(&file, 4 * Writer::kPageBytes);
   for (const auto& [name, records] : buckets) {
     CORE_ASSERT(writer.BeginBucket(name).ok());
     for (const auto& [key, value] : records) {
@@ -32,17 +59,12 @@ inline std::string BytesOf(const Buckets& buckets) {
     }
   }
   CORE_ASSERT(writer.Finish().ok());
-  std::string bytes(writer.bytes(), '\0');
-  CORE_ASSERT(pread(file, bytes.data(), bytes.size(), 0) == static_cast<ssize_t>(bytes.size()));
-  close(file);
-  return bytes;
+  CORE_ASSERT(file.bytes().size() == writer.bytes());
+  return file.bytes();
 }
 
 inline absl::StatusOr<Reader> ReaderOf(std::string_view bytes) {
-  const int file = memfd_create("database", MFD_CLOEXEC);
-  CORE_ASSERT(file >= 0);
-  CORE_ASSERT(write(file, bytes.data(), bytes.size()) == static_cast<ssize_t>(bytes.size()));
-  return Reader::Take(file, "database");
+  return Reader::Take(std::make_unique<MemoryFile>(bytes), "database");
 }
 
 // What a database holds, or what is wrong with it.

@@ -11,6 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "server/node/etcd_files/bolt_format.h"
 #include "server/node/etcd_files/sha256.h"
+#include "server/shell/os/system_host.h"
 #include "tests/server/bolt_files.h"
 
 namespace lockstep::server::bolt {
@@ -221,8 +222,8 @@ TEST(BoltTest, OtherFilesAreRefused) {
        {std::string(), std::string("x"), std::string(100'000, '\0'), std::string(100'000, 'x')}) {
     EXPECT_TRUE(absl::IsFailedPrecondition(Read(bytes).status())) << Read(bytes).status();
   }
-  EXPECT_TRUE(absl::IsNotFound(Reader::Open("/nowhere/at/all").status()));
-  EXPECT_TRUE(absl::IsFailedPrecondition(Reader::Open("/").status()));
+  EXPECT_TRUE(absl::IsNotFound(Reader::Open(SystemFileSystem(), "/nowhere/at/all").status()));
+  EXPECT_TRUE(absl::IsFailedPrecondition(Reader::Open(SystemFileSystem(), "/").status()));
 }
 
 // Whatever is changed in the numbers of a page: reading ends, and what is read without an error is in order.

@@ -17,6 +17,7 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
 #include "server/node/membership/repair.h"
+#include "server/shell/os/system_host.h"
 #include "storage/node_store.h"
 #include "tests/e2e/process.h"
 #include "tests/server/log_sink.h"
@@ -93,6 +94,13 @@ TEST(MemberFileTest, IsReadAsItWasWrittenOrNotAtAll) {
   }
 }
 
+TEST(DirectoryTest, TimestampsAreInUtc) {
+  EXPECT_EQ(FormatTimestamp({}), "19700101T000000.000Z");
+  EXPECT_EQ(FormatTimestamp(Seconds(1'709'251'199) + Duration{123'000'000}),
+            "20240229T235959.123Z");
+  EXPECT_EQ(FormatTimestamp(Seconds(4'133'894'400)), "21001231T000000.000Z");
+}
+
 class JoinTest : public ::testing::Test {
  protected:
   // Of a cluster where nobody answers.
@@ -108,7 +116,7 @@ class JoinTest : public ::testing::Test {
   }
 
   std::variant<std::monostate, NodeId, StartFailure> JoinOnce(const Settings& settings) {
-    return Join(settings, &log_, [] { return true; });
+    return Join(SystemHost(), settings, &log_, [] { return true; });
   }
   // The text of the failure, or what came instead.
   std::string FailureOf(const Settings& settings) {
@@ -192,7 +200,7 @@ TEST_F(JoinTest, TheListOfANewClusterCountsUntilThereAreFiles) {
   EXPECT_EQ(std::get<StartFailure>(wrong).code, ExitCode::kUsage);
   settings.etcd->initial_cluster = {{"a", {"h", 1}}, {"c", {"h", 3}}, {"b", {"h", 2}}};
   ASSERT_EQ(std::get<NodeId>(JoinOnce(settings)), NodeId{2});
-  const JoinRecord record = ReadJoinRecord(settings.data_dir).value();
+  const JoinRecord record = ReadJoinRecord(SystemFileSystem(), settings.data_dir).value();
   absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
       settings.data_dir, "", {record.cluster, {2}}, {}, storage::Expect::kFiles);
   ASSERT_TRUE(store.ok()) << store.status();
@@ -204,7 +212,7 @@ TEST_F(JoinTest, TheListOfANewClusterCountsUntilThereAreFiles) {
 
 TEST_F(JoinTest, AMemberWithOtherFlagsGoesOnWithThoseOfEtcd) {
   Settings settings = UnansweredSettings();
-  ASSERT_EQ(MakeFolder(settings.data_dir), "");
+  ASSERT_EQ(MakeDirectories(SystemFileSystem(), settings.data_dir), absl::OkStatus());
   const ClusterId cluster = settings.cluster_id();
   {
     const auto store = storage::NodeStore::Open(settings.data_dir, "", {cluster, NodeId{2}},
@@ -215,9 +223,10 @@ TEST_F(JoinTest, AMemberWithOtherFlagsGoesOnWithThoseOfEtcd) {
   settings.etcd.emplace();
   EXPECT_NE(FailureOf(settings).find("no member has run with this data yet"), std::string::npos);
   const MemberFile members{.cluster = cluster, .node = {2}, .membership = {}};
-  ASSERT_EQ(ReplaceFile(settings.data_dir + "/members", ToText(members)), "");
+  ASSERT_EQ(ReplaceFile(SystemFileSystem(), settings.data_dir + "/members", ToText(members)),
+            absl::OkStatus());
   EXPECT_EQ(std::get<NodeId>(JoinOnce(settings)), NodeId{2});
-  EXPECT_EQ(ReadJoinRecord(settings.data_dir).value().cluster, cluster);
+  EXPECT_EQ(ReadJoinRecord(SystemFileSystem(), settings.data_dir).value().cluster, cluster);
 }
 
 // Release 0.2 ignores member/: it may have accepted writes after that was deleted.
@@ -225,16 +234,18 @@ TEST_F(JoinTest, ARollbackVoidsTheLinkToTheMemberDirectory) {
   Settings settings = UnansweredSettings();
   settings.etcd.emplace();
   const std::filesystem::path data = settings.data_dir;
-  ASSERT_EQ(MakeFolder(data), "");
+  ASSERT_EQ(MakeDirectories(SystemFileSystem(), data), absl::OkStatus());
   ASSERT_TRUE(storage::NodeStore::Open(data, "", {{7}, {1}}).ok());
   const std::string current = ToText(MemberFile{{7}, {1}, raft::MembershipOf({{1}})});
   std::string older(Unseal(current).value());
   older.erase(older.find('#'), older.find("# node") - older.find('#'));
   for (const bool rolled_back : {true, false}) {
-    ASSERT_TRUE(LinkMemberDirectory(data).ok());
-    ASSERT_EQ(ReplaceFile(data / kMemberFileName, rolled_back ? Seal(older) : current), "");
-    ASSERT_EQ(RemoveAll(data / "member"), "");
-    ASSERT_TRUE(FollowMemberDirectory(settings, &log_).ok());
+    ASSERT_TRUE(LinkMemberDirectory(SystemHost(), data).ok());
+    ASSERT_EQ(ReplaceFile(SystemFileSystem(), data / kMemberFileName,
+                          rolled_back ? Seal(older) : current),
+              absl::OkStatus());
+    ASSERT_EQ(RemoveAll(SystemFileSystem(), data / "member"), absl::OkStatus());
+    ASSERT_TRUE(FollowMemberDirectory(SystemHost(), settings, &log_).ok());
     EXPECT_EQ(std::filesystem::exists(data / "log.db"), rolled_back);
   }
 }
@@ -244,14 +255,17 @@ TEST_F(JoinTest, ADamagedRecordIsMadeAnewFromWholeFiles) {
   ASSERT_TRUE(std::holds_alternative<std::monostate>(JoinOnce(settings)));
   JoinRecord record = ParseJoinRecord(Record(settings)).value();
   record.node = {3};
-  ASSERT_EQ(ReplaceFile(settings.data_dir + "/join", ToText(record)), "");
+  ASSERT_EQ(ReplaceFile(SystemFileSystem(), settings.data_dir + "/join", ToText(record)),
+            absl::OkStatus());
   ASSERT_EQ(std::get<NodeId>(JoinOnce(settings)), NodeId{3});
   const std::string whole = Record(settings);
-  ASSERT_EQ(ReplaceFile(settings.data_dir + "/join", whole + "x"), "");
+  ASSERT_EQ(ReplaceFile(SystemFileSystem(), settings.data_dir + "/join", whole + "x"),
+            absl::OkStatus());
   EXPECT_NE(FailureOf(settings).find("damaged"), std::string::npos) << "nobody knows the number";
 
   MemberFile members{.cluster = settings.cluster_id(), .node = {3}, .membership = {}};
-  ASSERT_EQ(ReplaceFile(settings.data_dir + "/members", ToText(members)), "");
+  ASSERT_EQ(ReplaceFile(SystemFileSystem(), settings.data_dir + "/members", ToText(members)),
+            absl::OkStatus());
   EXPECT_EQ(std::get<NodeId>(JoinOnce(settings)), NodeId{3});
   EXPECT_NE(log_text_.str().find("event=join-record-restored"), std::string::npos);
   EXPECT_EQ(Record(settings), whole);
@@ -259,23 +273,25 @@ TEST_F(JoinTest, ADamagedRecordIsMadeAnewFromWholeFiles) {
 
 TEST_F(JoinTest, ARepairPutsTheOldFilesAsideBeforeAnybodyIsAsked) {
   Settings settings = UnansweredSettings();
-  ASSERT_EQ(MakeFolder(settings.data_dir), "");
+  ASSERT_EQ(MakeDirectories(SystemFileSystem(), settings.data_dir), absl::OkStatus());
   {
     const auto store =
         storage::NodeStore::Open(settings.data_dir, "", {settings.cluster_id(), NodeId{2}});
     ASSERT_TRUE(store.ok()) << store.status();
   }
   settings.node_id = {2};
-  EXPECT_EQ(BeginRepair(settings, "read wrongly", &log_), std::nullopt);
-  EXPECT_FALSE(RecordDecides(settings.data_dir)) << "the files are whole when they are read again";
+  EXPECT_EQ(BeginRepair(SystemHost(), settings, "read wrongly", &log_), std::nullopt);
+  EXPECT_FALSE(RecordDecides(SystemFileSystem(), settings.data_dir))
+      << "the files are whole when they are read again";
   const std::string log = settings.data_dir + "/log.db";
   std::filesystem::rename(log, log + ".away");
-  ASSERT_EQ(ReplaceFile(log, std::string(10'000, 'x')), "");
-  EXPECT_TRUE(BeginRepair(settings, "damage", &log_).has_value());
-  EXPECT_FALSE(RecordDecides(settings.data_dir)) << "not damage, but another program's file";
+  ASSERT_EQ(ReplaceFile(SystemFileSystem(), log, std::string(10'000, 'x')), absl::OkStatus());
+  EXPECT_TRUE(BeginRepair(SystemHost(), settings, "damage", &log_).has_value());
+  EXPECT_FALSE(RecordDecides(SystemFileSystem(), settings.data_dir))
+      << "not damage, but another program's file";
   std::filesystem::remove(log);
-  EXPECT_EQ(BeginRepair(settings, "two\nlines", &log_), std::nullopt);
-  ASSERT_TRUE(RecordDecides(settings.data_dir));
+  EXPECT_EQ(BeginRepair(SystemHost(), settings, "two\nlines", &log_), std::nullopt);
+  ASSERT_TRUE(RecordDecides(SystemFileSystem(), settings.data_dir));
   EXPECT_TRUE(std::holds_alternative<std::monostate>(JoinOnce(settings)));
   const JoinRecord record = ParseJoinRecord(Record(settings)).value();
   EXPECT_EQ(record.repairs, NodeId{2});

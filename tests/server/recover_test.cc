@@ -15,8 +15,9 @@
 #include "absl/status/status.h"
 #include "core/kv/machine.h"
 #include "server/node/base/settings.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/membership/join.h"
+#include "server/shell/os/system_host.h"
 #include "storage/node_store.h"
 #include "tests/e2e/process.h"
 #include "tests/storage/temporary_folder.h"
@@ -102,7 +103,7 @@ TEST_F(RecoverTest, NoNodeStartsWhileItRuns) {
       EXPECT_NE(Start(cluster), "") << "started as one of '" << cluster << "' before: " << doing;
     }
   };
-  const auto copy = Recover(options);
+  const auto copy = Recover(SystemHost(), options);
   ASSERT_TRUE(copy.ok()) << copy.status();
   EXPECT_EQ(steps.size(), 5u);
   const auto store =
@@ -117,8 +118,8 @@ TEST_F(RecoverTest, ItDoesNotRunBesideANode) {
   const auto store =
       storage::NodeStore::Open(data_.string(), "", {ClusterIdFromName("old"), kNode});
   ASSERT_TRUE(store.ok());
-  EXPECT_TRUE(absl::IsUnavailable(PlanRecovery(Options()).status()));
-  EXPECT_TRUE(absl::IsUnavailable(Recover(Options()).status()));
+  EXPECT_TRUE(absl::IsUnavailable(PlanRecovery(SystemFileSystem(), Options()).status()));
+  EXPECT_TRUE(absl::IsUnavailable(Recover(SystemHost(), Options()).status()));
 }
 
 // Run by root for a service that is somebody else.
@@ -141,7 +142,7 @@ TEST_F(RecoverTest, WhatItMakesBelongsToWhomTheOldFilesBelongTo) {
     ASSERT_EQ(chown(each.path().c_str(), kUser, kUser), 0);
     ASSERT_EQ(chmod(each.path().c_str(), 0640), 0);
   }
-  ASSERT_TRUE(Recover(Options()).ok());
+  ASSERT_TRUE(Recover(SystemHost(), Options()).ok());
   int seen = 0;
   for (const auto& each : fs::recursive_directory_iterator(data_)) {
     struct stat found = {};
@@ -157,10 +158,10 @@ TEST_F(RecoverTest, WhatItMakesBelongsToWhomTheOldFilesBelongTo) {
 
 TEST_F(RecoverTest, ANodeThatHadJoinedKeepsItsRecord) {
   std::ofstream(data_ / kJoinRecordName) << "damaged";
-  const auto plan = PlanRecovery(Options());
+  const auto plan = PlanRecovery(SystemFileSystem(), Options());
   ASSERT_TRUE(plan.ok()) << plan.status();
   EXPECT_TRUE(plan->had_joined);
-  ASSERT_TRUE(Recover(Options()).ok());
+  ASSERT_TRUE(Recover(SystemHost(), Options()).ok());
   std::ifstream file(data_ / kJoinRecordName);
   const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
   const std::optional<JoinRecord> record = ParseJoinRecord(text);
@@ -171,25 +172,27 @@ TEST_F(RecoverTest, ANodeThatHadJoinedKeepsItsRecord) {
 }
 
 TEST_F(RecoverTest, ARepeatedRecoverySaysThatTheFirstIsComplete) {
-  ASSERT_TRUE(Recover(Options()).ok());
-  EXPECT_NE(std::string(PlanRecovery(Options()).status().message()).find("already recovered"),
+  ASSERT_TRUE(Recover(SystemHost(), Options()).ok());
+  EXPECT_NE(std::string(PlanRecovery(SystemFileSystem(), Options()).status().message())
+                .find("already recovered"),
             std::string::npos);
   RecoverOptions again = Options();
   again.node = kNode;
   again.cluster_name = "new";
   again.new_cluster_name = "newer";
-  EXPECT_TRUE(Recover(again).ok());
+  EXPECT_TRUE(Recover(SystemHost(), again).ok());
 }
 
 TEST_F(RecoverTest, TheFolderSaysWhoseItIs) {
   RecoverOptions options = Options();
   options.cluster_name = "wrong";
-  EXPECT_NE(std::string(PlanRecovery(options).status().message()).find("'wrong'"),
-            std::string::npos);
+  EXPECT_NE(
+      std::string(PlanRecovery(SystemFileSystem(), options).status().message()).find("'wrong'"),
+      std::string::npos);
   options.cluster_name = "";
-  EXPECT_TRUE(PlanRecovery(options).ok());
+  EXPECT_TRUE(PlanRecovery(SystemFileSystem(), options).ok());
   options.new_cluster_name = "old";
-  EXPECT_TRUE(absl::IsFailedPrecondition(PlanRecovery(options).status()));
+  EXPECT_TRUE(absl::IsFailedPrecondition(PlanRecovery(SystemFileSystem(), options).status()));
 }
 
 }  // namespace

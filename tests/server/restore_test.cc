@@ -2,9 +2,7 @@
 
 #include "server/node/datadir/restore.h"
 
-#include <fcntl.h>
 #include <gtest/gtest.h>
-#include <unistd.h>
 
 #include <filesystem>
 #include <fstream>
@@ -16,6 +14,7 @@
 #include "server/node/etcd_files/export.h"
 #include "server/node/etcd_files/records.h"
 #include "server/node/etcd_files/sha256.h"
+#include "server/shell/os/system_host.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 #include "tests/core/kv_log.h"
@@ -93,13 +92,11 @@ class RestoreTest : public testing::Test {
                     Bytes(kv::EncodeCommand(kv::Transact{{}, 0, 0, Put("later", "x")}))});
     EXPECT_TRUE(store->state().Apply(machine->TakeDelta()).ok());
 
-    const std::string path = folder_ / "database";
-    const int file = open(path.c_str(), O_RDWR | O_CREAT | O_TRUNC, 0600);
-    EXPECT_TRUE(
-        WriteEtcdDatabase(state->get(), file, [](std::uint64_t) { return absl::OkStatus(); }).ok());
-    close(file);
-    std::ifstream written(path, std::ios::binary);
-    return Write(std::string(std::istreambuf_iterator<char>(written), {}));
+    bolt::MemoryFile file;
+    EXPECT_TRUE(WriteEtcdDatabase(state->get(), &file, [](std::uint64_t) {
+                  return absl::OkStatus();
+                }).ok());
+    return Write(file.bytes());
   }
 
   kv::OpenImage Restored(const fs::path& folder) const {
@@ -109,7 +106,7 @@ class RestoreTest : public testing::Test {
   }
 
   absl::Status Failure(const std::string& file) const {
-    return RestoreFromEtcd(file, options_).status();
+    return RestoreFromEtcd(SystemHost(), file, options_).status();
   }
 
   const storage::TemporaryFolder folder_;
@@ -143,7 +140,7 @@ TEST_F(RestoreTest, AllDataComesBack) {
   const kv::OpenImage old = kv::Opened(log.machine.ToImage());
   ASSERT_GT(old.keys.size(), 20U);
 
-  const auto restored = RestoreFromEtcd(Export(&log.machine), options_);
+  const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, old.summary.revision);
   EXPECT_EQ(restored->compacted, Revision{20});
@@ -167,7 +164,7 @@ TEST_F(RestoreTest, AllDataComesBack) {
 TEST_F(RestoreTest, AStoreWithoutDataComesBack) {
   kv::LoggedMachine log;
   log.NoOp();
-  const auto restored = RestoreFromEtcd(Export(&log.machine), options_);
+  const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{1});
   EXPECT_EQ(restored->keys, 0U);
@@ -179,7 +176,7 @@ TEST_F(RestoreTest, WithoutAHistoryTheRevisionComesBack) {
   log.Transact(Put("a", "1"));
   log.Transact(Put("b", "1"));
   log.Transact(Delete("b"));
-  const auto restored = RestoreFromEtcd(Export(&log.machine), options_);
+  const auto restored = RestoreFromEtcd(SystemHost(), Export(&log.machine), options_);
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{4});
   EXPECT_EQ(restored->compacted, Revision{4});
@@ -191,11 +188,11 @@ TEST_F(RestoreTest, MembersBeginWithTheSameState) {
   kv::LoggedMachine log = SomeMachine();
   const std::string file = Export(&log.machine);
   options_.members = Members({{1}, {2}});
-  ASSERT_TRUE(RestoreFromEtcd(file, options_).ok());
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
   const kv::OpenImage first = Restored(options_.data_dir);
   options_.data_dir = folder_ / "second";
   options_.identity.node = {2};
-  ASSERT_TRUE(RestoreFromEtcd(file, options_).ok());
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
   const kv::OpenImage second = Restored(options_.data_dir);
   EXPECT_EQ(first.summary, second.summary);
   EXPECT_EQ(first.membership, second.membership);
@@ -203,7 +200,7 @@ TEST_F(RestoreTest, MembersBeginWithTheSameState) {
   // Another cluster from the same file gives other numbers.
   options_.data_dir = folder_ / "third";
   options_.identity.cluster = {9};
-  ASSERT_TRUE(RestoreFromEtcd(file, options_).ok());
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
   EXPECT_NE(Restored(options_.data_dir).summary.applied_index, first.summary.applied_index);
 }
 
@@ -213,7 +210,7 @@ TEST_F(RestoreTest, TheRevisionCanBeRaised) {
   options_.bump_revision = 1000;
   EXPECT_TRUE(absl::IsInvalidArgument(Failure(file)));
   options_.mark_compacted = true;
-  const auto restored = RestoreFromEtcd(file, options_);
+  const auto restored = RestoreFromEtcd(SystemHost(), file, options_);
   ASSERT_TRUE(restored.ok()) << restored.status();
   EXPECT_EQ(restored->revision, Revision{log.machine.revision().value - 1 + 1000});
   EXPECT_EQ(restored->compacted, restored->revision);
@@ -223,6 +220,7 @@ TEST_F(RestoreTest, TheRevisionCanBeRaised) {
 // etcd's tools raise the revision by a record without a key.
 TEST_F(RestoreTest, RecordsWithoutAKeyOnlyTellTheRevision) {
   const auto restored = RestoreFromEtcd(
+      SystemHost(),
       Write({{"key",
               {{ToBytes({.revision = 2}), PutRecord("a", 2)}, {ToBytes({.revision = 900}), ""}}},
              {"meta", {{"scheduledCompactRev", ToBytes({.revision = 900})}}}}),
@@ -235,7 +233,8 @@ TEST_F(RestoreTest, RecordsWithoutAKeyOnlyTellTheRevision) {
 
 TEST_F(RestoreTest, ALargeRevisionDoesNotCollideWithTheNext) {
   const auto restored =
-      RestoreFromEtcd(Write({{"key",
+      RestoreFromEtcd(SystemHost(),
+                      Write({{"key",
                               {{ToBytes({.revision = 2, .sub = 65536}), PutRecord("a", 2)},
                                {ToBytes({.revision = 3}), PutRecord("b", 3)}}}}),
                       options_);
@@ -248,6 +247,7 @@ TEST_F(RestoreTest, ALargeRevisionDoesNotCollideWithTheNext) {
 
 TEST_F(RestoreTest, AKeyWhoseLeaseIsGoneStays) {
   const auto restored = RestoreFromEtcd(
+      SystemHost(),
       Write({{"key",
               {{ToBytes({.revision = 2}), PutRecord("a", 2, {5})},
                {ToBytes({.revision = 3}), PutRecord("b", 3, {6})},
@@ -290,16 +290,17 @@ TEST_F(RestoreTest, ContradictionsAreFoundBeforeANodeStarts) {
                                                {{ToBytes({.revision = 2}), PutRecord("a", 2)},
                                                 {ToBytes({.revision = 3}), PutRecord("a", 3)}}}}));
   EXPECT_TRUE(absl::IsDataLoss(failure)) << failure;
-  EXPECT_TRUE(IsRestoreCutOff(options_.data_dir));
-  ASSERT_TRUE(
-      RestoreFromEtcd(Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}}), options_)
-          .ok());
-  EXPECT_FALSE(IsRestoreCutOff(options_.data_dir));
+  EXPECT_TRUE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir));
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(),
+                              Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}}),
+                              options_)
+                  .ok());
+  EXPECT_FALSE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir));
 }
 
 TEST_F(RestoreTest, AFolderWithANodesFilesIsLeftAlone) {
   const std::string file = Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}});
-  ASSERT_TRUE(RestoreFromEtcd(file, options_).ok());
+  ASSERT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
   EXPECT_TRUE(absl::IsFailedPrecondition(Failure(file))) << Failure(file);
   EXPECT_EQ(Restored(options_.data_dir).keys.size(), 1U);
 
@@ -307,7 +308,7 @@ TEST_F(RestoreTest, AFolderWithANodesFilesIsLeftAlone) {
   fs::remove(options_.data_dir / "log.db");
   EXPECT_TRUE(absl::IsFailedPrecondition(Failure(file))) << Failure(file);
   fs::create_directory(options_.data_dir / "restored.new");
-  EXPECT_TRUE(RestoreFromEtcd(file, options_).ok());
+  EXPECT_TRUE(RestoreFromEtcd(SystemHost(), file, options_).ok());
 }
 
 TEST_F(RestoreTest, AFileOfADataFolderHasNoHash) {
@@ -316,7 +317,7 @@ TEST_F(RestoreTest, AFileOfADataFolderHasNoHash) {
       << bolt::BytesOf({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}});
   EXPECT_TRUE(absl::IsFailedPrecondition(Failure(path))) << Failure(path);
   options_.checks_hash = false;
-  EXPECT_TRUE(RestoreFromEtcd(path, options_).ok());
+  EXPECT_TRUE(RestoreFromEtcd(SystemHost(), path, options_).ok());
 }
 
 }  // namespace

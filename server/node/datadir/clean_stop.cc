@@ -4,7 +4,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 
 #include "absl/strings/str_cat.h"
 #include "core/raft/message.h"
@@ -14,7 +13,6 @@
 #include "core/types.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/sealed_text.h"
-#include "server/shell/os/read_file.h"
 
 namespace lockstep::server {
 namespace {
@@ -42,30 +40,32 @@ std::optional<raft::LogPosition> Parse(std::string_view sealed, Incarnation inca
 
 }  // namespace
 
-std::string RecordCleanStop(const std::filesystem::path& directory, const Replica& replica) {
+absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& directory,
+                             const Replica& replica) {
   const Status status = replica.GetStatus(replica.node().now());
   // A process that never finished its replay does not know what the one before had applied.
   if (status.is_replaying || status.checkpoint_index == status.last_index) {
-    return "";
+    return absl::OkStatus();
   }
   return ReplaceFile(
-      directory / kFileName,
+      files, directory / kFileName,
       Seal(absl::StrCat("incarnation ", replica.node().config().incarnation.value, "\nterm ",
                         status.term.value, "\nlast-index ", status.last_index.value,
                         "\napplied-index ", status.summary.applied_index.value, "\napplied-term ",
                         status.summary.applied_term.value, "\n")));
 }
 
-std::string ConsumeCleanStop(const std::filesystem::path& directory, Incarnation incarnation,
-                             StoredState* stored) {
+absl::Status ConsumeCleanStop(FileSystem& files, const std::filesystem::path& directory,
+                              Incarnation incarnation, StoredState* stored) {
   const std::filesystem::path path = directory / kFileName;
   // An unreadable record counts as none.
-  stored->applied_at_stop = Parse(ReadFile(path.string()).value_or(""), incarnation, stored->log);
-  std::error_code error;
-  std::filesystem::remove(path, error);
+  stored->applied_at_stop = Parse(ReadFile(files, path).value_or(""), incarnation, stored->log);
+  if (const absl::Status removed = files.Remove(path);
+      !removed.ok() && !absl::IsNotFound(removed)) {
+    return {removed.code(), absl::StrCat("cannot remove ", removed.message())};
+  }
   // Also if there was none: an earlier start may have removed it and then failed to sync.
-  return error ? absl::StrCat("cannot remove ", path.string(), ": ", error.message())
-               : SyncFolder(directory);
+  return files.SyncDirectory(directory);
 }
 
 }  // namespace lockstep::server

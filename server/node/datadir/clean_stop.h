@@ -6,23 +6,23 @@
 #define LOCKSTEP_SERVER_NODE_DATADIR_CLEAN_STOP_H_
 
 #include <filesystem>
-#include <string>
 
+#include "absl/status/status.h"
 #include "core/replica.h"
 #include "core/stored_state.h"
 #include "core/types.h"
+#include "server/node/base/file_system.h"
 
 namespace lockstep::server {
 
-// Both return what went wrong; empty if nothing did.
-
 // REQUIRES: `replica` gets no more input.
-std::string RecordCleanStop(const std::filesystem::path& directory, const Replica& replica);
+absl::Status RecordCleanStop(FileSystem& files, const std::filesystem::path& directory,
+                             const Replica& replica);
 
 // Sets `stored->applied_at_stop` if the record belongs to these files. Removes the record durably:
 // it is wrong as soon as the node applies another entry.
-std::string ConsumeCleanStop(const std::filesystem::path& directory, Incarnation incarnation,
-                             StoredState* stored);
+absl::Status ConsumeCleanStop(FileSystem& files, const std::filesystem::path& directory,
+                              Incarnation incarnation, StoredState* stored);
 
 }  // namespace lockstep::server
 

@@ -1,148 +1,123 @@
 #include "server/node/datadir/directory.h"
 
-#include <fcntl.h>
-#include <sys/stat.h>
-#include <unistd.h>
-
-#include <cerrno>
+#include <algorithm>
+#include <cstddef>
 #include <cstdint>
-#include <cstdio>
-#include <system_error>
+#include <memory>
 
-#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "storage/database_file.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
 
-std::string Failure(const std::filesystem::path& path, int error) {
-  return absl::StrCat(path.string(), ": ",
-                      std::error_code(error, std::generic_category()).message());
-}
+namespace fs = std::filesystem;
 
-std::filesystem::path ParentOf(const std::filesystem::path& path) {
+fs::path ParentOf(const fs::path& path) {
   // "a/b/" names b, as "a/b" does.
-  const std::filesystem::path named = path.has_filename() ? path : path.parent_path();
-  return named.has_parent_path() ? named.parent_path() : std::filesystem::path(".");
-}
-
-// Writes all of `bytes` to `fd` and syncs it. Returns errno, or 0.
-int WriteAndSync(int fd, std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t written = write(fd, bytes.data(), bytes.size());
-    if (written < 0 && errno != EINTR) {
-      return errno;
-    }
-    bytes.remove_prefix(written < 0 ? 0 : static_cast<std::size_t>(written));
-  }
-  return fsync(fd) == 0 ? 0 : errno;
+  const fs::path named = path.has_filename() ? path : path.parent_path();
+  return named.has_parent_path() ? named.parent_path() : fs::path(".");
 }
 
 }  // namespace
 
-std::string SyncFolder(const std::filesystem::path& folder) {
-  const int fd = open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const bool synced = fd >= 0 && fsync(fd) == 0;
-  const std::error_code error(synced ? 0 : errno, std::generic_category());
-  if (fd >= 0) {
-    close(fd);
+absl::Status MakeDirectories(FileSystem& files, const fs::path& directory) {
+  if (IsDirectory(files, directory)) {
+    return absl::OkStatus();
   }
-  return synced ? "" : absl::StrCat(folder.string(), ": ", error.message());
+  const fs::path parent = ParentOf(directory);
+  if (parent != directory) {
+    LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, parent));
+  }
+  absl::Status created = files.MakeDirectory(directory);
+  if (!created.ok() && !(absl::IsAlreadyExists(created) && IsDirectory(files, directory))) {
+    return created;
+  }
+  absl::Status synced = files.SyncDirectory(parent);
+  if (!synced.ok() && created.ok()) {
+    files.Remove(directory).IgnoreError();  // or the next attempt would take it for durable
+  }
+  return synced;
 }
 
-std::string MakeFolder(const std::filesystem::path& folder) {
-  std::error_code error;
-  if (std::filesystem::is_directory(folder, error)) {
-    return "";
+absl::StatusOr<std::string> ReadFile(FileSystem& files, const fs::path& path) {
+  constexpr std::size_t kStepBytes = 4096;
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> file, files.OpenForReading(path));
+  std::string text;
+  for (std::size_t size = 0; size == text.size();) {
+    text.resize(size + kStepBytes);
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t count,
+                              file->Read(size, text.data() + size, kStepBytes));
+    text.resize(size + count);
+    size += kStepBytes;
   }
-  const std::filesystem::path parent = ParentOf(folder);
-  if (parent != folder) {
-    if (std::string failure = MakeFolder(parent); !failure.empty()) {
-      return failure;
-    }
-  }
-  const bool created = std::filesystem::create_directory(folder, error);
-  if (error) {
-    return absl::StrCat(folder.string(), ": ", error.message());
-  }
-  std::string failure = SyncFolder(parent);
-  if (!failure.empty() && created) {
-    std::filesystem::remove(folder, error);  // or the next attempt would take it for durable
-  }
-  return failure;
+  return text;
 }
 
-std::string ReplaceFile(const std::filesystem::path& path, std::string_view bytes) {
-  const std::filesystem::path fresh = path.string() + ".new";
-  const int fd = open(fresh.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-  if (fd < 0) {
-    return Failure(fresh, errno);
-  }
-  int error = WriteAndSync(fd, bytes);
-  if (close(fd) != 0 && error == 0) {
-    error = errno;
-  }
-  if (error != 0) {
-    return Failure(fresh, error);
-  }
-  if (std::rename(fresh.c_str(), path.c_str()) != 0) {
-    return Failure(path, errno);
-  }
-  return SyncFolder(ParentOf(path));
+absl::Status ReplaceFile(FileSystem& files, const fs::path& path, std::string_view bytes) {
+  const fs::path fresh = path.string() + ".new";
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> file, files.Create(fresh, 0644));
+  LOCKSTEP_RETURN_IF_ERROR(file->Write(0, bytes));
+  LOCKSTEP_RETURN_IF_ERROR(file->Sync());
+  LOCKSTEP_RETURN_IF_ERROR(file->Close());
+  LOCKSTEP_RETURN_IF_ERROR(files.Rename(fresh, path));
+  return files.SyncDirectory(ParentOf(path));
 }
 
-std::string MoveFile(const std::filesystem::path& from, const std::filesystem::path& to) {
-  if (std::rename(from.c_str(), to.c_str()) != 0) {
-    return Failure(from, errno);
-  }
-  // Where it goes first: a crash in between must not lose it.
-  std::string failure = SyncFolder(ParentOf(to));
-  return failure.empty() ? SyncFolder(ParentOf(from)) : failure;
+absl::Status MoveFile(FileSystem& files, const fs::path& from, const fs::path& to) {
+  LOCKSTEP_RETURN_IF_ERROR(files.Rename(from, to));
+  // The destination first: a crash in between must not lose the file.
+  LOCKSTEP_RETURN_IF_ERROR(files.SyncDirectory(ParentOf(to)));
+  return files.SyncDirectory(ParentOf(from));
 }
 
-std::string RemoveAll(const std::filesystem::path& path) {
-  std::error_code error;
-  const std::uintmax_t removed = std::filesystem::remove_all(path, error);
-  if (error) {
-    return Failure(path, error.value());
-  }
-  return removed == 0 ? "" : SyncFolder(ParentOf(path));
+absl::Status RemoveAll(FileSystem& files, const fs::path& path) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool removed, files.RemoveRecursively(path));
+  return removed ? files.SyncDirectory(ParentOf(path)) : absl::OkStatus();
 }
 
-bool MayExist(const std::filesystem::path& path) {
-  std::error_code error;
-  return std::filesystem::status(path, error).type() != std::filesystem::file_type::not_found;
+bool MayExist(FileSystem& files, const fs::path& path) {
+  return !absl::IsNotFound(files.Stat(path).status());
 }
 
-bool IsLinkOrMountPoint(const std::filesystem::path& path) {
-  struct statx own = {};
-  struct statx above = {};
-  if (statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW, STATX_TYPE, &own) != 0) {
-    return false;  // the caller reports the error when it uses the path
-  }
-  if (S_ISLNK(own.stx_mode)) {
-    return true;
-  }
-  if ((own.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0) {
-    return (own.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
-  }
-  // Before Linux 5.8. This misses a bind mount within one file system.
-  return statx(AT_FDCWD, ParentOf(path).c_str(), 0, STATX_TYPE, &above) == 0 &&
-         (own.stx_dev_major != above.stx_dev_major || own.stx_dev_minor != above.stx_dev_minor);
+bool IsDirectory(FileSystem& files, const fs::path& path) {
+  const absl::StatusOr<FileInfo> info = files.Stat(path);
+  return info.ok() && info->type == FileType::kDirectory;
 }
 
-std::uint64_t DatabaseBytes(const std::filesystem::path& path) {
-  std::error_code error;
-  std::uint64_t bytes = 0;
-  const auto add = [&](const std::string& name) {
-    const std::uintmax_t size = std::filesystem::file_size(name, error);
-    bytes += error ? 0 : size;
-  };
-  add(path.string());
+bool IsLinkOrMountPoint(FileSystem& files, const fs::path& path) {
+  // The caller reports an error when it uses the path.
+  const absl::StatusOr<FileInfo> info = files.StatLink(path);
+  return info.ok() && (info->type == FileType::kSymbolicLink || files.IsMountPoint(path));
+}
+
+std::uint64_t DatabaseBytes(FileSystem& files, const fs::path& path) {
+  std::uint64_t bytes = files.Stat(path).value_or(FileInfo()).size;
   for (const char* suffix : storage::kCompanionSuffixes) {
-    add(path.string() + suffix);
+    bytes += files.Stat(path.string() + suffix).value_or(FileInfo()).size;
   }
   return bytes;
+}
+
+std::string FormatTimestamp(Duration unix_time) {
+  constexpr std::int64_t kDayMs = 86'400'000;
+  const std::int64_t ms = std::max<std::int64_t>(unix_time.ns / 1'000'000, 0);
+  std::int64_t day = ms / kDayMs;
+  int year = 1970;
+  int month = 1;
+  const auto days_of_month = [&] {
+    const bool is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+    return month == 2 ? (is_leap ? 29 : 28) : 30 + (month + month / 8) % 2;
+  };
+  while (day >= days_of_month()) {
+    day -= days_of_month();
+    year += month / 12;
+    month = month % 12 + 1;
+  }
+  const std::int64_t time = ms % kDayMs;
+  return absl::StrFormat("%04d%02d%02dT%02d%02d%02d.%03dZ", year, month, day + 1, time / 3'600'000,
+                         time / 60'000 % 60, time / 1000 % 60, time % 1000);
 }
 
 }  // namespace lockstep::server

@@ -2,22 +2,22 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/restore.h"
 #include "server/node/datadir/sealed_text.h"
 #include "server/node/datadir/take_over.h"
 #include "server/node/etcd_files/bolt_reader.h"
-#include "server/node/membership/join.h"
-#include "server/shell/os/read_file.h"
 #include "storage/database_file.h"
 #include "storage/status.h"
 
@@ -35,10 +35,6 @@ constexpr char kOnOtherVolume[] =
     "it is, or its snap/ is, a symbolic link or a mount point, but Lockstep stores its data beside "
     "member/, not in it: make the volume the data directory itself";
 
-absl::Status IoStatus(const std::string& failure) {
-  return failure.empty() ? absl::OkStatus() : absl::InternalError(failure);
-}
-
 absl::Status PathError(const fs::path& path, const std::string& cause) {
   return absl::FailedPreconditionError(absl::StrCat(path.string(), ": ", cause));
 }
@@ -49,17 +45,18 @@ struct MemberLink {
   bool moving = false;
 };
 
-absl::Status WriteLink(const fs::path& path, MemberLink link) {
-  return IoStatus(ReplaceFile(
-      path, Seal(absl::StrCat(kLinkHeader, "id ", link.id, "\n", link.moving ? kMovingLine : ""))));
+absl::Status WriteLink(FileSystem& files, const fs::path& path, MemberLink link) {
+  return ReplaceFile(
+      files, path,
+      Seal(absl::StrCat(kLinkHeader, "id ", link.id, "\n", link.moving ? kMovingLine : "")));
 }
 
 // The ID is 0 if the file is missing or corrupt.
-absl::StatusOr<MemberLink> ReadLink(const fs::path& path) {
-  if (!MayExist(path)) {
+absl::StatusOr<MemberLink> ReadLink(FileSystem& files, const fs::path& path) {
+  if (!MayExist(files, path)) {
     return MemberLink();
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(path.string()));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(files, path));
   std::optional<std::string_view> body = Unseal(text);
   if (!body || !Take(&*body, kLinkHeader)) {
     return MemberLink();
@@ -72,34 +69,43 @@ absl::StatusOr<MemberLink> ReadLink(const fs::path& path) {
 struct MemberContents {
   std::uint64_t placeholder = 0;  // its ID; 0: it is none
   bool has_etcd_files = false;
-  fs::file_time_type modified = fs::file_time_type::min();  // of the newest of those
+  Duration modified;  // of the newest of those
 };
 
-absl::StatusOr<MemberContents> InspectMember(const fs::path& member) {
+// Adds the files below `directory` to `contents`, except those in `own`.
+absl::Status FindEtcdFiles(FileSystem& files, const fs::path& directory,
+                           const std::vector<fs::path>& own, MemberContents* contents) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names, files.ListDirectory(directory));
+  for (const std::string& name : names) {
+    const fs::path path = directory / name;
+    if (std::find(own.begin(), own.end(), path) != own.end()) {
+      continue;
+    }
+    LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo entry, files.StatLink(path));
+    if (entry.type == FileType::kDirectory) {
+      LOCKSTEP_RETURN_IF_ERROR(FindEtcdFiles(files, path, own, contents));
+      continue;
+    }
+    LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo target, files.Stat(path));
+    contents->has_etcd_files = true;
+    contents->modified = std::max(contents->modified, target.modified);
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<MemberContents> InspectMember(FileSystem& files, const fs::path& member) {
   MemberContents contents;
-  std::error_code error;
   // A dangling symbolic link is an error, not a deletion: its volume may not be mounted.
-  if (fs::symlink_status(member, error).type() == fs::file_type::not_found) {
+  if (absl::IsNotFound(files.StatLink(member).status())) {
     return contents;
   }
-  const fs::path own = member / kPlaceholderFile;
-  LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink placeholder, ReadLink(own));
-  for (fs::recursive_directory_iterator file(member, error), end; !error && file != end;
-       file.increment(error)) {
-    // A crash in ReplaceFile() leaves the second name.
-    const bool is_own =
-        (placeholder.id != 0 && file->path() == own) || file->path() == own.string() + ".new";
-    if (!is_own && !fs::is_directory(file->symlink_status(error))) {
-      contents.has_etcd_files = true;
-      contents.modified = std::max(contents.modified, file->last_write_time(error));
-    }
-    if (error) {
-      break;
-    }
+  const fs::path file = member / kPlaceholderFile;
+  LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink placeholder, ReadLink(files, file));
+  std::vector<fs::path> own = {file.string() + ".new"};  // left by a crash in ReplaceFile()
+  if (placeholder.id != 0) {
+    own.push_back(file);
   }
-  if (error) {
-    return PathError(member, error.message());
-  }
+  LOCKSTEP_RETURN_IF_ERROR(FindEtcdFiles(files, member, own, &contents));
   contents.placeholder = contents.has_etcd_files ? 0 : placeholder.id;
   return contents;
 }
@@ -117,11 +123,11 @@ std::vector<std::string> NodeFileNames() {
   return names;
 }
 
-absl::Status MoveFiles(const std::vector<std::string>& names, const fs::path& from,
-                       const fs::path& to) {
+absl::Status MoveFiles(FileSystem& files, const std::vector<std::string>& names,
+                       const fs::path& from, const fs::path& to) {
   for (const std::string& name : names) {
-    if (MayExist(from / name)) {
-      LOCKSTEP_RETURN_IF_ERROR(IoStatus(MoveFile(from / name, to / name)));
+    if (MayExist(files, from / name)) {
+      LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, from / name, to / name));
     }
   }
   return absl::OkStatus();
@@ -130,8 +136,10 @@ absl::Status MoveFiles(const std::vector<std::string>& names, const fs::path& fr
 // REQUIRES: the data directory is locked while this lives.
 class MemberDirectory {
  public:
-  MemberDirectory(const Settings& settings, EventLog* log)
-      : settings_(settings),
+  MemberDirectory(const Host& host, const Settings& settings, EventLog* log)
+      : host_(host),
+        files_(host.files),
+        settings_(settings),
         log_(*log),
         root_(settings.data_dir),
         member_(root_ / kEtcdMemberDirectory),
@@ -143,7 +151,7 @@ class MemberDirectory {
     if (has_unlinked_data && !settings_.etcd) {
       return absl::OkStatus();
     }
-    LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(member_));
+    LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(files_, member_));
     // INVARIANT 4.
     if (settings_.etcd && IsOnOtherVolume()) {
       const bool keeps_data = has_unlinked_data || (link.id != 0 && IsUnchanged(link, contents));
@@ -154,7 +162,7 @@ class MemberDirectory {
                  {Field("reason", kOnOtherVolume)});
     }
     if (has_unlinked_data) {
-      if (MayExist(AsideOf(contents.placeholder) / "log.db")) {
+      if (MayExist(files_, AsideOf(contents.placeholder) / "log.db")) {
         return Refuse(absl::StrCat("it belongs to the data in ",
                                    AsideOf(contents.placeholder).string(),
                                    ", which can be used as a data-dir"));
@@ -181,15 +189,15 @@ class MemberDirectory {
   }
 
   bool IsOnOtherVolume() const {
-    return IsLinkOrMountPoint(member_) || IsLinkOrMountPoint(member_ / "snap");
+    return IsLinkOrMountPoint(files_, member_) || IsLinkOrMountPoint(files_, member_ / "snap");
   }
 
   // A node that is still waiting to join has promised nothing.
   bool HasData() const {
-    const std::optional<JoinRecord> record = ReadJoinRecord(root_);
-    return RecordDecides(root_) || (record && record->files_made) ||
-           (!IsRestoreCutOff(root_) &&
-            (MayExist(root_ / "log.db") || MayExist(root_ / "state.db")));
+    const std::optional<JoinRecord> record = ReadJoinRecord(files_, root_);
+    return RecordDecides(files_, root_) || (record && record->files_made) ||
+           (!IsRestoreCutOff(files_, root_) &&
+            (MayExist(files_, root_ / "log.db") || MayExist(files_, root_ / "state.db")));
   }
 
   absl::Status Refuse(const std::string& cause) const {
@@ -197,42 +205,42 @@ class MemberDirectory {
     if (HasData()) {
       absl::StrAppend(&text, ". To continue with the data in ", root_.string(),
                       " instead, move member/ out of it",
-                      MayExist(link_) ? absl::StrCat(" and delete ", link_.string()) : "");
+                      MayExist(files_, link_) ? absl::StrCat(" and delete ", link_.string()) : "");
     }
     return PathError(member_, text);
   }
 
   // Other errors do not count: corrupt files are a reason to restore.
-  static absl::Status CheckNotRunning(const fs::path& data_dir) {
-    const absl::Status lock = storage::LockDatabase((data_dir / "log.db").string(), "").status();
+  absl::Status CheckNotRunning(const fs::path& data_dir) const {
+    const absl::Status lock =
+        storage::LockDatabase((data_dir / "log.db").string(), files_.vfs()).status();
     return absl::IsUnavailable(lock) ? lock : absl::OkStatus();
   }
 
   // INVARIANT 2.
   absl::StatusOr<MemberLink> ReadValidLink() const {
-    LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink link, ReadLink(link_));
+    LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink link, ReadLink(files_, link_));
     if (link.id != 0) {
-      LOCKSTEP_ASSIGN_OR_RETURN(const bool rolled_back, LastRanOlderRelease(root_));
+      LOCKSTEP_ASSIGN_OR_RETURN(const bool rolled_back, LastRanOlderRelease(files_, root_));
       if (!rolled_back) {
         return link;
       }
     }
-    LOCKSTEP_RETURN_IF_ERROR(IoStatus(RemoveAll(link_)));
+    LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files_, link_));
     return MemberLink();
   }
 
   // Release 0.2 did not record what it imported, but it wrote `members` and `join` right afterwards. File times
   // only choose between keeping the data and refusing to start.
   absl::Status KeepUnlinkedData(const MemberContents& contents) {
-    std::error_code error;
-    const fs::file_time_type created = fs::last_write_time(
-        root_ / (MayExist(root_ / kJoinRecordName) ? kJoinRecordName : kMemberFileName), error);
-    if (error || contents.modified > created) {
+    const absl::StatusOr<FileInfo> record = files_.Stat(
+        root_ / (MayExist(files_, root_ / kJoinRecordName) ? kJoinRecordName : kMemberFileName));
+    if (!record.ok() || contents.modified > record->modified) {
       return Refuse(
           "it was written after this node's data was created, and either may be the newer one. To "
           "restore from it, move it into an empty data directory");
     }
-    const absl::Status etcd = bolt::Reader::Open((root_ / kEtcdDatabasePath).string()).status();
+    const absl::Status etcd = bolt::Reader::Open(files_, root_ / kEtcdDatabasePath).status();
     if (absl::IsUnavailable(etcd)) {
       return etcd;
     }
@@ -241,15 +249,12 @@ class MemberDirectory {
   }
 
   absl::Status RetireMember(bool is_imported) {
-    const fs::path stale = root_ / absl::StrCat("stale-member-", DrawIncarnation().value);
-    std::error_code error;
-    fs::rename(member_, stale, error);
-    if (error) {
-      return PathError(member_, error.message());
-    }
-    LOCKSTEP_RETURN_IF_ERROR(IoStatus(SyncFolder(root_)));
+    const fs::path stale =
+        root_ / absl::StrCat("stale-member-", DrawIncarnation(host_.environment).value);
+    LOCKSTEP_RETURN_IF_ERROR(files_.Rename(member_, stale));
+    LOCKSTEP_RETURN_IF_ERROR(files_.SyncDirectory(root_));
     if (is_imported) {
-      return IoStatus(RemoveAll(stale));
+      return RemoveAll(files_, stale);
     }
     log_.Write(LogLevel::kWarning, "member-directory-stale",
                {Field("reason", "member/ is older than this node's data, and is not used"),
@@ -258,7 +263,7 @@ class MemberDirectory {
   }
 
   absl::Status Import(MemberLink link) {
-    const absl::StatusOr<RestoreOptions> plan = PlanTakeOver(settings_);
+    const absl::StatusOr<RestoreOptions> plan = PlanTakeOver(files_, settings_);
     if (!plan.ok()) {
       return Refuse(absl::StrCat("cannot be imported (", std::string(plan.status().message()),
                                  "). Replace all of it with the output of 'etcdutl snapshot "
@@ -266,8 +271,8 @@ class MemberDirectory {
                                  "directory with 'lockstepctl snapshot restore'"));
     }
     LOCKSTEP_RETURN_IF_ERROR(SetAside(link));
-    LOCKSTEP_RETURN_IF_ERROR(IoStatus(RemoveAll(root_ / kJoinRecordName)));  // see HasData()
-    LOCKSTEP_RETURN_IF_ERROR(TakeOver(*plan, &log_));
+    LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files_, root_ / kJoinRecordName));  // see HasData()
+    LOCKSTEP_RETURN_IF_ERROR(TakeOver(host_, *plan, &log_));
     return RetireMember(/*is_imported=*/true);
   }
 
@@ -278,23 +283,23 @@ class MemberDirectory {
     const fs::path aside = AsideOf(link.id);
     LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(root_));
     // Only if older files were copied back into the data directory.
-    if (!link.moving && MayExist(aside / "log.db")) {
+    if (!link.moving && MayExist(files_, aside / "log.db")) {
       return PathError(aside, "holds other data of this node: move it elsewhere");
     }
-    LOCKSTEP_RETURN_IF_ERROR(WriteLink(link_, {.id = link.id, .moving = true}));
-    LOCKSTEP_RETURN_IF_ERROR(IoStatus(MakeFolder(aside)));
-    LOCKSTEP_RETURN_IF_ERROR(MoveFiles(NodeFileNames(), root_, aside));
-    LOCKSTEP_RETURN_IF_ERROR(DiscardUnfinishedRestore(root_));
+    LOCKSTEP_RETURN_IF_ERROR(WriteLink(files_, link_, {.id = link.id, .moving = true}));
+    LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files_, aside));
+    LOCKSTEP_RETURN_IF_ERROR(MoveFiles(files_, NodeFileNames(), root_, aside));
+    LOCKSTEP_RETURN_IF_ERROR(DiscardUnfinishedRestore(files_, root_));
     log_.Write(
         LogLevel::kWarning, "data-set-aside",
         {Field("reason", "member/ was deleted or replaced"), Field("moved_to", aside.string())});
-    return IoStatus(RemoveAll(link_));
+    return RemoveAll(files_, link_);
   }
 
   // The operator has undone a restore, by putting the previous member/ back.
   absl::Status SwapBack(MemberLink link, std::uint64_t id) {
     const fs::path aside = AsideOf(id);
-    if (id != link.id && !MayExist(aside / kJoinRecordName)) {
+    if (id != link.id && !MayExist(files_, aside / kJoinRecordName)) {
       return Refuse(
           "it is a placeholder whose data is not in this directory: a copy of member/ alone is no "
           "backup. Restore a snapshot, or delete member/ to start empty");
@@ -302,18 +307,19 @@ class MemberDirectory {
     LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(aside));
     LOCKSTEP_RETURN_IF_ERROR(SetAside(link));
     // The attempt that is being undone may have ended before it had data.
-    LOCKSTEP_RETURN_IF_ERROR(IoStatus(RemoveAll(root_ / kJoinRecordName)));
-    LOCKSTEP_RETURN_IF_ERROR(DiscardUnfinishedRestore(root_));
-    LOCKSTEP_RETURN_IF_ERROR(WriteLink(link_, {.id = id, .moving = true}));
+    LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files_, root_ / kJoinRecordName));
+    LOCKSTEP_RETURN_IF_ERROR(DiscardUnfinishedRestore(files_, root_));
+    LOCKSTEP_RETURN_IF_ERROR(WriteLink(files_, link_, {.id = id, .moving = true}));
     std::vector<std::string> names = NodeFileNames();
     std::reverse(names.begin(), names.end());
-    LOCKSTEP_RETURN_IF_ERROR(MoveFiles(names, aside, root_));
-    std::error_code ignored;
-    fs::remove(aside, ignored);  // stays if it holds anything else
+    LOCKSTEP_RETURN_IF_ERROR(MoveFiles(files_, names, aside, root_));
+    files_.Remove(aside).IgnoreError();  // stays if it holds anything else
     log_.Write(LogLevel::kWarning, "data-put-back", {Field("from", aside.string())});
-    return WriteLink(link_, {.id = id});
+    return WriteLink(files_, link_, {.id = id});
   }
 
+  const Host host_;
+  FileSystem& files_;
   const Settings& settings_;
   EventLog& log_;
   const fs::path root_;
@@ -325,40 +331,42 @@ constexpr char kNotLocked[] = "not accessible, or locked by another process";
 
 }  // namespace
 
-absl::Status FollowMemberDirectory(const Settings& settings, EventLog* log) {
+absl::Status FollowMemberDirectory(const Host& host, const Settings& settings, EventLog* log) {
+  FileSystem& files = host.files;
   const fs::path root = settings.data_dir;
-  if (!MayExist(root / kEtcdMemberDirectory) && !MayExist(root / kMemberLinkName)) {
+  if (!MayExist(files, root / kEtcdMemberDirectory) && !MayExist(files, root / kMemberLinkName)) {
     return absl::OkStatus();
   }
-  const FolderLock lock(root);
-  if (!lock.held()) {
+  const std::unique_ptr<DirectoryLock> lock = files.TryLockDirectory(root);
+  if (lock == nullptr) {
     return PathError(root, kNotLocked);
   }
   // Neither the operator nor a killed process has synced what is decided on here.
-  LOCKSTEP_RETURN_IF_ERROR(IoStatus(SyncFolder(root)));
-  return MemberDirectory(settings, log).Follow();
+  LOCKSTEP_RETURN_IF_ERROR(files.SyncDirectory(root));
+  return MemberDirectory(host, settings, log).Follow();
 }
 
-absl::Status LinkMemberDirectory(const fs::path& data_dir) {
-  const FolderLock lock(data_dir);
-  if (!lock.held()) {
+absl::Status LinkMemberDirectory(const Host& host, const fs::path& data_dir) {
+  FileSystem& files = host.files;
+  const std::unique_ptr<DirectoryLock> lock = files.TryLockDirectory(data_dir);
+  if (lock == nullptr) {
     return PathError(data_dir, kNotLocked);
   }
-  if (MayExist(data_dir / kMemberLinkName)) {
+  if (MayExist(files, data_dir / kMemberLinkName)) {
     return absl::OkStatus();
   }
   const fs::path member = data_dir / kEtcdMemberDirectory;
-  LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(member));
+  LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(files, member));
   if (contents.has_etcd_files) {
     return absl::OkStatus();  // on another volume, where it is left alone
   }
-  const MemberLink link{.id = DrawIncarnation().value};
+  const MemberLink link{.id = DrawIncarnation(host.environment).value};
   const fs::path file = member / kPlaceholderFile;
-  LOCKSTEP_RETURN_IF_ERROR(IoStatus(MakeFolder(file.parent_path())));
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, file.parent_path()));
   // Installers look for it to learn whether a member has data.
-  LOCKSTEP_RETURN_IF_ERROR(IoStatus(MakeFolder(member / "wal")));
-  LOCKSTEP_RETURN_IF_ERROR(WriteLink(file, link));
-  return WriteLink(data_dir / kMemberLinkName, link);
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, member / "wal"));
+  LOCKSTEP_RETURN_IF_ERROR(WriteLink(files, file, link));
+  return WriteLink(files, data_dir / kMemberLinkName, link);
 }
 
 }  // namespace lockstep::server

@@ -27,8 +27,9 @@
 #include <filesystem>
 
 #include "absl/status/status.h"
-#include "server/node/base/settings.h"
 #include "server/node/base/event_log.h"
+#include "server/node/base/host.h"
+#include "server/node/base/settings.h"
 
 namespace lockstep::server {
 
@@ -36,10 +37,10 @@ inline constexpr char kMemberLinkName[] = "member-link";
 
 // Applies the table, before the node's files are opened. Without etcd's flags, fails where the table would change
 // which data the node has.
-absl::Status FollowMemberDirectory(const Settings& settings, EventLog* log);
+absl::Status FollowMemberDirectory(const Host& host, const Settings& settings, EventLog* log);
 
 // Creates the placeholder and the link, unless there is a link. REQUIRES: the node's files exist.
-absl::Status LinkMemberDirectory(const std::filesystem::path& data_dir);
+absl::Status LinkMemberDirectory(const Host& host, const std::filesystem::path& data_dir);
 
 }  // namespace lockstep::server
 

@@ -10,7 +10,6 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/sealed_text.h"
-#include "server/shell/os/read_file.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -21,7 +20,7 @@ constexpr char kFirstLine[] = "lockstep-members 1\n";
 // Releases before 0.3 read this as a comment, and do not write it.
 constexpr char kReleaseLine[] = "# written by release 0.3 or later\n";
 
-// For people, who look into a folder to learn whose it is. The membership itself is the last line.
+// For people, who look into a directory to learn whose it is. The membership itself is the last line.
 std::string Comment(const raft::Membership& membership) {
   std::string text;
   for (const auto& [id, member] : membership.members) {
@@ -78,13 +77,13 @@ std::optional<MemberFile> ParseMemberFile(std::string_view text) {
   return MemberFile{{*cluster}, {*node}, *std::move(membership)};
 }
 
-std::optional<MemberFile> ReadMemberFile(const std::filesystem::path& folder, EventLog* log) {
-  const std::filesystem::path path = folder / kMemberFileName;
-  std::error_code error;
-  if (!std::filesystem::exists(path, error)) {
+std::optional<MemberFile> ReadMemberFile(FileSystem& files, const std::filesystem::path& directory,
+                                         EventLog* log) {
+  const std::filesystem::path path = directory / kMemberFileName;
+  if (!files.Stat(path).ok()) {
     return std::nullopt;
   }
-  const absl::StatusOr<std::string> text = ReadFile(path.string());
+  const absl::StatusOr<std::string> text = ReadFile(files, path);
   std::optional<MemberFile> parsed = ParseMemberFile(text.value_or(""));
   if (!parsed) {
     log->Write(LogLevel::kWarning, "members-file-ignored",
@@ -95,38 +94,40 @@ std::optional<MemberFile> ReadMemberFile(const std::filesystem::path& folder, Ev
   return parsed;
 }
 
-absl::StatusOr<bool> LastRanOlderRelease(const std::filesystem::path& folder) {
-  if (!MayExist(folder / kMemberFileName)) {
+absl::StatusOr<bool> LastRanOlderRelease(FileSystem& files,
+                                         const std::filesystem::path& directory) {
+  if (!MayExist(files, directory / kMemberFileName)) {
     return false;
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile((folder / kMemberFileName).string()));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(files, directory / kMemberFileName));
   return ParseMemberFile(text).has_value() && text.find(kReleaseLine) == std::string::npos;
 }
 
-absl::Status CheckNotBesideData(const std::filesystem::path& folder) {
+absl::Status CheckNotBesideData(FileSystem& files, const std::filesystem::path& directory) {
   constexpr char kPackagedName[] = "node";
-  const std::filesystem::path own = (folder / "").lexically_normal().parent_path();
+  const std::filesystem::path own = (directory / "").lexically_normal().parent_path();
   const std::filesystem::path other =
       own.filename() == kPackagedName ? own.parent_path() : own / kPackagedName;
-  std::error_code error;
-  if (MayExist(own / "log.db") || MayExist(own / kMemberFileName) ||
-      !std::filesystem::exists(other / "log.db", error)) {
+  if (MayExist(files, own / "log.db") || MayExist(files, own / kMemberFileName) ||
+      !files.Stat(other / "log.db").ok()) {
     return absl::OkStatus();
   }
-  return absl::FailedPreconditionError(
-      absl::StrCat(folder.string(), ": holds no data, but ", other.empty() ? "." : other.string(),
-                   " does: give that as the data-dir, or move its files"));
+  return absl::FailedPreconditionError(absl::StrCat(
+      directory.string(), ": holds no data, but ", other.empty() ? "." : other.string(),
+      " does: give that as the data-dir, or move its files"));
 }
 
-absl::StatusOr<storage::Identity> IdentityOfFolder(const std::filesystem::path& folder,
-                                                   const std::string& cluster_name, NodeId node) {
+absl::StatusOr<storage::Identity> IdentityOfDirectory(FileSystem& files,
+                                                      const std::filesystem::path& directory,
+                                                      const std::string& cluster_name,
+                                                      NodeId node) {
   constexpr char kDefaultClusterName[] = "lockstep";
-  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(files, directory));
   const std::optional<MemberFile> known =
-      ParseMemberFile(ReadFile((folder / kMemberFileName).string()).value_or(""));
+      ParseMemberFile(ReadFile(files, directory / kMemberFileName).value_or(""));
   if (!known && node == NodeId()) {
     return absl::FailedPreconditionError(absl::StrCat(
-        folder.string(),
+        directory.string(),
         ": no file 'members' that can be read says which node this is: give --node-id"));
   }
   storage::Identity identity;
@@ -137,7 +138,7 @@ absl::StatusOr<storage::Identity> IdentityOfFolder(const std::filesystem::path& 
     identity.cluster = ClusterIdFromName(cluster_name);
     if (known && known->cluster != identity.cluster) {
       return absl::FailedPreconditionError(absl::StrCat(
-          folder.string(), ": not of a cluster named '", cluster_name,
+          directory.string(), ": not of a cluster named '", cluster_name,
           "'. Its name is the cluster-name that its nodes were started with; leave --cluster-name "
           "out to take the folder for what it is"));
     }
@@ -145,46 +146,46 @@ absl::StatusOr<storage::Identity> IdentityOfFolder(const std::filesystem::path& 
   return identity;
 }
 
-MemberFileKeeper::MemberFileKeeper(std::filesystem::path folder, ClusterId cluster, NodeId node,
-                                   EventLog* log)
-    : folder_(std::move(folder)), cluster_(cluster), node_(node), log_(log), thread_([this] {
-        Run();
-      }) {}
+MemberFileKeeper::MemberFileKeeper(const Host& host, std::filesystem::path directory,
+                                   ClusterId cluster, NodeId node, EventLog* log)
+    : files_(host.files),
+      directory_(std::move(directory)),
+      cluster_(cluster),
+      node_(node),
+      log_(log),
+      monitor_(host.environment.NewMonitor()),
+      task_(host.environment.Spawn("members-file", [this] { Run(); })) {}
 
 MemberFileKeeper::~MemberFileKeeper() {
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    stop_ = true;
-  }
-  changed_.notify_one();
-  thread_.join();
+  const net::MonitorLock lock(*monitor_);
+  stop_ = true;
+  monitor_->NotifyAll();
 }
 
 void MemberFileKeeper::Keep(const raft::Membership& membership) {
   if (membership.members.empty()) {
     return;  // of a node that was not told yet
   }
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    to_write_ = membership;
-  }
-  changed_.notify_one();
+  const net::MonitorLock lock(*monitor_);
+  to_write_ = membership;
+  monitor_->NotifyAll();
+}
+
+std::optional<raft::Membership> MemberFileKeeper::Next() {
+  const net::MonitorLock lock(*monitor_);
+  monitor_->Await(Instant::Never(), [this] { return stop_ || to_write_.has_value(); });
+  return std::exchange(to_write_, std::nullopt);
 }
 
 void MemberFileKeeper::Run() {
-  std::unique_lock<std::mutex> lock(mutex_);
-  while (true) {
-    changed_.wait(lock, [this] { return stop_ || to_write_.has_value(); });
-    if (!to_write_) {
-      return;
+  while (std::optional<raft::Membership> membership = Next()) {
+    const MemberFile file{cluster_, node_, *std::move(membership)};
+    if (const absl::Status written =
+            ReplaceFile(files_, directory_ / kMemberFileName, ToText(file));
+        !written.ok()) {
+      log_->Write(LogLevel::kWarning, "members-file-not-written",
+                  {Field("error", std::string(written.message()))});
     }
-    const MemberFile file{cluster_, node_, *std::exchange(to_write_, std::nullopt)};
-    lock.unlock();
-    const std::string failure = ReplaceFile(folder_ / kMemberFileName, ToText(file));
-    if (!failure.empty()) {
-      log_->Write(LogLevel::kWarning, "members-file-not-written", {Field("error", failure)});
-    }
-    lock.lock();
   }
 }
 

@@ -1,6 +1,8 @@
 node_datadir_src = files(
   'clean_stop.cc',
   'directory.cc',
+  'divergence.cc',
+  'join_record.cc',
   'member_directory.cc',
   'member_file.cc',
   'recover.cc',

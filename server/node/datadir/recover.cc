@@ -1,26 +1,20 @@
 #include "server/node/datadir/recover.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
-#include <cerrno>
+#include <algorithm>
 #include <iterator>
 #include <memory>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/time/clock.h"
-#include "absl/time/time.h"
 #include "server/node/base/settings.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
-#include "server/node/membership/join.h"
-#include "server/shell/os/read_file.h"
 #include "storage/database_file.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
@@ -31,69 +25,50 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr char kNewFolder[] = "recovered.new";
+constexpr char kNewDirectory[] = "recovered.new";
 constexpr char kCopyPrefix[] = "before-recovery-";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};
 // Of the old cluster, and of no use to the new one.
 constexpr const char* kNotes[] = {kJoinRecordName, "members", "forming", kDivergedName,
                                   kMemberLinkName};
 
-absl::Status FolderError(const std::string& failure) {
-  return failure.empty() ? absl::OkStatus() : absl::FailedPreconditionError(failure);
-}
-
-// A failure of the system's, with the path in it.
-absl::Status SystemError(const fs::path& path, const char* doing) {
-  const std::error_code error(errno, std::generic_category());
-  return absl::InternalError(absl::StrCat(path.string(), ": ", doing, ": ", error.message()));
-}
-
 // Whoever runs this need not be who runs the node.
-absl::Status MakeLike(const fs::path& model, const fs::path& path) {
-  struct stat wanted = {};
-  struct stat found = {};
-  if (stat(model.c_str(), &wanted) != 0) {
-    return SystemError(model, "looking for its owner");
+absl::Status MakeLike(FileSystem& files, const fs::path& model, const fs::path& path) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo wanted, files.Stat(model));
+  LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo found, files.Stat(path));
+  if (wanted.owner != found.owner) {
+    if (const absl::Status given = files.SetOwner(path, wanted.owner); !given.ok()) {
+      return {given.code(),
+              absl::StrCat(given.message(), ": cannot give it to user ", wanted.owner.user,
+                           ", who owns ", model.string(), ": run this as root or as that user")};
+    }
   }
-  if (stat(path.c_str(), &found) != 0) {
-    return SystemError(path, "looking for its owner");
-  }
-  const bool same = wanted.st_uid == found.st_uid && wanted.st_gid == found.st_gid;
-  if (!same && chown(path.c_str(), wanted.st_uid, wanted.st_gid) != 0) {
-    return SystemError(path, absl::StrCat("giving it to user ", wanted.st_uid, ", whose ",
-                                          model.string(), " is: run this as root or as that user")
-                                 .c_str());
-  }
-  return chmod(path.c_str(), wanted.st_mode & 07777) == 0 ? absl::OkStatus()
-                                                          : SystemError(path, "setting its mode");
+  return files.SetMode(path, wanted.mode);
 }
 
 // Empty only if there is no such file, or it is empty.
-absl::StatusOr<std::string> ReadText(const fs::path& path) {
-  return MayExist(path) ? ReadFile(path.string()) : std::string();
+absl::StatusOr<std::string> ReadText(FileSystem& files, const fs::path& path) {
+  return MayExist(files, path) ? ReadFile(files, path) : std::string();
 }
 
 // A recovery removes the file `members`, and the next start writes it again.
-bool AwaitsFirstStart(const fs::path& folder) {
-  std::error_code error;
-  for (fs::directory_iterator entry(folder, error), end; !error && entry != end;
-       entry.increment(error)) {
-    if (entry->path().filename().string().starts_with(kCopyPrefix)) {
-      return !MayExist(folder / kMemberFileName);
-    }
-  }
-  return false;
+bool AwaitsFirstStart(FileSystem& files, const fs::path& directory) {
+  const std::vector<std::string> names =
+      files.ListDirectory(directory).value_or(std::vector<std::string>());
+  return std::any_of(names.begin(), names.end(),
+                     [](const std::string& name) { return name.starts_with(kCopyPrefix); }) &&
+         !MayExist(files, directory / kMemberFileName);
 }
 
-absl::StatusOr<storage::Identity> FindIdentity(const RecoverOptions& options) {
-  if (options.node == NodeId() && AwaitsFirstStart(options.data_dir)) {
+absl::StatusOr<storage::Identity> FindIdentity(FileSystem& files, const RecoverOptions& options) {
+  if (options.node == NodeId() && AwaitsFirstStart(files, options.data_dir)) {
     return absl::FailedPreconditionError(absl::StrCat(
         options.data_dir.string(),
         ": already recovered, and not started since: start the node. To recover it again first, "
         "give --node-id, and the name of the last recovery as --cluster-name"));
   }
   absl::StatusOr<storage::Identity> identity =
-      IdentityOfFolder(options.data_dir, options.cluster_name, options.node);
+      IdentityOfDirectory(files, options.data_dir, options.cluster_name, options.node);
   if (identity.ok() && identity->cluster == ClusterIdFromName(options.new_cluster_name)) {
     return absl::FailedPreconditionError(
         absl::StrCat(options.data_dir.string(), ": of the cluster '", options.new_cluster_name,
@@ -103,28 +78,28 @@ absl::StatusOr<storage::Identity> FindIdentity(const RecoverOptions& options) {
 }
 
 // REQUIRES: the databases are locked.
-absl::Status CopyOld(const fs::path& folder, const fs::path& to) {
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(to)));
-  LOCKSTEP_RETURN_IF_ERROR(MakeLike(folder, to));
+absl::Status CopyOld(FileSystem& files, const fs::path& directory, const fs::path& to) {
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, to));
+  LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, directory, to));
   std::vector<std::string> copied;
   for (const char* database : kDatabases) {
-    LOCKSTEP_RETURN_IF_ERROR(
-        storage::CopyDatabase((folder / database).string(), (to / database).string(), ""));
+    LOCKSTEP_RETURN_IF_ERROR(storage::CopyDatabase((directory / database).string(),
+                                                   (to / database).string(), files.vfs()));
     copied.push_back(database);
     for (const char* suffix : storage::kCompanionSuffixes) {
       copied.push_back(absl::StrCat(database, suffix));
     }
   }
   for (const char* note : kNotes) {
-    if (MayExist(folder / note)) {
-      LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadText(folder / note));
-      LOCKSTEP_RETURN_IF_ERROR(FolderError(ReplaceFile(to / note, text)));
+    if (MayExist(files, directory / note)) {
+      LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadText(files, directory / note));
+      LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, to / note, text));
       copied.push_back(note);
     }
   }
   for (const std::string& name : copied) {
-    if (MayExist(to / name)) {
-      LOCKSTEP_RETURN_IF_ERROR(MakeLike(folder / name, to / name));
+    if (MayExist(files, to / name)) {
+      LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, directory / name, to / name));
     }
   }
   return absl::OkStatus();
@@ -138,28 +113,30 @@ raft::Member NewMember(const RecoverOptions& options, Incarnation incarnation) {
 
 // A node that had joined is started without a number: its record has it, and must be of the new
 // cluster.
-absl::Status MakeJoinRecord(const RecoverOptions& options, NodeId node, Incarnation incarnation) {
+absl::Status MakeJoinRecord(FileSystem& files, const RecoverOptions& options, NodeId node,
+                            Incarnation incarnation) {
   const fs::path old = options.data_dir / kJoinRecordName;
-  if (!MayExist(old)) {
+  if (!MayExist(files, old)) {
     return absl::OkStatus();
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadText(old));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadText(files, old));
   JoinRecord record = ParseJoinRecord(text).value_or(JoinRecord());
   record.cluster = ClusterIdFromName(options.new_cluster_name);
   record.incarnation = incarnation;
   record.node = node;
   record.files_made = true;
-  const fs::path fresh = options.data_dir / kNewFolder / kJoinRecordName;
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(ReplaceFile(fresh, ToText(record))));
-  return MakeLike(old, fresh);
+  const fs::path fresh = options.data_dir / kNewDirectory / kJoinRecordName;
+  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, fresh, ToText(record)));
+  return MakeLike(files, old, fresh);
 }
 
 using Locks = std::vector<std::unique_ptr<storage::Connection>>;
 
-absl::Status LockDatabases(const fs::path& folder, Locks* locks) {
+absl::Status LockDatabases(FileSystem& files, const fs::path& directory, Locks* locks) {
   for (const char* database : kDatabases) {
-    if (MayExist(folder / database)) {
-      LOCKSTEP_ASSIGN_OR_RETURN(auto lock, storage::LockDatabase((folder / database).string(), ""));
+    if (MayExist(files, directory / database)) {
+      LOCKSTEP_ASSIGN_OR_RETURN(
+          auto lock, storage::LockDatabase((directory / database).string(), files.vfs()));
       locks->push_back(std::move(lock));
     }
   }
@@ -167,43 +144,43 @@ absl::Status LockDatabases(const fs::path& folder, Locks* locks) {
 }
 
 // The new files are locked, by `locks`, before anybody can find them. REQUIRES: the old ones are.
-absl::Status PutInPlace(const fs::path& folder, Locks* locks) {
-  const fs::path fresh = folder / kNewFolder;
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(fresh)));
-  LOCKSTEP_RETURN_IF_ERROR(LockDatabases(fresh, locks));
+absl::Status PutInPlace(FileSystem& files, const fs::path& directory, Locks* locks) {
+  const fs::path fresh = directory / kNewDirectory;
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, fresh));
+  LOCKSTEP_RETURN_IF_ERROR(LockDatabases(files, fresh, locks));
   for (const char* database : kDatabases) {
-    if (!MayExist(fresh / database)) {
+    if (!MayExist(files, fresh / database)) {
       continue;  // it has been put in place
     }
     for (const char* suffix : storage::kSqliteSuffixes) {
-      LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / absl::StrCat(database, suffix))));
+      LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / absl::StrCat(database, suffix)));
     }
     for (const char* suffix : storage::kContentSuffixes) {
       const std::string name = absl::StrCat(database, suffix);
-      if (MayExist(fresh / name)) {
-        LOCKSTEP_RETURN_IF_ERROR(FolderError(MoveFile(fresh / name, folder / name)));
+      if (MayExist(files, fresh / name)) {
+        LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, fresh / name, directory / name));
       }  // else there is none, or it is in place already
     }
-    LOCKSTEP_RETURN_IF_ERROR(FolderError(MoveFile(fresh / database, folder / database)));
+    LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, fresh / database, directory / database));
   }
-  if (MayExist(fresh / kJoinRecordName)) {
-    LOCKSTEP_RETURN_IF_ERROR(
-        FolderError(MoveFile(fresh / kJoinRecordName, folder / kJoinRecordName)));
+  if (MayExist(files, fresh / kJoinRecordName)) {
+    LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, fresh / kJoinRecordName, directory / kJoinRecordName));
   }
   for (const char* note : kNotes) {
     if (note != std::string_view(kJoinRecordName)) {
-      LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / note)));
+      LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / note));
     }
   }
   // Last, and durably: from now on nothing is left to be finished.
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(MoveFile(folder / kRecoveryName, fresh / kRecoveryName)));
-  static_cast<void>(RemoveAll(fresh));  // the recovery is complete; the next one removes leftovers
+  LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, directory / kRecoveryName, fresh / kRecoveryName));
+  RemoveAll(files, fresh)
+      .IgnoreError();  // the recovery is complete; the next one removes leftovers
   return absl::OkStatus();
 }
 
-absl::StatusOr<storage::NodeFiles> LockOld(const RecoverOptions& options,
+absl::StatusOr<storage::NodeFiles> LockOld(FileSystem& files, const RecoverOptions& options,
                                            const storage::Identity& identity) {
-  return storage::LockNodeFiles(options.data_dir.string(), "", identity);
+  return storage::LockNodeFiles(options.data_dir.string(), files.vfs(), identity);
 }
 
 void Tell(const RecoverOptions& options, const std::string& doing) {
@@ -212,27 +189,29 @@ void Tell(const RecoverOptions& options, const std::string& doing) {
   }
 }
 
-bool HadJoined(const fs::path& folder) { return MayExist(folder / kJoinRecordName); }
+bool HadJoined(FileSystem& files, const fs::path& directory) {
+  return MayExist(files, directory / kJoinRecordName);
+}
 
 }  // namespace
 
-absl::StatusOr<RecoverPlan> PlanRecovery(const RecoverOptions& options) {
+absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions& options) {
   RecoverPlan plan;
-  LOCKSTEP_ASSIGN_OR_RETURN(plan.unfinished, ReadText(options.data_dir / kRecoveryName));
+  LOCKSTEP_ASSIGN_OR_RETURN(plan.unfinished, ReadText(files, options.data_dir / kRecoveryName));
   if (!plan.unfinished.empty()) {
     const fs::path copy = plan.unfinished;
-    LOCKSTEP_ASSIGN_OR_RETURN(const std::string members, ReadText(copy / "members"));
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::string members, ReadText(files, copy / "members"));
     const std::optional<MemberFile> known = ParseMemberFile(members);
     plan.node = options.node == NodeId() && known ? known->node : options.node;
-    plan.had_joined = HadJoined(copy);
+    plan.had_joined = HadJoined(files, copy);
     return plan;
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(options));
-  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockOld(options, identity));
+  LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(files, options));
+  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles databases, LockOld(files, options, identity));
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
-                            storage::ReadLastState(&files, options.data_dir.string()));
+                            storage::ReadLastState(&databases, options.data_dir.string()));
   plan.node = identity.node;
-  plan.had_joined = HadJoined(options.data_dir);
+  plan.had_joined = HadJoined(files, options.data_dir);
   plan.members = old.members;
   plan.last = old.last;
   plan.applied = old.applied;
@@ -242,54 +221,54 @@ absl::StatusOr<RecoverPlan> PlanRecovery(const RecoverOptions& options) {
   return plan;
 }
 
-absl::StatusOr<fs::path> Recover(const RecoverOptions& options) {
-  const fs::path& folder = options.data_dir;
-  const FolderLock lock(folder);
-  if (!lock.held()) {
-    return absl::UnavailableError(absl::StrCat(folder.string(), ": another process changes it"));
+absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options) {
+  const fs::path& directory = options.data_dir;
+  FileSystem& files = host.files;
+  const std::unique_ptr<DirectoryLock> lock = files.TryLockDirectory(directory);
+  if (lock == nullptr) {
+    return absl::UnavailableError(absl::StrCat(directory.string(), ": another process changes it"));
   }
   // Closed last: a connection to the old files may take away a write-ahead log by its name.
   Locks locks;
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string note, ReadText(folder / kRecoveryName));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string note, ReadText(files, directory / kRecoveryName));
   if (!note.empty()) {
     Locks old;
-    LOCKSTEP_RETURN_IF_ERROR(LockDatabases(folder, &old));
-    LOCKSTEP_RETURN_IF_ERROR(PutInPlace(folder, &locks));
+    LOCKSTEP_RETURN_IF_ERROR(LockDatabases(files, directory, &old));
+    LOCKSTEP_RETURN_IF_ERROR(PutInPlace(files, directory, &locks));
     return fs::path(note);
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(options));
+  LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(files, options));
   Tell(options, "reading the old files");
-  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files, LockOld(options, identity));
+  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles databases, LockOld(files, options, identity));
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
-                            storage::ReadLastState(&files, folder.string()));
+                            storage::ReadLastState(&databases, directory.string()));
   const fs::path copy =
-      folder / absl::StrCat(kCopyPrefix,
-                            absl::FormatTime("%Y%m%dT%H%M%E3SZ", absl::Now(), absl::UTCTimeZone()));
+      directory / absl::StrCat(kCopyPrefix, FormatTimestamp(host.environment.UnixTime()));
   Tell(options, absl::StrCat("copying them to ", copy.string()));
-  LOCKSTEP_RETURN_IF_ERROR(CopyOld(folder, copy));
+  LOCKSTEP_RETURN_IF_ERROR(CopyOld(files, directory, copy));
 
   Tell(options, "making the new files");
-  const fs::path fresh = folder / kNewFolder;
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(fresh)));
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(fresh)));
-  const Incarnation incarnation = DrawIncarnation();
+  const fs::path fresh = directory / kNewDirectory;
+  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, fresh));
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, fresh));
+  const Incarnation incarnation = DrawIncarnation(host.environment);
   LOCKSTEP_RETURN_IF_ERROR(
       storage::MakeFilesOf(old, {ClusterIdFromName(options.new_cluster_name), identity.node},
-                           NewMember(options, incarnation), fresh.string(), ""));
+                           NewMember(options, incarnation), fresh.string(), files.vfs()));
   for (const char* database : kDatabases) {
-    LOCKSTEP_RETURN_IF_ERROR(MakeLike(folder / database, fresh / database));
+    LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, directory / database, fresh / database));
     for (const char* suffix : storage::kContentSuffixes) {
       const std::string content = absl::StrCat(database, suffix);
-      if (MayExist(fresh / content)) {
-        LOCKSTEP_RETURN_IF_ERROR(MakeLike(folder / database, fresh / content));
+      if (MayExist(files, fresh / content)) {
+        LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, directory / database, fresh / content));
       }
     }
   }
-  LOCKSTEP_RETURN_IF_ERROR(MakeJoinRecord(options, identity.node, incarnation));
+  LOCKSTEP_RETURN_IF_ERROR(MakeJoinRecord(files, options, identity.node, incarnation));
 
   Tell(options, "putting them in place");
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(ReplaceFile(folder / kRecoveryName, copy.string())));
-  LOCKSTEP_RETURN_IF_ERROR(PutInPlace(folder, &locks));
+  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, directory / kRecoveryName, copy.string()));
+  LOCKSTEP_RETURN_IF_ERROR(PutInPlace(files, directory, &locks));
   Tell(options, "done");
   return copy;
 }

@@ -3,7 +3,7 @@
 // what only the others had is lost.
 //
 // Offline, and safe to be killed: the new files are made beside the old ones, which are copied
-// first; a note in the folder then says that they are to be put in place, without which nothing has
+// first; a note in the directory then says that they are to be put in place, without which nothing has
 // changed and with which the next run only finishes. lockstepd does not start while the note is
 // there, nor while a recovery runs: the old files and then the new ones are locked until all is in
 // place. Everything that is made has the owner, group and mode of what it takes the place of.
@@ -21,10 +21,12 @@
 #include "core/raft/membership.h"
 #include "core/raft/message.h"
 #include "core/types.h"
+#include "server/node/base/file_system.h"
+#include "server/node/base/host.h"
 
 namespace lockstep::server {
 
-// The note's name in a data folder.
+// The note's name in a data directory.
 inline constexpr char kRecoveryName[] = "recovery-under-way";
 
 struct RecoverOptions {
@@ -38,7 +40,7 @@ struct RecoverOptions {
   std::function<void(const std::string& doing)> progress = nullptr;
 };
 
-// What the folder holds, looked at without a change.
+// What the directory holds, looked at without a change.
 struct RecoverPlan {
   NodeId node;
   // Whether it became a member by joining or forming: it also starts as it was last started, with
@@ -53,12 +55,12 @@ struct RecoverPlan {
   std::string unfinished;  // not empty: an earlier run was cut off, this is what it had made
 };
 
-// Reads and checks all files. Unavailable if a node runs on the folder; DataLoss if they are
+// Reads and checks all files. Unavailable if a node runs on the directory; DataLoss if they are
 // damaged; FailedPrecondition if they are not of that cluster and node.
-absl::StatusOr<RecoverPlan> PlanRecovery(const RecoverOptions& options);
+absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions& options);
 
-// Does it. Returns the folder with the copy of the old files.
-absl::StatusOr<std::filesystem::path> Recover(const RecoverOptions& options);
+// Does it. Returns the directory with the copy of the old files.
+absl::StatusOr<std::filesystem::path> Recover(const Host& host, const RecoverOptions& options);
 
 }  // namespace lockstep::server
 

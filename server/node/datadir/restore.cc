@@ -1,19 +1,15 @@
 #include "server/node/datadir/restore.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include <algorithm>
-#include <cerrno>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
-#include "absl/container/flat_hash_set.h"
+#include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/strings/str_cat.h"
 #include "core/kv/digest.h"
 #include "core/kv/machine.h"
@@ -22,13 +18,14 @@
 #include "net/proto/etcd/kv.pb.h"
 #include "net/proto/etcd/lease.pb.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/records.h"
 #include "server/node/etcd_files/sha256.h"
-#include "server/node/membership/join.h"
 #include "storage/database_file.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
@@ -39,13 +36,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Where the files are made. As long as it is there and log.db is not, nothing else in the folder counts.
-constexpr char kNewFolder[] = "restored.new";
+// Where the files are made. As long as it is there and log.db is not, nothing else in the directory counts.
+constexpr char kNewDirectory[] = "restored.new";
 constexpr char kLog[] = "log.db";
 constexpr char kState[] = "state.db";
-
-// Rows that are stored at once, with so many bytes.
-constexpr std::size_t kBytesAtOnce = 32 << 20;
 
 constexpr Term kFirstTerm = {1};
 constexpr std::uint64_t kVersionMax = (std::uint64_t{1} << 48) - 1;  // as the data in memory has it
@@ -60,12 +54,13 @@ struct Survey {
   bool has_large_revision = false;  // a row ID has a carry (core/kv/tables.h)
   std::map<std::uint64_t, Duration> leases;
   // Changes whose keys are still there and hang on a lease that is not.
-  absl::flat_hash_set<std::uint64_t> without_lease;
+  absl::btree_set<std::uint64_t> without_lease;
 };
 
-class File {
+class EtcdDatabase {
  public:
-  File(const bolt::Reader* reader, std::string name) : reader_(*reader), name_(std::move(name)) {}
+  EtcdDatabase(const bolt::Reader* reader, std::string name)
+      : reader_(*reader), name_(std::move(name)) {}
 
   absl::StatusOr<Survey> Look() const {
     Survey survey;
@@ -151,7 +146,7 @@ class File {
   }
 
   absl::Status LookAtKeys(Survey* survey) const {
-    absl::flat_hash_map<std::string, std::uint64_t> lost;  // row ids, by key
+    absl::btree_map<std::string, std::uint64_t> lost;  // row ids, by key
     LOCKSTEP_RETURN_IF_ERROR(WalkChanges([&](const etcd_files::ChangeKey& id,
                                              const mvccpb::KeyValue& key_value) {
       survey->revision = std::max(survey->revision, Revision{id.revision});
@@ -188,8 +183,9 @@ class File {
 class RowWriter {
  public:
   // `state` must outlive this.
-  RowWriter(storage::StateStore* state, kv::Summary summary, raft::MembershipAt membership)
-      : state_(*state) {
+  RowWriter(storage::StateStore* state, kv::Summary summary, raft::MembershipAt membership,
+            std::size_t batch_bytes)
+      : state_(*state), batch_bytes_(batch_bytes) {
     delta_.summary = summary;
     delta_.membership = std::move(membership);
     delta_.summary.digest = kv::DigestOf(summary) + kv::DigestOf(delta_.membership);
@@ -200,7 +196,7 @@ class RowWriter {
     delta_.summary.digest += kv::DigestOf(row);
     delta_.added.push_back(kv::ToRow(row));
     bytes_ += sizeof(kv::Row) + delta_.added.back().content.size();
-    return bytes_ < kBytesAtOnce ? absl::OkStatus() : Flush();
+    return bytes_ < batch_bytes_ ? absl::OkStatus() : Flush();
   }
 
   absl::Status Flush() {
@@ -212,6 +208,7 @@ class RowWriter {
 
  private:
   storage::StateStore& state_;
+  const std::size_t batch_bytes_;
   kv::Delta delta_;
   std::size_t bytes_ = 0;
 };
@@ -262,7 +259,7 @@ kv::HistoryRow HistoryOf(const Survey& survey, const kv::Summary& summary, bool 
 
 // Calls `visit` with each row of the restored state, in order.
 template <class Visit>
-absl::Status WalkRows(const File& file, const Survey& survey, const kv::Summary& summary,
+absl::Status WalkRows(const EtcdDatabase& file, const Survey& survey, const kv::Summary& summary,
                       const RestoreOptions& options, const Visit& visit) {
   LOCKSTEP_RETURN_IF_ERROR(
       file.WalkChanges([&](const etcd_files::ChangeKey& id, const mvccpb::KeyValue& key_value) {
@@ -294,7 +291,7 @@ absl::Status WalkRows(const File& file, const Survey& survey, const kv::Summary&
 
 // The new cluster's first membership. The origin is a hash of the state, not of the file: etcd's tools write
 // different bytes for each member.
-absl::StatusOr<raft::Membership> FirstMembership(const File& file, const Survey& survey,
+absl::StatusOr<raft::Membership> FirstMembership(const EtcdDatabase& file, const Survey& survey,
                                                  const kv::Summary& summary,
                                                  const RestoreOptions& options) {
   std::uint64_t digest = 0;
@@ -318,25 +315,23 @@ absl::StatusOr<raft::Membership> FirstMembership(const File& file, const Survey&
   return membership;
 }
 
-absl::Status FolderError(const std::string& failure) {
-  return failure.empty() ? absl::OkStatus() : absl::InternalError(failure);
-}
-
-absl::Status WriteFiles(const File& file, const Survey& survey, const kv::Summary& summary,
-                        const RestoreOptions& options, const fs::path& folder) {
+absl::Status WriteFiles(const Host& host, const EtcdDatabase& file, const Survey& survey,
+                        const kv::Summary& summary, const RestoreOptions& options,
+                        const fs::path& directory) {
   LOCKSTEP_ASSIGN_OR_RETURN(
       storage::NodeStore store,
-      storage::NodeStore::Open(folder.string(), "", options.identity,
-                               {.incarnation = DrawIncarnation(), .membership = {}}));
+      storage::NodeStore::Open(
+          directory.string(), host.files.vfs(), options.identity,
+          {.incarnation = DrawIncarnation(host.environment), .membership = {}}));
   LOCKSTEP_ASSIGN_OR_RETURN(const raft::Membership membership,
                             FirstMembership(file, survey, summary, options));
-  RowWriter rows(&store.state(), summary, {{}, membership});
+  RowWriter rows(&store.state(), summary, {{}, membership}, options.batch_bytes);
   LOCKSTEP_RETURN_IF_ERROR(
       WalkRows(file, survey, summary, options, [&rows](const auto& row) { return rows.Add(row); }));
   LOCKSTEP_RETURN_IF_ERROR(rows.Flush());
   LOCKSTEP_RETURN_IF_ERROR(store.state().EmptyWal());
   const MemberFile members{options.identity.cluster, options.identity.node, membership};
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(ReplaceFile(folder / kMemberFileName, ToText(members))));
+  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(host.files, directory / kMemberFileName, ToText(members)));
   const raft::Write write{.id = {1},
                           .hard_state = raft::HardState{kFirstTerm, {}},
                           .reset_to = raft::LogPosition{summary.applied_index, kFirstTerm},
@@ -361,13 +356,13 @@ std::string WarningOfLongKeys(const kv::Machine& machine) {
 }
 
 // Reads the files as a node does that starts with them.
-absl::StatusOr<Restored> Check(const fs::path& folder, const storage::Identity& identity,
-                               const File& file) {
-  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
-                            storage::LockNodeFiles(folder.string(), "", identity));
+absl::StatusOr<Restored> Check(FileSystem& files, const fs::path& directory,
+                               const storage::Identity& identity, const EtcdDatabase& file) {
+  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles databases,
+                            storage::LockNodeFiles(directory.string(), files.vfs(), identity));
   std::string why;
   const std::optional<kv::Machine> machine =
-      kv::Machine::FromImage(std::move(files.stored.image), &why);
+      kv::Machine::FromImage(std::move(databases.stored.image), &why);
   if (!machine) {
     return file.Damaged(why);
   }
@@ -384,55 +379,58 @@ std::vector<std::string> RestoredFileNames() {
           absl::StrCat(kLog, storage::kEntriesSuffix), kMemberFileName, kLog};
 }
 
-absl::Status InheritOwner(const fs::path& path, const RestoreOptions& options) {
-  const fs::path parent = path.has_parent_path() ? path.parent_path() : ".";
-  struct stat above = {};
-  if (!options.inherits_owner ||
-      (stat(parent.c_str(), &above) == 0 &&
-       (above.st_uid == geteuid() || lchown(path.c_str(), above.st_uid, above.st_gid) == 0))) {
+absl::Status InheritOwner(FileSystem& files, const fs::path& path, const RestoreOptions& options) {
+  if (!options.inherits_owner) {
     return absl::OkStatus();
   }
-  const std::error_code error(errno, std::generic_category());
-  return FolderError(absl::StrCat(path.string(), ": cannot give it to the owner of ",
-                                  parent.string(), ": ", error.message(),
-                                  "; run the restore as that user"));
+  const fs::path parent = path.has_parent_path() ? path.parent_path() : ".";
+  LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo above, files.Stat(parent));
+  if (above.owner.user == files.user()) {
+    return absl::OkStatus();
+  }
+  if (const absl::Status given = files.SetOwner(path, above.owner); !given.ok()) {
+    return {given.code(), absl::StrCat(given.message(), ": cannot give it to the owner of ",
+                                       parent.string(), "; run the restore as that user")};
+  }
+  return absl::OkStatus();
 }
 
-absl::Status MakeOwnedFolder(const fs::path& folder, const RestoreOptions& options) {
+absl::Status MakeOwnedDirectory(FileSystem& files, const fs::path& directory,
+                                const RestoreOptions& options) {
   fs::path path;
-  for (const fs::path& name : folder) {
+  for (const fs::path& name : directory) {
     path /= name;
-    if (std::error_code error; !fs::is_directory(path, error)) {
-      LOCKSTEP_RETURN_IF_ERROR(FolderError(MakeFolder(path)));
-      LOCKSTEP_RETURN_IF_ERROR(InheritOwner(path, options));
+    if (!IsDirectory(files, path)) {
+      LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, path));
+      LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, path, options));
     }
   }
   return absl::OkStatus();
 }
 
-// Keeps kNewFolder itself, so that no node starts without the data. REQUIRES: IsRestoreCutOff(folder).
-absl::Status RemovePartialFiles(const fs::path& folder) {
+// Keeps kNewDirectory itself, so that no node starts without the data. REQUIRES: IsRestoreCutOff(directory).
+absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
   std::vector<std::string> names = RestoredFileNames();
   for (const char* suffix : storage::kSqliteSuffixes) {
     names.push_back(absl::StrCat(kState, suffix));
     names.push_back(absl::StrCat(kLog, suffix));
   }
   for (const std::string& name : names) {
-    LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / name)));
-    LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / kNewFolder / name)));
+    LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / name));
+    LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / kNewDirectory / name));
   }
   return absl::OkStatus();
 }
 
-absl::Status CheckHasNoNode(const fs::path& folder) {
+absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
   std::vector<const char*> names = {kLog, "forming", kJoinRecordName, kRecoveryName, kDivergedName};
-  if (!IsRestoreCutOff(folder)) {
+  if (!IsRestoreCutOff(files, directory)) {
     names.insert(names.end(), {kState, kMemberFileName});
   }
   for (const char* name : names) {
-    if (MayExist(folder / name)) {
+    if (MayExist(files, directory / name)) {
       return absl::FailedPreconditionError(
-          absl::StrCat(folder.string(), ": has files of a node already, such as ", name,
+          absl::StrCat(directory.string(), ": has files of a node already, such as ", name,
                        ": stop the node and move the directory away first"));
     }
   }
@@ -441,55 +439,60 @@ absl::Status CheckHasNoNode(const fs::path& folder) {
 
 }  // namespace
 
-bool IsRestoreCutOff(const fs::path& folder) {
+bool IsRestoreCutOff(FileSystem& files, const fs::path& directory) {
   // A node that is repairing itself has no log.db either.
-  return MayExist(folder / kNewFolder) && !MayExist(folder / kLog) && !RecordDecides(folder);
+  return MayExist(files, directory / kNewDirectory) && !MayExist(files, directory / kLog) &&
+         !RecordDecides(files, directory);
 }
 
-absl::Status DiscardUnfinishedRestore(const fs::path& folder) {
-  if (IsRestoreCutOff(folder)) {
-    LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(folder));
+absl::Status DiscardUnfinishedRestore(FileSystem& files, const fs::path& directory) {
+  if (IsRestoreCutOff(files, directory)) {
+    LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(files, directory));
   }
-  return FolderError(RemoveAll(folder / kNewFolder));
+  return RemoveAll(files, directory / kNewDirectory);
 }
 
-absl::StatusOr<Restored> RestoreFromEtcd(const fs::path& path, const RestoreOptions& options) {
+absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const fs::path& path,
+                                         const RestoreOptions& options) {
+  FileSystem& files = host.files;
   LOCKSTEP_RETURN_IF_ERROR(CheckOptions(options));
-  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(path.string()));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(files, path));
   if (options.checks_hash) {
     LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
   }
-  const File file(&reader, path.string());
+  const EtcdDatabase file(&reader, path.string());
   LOCKSTEP_ASSIGN_OR_RETURN(const Survey survey, file.Look());
 
   LOCKSTEP_ASSIGN_OR_RETURN(const kv::Summary summary, SummaryOf(survey, options));
 
-  const fs::path& folder = options.data_dir;
-  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
-  LOCKSTEP_RETURN_IF_ERROR(MakeOwnedFolder(folder, options));
-  std::optional<FolderLock> lock;
-  if (!options.caller_holds_lock && !lock.emplace(folder).held()) {
-    return absl::UnavailableError(absl::StrCat(folder.string(), ": another process changes it"));
+  const fs::path& directory = options.data_dir;
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(files, directory));
+  LOCKSTEP_RETURN_IF_ERROR(MakeOwnedDirectory(files, directory, options));
+  const std::unique_ptr<DirectoryLock> lock =
+      options.caller_holds_lock ? nullptr : files.TryLockDirectory(directory);
+  if (!options.caller_holds_lock && lock == nullptr) {
+    return absl::UnavailableError(absl::StrCat(directory.string(), ": another process changes it"));
   }
-  LOCKSTEP_RETURN_IF_ERROR(CheckHasNoNode(folder));
-  const fs::path fresh = folder / kNewFolder;
-  LOCKSTEP_RETURN_IF_ERROR(MakeOwnedFolder(fresh, options));
-  LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(folder));
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(folder / kMemberLinkName)));
+  LOCKSTEP_RETURN_IF_ERROR(CheckHasNoNode(files, directory));
+  const fs::path fresh = directory / kNewDirectory;
+  LOCKSTEP_RETURN_IF_ERROR(MakeOwnedDirectory(files, fresh, options));
+  LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(files, directory));
+  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / kMemberLinkName));
   const auto make = [&]() -> absl::StatusOr<Restored> {
-    LOCKSTEP_RETURN_IF_ERROR(WriteFiles(file, survey, summary, options, fresh));
-    return Check(fresh, options.identity, file);
+    LOCKSTEP_RETURN_IF_ERROR(WriteFiles(host, file, survey, summary, options, fresh));
+    return Check(files, fresh, options.identity, file);
   };
   absl::StatusOr<Restored> restored = make();
   if (!restored.ok()) {
-    RemovePartialFiles(folder).IgnoreError();  // frees space; the first error is the one to report
+    RemovePartialFiles(files, directory)
+        .IgnoreError();  // frees space; the first error is the one to report
     return restored;
   }
   for (const std::string& name : RestoredFileNames()) {
-    LOCKSTEP_RETURN_IF_ERROR(InheritOwner(fresh / name, options));
-    LOCKSTEP_RETURN_IF_ERROR(FolderError(MoveFile(fresh / name, folder / name)));
+    LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, fresh / name, options));
+    LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, fresh / name, directory / name));
   }
-  LOCKSTEP_RETURN_IF_ERROR(FolderError(RemoveAll(fresh)));
+  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, fresh));
   return restored;
 }
 

@@ -1,5 +1,5 @@
 // Makes a node's files from a database of etcd's: from a snapshot, or from the file member/snap/db of a
-// folder that `etcdutl snapshot restore` has made.
+// directory that `etcdutl snapshot restore` has made.
 //
 // Keys keep their revisions, versions and leases, and all history that the file has stays. Leases get
 // their whole time anew. A cluster of several members is restored on each of them, from equal files and with
@@ -10,6 +10,7 @@
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_RESTORE_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_RESTORE_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <filesystem>
 #include <string>
@@ -18,6 +19,8 @@
 #include "absl/status/statusor.h"
 #include "core/raft/membership.h"
 #include "core/types.h"
+#include "server/node/base/file_system.h"
+#include "server/node/base/host.h"
 #include "storage/identity.h"
 
 namespace lockstep::server {
@@ -29,7 +32,7 @@ struct RestoreOptions {
   // The new cluster's members, as Settings::beginning() has them.
   raft::Membership members;
   // Whether the file must end with the SHA-256 of all before, as snapshots do. A file that was copied out of
-  // a data folder has none.
+  // a data directory has none.
   bool checks_hash = true;
   // The cluster begins so many revisions after the file's last one, so that no revision that clients may
   // have seen since the snapshot stands for something else.
@@ -39,7 +42,9 @@ struct RestoreOptions {
   bool mark_compacted = false;
   // For root: what is created gets the owner and group of the directory that it is created in.
   bool inherits_owner = false;
-  bool caller_holds_lock = false;  // the FolderLock of `data_dir`
+  bool caller_holds_lock = false;  // of `data_dir`
+  // Rows are stored in transactions of about this size.
+  std::size_t batch_bytes = 32 << 20;
 };
 
 struct Restored {
@@ -60,14 +65,14 @@ struct Restored {
 //                       `data_dir` has files of a node
 //   Unavailable         an etcd runs on the file, or another process changes `data_dir`
 //   and those of storage/sqlite.h
-absl::StatusOr<Restored> RestoreFromEtcd(const std::filesystem::path& file,
+absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const std::filesystem::path& file,
                                          const RestoreOptions& options);
 
-// Whether a call for this folder ended before its files were whole. No node may start there.
-bool IsRestoreCutOff(const std::filesystem::path& folder);
+// Whether a call for this directory ended before its files were whole. No node may start there.
+bool IsRestoreCutOff(FileSystem& files, const std::filesystem::path& directory);
 
-// Removes what such a call has left. REQUIRES: the caller holds the FolderLock.
-absl::Status DiscardUnfinishedRestore(const std::filesystem::path& folder);
+// Removes what such a call has left. REQUIRES: the caller holds the directory's lock.
+absl::Status DiscardUnfinishedRestore(FileSystem& files, const std::filesystem::path& directory);
 
 }  // namespace lockstep::server
 

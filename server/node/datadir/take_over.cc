@@ -22,8 +22,8 @@ namespace fs = std::filesystem;
 using etcd_files::RestoredCluster;
 
 // The index of the last entry that etcd has applied to it.
-absl::StatusOr<std::uint64_t> AppliedTo(const fs::path& database) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(database.string()));
+absl::StatusOr<std::uint64_t> AppliedTo(FileSystem& files, const fs::path& database) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(files, database));
   std::uint64_t applied = 0;
   LOCKSTEP_RETURN_IF_ERROR(
       reader.Walk(etcd_files::kMetaBucket, [&](std::string_view key, std::string_view value) {
@@ -35,10 +35,10 @@ absl::StatusOr<std::uint64_t> AppliedTo(const fs::path& database) {
   return applied;
 }
 
-fs::path WalDirectory(const Settings& settings) {
+fs::path WalDirectory(FileSystem& files, const Settings& settings) {
   fs::path inside = fs::path(settings.data_dir) / kEtcdMemberDirectory / "wal";
   for (const auto& [flag, value] : settings.etcd->flags) {
-    if (flag == "wal-dir" && !value.empty() && !MayExist(inside)) {
+    if (flag == "wal-dir" && !value.empty() && !MayExist(files, inside)) {
       return value;
     }
   }
@@ -62,11 +62,11 @@ absl::StatusOr<std::string> PeerAddressOf(const RestoredCluster::Member& member,
 
 }  // namespace
 
-absl::StatusOr<RestoreOptions> PlanTakeOver(const Settings& settings) {
+absl::StatusOr<RestoreOptions> PlanTakeOver(FileSystem& files, const Settings& settings) {
   LOCKSTEP_ASSIGN_OR_RETURN(const RestoredCluster cluster,
-                            etcd_files::ReadRestoredWal(WalDirectory(settings)));
+                            etcd_files::ReadRestoredWal(files, WalDirectory(files, settings)));
   const fs::path database = fs::path(settings.data_dir) / kEtcdDatabasePath;
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t applied, AppliedTo(database));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t applied, AppliedTo(files, database));
   // A restored database has applied one entry for each member.
   if (applied != cluster.members.size()) {
     return absl::FailedPreconditionError(
@@ -99,9 +99,9 @@ absl::StatusOr<RestoreOptions> PlanTakeOver(const Settings& settings) {
   return plan;
 }
 
-absl::Status TakeOver(const RestoreOptions& plan, EventLog* log) {
+absl::Status TakeOver(const Host& host, const RestoreOptions& plan, EventLog* log) {
   const fs::path database = plan.data_dir / kEtcdDatabasePath;
-  LOCKSTEP_ASSIGN_OR_RETURN(const Restored restored, RestoreFromEtcd(database, plan));
+  LOCKSTEP_ASSIGN_OR_RETURN(const Restored restored, RestoreFromEtcd(host, database, plan));
   log->Write(LogLevel::kInfo, "taken-over",
              {Field("from", database.string()), Field("revision", restored.revision),
               Field("keys", restored.keys), Field("leases", restored.leases),

@@ -6,9 +6,11 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "server/node/base/event_log.h"
+#include "server/node/base/file_system.h"
+#include "server/node/base/host.h"
 #include "server/node/base/settings.h"
 #include "server/node/datadir/restore.h"
-#include "server/node/base/event_log.h"
 
 namespace lockstep::server {
 
@@ -18,10 +20,10 @@ inline constexpr char kEtcdDatabasePath[] = "member/snap/db";
 
 // Changes nothing. Fails unless member/ is a complete restore: once etcd has run on it, its database may lack
 // writes that are only in the WAL. REQUIRES: settings.etcd is set.
-absl::StatusOr<RestoreOptions> PlanTakeOver(const Settings& settings);
+absl::StatusOr<RestoreOptions> PlanTakeOver(FileSystem& files, const Settings& settings);
 
-// Writes the node's files, and leaves member/ as it is. REQUIRES: the caller holds the FolderLock.
-absl::Status TakeOver(const RestoreOptions& plan, EventLog* log);
+// Writes the node's files, and leaves member/ as it is. REQUIRES: the caller holds the lock of the data directory.
+absl::Status TakeOver(const Host& host, const RestoreOptions& plan, EventLog* log);
 
 }  // namespace lockstep::server
 

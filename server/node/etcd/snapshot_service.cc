@@ -1,12 +1,9 @@
 #include "server/node/etcd/snapshot_service.h"
 
-#include <fcntl.h>
 #include <pthread.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
-#include <cerrno>
 #include <chrono>
 #include <condition_variable>
 #include <filesystem>
@@ -25,7 +22,7 @@
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd_files/export.h"
 #include "server/node/etcd_files/sha256.h"
-#include "server/shell/os/write_back.h"
+#include "server/shell/os/system_host.h"
 #include "storage/state_reader.h"
 #include "storage/status.h"
 
@@ -47,57 +44,6 @@ constexpr std::chrono::seconds kStoreWithin(60);
 constexpr std::chrono::seconds kTakeWithin(60);
 
 constexpr char kFileName[] = "snapshot.tmp";
-
-class File {
- public:
-  // Makes a file in `folder` that has no name.
-  static absl::StatusOr<File> Make(const std::string& folder) {
-    // The name is gone before another call can come across it.
-    static std::mutex one_by_one;
-    const std::lock_guard<std::mutex> lock(one_by_one);
-    const std::string path = folder + "/" + kFileName;
-    unlink(path.c_str());  // the process may have ended between the next two calls
-    const int file = open(path.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (file < 0) {
-      return Failure(path);
-    }
-    unlink(path.c_str());
-    return File(file);
-  }
-  File(File&& other) noexcept : file_(std::exchange(other.file_, -1)) {}
-  File& operator=(File&&) = delete;
-  ~File() {
-    if (file_ >= 0) {
-      close(file_);
-    }
-  }
-
-  int descriptor() const { return file_; }
-
-  absl::Status Sync() const {
-    return fdatasync(file_) == 0 ? absl::OkStatus() : Failure("writing a snapshot");
-  }
-
-  // Up to so many bytes.
-  absl::StatusOr<std::string> Read(std::uint64_t at, std::size_t bytes) const {
-    std::string read(bytes, '\0');
-    const ssize_t size = pread(file_, read.data(), bytes, static_cast<off_t>(at));
-    if (size <= 0) {
-      return Failure("reading a snapshot");
-    }
-    read.resize(static_cast<std::size_t>(size));
-    return read;
-  }
-
- private:
-  explicit File(int file) : file_(file) {}
-  static absl::Status Failure(const std::string& what) {
-    return absl::InternalError(
-        absl::StrCat(what, ": ", std::error_code(errno, std::generic_category()).message()));
-  }
-
-  int file_;
-};
 
 }  // namespace
 
@@ -138,9 +84,11 @@ class SnapshotService::Maker {
  private:
   absl::Status Run() {
     LOCKSTEP_RETURN_IF_ERROR(StoreData());
-    LOCKSTEP_ASSIGN_OR_RETURN(const File file, File::Make(node_.settings->data_dir));
-    LOCKSTEP_RETURN_IF_ERROR(Write(file));
-    return Send(file);
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> file,
+                              SystemFileSystem().CreateTemporary(
+                                  std::filesystem::path(node_.settings->data_dir) / kFileName));
+    LOCKSTEP_RETURN_IF_ERROR(Write(*file));
+    return Send(*file);
   }
 
   // Whether the member serves a read of this consistency now.
@@ -193,22 +141,18 @@ class SnapshotService::Maker {
     return done.get() ? absl::OkStatus() : Error(absl::StatusCode::kUnavailable, "server stopped");
   }
 
-  absl::Status Write(const File& file) {
+  absl::Status Write(File& file) {
     LOCKSTEP_ASSIGN_OR_RETURN(
         const std::unique_ptr<storage::StateReader> state,
         storage::StateReader::Open(node_.settings->data_dir + "/state.db", ""));
-    WriteBack write_back;
     std::uint64_t written = 0;
     const auto go_on = [&](std::uint64_t bytes) {
-      if (const std::error_code error =
-              write_back.Written(file.descriptor(), written, bytes - written)) {
-        return absl::InternalError(absl::StrCat("writing a snapshot: ", error.message()));
-      }
+      LOCKSTEP_RETURN_IF_ERROR(file.WriteBack(written, bytes - written));
       written = bytes;
       LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
       return CheckRoom(bytes);
     };
-    LOCKSTEP_RETURN_IF_ERROR(WriteEtcdDatabase(state.get(), file.descriptor(), go_on));
+    LOCKSTEP_RETURN_IF_ERROR(WriteEtcdDatabase(state.get(), &file, go_on));
     // The hash is computed from what is read back, so it would vouch for pages whose write-back failed.
     return file.Sync();
   }
@@ -226,16 +170,17 @@ class SnapshotService::Maker {
                               bytes >> 20, " MiB, with ", free >> 20, " MiB left"));
   }
 
-  absl::Status Send(const File& file) {
-    const off_t end = lseek(file.descriptor(), 0, SEEK_END);
-    if (end <= 0) {
-      return Error(absl::StatusCode::kInternal, "the snapshot has no end");
-    }
-    const auto size = static_cast<std::uint64_t>(end);
+  absl::Status Send(File& file) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo info, file.Stat());
+    const std::uint64_t size = info.size;
     Sha256 hash;
     std::vector<std::string> messages;
     for (std::uint64_t at = 0; at < size;) {
-      LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, file.Read(at, kMessageBytes));
+      std::string bytes(std::min<std::uint64_t>(kMessageBytes, size - at), '\0');
+      LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t count, file.Read(at, bytes.data(), bytes.size()));
+      if (count < bytes.size()) {
+        return absl::InternalError("reading a snapshot: unexpected end of file");
+      }
       hash.Add(bytes);
       at += bytes.size();
       messages.push_back(Message(bytes, size - at));

@@ -1,14 +1,7 @@
 #include "server/node/etcd_files/bolt_reader.h"
 
-#include <fcntl.h>
-#include <sys/file.h>
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include <algorithm>
-#include <cerrno>
 #include <optional>
-#include <system_error>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -33,10 +26,6 @@ constexpr int kLevelsMax = 24;
 
 // bbolt writes whole pages, and a hash of 32 bytes may follow.
 constexpr std::uint64_t kPagesGranularity = 512;
-
-std::string SystemText(int error) {
-  return std::error_code(error, std::generic_category()).message();
-}
 
 }  // namespace
 
@@ -148,51 +137,27 @@ struct Reader::Walker {
   bool has_last = false;
 };
 
-absl::StatusOr<Reader> Reader::Open(const std::string& path) {
-  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (file < 0) {
-    const int error = errno;
-    return absl::Status(error == ENOENT ? absl::StatusCode::kNotFound : absl::StatusCode::kInternal,
-                        absl::StrCat(path, ": ", SystemText(error)));
-  }
-  return Take(file, path);
+absl::StatusOr<Reader> Reader::Open(FileSystem& files, const std::filesystem::path& path) {
+  LOCKSTEP_ASSIGN_OR_RETURN(std::unique_ptr<File> file, files.OpenForReading(path));
+  return Take(std::move(file), path.string());
 }
 
-absl::StatusOr<Reader> Reader::Take(int file, std::string name) {
-  Reader reader(file, std::move(name));
+absl::StatusOr<Reader> Reader::Take(std::unique_ptr<File> file, std::string name) {
+  Reader reader(std::move(file), std::move(name));
   LOCKSTEP_RETURN_IF_ERROR(reader.Begin());
   return reader;
 }
 
-Reader::Reader(Reader&& other) noexcept
-    : file_(std::exchange(other.file_, -1)),
-      name_(std::move(other.name_)),
-      bytes_(other.bytes_),
-      has_hash_(other.has_hash_),
-      page_bytes_(other.page_bytes_),
-      root_(other.root_),
-      pages_(other.pages_),
-      change_(other.change_) {}
-
-Reader::~Reader() {
-  if (file_ >= 0) {
-    close(file_);
-  }
-}
-
 absl::Status Reader::Begin() {
-  struct stat found = {};
-  if (fstat(file_, &found) != 0) {
-    return absl::InternalError(absl::StrCat(name_, ": ", SystemText(errno)));
-  }
-  if (!S_ISREG(found.st_mode)) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo info, file_->Stat());
+  if (info.type != FileType::kRegular) {
     return absl::FailedPreconditionError(absl::StrCat(name_, ": not a file"));
   }
-  // Whoever writes to it has the lock. Where there are no locks, nothing is known.
-  if (flock(file_, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+  // A running etcd holds the exclusive lock.
+  if (!file_->TryLockShared()) {
     return absl::UnavailableError(absl::StrCat(name_, ": in use by another process"));
   }
-  const auto size = static_cast<std::uint64_t>(found.st_size);
+  const std::uint64_t size = info.size;
   has_hash_ = size % kPagesGranularity == Sha256::kBytes;
   bytes_ = has_hash_ ? size - Sha256::kBytes : size;
 
@@ -252,7 +217,7 @@ absl::Status Reader::CheckHash() const {
         "from a data folder"));
   }
   Sha256 hash;
-  std::string bytes(1 << 20, '\0');
+  std::string bytes(std::min<std::uint64_t>(bytes_, 1 << 20), '\0');
   for (std::uint64_t at = 0; at < bytes_; at += bytes.size()) {
     bytes.resize(std::min<std::uint64_t>(bytes.size(), bytes_ - at));
     LOCKSTEP_RETURN_IF_ERROR(Read(at, bytes.data(), bytes.size()));
@@ -306,22 +271,8 @@ absl::Status Reader::WalkBucket(std::string_view place, const Visit& visit) cons
 }
 
 absl::Status Reader::Read(std::uint64_t at, char* to, std::size_t size) const {
-  while (size > 0) {
-    const ssize_t read = pread(file_, to, size, static_cast<off_t>(at));
-    if (read < 0 && errno == EINTR) {
-      continue;
-    }
-    if (read < 0) {
-      return absl::InternalError(absl::StrCat(name_, ": reading: ", SystemText(errno)));
-    }
-    if (read == 0) {
-      return Damaged("it has become shorter while it was read");
-    }
-    to += read;
-    at += static_cast<std::uint64_t>(read);
-    size -= static_cast<std::size_t>(read);
-  }
-  return absl::OkStatus();
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t count, file_->Read(at, to, size));
+  return count == size ? absl::OkStatus() : Damaged("it has become shorter while it was read");
 }
 
 absl::Status Reader::Damaged(std::string_view what) const {

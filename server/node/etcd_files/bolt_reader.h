@@ -6,13 +6,16 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <filesystem>
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "server/node/base/file_system.h"
 
 namespace lockstep::server::bolt {
 
@@ -30,12 +33,9 @@ using VisitBucket = std::function<absl::Status(std::string_view bucket, std::str
 //   Internal            the system cannot read it
 class Reader {
  public:
-  static absl::StatusOr<Reader> Open(const std::string& path);
+  static absl::StatusOr<Reader> Open(FileSystem& files, const std::filesystem::path& path);
   // Takes an open file over; `name` is for errors.
-  static absl::StatusOr<Reader> Take(int file, std::string name);
-  Reader(Reader&& other) noexcept;
-  Reader& operator=(Reader&&) = delete;
-  ~Reader();
+  static absl::StatusOr<Reader> Take(std::unique_ptr<File> file, std::string name);
 
   // Of the database alone.
   std::uint64_t bytes() const { return bytes_; }
@@ -52,7 +52,8 @@ class Reader {
   absl::Status WalkAll(const VisitBucket& visit) const;
 
  private:
-  Reader(int file, std::string name) : file_(file), name_(std::move(name)) {}
+  Reader(std::unique_ptr<File> file, std::string name)
+      : file_(std::move(file)), name_(std::move(name)) {}
 
   struct Walker;
 
@@ -65,7 +66,7 @@ class Reader {
   absl::Status Read(std::uint64_t at, char* to, std::size_t size) const;
   absl::Status Damaged(std::string_view what) const;
 
-  int file_;  // -1: another object has it
+  std::unique_ptr<File> file_;
   std::string name_;
   std::uint64_t bytes_ = 0;
   bool has_hash_ = false;

@@ -1,10 +1,6 @@
 #include "server/node/etcd_files/bolt_writer.h"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <cerrno>
-#include <system_error>
 #include <utility>
 
 #include "core/assert.h"
@@ -17,26 +13,7 @@ namespace {
 using storage::PutNumber;
 using storage::TakeNumber;
 
-constexpr std::size_t kBytesAtOnce = 1 << 20;
 constexpr std::uint64_t kFreeListPage = 2;
-
-absl::Status WriteAt(int file, std::string_view bytes, std::uint64_t at) {
-  while (!bytes.empty()) {
-    const ssize_t written = pwrite(file, bytes.data(), bytes.size(), static_cast<off_t>(at));
-    if (written < 0 && errno == EINTR) {
-      continue;
-    }
-    if (written <= 0) {
-      const std::error_code error(written < 0 ? errno : ENOSPC, std::generic_category());
-      return {error.value() == ENOSPC ? absl::StatusCode::kResourceExhausted
-                                      : absl::StatusCode::kInternal,
-              "writing a database of etcd's: " + error.message()};
-    }
-    bytes.remove_prefix(static_cast<std::size_t>(written));
-    at += static_cast<std::uint64_t>(written);
-  }
-  return absl::OkStatus();
-}
 
 }  // namespace
 
@@ -193,18 +170,18 @@ absl::Status Writer::WriteMetas(std::uint64_t root) {
     PutNumber<8>(ChecksumOfMeta({meta, kMetaBytes}), to);
   }
   Put({.number = kFreeListPage, .kind = kFreeList}, pages.data() + kFreeListPage * kPageBytes);
-  return WriteAt(file_, pages, 0);
+  return file_.Write(0, pages);
 }
 
 absl::Status Writer::Append(std::string_view pages) {
   unwritten_.append(pages);
   next_page_ += pages.size() / kPageBytes;
-  return unwritten_.size() < kBytesAtOnce ? absl::OkStatus() : Flush();
+  return unwritten_.size() < buffer_bytes_ ? absl::OkStatus() : Flush();
 }
 
 absl::Status Writer::Flush() {
   const std::uint64_t at = bytes() - unwritten_.size();
-  LOCKSTEP_RETURN_IF_ERROR(WriteAt(file_, unwritten_, at));
+  LOCKSTEP_RETURN_IF_ERROR(file_.Write(at, unwritten_));
   unwritten_.clear();
   return absl::OkStatus();
 }

@@ -11,14 +11,15 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "server/node/base/file_system.h"
 
 namespace lockstep::server::bolt {
 
 // After an error the object and what it has written are of no use. Errors name what the system says.
 class Writer {
  public:
-  // Writes to an open file without content, which stays the caller's.
-  explicit Writer(int file) : file_(file) {}
+  // Writes to an empty file, which must outlive this, about `buffer_bytes` at a time.
+  Writer(File* file, std::size_t buffer_bytes) : file_(*file), buffer_bytes_(buffer_bytes) {}
 
   // The records that follow are this bucket's. REQUIRES: its name is above those before it.
   absl::Status BeginBucket(std::string_view name);
@@ -64,7 +65,8 @@ class Writer {
   absl::Status Append(std::string_view pages);
   absl::Status Flush();
 
-  const int file_;
+  File& file_;
+  const std::size_t buffer_bytes_;
   std::string bucket_;  // empty: none was begun
   Tree records_;        // of it
   Tree buckets_;

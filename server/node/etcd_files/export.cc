@@ -17,12 +17,10 @@
 namespace lockstep::server {
 namespace {
 
-constexpr std::uint64_t kAskEvery = 1 << 20;
-
 class Export {
  public:
-  Export(storage::StateReader* state, int file, const GoOn& go_on)
-      : state_(*state), go_on_(go_on), writer_(file) {}
+  Export(storage::StateReader* state, File* file, const GoOn& go_on, std::size_t step_bytes)
+      : state_(*state), go_on_(go_on), step_bytes_(step_bytes), writer_(file, step_bytes) {}
 
   absl::Status Run() {
     // By name, as buckets are kept.
@@ -64,7 +62,7 @@ class Export {
           etcd_files::ToBytes(
               {.revision = last.value, .sub = change->id.sub, .is_delete = change->version == 0}),
           etcd_files::ValueOf(*change)));
-      if (writer_.bytes() - asked_at_ >= kAskEvery) {
+      if (writer_.bytes() - asked_at_ >= step_bytes_) {
         asked_at_ = writer_.bytes();
         LOCKSTEP_RETURN_IF_ERROR(go_on_(asked_at_));
       }
@@ -137,6 +135,7 @@ class Export {
 
   storage::StateReader& state_;
   const GoOn& go_on_;
+  const std::size_t step_bytes_;
   bolt::Writer writer_;
   std::uint64_t asked_at_ = 0;  // bytes
   std::optional<kv::HistoryRow> history_;
@@ -145,8 +144,9 @@ class Export {
 
 }  // namespace
 
-absl::Status WriteEtcdDatabase(storage::StateReader* state, int file, const GoOn& go_on) {
-  return Export(state, file, go_on).Run();
+absl::Status WriteEtcdDatabase(storage::StateReader* state, File* file, const GoOn& go_on,
+                               std::size_t step_bytes) {
+  return Export(state, file, go_on, step_bytes).Run();
 }
 
 }  // namespace lockstep::server

@@ -4,20 +4,23 @@
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_FILES_EXPORT_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_FILES_EXPORT_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 
 #include "absl/status/status.h"
+#include "server/node/base/file_system.h"
 #include "storage/state_reader.h"
 
 namespace lockstep::server {
 
-// Told about once a MiB how large the file is. An error ends the writing.
+// Is told the size of the file after about every `step_bytes`. An error ends the writing.
 using GoOn = std::function<absl::Status(std::uint64_t bytes)>;
 
 // Writes to an open file without content, and does not sync it. Memory is needed for a few pages, and for the
 // ids of all leases.
-absl::Status WriteEtcdDatabase(storage::StateReader* state, int file, const GoOn& go_on);
+absl::Status WriteEtcdDatabase(storage::StateReader* state, File* file, const GoOn& go_on,
+                               std::size_t step_bytes = 1 << 20);
 
 }  // namespace lockstep::server
 

@@ -6,11 +6,10 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <fstream>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string_view>
-#include <system_error>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -147,31 +146,26 @@ absl::Status WalError(const fs::path& path, const std::string& cause) {
   return absl::FailedPreconditionError(absl::StrCat(path.string(), ": ", cause));
 }
 
-absl::StatusOr<std::string> ReadOnlySegment(const fs::path& directory) {
-  std::error_code error;
-  for (fs::directory_iterator file(directory, error), end; !error && file != end;
-       file.increment(error)) {
-    if (file->path().extension() == ".wal" && file->path().filename() != kFirstSegment) {
+absl::StatusOr<std::string> ReadOnlySegment(FileSystem& files, const fs::path& directory) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names, files.ListDirectory(directory));
+  for (const std::string& name : names) {
+    if (fs::path(name).extension() == ".wal" && name != kFirstSegment) {
       return WalError(directory, "etcd has run on it");
     }
   }
-  if (error) {
-    return WalError(directory, error.message());
-  }
-  std::ifstream segment(directory / kFirstSegment, std::ios::binary);
-  std::string bytes(kPrefixBytes, '\0');
-  segment.read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
-  if (!segment.is_open() || segment.bad()) {
-    return WalError(directory / kFirstSegment, "missing or unreadable");
-  }
-  bytes.resize(static_cast<std::size_t>(segment.gcount()));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> segment,
+                            files.OpenForReading(directory / kFirstSegment));
+  LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo info, segment->Stat());
+  std::string bytes(std::min<std::uint64_t>(info.size, kPrefixBytes), '\0');
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t count, segment->Read(0, bytes.data(), bytes.size()));
+  bytes.resize(count);
   return bytes;
 }
 
 }  // namespace
 
-absl::StatusOr<RestoredCluster> ReadRestoredWal(const fs::path& directory) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadOnlySegment(directory));
+absl::StatusOr<RestoredCluster> ReadRestoredWal(FileSystem& files, const fs::path& directory) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadOnlySegment(files, directory));
   std::optional<RestoredCluster> cluster = ParseWal(bytes);
   if (!cluster) {
     return WalError(directory, "etcd has run on it, or it is incomplete or corrupt");

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "server/node/base/file_system.h"
 
 namespace lockstep::server::etcd_files {
 
@@ -30,7 +31,8 @@ struct RestoredCluster {
 };
 
 // Fails unless `directory` holds the WAL of a complete restore, to which etcd has added nothing.
-absl::StatusOr<RestoredCluster> ReadRestoredWal(const std::filesystem::path& directory);
+absl::StatusOr<RestoredCluster> ReadRestoredWal(FileSystem& files,
+                                                const std::filesystem::path& directory);
 
 }  // namespace lockstep::server::etcd_files
 

@@ -20,7 +20,7 @@
 #include "server/node/membership/forming_service.h"
 #include "server/node/rpc/health.h"
 #include "server/shell/os/listener.h"
-#include "server/shell/os/read_file.h"
+#include "server/shell/os/system_host.h"
 #include "server/shell/rpc/certificates.h"
 #include "server/shell/rpc/client_connection.h"
 #include "server/shell/rpc/port.h"
@@ -254,10 +254,10 @@ class Former {
 
   std::optional<StartFailure> Advance() {
     while (const std::optional<FormingState> next = forming_.Next()) {
-      const std::string failure =
-          ReplaceFile(std::filesystem::path(settings_.data_dir) / kFileName, ToText(*next));
-      if (!failure.empty()) {
-        return StartFailure{ExitCode::kDataFolder, failure};
+      const absl::Status stored = ReplaceFile(
+          SystemFileSystem(), std::filesystem::path(settings_.data_dir) / kFileName, ToText(*next));
+      if (!stored.ok()) {
+        return StartFailure{ExitCode::kDataFolder, std::string(stored.message())};
       }
       log_.Write(LogLevel::kInfo, "forming-state",
                  {Field("phase", Name(next->phase)), Field("round", next->round)});
@@ -292,10 +292,10 @@ class Former {
 std::variant<std::monostate, FormingState, StartFailure> ReadForming(
     const std::filesystem::path& folder) {
   const std::filesystem::path path = folder / kFileName;
-  if (!MayExist(path)) {
+  if (!MayExist(SystemFileSystem(), path)) {
     return std::monostate();
   }
-  const absl::StatusOr<std::string> text = ReadFile(path.string());
+  const absl::StatusOr<std::string> text = ReadFile(SystemFileSystem(), path);
   if (!text.ok()) {
     return StartFailure{ExitCode::kDataFolder, std::string(text.status().message())};
   }
@@ -308,7 +308,8 @@ std::variant<std::monostate, FormingState, StartFailure> ReadForming(
 }
 
 std::string BeginForming(const std::filesystem::path& folder) {
-  return ReplaceFile(folder / kFileName, ToText(FormingState()));
+  return std::string(
+      ReplaceFile(SystemFileSystem(), folder / kFileName, ToText(FormingState())).message());
 }
 
 std::variant<std::monostate, Proposal, StartFailure> Form(const Settings& settings,
@@ -347,7 +348,8 @@ void SetAdvertised(NodeId node, Settings* settings, EventLog* log) {
       *address = *parsed;
     }
   };
-  if (const std::optional<MemberFile> known = ReadMemberFile(settings->data_dir, log)) {
+  if (const std::optional<MemberFile> known =
+          ReadMemberFile(SystemFileSystem(), settings->data_dir, log)) {
     if (const raft::Member* self = known->membership.Find(known->node); self != nullptr) {
       set(self->peer_address, &settings->advertise_peer);
       set(self->client_address, &settings->advertise_client);

@@ -1,58 +1,55 @@
 #include "server/node/membership/join.h"
 
-#include <fcntl.h>
-#include <sys/file.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
 #include <iterator>
 #include <memory>
-#include <random>
 #include <thread>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/divergence.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/datadir/sealed_text.h"
 #include "server/node/membership/form.h"
 #include "server/node/membership/join_client.h"
 #include "server/node/membership/place.h"
-#include "server/shell/os/read_file.h"
 #include "storage/database_file.h"
 #include "storage/node_store.h"
 
 namespace lockstep::server {
 namespace {
 
-constexpr char kFirstLine[] = "lockstep-join 1\n";
-constexpr char kFilesMade[] = "files made\n";
-
 StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
+StartFailure DataFailure(const absl::Status& status) {
+  return DataFailure(std::string(status.message()));
+}
 
 class Joiner {
  public:
-  Joiner(const Settings& settings, EventLog* log, const std::function<bool()>& give_up)
-      : settings_(settings),
+  Joiner(const Host& host, const Settings& settings, EventLog* log,
+         const std::function<bool()>& give_up)
+      : host_(host),
+        files_(host.files),
+        settings_(settings),
         log_(*log),
         give_up_(give_up),
         folder_(settings.data_dir),
         path_(folder_ / kJoinRecordName) {}
 
   std::variant<std::monostate, NodeId, StartFailure> Run() {
-    if (const std::string failure = MakeFolder(folder_); !failure.empty()) {
-      return DataFailure(absl::StrCat("data-dir: ", failure));
+    if (const absl::Status failure = MakeDirectories(files_, folder_); !failure.ok()) {
+      return DataFailure(absl::StrCat("data-dir: ", failure.message()));
     }
-    const FolderLock lock(folder_);
-    if (!lock.held()) {
+    const std::unique_ptr<DirectoryLock> lock = files_.TryLockDirectory(folder_);
+    if (lock == nullptr) {
       return DataFailure(
           absl::StrCat(folder_.string(), ": another process joins with this folder"));
     }
     // What is read here may be a name that an earlier start could not sync.
-    if (const std::string failure = SyncFolder(folder_); !failure.empty()) {
+    if (const absl::Status failure = files_.SyncDirectory(folder_); !failure.ok()) {
       return DataFailure(failure);
     }
     if (std::optional<StartFailure> failure = ReadOrBegin()) {
@@ -89,14 +86,14 @@ class Joiner {
 
  private:
   std::optional<StartFailure> ReadOrBegin() {
-    if (!MayExist(path_)) {
-      if (settings_.etcd && MayExist(folder_ / "log.db")) {
+    if (!MayExist(files_, path_)) {
+      if (settings_.etcd && MayExist(files_, folder_ / "log.db")) {
         // It was a member before, and was started with Lockstep's flags.
         return RecordFiles(
             absl::StrCat(folder_.string(), ": no member has run with this data yet"));
       }
       for (const char* name : {"log.db", "state.db"}) {
-        if (MayExist(folder_ / name)) {
+        if (MayExist(files_, folder_ / name)) {
           return DataFailure(absl::StrCat(
               (folder_ / name).string(),
               ": of a node that was not made by joining: start it with node-id and peer. If it was "
@@ -115,10 +112,10 @@ class Joiner {
         }
       }
       record_.cluster = settings_.cluster_id();
-      record_.incarnation = DrawIncarnation();
+      record_.incarnation = DrawIncarnation(host_.environment);
       return Store();
     }
-    const absl::StatusOr<std::string> text = ReadFile(path_.string());
+    const absl::StatusOr<std::string> text = ReadFile(files_, path_);
     if (!text.ok()) {
       return DataFailure(std::string(text.status().message()));
     }
@@ -149,12 +146,13 @@ class Joiner {
   // were made, but for the node's number, which the list of members has as well. `why` says what is
   // wrong if nothing has it.
   std::optional<StartFailure> RecordFiles(const std::string& why) {
-    const std::optional<MemberFile> members = ReadMemberFile(folder_, &log_);
+    const std::optional<MemberFile> members = ReadMemberFile(files_, folder_, &log_);
     if (!members || members->cluster != settings_.cluster_id()) {
       return DataFailure(why);
     }
-    absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-        folder_.string(), "", {members->cluster, members->node}, {}, storage::Expect::kFiles);
+    absl::StatusOr<storage::NodeStore> store =
+        storage::NodeStore::Open(folder_.string(), files_.vfs(), {members->cluster, members->node},
+                                 {}, storage::Expect::kFiles);
     if (!store.ok()) {
       return DataFailure(absl::StrCat(why, ", and ", std::string(store.status().message())));
     }
@@ -189,14 +187,14 @@ class Joiner {
       return std::nullopt;
     }
     const std::filesystem::path aside = folder_ / record_.aside;
-    if (const std::string failure = MakeFolder(aside); !failure.empty()) {
+    if (const absl::Status failure = MakeDirectories(files_, aside); !failure.ok()) {
       return DataFailure(failure);
     }
-    const std::string failure = ReplaceFile(
-        aside / "damage",
+    const absl::Status failure = ReplaceFile(
+        files_, aside / "damage",
         absl::StrCat("Files of node ", record_.repairs.value, " of cluster ", record_.cluster.value,
                      ", moved here because of\n", record_.damage, "\n"));
-    if (!failure.empty()) {
+    if (!failure.ok()) {
       return DataFailure(failure);
     }
     std::vector<std::string> names;
@@ -208,10 +206,10 @@ class Joiner {
     }
     names.push_back(kDivergedName);  // last: until then the files are what it says
     for (const std::string& name : names) {
-      if (!MayExist(folder_ / name)) {
+      if (!MayExist(files_, folder_ / name)) {
         continue;
       }
-      if (const std::string moved = MoveFile(folder_ / name, aside / name); !moved.empty()) {
+      if (const absl::Status moved = MoveFile(files_, folder_ / name, aside / name); !moved.ok()) {
         return DataFailure(moved);
       }
     }
@@ -241,8 +239,8 @@ class Joiner {
   }
 
   std::optional<StartFailure> Store() {
-    const std::string failure = ReplaceFile(path_, ToText(record_));
-    return failure.empty() ? std::nullopt : std::optional(DataFailure(failure));
+    const absl::Status failure = ReplaceFile(files_, path_, ToText(record_));
+    return failure.ok() ? std::nullopt : std::optional(DataFailure(failure));
   }
 
   // What was begun in one way must not be ended in another: somebody may count on it.
@@ -304,7 +302,7 @@ class Joiner {
   // Leaves record_.node 0 if it has given up.
   std::optional<StartFailure> AskCluster() {
     if (record_.repairs != NodeId()) {
-      known_ = ReadMemberFile(folder_, &log_);
+      known_ = ReadMemberFile(files_, folder_, &log_);
     }
     raft::Membership others = known_ ? known_->membership : raft::Membership();
     others.members.erase(record_.repairs);
@@ -336,7 +334,7 @@ class Joiner {
   std::optional<StartFailure> MakeFiles() {
     // Who joins is told the members by the log that it will receive.
     const absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-        folder_.string(), "", storage::Identity{record_.cluster, record_.node},
+        folder_.string(), files_.vfs(), storage::Identity{record_.cluster, record_.node},
         storage::FirstStart{.incarnation = record_.incarnation, .membership = beginning_});
     if (!store.ok()) {
       return DataFailure(std::string(store.status().message()));
@@ -345,6 +343,8 @@ class Joiner {
     return Store();
   }
 
+  const Host host_;
+  FileSystem& files_;
   const Settings& settings_;
   EventLog& log_;
   const std::function<bool()>& give_up_;
@@ -357,82 +357,10 @@ class Joiner {
 
 }  // namespace
 
-Incarnation DrawIncarnation() {
-  std::random_device device;
-  const std::uint64_t high = device();
-  const std::uint64_t low = device();
-  return {(high << 32 | low) >> 1 | 1};
-}
-
-FolderLock::FolderLock(const std::filesystem::path& folder)
-    : fd_(open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)),
-      held_(fd_ >= 0 && flock(fd_, LOCK_EX | LOCK_NB) == 0) {}
-
-FolderLock::~FolderLock() {
-  if (fd_ >= 0) {
-    close(fd_);
-  }
-}
-
-std::optional<JoinRecord> ReadJoinRecord(const std::filesystem::path& folder) {
-  return ParseJoinRecord(ReadFile((folder / kJoinRecordName).string()).value_or(""));
-}
-
-bool RecordDecides(const std::filesystem::path& folder) {
-  if (!MayExist(folder / kJoinRecordName)) {
-    return false;
-  }
-  const std::optional<JoinRecord> record = ReadJoinRecord(folder);
-  return !record || record->repairs != NodeId();
-}
-
-std::string ToText(const JoinRecord& record) {
-  std::string text = absl::StrCat(kFirstLine, "cluster ", record.cluster.value, "\nincarnation ",
-                                  record.incarnation.value, "\n");
-  if (record.repairs != NodeId()) {
-    absl::StrAppend(&text, "repairs ", record.repairs.value, "\naside ", record.aside, "\ndamage ",
-                    record.damage, "\n");
-  }
-  if (record.node != NodeId()) {
-    absl::StrAppend(&text, "node ", record.node.value, "\n", record.files_made ? kFilesMade : "");
-  }
-  return Seal(std::move(text));
-}
-
-std::optional<JoinRecord> ParseJoinRecord(std::string_view sealed) {
-  std::optional<std::string_view> body = Unseal(sealed);
-  if (!body || !Take(&*body, kFirstLine)) {
-    return std::nullopt;
-  }
-  std::string_view text = *body;
-  const std::optional<std::uint64_t> cluster = TakeNumber(&text, "cluster");
-  const std::optional<std::uint64_t> incarnation = TakeNumber(&text, "incarnation");
-  if (!cluster || !incarnation) {
-    return std::nullopt;
-  }
-  JoinRecord record;
-  record.cluster = {*cluster};
-  record.incarnation = {*incarnation};
-  if (const std::optional<std::uint64_t> repairs = TakeNumber(&text, "repairs")) {
-    const std::optional<std::string_view> aside = TakeText(&text, "aside");
-    const std::optional<std::string_view> damage = TakeText(&text, "damage");
-    if (!aside || !damage) {
-      return std::nullopt;
-    }
-    record.repairs = {*repairs};
-    record.aside = std::string(*aside);
-    record.damage = std::string(*damage);
-  }
-  if (const std::optional<std::uint64_t> node = TakeNumber(&text, "node")) {
-    record.node = {*node};
-    record.files_made = Take(&text, kFilesMade);
-  }
-  return text.empty() ? std::optional(record) : std::nullopt;
-}
-
-std::variant<std::monostate, NodeId, StartFailure> Join(const Settings& settings, EventLog* log,
+std::variant<std::monostate, NodeId, StartFailure> Join(const Host& host, const Settings& settings,
+                                                        EventLog* log,
                                                         const std::function<bool()>& give_up) {
-  return Joiner(settings, log, give_up).Run();
+  return Joiner(host, settings, log, give_up).Run();
 }
 
 }  // namespace lockstep::server

@@ -1,23 +1,20 @@
 #include "server/node/membership/repair.h"
 
 #include <algorithm>
-#include <chrono>
 #include <cstdint>
 #include <filesystem>
 #include <iterator>
-#include <system_error>
+#include <memory>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "absl/time/clock.h"
-#include "absl/time/time.h"
 #include "core/random.h"
 #include "core/replica.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/membership/join.h"
-#include "server/shell/driver/driver.h"
-#include "server/shell/os/read_file.h"
 #include "storage/node_store.h"
 
 namespace lockstep::server {
@@ -27,11 +24,10 @@ constexpr char kAsidePrefix[] = "damaged-";
 
 StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
 
-std::size_t CountDamagedFolders(const std::filesystem::path& folder) {
+std::size_t CountDamagedFolders(FileSystem& files, const std::filesystem::path& folder) {
   std::size_t count = 0;
-  std::error_code error;
-  for (const auto& each : std::filesystem::directory_iterator(folder, error)) {
-    count += each.path().filename().string().rfind(kAsidePrefix, 0) == 0 ? 1 : 0;
+  for (const std::string& name : files.ListDirectory(folder).value_or(std::vector<std::string>())) {
+    count += name.starts_with(kAsidePrefix) ? 1 : 0;
   }
   return count;
 }
@@ -48,20 +44,21 @@ bool HasOthers(const Settings& settings, const std::optional<MemberFile>& known)
 }
 
 // What is wrong with the files, by all that a start looks at.
-absl::Status ReadAgain(const Settings& settings) {
+absl::Status ReadAgain(const Host& host, const Settings& settings) {
   // Where there is a state.db, opening makes nothing, whatever else is missing.
-  const bool has_state = MayExist(std::filesystem::path(settings.data_dir) / "state.db");
-  absl::StatusOr<storage::NodeStore> store =
-      storage::NodeStore::Open(settings.data_dir, "", {settings.cluster_id(), settings.node_id}, {},
-                               has_state ? storage::Expect::kFilesOrNone : storage::Expect::kFiles,
-                               storage::kPageBytesDefault, storage::Data::kMachine);
+  const bool has_state =
+      MayExist(host.files, std::filesystem::path(settings.data_dir) / "state.db");
+  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
+      settings.data_dir, host.files.vfs(), {settings.cluster_id(), settings.node_id}, {},
+      has_state ? storage::Expect::kFilesOrNone : storage::Expect::kFiles,
+      storage::kPageBytesDefault, storage::Data::kMachine);
   if (!store.ok()) {
     return store.status();
   }
   std::string problem;
-  const bool fit =
-      Replica::Start(settings.replica(), store->TakeStored(), Random(1), Driver::Now(), &problem)
-          .has_value();
+  const bool fit = Replica::Start(settings.replica(), store->TakeStored(), Random(1),
+                                  host.environment.Now(), &problem)
+                       .has_value();
   return fit ? absl::OkStatus() : absl::DataLossError(problem);
 }
 
@@ -72,17 +69,16 @@ std::string OneLine(std::string text) {
 
 }  // namespace
 
-std::optional<StartFailure> BeginRepair(const Settings& settings, const std::string& damage,
-                                        EventLog* log) {
+std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settings,
+                                        const std::string& damage, EventLog* log) {
   const std::filesystem::path folder = settings.data_dir;
-  const FolderLock lock(folder);
-  if (!lock.held()) {
+  const std::unique_ptr<DirectoryLock> lock = host.files.TryLockDirectory(folder);
+  if (lock == nullptr) {
     return DataFailure(absl::StrCat(folder.string(), ": another process repairs this folder"));
   }
-  const bool diverged = ReadDivergence(settings.data_dir).has_value();
+  const bool diverged = ReadDivergence(host.files, settings.data_dir).has_value();
   // A read may have gone wrong once, or another process may have repaired the folder meanwhile.
-  std::error_code error;
-  const absl::Status again = ReadAgain(settings);
+  const absl::Status again = ReadAgain(host, settings);
   if (again.ok() && !diverged) {
     log->Write(LogLevel::kWarning, "damage-not-found-again", {Field("damage", damage)});
     return std::nullopt;
@@ -90,7 +86,7 @@ std::optional<StartFailure> BeginRepair(const Settings& settings, const std::str
   if (!absl::IsDataLoss(again) && !diverged) {
     return DataFailure(absl::StrCat(damage, "; and read again: ", std::string(again.message())));
   }
-  std::optional<MemberFile> known = ReadMemberFile(folder, log);
+  std::optional<MemberFile> known = ReadMemberFile(host.files, folder, log);
   if (known && (known->cluster != settings.cluster_id() || known->node != settings.node_id)) {
     known.reset();
   }
@@ -99,44 +95,30 @@ std::optional<StartFailure> BeginRepair(const Settings& settings, const std::str
                                     "; no other member has this data: make a new cluster from a "
                                     "backup, by 'lockstepctl recover'"));
   }
-  if (CountDamagedFolders(folder) >= kDamagedFoldersMax) {
+  if (CountDamagedFolders(host.files, folder) >= kDamagedFoldersMax) {
     return DataFailure(absl::StrCat(
         damage, "; ", kDamagedFoldersMax, " folders ", kAsidePrefix,
         "... with damaged files are here already: look after the disk, and remove what you do not "
         "need, before this node repairs itself again"));
   }
   const std::uint64_t needed =
-      DatabaseBytes(folder / "log.db") + DatabaseBytes(folder / "state.db");
-  const std::filesystem::space_info space = std::filesystem::space(folder, error);
-  if (!error && space.available < needed) {
+      DatabaseBytes(host.files, folder / "log.db") + DatabaseBytes(host.files, folder / "state.db");
+  const absl::StatusOr<std::uint64_t> available = host.files.FreeBytes(folder);
+  if (available.ok() && *available < needed) {
     return DataFailure(absl::StrCat(damage, "; a repair needs ", needed, " bytes beside them, and ",
-                                    space.available, " are free"));
+                                    *available, " are free"));
   }
   JoinRecord record;
   record.cluster = settings.cluster_id();
-  record.incarnation = DrawIncarnation();
+  record.incarnation = DrawIncarnation(host.environment);
   record.repairs = settings.node_id;
-  record.aside = absl::StrCat(
-      kAsidePrefix, absl::FormatTime("%Y%m%dT%H%M%E3SZ", absl::Now(), absl::UTCTimeZone()));
+  record.aside = absl::StrCat(kAsidePrefix, FormatTimestamp(host.environment.UnixTime()));
   record.damage = OneLine(damage);
   log->Write(LogLevel::kError, "data-damaged",
              {Field("damage", damage), Field("moved_to", (folder / record.aside).string()),
               Field("repair", "this node joins its cluster anew, in its own place")});
-  const std::string failure = ReplaceFile(folder / kJoinRecordName, ToText(record));
-  return failure.empty() ? std::nullopt : std::optional(DataFailure(failure));
-}
-
-std::string MarkDiverged(const std::string& data_dir, const std::string& why) {
-  return ReplaceFile(std::filesystem::path(data_dir) / kDivergedName, why);
-}
-
-std::optional<std::string> ReadDivergence(const std::string& data_dir) {
-  const std::filesystem::path path = std::filesystem::path(data_dir) / kDivergedName;
-  if (std::error_code error; !std::filesystem::exists(path, error)) {
-    return std::nullopt;
-  }
-  // The file counts even if the reason in it cannot be read.
-  return OneLine(ReadFile(path.string()).value_or("diverged from the other members"));
+  const absl::Status stored = ReplaceFile(host.files, folder / kJoinRecordName, ToText(record));
+  return stored.ok() ? std::nullopt : std::optional(DataFailure(std::string(stored.message())));
 }
 
 }  // namespace lockstep::server

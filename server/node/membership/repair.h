@@ -9,9 +9,10 @@
 #include <optional>
 #include <string>
 
+#include "server/node/base/event_log.h"
+#include "server/node/base/host.h"
 #include "server/node/base/settings.h"
 #include "server/node/base/start_failure.h"
-#include "server/node/base/event_log.h"
 
 namespace lockstep::server {
 
@@ -23,14 +24,8 @@ inline constexpr std::size_t kDamagedFoldersMax = 3;
 // and writes that into its folder (server/node/membership/join.h): Join() then does it, now or after a
 // crash. If its files are whole when they are read again, nothing is written. Otherwise returns why
 // the node stays as it is: it is the only member, too many folders are there, or too little space.
-std::optional<StartFailure> BeginRepair(const Settings& settings, const std::string& damage,
-                                        EventLog* log);
-
-// A node's data is not that of the others, though its files are whole: they count as damaged from
-// now on. Returns what went wrong with writing that down; then it will be found again.
-std::string MarkDiverged(const std::string& data_dir, const std::string& why);
-// Why, if that was done to the files in this folder.
-std::optional<std::string> ReadDivergence(const std::string& data_dir);
+std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settings,
+                                        const std::string& damage, EventLog* log);
 
 }  // namespace lockstep::server
 

@@ -3,7 +3,6 @@
 #include <filesystem>
 #include <optional>
 #include <string>
-#include <system_error>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -42,25 +41,26 @@ void Become(NodeId id, Settings* settings) {
 }
 
 // A node that was started with etcd's flags belongs to the cluster that its folder names.
-void LearnCluster(Settings* settings, NodeLog* log) {
+void LearnCluster(const Host& host, Settings* settings, NodeLog* log) {
   if (!settings->etcd) {
     return;
   }
-  if (const std::optional<JoinRecord> record = ReadJoinRecord(settings->data_dir)) {
+  if (const std::optional<JoinRecord> record = ReadJoinRecord(host.files, settings->data_dir)) {
     settings->etcd->cluster = record->cluster;
-  } else if (const std::optional<MemberFile> known = ReadMemberFile(settings->data_dir, log)) {
+  } else if (const std::optional<MemberFile> known =
+                 ReadMemberFile(host.files, settings->data_dir, log)) {
     settings->etcd->cluster = known->cluster;
   }
 }
 
 // A restored member may be started without --initial-* flags. Its peer address is then the one in the member
 // list, not their default.
-void LearnPeerAddress(Settings* settings, NodeLog* log) {
+void LearnPeerAddress(const Host& host, Settings* settings, NodeLog* log) {
   const Address unset{"localhost", 2380};
   if (!settings->etcd || settings->advertise_peer != unset) {
     return;
   }
-  const std::optional<MemberFile> known = ReadMemberFile(settings->data_dir, log);
+  const std::optional<MemberFile> known = ReadMemberFile(host.files, settings->data_dir, log);
   const raft::Member* const self = known ? known->membership.Find(known->node) : nullptr;
   if (self == nullptr) {
     return;
@@ -76,20 +76,20 @@ void LearnPeerAddress(Settings* settings, NodeLog* log) {
 }
 
 // Before joining or bootstrapping can create an empty node beside the data that was meant.
-absl::Status PrepareDataDirectory(const Settings& settings, NodeLog* log) {
+absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, NodeLog* log) {
   const std::filesystem::path folder = settings.data_dir;
-  if (std::error_code error; !std::filesystem::exists(folder / ".", error) && error) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("data-dir: ", settings.data_dir, ": ", error.message()));
+  if (const absl::Status found = host.files.Stat(folder / ".").status();
+      !found.ok() && !absl::IsNotFound(found)) {
+    return absl::FailedPreconditionError(absl::StrCat("data-dir: ", found.message()));
   }
-  if (MayExist(folder / kRecoveryName)) {
+  if (MayExist(host.files, folder / kRecoveryName)) {
     return absl::FailedPreconditionError(
         absl::StrCat(settings.data_dir,
                      ": 'lockstepctl recover' was cut off here: run it again, it will finish"));
   }
-  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(folder));
-  LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(settings, log));
-  if (IsRestoreCutOff(folder)) {
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(host.files, folder));
+  LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(host, settings, log));
+  if (IsRestoreCutOff(host.files, folder)) {
     return absl::FailedPreconditionError(absl::StrCat(
         settings.data_dir,
         ": 'snapshot restore' was cut off here: run it again, or use an empty data-dir"));
@@ -98,11 +98,12 @@ absl::Status PrepareDataDirectory(const Settings& settings, NodeLog* log) {
 }
 
 // Storage knows only the hashes of cluster names.
-StartFailure WithNameHint(StartFailure failure, const Settings& settings, NodeLog* log) {
+StartFailure WithNameHint(const Host& host, StartFailure failure, const Settings& settings,
+                          NodeLog* log) {
   if (failure.code != ExitCode::kDataFolder || settings.etcd) {
     return failure;
   }
-  const std::optional<MemberFile> known = ReadMemberFile(settings.data_dir, log);
+  const std::optional<MemberFile> known = ReadMemberFile(host.files, settings.data_dir, log);
   if (known && known->cluster != settings.cluster_id()) {
     absl::StrAppend(
         &failure.text, "; cluster-name '", settings.cluster_name,
@@ -114,22 +115,22 @@ StartFailure WithNameHint(StartFailure failure, const Settings& settings, NodeLo
 }  // namespace
 
 std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
-    Settings* settings, NodeLog* log, const NodeEndings& endings,
+    const Host& host, Settings* settings, NodeLog* log, const NodeEndings& endings,
     const std::function<bool()>& give_up) {
   if (settings->forms()) {
     SetAdvertised(NodeId(), settings, log);
   }
-  if (const absl::Status prepared = PrepareDataDirectory(*settings, log); !prepared.ok()) {
+  if (const absl::Status prepared = PrepareDataDirectory(host, *settings, log); !prepared.ok()) {
     return StartFailure{ExitCode::kDataFolder, std::string(prepared.message())};
   }
-  LearnPeerAddress(settings, log);
-  LearnCluster(settings, log);
+  LearnPeerAddress(host, settings, log);
+  LearnCluster(host, settings, log);
   for (int starts = 1;; ++starts) {
     if (settings->joins() || settings->forms() || settings->etcd ||
-        RecordDecides(settings->data_dir)) {
-      const auto joined = Join(*settings, log, give_up);
+        RecordDecides(host.files, settings->data_dir)) {
+      const auto joined = Join(host, *settings, log, give_up);
       if (const auto* failure = std::get_if<StartFailure>(&joined)) {
-        return WithNameHint(*failure, *settings, log);
+        return WithNameHint(host, *failure, *settings, log);
       }
       if (std::holds_alternative<std::monostate>(joined)) {
         return std::monostate();
@@ -137,12 +138,12 @@ std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
       if (settings->forms()) {
         SetAdvertised(std::get<NodeId>(joined), settings, log);
       }
-      LearnCluster(settings, log);
+      LearnCluster(host, settings, log);
       Become(std::get<NodeId>(joined), settings);
       log->SetNode(settings->node_id);
     }
     if (settings->etcd) {
-      if (const absl::Status linked = LinkMemberDirectory(settings->data_dir); !linked.ok()) {
+      if (const absl::Status linked = LinkMemberDirectory(host, settings->data_dir); !linked.ok()) {
         return StartFailure{ExitCode::kDataFolder, std::string(linked.message())};
       }
     }
@@ -152,9 +153,9 @@ std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
       return std::get<std::unique_ptr<Node>>(std::move(started));
     }
     if (!failure->damaged || !settings->repair || starts > kStartsMax) {
-      return WithNameHint(*failure, *settings, log);
+      return WithNameHint(host, *failure, *settings, log);
     }
-    if (std::optional<StartFailure> refused = BeginRepair(*settings, failure->text, log)) {
+    if (std::optional<StartFailure> refused = BeginRepair(host, *settings, failure->text, log)) {
       return *refused;
     }
   }

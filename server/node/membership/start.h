@@ -8,9 +8,10 @@
 #include <memory>
 #include <variant>
 
+#include "server/node/base/event_log.h"
+#include "server/node/base/host.h"
 #include "server/node/base/settings.h"
 #include "server/shell/daemon/node.h"
-#include "server/node/base/event_log.h"
 
 namespace lockstep::server {
 
@@ -18,7 +19,7 @@ namespace lockstep::server {
 // the node. Returns nothing (monostate) if `give_up()` was true before the node had joined.
 // REQUIRES: Check(*settings) is OK.
 std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
-    Settings* settings, NodeLog* log, const NodeEndings& endings,
+    const Host& host, Settings* settings, NodeLog* log, const NodeEndings& endings,
     const std::function<bool()>& give_up);
 
 }  // namespace lockstep::server

@@ -26,7 +26,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
 #include "server/node/base/version.h"
-#include "server/node/membership/repair.h"
+#include "server/node/datadir/divergence.h"
 #include "server/node/membership/start.h"
 #include "server/shell/config/command_line.h"
 #include "server/shell/config/etcd/command_line.h"
@@ -37,6 +37,7 @@
 #include "server/shell/os/listener.h"
 #include "server/shell/os/mailbox.h"
 #include "server/shell/os/notify.h"
+#include "server/shell/os/system_host.h"
 #include "storage/standard_files.h"
 
 namespace lockstep::server {
@@ -208,7 +209,7 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
               Field("pid", getpid()),
               Field("open_files_max", RaiseOpenFilesLimit(settings.open_files_max))});
   auto started = StartMember(
-      &settings, log,
+      SystemHost(), &settings, log,
       {.on_disk_failure = [endings] { endings->Put(DiskFailed{}); },
        .on_expelled = [endings](std::string why) { endings->Put(Expelled{std::move(why)}); },
        .on_diverged = [endings](std::string why) { endings->Put(Diverged{std::move(why)}); }},
@@ -247,9 +248,11 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
     return Code(ExitCode::kDiskFailed);
   }
   if (const auto* diverged = std::get_if<Diverged>(&received.front())) {
-    if (const std::string failure = MarkDiverged(settings.data_dir, diverged->why);
-        !failure.empty()) {
-      log->Write(LogLevel::kError, "divergence-not-noted", {Field("error", failure)});
+    if (const absl::Status status =
+            MarkDiverged(SystemFileSystem(), settings.data_dir, diverged->why);
+        !status.ok()) {
+      log->Write(LogLevel::kError, "divergence-not-noted",
+                 {Field("error", std::string(status.message()))});
     }
     node->Stop(Duration{0});
     return Code(ExitCode::kDiskFailed);

@@ -20,14 +20,14 @@
 #include "server/node/base/version.h"
 #include "server/node/datadir/clean_stop.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/etcd/api.h"
 #include "server/node/etcd/auto_compaction.h"
 #include "server/node/membership/address_keeper.h"
 #include "server/node/membership/form.h"
 #include "server/node/membership/forming_service.h"
-#include "server/node/membership/join.h"
-#include "server/node/membership/repair.h"
 #include "server/node/native/cluster_service.h"
 #include "server/node/native/kv_service.h"
 #include "server/node/rpc/health.h"
@@ -45,6 +45,7 @@
 #include "server/shell/os/listener.h"
 #include "server/shell/os/port_watch.h"
 #include "server/shell/os/sqlite_disk.h"
+#include "server/shell/os/system_host.h"
 #include "server/shell/peers/service.h"
 #include "server/shell/peers/transport.h"
 #include "server/shell/rpc/certificates.h"
@@ -211,10 +212,11 @@ class Node::Impl {
     // left get the answer that it is shutting down.
     const bool clean = driver_ != nullptr && driver_->Stop(timeout);
     if (driver_ != nullptr && timeout.ns > 0) {
-      if (const std::string failure =
-              RecordCleanStop(settings_.data_dir, driver_->stopped_replica());
-          !failure.empty()) {
-        log_.Write(LogLevel::kWarning, "clean-stop-not-recorded", {Field("error", failure)});
+      if (const absl::Status status =
+              RecordCleanStop(SystemFileSystem(), settings_.data_dir, driver_->stopped_replica());
+          !status.ok()) {
+        log_.Write(LogLevel::kWarning, "clean-stop-not-recorded",
+                   {Field("error", std::string(status.message()))});
       }
     }
     etcd_.DriverStopped();
@@ -318,10 +320,12 @@ class Node::Impl {
 
   Failure OpenFiles() {
     const Instant begin = Driver::Now();
-    if (const std::string failure = MakeFolder(settings_.data_dir); !failure.empty()) {
-      return DataFailure(absl::StrCat("data-dir: ", failure));
+    if (const absl::Status status = MakeDirectories(SystemFileSystem(), settings_.data_dir);
+        !status.ok()) {
+      return DataFailure(absl::StrCat("data-dir: ", std::string(status.message())));
     }
-    if (const std::optional<std::string> diverged = ReadDivergence(settings_.data_dir)) {
+    if (const std::optional<std::string> diverged =
+            ReadDivergence(SystemFileSystem(), settings_.data_dir)) {
       return StartFailure{
           ExitCode::kDataFolder,
           absl::StrCat(settings_.data_dir, ": node ", settings_.node_id.value, " has ", *diverged),
@@ -329,7 +333,8 @@ class Node::Impl {
     }
     absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
         settings_.data_dir, "", storage::Identity{settings_.cluster_id(), settings_.node_id},
-        storage::FirstStart{.incarnation = DrawIncarnation(), .membership = settings_.beginning()},
+        storage::FirstStart{.incarnation = DrawIncarnation(SystemHost().environment),
+                            .membership = settings_.beginning()},
         settings_.expects_data ? storage::Expect::kFiles : storage::Expect::kFilesOrNone,
         storage::kPageBytesDefault, storage::Data::kMachine);
     if (!store.ok()) {
@@ -351,10 +356,10 @@ class Node::Impl {
     }
     disk_.emplace(&*store_, settings_.data_dir);
     StoredState stored = store_->TakeStored();
-    if (const std::string failure =
-            ConsumeCleanStop(settings_.data_dir, store_->incarnation(), &stored);
-        !failure.empty()) {
-      return DataFailure(failure);
+    if (const absl::Status status = ConsumeCleanStop(SystemFileSystem(), settings_.data_dir,
+                                                     store_->incarnation(), &stored);
+        !status.ok()) {
+      return DataFailure(std::string(status.message()));
     }
     const std::size_t entries = stored.log.entries.size();
     const Index applied = stored.image.summary.applied_index;
@@ -399,7 +404,8 @@ class Node::Impl {
       }
     };
     transport_ = std::make_unique<PeerTransport>(options, std::vector<PeerTarget>());
-    keeper_.emplace(settings_.data_dir, settings_.cluster_id(), settings_.node_id, &log_);
+    keeper_.emplace(SystemHost(), settings_.data_dir, settings_.cluster_id(), settings_.node_id,
+                    &log_);
     sender_.emplace(transport_.get(), directory_.get(), &metrics_, &*keeper_);
     // The driver tells of changes only.
     sender_->SetMembership(replica_->GetStatus(Driver::Now()).membership.membership);
@@ -419,9 +425,11 @@ class Node::Impl {
     context_.incarnation = store_->incarnation();
     context_.links = [this] { return transport_->Stats(); };
     context_.started = Driver::Now();
-    context_.log_db_bytes = [path = settings_.data_dir + "/log.db"] { return DatabaseBytes(path); };
+    context_.log_db_bytes = [path = settings_.data_dir + "/log.db"] {
+      return DatabaseBytes(SystemFileSystem(), path);
+    };
     context_.state_db_bytes = [path = settings_.data_dir + "/state.db"] {
-      return DatabaseBytes(path);
+      return DatabaseBytes(SystemFileSystem(), path);
     };
     peer_service_ = std::make_unique<PeerService>(
         settings_.cluster_id(), settings_.node_id,

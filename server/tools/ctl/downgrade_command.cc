@@ -11,6 +11,7 @@
 #include "core/raft/membership.h"
 #include "core/stored_state.h"
 #include "server/node/datadir/member_file.h"
+#include "server/shell/os/system_host.h"
 #include "storage/node_store.h"
 #include "storage/status.h"
 
@@ -33,7 +34,8 @@ std::uint32_t RulesIn(const StoredState& stored) {
 // Returns the oldest release that can open the directory now.
 absl::StatusOr<std::string> Downgrade(const DowngradeCommand& command) {
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity,
-                            IdentityOfFolder(command.data_dir, command.cluster_name, command.node));
+                            IdentityOfDirectory(SystemFileSystem(), command.data_dir,
+                                                command.cluster_name, command.node));
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
                             storage::LockNodeFiles(command.data_dir.string(), "", identity));
   const std::uint32_t rules = RulesIn(files.stored);

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "server/node/datadir/recover.h"
+#include "server/shell/os/system_host.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -73,7 +74,7 @@ Printed RunRecover(const RecoverCommand& command, bool json) {
   const auto fail = [json](const absl::Status& status) {
     return Print(net::NotDone{net::ErrorKind::kInvalid, std::string(status.message())}, json);
   };
-  const absl::StatusOr<RecoverPlan> plan = PlanRecovery(command.options);
+  const absl::StatusOr<RecoverPlan> plan = PlanRecovery(SystemFileSystem(), command.options);
   if (!plan.ok()) {
     return fail(plan.status());
   }
@@ -83,7 +84,7 @@ Printed RunRecover(const RecoverCommand& command, bool json) {
       return {.code = ExitCode::kNotDone, .out = {}, .err = {}};
     }
   }
-  const absl::StatusOr<std::filesystem::path> copy = Recover(command.options);
+  const absl::StatusOr<std::filesystem::path> copy = Recover(SystemHost(), command.options);
   if (!copy.ok()) {
     return fail(copy.status());
   }

@@ -25,6 +25,7 @@
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/crc32c.h"
 #include "server/node/etcd_files/records.h"
+#include "server/shell/os/system_host.h"
 #include "server/shell/os/write_back.h"
 #include "server/tools/ctl/etcd_client.h"
 #include "server/tools/ctl/output.h"
@@ -89,9 +90,9 @@ class PartFile {
     if (fsync(file_) != 0) {
       return Failure(errno);
     }
-    const std::string failure = MoveFile(part_, path_);
-    is_kept_ = failure.empty() || !MayExist(part_);
-    return failure.empty() ? absl::OkStatus() : absl::InternalError(failure);
+    const absl::Status moved = MoveFile(SystemFileSystem(), part_, path_);
+    is_kept_ = moved.ok() || !MayExist(SystemFileSystem(), part_);
+    return moved.ok() ? moved : absl::InternalError(moved.message());
   }
 
  private:
@@ -165,7 +166,8 @@ absl::Status Save(const EtcdClientOptions& cluster, PartFile* file) {
   if (const absl::Status received = Receive(&client, *member, file); !received.ok()) {
     return {received.code(), absl::StrCat(member->address, ": ", std::string(received.message()))};
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(file->part().string()));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
+                            bolt::Reader::Open(SystemFileSystem(), file->part()));
   LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
   return file->Keep();
 }
@@ -181,7 +183,8 @@ struct FileStatus {
 };
 
 absl::StatusOr<FileStatus> Look(const fs::path& path) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader, bolt::Reader::Open(path.string()));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
+                            bolt::Reader::Open(SystemFileSystem(), path));
   if (reader.has_hash()) {
     LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
   }
@@ -264,7 +267,7 @@ struct Runner {
     umask(umask(0) | 0007);  // as lockstepd does
     RestoreOptions options = restore.options;
     options.inherits_owner = geteuid() == 0;
-    const absl::StatusOr<Restored> restored = RestoreFromEtcd(restore.file, options);
+    const absl::StatusOr<Restored> restored = RestoreFromEtcd(SystemHost(), restore.file, options);
     if (!restored.ok()) {
       return NotDone(restored.status(), json);
     }

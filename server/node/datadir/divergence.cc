@@ -1,0 +1,26 @@
+#include "server/node/datadir/divergence.h"
+
+#include <algorithm>
+
+#include "server/node/datadir/directory.h"
+
+namespace lockstep::server {
+
+absl::Status MarkDiverged(FileSystem& files, const std::filesystem::path& data_dir,
+                          const std::string& reason) {
+  return ReplaceFile(files, data_dir / kDivergedName, reason);
+}
+
+std::optional<std::string> ReadDivergence(FileSystem& files,
+                                          const std::filesystem::path& data_dir) {
+  const std::filesystem::path path = data_dir / kDivergedName;
+  if (!files.Stat(path).ok()) {
+    return std::nullopt;
+  }
+  // The file counts even if the reason in it cannot be read.
+  std::string reason = ReadFile(files, path).value_or("diverged from the other members");
+  std::replace(reason.begin(), reason.end(), '\n', ' ');
+  return reason;
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,79 @@
+#include "server/node/datadir/join_record.h"
+
+#include <cstdint>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/sealed_text.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr char kFirstLine[] = "lockstep-join 1\n";
+constexpr char kFilesMade[] = "files made\n";
+
+}  // namespace
+
+Incarnation DrawIncarnation(net::Environment& environment) {
+  return {environment.RandomNumber() >> 1 | 1};
+}
+
+std::optional<JoinRecord> ReadJoinRecord(FileSystem& files,
+                                         const std::filesystem::path& directory) {
+  return ParseJoinRecord(ReadFile(files, directory / kJoinRecordName).value_or(""));
+}
+
+bool RecordDecides(FileSystem& files, const std::filesystem::path& directory) {
+  if (!MayExist(files, directory / kJoinRecordName)) {
+    return false;
+  }
+  const std::optional<JoinRecord> record = ReadJoinRecord(files, directory);
+  return !record || record->repairs != NodeId();
+}
+
+std::string ToText(const JoinRecord& record) {
+  std::string text = absl::StrCat(kFirstLine, "cluster ", record.cluster.value, "\nincarnation ",
+                                  record.incarnation.value, "\n");
+  if (record.repairs != NodeId()) {
+    absl::StrAppend(&text, "repairs ", record.repairs.value, "\naside ", record.aside, "\ndamage ",
+                    record.damage, "\n");
+  }
+  if (record.node != NodeId()) {
+    absl::StrAppend(&text, "node ", record.node.value, "\n", record.files_made ? kFilesMade : "");
+  }
+  return Seal(std::move(text));
+}
+
+std::optional<JoinRecord> ParseJoinRecord(std::string_view sealed) {
+  std::optional<std::string_view> body = Unseal(sealed);
+  if (!body || !Take(&*body, kFirstLine)) {
+    return std::nullopt;
+  }
+  std::string_view text = *body;
+  const std::optional<std::uint64_t> cluster = TakeNumber(&text, "cluster");
+  const std::optional<std::uint64_t> incarnation = TakeNumber(&text, "incarnation");
+  if (!cluster || !incarnation) {
+    return std::nullopt;
+  }
+  JoinRecord record;
+  record.cluster = {*cluster};
+  record.incarnation = {*incarnation};
+  if (const std::optional<std::uint64_t> repairs = TakeNumber(&text, "repairs")) {
+    const std::optional<std::string_view> aside = TakeText(&text, "aside");
+    const std::optional<std::string_view> damage = TakeText(&text, "damage");
+    if (!aside || !damage) {
+      return std::nullopt;
+    }
+    record.repairs = {*repairs};
+    record.aside = std::string(*aside);
+    record.damage = std::string(*damage);
+  }
+  if (const std::optional<std::uint64_t> node = TakeNumber(&text, "node")) {
+    record.node = {*node};
+    record.files_made = Take(&text, kFilesMade);
+  }
+  return text.empty() ? std::optional(record) : std::nullopt;
+}
+
+}  // namespace lockstep::server
