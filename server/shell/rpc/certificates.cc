@@ -61,7 +61,7 @@ absl::StatusOr<OutgoingTls> OutgoingTls::Load(const Settings& settings) {
 }
 
 absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings& settings,
-                                                                 NodeLog* log) {
+                                                                 EventLog* log) {
   std::unique_ptr<Certificates> certificates(new Certificates(log));
   rpc::TlsServerSettings tls;
   tls.policy = PolicyOf(settings);

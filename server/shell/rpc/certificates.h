@@ -10,8 +10,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "server/node/base/event_log.h"
 #include "server/node/base/settings.h"
-#include "server/shell/observe/log.h"
 #include "server/shell/rpc/port.h"
 #include "server/shell/rpc/tls.h"
 
@@ -32,7 +32,8 @@ class Certificates {
  public:
   // Reads the files that the settings name. InvalidArgument says which setting's is wrong, and why.
   // `log` must outlive the certificates.
-  static absl::StatusOr<std::unique_ptr<Certificates>> Load(const Settings& settings, NodeLog* log);
+  static absl::StatusOr<std::unique_ptr<Certificates>> Load(const Settings& settings,
+                                                            EventLog* log);
 
   // Makes the ports speak TLS, if the settings say so. The certificates must outlive them.
   void Secure(rpc::PortOptions* clients, rpc::PortOptions* peers);
@@ -49,10 +50,10 @@ class Certificates {
     std::chrono::system_clock::time_point told = {};  // that it expires
   };
 
-  explicit Certificates(NodeLog* log) : log_(*log) {}
+  explicit Certificates(EventLog* log) : log_(*log) {}
   void Secure(Port& port, rpc::PortOptions* options);
 
-  NodeLog& log_;
+  EventLog& log_;
   Port clients_{.setting = "cert-file", .tls = nullptr};
   Port peers_{.setting = "peer-cert-file", .tls = nullptr};
   bool verifies_peer_san_ = false;
