@@ -1,5 +1,5 @@
 # The deterministic part of a node, which lockstepd and the simulator both run. It builds without gRPC.
-foreach layer : ['base', 'rpc', 'etcd_files', 'datadir', 'runtime', 'native', 'etcd', 'membership']
+foreach layer : ['base', 'rpc', 'etcd_files', 'datadir', 'runtime', 'native', 'etcd', 'membership', 'assembly']
   subdir(layer)
 endforeach
 
@@ -25,9 +25,23 @@ node_files_dep = declare_dependency(dependencies : node_base_dep,
   link_with : static_library('node_files', node_files_lib_src, include_directories : root_inc,
     dependencies : node_base_dep))
 
+if grouped
+  node_runtime_src = custom_target('node_runtime_groups', input : node_runtime_src, kwargs : named_groups['driver'])
+endif
+node_runtime_dep = declare_dependency(dependencies : node_files_dep,
+  link_with : static_library('node_runtime', node_runtime_src, include_directories : root_inc,
+    dependencies : node_files_dep))
+
+# Both client APIs, and their assembly.
+node_services_src = node_native_src + node_etcd_src + node_assembly_src
+if grouped
+  node_services_src = custom_target('node_services_groups', input : node_services_src,
+    kwargs : named_groups['server'])
+endif
+node_services_dep = declare_dependency(dependencies : node_runtime_dep,
+  link_with : static_library('node_services', node_services_src, include_directories : root_inc,
+    dependencies : node_runtime_dep))
+
 # Sources that still depend on the shell.
 node_impure_src = []
-
-node_impure_src += node_runtime_src + node_native_src + node_etcd_src
-
 node_impure_src += node_membership_src

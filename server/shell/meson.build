@@ -7,7 +7,7 @@ system_host_dep = declare_dependency(dependencies : system_host_deps,
     include_directories : root_inc, dependencies : system_host_deps))
 
 # The threads that run a replica. Also built with -Dgrpc=false, for ThreadSanitizer.
-server_driver_deps = [system_host_dep, storage_dep, core_dep, absl_dep, threads_dep]
+server_driver_deps = [node_runtime_dep, system_host_dep]
 server_driver_dep = declare_dependency(dependencies : server_driver_deps,
   link_with : static_library('server_driver', files('driver/driver.cc', 'os/sqlite_disk.cc'),
     include_directories : root_inc, dependencies : server_driver_deps))
@@ -81,14 +81,13 @@ server_src = node_impure_src + files(
   'os/notify.cc',
   'os/port_watch.cc',
   'os/process_stats.cc',
-  'os/repeated.cc',
   'rpc/certificates.cc',
   'rpc/node_transport.cc',
 )
 if grouped
   server_src = custom_target('server_groups', input : server_src, kwargs : in_groups)
 endif
-server_deps = [server_driver_dep, node_files_dep, peers_dep, net_dep, dependency('prometheus-cpp-core'),
+server_deps = [node_services_dep, server_driver_dep, node_files_dep, peers_dep, net_dep, dependency('prometheus-cpp-core'),
   dependency('libmicrohttpd')]
 server_lib = static_library('server', server_src, include_directories : root_inc,
   dependencies : server_deps + [cli11_dep, dependency('tomlplusplus'), dependency('yaml-0.1')])

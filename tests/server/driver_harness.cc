@@ -139,7 +139,7 @@ StoredState FirstState(int nodes) {
 
 }  // namespace
 
-LoneNode::LoneNode(std::unique_ptr<FakeDisk> fake, DriverOptions options, ReplicaConfig config)
+LoneNode::LoneNode(std::unique_ptr<FakeDisk> fake, AdmissionLimits options, ReplicaConfig config)
     : disk(std::move(fake)) {
   std::string error;
   std::optional<Replica> replica =
@@ -196,7 +196,7 @@ void LocalCluster::Start(int node) {
   if (!replica) {
     throw std::runtime_error(error);
   }
-  member->driver = std::make_unique<Driver>(*std::move(replica), DriverOptions{}, &member->disk,
+  member->driver = std::make_unique<Driver>(*std::move(replica), AdmissionLimits{}, &member->disk,
                                             &member->sender, &member->observer);
   network_.Connect(id, member->driver.get());
   nodes_[node] = std::move(member);

@@ -127,7 +127,7 @@ bool Eventually(const std::function<bool()>& condition);
 // A node on a fake disk, alone in its cluster.
 class LoneNode {
  public:
-  explicit LoneNode(std::unique_ptr<FakeDisk> disk, DriverOptions options = {},
+  explicit LoneNode(std::unique_ptr<FakeDisk> disk, AdmissionLimits options = {},
                     ReplicaConfig config = TestConfig(NodeId{1}));
   void WaitUntilItLeads();
 

@@ -268,7 +268,7 @@ bool HoldsCoreThread(LoneNode& node, Gate& gate) {
 }
 
 TEST(DriverTest, RequestsBeyondTheQueueAreRefusedAtOnce) {
-  DriverOptions options;
+  AdmissionLimits options;
   options.queued_requests_max = 5;
   LoneNode node(std::make_unique<FakeDisk>(), options);
   node.WaitUntilItLeads();
@@ -290,7 +290,7 @@ TEST(DriverTest, RequestsBeyondTheQueueAreRefusedAtOnce) {
 }
 
 TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
-  DriverOptions options;
+  AdmissionLimits options;
   options.queued_request_bytes_max = 1000;
   LoneNode node(std::make_unique<FakeDisk>(), options);
   node.WaitUntilItLeads();
@@ -313,7 +313,7 @@ TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
 // Clients that do not take their answers.
 TEST(DriverTest, AnswersThatAreStillHeldCount) {
   constexpr std::size_t kValue = 100'000;
-  DriverOptions options;
+  AdmissionLimits options;
   options.answers_bytes_max = 5 * kValue;  // half of it for large reads
   LoneNode node(std::make_unique<FakeDisk>(), options);
   node.WaitUntilItLeads();
@@ -357,7 +357,7 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
 }
 
 TEST(DriverTest, MessagesBeyondTheQueueAreDropped) {
-  DriverOptions options;
+  AdmissionLimits options;
   options.queued_peer_bytes_max = 1 << 20;
   LoneNode node(std::make_unique<FakeDisk>(), options);
   Gate gate;

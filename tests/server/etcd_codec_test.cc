@@ -42,7 +42,7 @@ TEST(EtcdCodecTest, RangesAreWrittenAsProtobufWritesThem) {
     pb::RangeResponse expected;
     Encode(result, &expected);
     std::string written;
-    const auto tail = EncodeInPieces(result);
+    const auto tail = EncodeInPieces(result, 64 << 10);
     ASSERT_EQ(tail->bytes(), expected.ByteSizeLong());
     tail->AppendPiece(&written);
     EXPECT_LT(written.size(), expected.ByteSizeLong());

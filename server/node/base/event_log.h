@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
+#include "core/replica.h"
 #include "core/types.h"
 #include "server/node/base/settings.h"
 
@@ -48,6 +49,9 @@ class EventLog {
 
   // The node ID, once it is known: that of a joining node is 0 before.
   virtual void SetNode(NodeId node) = 0;
+
+  // The term and role that later lines carry.
+  virtual void SetContext(Term term, Role role) = 0;
 
   virtual void Write(LogLevel level, std::string_view event,
                      const std::vector<Field>& fields = {}) = 0;

@@ -4,22 +4,23 @@
 
 namespace lockstep::server::etcd {
 
-AutoCompaction::AutoCompaction(Driver* driver, std::uint64_t revisions, Duration interval)
-    : driver_(*driver),
-      revisions_(revisions),
-      interval_(interval),
-      thread_(interval, Repeated::First::kAfterPause, [this] { Look(); }) {}
+AutoCompaction::AutoCompaction(const ServiceContext* node)
+    : node_(*node),
+      task_(*node->environment, "compaction", node->thresholds.compaction_interval,
+            PeriodicTask::First::kAfterPause, [this] { Look(); }) {}
 
 void AutoCompaction::Look() {
-  const std::optional<Status> status = driver_.GetStatusNow(Seconds(1));
-  if (!status || status->role != Role::kLeader || status->summary.revision.value <= revisions_) {
+  const std::uint64_t revisions = node_.settings->history_revisions_max;
+  const std::optional<Status> status = node_.dispatcher->GetStatusNow(Seconds(1));
+  if (!status || status->role != Role::kLeader || status->summary.revision.value <= revisions) {
     return;
   }
-  const Revision wanted{status->summary.revision.value - revisions_};
+  const Revision wanted{status->summary.revision.value - revisions};
   if (wanted > compacted_) {
     // What is not done now is part of what is asked for the next time.
-    driver_.Submit(kv::Compact{wanted}, Driver::Now() + interval_,
-                   [](const ReplyResult&, const AnswerBytes::Hold&) {});
+    node_.dispatcher->Submit(kv::Compact{wanted},
+                             node_.Now() + node_.thresholds.compaction_interval,
+                             [](const ReplyResult&, const AnswerBytes::Hold&) {});
     compacted_ = wanted;
   }
 }

@@ -4,28 +4,23 @@
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_AUTO_COMPACTION_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_AUTO_COMPACTION_H_
 
-#include <cstdint>
-
 #include "core/types.h"
-#include "server/shell/driver/driver.h"
-#include "server/shell/os/repeated.h"
+#include "server/node/runtime/periodic_task.h"
+#include "server/node/runtime/service_context.h"
 
 namespace lockstep::server::etcd {
 
 class AutoCompaction {
  public:
-  // Looks each `interval`, on a thread of its own, and compacts if this node leads. `driver` must outlive
-  // this.
-  AutoCompaction(Driver* driver, std::uint64_t revisions, Duration interval);
+  // Compacts periodically while this node leads. `node` must outlive this.
+  explicit AutoCompaction(const ServiceContext* node);
 
  private:
   void Look();
 
-  Driver& driver_;
-  const std::uint64_t revisions_;
-  const Duration interval_;
+  const ServiceContext& node_;
   Revision compacted_;
-  Repeated thread_;
+  PeriodicTask task_;
 };
 
 }  // namespace lockstep::server::etcd

@@ -22,16 +22,13 @@ void EtcdCall::Fail(const absl::Status& error) {
   Count();
 }
 
-void EtcdCall::Count() {
-  node->metrics->CountRequest(method, static_cast<grpc::StatusCode>(status.code),
-                              Driver::Now() - began);
-}
+void EtcdCall::Count() { node->metrics->CountRequest(method, status.code, node->Now() - began); }
 
 void FillHeader(const ServiceContext& node, Revision revision, pb::ResponseHeader* header) {
   header->set_cluster_id(node.settings->cluster_id().value);
   header->set_member_id(node.settings->node_id.value);
   header->set_revision(static_cast<std::int64_t>(revision.value));
-  header->set_raft_term(node.driver->term().value);
+  header->set_raft_term(node.dispatcher->term().value);
 }
 
 Revision RevisionOf(const ReplyResult& reply) {
@@ -67,7 +64,7 @@ bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* reque
   return request->ParseFromCodedStream(&in) && in.ConsumedEntireMessage();
 }
 
-absl::Status NotWhatIsTaken() {
+absl::Status MalformedRequest() {
   return {absl::StatusCode::kInternal, "the request is not what this method takes"};
 }
 
@@ -82,14 +79,14 @@ absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
   return bytes > max ? Invalid("request is too large") : absl::OkStatus();
 }
 
-void Desk::Submit(RequestBody body, Instant deadline, ReplyCallback done) {
+void Batcher::Submit(RequestBody body, Instant deadline, ReplyCallback done) {
   gathered_.push_back(
       {.body = std::move(body), .deadline = deadline, .done = std::move(done), .forwards = true});
 }
 
-void Desk::HandOn() {
+void Batcher::HandOn() {
   if (!gathered_.empty()) {
-    context_.driver->Submit(std::exchange(gathered_, {}), Driver::Caller::kMayStandIn);
+    context_.dispatcher->Submit(std::exchange(gathered_, {}), Dispatcher::Caller::kMayStandIn);
   }
 }
 

@@ -18,16 +18,13 @@
 #include "absl/status/statusor.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/rpc/call.h"
+#include "server/node/runtime/dispatcher.h"
+#include "server/node/runtime/request_metrics.h"
 #include "server/node/runtime/service_context.h"
-#include "server/shell/driver/driver.h"
-#include "server/shell/observe/metrics.h"
 
 namespace lockstep::server::etcd {
 
 namespace pb = etcdserverpb;
-
-// A request is answered after so long, whatever became of it.
-inline constexpr Duration kRequestTimeout = Seconds(7);
 
 // Ends with one of Succeed() and Fail(), which count it.
 class EtcdCall : public rpc::Call {
@@ -35,6 +32,11 @@ class EtcdCall : public rpc::Call {
   void Succeed(const google::protobuf::MessageLite& answer,
                std::unique_ptr<rpc::MessageTail> rest = nullptr);
   void Fail(const absl::Status& error);
+
+  // When the reply must be there.
+  Instant ReplyDeadline() const {
+    return std::min(deadline, began + node->thresholds.request_timeout);
+  }
 
   // Set by whoever serves it, first of all.
   const ServiceContext* node = nullptr;
@@ -54,9 +56,9 @@ std::optional<absl::Status> WhyFailed(const ReplyResult& reply);
 
 // Hands the requests of a turn to the driver in one step. Belongs to the thread of the port whose methods
 // it makes.
-class Desk {
+class Batcher {
  public:
-  explicit Desk(const ServiceContext* context) : context_(*context) {}
+  explicit Batcher(const ServiceContext* context) : context_(*context) {}
 
   const ServiceContext& context() const { return context_; }
   void Submit(RequestBody body, Instant deadline, ReplyCallback done);
@@ -70,7 +72,7 @@ class Desk {
     std::function<void(ReplyResult&, Response*)> encode;
     std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
     // Takes what further fields are made of out of the reply.
-    std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&) = nullptr;
+    std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&, const ServiceContext&) = nullptr;
   };
   // A method with one request and one answer. `ask` makes an Asked of a request, or says what is wrong with
   // it.
@@ -83,14 +85,14 @@ class Desk {
 
  private:
   const ServiceContext& context_;
-  std::vector<Driver::ClientRequest> gathered_;
+  std::vector<Dispatcher::ClientRequest> gathered_;
 };
 
 // ---- Only templates follow.
 
 // As ParseFromString(), but for transactions that are nested deeper than protobuf's default allows.
 bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* request);
-absl::Status NotWhatIsTaken();
+absl::Status MalformedRequest();
 // Whether a request may have so many bytes.
 absl::Status CheckSize(std::size_t bytes, const ServiceContext& node);
 
@@ -110,21 +112,21 @@ class ReplicaCall final : public EtcdCall {
       Response response;
       FillHeader(*node, RevisionOf(*reply), response.mutable_header());
       encode(*reply, &response);
-      Succeed(response, take_tail == nullptr ? nullptr : take_tail(*reply));
+      Succeed(response, take_tail == nullptr ? nullptr : take_tail(*reply, *node));
     }
     reply.reset();  // its values may be large, and are encoded
   }
 
   std::function<void(ReplyResult&, Response*)> encode;
   std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
-  std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&) = nullptr;
+  std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&, const ServiceContext&) = nullptr;
   std::optional<ReplyResult> reply;
   AnswerBytes::Hold hold;  // for as long as the client does not have all of the answer
 };
 
 template <class Request, class Response>
-rpc::Method Desk::Unary(Method method,
-                        std::function<absl::StatusOr<Asked<Response>>(Request)> ask) {
+rpc::Method Batcher::Unary(Method method,
+                           std::function<absl::StatusOr<Asked<Response>>(Request)> ask) {
   using Kind = ReplicaCall<Response>;
   return rpc::Unary<Kind>([this, method, ask = std::move(ask)](std::unique_ptr<Kind> call) {
     call->node = &context_;
@@ -135,7 +137,7 @@ rpc::Method Desk::Unary(Method method,
         return size;
       }
       Request request;
-      return ParseRequest(bytes, &request) ? ask(std::move(request)) : NotWhatIsTaken();
+      return ParseRequest(bytes, &request) ? ask(std::move(request)) : MalformedRequest();
     };
     absl::StatusOr<Asked<Response>> asked = read();
     if (!asked.ok()) {
@@ -146,7 +148,7 @@ rpc::Method Desk::Unary(Method method,
     call->encode = std::move(asked->encode);
     call->why_failed = asked->why_failed;
     call->take_tail = asked->take_tail;
-    const Instant deadline = std::min(call->deadline, call->began + kRequestTimeout);
+    const Instant deadline = call->ReplyDeadline();
     // The callback is called exactly once, and owns the call until then.
     Submit(std::move(asked->body), deadline,
            [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
@@ -159,8 +161,8 @@ rpc::Method Desk::Unary(Method method,
 }
 
 template <class Request, class Response>
-rpc::Method Desk::Unary(Method method, absl::StatusOr<RequestBody> (*decode)(Request),
-                        void (*encode)(ReplyResult&, Response*)) {
+rpc::Method Batcher::Unary(Method method, absl::StatusOr<RequestBody> (*decode)(Request),
+                           void (*encode)(ReplyResult&, Response*)) {
   return Unary<Request, Response>(
       method, [decode, encode](Request request) -> absl::StatusOr<Asked<Response>> {
         absl::StatusOr<RequestBody> body = decode(std::move(request));

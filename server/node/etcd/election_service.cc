@@ -19,9 +19,9 @@ using v3electionpb::LeaderResponse;
 absl::Status ElectionError(const char* text) { return {absl::StatusCode::kUnknown, text}; }
 absl::Status NotElected() { return ElectionError("election: not leader"); }
 
-class Campaign final : public QueueErrand {
+class Campaign final : public QueueCall {
  public:
-  using QueueErrand::QueueErrand;
+  using QueueCall::QueueCall;
 
  private:
   void Start(const std::string& bytes) override {
@@ -30,7 +30,7 @@ class Campaign final : public QueueErrand {
       Enter(std::move(*request.mutable_name()), request.lease(),
             std::move(*request.mutable_value()), true);
     } else {
-      Fail(NotWhatIsTaken());
+      Fail(MalformedRequest());
     }
   }
 
@@ -110,9 +110,9 @@ struct Leader {
 };
 
 // Tells who leads, and what it proclaims, each time when that changes.
-class Observe final : public ClientErrand {
+class Observe final : public ConcurrencyCall {
  public:
-  using ClientErrand::ClientErrand;
+  using ConcurrencyCall::ConcurrencyCall;
 
  private:
   void Start(const std::string& bytes) override {
@@ -121,7 +121,7 @@ class Observe final : public ClientErrand {
       name_ = std::move(*request.mutable_name());
       Look();
     } else {
-      Fail(NotWhatIsTaken());
+      Fail(MalformedRequest());
     }
   }
 
@@ -175,21 +175,21 @@ class Observe final : public ClientErrand {
 
 }  // namespace
 
-void AddElection(Errands* errands, rpc::Methods* methods) {
+void AddElection(MultiStepCalls* calls, rpc::Methods* methods) {
   using v3electionpb::LeaderRequest;
   using v3electionpb::ProclaimRequest;
   using v3electionpb::ProclaimResponse;
   using v3electionpb::ResignRequest;
   using v3electionpb::ResignResponse;
   rpc::Methods& all = *methods;
-  all["/v3electionpb.Election/Campaign"] = MethodOf<Campaign>(errands);
+  all["/v3electionpb.Election/Campaign"] = MethodOf<Campaign>(calls);
   all["/v3electionpb.Election/Proclaim"] =
-      MethodOf<ShortErrand<ProclaimRequest, ProclaimResponse, Proclaim>>(errands);
+      MethodOf<SingleStepCall<ProclaimRequest, ProclaimResponse, Proclaim>>(calls);
   all["/v3electionpb.Election/Leader"] =
-      MethodOf<ShortErrand<LeaderRequest, LeaderResponse, Leader>>(errands);
-  all["/v3electionpb.Election/Observe"] = MethodOf<Observe>(errands);
+      MethodOf<SingleStepCall<LeaderRequest, LeaderResponse, Leader>>(calls);
+  all["/v3electionpb.Election/Observe"] = MethodOf<Observe>(calls);
   all["/v3electionpb.Election/Resign"] =
-      MethodOf<ShortErrand<ResignRequest, ResignResponse, Resign>>(errands);
+      MethodOf<SingleStepCall<ResignRequest, ResignResponse, Resign>>(calls);
 }
 
 }  // namespace lockstep::server::etcd

@@ -9,8 +9,8 @@
 
 namespace lockstep::server::etcd {
 
-// Adds the service's methods. `errands` must outlive them.
-void AddElection(Errands* errands, rpc::Methods* methods);
+// Adds the service's methods. `calls` must outlive them.
+void AddElection(MultiStepCalls* calls, rpc::Methods* methods);
 
 }  // namespace lockstep::server::etcd
 

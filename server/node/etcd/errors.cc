@@ -3,6 +3,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "core/kv/types.h"
@@ -12,6 +13,8 @@ namespace lockstep::server::etcd {
 namespace {
 
 using absl::StatusCode;
+
+constexpr char kErrorPrefix[] = "etcdserver: ";
 
 absl::Status ErrorOf(kv::CommandError error) {
   switch (error) {
@@ -71,7 +74,7 @@ absl::Status ErrorOf(Unserved why) {
 }  // namespace
 
 absl::Status Error(StatusCode code, std::string_view text) {
-  return {code, absl::StrCat("etcdserver: ", std::string(text))};
+  return {code, absl::StrCat(kErrorPrefix, std::string(text))};
 }
 
 absl::Status Invalid(std::string_view text) { return Error(StatusCode::kInvalidArgument, text); }
@@ -83,6 +86,10 @@ absl::Status Compacted() {
 absl::Status NoLeader() { return Error(StatusCode::kUnavailable, "no leader"); }
 
 absl::Status LeaseNotFound() { return Error(StatusCode::kNotFound, "requested lease not found"); }
+
+bool IsServerError(const absl::Status& status) {
+  return absl::StartsWith(status.message(), kErrorPrefix);
+}
 
 rpc::Status ToStatus(const absl::Status& error) {
   return {.code = error.code(), .text = std::string(error.message())};

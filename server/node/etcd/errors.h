@@ -9,7 +9,7 @@
 
 #include "absl/status/status.h"
 #include "server/node/rpc/call.h"
-#include "server/shell/driver/driver.h"
+#include "server/node/runtime/dispatcher.h"
 
 namespace lockstep::server::etcd {
 
@@ -19,6 +19,9 @@ absl::Status Invalid(std::string_view text);
 absl::Status Compacted();
 absl::Status NoLeader();
 absl::Status LeaseNotFound();
+
+// Whether a status that came over the wire was made by Error(), and not by a transport.
+bool IsServerError(const absl::Status& status);
 
 rpc::Status ToStatus(const absl::Status& error);
 

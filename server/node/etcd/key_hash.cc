@@ -20,7 +20,7 @@ class KeyHash final : public KeyWalk {
   void Start(const std::string& bytes) override {
     pb::HashKVRequest request;
     if (!request.ParseFromString(bytes)) {
-      Fail(NotWhatIsTaken());
+      Fail(MalformedRequest());
       return;
     }
     const auto asked = static_cast<std::uint64_t>(std::max<std::int64_t>(request.revision(), 0));
@@ -49,7 +49,7 @@ class KeyHash final : public KeyWalk {
       const std::optional<absl::Status> error = ErrorOf(reply);
       if (!error) {
         FindCompacted(gone, middle);
-      } else if (*error == Compacted()) {
+      } else if (HasError(reply, kv::CommandError::kCompacted)) {
         FindCompacted(middle, readable);
       } else {
         Fail(*error);
@@ -87,8 +87,8 @@ class KeyHash final : public KeyWalk {
 
 }  // namespace
 
-void AddKeyHash(Errands* errands, rpc::Methods* methods) {
-  (*methods)["/etcdserverpb.Maintenance/HashKV"] = MethodOf<KeyHash>(errands);
+void AddKeyHash(MultiStepCalls* calls, rpc::Methods* methods) {
+  (*methods)["/etcdserverpb.Maintenance/HashKV"] = MethodOf<KeyHash>(calls);
 }
 
 }  // namespace lockstep::server::etcd

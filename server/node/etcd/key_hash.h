@@ -12,8 +12,8 @@
 
 namespace lockstep::server::etcd {
 
-// Adds the method. `errands` must outlive it.
-void AddKeyHash(Errands* errands, rpc::Methods* methods);
+// Adds the method. `calls` must outlive it.
+void AddKeyHash(MultiStepCalls* calls, rpc::Methods* methods);
 
 }  // namespace lockstep::server::etcd
 

@@ -9,8 +9,6 @@
 namespace lockstep::server::etcd {
 namespace {
 
-constexpr Duration kOwnLease = Seconds(60);
-
 // As Go writes a number in hexadecimal digits: a negative one has a sign.
 std::string Digits(std::int64_t lease) {
   const auto number = static_cast<std::uint64_t>(lease);
@@ -59,20 +57,20 @@ kv::Transact LeaveQueue(const std::string& key, Revision created) {
   return leave;
 }
 
-QueueErrand::~QueueErrand() {
+QueueCall::~QueueCall() {
   if (created_ != Revision() && !had_turn_) {
     all().Order(LeaveQueue(key_, created_));
   }
 }
 
-void QueueErrand::Enter(std::string name, std::int64_t lease, std::string value, bool sets_value) {
+void QueueCall::Enter(std::string name, std::int64_t lease, std::string value, bool sets_value) {
   name_ = std::move(name);
   lease_ = lease;
   if (lease != 0) {
     MakeKey(std::move(value), sets_value);
     return;
   }
-  Ask(kv::GrantLease{{}, kOwnLease},
+  Ask(kv::GrantLease{{}, node().thresholds.default_lock_ttl},
       [this, value = std::move(value), sets_value](const ReplyResult& reply) {
         const auto& granted = std::get<kv::LeaseGranted>(std::get<kv::CommandResult>(reply));
         lease_ = static_cast<std::int64_t>(granted.lease.value);
@@ -80,7 +78,7 @@ void QueueErrand::Enter(std::string name, std::int64_t lease, std::string value,
       });
 }
 
-void QueueErrand::MakeKey(std::string value, bool sets_value) {
+void QueueCall::MakeKey(std::string value, bool sets_value) {
   key_ = absl::StrCat(name_, "/", Digits(lease_));
   kv::Transact enter;
   kv::Transaction& transaction = enter.transaction;
@@ -120,7 +118,7 @@ void QueueErrand::MakeKey(std::string value, bool sets_value) {
       });
 }
 
-void QueueErrand::Look() {
+void QueueCall::Look() {
   kv::Transaction look;
   look.then.emplace_back(Alone(key_));
   look.then.emplace_back(kv::Range{.keys = QueueKeys(name_),
@@ -147,7 +145,7 @@ void QueueErrand::Look() {
   });
 }
 
-void QueueErrand::TakeTurn(Revision now) {
+void QueueCall::TakeTurn(Revision now) {
   had_turn_ = true;
   OnTurn(now);
 }

@@ -23,10 +23,10 @@ kv::Range OldestOf(const std::string& name);
 kv::Transact LeaveQueue(const std::string& key, Revision created);
 
 // A call that stands in a queue until it is its turn. If it ends before, its key goes.
-class QueueErrand : public ClientErrand {
+class QueueCall : public ConcurrencyCall {
  public:
-  using ClientErrand::ClientErrand;
-  ~QueueErrand() override;
+  using ConcurrencyCall::ConcurrencyCall;
+  ~QueueCall() override;
 
  protected:
   // A lease of 0 stands for one of a minute that nobody renews. Who stands there already with this lease

@@ -9,19 +9,15 @@
 #include "server/node/etcd/errors.h"
 
 namespace lockstep::server::etcd {
-namespace {
-
-constexpr std::uint64_t kKeysAtOnceMax = 1024;
-// More than this in one answer keeps others waiting.
-constexpr std::uint64_t kBytesAtOnce = 1 << 20;
-
-}  // namespace
 
 Read KeyWalk::ReadHere(kv::Range range) {
   return {.keys = {}, .consistency = Consistency::kSerializable, .range = std::move(range)};
 }
 
-void KeyWalk::Begin(kv::Range range) { range_ = std::move(range); }
+void KeyWalk::Begin(kv::Range range) {
+  range_ = std::move(range);
+  at_once_ = node().thresholds.scan_first_keys;
+}
 
 void KeyWalk::Next() {
   if (has_ended_) {
@@ -35,7 +31,7 @@ void KeyWalk::Next() {
 
 // Old revisions are read between two keys of today: to count all keys of then would take long.
 void KeyWalk::NextStretch() {
-  Ask(ReadHere({.keys = range_.keys, .limit = kKeysAtOnceMax, .keys_only = true}),
+  Ask(ReadHere({.keys = range_.keys, .limit = node().thresholds.scan_keys, .keys_only = true}),
       [this](const ReplyResult& reply) {
         const kv::RangeResult& today = std::get<ReadResult>(reply).range;
         until_ = today.more ? After(today.found.back().key) : range_.keys.end;
@@ -63,8 +59,9 @@ void KeyWalk::NextKeys() {
 void KeyWalk::Take(const ReadResult& read) {
   now_ = read.revision;
   const std::uint64_t bytes = kv::PayloadOf(read.range.found);
-  at_once_ = bytes > kBytesAtOnce ? std::max<std::uint64_t>(at_once_ / 2, 1)
-                                  : std::min(at_once_ * 2, kKeysAtOnceMax);
+  at_once_ = bytes > node().thresholds.scan_bytes
+                 ? std::max<std::uint64_t>(at_once_ / 2, 1)
+                 : std::min(at_once_ * 2, node().thresholds.scan_keys);
   if (read.range.more) {
     range_.keys.key = After(read.range.found.back().key);
   } else {

@@ -12,9 +12,9 @@
 
 namespace lockstep::server::etcd {
 
-class KeyWalk : public Errand {
+class KeyWalk : public MultiStepCall {
  public:
-  using Errand::Errand;
+  using MultiStepCall::MultiStepCall;
 
  protected:
   // What this member has, by a range without an order and without bounds. Next() reads the first keys.
@@ -42,7 +42,7 @@ class KeyWalk : public Errand {
   std::string until_;       // the end of the stretch that is being read; empty: there is none
   bool has_ended_ = false;  // all is read
   Revision now_;
-  std::uint64_t at_once_ = 16;  // keys
+  std::uint64_t at_once_ = 0;  // keys
 };
 
 }  // namespace lockstep::server::etcd

@@ -259,7 +259,7 @@ void EncodeCount(const kv::RangeResult& result, pb::RangeResponse* out) {
 
 class RangeTail final : public rpc::MessageTail {
  public:
-  explicit RangeTail(kv::RangeResult result) {
+  RangeTail(kv::RangeResult result, std::size_t piece_bytes) : piece_bytes_(piece_bytes) {
     pb::RangeResponse end;
     EncodeCount(result, &end);
     end_ = end.SerializeAsString();
@@ -274,8 +274,8 @@ class RangeTail final : public rpc::MessageTail {
 
   void AppendPiece(std::string* message) override {
     const std::size_t begin = message->size();
-    message->reserve(begin + std::min(bytes_, 2 * kPieceBytes));
-    while (next_ < keys_.size() && message->size() - begin < kPieceBytes) {
+    message->reserve(begin + std::min(bytes_, 2 * piece_bytes_));
+    while (next_ < keys_.size() && message->size() - begin < piece_bytes_) {
       const kv::KeyValue key_value = std::move(keys_[next_++]);  // its memory goes here
       AppendKeyValue(pb::RangeResponse::kKvsFieldNumber, key_value, message);
     }
@@ -286,7 +286,7 @@ class RangeTail final : public rpc::MessageTail {
   }
 
  private:
-  static constexpr std::size_t kPieceBytes = 64 << 10;  // until one more key is added
+  const std::size_t piece_bytes_;  // until one more key is added
 
   std::vector<kv::KeyValue> keys_;
   std::size_t next_ = 0;  // of keys_
@@ -381,8 +381,8 @@ void Encode(const kv::RangeResult& result, pb::RangeResponse* out) {
   EncodeCount(result, out);
 }
 
-std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::RangeResult result) {
-  return std::make_unique<RangeTail>(std::move(result));
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::RangeResult result, std::size_t piece_bytes) {
+  return std::make_unique<RangeTail>(std::move(result), piece_bytes);
 }
 
 void Encode(const kv::PutResult& result, pb::PutResponse* out) {

@@ -24,7 +24,7 @@ absl::StatusOr<kv::Transaction> Decode(pb::TxnRequest request, int operations_ma
 void Encode(const kv::KeyValue& key_value, mvccpb::KeyValue* out);
 void Encode(const kv::RangeResult& result, pb::RangeResponse* out);
 // The same, to follow a response that has only a header: for answers with many keys.
-std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::RangeResult result);
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::RangeResult result, std::size_t piece_bytes);
 void Encode(const kv::PutResult& result, pb::PutResponse* out);
 void Encode(const kv::DeleteRangeResult& result, pb::DeleteRangeResponse* out);
 // Of a transaction that Decode() has made. The response's own header is left to the caller.

@@ -41,19 +41,20 @@ absl::StatusOr<RequestBody> AsTransaction(absl::StatusOr<Operation> operation) {
   return RequestBody(std::move(transact));
 }
 
-absl::StatusOr<Desk::Asked<pb::RangeResponse>> AskRange(const pb::RangeRequest& request) {
+absl::StatusOr<Batcher::Asked<pb::RangeResponse>> AskRange(const pb::RangeRequest& request) {
   absl::StatusOr<kv::Range> range = Decode(request);
   if (!range.ok()) {
     return range.status();
   }
-  return Desk::Asked<pb::RangeResponse>{
+  return Batcher::Asked<pb::RangeResponse>{
       .body = Read{.keys = {},
                    .consistency = ConsistencyOf(request.serializable()),
                    .range = *std::move(range)},
       .encode = [](ReplyResult&, pb::RangeResponse*) {},
       .take_tail =
-          [](ReplyResult& reply) {
-            return EncodeInPieces(std::move(std::get<ReadResult>(reply).range));
+          [](ReplyResult& reply, const ServiceContext& node) {
+            return EncodeInPieces(std::move(std::get<ReadResult>(reply).range),
+                                  node.thresholds.encoded_piece_bytes);
           }};
 }
 
@@ -101,36 +102,37 @@ absl::StatusOr<RequestBody> AskCompact(pb::CompactionRequest request) {
 
 }  // namespace
 
-void AddKv(Desk* desk, rpc::Methods* methods) {
+void AddKv(Batcher* batcher, rpc::Methods* methods) {
   rpc::Methods& all = *methods;
   all["/etcdserverpb.KV/Range"] =
-      desk->Unary<pb::RangeRequest, pb::RangeResponse>(Method::kRange, AskRange);
-  all["/etcdserverpb.KV/Put"] = desk->Unary<pb::PutRequest, pb::PutResponse>(
+      batcher->Unary<pb::RangeRequest, pb::RangeResponse>(Method::kRange, AskRange);
+  all["/etcdserverpb.KV/Put"] = batcher->Unary<pb::PutRequest, pb::PutResponse>(
       Method::kPut,
       [](pb::PutRequest request) { return AsTransaction(Decode(std::move(request))); },
       [](ReplyResult& reply, pb::PutResponse* response) {
         Encode(OnlyResult<kv::PutResult>(reply), response);
       });
   all["/etcdserverpb.KV/DeleteRange"] =
-      desk->Unary<pb::DeleteRangeRequest, pb::DeleteRangeResponse>(
+      batcher->Unary<pb::DeleteRangeRequest, pb::DeleteRangeResponse>(
           Method::kDeleteRange,
           [](pb::DeleteRangeRequest request) { return AsTransaction(Decode(request)); },
           [](ReplyResult& reply, pb::DeleteRangeResponse* response) {
             Encode(OnlyResult<kv::DeleteRangeResult>(reply), response);
           });
-  all["/etcdserverpb.KV/Txn"] = desk->Unary<pb::TxnRequest, pb::TxnResponse>(
-      Method::kTxn, [desk](pb::TxnRequest request) -> absl::StatusOr<Desk::Asked<pb::TxnResponse>> {
+  all["/etcdserverpb.KV/Txn"] = batcher->Unary<pb::TxnRequest, pb::TxnResponse>(
+      Method::kTxn,
+      [batcher](pb::TxnRequest request) -> absl::StatusOr<Batcher::Asked<pb::TxnResponse>> {
         absl::StatusOr<RequestBody> body =
-            AskTxn(std::move(request), desk->context().settings->core.limits);
+            AskTxn(std::move(request), batcher->context().settings->core.limits);
         if (!body.ok()) {
           return body.status();
         }
-        return Desk::Asked<pb::TxnResponse>{
+        return Batcher::Asked<pb::TxnResponse>{
             .body = *std::move(body), .encode = [](ReplyResult& reply, pb::TxnResponse* response) {
               Encode(TransactionOf(reply), response);
             }};
       });
-  all["/etcdserverpb.KV/Compact"] = desk->Unary<pb::CompactionRequest, pb::CompactionResponse>(
+  all["/etcdserverpb.KV/Compact"] = batcher->Unary<pb::CompactionRequest, pb::CompactionResponse>(
       Method::kCompact, AskCompact, [](ReplyResult&, pb::CompactionResponse*) {});
 }
 

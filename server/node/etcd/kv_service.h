@@ -7,8 +7,8 @@
 
 namespace lockstep::server::etcd {
 
-// Adds the service's methods. `desk` must outlive them.
-void AddKv(Desk* desk, rpc::Methods* methods);
+// Adds the service's methods. `batcher` must outlive them.
+void AddKv(Batcher* batcher, rpc::Methods* methods);
 
 }  // namespace lockstep::server::etcd
 

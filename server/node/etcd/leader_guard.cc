@@ -12,10 +12,13 @@ namespace lockstep::server::etcd {
 class LeaderGuard::Guarded final : public rpc::Exchange {
  public:
   Guarded(LeaderGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> serving)
-      : guard_(*guard), client_(*client), serving_(std::move(serving)) {
-    guard_.open_.insert(this);
+      : guard_(*guard),
+        client_(*client),
+        serving_(std::move(serving)),
+        number_(++guard->last_opened_) {
+    guard_.open_.emplace(number_, this);
   }
-  ~Guarded() override { guard_.open_.erase(this); }
+  ~Guarded() override { guard_.open_.erase(number_); }
 
   void OnMessage(std::string message) override {
     if (serving_ != nullptr) {
@@ -44,6 +47,7 @@ class LeaderGuard::Guarded final : public rpc::Exchange {
   LeaderGuard& guard_;
   rpc::Client& client_;
   std::unique_ptr<rpc::Exchange> serving_;
+  const std::uint64_t number_;
 };
 
 void LeaderGuard::Guard(rpc::Methods* methods) {
@@ -70,7 +74,7 @@ void LeaderGuard::Guard(rpc::Methods* methods) {
 void LeaderGuard::SetHasLeader(bool has_leader) {
   has_leader_ = has_leader;
   if (!has_leader) {
-    for (Guarded* const each : std::set<Guarded*>(open_)) {  // which changes if one ends at once
+    for (const auto& [number, each] : std::map(open_)) {  // which changes if one ends at once
       each->End();
     }
   }

@@ -4,7 +4,8 @@
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_LEADER_GUARD_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_LEADER_GUARD_H_
 
-#include <set>
+#include <cstdint>
+#include <map>
 
 #include "server/node/rpc/call.h"
 
@@ -24,7 +25,8 @@ class LeaderGuard {
   class Guarded;
 
   bool has_leader_ = true;
-  std::set<Guarded*> open_;
+  std::map<std::uint64_t, Guarded*> open_;  // in the order of their opening
+  std::uint64_t last_opened_ = 0;
 };
 
 }  // namespace lockstep::server::etcd

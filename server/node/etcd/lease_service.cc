@@ -27,12 +27,12 @@ std::int64_t TimeToLiveMin(const ServiceContext& node) {
   return (ns + kSecond - 1) / kSecond;
 }
 
-absl::StatusOr<Desk::Asked<pb::LeaseGrantResponse>> AskGrant(const pb::LeaseGrantRequest& request,
-                                                             std::int64_t min) {
+absl::StatusOr<Batcher::Asked<pb::LeaseGrantResponse>> AskGrant(
+    const pb::LeaseGrantRequest& request, std::int64_t min) {
   if (request.ttl() > kTimeToLiveMax) {
     return Error(absl::StatusCode::kOutOfRange, "too large lease TTL");
   }
-  return Desk::Asked<pb::LeaseGrantResponse>{
+  return Batcher::Asked<pb::LeaseGrantResponse>{
       kv::GrantLease{IdOf(request.id()), Seconds(std::max(request.ttl(), min))},
       [](ReplyResult& reply, pb::LeaseGrantResponse* response) {
         const auto& granted = std::get<kv::LeaseGranted>(std::get<kv::CommandResult>(reply));
@@ -41,9 +41,9 @@ absl::StatusOr<Desk::Asked<pb::LeaseGrantResponse>> AskGrant(const pb::LeaseGran
       }};
 }
 
-absl::StatusOr<Desk::Asked<pb::LeaseTimeToLiveResponse>> AskTimeToLive(
+absl::StatusOr<Batcher::Asked<pb::LeaseTimeToLiveResponse>> AskTimeToLive(
     const pb::LeaseTimeToLiveRequest& request) {
-  return Desk::Asked<pb::LeaseTimeToLiveResponse>{
+  return Batcher::Asked<pb::LeaseTimeToLiveResponse>{
       Read{.keys = {}, .lease = IdOf(request.id())},
       [id = request.id(), wants_keys = request.keys()](ReplyResult& reply,
                                                        pb::LeaseTimeToLiveResponse* response) {
@@ -77,7 +77,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   void OnMessage(std::string message) override {
     pb::LeaseKeepAliveRequest request;
     if (!request.ParseFromString(message)) {
-      End(NotWhatIsTaken());
+      End(MalformedRequest());
       return;
     }
     if (under_way_.size() >= kUnderWayMax) {
@@ -85,8 +85,9 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
       return;
     }
     under_way_.push_back({request.id(), std::nullopt});
-    service_.desk_.Submit(
-        kv::RenewLease{IdOf(request.id())}, Driver::Now() + kRequestTimeout,
+    const ServiceContext& node = service_.batcher_.context();
+    service_.batcher_.Submit(
+        kv::RenewLease{IdOf(request.id())}, node.Now() + node.thresholds.request_timeout,
         [service = &service_, stream = number_, turn = first_ + under_way_.size() - 1](
             ReplyResult reply, const AnswerBytes::Hold&) {
           service->run_([service, stream, turn, reply = std::move(reply)] {
@@ -127,7 +128,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
   void Tell(const Renewal& renewal) {
     const std::optional<absl::Status> error = ErrorOf(*renewal.reply);
-    if (error && *error != LeaseNotFound()) {
+    if (error && !HasError(*renewal.reply, kv::CommandError::kLeaseNotFound)) {
       End(*error);
       return;
     }
@@ -138,8 +139,8 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
       const auto& renewed = std::get<kv::LeaseRenewed>(std::get<kv::CommandResult>(*renewal.reply));
       response.set_ttl(SecondsOf(renewed.time_to_live));
     }
-    const ServiceContext& node = service_.desk_.context();
-    FillHeader(node, node.driver->revision(), response.mutable_header());
+    const ServiceContext& node = service_.batcher_.context();
+    FillHeader(node, node.dispatcher->revision(), response.mutable_header());
     client_.Send(response);
   }
 
@@ -160,23 +161,23 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
 void LeaseService::AddTo(rpc::Methods* methods) {
   rpc::Methods& all = *methods;
-  const std::int64_t min = TimeToLiveMin(desk_.context());
+  const std::int64_t min = TimeToLiveMin(batcher_.context());
   all["/etcdserverpb.Lease/LeaseGrant"] =
-      desk_.Unary<pb::LeaseGrantRequest, pb::LeaseGrantResponse>(
+      batcher_.Unary<pb::LeaseGrantRequest, pb::LeaseGrantResponse>(
           Method::kLeaseGrant,
           [min](const pb::LeaseGrantRequest& request) { return AskGrant(request, min); });
   all["/etcdserverpb.Lease/LeaseRevoke"] =
-      desk_.Unary<pb::LeaseRevokeRequest, pb::LeaseRevokeResponse>(
+      batcher_.Unary<pb::LeaseRevokeRequest, pb::LeaseRevokeResponse>(
           Method::kLeaseRevoke,
           [](pb::LeaseRevokeRequest request) -> absl::StatusOr<RequestBody> {
             return RequestBody(kv::RevokeLease{IdOf(request.id())});
           },
           [](ReplyResult&, pb::LeaseRevokeResponse*) {});
   all["/etcdserverpb.Lease/LeaseTimeToLive"] =
-      desk_.Unary<pb::LeaseTimeToLiveRequest, pb::LeaseTimeToLiveResponse>(Method::kLeaseTimeToLive,
-                                                                           AskTimeToLive);
+      batcher_.Unary<pb::LeaseTimeToLiveRequest, pb::LeaseTimeToLiveResponse>(
+          Method::kLeaseTimeToLive, AskTimeToLive);
   all["/etcdserverpb.Lease/LeaseLeases"] =
-      desk_.Unary<pb::LeaseLeasesRequest, pb::LeaseLeasesResponse>(
+      batcher_.Unary<pb::LeaseLeasesRequest, pb::LeaseLeasesResponse>(
           Method::kLeases,
           [](pb::LeaseLeasesRequest) -> absl::StatusOr<RequestBody> {
             return RequestBody(Read{.keys = {}, .leases = true});

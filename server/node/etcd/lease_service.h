@@ -13,15 +13,15 @@ namespace lockstep::server::etcd {
 // Belongs to the thread of the port that has its methods.
 class LeaseService {
  public:
-  // `desk` must outlive the service; `run` is called from when its methods are.
-  LeaseService(Desk* desk, RunOnPort run) : desk_(*desk), run_(std::move(run)) {}
+  // `batcher` must outlive the service; `run` is called from when its methods are.
+  LeaseService(Batcher* batcher, RunOnPort run) : batcher_(*batcher), run_(std::move(run)) {}
 
   void AddTo(rpc::Methods* methods);
 
  private:
   class KeepAlive;
 
-  Desk& desk_;
+  Batcher& batcher_;
   RunOnPort run_;
   OpenStreams<KeepAlive> streams_;
   std::uint64_t last_stream_ = 0;

@@ -10,9 +10,9 @@
 namespace lockstep::server::etcd {
 namespace {
 
-class LockErrand final : public QueueErrand {
+class LockCall final : public QueueCall {
  public:
-  using QueueErrand::QueueErrand;
+  using QueueCall::QueueCall;
 
  private:
   void Start(const std::string& bytes) override {
@@ -20,7 +20,7 @@ class LockErrand final : public QueueErrand {
     if (request.ParseFromString(bytes)) {
       Enter(std::move(*request.mutable_name()), request.lease(), {}, false);
     } else {
-      Fail(NotWhatIsTaken());
+      Fail(MalformedRequest());
     }
   }
 
@@ -53,11 +53,11 @@ struct Unlock {
 
 }  // namespace
 
-void AddLock(Errands* errands, rpc::Methods* methods) {
+void AddLock(MultiStepCalls* calls, rpc::Methods* methods) {
   rpc::Methods& all = *methods;
-  all["/v3lockpb.Lock/Lock"] = MethodOf<LockErrand>(errands);
+  all["/v3lockpb.Lock/Lock"] = MethodOf<LockCall>(calls);
   all["/v3lockpb.Lock/Unlock"] =
-      MethodOf<ShortErrand<v3lockpb::UnlockRequest, v3lockpb::UnlockResponse, Unlock>>(errands);
+      MethodOf<SingleStepCall<v3lockpb::UnlockRequest, v3lockpb::UnlockResponse, Unlock>>(calls);
 }
 
 }  // namespace lockstep::server::etcd

@@ -8,8 +8,8 @@
 
 namespace lockstep::server::etcd {
 
-// Adds the service's methods. `errands` must outlive them.
-void AddLock(Errands* errands, rpc::Methods* methods);
+// Adds the service's methods. `calls` must outlive them.
+void AddLock(MultiStepCalls* calls, rpc::Methods* methods);
 
 }  // namespace lockstep::server::etcd
 

@@ -196,13 +196,13 @@ rpc::Method Look(const ServiceContext* node, Method method) {
     call->node = node;
     call->method = method;
     if (!call->asked.ParseFromString(call->request)) {
-      call->Fail(NotWhatIsTaken());
+      call->Fail(MalformedRequest());
       rpc::Call::Return(std::move(call));
       return;
     }
     // Who has made room finds it, and need not wait for the next look.
-    node->driver->LookAtDisk();
-    node->driver->GetStatus([waiting = call.release()](const lockstep::Status* status) {
+    node->dispatcher->LookAtDisk();
+    node->dispatcher->GetStatus([waiting = call.release()](const lockstep::Status* status) {
       std::unique_ptr<Kind> answered(waiting);
       if (status != nullptr) {
         answered->found = *status;
@@ -214,8 +214,8 @@ rpc::Method Look(const ServiceContext* node, Method method) {
 
 }  // namespace
 
-void AddMaintenance(Desk* desk, rpc::Methods* methods) {
-  const ServiceContext* const node = &desk->context();
+void AddMaintenance(Batcher* batcher, rpc::Methods* methods) {
+  const ServiceContext* const node = &batcher->context();
   rpc::Methods& all = *methods;
   all["/etcdserverpb.Maintenance/Status"] =
       Look<pb::StatusRequest, pb::StatusResponse>(node, Method::kStatus);
@@ -230,21 +230,21 @@ void AddMaintenance(Desk* desk, rpc::Methods* methods) {
   all["/etcdserverpb.Auth/AuthStatus"] =
       Look<pb::AuthStatusRequest, pb::AuthStatusResponse>(node, Method::kStatus);
   all["/etcdserverpb.Auth/Authenticate"] =
-      desk->Unary<pb::AuthenticateRequest, pb::AuthenticateResponse>(
+      batcher->Unary<pb::AuthenticateRequest, pb::AuthenticateResponse>(
           Method::kStatus,
           [](pb::AuthenticateRequest) -> absl::StatusOr<RequestBody> {
             return Error(absl::StatusCode::kFailedPrecondition, "authentication is not enabled");
           },
           [](ReplyResult&, pb::AuthenticateResponse*) {});
   all["/etcdserverpb.Maintenance/MoveLeader"] =
-      desk->Unary<pb::MoveLeaderRequest, pb::MoveLeaderResponse>(
+      batcher->Unary<pb::MoveLeaderRequest, pb::MoveLeaderResponse>(
           Method::kTransferLeadership,
           [](const pb::MoveLeaderRequest& request)
-              -> absl::StatusOr<Desk::Asked<pb::MoveLeaderResponse>> {
+              -> absl::StatusOr<Batcher::Asked<pb::MoveLeaderResponse>> {
             if (request.targetid() == 0) {
               return BadTransferee();  // the replica would choose one
             }
-            return Desk::Asked<pb::MoveLeaderResponse>{
+            return Batcher::Asked<pb::MoveLeaderResponse>{
                 TransferLeadership{{request.targetid()}},
                 [](ReplyResult&, pb::MoveLeaderResponse* response) { response->clear_header(); },
                 &WhyNotMoved};

@@ -7,8 +7,8 @@
 
 namespace lockstep::server::etcd {
 
-// Adds the methods. `desk` must outlive them.
-void AddMaintenance(Desk* desk, rpc::Methods* methods);
+// Adds the methods. `batcher` must outlive them.
+void AddMaintenance(Batcher* batcher, rpc::Methods* methods);
 
 }  // namespace lockstep::server::etcd
 

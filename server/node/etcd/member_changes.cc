@@ -1,13 +1,10 @@
 #include "server/node/etcd/member_changes.h"
 
-#include <chrono>
-#include <future>
 #include <memory>
 #include <utility>
 
+#include "net/transport.h"
 #include "server/node/etcd/errors.h"
-#include "server/shell/driver/driver.h"
-#include "server/shell/rpc/client_connection.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -17,7 +14,7 @@ using Outcome = MemberChange::Outcome;
 
 // More than people ask for at a time.
 constexpr std::size_t kWaitingMax = 100;
-constexpr std::chrono::milliseconds kTryEvery(50);
+constexpr Duration kTryEvery = Milliseconds(50);
 constexpr Duration kStatusWithin = Seconds(1);
 
 absl::Status Stopped() { return Error(StatusCode::kUnavailable, "server stopped"); }
@@ -26,46 +23,46 @@ absl::Status NotLeader() { return Error(StatusCode::kFailedPrecondition, "not le
 }  // namespace
 
 void MemberChanges::Submit(MemberChange change) {
-  std::unique_lock<std::mutex> lock(mutex_);
-  if (stop_ || waiting_.size() >= kWaitingMax) {
-    const absl::Status refusal =
-        stop_ ? Stopped() : Error(StatusCode::kResourceExhausted, "too many requests");
-    lock.unlock();
-    change.done(refusal);
-    return;
+  absl::Status refusal = Stopped();
+  {
+    const net::MonitorLock lock(*monitor_);
+    if (!stop_ && waiting_.size() < kWaitingMax) {
+      waiting_.push_back(std::move(change));
+      if (task_ == nullptr) {
+        task_ = node_.environment->Spawn("member-changes", [this] {
+          while (const std::optional<MemberChange> next = Next()) {
+            next->done(Make(*next));
+          }
+        });
+      }
+      monitor_->NotifyAll();
+      return;
+    }
+    if (!stop_) {
+      refusal = Error(StatusCode::kResourceExhausted, "too many requests");
+    }
   }
-  waiting_.push_back(std::move(change));
-  if (!thread_.joinable()) {
-    thread_ = std::thread([this] { Run(); });
-  }
-  lock.unlock();
-  changed_.notify_all();
+  change.done(refusal);
 }
 
 void MemberChanges::Stop() {
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MonitorLock lock(*monitor_);
     stop_ = true;
+    monitor_->NotifyAll();
   }
-  changed_.notify_all();
-  if (thread_.joinable()) {
-    thread_.join();
-  }
+  task_.reset();
 }
 
-void MemberChanges::Run() {
-  std::unique_lock<std::mutex> lock(mutex_);
-  while (true) {
-    changed_.wait(lock, [this] { return stop_ || !waiting_.empty(); });
-    if (waiting_.empty()) {
-      return;
-    }
-    const MemberChange change = std::move(waiting_.front());
-    waiting_.pop_front();
-    lock.unlock();
-    change.done(Make(change));
-    lock.lock();
+std::optional<MemberChange> MemberChanges::Next() {
+  const net::MonitorLock lock(*monitor_);
+  monitor_->Await(Instant::Never(), [this] { return stop_ || !waiting_.empty(); });
+  if (waiting_.empty()) {
+    return std::nullopt;
   }
+  MemberChange change = std::move(waiting_.front());
+  waiting_.pop_front();
+  return change;
 }
 
 Outcome MemberChanges::Make(const MemberChange& change) {
@@ -74,18 +71,18 @@ Outcome MemberChanges::Make(const MemberChange& change) {
     if (std::optional<Outcome> outcome = Try(change, &why)) {
       return *std::move(outcome);
     }
-    std::unique_lock<std::mutex> lock(mutex_);
-    if (changed_.wait_for(lock, kTryEvery, [this] { return stop_; })) {
+    const net::MonitorLock lock(*monitor_);
+    if (monitor_->Await(node_.Now() + kTryEvery, [this] { return stop_; })) {
       return Stopped();
     }
-    if (Driver::Now() >= change.deadline) {
+    if (node_.Now() >= change.deadline) {
       return why;
     }
   }
 }
 
 std::optional<Outcome> MemberChanges::Try(const MemberChange& change, absl::Status* why) {
-  const std::optional<lockstep::Status> status = node_.driver->GetStatusNow(kStatusWithin);
+  const std::optional<lockstep::Status> status = node_.dispatcher->GetStatusNow(kStatusWithin);
   if (!status) {
     return std::nullopt;
   }
@@ -112,12 +109,7 @@ std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
   if (!*plan) {
     return members;
   }
-  const auto answered = std::make_shared<std::promise<ReplyResult>>();
-  node_.driver->Submit(**std::move(plan), change.deadline,
-                       [answered](ReplyResult reply, const AnswerBytes::Hold&) {
-                         answered->set_value(std::move(reply));
-                       });
-  const ReplyResult reply = answered->get_future().get();
+  const ReplyResult reply = node_.dispatcher->Execute(**std::move(plan), change.deadline);
   if (const auto* changed = std::get_if<MembershipChanged>(&reply)) {
     return changed->membership.membership;
   }
@@ -152,32 +144,29 @@ std::optional<Outcome> MemberChanges::PassOn(const MemberChange& change, NodeId 
     return std::nullopt;
   }
   const auto stopped = [this] {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MonitorLock lock(*monitor_);
     return stop_;
   };
   if (stopped()) {
     return Stopped();
   }
-  const Duration timeout = change.deadline - Driver::Now();
-  if (timeout.ns <= 0) {
+  if (node_.Now() >= change.deadline) {
     return *why;
   }
-  absl::StatusOr<std::string> response =
-      rpc::InvokeSerialized(address, change.method, change.request,
-                            {.timeout = timeout, .tls = node_.peer_tls, .cancelled = stopped});
-  if (response.ok()) {
-    return LeadersAnswer{*std::move(response)};
+  net::CallResult result = node_.peer_transport->Call(
+      address, change.method, change.request, {.deadline = change.deadline, .cancelled = stopped});
+  if (result.status.ok()) {
+    return LeadersAnswer{std::move(result.response)};
   }
-  const absl::Status& error = response.status();
-  if (error == NotLeader()) {
+  const absl::Status error(result.status.code, result.status.text);
+  if (!result.status.was_sent || error == NotLeader()) {
     *why = NoLeader();
-    return std::nullopt;  // it has had another idea of who leads, and nothing was changed
+    return std::nullopt;  // the leader is gone, or is another member: nothing was changed
   }
-  // Whoever was not reached, or is gone, may have made the change: asking twice could make it twice.
-  return error.message().substr(0, 11) == "etcdserver:"
-             ? error
-             : Error(StatusCode::kUnavailable,
-                     "request timed out, possibly due to connection lost");
+  // Without a response the change may have been made, and a retry could make it twice.
+  return IsServerError(error) ? error
+                              : Error(StatusCode::kUnavailable,
+                                      "request timed out, possibly due to connection lost");
 }
 
 }  // namespace lockstep::server::etcd

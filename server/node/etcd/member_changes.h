@@ -1,16 +1,14 @@
 // Changes of members that etcd's clients ask for. Any member takes them: one that does not lead passes them
-// on. They are rare and wait for one another, so that they have a thread of their own.
+// on. They are rare and wait for one another, so that they have a task of their own.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_MEMBER_CHANGES_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_MEMBER_CHANGES_H_
 
-#include <condition_variable>
 #include <deque>
 #include <functional>
-#include <mutex>
+#include <memory>
 #include <optional>
 #include <string>
-#include <thread>
 #include <variant>
 
 #include "absl/status/status.h"
@@ -18,6 +16,7 @@
 #include "core/raft/membership.h"
 #include "core/raft/membership_change.h"
 #include "core/types.h"
+#include "net/environment.h"
 #include "server/node/runtime/service_context.h"
 
 namespace lockstep::server::etcd {
@@ -45,8 +44,9 @@ struct MemberChange {
 
 class MemberChanges {
  public:
-  // `node` must outlive this, and is used from the first change on.
-  explicit MemberChanges(const ServiceContext* node) : node_(*node) {}
+  // `node` must outlive this.
+  explicit MemberChanges(const ServiceContext* node)
+      : node_(*node), monitor_(node->environment->NewMonitor()) {}
   // As Stop().
   ~MemberChanges() { Stop(); }
 
@@ -62,7 +62,8 @@ class MemberChanges {
   void Stop();
 
  private:
-  void Run();
+  // Nullopt once the task is to stop.
+  std::optional<MemberChange> Next();
   MemberChange::Outcome Make(const MemberChange& change);
   // Nullopt, with `why`: it is to be tried again.
   std::optional<MemberChange::Outcome> Try(const MemberChange& change, absl::Status* why);
@@ -73,11 +74,10 @@ class MemberChanges {
                                               absl::Status* why);
 
   const ServiceContext& node_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::deque<MemberChange> waiting_;  // guarded by mutex_, as all below
+  const std::unique_ptr<net::Monitor> monitor_;
+  std::deque<MemberChange> waiting_;  // guarded by monitor_, as all below
   bool stop_ = false;
-  std::thread thread_;  // from the first change on
+  std::unique_ptr<net::Task> task_;  // from the first change on
 };
 
 }  // namespace lockstep::server::etcd

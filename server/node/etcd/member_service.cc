@@ -98,8 +98,8 @@ void Answer(std::unique_ptr<MembersCall> call, absl::StatusOr<Membership> member
 // Hands `use` the members that this node knows of. It is called on the core thread, and must not block.
 template <class Use>
 void WithMembers(std::unique_ptr<MembersCall> call, Use use) {
-  Driver* const driver = call->node->driver;
-  driver->GetStatus(
+  Dispatcher* const dispatcher = call->node->dispatcher;
+  dispatcher->GetStatus(
       [waiting = call.release(), use = std::move(use)](const lockstep::Status* status) {
         std::unique_ptr<MembersCall> found(waiting);
         if (status == nullptr) {
@@ -113,13 +113,13 @@ void WithMembers(std::unique_ptr<MembersCall> call, Use use) {
 // Calls `next` with the call and the replica's answer, on the core thread.
 template <class Next>
 void Submit(std::unique_ptr<MembersCall> call, RequestBody body, Next next) {
-  Driver* const driver = call->node->driver;
-  const Instant deadline = std::min(call->deadline, call->began + kRequestTimeout);
-  driver->Submit(std::move(body), deadline,
-                 [waiting = call.release(), next = std::move(next)](ReplyResult reply,
-                                                                    const AnswerBytes::Hold&) {
-                   next(std::unique_ptr<MembersCall>(waiting), std::move(reply));
-                 });
+  Dispatcher* const dispatcher = call->node->dispatcher;
+  const Instant deadline = call->ReplyDeadline();
+  dispatcher->Submit(std::move(body), deadline,
+                     [waiting = call.release(), next = std::move(next)](ReplyResult reply,
+                                                                        const AnswerBytes::Hold&) {
+                       next(std::unique_ptr<MembersCall>(waiting), std::move(reply));
+                     });
 }
 
 void List(std::unique_ptr<MembersCall> call, const pb::MemberListRequest& request) {
@@ -253,7 +253,7 @@ rpc::Method MembersMethod(const ServiceContext* node, Method method, Serve serve
     if (request.ParseFromString(call->request)) {
       serve(std::move(call), request);
     } else {
-      Answer(std::move(call), NotWhatIsTaken());
+      Answer(std::move(call), MalformedRequest());
     }
   });
 }
@@ -276,13 +276,14 @@ struct Changing {
           change.plan = [context = call->node, request](const Membership& members) {
             return PlanOf(*context, members, request);
           };
-          change.deadline = std::min(call->deadline, call->began + kRequestTimeout);
+          change.deadline = call->ReplyDeadline();
           change.waits = !std::is_same_v<Request, pb::MemberPromoteRequest>;
           change.method = path;
           change.request = call->request;
           change.is_passed_on = is_passed_on;
-          change.done = [waiting = call.release()](MemberChange::Outcome outcome) {
-            std::unique_ptr<MembersCall> served(waiting);
+          change.done = [waiting = std::make_shared<std::unique_ptr<MembersCall>>(std::move(call))](
+                            MemberChange::Outcome outcome) {
+            std::unique_ptr<MembersCall> served = std::move(*waiting);
             if (auto* error = std::get_if<absl::Status>(&outcome)) {
               served->members = std::move(*error);
             } else if (auto* members = std::get_if<Membership>(&outcome)) {

@@ -9,42 +9,42 @@
 
 namespace lockstep::server::etcd {
 
-void Errands::Take(std::vector<WatchAnswer> answers) {
+void MultiStepCalls::Take(std::vector<WatchAnswer> answers) {
   run_([this, answers = std::move(answers)] {
     for (const WatchAnswer& answer : answers) {
-      if (Errand* const errand = open_.Find(answer.stream.value)) {
-        errand->Hear(answer);
+      if (MultiStepCall* const call = open_.Find(answer.stream.value)) {
+        call->Hear(answer);
       }
     }
   });
 }
 
-void Errands::Order(RequestBody body) {
+void MultiStepCalls::Order(RequestBody body) {
   Submit(std::move(body), [](const ReplyResult&, const AnswerBytes::Hold&) {});
 }
 
-void Errands::Submit(RequestBody body, ReplyCallback done) {
-  std::vector<Driver::ClientRequest> one;
+void MultiStepCalls::Submit(RequestBody body, ReplyCallback done) {
+  std::vector<Dispatcher::ClientRequest> one;
   one.push_back({.body = std::move(body),
-                 .deadline = Driver::Now() + kRequestTimeout,
+                 .deadline = context_.Now() + context_.thresholds.request_timeout,
                  .done = std::move(done),
                  .forwards = true});
-  context_.driver->Submit(std::move(one));
+  context_.dispatcher->Submit(std::move(one));
 }
 
-Errand::Errand(Errands* all, rpc::Client* client)
-    : all_(*all), client_(*client), id_(all->context_.driver->NewWatchStream()) {
+MultiStepCall::MultiStepCall(MultiStepCalls* all, rpc::Client* client)
+    : all_(*all), client_(*client), id_(all->context_.dispatcher->NewWatchStream()) {
   all_.open_.Add(id_.value, this);
 }
 
-Errand::~Errand() {
+MultiStepCall::~MultiStepCall() {
   all_.open_.Remove(id_.value);
   if (has_watched_) {
-    node().driver->EndWatch(id_);
+    node().dispatcher->EndWatch(id_);
   }
 }
 
-void Errand::OnMessage(std::string message) {
+void MultiStepCall::OnMessage(std::string message) {
   if (std::exchange(has_begun_, true)) {
     Fail({absl::StatusCode::kUnimplemented, "this method takes one message, and there are more"});
   } else if (const absl::Status size = CheckSize(message.size(), node()); !size.ok()) {
@@ -54,22 +54,22 @@ void Errand::OnMessage(std::string message) {
   }
 }
 
-void Errand::OnHalfClosed() {
+void MultiStepCall::OnHalfClosed() {
   if (!has_begun_) {
     Fail({absl::StatusCode::kUnimplemented, "this method takes one message, and there is none"});
   }
 }
 
-void Errand::OnRoom() {
+void MultiStepCall::OnRoom() {
   if (const std::uint64_t taken = std::exchange(untaken_, 0); taken > 0) {
-    node().driver->WatchTaken(id_, taken);
+    node().dispatcher->WatchTaken(id_, taken);
   }
   if (!has_ended_) {
     OnClientHasRoom();
   }
 }
 
-void Errand::Ask(RequestBody body, Next next, Next if_left) {
+void MultiStepCall::Ask(RequestBody body, Next next, Next if_left) {
   Try(
       std::move(body),
       [this, next = std::move(next)](const ReplyResult& reply) {
@@ -86,7 +86,7 @@ void Errand::Ask(RequestBody body, Next next, Next if_left) {
       });
 }
 
-void Errand::AskToRead(Read read, Next next) {
+void MultiStepCall::AskToRead(Read read, Next next) {
   // A replica lets each of them wait for a leader, so that there are few.
   constexpr int kRepeatsMax = 100;
   RequestBody body = read;
@@ -104,11 +104,11 @@ void Errand::AskToRead(Read read, Next next) {
   });
 }
 
-void Errand::Try(RequestBody body, Next next, Next if_left) {
+void MultiStepCall::Try(RequestBody body, Next next, Next if_left) {
   const auto learn = [all = &all_, id = id_, next = std::move(next),
                       if_left = std::move(if_left)](const ReplyResult& reply) {
-    const Errand* const errand = all->open_.Find(id.value);
-    if (errand != nullptr && !errand->has_ended_) {
+    const MultiStepCall* const call = all->open_.Find(id.value);
+    if (call != nullptr && !call->has_ended_) {
       next(reply);
     } else if (if_left != nullptr) {
       if_left(reply);
@@ -121,20 +121,20 @@ void Errand::Try(RequestBody body, Next next, Next if_left) {
   });
 }
 
-void Errand::Watch(CreateWatch create, News news) {
+void MultiStepCall::Watch(CreateWatch create, News news) {
   has_watched_ = true;
   news_ = std::move(news);
   create.id = ++watch_;
-  node().driver->Watch(id_, std::move(create), &all_);
+  node().dispatcher->Watch(id_, std::move(create), &all_);
 }
 
-void Errand::StopWatching() {
+void MultiStepCall::StopWatching() {
   if (std::exchange(news_, nullptr) != nullptr) {
-    node().driver->Watch(id_, CancelWatch{watch_}, &all_);
+    node().dispatcher->Watch(id_, CancelWatch{watch_}, &all_);
   }
 }
 
-void Errand::Hear(const WatchAnswer& answer) {
+void MultiStepCall::Hear(const WatchAnswer& answer) {
   untaken_ += answer.bytes;
   // What is said of an earlier watch does not matter any more. `news` may end this one.
   if (const News news = has_ended_ ? nullptr : news_) {
@@ -153,22 +153,22 @@ void Errand::Hear(const WatchAnswer& answer) {
   }
 }
 
-void Errand::Succeed(const google::protobuf::MessageLite& answer) {
+void MultiStepCall::Succeed(const google::protobuf::MessageLite& answer) {
   if (!std::exchange(has_ended_, true)) {
     client_.Send(answer);
     client_.Finish({});
   }
 }
 
-void Errand::Fail(const absl::Status& error) {
+void MultiStepCall::Fail(const absl::Status& error) {
   if (!std::exchange(has_ended_, true)) {
     client_.Finish(StatusOf(error));
   }
 }
 
-rpc::Status Errand::StatusOf(const absl::Status& error) const { return ToStatus(error); }
+rpc::Status MultiStepCall::StatusOf(const absl::Status& error) const { return ToStatus(error); }
 
-rpc::Status ClientErrand::StatusOf(const absl::Status& error) const {
+rpc::Status ConcurrencyCall::StatusOf(const absl::Status& error) const {
   return {.code = absl::StatusCode::kUnknown, .text = std::string(error.message())};
 }
 

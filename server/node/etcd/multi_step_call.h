@@ -18,18 +18,18 @@
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/streams.h"
 #include "server/node/rpc/call.h"
+#include "server/node/runtime/dispatcher.h"
 #include "server/node/runtime/service_context.h"
-#include "server/shell/driver/driver.h"
 
 namespace lockstep::server::etcd {
 
-class Errand;
+class MultiStepCall;
 
-// What all errands share. Belongs to the thread of the port that has their methods.
-class Errands final : public WatchSink {
+// What all calls share. Belongs to the thread of the port that has their methods.
+class MultiStepCalls final : public WatchSink {
  public:
   // `context` must outlive this; `run` is called from when the methods are.
-  Errands(const ServiceContext* context, RunOnPort run)
+  MultiStepCalls(const ServiceContext* context, RunOnPort run)
       : context_(*context), run_(std::move(run)) {}
 
   // Asks for something that is to be done whatever becomes of the call that wants it.
@@ -38,22 +38,22 @@ class Errands final : public WatchSink {
   void Take(std::vector<WatchAnswer> answers) override;
 
  private:
-  friend class Errand;
+  friend class MultiStepCall;
 
   void Submit(RequestBody body, ReplyCallback done);
 
   const ServiceContext& context_;
   RunOnPort run_;
-  OpenStreams<Errand> open_;
+  OpenStreams<MultiStepCall> open_;
 };
 
 // One call. It takes one message, and is destroyed when the call is over, whoever ended it: what was to be
 // done next is not done then.
-class Errand : public rpc::Exchange {
+class MultiStepCall : public rpc::Exchange {
  public:
-  // `all` and `client` must outlive the errand.
-  Errand(Errands* all, rpc::Client* client);
-  ~Errand() override;
+  // `all` and `client` must outlive the call.
+  MultiStepCall(MultiStepCalls* all, rpc::Client* client);
+  ~MultiStepCall() override;
 
   void OnMessage(std::string message) final;
   void OnHalfClosed() final;
@@ -68,11 +68,11 @@ class Errand : public rpc::Exchange {
   // As the client is told.
   virtual rpc::Status StatusOf(const absl::Status& error) const;
 
-  Errands& all() const { return all_; }
+  MultiStepCalls& all() const { return all_; }
   const ServiceContext& node() const { return all_.context_; }
 
   // Goes on with `next` once the replica has done it. If it does not, the call ends with the reason.
-  // If the call is over by then, `if_left` is called instead, which must not use the errand.
+  // If the call is over by then, `if_left` is called instead, which must not use the call.
   void Ask(RequestBody body, Next next, Next if_left = nullptr);
   // The same for a read, which is asked for again when the leader changes meanwhile.
   void AskToRead(Read read, Next next);
@@ -94,11 +94,11 @@ class Errand : public rpc::Exchange {
   void Fail(const absl::Status& error);
 
  private:
-  friend class Errands;
+  friend class MultiStepCalls;
 
   void Hear(const WatchAnswer& answer);
 
-  Errands& all_;
+  MultiStepCalls& all_;
   rpc::Client& client_;
   const WatchStreamId id_;  // also if nothing is watched
   bool has_begun_ = false;
@@ -112,17 +112,17 @@ class Errand : public rpc::Exchange {
 
 // A call to a service that is a client of the others in etcd. So errors have their usual words there, and
 // the code UNKNOWN.
-class ClientErrand : public Errand {
+class ConcurrencyCall : public MultiStepCall {
  public:
-  using Errand::Errand;
+  using MultiStepCall::MultiStepCall;
 
  protected:
   rpc::Status StatusOf(const absl::Status& error) const override;
 };
 
-// A method whose calls are errands of type `Kind`, which is made of `all` and of the client.
+// A method whose calls are calls of type `Kind`, which is made of `all` and of the client.
 template <class Kind>
-rpc::Method MethodOf(Errands* all) {
+rpc::Method MethodOf(MultiStepCalls* all) {
   return {.open = [all](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
     return std::make_unique<Kind>(all, client);
   }};
@@ -132,15 +132,15 @@ rpc::Method MethodOf(Errands* all) {
 //   static absl::StatusOr<RequestBody> Ask(const Request&);
 //   static absl::Status Answer(const ReplyResult&, Response*);  // all but the header
 template <class Request, class Response, class Kind>
-class ShortErrand final : public ClientErrand {
+class SingleStepCall final : public ConcurrencyCall {
  public:
-  using ClientErrand::ClientErrand;
+  using ConcurrencyCall::ConcurrencyCall;
 
  private:
   void Start(const std::string& bytes) override {
     Request request;
     if (!request.ParseFromString(bytes)) {
-      Fail(NotWhatIsTaken());
+      Fail(MalformedRequest());
       return;
     }
     absl::StatusOr<RequestBody> body = Kind::Ask(request);
@@ -148,7 +148,7 @@ class ShortErrand final : public ClientErrand {
       Fail(body.status());
       return;
     }
-    Errand::Ask(*std::move(body), [this](const ReplyResult& reply) {
+    MultiStepCall::Ask(*std::move(body), [this](const ReplyResult& reply) {
       Response response;
       FillHeader(node(), RevisionOf(reply), response.mutable_header());
       if (const absl::Status answered = Kind::Answer(reply, &response); answered.ok()) {

@@ -14,10 +14,6 @@
 namespace lockstep::server::etcd {
 namespace {
 
-constexpr std::uint64_t kFirstKeys = 10;  // come with the first read, which also counts
-// Of a part, until one more value is added: many clients take no message of more than 4 MiB.
-constexpr std::uint64_t kPartBytes = 1 << 20;
-
 absl::Status CheckStreamable(const kv::Range& range) {
   const auto unimplemented = [](const char* text) {
     return absl::Status(absl::StatusCode::kUnimplemented, text);
@@ -41,7 +37,7 @@ class RangeStream final : public KeyWalk {
   void Start(const std::string& bytes) override {
     pb::RangeRequest request;
     if (!request.ParseFromString(bytes)) {
-      Fail(NotWhatIsTaken());
+      Fail(MalformedRequest());
       return;
     }
     absl::StatusOr<kv::Range> range = Decode(request);
@@ -51,8 +47,10 @@ class RangeStream final : public KeyWalk {
       Fail(status);
       return;
     }
+    // The first read also counts.
+    const std::uint64_t first_keys = node().thresholds.scan_first_keys;
     kv::Range first = *range;
-    first.limit = range->limit == 0 ? kFirstKeys : std::min(range->limit, kFirstKeys);
+    first.limit = range->limit == 0 ? first_keys : std::min(range->limit, first_keys);
     Ask(Read{.keys = {},
              .consistency =
                  request.serializable() ? Consistency::kSerializable : Consistency::kLinearizable,
@@ -84,7 +82,7 @@ class RangeStream final : public KeyWalk {
       if (missing_ == 0) {
         break;
       }
-      if (bytes >= kPartBytes) {
+      if (bytes >= node().thresholds.scan_bytes) {
         Tell(response);
         part.Clear();
         bytes = 0;
@@ -127,8 +125,8 @@ class RangeStream final : public KeyWalk {
 
 }  // namespace
 
-void AddRangeStream(Errands* errands, rpc::Methods* methods) {
-  (*methods)["/etcdserverpb.KV/RangeStream"] = MethodOf<RangeStream>(errands);
+void AddRangeStream(MultiStepCalls* calls, rpc::Methods* methods) {
+  (*methods)["/etcdserverpb.KV/RangeStream"] = MethodOf<RangeStream>(calls);
 }
 
 }  // namespace lockstep::server::etcd

@@ -9,8 +9,8 @@
 
 namespace lockstep::server::etcd {
 
-// Adds the method. `errands` must outlive it.
-void AddRangeStream(Errands* errands, rpc::Methods* methods);
+// Adds the method. `calls` must outlive it.
+void AddRangeStream(MultiStepCalls* calls, rpc::Methods* methods);
 
 }  // namespace lockstep::server::etcd
 

@@ -1,18 +1,10 @@
 #include "server/node/etcd/snapshot_service.h"
 
-#include <pthread.h>
-
 #include <algorithm>
 #include <atomic>
-#include <chrono>
-#include <condition_variable>
 #include <filesystem>
-#include <future>
-#include <mutex>
 #include <optional>
 #include <string>
-#include <system_error>
-#include <thread>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
@@ -22,7 +14,7 @@
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd_files/export.h"
 #include "server/node/etcd_files/sha256.h"
-#include "server/shell/os/system_host.h"
+#include "server/node/runtime/promise.h"
 #include "storage/state_reader.h"
 #include "storage/status.h"
 
@@ -32,94 +24,86 @@ namespace {
 // Each needs room for a copy of the data on the disk.
 constexpr std::size_t kAtOnceMax = 2;
 
-constexpr std::size_t kMessageBytes = 32 << 10;  // of the file, as etcd sends it
 constexpr std::size_t kMessagesAtOnce = 8;
 
 // What others have written before the call is in the file, too, if a majority confirms it so soon.
 constexpr Duration kConfirmWithin = Seconds(1);
 // How many election timeouts a restarted member gets to find a leader and replay its log.
 constexpr int kReplayTimeouts = 5;
-constexpr std::chrono::seconds kStoreWithin(60);
+constexpr Duration kStoreWithin = Seconds(60);
 // A client that takes none of a piece for so long is not waited for.
-constexpr std::chrono::seconds kTakeWithin(60);
+constexpr Duration kTakeWithin = Seconds(60);
+constexpr Duration kPollInterval = Milliseconds(50);
 
 constexpr char kFileName[] = "snapshot.tmp";
 
 }  // namespace
 
-// Makes and sends one snapshot, on a thread of its own.
-class SnapshotService::Maker {
+// Makes and sends one snapshot, in a task of its own.
+class SnapshotService::SnapshotTask {
  public:
-  Maker(SnapshotService* service, std::uint64_t stream)
-      : service_(*service), node_(service->context_), stream_(stream), thread_([this] {
-          pthread_setname_np(pthread_self(), "snapshot");
+  SnapshotTask(SnapshotService* service, std::uint64_t stream)
+      : service_(*service),
+        node_(service->context_),
+        stream_(stream),
+        monitor_(node_.environment->NewMonitor()),
+        task_(node_.environment->Spawn("snapshot", [this] {
           const absl::Status status = Run();
           Tell({}, status);
           has_ended_ = true;
-        }) {}
-  ~Maker() { Join(); }
+        })) {}
 
-  // Waits for the thread, which ends soon after Cancel().
-  void Join() {
-    if (thread_.joinable()) {
-      thread_.join();
-    }
-  }
+  // Waits for the task, which ends soon after Cancel().
+  void Join() { task_.reset(); }
 
   bool has_ended() const { return has_ended_; }
 
   // Nobody waits for it any more. Any thread.
   void Cancel() {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MonitorLock lock(*monitor_);
     is_canceled_ = true;
-    changed_.notify_all();
+    monitor_->NotifyAll();
   }
   // The client has taken enough of the last piece. Any thread.
   void TellRoom() {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MonitorLock lock(*monitor_);
     has_room_ = true;
-    changed_.notify_all();
+    monitor_->NotifyAll();
   }
 
  private:
   absl::Status Run() {
     LOCKSTEP_RETURN_IF_ERROR(StoreData());
-    LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> file,
-                              SystemFileSystem().CreateTemporary(
-                                  std::filesystem::path(node_.settings->data_dir) / kFileName));
+    LOCKSTEP_ASSIGN_OR_RETURN(
+        const std::unique_ptr<File> file,
+        node_.files->CreateTemporary(std::filesystem::path(node_.settings->data_dir) / kFileName));
     LOCKSTEP_RETURN_IF_ERROR(Write(*file));
     return Send(*file);
   }
 
   // Whether the member serves a read of this consistency now.
   absl::Status TryRead(Consistency consistency) const {
-    const auto result = std::make_shared<std::promise<absl::Status>>();
-    std::future<absl::Status> done = result->get_future();
-    node_.driver->Submit(Read{.keys = {},
-                              .consistency = consistency,
-                              .range = kv::Range{.keys = {"a"}, .keys_only = true}},
-                         Driver::Now() + kConfirmWithin,
-                         [result](const ReplyResult& reply, const AnswerBytes::Hold&) {
-                           result->set_value(ErrorOf(reply).value_or(absl::OkStatus()));
-                         });
-    return done.get();
+    Read read{.keys = {},
+              .consistency = consistency,
+              .range = kv::Range{.keys = {"a"}, .keys_only = true}};
+    return ErrorOf(node_.dispatcher->Execute(std::move(read), node_.Now() + kConfirmWithin))
+        .value_or(absl::OkStatus());
   }
 
   // A member without a majority saves its own state, but only one that it would serve to a reader.
   absl::Status AwaitReadableState() const {
-    const Instant end =
-        Driver::Now() + node_.settings->core.raft.election_timeout * kReplayTimeouts;
+    const Instant end = node_.Now() + node_.settings->core.raft.election_timeout * kReplayTimeouts;
     while (!TryRead(Consistency::kLinearizable).ok()) {
       const absl::Status local = TryRead(Consistency::kSerializable);
       if (local.ok()) {
         break;
       }
-      if (Driver::Now() >= end) {
+      if (node_.Now() >= end) {
         // Not Unavailable: etcdctl would retry that for minutes.
         return absl::FailedPreconditionError(local.message());
       }
       LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
-      std::this_thread::sleep_for(std::chrono::milliseconds(50));
+      node_.environment->Sleep(kPollInterval);
     }
     return absl::OkStatus();
   }
@@ -127,24 +111,21 @@ class SnapshotService::Maker {
   // Sees to it that state.db has what there is now.
   absl::Status StoreData() {
     LOCKSTEP_RETURN_IF_ERROR(AwaitReadableState());
-    // The callback may come after this has given up.
-    const auto stored = std::make_shared<std::promise<bool>>();
-    node_.driver->StoreApplied([stored](bool done) { stored->set_value(done); });
-    std::future<bool> done = stored->get_future();
-    const auto end = std::chrono::steady_clock::now() + kStoreWithin;
-    while (done.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
-      LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
-      if (std::chrono::steady_clock::now() > end) {
-        return Error(absl::StatusCode::kUnavailable, "request timed out");
+    const Promise<bool> stored(*node_.environment);
+    node_.dispatcher->StoreApplied([stored](bool done) { stored.Set(done); });
+    for (const Instant end = node_.Now() + kStoreWithin; node_.Now() <= end;) {
+      if (const std::optional<bool> done = stored.Take(node_.Now() + kPollInterval)) {
+        return *done ? absl::OkStatus() : Error(absl::StatusCode::kUnavailable, "server stopped");
       }
+      LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
     }
-    return done.get() ? absl::OkStatus() : Error(absl::StatusCode::kUnavailable, "server stopped");
+    return Error(absl::StatusCode::kUnavailable, "request timed out");
   }
 
   absl::Status Write(File& file) {
     LOCKSTEP_ASSIGN_OR_RETURN(
         const std::unique_ptr<storage::StateReader> state,
-        storage::StateReader::Open(node_.settings->data_dir + "/state.db", ""));
+        storage::StateReader::Open(node_.settings->data_dir + "/state.db", node_.files->vfs()));
     std::uint64_t written = 0;
     const auto go_on = [&](std::uint64_t bytes) {
       LOCKSTEP_RETURN_IF_ERROR(file.WriteBack(written, bytes - written));
@@ -159,15 +140,14 @@ class SnapshotService::Maker {
 
   // The node itself must not get short of space.
   absl::Status CheckRoom(std::uint64_t bytes) const {
-    std::error_code error;
-    const std::uint64_t free = std::filesystem::space(node_.settings->data_dir, error).available;
-    if (error || free >= 2 * node_.settings->core.disk_reserve_bytes) {
+    const absl::StatusOr<std::uint64_t> free = node_.files->FreeBytes(node_.settings->data_dir);
+    if (!free.ok() || *free >= 2 * node_.settings->core.disk_reserve_bytes) {
       return absl::OkStatus();
     }
     return Error(absl::StatusCode::kResourceExhausted,
                  absl::StrCat("the disk of this member has no room for a snapshot: it was given up "
                               "at ",
-                              bytes >> 20, " MiB, with ", free >> 20, " MiB left"));
+                              bytes >> 20, " MiB, with ", *free >> 20, " MiB left"));
   }
 
   absl::Status Send(File& file) {
@@ -176,7 +156,8 @@ class SnapshotService::Maker {
     Sha256 hash;
     std::vector<std::string> messages;
     for (std::uint64_t at = 0; at < size;) {
-      std::string bytes(std::min<std::uint64_t>(kMessageBytes, size - at), '\0');
+      std::string bytes(std::min<std::uint64_t>(node_.thresholds.snapshot_message_bytes, size - at),
+                        '\0');
       LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t count, file.Read(at, bytes.data(), bytes.size()));
       if (count < bytes.size()) {
         return absl::InternalError("reading a snapshot: unexpected end of file");
@@ -203,8 +184,8 @@ class SnapshotService::Maker {
   // Returns once the client has room for the next.
   absl::Status SendPiece(std::vector<std::string> messages) {
     Tell(std::move(messages), std::nullopt);
-    std::unique_lock<std::mutex> lock(mutex_);
-    if (!changed_.wait_for(lock, kTakeWithin, [this] { return has_room_ || is_canceled_; })) {
+    const net::MonitorLock lock(*monitor_);
+    if (!monitor_->Await(node_.Now() + kTakeWithin, [this] { return has_room_ || is_canceled_; })) {
       return Error(absl::StatusCode::kDeadlineExceeded, "the client does not take the snapshot");
     }
     has_room_ = false;
@@ -212,7 +193,7 @@ class SnapshotService::Maker {
   }
 
   absl::Status WhyNotGoOn() const {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MonitorLock lock(*monitor_);
     return is_canceled_ ? Canceled() : absl::OkStatus();
   }
   static absl::Status Canceled() { return Error(absl::StatusCode::kCancelled, "request canceled"); }
@@ -223,12 +204,11 @@ class SnapshotService::Maker {
   SnapshotService& service_;
   const ServiceContext& node_;
   const std::uint64_t stream_;
-  mutable std::mutex mutex_;
-  std::condition_variable changed_;
-  bool is_canceled_ = false;  // guarded by mutex_, as the next
+  const std::unique_ptr<net::Monitor> monitor_;
+  bool is_canceled_ = false;  // guarded by monitor_, as the next
   bool has_room_ = false;
   std::atomic<bool> has_ended_ = false;
-  std::thread thread_;  // last: it uses all others
+  std::unique_ptr<net::Task> task_;  // last: it uses all others
 };
 
 // The port's side of a call.
@@ -240,8 +220,8 @@ class SnapshotService::Stream final : public rpc::Exchange {
   }
   ~Stream() override {
     service_.streams_.Remove(number_);
-    if (maker_ != nullptr) {
-      maker_->Cancel();
+    if (snapshot_ != nullptr) {
+      snapshot_->Cancel();
     }
   }
 
@@ -251,23 +231,23 @@ class SnapshotService::Stream final : public rpc::Exchange {
     }
     has_begun_ = true;
     if (!pb::SnapshotRequest().ParseFromString(message)) {
-      End(NotWhatIsTaken());
+      End(MalformedRequest());
       return;
     }
-    maker_ = service_.Begin(number_);
-    if (maker_ == nullptr) {
+    snapshot_ = service_.Begin(number_);
+    if (snapshot_ == nullptr) {
       End(Error(absl::StatusCode::kResourceExhausted, "too many requests"));
     }
   }
   void OnHalfClosed() override {
     if (!has_begun_) {
       has_begun_ = true;
-      End(NotWhatIsTaken());
+      End(MalformedRequest());
     }
   }
   void OnRoom() override {
-    if (maker_ != nullptr) {
-      maker_->TellRoom();
+    if (snapshot_ != nullptr) {
+      snapshot_->TellRoom();
     }
   }
 
@@ -286,11 +266,11 @@ class SnapshotService::Stream final : public rpc::Exchange {
   rpc::Client& client_;
   const std::uint64_t number_;
   bool has_begun_ = false;
-  std::shared_ptr<Maker> maker_;
+  std::shared_ptr<SnapshotTask> snapshot_;
 };
 
-void SnapshotService::Maker::Tell(std::vector<std::string> messages,
-                                  std::optional<absl::Status> end) {
+void SnapshotService::SnapshotTask::Tell(std::vector<std::string> messages,
+                                         std::optional<absl::Status> end) {
   service_.run_([&service = service_, number = stream_, messages = std::move(messages),
                  end = std::move(end)] {
     Stream* const stream = service.streams_.Find(number);
@@ -318,23 +298,23 @@ void SnapshotService::AddTo(rpc::Methods* methods) {
 }
 
 void SnapshotService::Stop() {
-  for (const std::shared_ptr<Maker>& maker : makers_) {
-    maker->Cancel();
+  for (const std::shared_ptr<SnapshotTask>& task : tasks_) {
+    task->Cancel();
   }
-  for (const std::shared_ptr<Maker>& maker : makers_) {
-    maker->Join();
+  for (const std::shared_ptr<SnapshotTask>& task : tasks_) {
+    task->Join();
   }
-  makers_.clear();
+  tasks_.clear();
 }
 
-std::shared_ptr<SnapshotService::Maker> SnapshotService::Begin(std::uint64_t stream) {
-  makers_.erase(std::remove_if(makers_.begin(), makers_.end(),
-                               [](const auto& maker) { return maker->has_ended(); }),
-                makers_.end());
-  if (makers_.size() >= kAtOnceMax) {
+std::shared_ptr<SnapshotService::SnapshotTask> SnapshotService::Begin(std::uint64_t stream) {
+  tasks_.erase(std::remove_if(tasks_.begin(), tasks_.end(),
+                              [](const auto& task) { return task->has_ended(); }),
+               tasks_.end());
+  if (tasks_.size() >= kAtOnceMax) {
     return nullptr;
   }
-  return makers_.emplace_back(std::make_shared<Maker>(this, stream));
+  return tasks_.emplace_back(std::make_shared<SnapshotTask>(this, stream));
 }
 
 }  // namespace lockstep::server::etcd

@@ -32,18 +32,18 @@ class SnapshotService {
   void Stop();
 
  private:
-  class Maker;
+  class SnapshotTask;
   class Stream;
 
   // Null if there are as many as there may be.
-  std::shared_ptr<Maker> Begin(std::uint64_t stream);
+  std::shared_ptr<SnapshotTask> Begin(std::uint64_t stream);
 
   const ServiceContext& context_;
   const RunOnPort run_;
   OpenStreams<Stream> streams_;
   std::uint64_t last_stream_ = 0;
-  std::vector<std::shared_ptr<Maker>>
-      makers_;  // their threads may have more to do than their calls
+  std::vector<std::shared_ptr<SnapshotTask>>
+      tasks_;  // their threads may have more to do than their calls
 };
 
 }  // namespace lockstep::server::etcd

@@ -6,7 +6,7 @@
 
 #include <cstdint>
 #include <functional>
-#include <unordered_map>
+#include <map>
 #include <utility>
 
 #include "server/node/rpc/call.h"
@@ -29,7 +29,7 @@ class OpenStreams {
   }
 
  private:
-  std::unordered_map<std::uint64_t, Stream*> open_;
+  std::map<std::uint64_t, Stream*> open_;
 };
 
 }  // namespace lockstep::server::etcd

@@ -2,11 +2,11 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <variant>
 
 #include "core/kv/tables.h"
@@ -18,8 +18,6 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// What is sent to who asks for parts.
-constexpr std::size_t kPartBytesMax = 2 << 20;
 // Requests of one client that wait for an answer.
 constexpr std::size_t kUnansweredMax = 100'000;
 
@@ -74,7 +72,7 @@ class EventBytes {
   }
 
  private:
-  std::unordered_map<const WatchEvent*, std::string> bytes_;
+  std::map<const WatchEvent*, std::string> bytes_;  // never iterated
 };
 
 }  // namespace
@@ -82,7 +80,7 @@ class EventBytes {
 class WatchService::Stream final : public rpc::Exchange {
  public:
   Stream(WatchService* service, rpc::Client* client)
-      : service_(*service), client_(*client), id_(service->context_.driver->NewWatchStream()) {
+      : service_(*service), client_(*client), id_(service->context_.dispatcher->NewWatchStream()) {
     service_.streams_.Add(id_.value, this);
     service_.context_.metrics->AddWatchStreams(1);
   }
@@ -90,33 +88,33 @@ class WatchService::Stream final : public rpc::Exchange {
     service_.context_.metrics->AddWatchStreams(-1);
     service_.context_.metrics->AddWatches(-watches_);
     service_.streams_.Remove(id_.value);
-    service_.context_.driver->EndWatch(id_);
+    service_.context_.dispatcher->EndWatch(id_);
   }
 
   void OnMessage(std::string message) override {
     pb::WatchRequest request;
     if (!request.ParseFromString(message)) {
-      client_.Finish(ToStatus(NotWhatIsTaken()));
+      client_.Finish(ToStatus(MalformedRequest()));
       return;
     }
-    Driver& driver = *service_.context_.driver;
+    Dispatcher& dispatcher = *service_.context_.dispatcher;
     if (request.has_create_request()) {
       if (creating_.size() >= kUnansweredMax) {
         client_.Finish(ToStatus(Error(absl::StatusCode::kResourceExhausted, "too many requests")));
         return;
       }
       creating_.push_back(request.create_request().fragment());
-      driver.Watch(id_, Decode(request.mutable_create_request()), &service_);
+      dispatcher.Watch(id_, Decode(request.mutable_create_request()), &service_);
     } else if (request.has_cancel_request()) {
-      driver.Watch(id_, CancelWatch{request.cancel_request().watch_id()}, &service_);
+      dispatcher.Watch(id_, CancelWatch{request.cancel_request().watch_id()}, &service_);
     } else if (request.has_progress_request()) {
-      driver.Watch(id_, AskWatchProgress{}, &service_);
+      dispatcher.Watch(id_, AskWatchProgress{}, &service_);
     }
   }
   void OnHalfClosed() override {}  // and hears on
   void OnRoom() override {
     if (const std::uint64_t taken = std::exchange(untaken_, 0); taken > 0) {
-      service_.context_.driver->WatchTaken(id_, taken);
+      service_.context_.dispatcher->WatchTaken(id_, taken);
     }
   }
 
@@ -181,7 +179,8 @@ class WatchService::Stream final : public rpc::Exchange {
     std::string events;
     for (const std::shared_ptr<const WatchEvent>& event : news.events) {
       const std::string& next = bytes->Of(event);
-      if (in_parts && !events.empty() && events.size() + next.size() > kPartBytesMax) {
+      if (in_parts && !events.empty() &&
+          events.size() + next.size() > service_.context_.thresholds.watch_fragment_bytes) {
         head.set_fragment(true);
         client_.SendBytes(head.SerializeAsString() + std::exchange(events, {}));
       }

@@ -9,8 +9,8 @@
 #include "core/watch.h"
 #include "server/node/etcd/streams.h"
 #include "server/node/rpc/call.h"
+#include "server/node/runtime/dispatcher.h"
 #include "server/node/runtime/service_context.h"
-#include "server/shell/driver/driver.h"
 
 namespace lockstep::server::etcd {
 

@@ -49,7 +49,7 @@ void NodeCall::Succeed(const google::protobuf::MessageLite& answer) {
 
 void NodeCall::Fail(const net::Error& error) {
   // Client and node look at the deadline at the same moment. Whoever is first, it is the reason.
-  const bool is_late = Driver::Now() >= deadline;
+  const bool is_late = node->Now() >= deadline;
   status = {.code = is_late ? absl::StatusCode::kDeadlineExceeded : net::CodeOf(error.kind),
             .text = error.text,
             .detail_name = net::kErrorMetadataKey,
@@ -57,9 +57,6 @@ void NodeCall::Fail(const net::Error& error) {
   Count();
 }
 
-void NodeCall::Count() {
-  node->metrics->CountRequest(method, static_cast<grpc::StatusCode>(status.code),
-                              Driver::Now() - began);
-}
+void NodeCall::Count() { node->metrics->CountRequest(method, status.code, node->Now() - began); }
 
 }  // namespace lockstep::server

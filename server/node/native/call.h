@@ -9,9 +9,9 @@
 
 #include "net/error.h"
 #include "server/node/rpc/call.h"
+#include "server/node/runtime/dispatcher.h"
+#include "server/node/runtime/request_metrics.h"
 #include "server/node/runtime/service_context.h"
-#include "server/shell/driver/driver.h"
-#include "server/shell/observe/metrics.h"
 
 namespace lockstep::server {
 

@@ -45,7 +45,7 @@ void AddWhatTheServerKnows(const ServiceContext& node, const lockstep::Status& s
   response->set_version(kVersion);
   response->set_log_format_version(storage::kLogFormatVersion);
   response->set_state_format_version(storage::kStateFormatVersion);
-  response->set_uptime_ns((Driver::Now() - node.started).ns);
+  response->set_uptime_ns((node.Now() - node.started).ns);
   response->set_origin(status.membership.membership.origin.value);
   response->set_incarnation(node.incarnation.value);
   response->set_own_peer_address(node.settings->advertised_peer_address().ToString());
@@ -138,7 +138,7 @@ rpc::Method Look(const ServiceContext* node, Method method) {
   return rpc::Unary<Kind>([node, method](std::unique_ptr<Kind> call) {
     call->node = node;
     call->method = method;
-    node->driver->GetStatus([waiting = call.release()](const lockstep::Status* status) {
+    node->dispatcher->GetStatus([waiting = call.release()](const lockstep::Status* status) {
       std::unique_ptr<Kind> answered(waiting);
       if (status != nullptr) {
         answered->found = *status;
@@ -168,12 +168,12 @@ rpc::Method Ask(const ServiceContext* node, Method method, Decode decode) {
       return;
     }
     const Instant deadline = DeadlineOf(*call);
-    node->driver->Submit(*std::move(body), deadline,
-                         [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold) {
-                           std::unique_ptr<Kind> answered(waiting);
-                           answered->reply = std::move(reply);
-                           rpc::Call::Return(std::move(answered));
-                         });
+    node->dispatcher->Submit(*std::move(body), deadline,
+                             [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold) {
+                               std::unique_ptr<Kind> answered(waiting);
+                               answered->reply = std::move(reply);
+                               rpc::Call::Return(std::move(answered));
+                             });
   });
 }
 

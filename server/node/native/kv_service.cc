@@ -89,7 +89,7 @@ class KvCall final : public NodeCall {
     v1::ResponseHeader& header = *response.mutable_header();
     header.set_cluster_id(node->settings->cluster_id().value);
     header.set_node_id(node->settings->node_id.value);
-    header.set_term(node->driver->term().value);
+    header.set_term(node->dispatcher->term().value);
     Succeed(response);
   }
 };
@@ -152,7 +152,7 @@ void KvService::AddTo(rpc::Methods* methods) {
 
 void KvService::HandOn() {
   if (!gathered_.empty()) {
-    context_.driver->Submit(std::exchange(gathered_, {}), Driver::Caller::kMayStandIn);
+    context_.dispatcher->Submit(std::exchange(gathered_, {}), Dispatcher::Caller::kMayStandIn);
   }
 }
 

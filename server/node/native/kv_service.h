@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "server/node/rpc/call.h"
+#include "server/node/runtime/dispatcher.h"
 #include "server/node/runtime/service_context.h"
-#include "server/shell/driver/driver.h"
 
 namespace lockstep::server {
 
@@ -29,7 +29,7 @@ class KvService {
   void Add(const char* name, Method method, rpc::Methods* methods);
 
   const ServiceContext& context_;
-  std::vector<Driver::ClientRequest> gathered_;
+  std::vector<Dispatcher::ClientRequest> gathered_;
 };
 
 }  // namespace lockstep::server

@@ -9,7 +9,7 @@
 
 #include "core/replica.h"
 #include "server/node/base/settings.h"
-#include "server/shell/peers/transport.h"
+#include "server/node/runtime/peer_links.h"
 
 namespace lockstep::server {
 

@@ -1,4 +1,7 @@
 node_runtime_src = files(
   'diagnostics.cc',
+  'dispatcher.cc',
+  'health_monitor.cc',
   'peer_directory.cc',
+  'periodic_task.cc',
 )

@@ -8,27 +8,27 @@
 
 namespace lockstep::server {
 
-void PeerDirectory::Serve(PeerTransport* transport) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+void PeerDirectory::Serve(PeerLinks* transport) {
+  const net::MonitorLock lock(*monitor_);
   transport_ = transport;
   TellTransport();
 }
 
 void PeerDirectory::SetMembership(const raft::Membership& membership) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MonitorLock lock(*monitor_);
   membership_ = membership;
   TellTransport();
 }
 
 void PeerDirectory::SetFound(NodeId node, const std::string& address) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MonitorLock lock(*monitor_);
   if (membership_.Find(node) != nullptr && std::exchange(found_[node], address) != address) {
     TellTransport();
   }
 }
 
 void PeerDirectory::SetPresent(const net::PeerAddress& peer, bool here) {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MonitorLock lock(*monitor_);
   if (here && present_.size() < kPresentMax) {
     present_.push_back(peer);
     if (membership_.Find(peer.id) != nullptr) {
@@ -44,12 +44,12 @@ void PeerDirectory::SetPresent(const net::PeerAddress& peer, bool here) {
 }
 
 std::vector<PeerTarget> PeerDirectory::Peers() const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MonitorLock lock(*monitor_);
   return PeersNow();
 }
 
 std::string PeerDirectory::ClientAddressOf(NodeId node) const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MonitorLock lock(*monitor_);
   const raft::Member* member = membership_.Find(node);
   const std::string reached = ReachedAt(node);
   const bool has_moved = member != nullptr && !member->peer_address.empty() && !reached.empty() &&
@@ -78,7 +78,7 @@ std::string PeerDirectory::ReachedAt(NodeId node) const {
 }
 
 std::string PeerDirectory::PeerAddressOf(NodeId node) const {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MonitorLock lock(*monitor_);
   const std::vector<std::string> addresses = AddressesNow(node);
   return addresses.empty() ? "" : addresses.front();
 }

@@ -12,15 +12,16 @@
 #define LOCKSTEP_SERVER_NODE_RUNTIME_PEER_DIRECTORY_H_
 
 #include <map>
-#include <mutex>
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "core/raft/membership.h"
 #include "core/types.h"
+#include "net/environment.h"
 #include "net/introduction.h"
 #include "server/node/base/settings.h"
-#include "server/shell/peers/transport.h"
+#include "server/node/runtime/peer_links.h"
 
 namespace lockstep::server {
 
@@ -28,11 +29,12 @@ namespace lockstep::server {
 class PeerDirectory {
  public:
   // `configured`: members as this node's flags name them, perhaps none.
-  PeerDirectory(NodeId self, const std::map<NodeId, Member>& configured)
-      : self_(self), configured_(configured) {}
+  PeerDirectory(NodeId self, const std::map<NodeId, Member>& configured,
+                net::Environment& environment)
+      : self_(self), configured_(configured), monitor_(environment.NewMonitor()) {}
 
   // Tells `transport` the peers, now and at each change, until told of another or of null.
-  void Serve(PeerTransport* transport);
+  void Serve(PeerLinks* transport);
 
   void SetMembership(const raft::Membership& membership);
 
@@ -55,7 +57,7 @@ class PeerDirectory {
   // More than any cluster has: nobody can make this node dial without end.
   static constexpr std::size_t kPresentMax = 2 * raft::kMembersMax;
 
-  // With mutex_ held:
+  // With the lock held:
   std::vector<PeerTarget> PeersNow() const;
   std::vector<std::string> AddressesNow(NodeId node) const;
   // Where other members reach it now; empty if that is not known.
@@ -64,8 +66,8 @@ class PeerDirectory {
 
   const NodeId self_;
   const std::map<NodeId, Member> configured_;
-  mutable std::mutex mutex_;
-  PeerTransport* transport_ = nullptr;
+  const std::unique_ptr<net::Monitor> monitor_;
+  PeerLinks* transport_ = nullptr;
   raft::Membership membership_;
   std::map<NodeId, std::string> found_;  // of members
   // What members said last, also when they are gone: this node may be connected to them there.

@@ -3,35 +3,70 @@
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_SERVICE_CONTEXT_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_SERVICE_CONTEXT_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <string>
 #include <vector>
 
 #include "core/types.h"
-#include "net/proto/cluster.pb.h"
+#include "net/environment.h"
+#include "net/transport.h"
+#include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/runtime/dispatcher.h"
 #include "server/node/runtime/peer_directory.h"
-#include "server/shell/driver/driver.h"
-#include "server/shell/observe/metrics.h"
-#include "server/shell/peers/transport.h"
+#include "server/node/runtime/peer_links.h"
+#include "server/node/runtime/request_metrics.h"
 
 namespace lockstep::server {
+
+// Sizes and times that no setting changes. The simulator draws tiny ones.
+struct ServiceThresholds {
+  // An etcd request gets a response after so long, whatever became of it.
+  Duration request_timeout = Seconds(7);
+  // The TTL of a lock or campaign that names no lease.
+  Duration default_lock_ttl = Seconds(60);
+  // Of a Range response, encoded at a time, until one more key is added.
+  std::size_t encoded_piece_bytes = 64 << 10;
+  // Of a watch response, for a client that accepts fragments.
+  std::size_t watch_fragment_bytes = 2 << 20;
+  // Keys and bytes that a scan reads in one step. More would delay other requests, and many clients
+  // accept no message of more than 4 MiB.
+  std::uint64_t scan_first_keys = 10;
+  std::uint64_t scan_keys = 1024;
+  std::uint64_t scan_bytes = 1 << 20;
+  // Of a snapshot in one message, as etcd sends it.
+  std::size_t snapshot_message_bytes = 32 << 10;
+  // How often history is compacted to Settings::history_revisions_max.
+  Duration compaction_interval = Seconds(60);
+};
 
 // All of it outlives the services.
 struct ServiceContext {
   const Settings* settings = nullptr;
-  Driver* driver = nullptr;
-  Metrics* metrics = nullptr;
+  ServiceThresholds thresholds;
+  net::Environment* environment = nullptr;
+  FileSystem* files = nullptr;
+  Dispatcher* dispatcher = nullptr;
+  RequestMetrics* metrics = nullptr;
   const PeerDirectory* directory = nullptr;
-  const rpc::TlsClient* peer_tls = nullptr;  // for connections to peers; null: plaintext
+  net::Transport* peer_transport = nullptr;  // for calls to other members
   Incarnation incarnation;                   // of the node's files
   // The connections to the other members. Thread-safe.
   std::function<std::vector<PeerLinkStats>()> links;
-  // Sizes of a node's files with all that belongs to them, in bytes. Thread-safe.
-  std::function<std::uint64_t()> log_db_bytes;
-  std::function<std::uint64_t()> state_db_bytes;
   Instant started;
+
+  Instant Now() const { return environment->Now(); }
+
+  // Sizes of the node's databases with their companion files.
+  std::uint64_t log_db_bytes() const {
+    return DatabaseBytes(*files, settings->data_dir + "/log.db");
+  }
+  std::uint64_t state_db_bytes() const {
+    return DatabaseBytes(*files, settings->data_dir + "/state.db");
+  }
 
   // What the data may grow to, in bytes. Unless it has a bound of its own, the disk is the only one. `disk` is of
   // now.

@@ -4,11 +4,8 @@
 
 #include <algorithm>
 #include <atomic>
-#include <chrono>
 #include <filesystem>
-#include <future>
 #include <optional>
-#include <random>
 #include <system_error>
 #include <tuple>
 #include <utility>
@@ -16,6 +13,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
+#include "net/system_environment.h"
+#include "server/node/assembly/services.h"
 #include "server/node/base/contact.h"
 #include "server/node/base/version.h"
 #include "server/node/datadir/clean_stop.h"
@@ -23,16 +22,12 @@
 #include "server/node/datadir/divergence.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/etcd/api.h"
-#include "server/node/etcd/auto_compaction.h"
 #include "server/node/membership/address_keeper.h"
 #include "server/node/membership/form.h"
 #include "server/node/membership/forming_service.h"
-#include "server/node/native/cluster_service.h"
-#include "server/node/native/kv_service.h"
-#include "server/node/rpc/health.h"
 #include "server/node/runtime/diagnostics.h"
 #include "server/node/runtime/peer_directory.h"
+#include "server/node/runtime/promise.h"
 #include "server/node/runtime/service_context.h"
 #include "server/shell/config/lapsed.h"
 #include "server/shell/driver/driver.h"
@@ -49,14 +44,13 @@
 #include "server/shell/peers/service.h"
 #include "server/shell/peers/transport.h"
 #include "server/shell/rpc/certificates.h"
+#include "server/shell/rpc/node_transport.h"
 #include "server/shell/rpc/port.h"
 #include "server/shell/rpc/reflection.h"
 #include "storage/node_store.h"
 
 namespace lockstep::server {
 namespace {
-
-constexpr char kKvServiceName[] = "lockstep.v1.Kv";
 
 // How long a server waits for calls that are under way once the driver has answered them all.
 constexpr Duration kServerGrace = Seconds(1);
@@ -70,7 +64,6 @@ constexpr std::uint64_t kKeptFromPeers = 32;
 constexpr int kGreedyToOthers = 7;
 
 constexpr Duration kPortsAskedEvery = Seconds(5);
-constexpr Duration kCompactedEvery = Seconds(60);
 
 using Failure = std::optional<StartFailure>;
 
@@ -78,13 +71,6 @@ StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolde
 
 StartFailure CannotListen(const char* setting, const absl::Status& why) {
   return {ExitCode::kAddressInUse, absl::StrCat(setting, ": ", std::string(why.message()))};
-}
-
-std::uint64_t RandomSeed() {
-  std::random_device device;
-  const std::uint64_t high = device();
-  const std::uint64_t low = device();
-  return high << 32 | low;
 }
 
 class TransportSender final : public PeerSender {
@@ -123,7 +109,8 @@ class Node::Impl {
   Impl(const Settings& settings, NodeLog* log, NodeEndings endings)
       : settings_(settings),
         log_(*log),
-        directory_(std::make_unique<PeerDirectory>(settings_.node_id, settings_.members)),
+        directory_(std::make_unique<PeerDirectory>(settings_.node_id, settings_.members,
+                                                   net::SystemEnvironment())),
         observer_(log, &metrics_, std::move(endings.on_disk_failure),
                   std::move(endings.on_expelled), std::move(endings.on_diverged)),
         addresses_{settings.peer_address(), settings.client_address(), settings.listen_metrics} {}
@@ -149,19 +136,9 @@ class Node::Impl {
     if (Failure failure = StartServers()) {
       return failure;
     }
-    monitor_ = std::make_unique<Monitor>(
-        &settings_, driver_.get(), transport_.get(), peer_service_.get(), &log_,
-        certificates_.get(),
-        Monitor::Callbacks{
-            .refused_connections = [this] { return refused_connections(); },
-            .set_serving =
-                [this](bool serving) {
-                  client_port_->Run([this, serving] { health_.Set(kKvServiceName, serving); });
-                },
-            .set_has_leader =
-                [this](bool has_leader) {
-                  client_port_->Run([this, has_leader] { etcd_.SetHasLeader(has_leader); });
-                }});
+    services_->StartTasks(&log_);
+    monitor_ = std::make_unique<Monitor>(peer_service_.get(), &log_, certificates_.get(),
+                                         [this] { return refused_connections(); });
     port_watch_ = std::make_unique<PortWatch>(
         std::vector<PortWatch::Port>{{"listen-client", addresses_.client},
                                      {"listen-peer", addresses_.peer}},
@@ -172,10 +149,6 @@ class Node::Impl {
             HandOver(kPortsAskedEvery);  // clients may reach another one
           }
         });
-    if (settings_.history_revisions_max != 0) {
-      auto_compaction_ = std::make_unique<etcd::AutoCompaction>(
-          driver_.get(), settings_.history_revisions_max, kCompactedEvery);
-    }
     address_keeper_ = std::make_unique<AddressKeeper>(&settings_, &certificates_->outgoing(),
                                                       context_.incarnation, driver_.get(),
                                                       transport_.get(), directory_.get(), &log_);
@@ -195,10 +168,9 @@ class Node::Impl {
   bool Stop(Duration timeout) {
     port_watch_.reset();
     address_keeper_.reset();
-    auto_compaction_.reset();
     monitor_.reset();
-    if (client_port_ != nullptr) {
-      client_port_->Run([this] { health_.SetAll(false); });
+    if (services_) {
+      services_->StopTasks();
     }
     if (driver_ != nullptr && timeout.ns > 0) {
       HandOver(timeout / 2);
@@ -219,7 +191,9 @@ class Node::Impl {
                    {Field("error", std::string(status.message()))});
       }
     }
-    etcd_.DriverStopped();
+    if (services_) {
+      services_->ReplicaStopped();
+    }
     if (peer_service_ != nullptr) {
       peer_service_->Refuse();
     }
@@ -229,7 +203,9 @@ class Node::Impl {
         port->Stop(kServerGrace);
       }
     }
-    etcd_.PortStopped();
+    if (services_) {
+      services_->PortStopped();
+    }
     // What they still serve ends by tasks for the port, which it has no thread for any more.
     pages_.reset();
     StopListeners(metrics_listener_.get(), more_metrics_listeners_);
@@ -255,17 +231,16 @@ class Node::Impl {
   // A leader that just goes would leave the others without one until they notice. One whose data is
   // not to be trusted answers nothing.
   void HandOver(Duration timeout) {
-    const auto answered =
-        std::make_shared<std::promise<void>>();  // perhaps after this has returned
+    const Promise<bool> answered(net::SystemEnvironment());
     driver_->Submit(TransferLeadership{}, Driver::Now() + timeout,
                     [this, answered](const ReplyResult& reply, AnswerBytes::Hold) {
                       if (const auto* moved = std::get_if<LeadershipTransferred>(&reply)) {
                         log_.Write(LogLevel::kInfo, "handed-over",
                                    {Field("leader", moved->target)});
                       }
-                      answered->set_value();
+                      answered.Set(true);
                     });
-    answered->get_future().wait_for(std::chrono::nanoseconds(timeout.ns));
+    answered.Take(Driver::Now() + timeout);
   }
 
   // Before anything else is touched: of two nodes that were started by mistake, the second ends
@@ -369,7 +344,8 @@ class Node::Impl {
     ReplicaConfig config = settings_.replica();
     config.raft.incarnation = store_->incarnation();
     replica_ =
-        Replica::Start(config, std::move(stored), Random(RandomSeed()), Driver::Now(), &error);
+        Replica::Start(config, std::move(stored), Random(net::SystemEnvironment().RandomNumber()),
+                       Driver::Now(), &error);
     if (!replica_) {
       // Each of the files may be whole by itself, and one of them older than it was.
       return StartFailure{ExitCode::kDataFolder, absl::StrCat(settings_.data_dir, ": ", error),
@@ -412,25 +388,22 @@ class Node::Impl {
     directory_->Serve(transport_.get());
     driver_ = std::make_unique<Driver>(
         *std::move(replica_),
-        DriverOptions{settings_.queued_requests_max, settings_.queued_peer_bytes_max,
-                      settings_.answers_bytes_max},
+        AdmissionLimits{settings_.queued_requests_max, settings_.queued_peer_bytes_max,
+                        settings_.answers_bytes_max},
         &*disk_, &*sender_, &observer_);
     reachable_driver_ = driver_.get();
     replica_.reset();
     context_.settings = &settings_;
-    context_.driver = driver_.get();
+    context_.environment = &net::SystemEnvironment();
+    context_.dispatcher = driver_.get();
     context_.metrics = &metrics_;
     context_.directory = directory_.get();
-    context_.peer_tls = certificates_->outgoing().peers.get();
+    context_.peer_transport =
+        &peer_calls_.emplace(certificates_->outgoing().peers, settings_.dns_server);
     context_.incarnation = store_->incarnation();
     context_.links = [this] { return transport_->Stats(); };
     context_.started = Driver::Now();
-    context_.log_db_bytes = [path = settings_.data_dir + "/log.db"] {
-      return DatabaseBytes(SystemFileSystem(), path);
-    };
-    context_.state_db_bytes = [path = settings_.data_dir + "/state.db"] {
-      return DatabaseBytes(SystemFileSystem(), path);
-    };
+    context_.files = &SystemFileSystem();
     peer_service_ = std::make_unique<PeerService>(
         settings_.cluster_id(), settings_.node_id,
         [driver = driver_.get()](std::vector<raft::Message> messages) {
@@ -445,11 +418,10 @@ class Node::Impl {
 
   Failure StartServers() {
     rpc::PortOptions peers = PeerPortOptions(settings_.replica().raft.election_timeout);
-    // Members ask each other where they are reached. By then, their addresses for clients may be
-    // wrong.
-    peers.methods = ClusterMethods(&context_);
+    services_.emplace(&context_,
+                      [this](std::function<void()> task) { client_port_->Run(std::move(task)); });
+    peers.methods = services_->PeerMethods();
     peer_service_->AddTo(&peers.methods);
-    etcd_.AddForMembers(&peers.methods);
     AddForming([view = ViewOfMember(settings_)](const std::string&) { return view; },
                &peers.methods);
     peers.after_turn = [this] { peer_service_->HandOn(); };
@@ -464,7 +436,7 @@ class Node::Impl {
 
     const Pages find_page = [this](const std::string& target) { return FindPage(target); };
     clients.name = "clients";
-    etcd_.AddTo(&clients.methods);
+    clients.methods = services_->EtcdMethods();
     gateway_ = std::make_unique<etcd::Gateway>(clients.methods, [this](std::function<void()> task) {
       client_port_->Run(std::move(task));
     });
@@ -475,9 +447,7 @@ class Node::Impl {
       return CannotListen("listen-client", pages.status());
     }
     pages_ = *std::move(pages);
-    clients.methods.merge(ClusterMethods(&context_));
-    kv_service_.AddTo(&clients.methods);
-    health_.AddTo(&clients.methods);
+    clients.methods.merge(services_->NativeMethods());
     rpc::AddReflection(
         {kKvServiceName, "lockstep.v1.Cluster", "grpc.health.v1.Health", "etcdserverpb.KV",
          "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Cluster",
@@ -485,10 +455,7 @@ class Node::Impl {
         &clients.methods);
     metrics_.AddMethods(clients.methods);
     clients.message_bytes_max = RequestRoom(settings_);
-    clients.after_turn = [this] {
-      kv_service_.HandOn();
-      etcd_.HandOn();
-    };
+    clients.after_turn = [this] { services_->AfterTurn(); };
     clients.admits_greedy = [this](int connection) {
       const bool admits =
           LeavesDescriptors(connection + connection / kGreedyToOthers, kKeptFromClients);
@@ -588,10 +555,8 @@ class Node::Impl {
   NodeObserver observer_;
   Addresses addresses_;
   ServiceContext context_;
-  KvService kv_service_{&context_};
-  etcd::Api etcd_{&context_,
-                  [this](std::function<void()> task) { client_port_->Run(std::move(task)); }};
-  rpc::Health health_{{{"", true}, {kKvServiceName, false}}};
+  std::optional<rpc::NodeTransport> peer_calls_;
+  std::optional<Services> services_;
 
   std::unique_ptr<Certificates> certificates_;
   std::optional<storage::NodeStore> store_;
@@ -617,7 +582,6 @@ class Node::Impl {
   std::vector<std::unique_ptr<Listener>> more_metrics_listeners_;
   std::unique_ptr<Monitor> monitor_;
   std::unique_ptr<AddressKeeper> address_keeper_;
-  std::unique_ptr<etcd::AutoCompaction> auto_compaction_;
   std::unique_ptr<PortWatch> port_watch_;
 };
 

@@ -4,12 +4,10 @@
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
+#include <iterator>
 #include <utility>
 
-#include "core/assert.h"
-#include "core/kv/payload.h"
+#include "net/system_environment.h"
 #include "server/shell/os/deferred_wakes.h"
 #include "server/shell/os/write_back.h"
 
@@ -34,33 +32,6 @@ std::optional<Clock::time_point> ToTimePoint(Instant instant) {
   return Clock::time_point(std::chrono::nanoseconds(instant.ns));
 }
 
-std::size_t PayloadBytes(const RequestBody& request) {
-  std::size_t bytes = 0;
-  if (const auto* transact = std::get_if<kv::Transact>(&request)) {
-    bytes = kv::PayloadOf(transact->transaction);
-  } else if (const auto* read = std::get_if<Read>(&request)) {
-    for (const std::string& key : read->keys) {
-      bytes += key.size();
-    }
-  }
-  return bytes;
-}
-
-std::size_t PayloadBytes(const ReplyResult& answer) {
-  std::size_t bytes = 0;
-  if (const auto* read = std::get_if<ReadResult>(&answer)) {
-    bytes = kv::PayloadOf(read->range.found);
-    for (const std::optional<kv::KeyValue>& found : read->keys) {
-      bytes += kv::PayloadOf(found);
-    }
-  } else if (const auto* command = std::get_if<kv::CommandResult>(&answer)) {
-    if (const auto* transaction = std::get_if<kv::TransactionResult>(command)) {
-      bytes = kv::PayloadOf(*transaction);
-    }
-  }
-  return bytes;
-}
-
 std::size_t PayloadBytes(const raft::Message& message) {
   constexpr std::size_t kEnvelope = 128;
   std::size_t bytes = kEnvelope;
@@ -81,9 +52,10 @@ Instant Driver::Now() {
               .count()};
 }
 
-Driver::Driver(Replica replica, DriverOptions options, storage::Disk* disk, PeerSender* sender,
-               DriverObserver* observer)
-    : options_(options),
+Driver::Driver(Replica replica, const AdmissionLimits& limits, storage::Disk* disk,
+               PeerSender* sender, DriverObserver* observer)
+    : Dispatcher(limits, &net::SystemEnvironment(), 0),
+      queued_peer_bytes_max_(limits.queued_peer_bytes_max),
       disk_(disk),
       sender_(sender),
       observer_(observer),
@@ -107,29 +79,21 @@ Driver::~Driver() {
   }
 }
 
-void Driver::Submit(std::vector<ClientRequest> requests, Caller caller) {
-  std::vector<Input> inputs;
-  inputs.reserve(requests.size());
-  for (ClientRequest& request : requests) {
-    if (LetIn(request)) {
-      inputs.emplace_back(std::move(request));
+void Driver::Enqueue(std::vector<ClientRequest> requests, Caller caller) {
+  std::vector<Input> inputs(std::make_move_iterator(requests.begin()),
+                            std::make_move_iterator(requests.end()));
+  if (!HandIn(&inputs, caller)) {
+    for (Input& input : inputs) {
+      Reject(std::get<ClientRequest>(input));
     }
-  }
-  if (inputs.empty() || HandIn(&inputs, caller)) {
-    return;
-  }
-  for (Input& input : inputs) {
-    auto& request = std::get<ClientRequest>(input);
-    queued_requests_.fetch_sub(1);
-    queued_request_bytes_.fetch_sub(request.bytes);
-    request.done(Unserved::kStopping, {});
   }
 }
 
-void Driver::Submit(RequestBody body, Instant deadline, ReplyCallback done) {
-  std::vector<ClientRequest> one;
-  one.push_back({std::move(body), deadline, std::move(done)});
-  Submit(std::move(one));
+void Driver::Enqueue(Control control) {
+  Input input = std::move(control);
+  if (!inbox_.Put(std::move(input))) {
+    Reject(std::get<Control>(input));
+  }
 }
 
 bool Driver::HandIn(std::vector<Input>* inputs, Caller caller) {
@@ -142,34 +106,6 @@ bool Driver::HandIn(std::vector<Input>* inputs, Caller caller) {
   return true;
 }
 
-bool Driver::LetIn(ClientRequest& request) {
-  if (!accepting_) {
-    request.done(Unserved::kStopping, {});
-    return false;
-  }
-  if (queued_requests_.fetch_add(1) >= options_.queued_requests_max) {
-    queued_requests_.fetch_sub(1);
-    refused_.fetch_add(1);
-    request.done(Unserved::kQueueFull, {});
-    return false;
-  }
-  request.bytes = PayloadBytes(request.body);
-  const std::size_t before = queued_request_bytes_.fetch_add(request.bytes);
-  if (before != 0 && before + request.bytes > options_.queued_request_bytes_max) {
-    queued_requests_.fetch_sub(1);
-    queued_request_bytes_.fetch_sub(request.bytes);
-    refused_.fetch_add(1);
-    request.done(
-        Refusal{.kind = RefusalKind::kOverloaded,
-                .leader = {},
-                .text = "requests of " + std::to_string(before) + " bytes are queued, and " +
-                        std::to_string(options_.queued_request_bytes_max) + " may be"},
-        {});
-    return false;
-  }
-  return true;
-}
-
 void Driver::Receive(std::vector<raft::Message> messages, Caller caller) {
   std::vector<Input> inputs;
   inputs.reserve(messages.size());
@@ -177,7 +113,7 @@ void Driver::Receive(std::vector<raft::Message> messages, Caller caller) {
     const std::size_t bytes = PayloadBytes(message);
     const std::size_t before = queued_peer_bytes_.fetch_add(bytes);
     // One message is always let in, however large: it must be able to arrive.
-    if (before == 0 || before + bytes <= options_.queued_peer_bytes_max) {
+    if (before == 0 || before + bytes <= queued_peer_bytes_max_) {
       inputs.emplace_back(PeerMessage{std::move(message), bytes});
     } else {
       queued_peer_bytes_.fetch_sub(bytes);
@@ -193,77 +129,22 @@ void Driver::Receive(std::vector<raft::Message> messages, Caller caller) {
   }
 }
 
-void Driver::Watch(WatchStreamId stream, WatchRequest request, WatchSink* sink) {
-  inbox_.Put(WatchInput{stream, std::move(request), sink});
-}
-
-void Driver::WatchTaken(WatchStreamId stream, std::uint64_t bytes) {
-  inbox_.Put(TakenAnswers{stream, bytes});
-}
-
-void Driver::EndWatch(WatchStreamId stream) { inbox_.Put(EndedWatch{stream}); }
-
 void Driver::MessagesLost(NodeId peer) { inbox_.Put(LostMessages{peer}); }
-
-void Driver::GetStatus(StatusCallback done) {
-  Input input = StatusQuery{std::move(done)};
-  if (!inbox_.Put(std::move(input))) {
-    std::get<StatusQuery>(input).done(nullptr);
-  }
-}
-
-std::optional<Status> Driver::GetStatusNow(Duration timeout) {
-  // Shared with the core thread, which may come to it after this function has given up.
-  struct Answer {
-    std::mutex mutex;
-    std::condition_variable changed;
-    bool arrived = false;
-    std::optional<Status> status;
-  };
-  const auto answer = std::make_shared<Answer>();
-  GetStatus([answer](const Status* status) {
-    {
-      const std::lock_guard<std::mutex> lock(answer->mutex);
-      answer->arrived = true;
-      if (status != nullptr) {
-        answer->status = *status;
-      }
-    }
-    answer->changed.notify_one();
-  });
-  std::unique_lock<std::mutex> lock(answer->mutex);
-  answer->changed.wait_until(lock, Clock::now() + std::chrono::nanoseconds(timeout.ns),
-                             [&answer] { return answer->arrived; });
-  return answer->status;
-}
-
-void Driver::StoreApplied(std::function<void(bool stored)> done) {
-  Input input = StoreQuery{std::move(done)};
-  if (!inbox_.Put(std::move(input))) {
-    std::get<StoreQuery>(input).done(false);
-  }
-}
 
 void Driver::LookAtDisk() { inbox_.Put(disk_->Space()); }
 
 QueueLengths Driver::queues() const {
-  QueueLengths lengths;
+  QueueLengths lengths{admission()};
   lengths.inbox = inbox_.size();
-  lengths.requests = queued_requests_;
   lengths.peer_bytes = queued_peer_bytes_;
   lengths.log_writes = log_queue_.size();
   lengths.state_jobs = state_queue_.size();
-  lengths.request_bytes = queued_request_bytes_;
-  lengths.answer_bytes =
-      large_reads_.counted() + large_results_.counted() + small_answers_.counted();
-  lengths.answers_refused = answers_refused_;
-  lengths.refused = refused_;
   lengths.peer_dropped = peer_dropped_;
   return lengths;
 }
 
 bool Driver::Stop(Duration timeout) {
-  accepting_ = false;
+  StopAdmitting();
   const Instant now = Now();
   inbox_.Put(Drain{now + timeout / 2, now + timeout});
   core_thread_.join();
@@ -308,13 +189,10 @@ void Driver::HandleAll(std::vector<Input> inputs) {
   CarryOut(replica_.TakeEffects());
 }
 
-void Driver::Handle(ClientRequest request) {
-  queued_requests_.fetch_sub(1);
-  queued_request_bytes_.fetch_sub(request.bytes);
-  last_request_ = last_request_.Next();
-  pending_.emplace(last_request_.value, std::move(request.done));
-  replica_.Submit(
-      Request{last_request_, request.deadline, std::move(request.body), request.forwards}, Now());
+void Driver::Handle(ClientRequest request) { replica_.Submit(Accept(std::move(request)), Now()); }
+
+void Driver::Handle(Control control) {
+  std::visit([this](auto& one) { Handle(std::move(one)); }, control);
 }
 
 void Driver::Handle(PeerMessage message) {
@@ -332,7 +210,7 @@ void Driver::Handle(LogPersisted persisted) {
 void Driver::Handle(storage::StateResult result) {
   state_writes_under_way_ -= std::holds_alternative<storage::PartRead>(result) ? 0 : 1;
   storage::Report(std::move(result), replica_, Now());
-  AnswerStored();
+  CompleteStores(replica_, Now());
 }
 
 void Driver::Handle(DiskSpace space) { replica_.DiskHas(space, Now()); }
@@ -343,39 +221,27 @@ void Driver::Handle(StatusQuery query) {
 }
 
 void Driver::Handle(StoreQuery query) {
-  query.applied = replica_.machine().applied_index();
-  store_queries_.push_back(std::move(query));
+  Accept(std::move(query), replica_);
   replica_.RequestCheckpoint(Now());
-  AnswerStored();
-}
-
-void Driver::AnswerStored() {
-  if (store_queries_.empty()) {
-    return;
-  }
-  const Index stored = replica_.GetStatus(Now()).checkpoint_index;
-  while (!store_queries_.empty() && store_queries_.front().applied <= stored) {
-    store_queries_.front().done(true);
-    store_queries_.pop_front();
-  }
+  CompleteStores(replica_, Now());
 }
 
 void Driver::Handle(Drain drain) { drain_ = drain; }
 
 void Driver::Handle(WatchInput watch) {
-  watch_sinks_[watch.stream.value] = watch.sink;
+  Accept(watch);
   replica_.Watch(watch.stream, watch.request, Now());
 }
 
 void Driver::Handle(TakenAnswers taken) { replica_.WatchTaken(taken.stream, taken.bytes, Now()); }
 
 void Driver::Handle(EndedWatch ended) {
+  Accept(ended);
   replica_.EndWatch(ended.stream);
-  watch_sinks_.erase(ended.stream.value);
 }
 
 void Driver::CarryOut(Effects effects) {
-  revision_ = replica_.machine().revision().value;
+  SetRevision(replica_.machine().revision());
   if (effects.write) {
     log_queue_.Put(std::move(*effects.write));
   }
@@ -388,15 +254,9 @@ void Driver::CarryOut(Effects effects) {
   {
     const DeferredWakes wakes;  // ports get all answers at once
     for (Reply& reply : effects.replies) {
-      const auto pending = pending_.find(reply.id.value);
-      CORE_ASSERT(pending != pending_.end());  // each accepted request gets exactly one
-      Answer(pending->second,
-             std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result));
-      pending_.erase(pending);
+      Respond(std::move(reply));
     }
-    if (!effects.watch_answers.empty()) {
-      Tell(std::move(effects.watch_answers));
-    }
+    Notify(std::move(effects.watch_answers));
   }
   for (storage::StateJob& job : storage::TakeStateJobs(effects)) {
     state_writes_under_way_ += std::holds_alternative<StateWrite>(job) ? 1 : 0;
@@ -412,48 +272,6 @@ void Driver::CarryOut(Effects effects) {
   }
 }
 
-// Each sink gets its answers in one step, and in their order.
-void Driver::Tell(std::vector<WatchAnswer> answers) {
-  while (!answers.empty()) {
-    const auto first = watch_sinks_.find(answers.front().stream.value);
-    WatchSink* const sink = first == watch_sinks_.end() ? nullptr : first->second;
-    const auto is_others = [&](const WatchAnswer& answer) {
-      const auto found = watch_sinks_.find(answer.stream.value);
-      return (found == watch_sinks_.end() ? nullptr : found->second) != sink;
-    };
-    const auto rest = std::stable_partition(
-        answers.begin(), answers.end(), [&](const WatchAnswer& each) { return !is_others(each); });
-    std::vector<WatchAnswer> others(std::make_move_iterator(rest),
-                                    std::make_move_iterator(answers.end()));
-    answers.erase(rest, answers.end());
-    if (sink != nullptr) {
-      sink->Take(std::move(answers));
-    }
-    answers = std::move(others);
-  }
-}
-
-// Values are shared with the store, so that an answer costs nothing until it is encoded: a read
-// that is refused here was no work.
-void Driver::Answer(const ReplyCallback& done, ReplyResult result) {
-  const std::size_t bytes = PayloadBytes(result);
-  const bool large = bytes >= AnswerBytes::kLarge;
-  const bool is_read = std::holds_alternative<ReadResult>(result);
-  AnswerBytes& kind = !large ? small_answers_ : is_read ? large_reads_ : large_results_;
-  std::optional<AnswerBytes::Hold> hold =
-      kind.Take(bytes, options_.answers_bytes_max / (&kind == &large_reads_ ? 2 : 4));
-  if (!hold) {
-    answers_refused_.fetch_add(1);
-    // A command has been executed, and only its session can tell how: a repetition gets the answer.
-    result = Refusal{.kind = is_read ? RefusalKind::kOverloaded : RefusalKind::kUnknown,
-                     .leader = {},
-                     .text = "answers of too many bytes are on their way (answers-bytes-max)"};
-    done(std::move(result), {});
-    return;
-  }
-  done(std::move(result), *std::move(hold));
-}
-
 void Driver::Observe(const std::vector<Event>& events) {
   const Instant now = Now();
   const bool sample = now - last_sample_ >= kSampleInterval;
@@ -461,7 +279,7 @@ void Driver::Observe(const std::vector<Event>& events) {
     return;
   }
   const Status status = replica_.GetStatus(now);
-  term_ = status.term.value;
+  SetTerm(status.term);
   if (!events.empty()) {
     observer_->OnEvents(events, status);
   }
@@ -477,7 +295,7 @@ bool Driver::Drained() {
     return false;
   }
   const Instant now = Now();
-  if (!last_checkpoint_requested_ && (pending_.empty() || now >= drain_->answer_until) &&
+  if (!last_checkpoint_requested_ && (!has_requests_in_flight() || now >= drain_->answer_until) &&
       now < drain_->stop_at) {
     last_checkpoint_requested_ = true;
     drain_->answer_until = Instant::Never();
@@ -485,7 +303,7 @@ bool Driver::Drained() {
     CarryOut(replica_.TakeEffects());
   }
   const bool finished = last_checkpoint_requested_ && state_writes_under_way_ == 0;
-  drained_ = finished && pending_.empty();
+  drained_ = finished && !has_requests_in_flight();
   return finished || now >= drain_->stop_at;
 }
 
@@ -494,22 +312,12 @@ void Driver::AnswerTheRest() {
   inbox_.TakeAll(std::nullopt, &inputs);
   for (Input& input : inputs) {
     if (auto* request = std::get_if<ClientRequest>(&input)) {
-      queued_requests_.fetch_sub(1);
-      queued_request_bytes_.fetch_sub(request->bytes);
-      request->done(Unserved::kStopping, {});
-    } else if (auto* query = std::get_if<StatusQuery>(&input)) {
-      query->done(nullptr);
-    } else if (auto* store = std::get_if<StoreQuery>(&input)) {
-      store->done(false);
+      Reject(*request);
+    } else if (auto* control = std::get_if<Control>(&input)) {
+      Reject(*control);
     }
   }
-  for (const StoreQuery& query : std::exchange(store_queries_, {})) {
-    query.done(false);
-  }
-  for (auto& [id, done] : pending_) {
-    done(Unserved::kOutcomeUnknown, {});
-  }
-  pending_.clear();
+  AbandonInFlight();
 }
 
 // The log thread.
@@ -580,7 +388,7 @@ void Driver::Fail(const absl::Status& status) {
   if (failed_.exchange(true)) {
     return;
   }
-  accepting_ = false;
+  StopAdmitting();
   inbox_.Close();
   observer_->OnDiskFailure(status);
 }

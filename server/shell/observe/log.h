@@ -45,10 +45,10 @@ class NodeLog final : public EventLog {
 
   void SetNode(NodeId node) override;
 
-  // What later lines say of the node.
-  void SetContext(Term term, Role role);
+  void SetContext(Term term, Role role) override;
 
-  void Write(LogLevel level, std::string_view event, const std::vector<Field>& fields = {}) override;
+  void Write(LogLevel level, std::string_view event,
+             const std::vector<Field>& fields = {}) override;
 
   void WriteLimited(LogLevel level, const std::string& key, Duration interval,
                     std::string_view event, std::vector<Field> fields = {}) override;

@@ -98,22 +98,24 @@ class Metrics::Impl {
   }
   Counter& SnapshotsSent(NodeId peer) { return snapshot_family.Add({{"peer", Text(peer)}}); }
 
-  double Requests(Method method, grpc::StatusCode code) const {
+  double Requests(Method method, absl::StatusCode code) const {
     return requests[static_cast<std::size_t>(method)][static_cast<std::size_t>(code)]->Value();
   }
   EtcdMetrics::Counted ForEtcd() const {
     EtcdMetrics::Counted counted{
         .leader_changes = leader_changes.Value(),
         .failed_proposals = 0,
-        .ranges = Requests(Method::kGet, grpc::OK) + Requests(Method::kRange, grpc::OK),
-        .leases_granted = Requests(Method::kLeaseGrant, grpc::OK),
-        .leases_revoked = Requests(Method::kLeaseRevoke, grpc::OK)};
+        .ranges = Requests(Method::kGet, absl::StatusCode::kOk) +
+                  Requests(Method::kRange, absl::StatusCode::kOk),
+        .leases_granted = Requests(Method::kLeaseGrant, absl::StatusCode::kOk),
+        .leases_revoked = Requests(Method::kLeaseRevoke, absl::StatusCode::kOk)};
     for (const Method method :
          {Method::kPut, Method::kDelete, Method::kPutIfAbsent, Method::kCompareAndSet, Method::kTxn,
           Method::kOpenSession, Method::kCloseSession, Method::kDeleteRange, Method::kCompact,
           Method::kLeaseGrant, Method::kLeaseRevoke}) {
-      for (const grpc::StatusCode code :
-           {grpc::UNKNOWN, grpc::DEADLINE_EXCEEDED, grpc::ABORTED, grpc::UNAVAILABLE}) {
+      for (const absl::StatusCode code :
+           {absl::StatusCode::kUnknown, absl::StatusCode::kDeadlineExceeded,
+            absl::StatusCode::kAborted, absl::StatusCode::kUnavailable}) {
         counted.failed_proposals += Requests(method, code);
       }
     }
@@ -201,7 +203,7 @@ void Metrics::AddPeers(const std::vector<NodeId>& peers) {
   }
 }
 
-void Metrics::CountRequest(Method method, grpc::StatusCode code, Duration took) {
+void Metrics::CountRequest(Method method, absl::StatusCode code, Duration took) {
   const std::size_t m = static_cast<std::size_t>(method);
   const std::size_t c = static_cast<std::size_t>(code);
   impl_->requests[m][c < kCodes.size() ? c : 2]->Increment();

@@ -6,8 +6,6 @@
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_METRICS_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_METRICS_H_
 
-#include <grpcpp/support/status_code_enum.h>
-
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -17,39 +15,12 @@
 #include "core/replica.h"
 #include "core/types.h"
 #include "server/node/rpc/call.h"
+#include "server/node/runtime/request_metrics.h"
 #include "server/shell/driver/driver.h"
 #include "server/shell/peers/service.h"
 #include "server/shell/peers/transport.h"
 
 namespace lockstep::server {
-
-enum class Method : std::uint8_t {
-  kPut,
-  kGet,
-  kDelete,
-  kPutIfAbsent,
-  kCompareAndSet,
-  kTxn,
-  kOpenSession,
-  kStatus,
-  kMembers,
-  kJoinCluster,
-  kLeaveCluster,
-  kPromote,
-  kDemote,
-  kReplace,
-  kUpdateMember,
-  kTransferLeadership,
-  kCloseSession,
-  kSessions,
-  kRange,
-  kDeleteRange,
-  kCompact,
-  kLeaseGrant,
-  kLeaseRevoke,
-  kLeaseTimeToLive,
-  kLeases,
-};
 
 // A node at one moment.
 struct NodeSample {
@@ -70,10 +41,10 @@ struct NodeSample {
 };
 
 // All functions are thread-safe and do not block, but for AddMethods().
-class Metrics {
+class Metrics final : public RequestMetrics {
  public:
   Metrics();
-  ~Metrics();
+  ~Metrics() override;
 
   // From now on there are series of these other members, whether there is something to count or
   // not.
@@ -82,15 +53,14 @@ class Metrics {
   // From now on their calls are told. REQUIRES: nobody else uses this yet.
   void AddMethods(const rpc::Methods& methods);
 
-  void CountRequest(Method method, grpc::StatusCode code, Duration took);
-  void CountRead(ReadPath path);
-  // Those of a transaction that was answered; other replies have none.
-  void CountOperations(const ReplyResult& reply);
+  void CountRequest(Method method, absl::StatusCode code, Duration took) override;
+  void CountRead(ReadPath path) override;
+  void CountOperations(const ReplyResult& reply) override;
+  void AddWatches(std::int64_t number) override;
+  void AddWatchStreams(std::int64_t number) override;
+
   // Whether a probe was told that all is well.
   void CountHealth(bool is_well);
-  // So many more, or less.
-  void AddWatches(std::int64_t number);
-  void AddWatchStreams(std::int64_t number);
   void CountLogSync(Duration took, std::size_t writes, std::size_t entries);
   void CountCheckpoint(Duration took);
   void CountInstallation(Duration took);

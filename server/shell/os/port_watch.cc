@@ -11,6 +11,8 @@
 #include <memory>
 #include <utility>
 
+#include "net/system_environment.h"
+
 namespace lockstep::server {
 namespace {
 
@@ -68,7 +70,8 @@ PortWatch::PortWatch(const std::vector<Port>& ports, Duration interval, OnSilenc
     : interval_(interval),
       on_silence_(std::move(on_silence)),
       watched_(ports.begin(), ports.end()),
-      thread_(interval, Repeated::First::kAfterPause, [this] { Look(); }) {}
+      thread_(net::SystemEnvironment(), "port-watch", interval, PeriodicTask::First::kAfterPause,
+              [this] { Look(); }) {}
 
 void PortWatch::Look() {
   for (Watched& each : watched_) {

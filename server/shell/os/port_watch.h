@@ -10,7 +10,7 @@
 
 #include "core/types.h"
 #include "server/node/base/address.h"
-#include "server/shell/os/repeated.h"
+#include "server/node/runtime/periodic_task.h"
 
 namespace lockstep::server {
 
@@ -47,7 +47,7 @@ class PortWatch {
   const Duration interval_;
   const OnSilence on_silence_;
   std::vector<Watched> watched_;
-  Repeated thread_;
+  PeriodicTask thread_;
 };
 
 }  // namespace lockstep::server

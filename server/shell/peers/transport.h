@@ -24,21 +24,13 @@
 #include "core/types.h"
 #include "net/introduction.h"
 #include "net/outbox.h"
+#include "server/node/runtime/peer_links.h"
 
 namespace lockstep::server {
 
 namespace rpc {
 class TlsClient;
 }
-
-// A peer, and where it may be.
-struct PeerTarget {
-  NodeId id;
-  std::vector<std::string> addresses;  // at least one; the first one is tried first
-  Incarnation incarnation;             // of its files; 0: not known
-
-  friend bool operator==(const PeerTarget&, const PeerTarget&) = default;
-};
 
 struct PeerTransportOptions {
   // Of all connections (server/shell/rpc/tls.h); null: in the clear. With it, the process must ignore SIGPIPE.
@@ -63,38 +55,19 @@ struct PeerTransportOptions {
   std::function<void(NodeId peer)> on_lost;
 };
 
-struct PeerLinkStats {
-  NodeId peer;
-  std::string address;                 // where it is connected, or tried last
-  std::vector<std::string> addresses;  // where it may be
-  bool connected = false;              // the peer has accepted the message stream
-  std::string error;                   // why it was not connected, last; empty if that was never so
-  // Of both streams together.
-  std::uint64_t queued_messages = 0;
-  std::uint64_t queued_bytes = 0;
-  std::uint64_t sent_messages = 0;  // handed to the stream, which may break before they arrive
-  std::uint64_t sent_batches = 0;
-  std::uint64_t dropped_messages = 0;
-  std::uint64_t streams_opened = 0;  // that the peer accepted
-};
-
-class PeerTransport {
+class PeerTransport final : public PeerLinks {
  public:
   // Starts to connect to each peer at once.
   // REQUIRES: no two peers have the same id.
   PeerTransport(PeerTransportOptions options, const std::vector<PeerTarget>& peers);
 
   // As Shutdown().
-  ~PeerTransport();
+  ~PeerTransport() override;
 
   PeerTransport(const PeerTransport&) = delete;
   PeerTransport& operator=(const PeerTransport&) = delete;
 
-  // From now on exactly these are the peers. Connects to those that are new, or are not to be found
-  // any more at the address in use; ends the streams to the others, and drops what is queued for
-  // them. The rest is left as it is. Thread-safe. After Shutdown() it does nothing.
-  // REQUIRES: no two peers have the same id.
-  void SetPeers(const std::vector<PeerTarget>& peers);
+  void SetPeers(const std::vector<PeerTarget>& peers) override;
 
   // Sends each message to message.to. Never blocks. Drops (and counts) what is not within the
   // limits, longer than kPeerMessageBytesMax, or after Shutdown(); ignores unknown peers. What goes
@@ -102,8 +75,7 @@ class PeerTransport {
   // Those for one stream leave together. Thread-safe.
   void Send(std::vector<raft::Message> messages);
 
-  // In the order of the last SetPeers(), or the constructor's. Thread-safe.
-  std::vector<PeerLinkStats> Stats() const;
+  std::vector<PeerLinkStats> Stats() const override;
 
   // Ends all streams, within a fraction of a second. What is queued is dropped. Thread-safe; later
   // calls do nothing.

@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "net/system_environment.h"
 #include "server/node/runtime/peer_directory.h"
 
 namespace lockstep::server {
@@ -29,7 +30,8 @@ raft::Membership Voters(const Peers& voters) {
 
 TEST(PeerDirectoryTest, TheMembershipSaysWhoAndWhereAndTheConfigurationFillsIn) {
   PeerDirectory directory(
-      kSelf, {{{2}, {{"two", 2}, Address{"two", 22}}}, {{9}, {{"nine", 9}, std::nullopt}}});
+      kSelf, {{{2}, {{"two", 2}, Address{"two", 22}}}, {{9}, {{"nine", 9}, std::nullopt}}},
+      net::SystemEnvironment());
   EXPECT_EQ(directory.Peers(), Targets()) << "nobody is a member yet";
   directory.SetMembership(Voters({{{1}, "one:1"}, {{2}, ""}, {{3}, "three:3"}}));
   EXPECT_EQ(directory.Peers(), (Targets{{{2}, {"two:2"}}, {{3}, {"three:3"}}}));
@@ -41,7 +43,8 @@ TEST(PeerDirectoryTest, TheMembershipSaysWhoAndWhereAndTheConfigurationFillsIn) 
 // At the old address of a member that has moved, clients could meet another cluster.
 TEST(PeerDirectoryTest, ClientsAreNotSentWhereAMemberHasBeen) {
   PeerDirectory directory(
-      kSelf, {{{2}, {{"new", 2}, Address{"new", 22}}}, {{3}, {{"new", 3}, Address{"new", 33}}}});
+      kSelf, {{{2}, {{"new", 2}, Address{"new", 22}}}, {{3}, {{"new", 3}, Address{"new", 33}}}},
+      net::SystemEnvironment());
   directory.SetMembership(Voters({{{2}, "old:2"}, {{3}, "old:3"}, {{4}, "old:4"}}));
   EXPECT_EQ(directory.ClientAddressOf({2}), "client-of-old:2") << "nobody says otherwise";
   directory.SetPresent({{2}, "new:2"}, true);
@@ -57,7 +60,7 @@ TEST(PeerDirectoryTest, ClientsAreNotSentWhereAMemberHasBeen) {
 
 // Where the list is wrong, the settings may be right; and the other way round.
 TEST(PeerDirectoryTest, AMemberIsLookedForWhereverItMayBe) {
-  PeerDirectory directory(kSelf, {{{2}, {{"two", 2}, std::nullopt}}});
+  PeerDirectory directory(kSelf, {{{2}, {{"two", 2}, std::nullopt}}}, net::SystemEnvironment());
   raft::Membership membership = Voters({{{2}, "old:2"}, {{3}, "three:3"}});
   membership.members.at({2}).incarnation = {22};
   directory.SetMembership(membership);
@@ -78,7 +81,7 @@ TEST(PeerDirectoryTest, AMemberIsLookedForWhereverItMayBe) {
 }
 
 TEST(PeerDirectoryTest, AStrangerIsAnsweredWhileItIsConnected) {
-  PeerDirectory directory(kSelf, {});
+  PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
   directory.SetMembership(Voters({{{2}, "two:2"}}));
   directory.SetPresent({{5}, "five:5"}, true);
   directory.SetPresent({{5}, "five:5"}, true);  // its second stream
@@ -91,7 +94,7 @@ TEST(PeerDirectoryTest, AStrangerIsAnsweredWhileItIsConnected) {
 }
 
 TEST(PeerDirectoryTest, OfAMemberTheMembershipIsAskedBeforeItself) {
-  PeerDirectory directory(kSelf, {});
+  PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
   directory.SetMembership(Voters({{{2}, "two:2"}, {{3}, ""}}));
   directory.SetPresent({{2}, "liar:2"}, true);
   directory.SetPresent({{3}, "three:3"}, true);
@@ -100,7 +103,7 @@ TEST(PeerDirectoryTest, OfAMemberTheMembershipIsAskedBeforeItself) {
 }
 
 TEST(PeerDirectoryTest, NobodyMakesItDialWithoutEnd) {
-  PeerDirectory directory(kSelf, {});
+  PeerDirectory directory(kSelf, {}, net::SystemEnvironment());
   for (std::uint64_t id = 2; id < 1000; ++id) {
     directory.SetPresent({{id}, "x:1"}, true);
   }

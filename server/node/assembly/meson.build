@@ -1,0 +1,1 @@
+node_assembly_src = files('services.cc')

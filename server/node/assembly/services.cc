@@ -1,0 +1,85 @@
+#include "server/node/assembly/services.h"
+
+#include "server/node/etcd/election_service.h"
+#include "server/node/etcd/key_hash.h"
+#include "server/node/etcd/kv_service.h"
+#include "server/node/etcd/lock_service.h"
+#include "server/node/etcd/maintenance_service.h"
+#include "server/node/etcd/member_service.h"
+#include "server/node/etcd/range_stream.h"
+#include "server/node/native/cluster_service.h"
+
+namespace lockstep::server {
+
+Services::Services(const ServiceContext* context, const etcd::RunOnPort& run)
+    : context_(*context),
+      run_(run),
+      kv_(context),
+      batcher_(context),
+      leases_(&batcher_, run),
+      watches_(context, run),
+      calls_(context, run),
+      snapshots_(context, run),
+      member_changes_(context) {}
+
+rpc::Methods Services::EtcdMethods() {
+  rpc::Methods methods;
+  etcd::AddKv(&batcher_, &methods);
+  etcd::AddMaintenance(&batcher_, &methods);
+  etcd::AddMember(&member_changes_, &methods);
+  leases_.AddTo(&methods);
+  watches_.AddTo(&methods);
+  etcd::AddKeyHash(&calls_, &methods);
+  etcd::AddRangeStream(&calls_, &methods);
+  etcd::AddLock(&calls_, &methods);
+  etcd::AddElection(&calls_, &methods);
+  snapshots_.AddTo(&methods);
+  leader_guard_.Guard(&methods);
+  return methods;
+}
+
+rpc::Methods Services::NativeMethods() {
+  rpc::Methods methods = ClusterMethods(&context_);
+  kv_.AddTo(&methods);
+  health_.AddTo(&methods);
+  return methods;
+}
+
+void Services::AfterTurn() {
+  kv_.HandOn();
+  batcher_.HandOn();
+}
+
+rpc::Methods Services::PeerMethods() {
+  // Members ask each other where they are reached. By then, their client addresses may be wrong.
+  rpc::Methods methods = ClusterMethods(&context_);
+  etcd::AddMemberChanges(&member_changes_, /*for_members=*/true, &methods);
+  return methods;
+}
+
+void Services::StartTasks(EventLog* log) {
+  health_monitor_ = std::make_unique<HealthMonitor>(
+      &context_, log,
+      HealthMonitor::Callbacks{
+          .set_serving =
+              [this](bool serving) {
+                run_([this, serving] { health_.Set(kKvServiceName, serving); });
+              },
+          .set_has_leader =
+              [this](bool has_leader) {
+                run_([this, has_leader] { leader_guard_.SetHasLeader(has_leader); });
+              }});
+  if (context_.settings->history_revisions_max != 0) {
+    auto_compaction_ = std::make_unique<etcd::AutoCompaction>(&context_);
+  }
+}
+
+void Services::StopTasks() {
+  auto_compaction_.reset();
+  if (health_monitor_ != nullptr) {
+    health_monitor_.reset();
+    run_([this] { health_.SetAll(false); });
+  }
+}
+
+}  // namespace lockstep::server

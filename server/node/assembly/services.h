@@ -1,0 +1,76 @@
+// All services of a running node and its background tasks, as lockstepd and the simulator both assemble
+// them. The owner provides the ports that carry the methods.
+
+#ifndef LOCKSTEP_SERVER_NODE_ASSEMBLY_SERVICES_H_
+#define LOCKSTEP_SERVER_NODE_ASSEMBLY_SERVICES_H_
+
+#include <functional>
+#include <memory>
+
+#include "server/node/base/event_log.h"
+#include "server/node/etcd/auto_compaction.h"
+#include "server/node/etcd/call.h"
+#include "server/node/etcd/leader_guard.h"
+#include "server/node/etcd/lease_service.h"
+#include "server/node/etcd/member_changes.h"
+#include "server/node/etcd/multi_step_call.h"
+#include "server/node/etcd/snapshot_service.h"
+#include "server/node/etcd/streams.h"
+#include "server/node/etcd/watch_service.h"
+#include "server/node/native/kv_service.h"
+#include "server/node/rpc/call.h"
+#include "server/node/rpc/health.h"
+#include "server/node/runtime/health_monitor.h"
+#include "server/node/runtime/service_context.h"
+
+namespace lockstep::server {
+
+inline constexpr char kKvServiceName[] = "lockstep.v1.Kv";
+
+// The methods run on their port's thread, and must not be called after this is destroyed.
+class Services {
+ public:
+  // `run` queues a task for the client port's thread. `context` must outlive this.
+  Services(const ServiceContext* context, const etcd::RunOnPort& run);
+
+  // For the client port.
+  rpc::Methods EtcdMethods();
+  rpc::Methods NativeMethods();
+  // To be called by the client port after it has served a batch of calls: submits their requests.
+  void AfterTurn();
+
+  // For the peer port, beside Raft's messages.
+  rpc::Methods PeerMethods();
+
+  // REQUIRES: the client port runs; `log` outlives the tasks.
+  void StartTasks(EventLog* log);
+
+  // The steps of a stop, in their order.
+  // Stops the tasks, and reports to health checks that the node does not serve.
+  void StopTasks();
+  // Fails the calls that wait for the replica. REQUIRES: the core thread has stopped.
+  void ReplicaStopped() { member_changes_.Stop(); }
+  // `run` is not called after this. REQUIRES: the client port's thread has stopped.
+  void PortStopped() { snapshots_.Stop(); }
+
+ private:
+  const ServiceContext& context_;
+  const etcd::RunOnPort run_;
+
+  KvService kv_;
+  rpc::Health health_{{{"", true}, {kKvServiceName, false}}};
+  etcd::Batcher batcher_;
+  etcd::LeaseService leases_;
+  etcd::WatchService watches_;
+  etcd::MultiStepCalls calls_;
+  etcd::SnapshotService snapshots_;
+  etcd::MemberChanges member_changes_;
+  etcd::LeaderGuard leader_guard_;
+
+  std::unique_ptr<HealthMonitor> health_monitor_;
+  std::unique_ptr<etcd::AutoCompaction> auto_compaction_;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_ASSEMBLY_SERVICES_H_

@@ -1,0 +1,207 @@
+// Connects the services to the replica: admits requests, and routes responses and watch events back.
+//
+// It has two sides. Services call the first from any thread. A subclass queues what they submit, and
+// passes it to the second side on the core thread: the thread that owns the Replica. The subclasses are
+// the server's Driver and the simulator's.
+
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_DISPATCHER_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_DISPATCHER_H_
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <variant>
+#include <vector>
+
+#include "core/replica.h"
+#include "net/environment.h"
+#include "server/node/runtime/answer_bytes.h"
+
+namespace lockstep::server {
+
+using RequestBody = decltype(Request::body);
+
+// Why a request got no reply of the replica's.
+enum class Unserved : std::uint8_t {
+  kQueueFull = 1,   // certainly not done: too many requests are queued
+  kStopping,        // certainly not done: the node takes no new requests
+  kOutcomeUnknown,  // the node stopped while the request was under way
+};
+using ReplyResult = std::variant<kv::CommandResult, ReadResult, Refusal, MembershipChanged,
+                                 LeadershipTransferred, Unserved>;
+// Takes an answer on the core thread, or on the caller's if the request is refused at the door. It
+// must only hand the answer on: whatever takes time, such as encoding, has its place elsewhere. The
+// answer's bytes count for as long as somebody has the hold.
+using ReplyCallback = std::function<void(ReplyResult, AnswerBytes::Hold)>;
+// Null: the driver has stopped.
+using StatusCallback = std::function<void(const Status*)>;
+
+// Takes what clients are told of what they watch.
+class WatchSink {
+ public:
+  virtual ~WatchSink() = default;
+  // Called on the core thread. Must not block.
+  virtual void Take(std::vector<WatchAnswer> answers) = 0;
+};
+
+struct AdmissionLimits {
+  std::uint64_t queued_requests_max = 10'000;
+  std::uint64_t queued_peer_bytes_max = 256 << 20;
+  // In the keys and values of responses that clients do not have yet: half of it is for large reads,
+  // a quarter for large responses to commands, and a quarter for all small ones, so that none of
+  // these starves the others. What does not fit is refused, but one of each kind always fits.
+  std::uint64_t answers_bytes_max = 256 << 20;
+  // In the keys and values of queued requests. One is always admitted.
+  std::uint64_t queued_request_bytes_max = 64 << 20;
+  std::uint64_t large_response_bytes = AnswerBytes::kLarge;
+};
+
+struct AdmissionCounts {
+  std::size_t requests = 0;           // that are queued
+  std::uint64_t request_bytes = 0;    // in them
+  std::uint64_t answer_bytes = 0;     // in responses that clients do not have yet
+  std::uint64_t answers_refused = 0;  // ever, because too many bytes of others were in flight
+  std::uint64_t refused = 0;          // requests, ever, because too many were queued
+};
+
+class Dispatcher {
+ public:
+  // A client's request. `done` is called exactly once.
+  struct ClientRequest {
+    RequestBody body;
+    Instant deadline;
+    ReplyCallback done;
+    bool forwards = false;  // Request::forwards
+    std::size_t bytes = 0;  // set on admission
+  };
+
+  // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
+  // the sender or the observer takes: any of them may be called before it gets control back.
+  enum class Caller : std::uint8_t { kOnlyHandsIn, kMayStandIn };
+
+  virtual ~Dispatcher() = default;
+  Dispatcher(const Dispatcher&) = delete;
+  Dispatcher& operator=(const Dispatcher&) = delete;
+
+  // Submits requests, all in one step.
+  void Submit(std::vector<ClientRequest> requests, Caller caller = Caller::kOnlyHandsIn);
+  void Submit(RequestBody body, Instant deadline, ReplyCallback done);
+  // Blocks until the reply is there. Not on the core thread.
+  ReplyResult Execute(RequestBody body, Instant deadline);
+
+  // Watch streams (core/watch.h). A stream's responses go to the `sink` of its requests, which must live
+  // until EndWatch() was called and the core thread has stopped.
+  WatchStreamId NewWatchStream() { return {last_watch_stream_.fetch_add(1) + 1}; }
+  void Watch(WatchStreamId stream, WatchRequest request, WatchSink* sink);
+  void WatchTaken(WatchStreamId stream, std::uint64_t bytes);
+  void EndWatch(WatchStreamId stream);
+
+  // Calls `done` exactly once: with the replica's status on the core thread, in turn with other
+  // inputs, or with null if that has stopped. `done` must not block.
+  void GetStatus(StatusCallback done);
+  // Nullopt if the core thread has stopped, or has not responded within `timeout`. Not on that thread.
+  std::optional<Status> GetStatusNow(Duration timeout);
+
+  // Requests a checkpoint, and calls `done` exactly once: with true on the core thread, when state.db
+  // durably holds all that is applied now, or with false if the node stops first. `done` must not block.
+  void StoreApplied(std::function<void(bool stored)> done);
+
+  // Reports the free disk space to the replica, which also learns it with each write.
+  virtual void LookAtDisk() = 0;
+
+  AdmissionCounts admission() const;
+  // The replica's current term, at most some 50 ms late.
+  Term term() const { return {term_.load()}; }
+  // Of the data that the replica has applied.
+  Revision revision() const { return {revision_.load()}; }
+
+ protected:
+  struct StatusQuery {
+    StatusCallback done;
+  };
+  struct StoreQuery {
+    std::function<void(bool stored)> done;
+    Index applied = {};  // what is to be stored
+  };
+  struct WatchInput {
+    WatchStreamId stream;
+    WatchRequest request;
+    WatchSink* sink = nullptr;
+  };
+  struct TakenAnswers {
+    WatchStreamId stream;
+    std::uint64_t bytes = 0;
+  };
+  struct EndedWatch {
+    WatchStreamId stream;
+  };
+  using Control = std::variant<StatusQuery, StoreQuery, WatchInput, TakenAnswers, EndedWatch>;
+
+  // Requests and watch streams get IDs above `id_base`. `environment` must outlive this.
+  Dispatcher(const AdmissionLimits& limits, net::Environment* environment, std::uint64_t id_base);
+
+  // Queue their argument for the core thread, or pass it to Reject() if that has stopped.
+  virtual void Enqueue(std::vector<ClientRequest> requests, Caller caller) = 0;
+  virtual void Enqueue(Control control) = 0;
+  void Reject(ClientRequest& request);
+  static void Reject(Control& control);
+  void StopAdmitting() { admitting_ = false; }
+
+  // ---- On the core thread
+
+  // What to submit to the replica.
+  Request Accept(ClientRequest request);
+  // To be called before the replica gets the same input.
+  void Accept(const WatchInput& watch) { watch_sinks_[watch.stream] = watch.sink; }
+  void Accept(const EndedWatch& ended) { watch_sinks_.erase(ended.stream); }
+  // To be followed by Replica::RequestCheckpoint() and CompleteStores().
+  void Accept(StoreQuery query, const Replica& replica);
+  // To be called whenever the replica's checkpoint may have advanced.
+  void CompleteStores(const Replica& replica, Instant now);
+
+  void Respond(Reply reply);
+  void Notify(std::vector<WatchAnswer> answers);
+  void SetTerm(Term term) { term_ = term.value; }
+  void SetRevision(Revision revision) { revision_ = revision.value; }
+
+  bool has_requests_in_flight() const { return !in_flight_.empty(); }
+  // The replica will not reply any more.
+  void AbandonInFlight();
+
+ private:
+  // Refuses the request if it returns false.
+  bool Admit(ClientRequest& request);
+  void Dequeued(const ClientRequest& request);
+
+  const AdmissionLimits limits_;
+  net::Environment& environment_;
+
+  // Owned by the core thread.
+  std::map<RequestId, ReplyCallback> in_flight_;
+  RequestId last_request_;
+  std::map<WatchStreamId, WatchSink*> watch_sinks_;
+  std::deque<StoreQuery> store_queries_;  // in the order of what they wait for
+
+  std::atomic<std::uint64_t> last_watch_stream_;
+  std::atomic<std::uint64_t> term_ = 0;
+  std::atomic<std::uint64_t> revision_ = 0;
+  std::atomic<bool> admitting_ = true;
+  std::atomic<std::size_t> queued_requests_ = 0;
+  std::atomic<std::size_t> queued_request_bytes_ = 0;
+  std::atomic<std::uint64_t> refused_ = 0;
+  std::atomic<std::uint64_t> answers_refused_ = 0;
+  AnswerBytes large_reads_;
+  AnswerBytes large_results_;  // of commands
+  AnswerBytes small_answers_;
+};
+
+// Whether the replica has replied with this error.
+bool HasError(const ReplyResult& reply, kv::CommandError error);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_DISPATCHER_H_

@@ -1,0 +1,67 @@
+// Watches a running node for what no event reports: connections to peers that come and go, whether there is
+// a leader, and whether the node is ready to serve.
+
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_HEALTH_MONITOR_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_HEALTH_MONITOR_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "core/replica.h"
+#include "server/node/base/event_log.h"
+#include "server/node/runtime/periodic_task.h"
+#include "server/node/runtime/service_context.h"
+
+namespace lockstep::server {
+
+// Whether a load balancer may send clients to the node.
+bool IsReady(const Settings& settings, const Status& status);
+
+class HealthMonitor {
+ public:
+  // Called by the monitor's task when the value changes.
+  struct Callbacks {
+    std::function<void(bool)> set_serving;  // IsReady(); false at first
+    // False after three election timeouts without a leader; true at first.
+    std::function<void(bool)> set_has_leader;
+  };
+
+  // `node` and `log` must outlive the monitor.
+  HealthMonitor(const ServiceContext* node, EventLog* log, Callbacks callbacks);
+
+ private:
+  // What is known of the connection to a peer.
+  struct Link {
+    Instant since;  // it has been a peer
+    bool connected = false;
+    bool told = false;  // logged as connected, or as unreachable
+    std::uint64_t dropped = 0;
+  };
+
+  void LookAtLinks();
+  void LookAtLeader();
+  void LookAtSessions(const Status& status);
+  void LookForTroubles(const Status& status);
+
+  const ServiceContext& node_;
+  const Duration election_timeout_;
+  EventLog& log_;
+  const Callbacks callbacks_;
+
+  // Owned by the task.
+  std::map<NodeId, Link> links_;
+  std::map<std::string, Instant> troubles_;  // when each was logged, by event
+  std::optional<Instant> leaderless_since_;
+  bool serving_ = false;
+  bool has_leader_ = true;
+  bool many_sessions_ = false;
+
+  PeriodicTask task_;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_HEALTH_MONITOR_H_

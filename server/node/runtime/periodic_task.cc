@@ -1,0 +1,32 @@
+#include "server/node/runtime/periodic_task.h"
+
+#include <utility>
+
+namespace lockstep::server {
+
+PeriodicTask::PeriodicTask(net::Environment& environment, const char* name, Duration pause,
+                           First first, std::function<void()> act)
+    : environment_(environment),
+      pause_(pause),
+      monitor_(environment.NewMonitor()),
+      task_(environment.Spawn(name, [this, first, act = std::move(act)] {
+        if (first == First::kAtOnce) {
+          act();
+        }
+        while (Pause()) {
+          act();
+        }
+      })) {}
+
+PeriodicTask::~PeriodicTask() {
+  const net::MonitorLock lock(*monitor_);
+  stop_ = true;
+  monitor_->NotifyAll();
+}
+
+bool PeriodicTask::Pause() {
+  const net::MonitorLock lock(*monitor_);
+  return !monitor_->Await(environment_.Now() + pause_, [this] { return stop_; });
+}
+
+}  // namespace lockstep::server
