@@ -65,8 +65,8 @@ few_in_groups = {'output' : few_names, 'depfile' : 'few.d', 'command' : group_co
 # For further targets of one directory, whose groups need other file names.
 named_groups = {}
 foreach name : ['bench', 'core', 'core_kv', 'ctl_flags', 'driver', 'e2e', 'fuzz', 'history', 'linearizability', 'net',
-    'node_files', 'processes', 'raft_scenarios', 'rpc', 'scenarios', 'server', 'sim', 'sim_disk', 'storage',
-    'transport']
+    'node_files', 'node_membership', 'processes', 'raft_scenarios', 'rpc', 'scenarios', 'server', 'sim', 'sim_disk',
+    'storage', 'transport']
   outputs = []
   foreach number : range(8)
     outputs += '@0@_group_@1@.cc'.format(name, number)

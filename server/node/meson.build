@@ -32,16 +32,21 @@ node_runtime_dep = declare_dependency(dependencies : node_files_dep,
   link_with : static_library('node_runtime', node_runtime_src, include_directories : root_inc,
     dependencies : node_files_dep))
 
+# Bootstrap, join and repair.
+if grouped
+  node_membership_src = custom_target('node_membership_groups', input : node_membership_src,
+    kwargs : named_groups['node_membership'])
+endif
+node_membership_dep = declare_dependency(dependencies : node_runtime_dep,
+  link_with : static_library('node_membership', node_membership_src, include_directories : root_inc,
+    dependencies : node_runtime_dep))
+
 # Both client APIs, and their assembly.
 node_services_src = node_native_src + node_etcd_src + node_assembly_src
 if grouped
   node_services_src = custom_target('node_services_groups', input : node_services_src,
     kwargs : named_groups['server'])
 endif
-node_services_dep = declare_dependency(dependencies : node_runtime_dep,
+node_services_dep = declare_dependency(dependencies : node_membership_dep,
   link_with : static_library('node_services', node_services_src, include_directories : root_inc,
-    dependencies : node_runtime_dep))
-
-# Sources that still depend on the shell.
-node_impure_src = []
-node_impure_src += node_membership_src
+    dependencies : node_membership_dep))

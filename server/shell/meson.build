@@ -57,7 +57,7 @@ peers_dep = declare_dependency(dependencies : peers_deps,
   link_with : static_library('peers', peers_src, include_directories : root_inc, dependencies : peers_deps))
 
 cli11_dep = dependency('CLI11')
-server_src = node_impure_src + files(
+server_src = files(
   'config/etcd/command_line.cc',
   'config/etcd/config_file.cc',
   'config/etcd/flags.cc',
@@ -68,6 +68,7 @@ server_src = node_impure_src + files(
   'config/plain_value.cc',
   'config/rows.cc',
   'config/table.cc',
+  'daemon/launcher.cc',
   'daemon/node.cc',
   'http/gateway.cc',
   'http/http_server.cc',

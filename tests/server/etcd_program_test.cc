@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "server/node/base/contact.h"
-#include "server/node/membership/place.h"
+#include "server/node/membership/initial_cluster.h"
 #include "server/shell/config/etcd/command_line.h"
 #include "server/shell/config/etcd/flags.h"
 #include "tests/storage/temporary_folder.h"
@@ -295,18 +295,20 @@ TEST(ContactTest, IsReadAsItWasWritten) {
 }
 
 // Of the member `name` in a new cluster.
-std::variant<Place, StartFailure> PlaceOf(const std::string& name, const std::string& url,
-                                          const std::string& list, const std::string& token = "t") {
-  return PlaceInNewCluster(
+std::variant<InitialIdentity, StartFailure> IdentityOf(const std::string& name,
+                                                       const std::string& url,
+                                                       const std::string& list,
+                                                       const std::string& token = "t") {
+  return IdentityInNewCluster(
       Parsed({"--name=" + name, "--initial-advertise-peer-urls=" + url, "--initial-cluster=" + list,
               "--initial-cluster-token=" + token}));
 }
 
-TEST(PlaceTest, MembersAgreeWhoTheyAre) {
-  const Place one =
-      std::get<Place>(PlaceOf("a", "http://h:2", "a=http://h:2,b=http://h:1,c=http://h:3"));
-  const Place two =
-      std::get<Place>(PlaceOf("b", "http://h:1", "c=http://h:3,a=http://h:2,b=http://h:1"));
+TEST(InitialClusterTest, MembersAgreeWhoTheyAre) {
+  const InitialIdentity one = std::get<InitialIdentity>(
+      IdentityOf("a", "http://h:2", "a=http://h:2,b=http://h:1,c=http://h:3"));
+  const InitialIdentity two = std::get<InitialIdentity>(
+      IdentityOf("b", "http://h:1", "c=http://h:3,a=http://h:2,b=http://h:1"));
   EXPECT_EQ(one.cluster, two.cluster);
   EXPECT_EQ(one.beginning, two.beginning);
   EXPECT_EQ(one.node, NodeId{2});
@@ -316,19 +318,19 @@ TEST(PlaceTest, MembersAgreeWhoTheyAre) {
   EXPECT_EQ(raft::Validate(one.beginning), "");
 }
 
-TEST(PlaceTest, OtherMembersOrAnotherTokenAreAnotherCluster) {
+TEST(InitialClusterTest, OtherMembersOrAnotherTokenAreAnotherCluster) {
   const auto cluster = [](const std::string& list, const std::string& token) {
-    return std::get<Place>(PlaceOf("a", "http://h:1", list, token)).cluster;
+    return std::get<InitialIdentity>(IdentityOf("a", "http://h:1", list, token)).cluster;
   };
   const ClusterId one = cluster("a=http://h:1", "t");
   EXPECT_NE(one, cluster("a=http://h:1", "u"));
   EXPECT_NE(one, cluster("a=http://h:1,b=http://h:2", "t"));
 }
 
-TEST(PlaceTest, AListThatDoesNotFitIsRefused) {
+TEST(InitialClusterTest, AListThatDoesNotFitIsRefused) {
   const auto error = [](const std::string& list) {
-    const auto place = PlaceOf("a", "http://h:1", list);
-    const auto* const failure = std::get_if<StartFailure>(&place);
+    const auto identity = IdentityOf("a", "http://h:1", list);
+    const auto* const failure = std::get_if<StartFailure>(&identity);
     return failure == nullptr ? "(none)" : failure->text;
   };
   EXPECT_EQ(error("b=http://h:1"), "--initial-cluster does not have this member, a");

@@ -13,10 +13,12 @@
 #include <string>
 
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
 #include "server/node/membership/repair.h"
+#include "server/shell/daemon/launcher.h"
 #include "server/shell/os/system_host.h"
 #include "storage/node_store.h"
 #include "tests/e2e/process.h"
@@ -116,7 +118,8 @@ class JoinTest : public ::testing::Test {
   }
 
   std::variant<std::monostate, NodeId, StartFailure> JoinOnce(const Settings& settings) {
-    return Join(SystemHost(), settings, &log_, [] { return true; });
+    SystemLauncher launcher(&log_, {}, [] { return true; });
+    return Join(launcher, settings);
   }
   // The text of the failure, or what came instead.
   std::string FailureOf(const Settings& settings) {

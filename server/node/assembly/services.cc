@@ -7,6 +7,8 @@
 #include "server/node/etcd/maintenance_service.h"
 #include "server/node/etcd/member_service.h"
 #include "server/node/etcd/range_stream.h"
+#include "server/node/membership/bootstrap.h"
+#include "server/node/membership/bootstrap_service.h"
 #include "server/node/native/cluster_service.h"
 
 namespace lockstep::server {
@@ -54,6 +56,9 @@ rpc::Methods Services::PeerMethods() {
   // Members ask each other where they are reached. By then, their client addresses may be wrong.
   rpc::Methods methods = ClusterMethods(&context_);
   etcd::AddMemberChanges(&member_changes_, /*for_members=*/true, &methods);
+  AddBootstrapService([view = ViewOfMember(*context_.files, *context_.settings)](
+                          const std::string&) { return view; },
+                      &methods);
   return methods;
 }
 
@@ -72,9 +77,11 @@ void Services::StartTasks(EventLog* log) {
   if (context_.settings->history_revisions_max != 0) {
     auto_compaction_ = std::make_unique<etcd::AutoCompaction>(&context_);
   }
+  address_keeper_ = std::make_unique<AddressKeeper>(&context_, log);
 }
 
 void Services::StopTasks() {
+  address_keeper_.reset();
   auto_compaction_.reset();
   if (health_monitor_ != nullptr) {
     health_monitor_.reset();

@@ -33,7 +33,7 @@ struct Member {
 };
 
 // What only a node has that was started with etcd's flags (server/shell/config/etcd/). Which member it is,
-// its data folder says, or else server/node/membership/place.h.
+// its data folder says, or else server/node/membership/initial_cluster.h.
 struct StartedAsEtcd {
   struct Peer {
     std::string name;
@@ -73,7 +73,7 @@ struct Settings {
   // system's).
   std::string discovery_srv;
   std::string dns_server;
-  // The number of machines that form the cluster together; 0 if this node does not form one. Their
+  // The number of machines that bootstrap the cluster together; 0 if this node does not. Their
   // peer addresses are in `discover`, unless `discovery_srv` finds them.
   std::uint64_t bootstrap_expect = 0;
   std::vector<Address> discover;
@@ -127,9 +127,9 @@ struct Settings {
   std::uint64_t history_revisions_max = 0;
 
   // Whether it asks a running cluster to take it in.
-  bool joins() const { return !forms() && (!join.empty() || !discovery_srv.empty()); }
-  // Whether it forms a cluster with others.
-  bool forms() const { return bootstrap_expect > 0; }
+  bool joins() const { return !bootstraps() && (!join.empty() || !discovery_srv.empty()); }
+  // Whether it bootstraps a cluster with others.
+  bool bootstraps() const { return bootstrap_expect > 0; }
   ClusterId cluster_id() const;
   Address peer_address() const;    // to listen on. REQUIRES: Check(*this) is OK.
   Address client_address() const;  // to listen on. REQUIRES: Check(*this) is OK.

@@ -72,7 +72,7 @@ absl::Status CheckJoining(const Settings& settings) {
   return absl::OkStatus();
 }
 
-absl::Status CheckForming(const Settings& settings) {
+absl::Status CheckBootstrap(const Settings& settings) {
   const std::pair<bool, const char*> contradicts[] = {
       {settings.node_id != NodeId(), "node-id"},
       {!settings.members.empty(), "peer"},
@@ -173,17 +173,17 @@ absl::Status CheckEncryption(const Settings& settings) {
 }  // namespace
 
 absl::Status Check(const Settings& settings) {
-  const bool joining = settings.joins() || settings.forms() || settings.etcd;
+  const bool joining = settings.joins() || settings.bootstraps() || settings.etcd;
   if (!joining && settings.node_id == NodeId()) {
     return Invalid("node-id is required");
   }
   if (settings.data_dir.empty()) {
     return Invalid("data-dir is required");
   }
-  if (const absl::Status status = settings.etcd      ? absl::OkStatus()
-                                  : settings.forms() ? CheckForming(settings)
-                                  : settings.joins() ? CheckJoining(settings)
-                                                     : CheckMembers(settings);
+  if (const absl::Status status = settings.etcd           ? absl::OkStatus()
+                                  : settings.bootstraps() ? CheckBootstrap(settings)
+                                  : settings.joins()      ? CheckJoining(settings)
+                                                          : CheckMembers(settings);
       !status.ok()) {
     return status;
   }

@@ -1,9 +1,6 @@
 #include "server/node/membership/address_keeper.h"
 
 #include <algorithm>
-#include <chrono>
-#include <future>
-#include <memory>
 #include <utility>
 #include <variant>
 
@@ -11,20 +8,19 @@
 #include "absl/strings/str_cat.h"
 #include "net/srv.h"
 #include "server/node/base/contact.h"
+#include "server/node/rpc/invoke.h"
+#include "server/node/runtime/promise.h"
 
 namespace lockstep::server {
 namespace {
 
-using Clock = std::chrono::steady_clock;
-using std::chrono::milliseconds;
-
-constexpr milliseconds kTick(200);
-constexpr milliseconds kLookFirst(2'000);
-constexpr milliseconds kLookMax(30'000);
-constexpr milliseconds kAnswerWithin(1'000);
-// A change of members waits for another one that is under way.
-constexpr milliseconds kUpdateWithin(5'000);
-constexpr Duration kResolveWithin = Seconds(1);
+constexpr Duration kTick = Milliseconds(200);
+constexpr Duration kLookFirst = Seconds(2);
+constexpr Duration kLookMax = Seconds(30);
+constexpr Duration kStatusTimeout = Seconds(1);
+// A membership change waits for another one that is in flight.
+constexpr Duration kUpdateTimeout = Seconds(5);
+constexpr Duration kResolveTimeout = Seconds(1);
 // With a wait before each that doubles from a tick: some six minutes.
 constexpr int kTriesMax = 11;
 
@@ -42,50 +38,45 @@ bool IsLoopback(const std::string& address) {
 
 }  // namespace
 
-AddressKeeper::AddressKeeper(const Settings* settings, const OutgoingTls* tls,
-                             Incarnation incarnation, Driver* driver, PeerTransport* transport,
-                             PeerDirectory* directory, EventLog* log)
-    : settings_(*settings),
-      incarnation_(incarnation),
-      driver_(*driver),
-      transport_(*transport),
-      directory_(*directory),
+AddressKeeper::AddressKeeper(const ServiceContext* node, EventLog* log)
+    : node_(*node),
+      settings_(*node->settings),
       log_(*log),
-      tls_(*tls),
-      thread_([this] { Run(); }) {}
+      monitor_(node->environment->NewMonitor()),
+      task_(node->environment->Spawn("address-keeper", [this] { Run(); })) {}
 
 AddressKeeper::~AddressKeeper() {
   {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    const net::MonitorLock lock(*monitor_);
     stop_ = true;
+    monitor_->NotifyAll();
   }
-  changed_.notify_one();
-  thread_.join();
+  task_.reset();
 }
 
 bool AddressKeeper::stopping() {
-  const std::lock_guard<std::mutex> lock(mutex_);
+  const net::MonitorLock lock(*monitor_);
   return stop_;
 }
 
-bool AddressKeeper::Sleep(milliseconds duration) {
-  std::unique_lock<std::mutex> lock(mutex_);
-  return !changed_.wait_for(lock, duration, [this] { return stop_; });
+bool AddressKeeper::Sleep(Duration duration) {
+  const net::MonitorLock lock(*monitor_);
+  return !monitor_->Await(node_.Now() + duration, [this] { return stop_; });
 }
 
 void AddressKeeper::Run() {
-  bool is_right = false;
-  milliseconds look_wait = kLookFirst;
-  Clock::time_point next_look = Clock::now() + look_wait;
-  Clock::time_point next_try = Clock::now();
-  while (Sleep(is_right ? kLookFirst : kTick)) {
-    if (Clock::now() >= next_look) {
+  bool is_correct = false;
+  Duration look_wait = kLookFirst;
+  Instant next_look = node_.Now() + look_wait;
+  Instant next_try = node_.Now();
+  while (Sleep(is_correct ? kLookFirst : kTick)) {
+    if (node_.Now() >= next_look) {
       look_wait = LookForMembers() ? kLookFirst : std::min(look_wait * 2, kLookMax);
-      next_look = Clock::now() + look_wait;
+      next_look = node_.Now() + look_wait;
     }
-    if (!is_right && Clock::now() >= next_try) {
-      is_right = PutRight();
-      next_try = Clock::now() + kTick * (1 << tries_);
+    if (!is_correct && node_.Now() >= next_try) {
+      is_correct = CorrectOwnEntry();
+      next_try = node_.Now() + kTick * (1 << tries_);
     }
   }
 }
@@ -95,7 +86,7 @@ void AddressKeeper::Run() {
 bool AddressKeeper::LookForMembers() {
   const auto missing = [this] {
     std::set<NodeId> nodes;
-    for (const PeerLinkStats& link : transport_.Stats()) {
+    for (const PeerLinkStats& link : node_.links()) {
       if (!link.connected) {
         nodes.insert(link.peer);
       }
@@ -104,28 +95,29 @@ bool AddressKeeper::LookForMembers() {
   };
   const auto learn = [&](std::uint64_t node, const std::string& address) {
     if (!address.empty() && missing().count({node}) != 0) {
-      directory_.SetFound({node}, address);
+      node_.directory->SetFound({node}, address);
     }
   };
   if (missing().empty()) {
     return true;
   }
-  const std::optional<Status> own = driver_.GetStatusNow(Milliseconds(500));
+  const std::optional<Status> own = node_.dispatcher->GetStatusNow(Milliseconds(500));
   const std::uint64_t origin = own ? own->membership.membership.origin.value : 0;
-  for (const Place& place : PlacesToAsk()) {
+  for (const Endpoint& endpoint : EndpointsToQuery()) {
     if (stopping()) {
       return true;
     }
     std::optional<v1::StatusResponse> status =
-        AskStatus(place.address, place.is_peer ? Port::kPeers : Port::kClients);
-    if (!status && !place.is_peer && tls_.peers != tls_.clients) {
-      status = AskStatus(place.address, Port::kPeers);  // `join` accepts either port
+        GetStatus(endpoint.address, endpoint.is_peer ? Port::kPeers : Port::kClients);
+    if (!status && !endpoint.is_peer &&
+        (settings_.peers_use_tls() || settings_.clients_use_tls())) {
+      status = GetStatus(endpoint.address, Port::kPeers);  // `join` accepts either port
     }
     if (!status || ClusterId{status->cluster_id()} != settings_.cluster_id() ||
         (origin != 0 && status->origin() != 0 && status->origin() != origin)) {
       continue;
     }
-    learn(status->node_id(), place.is_peer ? place.address : status->own_peer_address());
+    learn(status->node_id(), endpoint.is_peer ? endpoint.address : status->own_peer_address());
     for (const v1::Member& member : status->members()) {
       learn(member.node_id(), member.reached_at());
     }
@@ -133,18 +125,18 @@ bool AddressKeeper::LookForMembers() {
   return false;
 }
 
-std::vector<AddressKeeper::Place> AddressKeeper::PlacesToAsk() const {
-  const bool peers = settings_.forms();
-  std::vector<Place> places;
+std::vector<AddressKeeper::Endpoint> AddressKeeper::EndpointsToQuery() const {
+  const bool peers = settings_.bootstraps();
+  std::vector<Endpoint> endpoints;
   for (const Address& address : peers ? settings_.discover : settings_.join) {
-    places.push_back({address.ToString(), peers});
+    endpoints.push_back({address.ToString(), peers});
   }
   const auto discover = [&](bool is_peer) {
-    const absl::StatusOr<std::vector<std::string>> found = net::LookUpService(
-        is_peer ? net::kPeerService : net::kClientService, settings_.discovery_srv,
-        {.server = settings_.dns_server, .timeout = kResolveWithin});
+    const absl::StatusOr<std::vector<std::string>> found =
+        node_.peer_transport->LookUp(is_peer ? net::kPeerService : net::kClientService,
+                                     settings_.discovery_srv, kResolveTimeout);
     for (const std::string& address : found.ok() ? *found : std::vector<std::string>()) {
-      places.push_back({address, is_peer});
+      endpoints.push_back({address, is_peer});
     }
   };
   if (!settings_.discovery_srv.empty()) {
@@ -155,22 +147,22 @@ std::vector<AddressKeeper::Place> AddressKeeper::PlacesToAsk() const {
   }
   if (settings_.etcd) {
     for (const StartedAsEtcd::Peer& peer : settings_.etcd->initial_cluster) {
-      places.push_back({peer.address.ToString(), true});
+      endpoints.push_back({peer.address.ToString(), true});
     }
   }
   // Members that are there know others.
-  for (const PeerLinkStats& link : transport_.Stats()) {
+  for (const PeerLinkStats& link : node_.links()) {
     if (link.connected) {
-      places.push_back({link.address, true});
+      endpoints.push_back({link.address, true});
     }
   }
-  return places;
+  return endpoints;
 }
 
 // ---- This node
 
-bool AddressKeeper::PutRight() {
-  const std::optional<Status> status = driver_.GetStatusNow(Milliseconds(500));
+bool AddressKeeper::CorrectOwnEntry() {
+  const std::optional<Status> status = node_.dispatcher->GetStatusNow(Milliseconds(500));
   const raft::Member* listed =
       status ? status->membership.membership.Find(settings_.node_id) : nullptr;
   if (listed == nullptr || status->leader == NodeId()) {
@@ -242,7 +234,7 @@ void AddressKeeper::FindPeerAddress(const std::string& listed, Correction* corre
       correction->doubt = NotThere(own);
     }
   } else if (reached.empty()) {
-    correction->pending = !transport_.Stats().empty();
+    correction->pending = !node_.links().empty();
   } else if (reached.count(listed) == 0) {
     correction->peer = *reached.begin();
   }
@@ -281,9 +273,9 @@ void AddressKeeper::FindClientAddress(const std::string& listed, const std::stri
 
 std::set<std::string> AddressKeeper::ReachedAt() {
   std::set<std::string> reached;
-  for (const PeerLinkStats& link : transport_.Stats()) {
+  for (const PeerLinkStats& link : node_.links()) {
     const std::optional<v1::StatusResponse> status =
-        link.connected ? AskStatus(link.address, Port::kPeers) : std::nullopt;
+        link.connected ? GetStatus(link.address, Port::kPeers) : std::nullopt;
     if (!status) {
       continue;
     }
@@ -310,11 +302,11 @@ std::string AddressKeeper::Update(const Status& status, const Correction& correc
   if (correction.client) {
     request.set_client_address(*correction.client);
   }
-  for (const PeerLinkStats& link : transport_.Stats()) {
+  for (const PeerLinkStats& link : node_.links()) {
     if (link.peer == status.leader && link.connected) {
-      const auto response =
-          rpc::Invoke<v1::MembersResponse>(link.address, "/lockstep.v1.Cluster/UpdateMember",
-                                           request, OptionsFor(Port::kPeers, kUpdateWithin));
+      const auto response = rpc::Invoke<v1::MembersResponse>(*node_.peer_transport, link.address,
+                                                             "/lockstep.v1.Cluster/UpdateMember",
+                                                             request, NewCall(kUpdateTimeout));
       return std::string(response.status().message());
     }
   }
@@ -322,43 +314,41 @@ std::string AddressKeeper::Update(const Status& status, const Correction& correc
 }
 
 std::string AddressKeeper::UpdateAsLeader(const raft::MemberUpdate& update) {
-  const auto done = std::make_shared<std::promise<std::string>>();
-  std::future<std::string> failure = done->get_future();
-  driver_.Submit(raft::MembershipChange{.add = {}, .standings = {}, .updates = {update}},
-                 Driver::Now() + Milliseconds(kUpdateWithin.count()),
-                 [done](const ReplyResult& reply, AnswerBytes::Hold) {
-                   const auto* refusal = std::get_if<Refusal>(&reply);
-                   done->set_value(std::holds_alternative<MembershipChanged>(reply) ? ""
-                                   : refusal != nullptr                             ? refusal->text
-                                                        : "the node is busy or stops");
-                 });
-  while (failure.wait_for(kTick) != std::future_status::ready) {
-    if (stopping()) {
-      return "the node stops";
+  const Promise<std::string> failure(*node_.environment);
+  node_.dispatcher->Submit(raft::MembershipChange{.add = {}, .standings = {}, .updates = {update}},
+                           node_.Now() + kUpdateTimeout,
+                           [failure](const ReplyResult& reply, AnswerBytes::Hold) {
+                             const auto* refusal = std::get_if<Refusal>(&reply);
+                             failure.Set(std::holds_alternative<MembershipChanged>(reply) ? ""
+                                         : refusal != nullptr ? refusal->text
+                                                              : "the node is busy or stops");
+                           });
+  while (!stopping()) {
+    if (std::optional<std::string> text = failure.Take(node_.Now() + kTick)) {
+      return *std::move(text);
     }
   }
-  return failure.get();
+  return "the node stops";
 }
 
 // ---- Asking
 
 bool AddressKeeper::IsSelf(const std::string& address, Port port) {
-  const std::optional<v1::StatusResponse> status = AskStatus(address, port);
+  const std::optional<v1::StatusResponse> status = GetStatus(address, port);
   return status && ClusterId{status->cluster_id()} == settings_.cluster_id() &&
          NodeId{status->node_id()} == settings_.node_id &&
-         Incarnation{status->incarnation()} == incarnation_;
+         Incarnation{status->incarnation()} == node_.incarnation;
 }
 
-std::optional<v1::StatusResponse> AddressKeeper::AskStatus(const std::string& address, Port port) {
+std::optional<v1::StatusResponse> AddressKeeper::GetStatus(const std::string& address, Port port) {
   auto response = rpc::Invoke<v1::StatusResponse>(
-      address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), OptionsFor(port, kAnswerWithin));
+      port == Port::kPeers ? *node_.peer_transport : *node_.client_transport, address,
+      "/lockstep.v1.Cluster/Status", v1::StatusRequest(), NewCall(kStatusTimeout));
   return response.ok() ? std::optional(*std::move(response)) : std::nullopt;
 }
 
-rpc::InvokeOptions AddressKeeper::OptionsFor(Port port, milliseconds timeout) {
-  return {.timeout = Milliseconds(timeout.count()),
-          .tls = (port == Port::kPeers ? tls_.peers : tls_.clients).get(),
-          .cancelled = [this] { return stopping(); }};
+net::CallParameters AddressKeeper::NewCall(Duration timeout) {
+  return {.deadline = node_.Now() + timeout, .cancelled = [this] { return stopping(); }};
 }
 
 }  // namespace lockstep::server

@@ -1,45 +1,38 @@
-// Keeps the addresses of members right when machines move.
+// Keeps the addresses of members correct when machines move.
 //
-// While a member cannot be reached, it asks where the settings say that members are (`discover`,
-// `join`, `discovery-srv`), and those that are connected. It tells the directory who has answered,
-// and whom they reach where.
+// While a member is unreachable, it queries the addresses in the settings (`discover`, `join`, `discovery-srv`)
+// and the connected members, and reports to the peer directory where they reach whom.
 //
-// Once in the life of a node, when there is a leader, it compares where the node is reached with
-// what the cluster's list says, and has the leader put that right, as `lockstepctl member update`
-// does. Only a node's own word about itself counts, so that settings that disagree about a third
-// node change nothing; and it is given once, so that what an operator changes later stands until
-// the next start.
+// Once per process, when there is a leader, it compares the node's own addresses with the member list, and has
+// the leader correct the list, as `lockstepctl member update` does. A node corrects only its own entry, so that
+// settings that disagree about a third node change nothing. It does so once, so that an operator's later change
+// stands until the next start.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_ADDRESS_KEEPER_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_ADDRESS_KEEPER_H_
 
-#include <chrono>
-#include <condition_variable>
-#include <mutex>
+#include <cstdint>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "core/raft/membership_change.h"
+#include "net/environment.h"
 #include "net/proto/cluster.pb.h"
-#include "server/node/base/settings.h"
-#include "server/node/runtime/peer_directory.h"
-#include "server/shell/driver/driver.h"
+#include "net/transport.h"
 #include "server/node/base/event_log.h"
-#include "server/shell/peers/transport.h"
-#include "server/shell/rpc/certificates.h"
-#include "server/shell/rpc/client_connection.h"
+#include "server/node/base/settings.h"
+#include "server/node/runtime/service_context.h"
 
 namespace lockstep::server {
 
 class AddressKeeper {
  public:
-  // All must outlive the keeper, which has a thread of its own.
-  AddressKeeper(const Settings* settings, const OutgoingTls* tls, Incarnation incarnation,
-                Driver* driver, PeerTransport* transport, PeerDirectory* directory, EventLog* log);
-  // Ends a call that is under way.
+  // Both must outlive the keeper, which has a task of its own.
+  AddressKeeper(const ServiceContext* node, EventLog* log);
+  // Cancels a call in flight.
   ~AddressKeeper();
 
   AddressKeeper(const AddressKeeper&) = delete;
@@ -54,7 +47,7 @@ class AddressKeeper {
     std::string doubt;     // why the list stays as it is although the settings say something else
   };
   // Where to ask for members: at a peer address, or at one for clients.
-  struct Place {
+  struct Endpoint {
     std::string address;
     bool is_peer = false;
   };
@@ -64,17 +57,17 @@ class AddressKeeper {
 
   void Run();
   // False if the keeper is to end.
-  bool Sleep(std::chrono::milliseconds duration);
+  bool Sleep(Duration duration);
   bool stopping();
 
   // ---- Others
   // True if all members are connected.
   bool LookForMembers();
-  std::vector<Place> PlacesToAsk() const;
+  std::vector<Endpoint> EndpointsToQuery() const;
 
   // ---- This node
   // True if there is nothing more to do in this life.
-  bool PutRight();
+  bool CorrectOwnEntry();
   Correction FindCorrection(const raft::Member& listed);
   void FindPeerAddress(const std::string& listed, Correction* correction);
   void FindClientAddress(const std::string& listed, const std::string& peer,
@@ -87,23 +80,18 @@ class AddressKeeper {
 
   // Whether this node itself answers at `address`.
   bool IsSelf(const std::string& address, Port port);
-  std::optional<v1::StatusResponse> AskStatus(const std::string& address, Port port);
-  rpc::InvokeOptions OptionsFor(Port port, std::chrono::milliseconds timeout);
+  std::optional<v1::StatusResponse> GetStatus(const std::string& address, Port port);
+  net::CallParameters NewCall(Duration timeout);
 
+  const ServiceContext& node_;
   const Settings& settings_;
-  const Incarnation incarnation_;
-  Driver& driver_;
-  PeerTransport& transport_;
-  PeerDirectory& directory_;
   EventLog& log_;
-  const OutgoingTls& tls_;
 
-  int tries_ = 0;  // of the thread, to have the list put right
+  int tries_ = 0;  // to correct the member list
 
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  bool stop_ = false;  // guarded by mutex_
-  std::thread thread_;
+  const std::unique_ptr<net::Monitor> monitor_;
+  bool stop_ = false;  // guarded by monitor_
+  std::unique_ptr<net::Task> task_;
 };
 
 }  // namespace lockstep::server

@@ -1,21 +1,19 @@
 #include "server/node/membership/join.h"
 
-#include <algorithm>
-#include <chrono>
 #include <filesystem>
-#include <iterator>
 #include <memory>
-#include <thread>
-#include <utility>
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/divergence.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/membership/form.h"
+#include "server/node/membership/bootstrap.h"
+#include "server/node/membership/initial_cluster.h"
 #include "server/node/membership/join_client.h"
-#include "server/node/membership/place.h"
 #include "storage/database_file.h"
 #include "storage/node_store.h"
 
@@ -29,38 +27,36 @@ StartFailure DataFailure(const absl::Status& status) {
 
 class Joiner {
  public:
-  Joiner(const Host& host, const Settings& settings, EventLog* log,
-         const std::function<bool()>& give_up)
-      : host_(host),
-        files_(host.files),
+  Joiner(Launcher& launcher, const Settings& settings)
+      : launcher_(launcher),
+        files_(launcher.host().files),
         settings_(settings),
-        log_(*log),
-        give_up_(give_up),
-        folder_(settings.data_dir),
-        path_(folder_ / kJoinRecordName) {}
+        log_(launcher.log()),
+        directory_(settings.data_dir),
+        path_(directory_ / kJoinRecordName) {}
 
   std::variant<std::monostate, NodeId, StartFailure> Run() {
-    if (const absl::Status failure = MakeDirectories(files_, folder_); !failure.ok()) {
+    if (const absl::Status failure = MakeDirectories(files_, directory_); !failure.ok()) {
       return DataFailure(absl::StrCat("data-dir: ", failure.message()));
     }
-    const std::unique_ptr<DirectoryLock> lock = files_.TryLockDirectory(folder_);
+    const std::unique_ptr<DirectoryLock> lock = files_.TryLockDirectory(directory_);
     if (lock == nullptr) {
       return DataFailure(
-          absl::StrCat(folder_.string(), ": another process joins with this folder"));
+          absl::StrCat(directory_.string(), ": another process joins with this folder"));
     }
     // What is read here may be a name that an earlier start could not sync.
-    if (const absl::Status failure = files_.SyncDirectory(folder_); !failure.ok()) {
+    if (const absl::Status failure = files_.SyncDirectory(directory_); !failure.ok()) {
       return DataFailure(failure);
     }
     if (std::optional<StartFailure> failure = ReadOrBegin()) {
       return *failure;
     }
     if (record_.files_made) {
-      SayWhoItIs();
+      LogIdentity();
       return record_.node;
     }
     if (settings_.etcd && record_.repairs == NodeId()) {
-      if (std::optional<StartFailure> failure = TakePlace()) {
+      if (std::optional<StartFailure> failure = UseInitialCluster()) {
         return *failure;
       }
       if (record_.node == NodeId()) {
@@ -70,15 +66,15 @@ class Joiner {
       if (std::optional<StartFailure> failure = MoveAside()) {
         return *failure;
       }
-      const bool forms = settings_.forms() && record_.repairs == NodeId();
-      if (std::optional<StartFailure> failure = forms ? FormCluster() : AskCluster()) {
+      const bool bootstraps = settings_.bootstraps() && record_.repairs == NodeId();
+      if (std::optional<StartFailure> failure = bootstraps ? BootstrapCluster() : JoinCluster()) {
         return *failure;
       }
       if (record_.node == NodeId()) {
         return std::monostate();
       }
     }
-    if (std::optional<StartFailure> failure = MakeFiles()) {
+    if (std::optional<StartFailure> failure = CreateFiles()) {
       return *failure;
     }
     return record_.node;
@@ -87,32 +83,32 @@ class Joiner {
  private:
   std::optional<StartFailure> ReadOrBegin() {
     if (!MayExist(files_, path_)) {
-      if (settings_.etcd && MayExist(files_, folder_ / "log.db")) {
+      if (settings_.etcd && MayExist(files_, directory_ / "log.db")) {
         // It was a member before, and was started with Lockstep's flags.
         return RecordFiles(
-            absl::StrCat(folder_.string(), ": no member has run with this data yet"));
+            absl::StrCat(directory_.string(), ": no member has run with this data yet"));
       }
       for (const char* name : {"log.db", "state.db"}) {
-        if (MayExist(files_, folder_ / name)) {
+        if (MayExist(files_, directory_ / name)) {
           return DataFailure(absl::StrCat(
-              (folder_ / name).string(),
+              (directory_ / name).string(),
               ": of a node that was not made by joining: start it with node-id and peer. If it was "
               "removed or has lost its data, empty the data directory and join again"));
         }
       }
       if (settings_.expects_data) {
         return DataFailure(
-            absl::StrCat(folder_.string(),
+            absl::StrCat(directory_.string(),
                          ": empty, but initial-cluster-state says that this node has been "
                          "started before"));
       }
-      if (settings_.forms()) {
-        if (const std::string failure = BeginForming(folder_); !failure.empty()) {
+      if (settings_.bootstraps()) {
+        if (const absl::Status failure = BeginBootstrap(files_, directory_); !failure.ok()) {
           return DataFailure(failure);
         }
       }
       record_.cluster = settings_.cluster_id();
-      record_.incarnation = DrawIncarnation(host_.environment);
+      record_.incarnation = DrawIncarnation(launcher_.host().environment);
       return Store();
     }
     const absl::StatusOr<std::string> text = ReadFile(files_, path_);
@@ -146,13 +142,13 @@ class Joiner {
   // were made, but for the node's number, which the list of members has as well. `why` says what is
   // wrong if nothing has it.
   std::optional<StartFailure> RecordFiles(const std::string& why) {
-    const std::optional<MemberFile> members = ReadMemberFile(files_, folder_, &log_);
+    const std::optional<MemberFile> members = ReadMemberFile(files_, directory_, &log_);
     if (!members || members->cluster != settings_.cluster_id()) {
       return DataFailure(why);
     }
     absl::StatusOr<storage::NodeStore> store =
-        storage::NodeStore::Open(folder_.string(), files_.vfs(), {members->cluster, members->node},
-                                 {}, storage::Expect::kFiles);
+        storage::NodeStore::Open(directory_.string(), files_.vfs(),
+                                 {members->cluster, members->node}, {}, storage::Expect::kFiles);
     if (!store.ok()) {
       return DataFailure(absl::StrCat(why, ", and ", std::string(store.status().message())));
     }
@@ -166,7 +162,7 @@ class Joiner {
     return Store();
   }
 
-  void SayWhoItIs() {
+  void LogIdentity() {
     if (record_.repairs == NodeId()) {
       log_.Write(LogLevel::kInfo, "join-ignored",
                  {Field("reason", settings_.etcd ? "this member has data: flags that begin with "
@@ -186,7 +182,7 @@ class Joiner {
     if (record_.repairs == NodeId()) {
       return std::nullopt;
     }
-    const std::filesystem::path aside = folder_ / record_.aside;
+    const std::filesystem::path aside = directory_ / record_.aside;
     if (const absl::Status failure = MakeDirectories(files_, aside); !failure.ok()) {
       return DataFailure(failure);
     }
@@ -206,10 +202,11 @@ class Joiner {
     }
     names.push_back(kDivergedName);  // last: until then the files are what it says
     for (const std::string& name : names) {
-      if (!MayExist(files_, folder_ / name)) {
+      if (!MayExist(files_, directory_ / name)) {
         continue;
       }
-      if (const absl::Status moved = MoveFile(files_, folder_ / name, aside / name); !moved.ok()) {
+      if (const absl::Status moved = MoveFile(files_, directory_ / name, aside / name);
+          !moved.ok()) {
         return DataFailure(moved);
       }
     }
@@ -245,21 +242,22 @@ class Joiner {
 
   // What was begun in one way must not be ended in another: somebody may count on it.
   std::optional<StartFailure> CheckBegun() {
-    const auto forming = ReadForming(folder_);
-    if (const auto* failure = std::get_if<StartFailure>(&forming)) {
+    const auto stored = ReadBootstrapState(files_, directory_);
+    if (const auto* failure = std::get_if<StartFailure>(&stored)) {
       return *failure;
     }
-    const bool formed = std::holds_alternative<FormingState>(forming);
+    const bool bootstrapped = std::holds_alternative<BootstrapState>(stored);
     const bool asks = record_.node == NodeId() && record_.repairs == NodeId();
-    if (asks && formed != settings_.forms()) {
+    if (asks && bootstrapped != settings_.bootstraps()) {
       return DataFailure(absl::StrCat(
-          folder_.string(), formed ? ": of a node that was to form a cluster: start it with "
+          directory_.string(), bootstrapped
+                                   ? ": of a node that was to form a cluster: start it with "
                                      "bootstrap-expect, or with an empty data-dir"
                                    : ": of a node that has asked a cluster to take it in: start it "
                                      "with join, or with an empty data-dir"));
     }
-    if (const auto* state = std::get_if<FormingState>(&forming);
-        state != nullptr && state->phase == FormingPhase::kDecided &&
+    if (const auto* state = std::get_if<BootstrapState>(&stored);
+        state != nullptr && state->phase == BootstrapPhase::kDecided &&
         NodeOf(state->proposal, record_.incarnation) == record_.node) {
       beginning_ = MembershipOf(state->proposal);
     }
@@ -267,29 +265,29 @@ class Joiner {
   }
 
   // Also if it was begun before: as long as there are no files, nobody has heard of this node, and its
-  // flags may have been put right. Leaves record_.node 0 if it has given up.
-  std::optional<StartFailure> TakePlace() {
+  // flags may have been put right. Leaves record_.node 0 if a stop was requested.
+  std::optional<StartFailure> UseInitialCluster() {
     record_.node = {};
-    const auto found = FindPlace(settings_, &log_, give_up_);
+    const auto found = FindInitialIdentity(launcher_, settings_);
     if (const auto* failure = std::get_if<StartFailure>(&found)) {
       return *failure;
     }
-    if (const auto* place = std::get_if<Place>(&found)) {
-      record_.cluster = place->cluster;
-      record_.node = place->node;
-      beginning_ = place->beginning;
+    if (const auto* identity = std::get_if<InitialIdentity>(&found)) {
+      record_.cluster = identity->cluster;
+      record_.node = identity->node;
+      beginning_ = identity->beginning;
       return Store();
     }
     return std::nullopt;
   }
 
-  // Leaves record_.node 0 if it has given up.
-  std::optional<StartFailure> FormCluster() {
-    const auto formed = Form(settings_, record_.incarnation, &log_, give_up_);
-    if (const auto* failure = std::get_if<StartFailure>(&formed)) {
+  // Leaves record_.node 0 if a stop was requested.
+  std::optional<StartFailure> BootstrapCluster() {
+    const auto outcome = Bootstrap(launcher_, settings_, record_.incarnation);
+    if (const auto* failure = std::get_if<StartFailure>(&outcome)) {
       return *failure;
     }
-    if (const auto* proposal = std::get_if<Proposal>(&formed)) {
+    if (const auto* proposal = std::get_if<Proposal>(&outcome)) {
       record_.node = NodeOf(*proposal, record_.incarnation);
       beginning_ = MembershipOf(*proposal);
       log_.Write(LogLevel::kInfo, "formed",
@@ -299,14 +297,14 @@ class Joiner {
     return std::nullopt;
   }
 
-  // Leaves record_.node 0 if it has given up.
-  std::optional<StartFailure> AskCluster() {
+  // Leaves record_.node 0 if a stop was requested.
+  std::optional<StartFailure> JoinCluster() {
     if (record_.repairs != NodeId()) {
-      known_ = ReadMemberFile(files_, folder_, &log_);
+      known_ = ReadMemberFile(files_, directory_, &log_);
     }
     raft::Membership others = known_ ? known_->membership : raft::Membership();
     others.members.erase(record_.repairs);
-    const auto outcome = RequestJoin(settings_, others, MakeRequest(), &log_, give_up_);
+    const auto outcome = RequestJoin(launcher_, settings_, others, MakeRequest());
     if (const auto* failure = std::get_if<StartFailure>(&outcome)) {
       return *failure;
     }
@@ -331,10 +329,10 @@ class Joiner {
     return Store();
   }
 
-  std::optional<StartFailure> MakeFiles() {
+  std::optional<StartFailure> CreateFiles() {
     // Who joins is told the members by the log that it will receive.
     const absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-        folder_.string(), files_.vfs(), storage::Identity{record_.cluster, record_.node},
+        directory_.string(), files_.vfs(), storage::Identity{record_.cluster, record_.node},
         storage::FirstStart{.incarnation = record_.incarnation, .membership = beginning_});
     if (!store.ok()) {
       return DataFailure(std::string(store.status().message()));
@@ -343,12 +341,11 @@ class Joiner {
     return Store();
   }
 
-  const Host host_;
+  Launcher& launcher_;
   FileSystem& files_;
   const Settings& settings_;
   EventLog& log_;
-  const std::function<bool()>& give_up_;
-  const std::filesystem::path folder_;
+  const std::filesystem::path directory_;
   const std::filesystem::path path_;
   JoinRecord record_;
   std::optional<MemberFile> known_;  // read for a repair
@@ -357,10 +354,9 @@ class Joiner {
 
 }  // namespace
 
-std::variant<std::monostate, NodeId, StartFailure> Join(const Host& host, const Settings& settings,
-                                                        EventLog* log,
-                                                        const std::function<bool()>& give_up) {
-  return Joiner(host, settings, log, give_up).Run();
+std::variant<std::monostate, NodeId, StartFailure> Join(Launcher& launcher,
+                                                        const Settings& settings) {
+  return Joiner(launcher, settings).Run();
 }
 
 }  // namespace lockstep::server

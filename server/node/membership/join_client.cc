@@ -1,11 +1,9 @@
 #include "server/node/membership/join_client.h"
 
-#include <chrono>
 #include <deque>
 #include <optional>
 #include <set>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -13,22 +11,21 @@
 #include "absl/strings/str_join.h"
 #include "net/srv.h"
 #include "server/node/base/contact.h"
-#include "server/shell/rpc/certificates.h"
-#include "server/shell/rpc/client_connection.h"
+#include "server/node/rpc/invoke.h"
 
 namespace lockstep::server {
 namespace {
 
 constexpr Duration kJoinCallTimeout = Seconds(2);
-constexpr std::chrono::milliseconds kJoinRetryInterval(200);
+constexpr Duration kJoinRetryInterval = Milliseconds(200);
 constexpr Duration kJoinLogInterval = Seconds(5);
 
 // One pass over all known addresses.
 class JoinAttempt {
  public:
-  JoinAttempt(const Settings& settings, const OutgoingTls& tls, const raft::Membership& known,
-              const std::function<bool()>& give_up)
-      : settings_(settings), tls_(tls), give_up_(give_up) {
+  JoinAttempt(Launcher& launcher, const Settings& settings, const Transports& transports,
+              const raft::Membership& known)
+      : launcher_(launcher), settings_(settings), transports_(transports) {
     for (const Address& address : settings.join) {
       AddEitherPort(address.ToString());
     }
@@ -53,17 +50,15 @@ class JoinAttempt {
   // InvalidArgument is a permanent refusal. Unavailable lists the failure of each address.
   absl::StatusOr<v1::JoinClusterResponse> Run(const v1::JoinClusterRequest& request) {
     std::set<Target> tried;
-    while (!targets_.empty() && !give_up_()) {
+    while (!targets_.empty() && !launcher_.StopRequested()) {
       const Target target = std::move(targets_.front());
       targets_.pop_front();
       if (target.address.empty() || !tried.insert(target).second) {
         continue;
       }
-      const rpc::InvokeOptions options{.timeout = kJoinCallTimeout,
-                                       .tls = (target.as_peer ? tls_.peers : tls_.clients).get(),
-                                       .cancelled = give_up_};
+      net::Transport& transport = target.as_peer ? *transports_.peers : *transports_.clients;
       const auto status = rpc::Invoke<v1::StatusResponse>(
-          target.address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), options);
+          transport, target.address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), NewCall());
       if (!status.ok()) {
         NoteFailure(target.address, status.status());
         continue;
@@ -71,7 +66,7 @@ class JoinAttempt {
       reached_member_ = true;
       if (!target.status_only) {
         auto response = rpc::Invoke<v1::JoinClusterResponse>(
-            target.address, "/lockstep.v1.Cluster/JoinCluster", request, options);
+            transport, target.address, "/lockstep.v1.Cluster/JoinCluster", request, NewCall());
         if (response.ok() || absl::IsInvalidArgument(response.status())) {
           return response;
         }
@@ -102,7 +97,12 @@ class JoinAttempt {
   // Release 0.1, which has no TLS, accepts the request only on its client port. In etcd mode a client
   // URL may be that of a TLS proxy.
   bool all_plaintext() const {
-    return tls_.peers == nullptr && tls_.clients == nullptr && !settings_.etcd;
+    return !settings_.peers_use_tls() && !settings_.clients_use_tls() && !settings_.etcd;
+  }
+
+  net::CallParameters NewCall() {
+    return {.deadline = launcher_.host().environment.Now() + kJoinCallTimeout,
+            .cancelled = [this] { return launcher_.StopRequested(); }};
   }
 
   void AddEitherPort(const std::string& address) {
@@ -121,8 +121,7 @@ class JoinAttempt {
 
   void Discover(const char* service) {
     const absl::StatusOr<std::vector<std::string>> found =
-        net::LookUpService(service, settings_.discovery_srv,
-                           {.server = settings_.dns_server, .timeout = kJoinCallTimeout});
+        transports_.peers->LookUp(service, settings_.discovery_srv, kJoinCallTimeout);
     if (!found.ok()) {
       failures_.emplace_back(found.status().message());
       return;
@@ -149,9 +148,9 @@ class JoinAttempt {
     failures_.push_back(text.starts_with(address) ? text : absl::StrCat(address, ": ", text));
   }
 
+  Launcher& launcher_;
   const Settings& settings_;
-  const OutgoingTls& tls_;
-  const std::function<bool()>& give_up_;
+  const Transports& transports_;
   std::deque<Target> targets_;
   std::vector<std::string> failures_;
   bool reached_member_ = false;
@@ -160,17 +159,17 @@ class JoinAttempt {
 }  // namespace
 
 std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
-    const Settings& settings, const raft::Membership& known, const v1::JoinClusterRequest& request,
-    EventLog* log, const std::function<bool()>& give_up) {
-  const absl::StatusOr<OutgoingTls> tls = OutgoingTls::Load(settings);
-  if (!tls.ok()) {
-    return StartFailure{ExitCode::kUsage, std::string(tls.status().message())};
+    Launcher& launcher, const Settings& settings, const raft::Membership& known,
+    const v1::JoinClusterRequest& request) {
+  const auto transports = launcher.OpenTransports(settings);
+  if (const auto* failure = std::get_if<StartFailure>(&transports)) {
+    return *failure;
   }
-  log->Write(
+  launcher.log().Write(
       LogLevel::kInfo, "joining",
       {Field("cluster", settings.cluster_name), Field("replaces", NodeId{request.replaces()})});
   do {
-    JoinAttempt attempt(settings, *tls, known, give_up);
+    JoinAttempt attempt(launcher, settings, std::get<Transports>(transports), known);
     if (!attempt.has_targets() && settings.discovery_srv.empty()) {
       return StartFailure{ExitCode::kNotJoined, "no address of another member is known"};
     }
@@ -182,12 +181,12 @@ std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
     if (absl::IsInvalidArgument(response.status())) {
       return StartFailure{ExitCode::kNotJoined, absl::StrCat("the cluster refuses: ", reason)};
     }
-    if (!give_up()) {
-      log->WriteLimited(LogLevel::kWarning, "join-waits", kJoinLogInterval, "join-waits",
-                        {Field("reason", reason)});
-      std::this_thread::sleep_for(kJoinRetryInterval);
+    if (!launcher.StopRequested()) {
+      launcher.log().WriteLimited(LogLevel::kWarning, "join-waits", kJoinLogInterval, "join-waits",
+                                  {Field("reason", reason)});
+      launcher.host().environment.Sleep(kJoinRetryInterval);
     }
-  } while (!give_up());
+  } while (!launcher.StopRequested());
   return std::monostate();
 }
 

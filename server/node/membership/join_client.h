@@ -6,22 +6,21 @@
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_JOIN_CLIENT_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_JOIN_CLIENT_H_
 
-#include <functional>
 #include <variant>
 
 #include "core/raft/membership.h"
 #include "net/proto/cluster.pb.h"
 #include "server/node/base/settings.h"
 #include "server/node/base/start_failure.h"
-#include "server/node/base/event_log.h"
+#include "server/node/membership/launcher.h"
 
 namespace lockstep::server {
 
 // Tries the members in `settings` and in `known` until the cluster accepts or permanently refuses the
-// request, or until `give_up()` (monostate).
+// request, or until a stop is requested (monostate).
 std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
-    const Settings& settings, const raft::Membership& known, const v1::JoinClusterRequest& request,
-    EventLog* log, const std::function<bool()>& give_up);
+    Launcher& launcher, const Settings& settings, const raft::Membership& known,
+    const v1::JoinClusterRequest& request);
 
 }  // namespace lockstep::server
 

@@ -1,11 +1,11 @@
 node_membership_src = files(
   'address_keeper.cc',
-  'form.cc',
-  'forming.cc',
-  'forming_service.cc',
+  'bootstrap.cc',
+  'bootstrap_protocol.cc',
+  'bootstrap_service.cc',
+  'initial_cluster.cc',
   'join.cc',
   'join_client.cc',
-  'place.cc',
   'repair.cc',
   'start.cc',
 )

@@ -24,7 +24,7 @@ constexpr char kAsidePrefix[] = "damaged-";
 
 StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
 
-std::size_t CountDamagedFolders(FileSystem& files, const std::filesystem::path& folder) {
+std::size_t CountCorruptDirectories(FileSystem& files, const std::filesystem::path& folder) {
   std::size_t count = 0;
   for (const std::string& name : files.ListDirectory(folder).value_or(std::vector<std::string>())) {
     count += name.starts_with(kAsidePrefix) ? 1 : 0;
@@ -95,9 +95,9 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
                                     "; no other member has this data: make a new cluster from a "
                                     "backup, by 'lockstepctl recover'"));
   }
-  if (CountDamagedFolders(host.files, folder) >= kDamagedFoldersMax) {
+  if (CountCorruptDirectories(host.files, folder) >= kCorruptDirectoriesMax) {
     return DataFailure(absl::StrCat(
-        damage, "; ", kDamagedFoldersMax, " folders ", kAsidePrefix,
+        damage, "; ", kCorruptDirectoriesMax, " folders ", kAsidePrefix,
         "... with damaged files are here already: look after the disk, and remove what you do not "
         "need, before this node repairs itself again"));
   }

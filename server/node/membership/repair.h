@@ -1,6 +1,5 @@
-// What a node does about damaged files of its own: it puts them aside and joins its cluster anew,
-// as somebody who has everything to learn and has promised nothing, in the place of the member that
-// it was. Nobody has to be asked, and nothing is guessed from what is left.
+// Repair of a node with corrupt files: it moves them aside and rejoins its cluster under a new ID, replacing the
+// member that it was. It needs no operator, and reuses nothing from the old files.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_REPAIR_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_REPAIR_H_
@@ -16,14 +15,13 @@
 
 namespace lockstep::server {
 
-// So many folders of damaged files may lie in a data folder. A disk that damages more is to be
-// looked at by somebody, who also decides what of it may be deleted.
-inline constexpr std::size_t kDamagedFoldersMax = 3;
+// The most directories of corrupt files in a data directory. Beyond that an operator has to check the disk, and to
+// decide what may be deleted.
+inline constexpr std::size_t kCorruptDirectoriesMax = 3;
 
-// Decides that the node `settings.node_id`, whose files were found to have `damage`, is made anew,
-// and writes that into its folder (server/node/membership/join.h): Join() then does it, now or after a
-// crash. If its files are whole when they are read again, nothing is written. Otherwise returns why
-// the node stays as it is: it is the only member, too many folders are there, or too little space.
+// Records that node `settings.node_id`, whose files were found to have `damage`, is to be rebuilt. Join() then does
+// that, now or after a crash. Writes nothing if the files are intact when they are read again. Fails if the node is
+// the only voter, or with too many directories of corrupt files, or too little free space.
 std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settings,
                                         const std::string& damage, EventLog* log);
 

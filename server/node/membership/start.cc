@@ -3,18 +3,18 @@
 #include <filesystem>
 #include <optional>
 #include <string>
-#include <utility>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "server/node/base/address.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
 #include "server/node/datadir/restore.h"
-#include "server/node/membership/form.h"
+#include "server/node/membership/bootstrap.h"
 #include "server/node/membership/join.h"
 #include "server/node/membership/repair.h"
 #include "storage/status.h"
@@ -41,7 +41,7 @@ void Become(NodeId id, Settings* settings) {
 }
 
 // A node that was started with etcd's flags belongs to the cluster that its folder names.
-void LearnCluster(const Host& host, Settings* settings, NodeLog* log) {
+void LearnCluster(const Host& host, Settings* settings, EventLog* log) {
   if (!settings->etcd) {
     return;
   }
@@ -55,7 +55,7 @@ void LearnCluster(const Host& host, Settings* settings, NodeLog* log) {
 
 // A restored member may be started without --initial-* flags. Its peer address is then the one in the member
 // list, not their default.
-void LearnPeerAddress(const Host& host, Settings* settings, NodeLog* log) {
+void LearnPeerAddress(const Host& host, Settings* settings, EventLog* log) {
   const Address unset{"localhost", 2380};
   if (!settings->etcd || settings->advertise_peer != unset) {
     return;
@@ -76,7 +76,7 @@ void LearnPeerAddress(const Host& host, Settings* settings, NodeLog* log) {
 }
 
 // Before joining or bootstrapping can create an empty node beside the data that was meant.
-absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, NodeLog* log) {
+absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, EventLog* log) {
   const std::filesystem::path folder = settings.data_dir;
   if (const absl::Status found = host.files.Stat(folder / ".").status();
       !found.ok() && !absl::IsNotFound(found)) {
@@ -99,7 +99,7 @@ absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, No
 
 // Storage knows only the hashes of cluster names.
 StartFailure WithNameHint(const Host& host, StartFailure failure, const Settings& settings,
-                          NodeLog* log) {
+                          EventLog* log) {
   if (failure.code != ExitCode::kDataFolder || settings.etcd) {
     return failure;
   }
@@ -114,11 +114,12 @@ StartFailure WithNameHint(const Host& host, StartFailure failure, const Settings
 
 }  // namespace
 
-std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
-    const Host& host, Settings* settings, NodeLog* log, const NodeEndings& endings,
-    const std::function<bool()>& give_up) {
-  if (settings->forms()) {
-    SetAdvertised(NodeId(), settings, log);
+std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launcher,
+                                                               Settings* settings) {
+  const Host host = launcher.host();
+  EventLog* const log = &launcher.log();
+  if (settings->bootstraps()) {
+    SetAdvertised(host.files, NodeId(), settings, log);
   }
   if (const absl::Status prepared = PrepareDataDirectory(host, *settings, log); !prepared.ok()) {
     return StartFailure{ExitCode::kDataFolder, std::string(prepared.message())};
@@ -126,17 +127,17 @@ std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
   LearnPeerAddress(host, settings, log);
   LearnCluster(host, settings, log);
   for (int starts = 1;; ++starts) {
-    if (settings->joins() || settings->forms() || settings->etcd ||
+    if (settings->joins() || settings->bootstraps() || settings->etcd ||
         RecordDecides(host.files, settings->data_dir)) {
-      const auto joined = Join(host, *settings, log, give_up);
+      const auto joined = Join(launcher, *settings);
       if (const auto* failure = std::get_if<StartFailure>(&joined)) {
         return WithNameHint(host, *failure, *settings, log);
       }
       if (std::holds_alternative<std::monostate>(joined)) {
         return std::monostate();
       }
-      if (settings->forms()) {
-        SetAdvertised(std::get<NodeId>(joined), settings, log);
+      if (settings->bootstraps()) {
+        SetAdvertised(host.files, std::get<NodeId>(joined), settings, log);
       }
       LearnCluster(host, settings, log);
       Become(std::get<NodeId>(joined), settings);
@@ -147,10 +148,9 @@ std::variant<std::monostate, std::unique_ptr<Node>, StartFailure> StartMember(
         return StartFailure{ExitCode::kDataFolder, std::string(linked.message())};
       }
     }
-    auto started = Node::Start(*settings, log, endings);
-    const auto* failure = std::get_if<StartFailure>(&started);
-    if (failure == nullptr) {
-      return std::get<std::unique_ptr<Node>>(std::move(started));
+    const std::optional<StartFailure> failure = launcher.StartNode(*settings);
+    if (!failure) {
+      return settings->node_id;
     }
     if (!failure->damaged || !settings->repair || starts > kStartsMax) {
       return WithNameHint(host, *failure, *settings, log);

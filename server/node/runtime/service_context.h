@@ -51,9 +51,11 @@ struct ServiceContext {
   FileSystem* files = nullptr;
   Dispatcher* dispatcher = nullptr;
   RequestMetrics* metrics = nullptr;
-  const PeerDirectory* directory = nullptr;
+  PeerDirectory* directory = nullptr;
   net::Transport* peer_transport = nullptr;  // for calls to other members
-  Incarnation incarnation;                   // of the node's files
+  // For Status requests to client ports, which may have other TLS settings.
+  net::Transport* client_transport = nullptr;
+  Incarnation incarnation;  // of the node's files
   // The connections to the other members. Thread-safe.
   std::function<std::vector<PeerLinkStats>()> links;
   Instant started;

@@ -30,6 +30,7 @@
 #include "server/node/membership/start.h"
 #include "server/shell/config/command_line.h"
 #include "server/shell/config/etcd/command_line.h"
+#include "server/shell/daemon/launcher.h"
 #include "server/shell/daemon/node.h"
 #include "server/shell/driver/driver.h"
 #include "server/shell/observe/log.h"
@@ -208,12 +209,13 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
               Field("data_dir", settings.data_dir), Field("members", settings.members.size()),
               Field("pid", getpid()),
               Field("open_files_max", RaiseOpenFilesLimit(settings.open_files_max))});
-  auto started = StartMember(
-      SystemHost(), &settings, log,
+  SystemLauncher launcher(
+      log,
       {.on_disk_failure = [endings] { endings->Put(DiskFailed{}); },
        .on_expelled = [endings](std::string why) { endings->Put(Expelled{std::move(why)}); },
        .on_diverged = [endings](std::string why) { endings->Put(Diverged{std::move(why)}); }},
       [endings] { return endings->size() > 0; });
+  const auto started = StartMember(launcher, &settings);
   if (std::holds_alternative<std::monostate>(started)) {
     log->Write(LogLevel::kInfo, "stopped", {Field("reason", "before the node had joined")});
     return Code(ExitCode::kOk);
@@ -221,7 +223,7 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
   if (const auto* failure = std::get_if<StartFailure>(&started)) {
     return FailToStart(*failure, log);
   }
-  const std::unique_ptr<Node> node = std::get<std::unique_ptr<Node>>(std::move(started));
+  const std::unique_ptr<Node> node = launcher.TakeNode();
   const Node::Addresses& addresses = node->addresses();
   if (settings.etcd) {
     log->Write(LogLevel::kInfo,

@@ -22,9 +22,6 @@
 #include "server/node/datadir/divergence.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
-#include "server/node/membership/address_keeper.h"
-#include "server/node/membership/form.h"
-#include "server/node/membership/forming_service.h"
 #include "server/node/runtime/diagnostics.h"
 #include "server/node/runtime/peer_directory.h"
 #include "server/node/runtime/promise.h"
@@ -149,9 +146,6 @@ class Node::Impl {
             HandOver(kPortsAskedEvery);  // clients may reach another one
           }
         });
-    address_keeper_ = std::make_unique<AddressKeeper>(&settings_, &certificates_->outgoing(),
-                                                      context_.incarnation, driver_.get(),
-                                                      transport_.get(), directory_.get(), &log_);
     return std::nullopt;
   }
 
@@ -167,7 +161,6 @@ class Node::Impl {
 
   bool Stop(Duration timeout) {
     port_watch_.reset();
-    address_keeper_.reset();
     monitor_.reset();
     if (services_) {
       services_->StopTasks();
@@ -400,6 +393,8 @@ class Node::Impl {
     context_.directory = directory_.get();
     context_.peer_transport =
         &peer_calls_.emplace(certificates_->outgoing().peers, settings_.dns_server);
+    context_.client_transport =
+        &client_calls_.emplace(certificates_->outgoing().clients, settings_.dns_server);
     context_.incarnation = store_->incarnation();
     context_.links = [this] { return transport_->Stats(); };
     context_.started = Driver::Now();
@@ -422,8 +417,6 @@ class Node::Impl {
                       [this](std::function<void()> task) { client_port_->Run(std::move(task)); });
     peers.methods = services_->PeerMethods();
     peer_service_->AddTo(&peers.methods);
-    AddForming([view = ViewOfMember(settings_)](const std::string&) { return view; },
-               &peers.methods);
     peers.after_turn = [this] { peer_service_->HandOn(); };
     rpc::PortOptions clients;
     certificates_->Secure(&clients, &peers);
@@ -556,6 +549,7 @@ class Node::Impl {
   Addresses addresses_;
   ServiceContext context_;
   std::optional<rpc::NodeTransport> peer_calls_;
+  std::optional<rpc::NodeTransport> client_calls_;
   std::optional<Services> services_;
 
   std::unique_ptr<Certificates> certificates_;
@@ -581,7 +575,6 @@ class Node::Impl {
   std::vector<std::unique_ptr<Listener>> more_client_listeners_;
   std::vector<std::unique_ptr<Listener>> more_metrics_listeners_;
   std::unique_ptr<Monitor> monitor_;
-  std::unique_ptr<AddressKeeper> address_keeper_;
   std::unique_ptr<PortWatch> port_watch_;
 };
 

@@ -525,22 +525,4 @@ absl::StatusOr<std::string> Ask(const Address& address, std::string_view path,
   return std::string(call.response());
 }
 
-absl::StatusOr<std::string> InvokeSerialized(const std::string& address, std::string_view path,
-                                             std::string_view request,
-                                             const InvokeOptions& options) {
-  const absl::StatusOr<Address> parsed = ParseAddress(address);
-  if (!parsed.ok()) {
-    return absl::UnavailableError(parsed.status().message());
-  }
-  ClientCall call;
-  call.SetRequest(request);
-  call.SetTimeout(options.timeout);
-  absl::Status status = RunCall(*parsed, path, options, &call).status;
-  status.Update(call.status());
-  if (!status.ok()) {
-    return status;
-  }
-  return std::string(call.response());
-}
-
 }  // namespace lockstep::server::rpc

@@ -174,28 +174,6 @@ struct CallOutcome {
 CallOutcome RunCall(const Address& address, std::string_view path, const InvokeOptions& options,
                     ClientCall* call);
 
-// As Ask(), for callers that act on the status code. An error of the server is returned unchanged.
-// Other errors are Unavailable, DeadlineExceeded or Cancelled. `address` is HOST:PORT.
-absl::StatusOr<std::string> InvokeSerialized(const std::string& address, std::string_view path,
-                                             std::string_view request,
-                                             const InvokeOptions& options);
-
-template <class Response>
-absl::StatusOr<Response> Invoke(const std::string& address, std::string_view path,
-                                const google::protobuf::MessageLite& request,
-                                const InvokeOptions& options) {
-  const absl::StatusOr<std::string> bytes =
-      InvokeSerialized(address, path, request.SerializeAsString(), options);
-  if (!bytes.ok()) {
-    return bytes.status();
-  }
-  Response response;
-  if (!response.ParseFromString(*bytes)) {
-    return absl::UnavailableError(address + ": malformed response");
-  }
-  return response;
-}
-
 }  // namespace lockstep::server::rpc
 
 #endif  // LOCKSTEP_SERVER_SHELL_RPC_CLIENT_CONNECTION_H_

@@ -1,4 +1,4 @@
-#include "server/node/membership/forming.h"
+#include "server/node/membership/bootstrap_protocol.h"
 
 #include <algorithm>
 #include <charconv>
@@ -14,13 +14,13 @@ namespace {
 constexpr char kFirstLine[] = "lockstep-forming 1\n";
 
 struct PhaseName {
-  FormingPhase phase;
+  BootstrapPhase phase;
   const char* name;
 };
-constexpr PhaseName kPhases[] = {{FormingPhase::kFree, "free"},
-                                 {FormingPhase::kAccepted, "accepted"},
-                                 {FormingPhase::kAbandoned, "abandoned"},
-                                 {FormingPhase::kDecided, "decided"}};
+constexpr PhaseName kPhases[] = {{BootstrapPhase::kFree, "free"},
+                                 {BootstrapPhase::kAccepted, "accepted"},
+                                 {BootstrapPhase::kAbandoned, "abandoned"},
+                                 {BootstrapPhase::kDecided, "decided"}};
 
 // Takes up to `end`, which is taken too, from the front of `text`.
 std::optional<std::string_view> TakeUntil(std::string_view* text, char end) {
@@ -52,7 +52,7 @@ bool IsAddress(const std::string& address) {
 
 std::vector<std::string> AddressesOf(const Proposal& proposal) {
   std::vector<std::string> addresses;
-  for (const FormingMember& member : proposal.members) {
+  for (const BootstrapMember& member : proposal.members) {
     addresses.push_back(member.peer_address);
   }
   return addresses;
@@ -60,16 +60,16 @@ std::vector<std::string> AddressesOf(const Proposal& proposal) {
 
 }  // namespace
 
-const FormingMember* Proposal::Find(Incarnation incarnation) const {
-  const auto found = std::find_if(members.begin(), members.end(), [&](const FormingMember& member) {
-    return member.incarnation == incarnation;
-  });
+const BootstrapMember* Proposal::Find(Incarnation incarnation) const {
+  const auto found = std::find_if(
+      members.begin(), members.end(),
+      [&](const BootstrapMember& member) { return member.incarnation == incarnation; });
   return found == members.end() ? nullptr : &*found;
 }
 
 raft::Membership MembershipOf(const Proposal& proposal) {
   raft::Membership membership;
-  for (const FormingMember& member : proposal.members) {
+  for (const BootstrapMember& member : proposal.members) {
     raft::Member& voter = membership.members[membership.next_id];
     voter.voter = true;
     voter.incarnation = member.incarnation;
@@ -81,19 +81,19 @@ raft::Membership MembershipOf(const Proposal& proposal) {
 }
 
 NodeId NodeOf(const Proposal& proposal, Incarnation incarnation) {
-  const FormingMember* const member = proposal.Find(incarnation);
+  const BootstrapMember* const member = proposal.Find(incarnation);
   return member == nullptr
              ? NodeId()
              : NodeId{static_cast<std::uint64_t>(member - proposal.members.data()) + 1};
 }
 
-std::string ToText(const FormingState& state) {
+std::string ToText(const BootstrapState& state) {
   std::string text = absl::StrCat(kFirstLine, kPhases[static_cast<std::size_t>(state.phase)].name,
                                   "\nround ", state.round, "\n");
-  if (state.phase != FormingPhase::kFree) {
+  if (state.phase != BootstrapPhase::kFree) {
     absl::StrAppend(&text, "proposal ", state.proposal.round, " ", state.proposal.members.size(),
                     "\n");
-    for (const FormingMember& member : state.proposal.members) {
+    for (const BootstrapMember& member : state.proposal.members) {
       absl::StrAppend(&text, member.incarnation.value, " ", member.peer_address, " ",
                       member.client_address, "\n");
     }
@@ -102,13 +102,13 @@ std::string ToText(const FormingState& state) {
   return text;
 }
 
-std::optional<FormingState> ParseFormingState(std::string_view text) {
+std::optional<BootstrapState> ParseBootstrapState(std::string_view text) {
   const std::string_view whole = text;
   if (text.substr(0, sizeof(kFirstLine) - 1) != kFirstLine) {
     return std::nullopt;
   }
   text.remove_prefix(sizeof(kFirstLine) - 1);
-  FormingState state;
+  BootstrapState state;
   const auto name = TakeUntil(&text, '\n');
   for (const PhaseName& phase : kPhases) {
     if (name == phase.name) {
@@ -117,12 +117,12 @@ std::optional<FormingState> ParseFormingState(std::string_view text) {
   }
   TakeUntil(&text, ' ');
   state.round = ToNumber(TakeUntil(&text, '\n')).value_or(0);
-  if (state.phase != FormingPhase::kFree) {
+  if (state.phase != BootstrapPhase::kFree) {
     TakeUntil(&text, ' ');
     state.proposal.round = ToNumber(TakeUntil(&text, ' ')).value_or(0);
     const std::uint64_t count = ToNumber(TakeUntil(&text, '\n')).value_or(0);
     for (std::uint64_t i = 0; i < count && !text.empty(); ++i) {
-      FormingMember member;
+      BootstrapMember member;
       member.incarnation = {ToNumber(TakeUntil(&text, ' ')).value_or(0)};
       member.peer_address = std::string(TakeUntil(&text, ' ').value_or(""));
       member.client_address = std::string(TakeUntil(&text, '\n').value_or(""));
@@ -136,12 +136,12 @@ std::optional<FormingState> ParseFormingState(std::string_view text) {
   return state;
 }
 
-std::string Validate(const FormingState& state) {
+std::string Validate(const BootstrapState& state) {
   if (state.round > INT64_MAX || state.proposal.round > state.round) {
     return "its rounds make no sense";
   }
-  const std::vector<FormingMember>& members = state.proposal.members;
-  if (state.phase == FormingPhase::kFree) {
+  const std::vector<BootstrapMember>& members = state.proposal.members;
+  if (state.phase == BootstrapPhase::kFree) {
     return state.proposal == Proposal() ? "" : "it is free and has a proposal";
   }
   if (members.empty() || members.size() > raft::kMembersMax || state.proposal.round == 0) {
@@ -149,7 +149,7 @@ std::string Validate(const FormingState& state) {
   }
   std::set<std::uint64_t> incarnations;
   for (std::size_t i = 0; i < members.size(); ++i) {
-    const FormingMember& member = members[i];
+    const BootstrapMember& member = members[i];
     if (!IsAddress(member.peer_address) || !IsAddress(member.client_address)) {
       return "its proposal has a member without addresses";
     }
@@ -164,8 +164,8 @@ std::string Validate(const FormingState& state) {
   return "";
 }
 
-void Forming::SetAddresses(std::vector<std::string> addresses, const std::string& own,
-                           const std::string& own_client) {
+void BootstrapProtocol::SetAddresses(std::vector<std::string> addresses, const std::string& own,
+                                     const std::string& own_client) {
   std::sort(addresses.begin(), addresses.end());
   addresses.erase(std::unique(addresses.begin(), addresses.end()), addresses.end());
   addresses_ = std::move(addresses);
@@ -173,14 +173,14 @@ void Forming::SetAddresses(std::vector<std::string> addresses, const std::string
   own_client_ = own_client;
 }
 
-void Forming::Notice(const std::string& address) {
+void BootstrapProtocol::Notice(const std::string& address) {
   if (IsAddress(address) && noticed_.size() < raft::kMembersMax &&
       std::find(noticed_.begin(), noticed_.end(), address) == noticed_.end()) {
     noticed_.push_back(address);
   }
 }
 
-std::vector<std::string> Forming::Others() const {
+std::vector<std::string> BootstrapProtocol::Others() const {
   std::vector<std::string> others = Awaited();
   for (const std::string& address : noticed_) {
     if (address != own_ && std::find(others.begin(), others.end(), address) == others.end()) {
@@ -190,7 +190,7 @@ std::vector<std::string> Forming::Others() const {
   return others;
 }
 
-std::vector<std::string> Forming::Awaited() const {
+std::vector<std::string> BootstrapProtocol::Awaited() const {
   std::vector<std::string> others = addresses_;
   for (const std::string& address : AddressesOf(state_.proposal)) {
     others.push_back(address);
@@ -201,23 +201,25 @@ std::vector<std::string> Forming::Awaited() const {
   return others;
 }
 
-void Forming::Hear(const std::string& address, const FormingView& view) {
+void BootstrapProtocol::Hear(const std::string& address, const BootstrapView& view) {
   misses_.erase(address);
   if (view.incarnation != self_.incarnation) {
     views_[address] = view;
   }
 }
 
-void Forming::Set(const FormingState& state) {
+void BootstrapProtocol::Set(const BootstrapState& state) {
   state_ = state;
   views_.clear();
 }
 
 // What it had said is still good for what can never change, but nothing new is begun with it.
-void Forming::Miss(const std::string& address, const std::string& why) { misses_[address] = why; }
+void BootstrapProtocol::Miss(const std::string& address, const std::string& why) {
+  misses_[address] = why;
+}
 
 // By its incarnation, wherever it is now; else who is there in its place.
-const FormingView* Forming::ViewOf(const FormingMember& member) const {
+const BootstrapView* BootstrapProtocol::ViewOf(const BootstrapMember& member) const {
   for (const auto& [address, view] : views_) {
     if (view.incarnation == member.incarnation) {
       return &view;
@@ -227,110 +229,111 @@ const FormingView* Forming::ViewOf(const FormingMember& member) const {
   return there == views_.end() ? nullptr : &there->second;
 }
 
-bool Forming::IsBoundBy(const FormingMember& member, const Proposal& proposal) const {
-  const FormingView* const view = ViewOf(member);
+bool BootstrapProtocol::IsBoundBy(const BootstrapMember& member, const Proposal& proposal) const {
+  const BootstrapView* const view = ViewOf(member);
   return view != nullptr && view->incarnation == member.incarnation &&
-         (view->state.phase == FormingPhase::kAccepted ||
-          view->state.phase == FormingPhase::kDecided) &&
+         (view->state.phase == BootstrapPhase::kAccepted ||
+          view->state.phase == BootstrapPhase::kDecided) &&
          view->state.proposal == proposal;
 }
 
-bool Forming::NeverAgain(const FormingMember& member, const Proposal& proposal) const {
-  const FormingView* const view = ViewOf(member);
+bool BootstrapProtocol::NeverAgain(const BootstrapMember& member, const Proposal& proposal) const {
+  const BootstrapView* const view = ViewOf(member);
   if (view == nullptr) {
     return false;
   }
-  const FormingState& state = view->state;
+  const BootstrapState& state = view->state;
   if (view->incarnation != member.incarnation) {
     return true;  // wiped: what it had promised, and whatever it had begun, is gone
   }
-  if (state.phase != FormingPhase::kFree && state.proposal == proposal) {
-    return state.phase == FormingPhase::kAbandoned;
+  if (state.phase != BootstrapPhase::kFree && state.proposal == proposal) {
+    return state.phase == BootstrapPhase::kAbandoned;
   }
-  return state.phase == FormingPhase::kDecided || state.round >= proposal.round;
+  return state.phase == BootstrapPhase::kDecided || state.round >= proposal.round;
 }
 
-bool Forming::AllOthers(bool (Forming::*holds)(const FormingMember&, const Proposal&) const) const {
+bool BootstrapProtocol::AllOthers(bool (BootstrapProtocol::*holds)(const BootstrapMember&,
+                                                                   const Proposal&) const) const {
   return std::all_of(state_.proposal.members.begin(), state_.proposal.members.end(),
-                     [&](const FormingMember& member) {
+                     [&](const BootstrapMember& member) {
                        return member.incarnation == self_.incarnation ||
                               (this->*holds)(member, state_.proposal);
                      });
 }
 
-bool Forming::CanAccept(const Proposal& proposal) const {
-  const FormingMember* const self = proposal.Find(self_.incarnation);
+bool BootstrapProtocol::CanAccept(const Proposal& proposal) const {
+  const BootstrapMember* const self = proposal.Find(self_.incarnation);
   return AddressesOf(proposal) == addresses_ && self != nullptr && self->peer_address == own_;
 }
 
-std::optional<FormingState> Forming::Next() const {
-  if (state_.phase == FormingPhase::kDecided) {
+std::optional<BootstrapState> BootstrapProtocol::Next() const {
+  if (state_.phase == BootstrapPhase::kDecided) {
     return std::nullopt;
   }
   for (const auto& [address, view] : views_) {
     const Proposal& theirs = view.state.proposal;
-    if (view.cluster == self_.cluster && view.state.phase == FormingPhase::kDecided &&
+    if (view.cluster == self_.cluster && view.state.phase == BootstrapPhase::kDecided &&
         theirs.Find(self_.incarnation) != nullptr &&
-        (state_.phase != FormingPhase::kAccepted || state_.proposal == theirs)) {
-      return FormingState{FormingPhase::kDecided, std::max(state_.round, theirs.round), theirs};
+        (state_.phase != BootstrapPhase::kAccepted || state_.proposal == theirs)) {
+      return BootstrapState{BootstrapPhase::kDecided, std::max(state_.round, theirs.round), theirs};
     }
   }
   switch (state_.phase) {
-    case FormingPhase::kFree:
+    case BootstrapPhase::kFree:
       return NextIfFree();
-    case FormingPhase::kAccepted:
+    case BootstrapPhase::kAccepted:
       return NextIfAccepted();
     default:
       break;
   }
-  if (AllOthers(&Forming::NeverAgain)) {
-    return FormingState{FormingPhase::kFree, state_.round, {}};
+  if (AllOthers(&BootstrapProtocol::NeverAgain)) {
+    return BootstrapState{BootstrapPhase::kFree, state_.round, {}};
   }
   return std::nullopt;
 }
 
-std::optional<FormingState> Forming::NextIfAccepted() const {
+std::optional<BootstrapState> BootstrapProtocol::NextIfAccepted() const {
   const Proposal& proposal = state_.proposal;
-  if (AllOthers(&Forming::IsBoundBy)) {
-    return FormingState{FormingPhase::kDecided, state_.round, proposal};
+  if (AllOthers(&BootstrapProtocol::IsBoundBy)) {
+    return BootstrapState{BootstrapPhase::kDecided, state_.round, proposal};
   }
   const bool hopeless =
       std::any_of(proposal.members.begin(), proposal.members.end(),
-                  [&](const FormingMember& member) {
+                  [&](const BootstrapMember& member) {
                     return member.incarnation != self_.incarnation && NeverAgain(member, proposal);
                   }) ||
       (KnowsAll() && AddressesOf(proposal) != addresses_);
   if (hopeless) {
-    return FormingState{FormingPhase::kAbandoned, state_.round, proposal};
+    return BootstrapState{BootstrapPhase::kAbandoned, state_.round, proposal};
   }
   return std::nullopt;
 }
 
-std::optional<FormingState> Forming::NextIfFree() const {
-  std::optional<FormingState> next;
+std::optional<BootstrapState> BootstrapProtocol::NextIfFree() const {
+  std::optional<BootstrapState> next;
   for (const auto& [address, view] : views_) {
-    const FormingState& theirs = view.state;
-    if (view.cluster != self_.cluster || theirs.phase == FormingPhase::kFree ||
-        theirs.phase == FormingPhase::kDecided || theirs.proposal.round <= state_.round) {
+    const BootstrapState& theirs = view.state;
+    if (view.cluster != self_.cluster || theirs.phase == BootstrapPhase::kFree ||
+        theirs.phase == BootstrapPhase::kDecided || theirs.proposal.round <= state_.round) {
       continue;
     }
-    const bool accepted = theirs.phase == FormingPhase::kAccepted;
+    const bool accepted = theirs.phase == BootstrapPhase::kAccepted;
     if (accepted && !KnowsAll()) {
       continue;
     }
     if (accepted && CanAccept(theirs.proposal)) {
       if (!next || next->round < theirs.proposal.round) {
-        next = FormingState{FormingPhase::kAccepted, theirs.proposal.round, theirs.proposal};
+        next = BootstrapState{BootstrapPhase::kAccepted, theirs.proposal.round, theirs.proposal};
       }
     } else if (theirs.proposal.Find(self_.incarnation) != nullptr && !next) {
       // Those who are bound by it wait to hear that this machine never will be.
-      next = FormingState{FormingPhase::kFree, theirs.proposal.round, {}};
+      next = BootstrapState{BootstrapPhase::kFree, theirs.proposal.round, {}};
     }
   }
   return next || !KnowsAll() ? next : Propose();
 }
 
-std::optional<FormingState> Forming::Propose() const {
+std::optional<BootstrapState> BootstrapProtocol::Propose() const {
   if (own_ != addresses_.front() || own_client_.empty()) {
     return std::nullopt;
   }
@@ -345,18 +348,19 @@ std::optional<FormingState> Forming::Propose() const {
     if (!TroubleWith(address).empty()) {
       return std::nullopt;
     }
-    const FormingView& view = views_.at(address);
-    if (view.state.phase != FormingPhase::kFree || !incarnations.insert(view.incarnation).second) {
+    const BootstrapView& view = views_.at(address);
+    if (view.state.phase != BootstrapPhase::kFree ||
+        !incarnations.insert(view.incarnation).second) {
       return std::nullopt;
     }
     round = std::max(round, view.state.round);
     proposal.members.push_back({address, view.client_address, view.incarnation});
   }
   proposal.round = round + 1;
-  return FormingState{FormingPhase::kAccepted, proposal.round, proposal};
+  return BootstrapState{BootstrapPhase::kAccepted, proposal.round, proposal};
 }
 
-std::string Forming::TroubleWith(const std::string& address) const {
+std::string BootstrapProtocol::TroubleWith(const std::string& address) const {
   if (const auto miss = misses_.find(address); miss != misses_.end()) {
     return miss->second;
   }
@@ -364,11 +368,11 @@ std::string Forming::TroubleWith(const std::string& address) const {
   if (found == views_.end()) {
     return "not asked yet";
   }
-  const FormingView& view = found->second;
+  const BootstrapView& view = found->second;
   if (view.cluster != self_.cluster) {
     return "of a cluster of another name";
   }
-  if (view.expects != self_.expects && view.state.phase != FormingPhase::kDecided) {
+  if (view.expects != self_.expects && view.state.phase != BootstrapPhase::kDecided) {
     return absl::StrCat("expects ", view.expects);
   }
   if (view.client_address.empty()) {
@@ -377,15 +381,15 @@ std::string Forming::TroubleWith(const std::string& address) const {
   return "";
 }
 
-std::optional<std::string> Forming::Refusal() const {
-  if (state_.phase != FormingPhase::kFree) {
+std::optional<std::string> BootstrapProtocol::Refusal() const {
+  if (state_.phase != BootstrapPhase::kFree) {
     return std::nullopt;
   }
   for (const auto& [address, view] : views_) {
     if (view.cluster != self_.cluster) {
       continue;
     }
-    if (view.state.phase == FormingPhase::kDecided &&
+    if (view.state.phase == BootstrapPhase::kDecided &&
         view.state.proposal.Find(self_.incarnation) == nullptr) {
       const auto& members = view.state.proposal.members;
       const auto before = std::find_if(members.begin(), members.end(), [&](const auto& member) {
@@ -409,7 +413,7 @@ std::optional<std::string> Forming::Refusal() const {
   return std::nullopt;
 }
 
-std::string Forming::Waiting() const {
+std::string BootstrapProtocol::Waiting() const {
   if (addresses_.size() != self_.expects) {
     return absl::StrCat(addresses_.size(), " addresses found (", absl::StrJoin(addresses_, ", "),
                         ") and ", self_.expects, " expected",
@@ -422,7 +426,7 @@ std::string Forming::Waiting() const {
                         " is this machine, as far as it can tell");
   }
   std::vector<std::string> missing;
-  const bool bound = state_.phase != FormingPhase::kFree;
+  const bool bound = state_.phase != BootstrapPhase::kFree;
   for (const std::string& address : Awaited()) {
     std::string trouble = TroubleWith(address);
     if (trouble.empty() && bound) {
@@ -430,12 +434,12 @@ std::string Forming::Waiting() const {
       const auto member = std::find_if(members.begin(), members.end(), [&](const auto& one) {
         return one.peer_address == address;
       });
-      const bool fine = member == members.end() || (state_.phase == FormingPhase::kAccepted
+      const bool fine = member == members.end() || (state_.phase == BootstrapPhase::kAccepted
                                                         ? IsBoundBy(*member, state_.proposal)
                                                         : NeverAgain(*member, state_.proposal));
-      trouble = fine                                      ? ""
-                : state_.phase == FormingPhase::kAccepted ? "has yet to accept"
-                                                          : "has yet to give way";
+      trouble = fine                                        ? ""
+                : state_.phase == BootstrapPhase::kAccepted ? "has yet to accept"
+                                                            : "has yet to give way";
     }
     if (!trouble.empty()) {
       missing.push_back(absl::StrCat(address, " (", trouble, ")"));

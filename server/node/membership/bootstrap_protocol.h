@@ -22,8 +22,8 @@
 // Hence two proposals with a member in common, which still has what it had promised, are never both
 // decided by machines that live; and two with equal addresses always have one.
 
-#ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_FORMING_H_
-#define LOCKSTEP_SERVER_NODE_MEMBERSHIP_FORMING_H_
+#ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_PROTOCOL_H_
+#define LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_PROTOCOL_H_
 
 #include <cstdint>
 #include <map>
@@ -37,21 +37,21 @@
 
 namespace lockstep::server {
 
-struct FormingMember {
+struct BootstrapMember {
   std::string peer_address;
   std::string client_address;
   Incarnation incarnation;
 
-  friend bool operator==(const FormingMember&, const FormingMember&) = default;
+  friend bool operator==(const BootstrapMember&, const BootstrapMember&) = default;
 };
 
 // Who is to be the cluster: the first one becomes node 1, and so on. In the order of peer
 // addresses.
 struct Proposal {
   std::uint64_t round = 0;
-  std::vector<FormingMember> members;
+  std::vector<BootstrapMember> members;
 
-  const FormingMember* Find(Incarnation incarnation) const;
+  const BootstrapMember* Find(Incarnation incarnation) const;
   friend bool operator==(const Proposal&, const Proposal&) = default;
 };
 
@@ -60,36 +60,36 @@ raft::Membership MembershipOf(const Proposal& proposal);
 // 0 if it is none of the members.
 NodeId NodeOf(const Proposal& proposal, Incarnation incarnation);
 
-enum class FormingPhase : std::uint8_t { kFree, kAccepted, kAbandoned, kDecided };
+enum class BootstrapPhase : std::uint8_t { kFree, kAccepted, kAbandoned, kDecided };
 
 // What a machine must not forget.
-struct FormingState {
-  FormingPhase phase = FormingPhase::kFree;
+struct BootstrapState {
+  BootstrapPhase phase = BootstrapPhase::kFree;
   std::uint64_t round = 0;  // the latest that it has accepted or given up
   Proposal proposal;        // empty if free
 
-  friend bool operator==(const FormingState&, const FormingState&) = default;
+  friend bool operator==(const BootstrapState&, const BootstrapState&) = default;
 };
 
 // As a file holds it.
-std::string ToText(const FormingState& state);
+std::string ToText(const BootstrapState& state);
 // Nullopt for any text that ToText() of this version does not make.
-std::optional<FormingState> ParseFormingState(std::string_view text);
+std::optional<BootstrapState> ParseBootstrapState(std::string_view text);
 // Empty if it can be one, else what is wrong with it: for what came from elsewhere.
-std::string Validate(const FormingState& state);
+std::string Validate(const BootstrapState& state);
 
 // What a machine shows to others.
-struct FormingView {
+struct BootstrapView {
   ClusterId cluster;
   Incarnation incarnation;     // 0 of a member of a running cluster that was not formed like this
   std::uint64_t expects = 0;   // how many machines it waits for; 0 once it runs
   std::string client_address;  // empty until it knows it
-  FormingState state;
+  BootstrapState state;
 
-  friend bool operator==(const FormingView&, const FormingView&) = default;
+  friend bool operator==(const BootstrapView&, const BootstrapView&) = default;
 };
 
-class Forming {
+class BootstrapProtocol {
  public:
   struct Self {
     ClusterId cluster;
@@ -97,7 +97,8 @@ class Forming {
     std::uint64_t expects = 0;
   };
 
-  Forming(const Self& self, FormingState stored) : self_(self), state_(std::move(stored)) {}
+  BootstrapProtocol(const Self& self, BootstrapState stored)
+      : self_(self), state_(std::move(stored)) {}
 
   // The peer addresses of all machines, as far as they are known, in any order; which of them is
   // this one's (empty: not known yet); and where clients reach this one (likewise).
@@ -110,19 +111,19 @@ class Forming {
   std::vector<std::string> Others() const;
   // REQUIRES: it was asked for after the last Set(). An older answer may be of a machine's earlier
   // incarnation, and would show the one that is a member now as wiped.
-  void Hear(const std::string& address, const FormingView& view);
+  void Hear(const std::string& address, const BootstrapView& view);
   // `address` does not answer, or not with a view: why, for people.
   void Miss(const std::string& address, const std::string& why);
 
   // The state to go to, if there is one to go to. To be stored, and then to be Set(), which forgets
   // all that was heard.
-  std::optional<FormingState> Next() const;
-  void Set(const FormingState& state);
+  std::optional<BootstrapState> Next() const;
+  void Set(const BootstrapState& state);
 
-  FormingView view() const {
+  BootstrapView view() const {
     return {self_.cluster, self_.incarnation, self_.expects, own_client_, state_};
   }
-  const FormingState& state() const { return state_; }
+  const BootstrapState& state() const { return state_; }
 
   // Why this machine will never be a member of the cluster; nullopt if it may.
   std::optional<std::string> Refusal() const;
@@ -133,27 +134,28 @@ class Forming {
   std::vector<std::string> Awaited() const;  // as Others(), without who only looks
   bool KnowsAll() const { return addresses_.size() == self_.expects && !own_.empty(); }
   // What is known of a member: null if nothing.
-  const FormingView* ViewOf(const FormingMember& member) const;
-  bool IsBoundBy(const FormingMember& member, const Proposal& proposal) const;
-  bool NeverAgain(const FormingMember& member, const Proposal& proposal) const;
+  const BootstrapView* ViewOf(const BootstrapMember& member) const;
+  bool IsBoundBy(const BootstrapMember& member, const Proposal& proposal) const;
+  bool NeverAgain(const BootstrapMember& member, const Proposal& proposal) const;
   bool CanAccept(const Proposal& proposal) const;
-  bool AllOthers(bool (Forming::*holds)(const FormingMember&, const Proposal&) const) const;
-  std::optional<FormingState> NextIfFree() const;
-  std::optional<FormingState> NextIfAccepted() const;
-  std::optional<FormingState> Propose() const;
+  bool AllOthers(bool (BootstrapProtocol::*holds)(const BootstrapMember&, const Proposal&)
+                     const) const;
+  std::optional<BootstrapState> NextIfFree() const;
+  std::optional<BootstrapState> NextIfAccepted() const;
+  std::optional<BootstrapState> Propose() const;
   // What keeps the machine at `address` from being one to go on with; empty if nothing.
   std::string TroubleWith(const std::string& address) const;
 
   const Self self_;
-  FormingState state_;
+  BootstrapState state_;
   std::vector<std::string> addresses_;  // in order, no doubles
   std::string own_;
   std::string own_client_;
-  std::vector<std::string> noticed_;          // not without end
-  std::map<std::string, FormingView> views_;  // of others, as last heard
+  std::vector<std::string> noticed_;            // not without end
+  std::map<std::string, BootstrapView> views_;  // of others, as last heard
   std::map<std::string, std::string> misses_;
 };
 
 }  // namespace lockstep::server
 
-#endif  // LOCKSTEP_SERVER_NODE_MEMBERSHIP_FORMING_H_
+#endif  // LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_PROTOCOL_H_

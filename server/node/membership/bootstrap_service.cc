@@ -1,11 +1,11 @@
-#include "server/node/membership/forming_service.h"
+#include "server/node/membership/bootstrap_service.h"
 
 #include <memory>
 #include <utility>
 
 namespace lockstep::server {
 
-void EncodeView(const FormingView& view, v1::LookResponse* response) {
+void EncodeView(const BootstrapView& view, v1::LookResponse* response) {
   response->set_cluster_id(view.cluster.value);
   response->set_incarnation(view.incarnation.value);
   response->set_expects(view.expects);
@@ -14,7 +14,7 @@ void EncodeView(const FormingView& view, v1::LookResponse* response) {
                                                            v1::LookResponse::FREE));
   response->set_round(view.state.round);
   response->set_proposal_round(view.state.proposal.round);
-  for (const FormingMember& member : view.state.proposal.members) {
+  for (const BootstrapMember& member : view.state.proposal.members) {
     v1::FormingMember& added = *response->add_members();
     added.set_peer_address(member.peer_address);
     added.set_client_address(member.client_address);
@@ -22,16 +22,16 @@ void EncodeView(const FormingView& view, v1::LookResponse* response) {
   }
 }
 
-absl::StatusOr<FormingView> DecodeView(const v1::LookResponse& response) {
+absl::StatusOr<BootstrapView> DecodeView(const v1::LookResponse& response) {
   if (response.phase() < v1::LookResponse::FREE || response.phase() > v1::LookResponse::DECIDED) {
     return absl::InvalidArgumentError("a phase of another version");
   }
-  FormingView view{.cluster = {response.cluster_id()},
-                   .incarnation = {response.incarnation()},
-                   .expects = response.expects(),
-                   .client_address = response.client_address(),
-                   .state = {}};
-  view.state.phase = static_cast<FormingPhase>(response.phase() - v1::LookResponse::FREE);
+  BootstrapView view{.cluster = {response.cluster_id()},
+                     .incarnation = {response.incarnation()},
+                     .expects = response.expects(),
+                     .client_address = response.client_address(),
+                     .state = {}};
+  view.state.phase = static_cast<BootstrapPhase>(response.phase() - v1::LookResponse::FREE);
   view.state.round = response.round();
   view.state.proposal.round = response.proposal_round();
   if (response.members_size() > static_cast<int>(raft::kMembersMax) ||
@@ -48,13 +48,13 @@ absl::StatusOr<FormingView> DecodeView(const v1::LookResponse& response) {
   return view;
 }
 
-void AddForming(ShowForming show, rpc::Methods* methods) {
+void AddBootstrapService(GetBootstrapView get_view, rpc::Methods* methods) {
   (*methods)["/lockstep.v1.Forming/Look"] =
-      rpc::Unary<rpc::Call>([show = std::move(show)](std::unique_ptr<rpc::Call> call) {
+      rpc::Unary<rpc::Call>([get_view = std::move(get_view)](std::unique_ptr<rpc::Call> call) {
         v1::LookRequest request;
         if (request.ParseFromString(call->request)) {
           v1::LookResponse response;
-          EncodeView(show(request.from()), &response);
+          EncodeView(get_view(request.from()), &response);
           call->SetMessage(response);
         } else {
           call->status = {.code = absl::StatusCode::kInternal, .text = "not a LookRequest"};

@@ -1,7 +1,7 @@
 // Machines that form a cluster, driven through random orders, losses, crashes and wiped disks:
 // never two clusters, and always one once that stops.
 
-#include "server/node/membership/forming.h"
+#include "server/node/membership/bootstrap_protocol.h"
 
 #include <gtest/gtest.h>
 
@@ -21,14 +21,14 @@ constexpr ClusterId kCluster{7};
 
 std::vector<std::string> AddressesOf(const Proposal& proposal) {
   std::vector<std::string> addresses;
-  for (const FormingMember& member : proposal.members) {
+  for (const BootstrapMember& member : proposal.members) {
     addresses.push_back(member.peer_address);
   }
   return addresses;
 }
 
 bool HaveCommonMember(const Proposal& one, const Proposal& other) {
-  return std::any_of(one.members.begin(), one.members.end(), [&](const FormingMember& member) {
+  return std::any_of(one.members.begin(), one.members.end(), [&](const BootstrapMember& member) {
     return other.Find(member.incarnation) != nullptr;
   });
 }
@@ -54,7 +54,7 @@ class World {
     const std::size_t i = random_.Below(machines_.size());
     Machine& machine = machines_[i];
     const std::uint64_t kind = random_.Below(faults ? 100 : 90);
-    if (machine.forming == nullptr) {
+    if (machine.protocol == nullptr) {
       if (kind < 40) {
         Start(i);
       } else if (kind >= 98 && wipes_) {
@@ -63,15 +63,15 @@ class World {
       return;
     }
     if (kind < 60) {  // looks at another one, or does not reach it
-      const auto others = machine.forming->Others();
+      const auto others = machine.protocol->Others();
       if (!others.empty()) {
         const std::string& whom = others[random_.Below(others.size())];
         Machine& other = At(whom);
-        if (other.forming == nullptr) {
-          machine.forming->Miss(whom, "no connection");
+        if (other.protocol == nullptr) {
+          machine.protocol->Miss(whom, "no connection");
         } else {
-          other.forming->Notice(addresses_[i]);
-          machine.on_the_way.push_back({whom, other.forming->view()});
+          other.protocol->Notice(addresses_[i]);
+          machine.on_the_way.push_back({whom, other.protocol->view()});
         }
       }
       // Hears what it has asked for, in any order, or never.
@@ -80,7 +80,7 @@ class World {
         const auto [from, view] = machine.on_the_way[at];
         machine.on_the_way.erase(machine.on_the_way.begin() + static_cast<std::ptrdiff_t>(at));
         if (!faults || random_.Below(10) > 0) {
-          machine.forming->Hear(from, view);
+          machine.protocol->Hear(from, view);
         }
       }
     } else if (kind < 90) {
@@ -104,7 +104,7 @@ class World {
   void Mend() {
     for (std::size_t i = 0; i < machines_.size(); ++i) {
       machines_[i].list = 0;
-      if (machines_[i].forming == nullptr) {
+      if (machines_[i].protocol == nullptr) {
         Start(i);
       }
       Tell(i);
@@ -115,8 +115,8 @@ class World {
   std::vector<std::pair<Proposal, std::size_t>> Decisions() const {
     std::vector<std::pair<Proposal, std::size_t>> decisions;
     for (const Machine& machine : machines_) {
-      const FormingState& state = machine.stored;
-      if (state.phase != FormingPhase::kDecided) {
+      const BootstrapState& state = machine.stored;
+      if (state.phase != BootstrapPhase::kDecided) {
         continue;
       }
       const auto found = std::find_if(decisions.begin(), decisions.end(),
@@ -154,14 +154,14 @@ class World {
   // Whether every machine has decided, or knows why it is not one of them.
   bool Settled() const {
     return std::all_of(machines_.begin(), machines_.end(), [](const Machine& machine) {
-      return machine.forming != nullptr && (machine.stored.phase == FormingPhase::kDecided ||
-                                            machine.forming->Refusal().has_value());
+      return machine.protocol != nullptr && (machine.stored.phase == BootstrapPhase::kDecided ||
+                                             machine.protocol->Refusal().has_value());
     });
   }
   std::size_t refused() const {
     return static_cast<std::size_t>(std::count_if(
         machines_.begin(), machines_.end(),
-        [](const Machine& machine) { return machine.stored.phase != FormingPhase::kDecided; }));
+        [](const Machine& machine) { return machine.stored.phase != BootstrapPhase::kDecided; }));
   }
   bool HasBeenWiped() const { return wiped_ > machines_.size(); }
 
@@ -170,7 +170,7 @@ class World {
     for (const Machine& machine : machines_) {
       text += "incarnation " + std::to_string(machine.incarnation.value) + "\n" +
               ToText(machine.stored) +
-              (machine.forming == nullptr ? "down\n" : machine.forming->Waiting() + "\n");
+              (machine.protocol == nullptr ? "down\n" : machine.protocol->Waiting() + "\n");
     }
     return text;
   }
@@ -178,14 +178,14 @@ class World {
  private:
   struct OnTheWay {
     std::string from;
-    FormingView view;
+    BootstrapView view;
   };
   struct Machine {
     Incarnation incarnation;
-    FormingState stored;
-    std::uint64_t list = 0;            // the first address of those that it is told
-    std::unique_ptr<Forming> forming;  // null while it is down
-    std::vector<OnTheWay> on_the_way;  // to this one
+    BootstrapState stored;
+    std::uint64_t list = 0;                       // the first address of those that it is told
+    std::unique_ptr<BootstrapProtocol> protocol;  // null while it is down
+    std::vector<OnTheWay> on_the_way;             // to this one
   };
 
   Machine& At(const std::string& address) {
@@ -195,14 +195,14 @@ class World {
 
   void Start(std::size_t i) {
     Machine& machine = machines_[i];
-    EXPECT_EQ(ParseFormingState(ToText(machine.stored)), machine.stored);
-    machine.forming = std::make_unique<Forming>(
-        Forming::Self{kCluster, machine.incarnation, expects_}, machine.stored);
+    EXPECT_EQ(ParseBootstrapState(ToText(machine.stored)), machine.stored);
+    machine.protocol = std::make_unique<BootstrapProtocol>(
+        BootstrapProtocol::Self{kCluster, machine.incarnation, expects_}, machine.stored);
     Tell(i);
   }
   void Tell(std::size_t i) {
     Machine& machine = machines_[i];
-    if (machine.forming == nullptr) {
+    if (machine.protocol == nullptr) {
       return;
     }
     std::vector<std::string> list;
@@ -213,10 +213,10 @@ class World {
       list.pop_back();
     }
     const bool known = std::find(list.begin(), list.end(), addresses_[i]) != list.end();
-    machine.forming->SetAddresses(list, known ? addresses_[i] : "", "c" + addresses_[i]);
+    machine.protocol->SetAddresses(list, known ? addresses_[i] : "", "c" + addresses_[i]);
   }
   void Crash(std::size_t i) {
-    machines_[i].forming = nullptr;
+    machines_[i].protocol = nullptr;
     machines_[i].on_the_way.clear();
   }
   void Wipe(std::size_t i) {
@@ -225,36 +225,36 @@ class World {
   }
   void Advance(std::size_t i, bool crash_before_it_shows) {
     Machine& machine = machines_[i];
-    if (const auto next = machine.forming->Next()) {
+    if (const auto next = machine.protocol->Next()) {
       EXPECT_EQ(Validate(*next), "");
       CheckStep(machine, *next);
       machine.stored = *next;
       if (crash_before_it_shows) {
         Crash(i);
       } else {
-        machine.forming->Set(*next);
+        machine.protocol->Set(*next);
         machine.on_the_way.clear();  // asked for before
       }
     }
   }
 
-  // The invariants of server/node/membership/forming.h, of one machine's step.
-  void CheckStep(const Machine& machine, const FormingState& next) {
-    const FormingState& from = machine.stored;
-    ASSERT_NE(from.phase, FormingPhase::kDecided) << "a decision is for ever";
-    if (next.phase == FormingPhase::kAccepted) {
+  // The invariants of server/node/membership/bootstrap_protocol.h, of one machine's step.
+  void CheckStep(const Machine& machine, const BootstrapState& next) {
+    const BootstrapState& from = machine.stored;
+    ASSERT_NE(from.phase, BootstrapPhase::kDecided) << "a decision is for ever";
+    if (next.phase == BootstrapPhase::kAccepted) {
       ASSERT_GT(next.round, from.round) << "it had given that round up";
-      ASSERT_EQ(from.phase, FormingPhase::kFree);
+      ASSERT_EQ(from.phase, BootstrapPhase::kFree);
     }
-    if (from.phase == FormingPhase::kAccepted && next.phase == FormingPhase::kDecided) {
+    if (from.phase == BootstrapPhase::kAccepted && next.phase == BootstrapPhase::kDecided) {
       ASSERT_EQ(next.proposal, from.proposal) << "it is bound by another";
     }
-    if (from.phase == FormingPhase::kAbandoned && next.phase == FormingPhase::kFree) {
+    if (from.phase == BootstrapPhase::kAbandoned && next.phase == BootstrapPhase::kFree) {
       for (const Machine& other : machines_) {
-        const FormingState& there = other.stored;
+        const BootstrapState& there = other.stored;
         if (from.proposal.Find(other.incarnation) != nullptr && there.proposal == from.proposal) {
-          ASSERT_TRUE(there.phase != FormingPhase::kDecided &&
-                      (there.phase != FormingPhase::kAccepted || &other == &machine))
+          ASSERT_TRUE(there.phase != BootstrapPhase::kDecided &&
+                      (there.phase != BootstrapPhase::kAccepted || &other == &machine))
               << "somebody has decided it, or still can\n"
               << Describe();
         }
@@ -271,7 +271,7 @@ class World {
   std::uint64_t wiped_ = 0;
 };
 
-TEST(FormingTest, ThereAreNeverTwoClustersAndOneInTheEnd) {
+TEST(BootstrapProtocolTest, ThereAreNeverTwoClustersAndOneInTheEnd) {
   struct Size {
     std::size_t machines;
     std::size_t expects;
@@ -310,14 +310,14 @@ TEST(FormingTest, ThereAreNeverTwoClustersAndOneInTheEnd) {
   EXPECT_GT(refused, 500);
 }
 
-FormingMember MemberAt(const std::string& name, std::uint64_t incarnation) {
+BootstrapMember MemberAt(const std::string& name, std::uint64_t incarnation) {
   return {name + ":1", name + ":2", {incarnation}};
 }
-FormingState Accepted(std::uint64_t round) {
-  return {FormingPhase::kAccepted, round, {round, {MemberAt("a", 1), MemberAt("b", 2)}}};
+BootstrapState Accepted(std::uint64_t round) {
+  return {BootstrapPhase::kAccepted, round, {round, {MemberAt("a", 1), MemberAt("b", 2)}}};
 }
 
-TEST(FormingTest, TheFirstConfigurationNamesEverybodysIncarnation) {
+TEST(BootstrapProtocolTest, TheFirstConfigurationNamesEverybodysIncarnation) {
   const Proposal proposal = Accepted(1).proposal;
   const raft::Membership membership = MembershipOf(proposal);
   EXPECT_EQ(raft::Validate(membership), "");
@@ -329,14 +329,14 @@ TEST(FormingTest, TheFirstConfigurationNamesEverybodysIncarnation) {
   EXPECT_EQ(NodeOf(proposal, {3}), NodeId{});
 }
 
-TEST(FormingTest, NothingButAWholeStateIsRead) {
+TEST(BootstrapProtocolTest, NothingButAWholeStateIsRead) {
   const std::string whole = ToText(Accepted(4));
   EXPECT_EQ(whole,
             "lockstep-forming 1\naccepted\nround 4\nproposal 4 2\n1 a:1 a:2\n2 b:1 b:2\nend\n");
-  EXPECT_EQ(ParseFormingState(whole), Accepted(4));
-  EXPECT_EQ(ParseFormingState(ToText(FormingState())), FormingState());
+  EXPECT_EQ(ParseBootstrapState(whole), Accepted(4));
+  EXPECT_EQ(ParseBootstrapState(ToText(BootstrapState())), BootstrapState());
   for (std::size_t end = 0; end < whole.size(); ++end) {
-    EXPECT_EQ(ParseFormingState(whole.substr(0, end)), std::nullopt) << end;
+    EXPECT_EQ(ParseBootstrapState(whole.substr(0, end)), std::nullopt) << end;
   }
   for (const char* text :
        {"lockstep-forming 2\nfree\nround 0\nend\n", "lockstep-forming 1\nfree\nround -1\nend\n",
@@ -345,50 +345,50 @@ TEST(FormingTest, NothingButAWholeStateIsRead) {
         "lockstep-forming 1\naccepted\nround 4\nproposal 5 1\n1 a:1 a:2\nend\n",
         "lockstep-forming 1\naccepted\nround 4\nproposal 4 2\n1 b:1 b:2\n2 a:1 a:2\nend\n",
         "lockstep-forming 1\naccepted\nround 4\nproposal 4 2\n1 a:1 a:2\n1 b:1 b:2\nend\n"}) {
-    EXPECT_EQ(ParseFormingState(text), std::nullopt) << text;
+    EXPECT_EQ(ParseBootstrapState(text), std::nullopt) << text;
   }
 }
 
-TEST(FormingTest, WhatItWaitsForIsSaid) {
-  Forming forming({kCluster, {1}, 3}, {});
-  const auto waits = [&forming](const std::string& text) {
-    EXPECT_EQ(forming.Next(), std::nullopt);
-    EXPECT_EQ(forming.Waiting(), text);
+TEST(BootstrapProtocolTest, WhatItWaitsForIsSaid) {
+  BootstrapProtocol protocol({kCluster, {1}, 3}, {});
+  const auto waits = [&protocol](const std::string& text) {
+    EXPECT_EQ(protocol.Next(), std::nullopt);
+    EXPECT_EQ(protocol.Waiting(), text);
   };
-  forming.SetAddresses({"a:1", "b:1"}, "a:1", "a:2");
+  protocol.SetAddresses({"a:1", "b:1"}, "a:1", "a:2");
   waits("2 addresses found (a:1, b:1) and 3 expected");
-  forming.SetAddresses({"d:1", "c:1", "b:1", "a:1"}, "a:1", "a:2");
+  protocol.SetAddresses({"d:1", "c:1", "b:1", "a:1"}, "a:1", "a:2");
   waits(
       "4 addresses found (a:1, b:1, c:1, d:1) and 3 expected: which of them are meant is not for a "
       "node to guess");
-  forming.SetAddresses({"c:1", "b:1", "a:1"}, "", "");
+  protocol.SetAddresses({"c:1", "b:1", "a:1"}, "", "");
   waits("none of a:1, b:1, c:1 is this machine, as far as it can tell");
-  forming.SetAddresses({"c:1", "b:1", "a:1"}, "a:1", "a:2");
-  forming.Miss("b:1", "no connection");
+  protocol.SetAddresses({"c:1", "b:1", "a:1"}, "a:1", "a:2");
+  protocol.Miss("b:1", "no connection");
   waits("2 of 3: b:1 (no connection), c:1 (not asked yet)");
-  forming.Hear("b:1", {kCluster, {2}, 5, "b:2", {}});
-  forming.Hear("c:1", {{8}, {3}, 3, "c:2", {}});
+  protocol.Hear("b:1", {kCluster, {2}, 5, "b:2", {}});
+  protocol.Hear("c:1", {{8}, {3}, 3, "c:2", {}});
   waits("2 of 3: b:1 (expects 5), c:1 (of a cluster of another name)");
-  forming.Hear("b:1", {kCluster, {2}, 3, "b:2", {}});
-  forming.Hear("c:1", {kCluster, {3}, 3, "c:2", {}});
-  const auto next = forming.Next();
+  protocol.Hear("b:1", {kCluster, {2}, 3, "b:2", {}});
+  protocol.Hear("c:1", {kCluster, {3}, 3, "c:2", {}});
+  const auto next = protocol.Next();
   ASSERT_TRUE(next.has_value());
-  EXPECT_EQ(next->phase, FormingPhase::kAccepted);
+  EXPECT_EQ(next->phase, BootstrapPhase::kAccepted);
   EXPECT_EQ(next->proposal.members.size(), 3u);
-  forming.Set(*next);
-  forming.Hear("b:1", {kCluster, {2}, 3, "b:2", *next});
-  forming.Hear("c:1", {kCluster, {3}, 3, "c:2", {}});
+  protocol.Set(*next);
+  protocol.Hear("b:1", {kCluster, {2}, 3, "b:2", *next});
+  protocol.Hear("c:1", {kCluster, {3}, 3, "c:2", {}});
   waits("1 of 3: c:1 (has yet to accept)");
 }
 
-TEST(FormingTest, WhoComesTooLateIsToldWhatToDo) {
+TEST(BootstrapProtocolTest, WhoComesTooLateIsToldWhatToDo) {
   const auto refusal = [](Incarnation incarnation, const std::string& own) {
-    Forming forming({kCluster, incarnation, 2}, {});
-    forming.SetAddresses({"a:1", own}, own, "x:2");
-    FormingState decided = Accepted(1);
-    decided.phase = FormingPhase::kDecided;
-    forming.Hear("a:1", {kCluster, {1}, 0, "a:2", decided});
-    return forming.Refusal().value_or("(none)");
+    BootstrapProtocol protocol({kCluster, incarnation, 2}, {});
+    protocol.SetAddresses({"a:1", own}, own, "x:2");
+    BootstrapState decided = Accepted(1);
+    decided.phase = BootstrapPhase::kDecided;
+    protocol.Hear("a:1", {kCluster, {1}, 0, "a:2", decided});
+    return protocol.Refusal().value_or("(none)");
   };
   EXPECT_EQ(refusal({3}, "c:1"),
             "the cluster has formed without this node (a:1 belongs to it): use --join");
@@ -397,10 +397,10 @@ TEST(FormingTest, WhoComesTooLateIsToldWhatToDo) {
       "the cluster has formed, with node 2 at this address, whose data-dir is gone: use --join "
       "with --join-replaces 2");
   EXPECT_EQ(refusal({2}, "b:1"), "(none)");
-  Forming forming({kCluster, {3}, 2}, {});
-  forming.SetAddresses({"a:1", "c:1"}, "c:1", "c:2");
-  forming.Hear("a:1", {kCluster, {}, 0, "", {}});
-  EXPECT_EQ(forming.Refusal(),
+  BootstrapProtocol protocol({kCluster, {3}, 2}, {});
+  protocol.SetAddresses({"a:1", "c:1"}, "c:1", "c:2");
+  protocol.Hear("a:1", {kCluster, {}, 0, "", {}});
+  EXPECT_EQ(protocol.Refusal(),
             "a:1 runs already, in a cluster that was not formed by this: use --join");
 }
 

@@ -1,0 +1,328 @@
+#include "server/node/membership/bootstrap.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "core/raft/membership.h"
+#include "net/environment.h"
+#include "net/proto/forming.pb.h"
+#include "net/srv.h"
+#include "server/node/base/address.h"
+#include "server/node/base/exit_codes.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/membership/bootstrap_service.h"
+#include "server/node/rpc/call.h"
+#include "server/node/rpc/invoke.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr char kFileName[] = "forming";
+
+constexpr Duration kPollInterval = Milliseconds(100);
+constexpr Duration kPollTimeout = Seconds(2);  // includes the TCP and TLS handshakes
+constexpr Duration kResolveInterval = Seconds(2);
+constexpr Duration kResolveTimeout = Seconds(1);
+constexpr Duration kLogInterval = Seconds(5);
+
+const char* Name(BootstrapPhase phase) {
+  switch (phase) {
+    case BootstrapPhase::kFree:
+      return "free";
+    case BootstrapPhase::kAccepted:
+      return "accepted";
+    case BootstrapPhase::kAbandoned:
+      return "abandoned";
+    case BootstrapPhase::kDecided:
+      return "decided";
+  }
+  return "?";
+}
+
+struct PollResult {
+  std::string address;
+  absl::StatusOr<BootstrapView> view = absl::UnknownError("");
+};
+
+class Bootstrapper {
+ public:
+  Bootstrapper(Launcher& launcher, const Settings& settings, Incarnation incarnation,
+               BootstrapState stored, net::Transport& transport)
+      : launcher_(launcher),
+        environment_(launcher.host().environment),
+        transport_(transport),
+        settings_(settings),
+        incarnation_(incarnation),
+        log_(launcher.log()),
+        monitor_(environment_.NewMonitor()),
+        protocol_({settings.cluster_id(), incarnation, settings.bootstrap_expect},
+                  std::move(stored)) {
+    if (const Address address = settings.advertise_peer.value_or(settings.peer_address());
+        IsDialable(address)) {
+      configured_own_ = address.ToString();
+    }
+  }
+
+  std::variant<std::monostate, Proposal, StartFailure> Run() {
+    const auto ports = launcher_.Listen(settings_, PeerMethods());
+    if (const auto* failure = std::get_if<StartFailure>(&ports)) {
+      return *failure;
+    }
+    log_.Write(
+        LogLevel::kInfo, "forming",
+        {Field("cluster", settings_.cluster_name), Field("expects", settings_.bootstrap_expect)});
+    while (!launcher_.StopRequested()) {
+      Resolve();
+      Record(PollAll());
+      if (std::optional<StartFailure> failure = Advance()) {
+        return *failure;
+      }
+      const BootstrapState& state = protocol_.state();
+      if (state.phase == BootstrapPhase::kDecided) {
+        return state.proposal;
+      }
+      if (const std::optional<std::string> refusal = protocol_.Refusal()) {
+        return StartFailure{ExitCode::kNotJoined, *refusal};
+      }
+      log_.WriteLimited(LogLevel::kInfo, "forming-waits", kLogInterval, "forming-waits",
+                        {Field("for", dns_error_.empty() ? protocol_.Waiting() : dns_error_)});
+      environment_.Sleep(kPollInterval);
+    }
+    return std::monostate();
+  }
+
+ private:
+  rpc::Methods PeerMethods() {
+    rpc::Methods methods;
+    AddBootstrapService(
+        [this](const std::string& from) {
+          const net::MonitorLock lock(*monitor_);
+          protocol_.Notice(from);
+          return protocol_.view();
+        },
+        &methods);
+    return methods;
+  }
+
+  // The last successful DNS response stays valid until the next one.
+  void Resolve() {
+    if (settings_.discovery_srv.empty()) {
+      found_.clear();
+      for (const Address& address : settings_.discover) {
+        found_.push_back(address.ToString());
+      }
+      return;
+    }
+    if (resolved_at_ && environment_.Now() < *resolved_at_ + kResolveInterval) {
+      return;
+    }
+    absl::StatusOr<std::vector<std::string>> found =
+        transport_.LookUp(net::kPeerService, settings_.discovery_srv, kResolveTimeout);
+    resolved_at_ = environment_.Now();
+    dns_error_ = found.ok() ? "" : std::string(found.status().message());
+    if (found.ok()) {
+      found_ = *std::move(found);
+    }
+  }
+
+  // Thread-safe.
+  absl::StatusOr<BootstrapView> Poll(const std::string& address,
+                                     const v1::LookRequest& request) const {
+    const auto response =
+        rpc::Invoke<v1::LookResponse>(transport_, address, "/lockstep.v1.Forming/Look", request,
+                                      {.deadline = environment_.Now() + kPollTimeout});
+    switch (response.status().code()) {
+      case absl::StatusCode::kOk:
+        return DecodeView(*response);
+      case absl::StatusCode::kUnavailable:
+        return absl::UnavailableError("no connection");
+      case absl::StatusCode::kDeadlineExceeded:
+        return absl::DeadlineExceededError("no answer");
+      default:
+        return absl::UnknownError("runs something else");
+    }
+  }
+
+  // Concurrently, so that the timeouts of unresponsive machines do not add up.
+  std::vector<PollResult> PollAll() {
+    std::vector<std::string> whom;
+    {
+      const net::MonitorLock lock(*monitor_);
+      UpdateAddresses();
+      whom = protocol_.Others();
+    }
+    v1::LookRequest request;
+    request.set_from(own_.empty() ? configured_own_ : own_);
+    std::vector<PollResult> results(whom.size());
+    std::vector<std::unique_ptr<net::Task>> calls;
+    for (std::size_t i = 0; i < whom.size(); ++i) {
+      calls.push_back(environment_.Spawn("bootstrap-poll", [&, i] {
+        results[i] = {whom[i], Poll(whom[i], request)};
+      }));
+    }
+    while (!calls.empty()) {
+      calls.pop_back();
+    }
+    return results;
+  }
+
+  // With the lock held.
+  void UpdateAddresses() {
+    const bool listed = std::find(found_.begin(), found_.end(), configured_own_) != found_.end();
+    own_ = listed ? configured_own_ : detected_own_;
+    std::string client;
+    if (const Address address = settings_.advertise_client.value_or(settings_.client_address());
+        IsDialable(address)) {
+      client = address.ToString();
+    } else if (const auto peer = ParseAddress(own_); peer.ok()) {
+      client = Address{peer->host, address.port}.ToString();
+    }
+    protocol_.SetAddresses(found_, own_, client);
+  }
+
+  void Record(const std::vector<PollResult>& all) {
+    const net::MonitorLock lock(*monitor_);
+    std::vector<std::string> own;
+    for (const PollResult& polled : all) {
+      if (!polled.view.ok()) {
+        protocol_.Miss(polled.address, std::string(polled.view.status().message()));
+        continue;
+      }
+      protocol_.Hear(polled.address, *polled.view);
+      const bool listed = std::find(found_.begin(), found_.end(), polled.address) != found_.end();
+      if (polled.view->incarnation == incarnation_ && listed) {
+        own.push_back(polled.address);
+      }
+    }
+    if (own.size() == 1) {
+      detected_own_ = own.front();
+    }
+    UpdateAddresses();
+  }
+
+  std::optional<StartFailure> Advance() {
+    while (const std::optional<BootstrapState> next = protocol_.Next()) {
+      const absl::Status stored =
+          ReplaceFile(launcher_.host().files, std::filesystem::path(settings_.data_dir) / kFileName,
+                      ToText(*next));
+      if (!stored.ok()) {
+        return StartFailure{ExitCode::kDataFolder, std::string(stored.message())};
+      }
+      log_.Write(LogLevel::kInfo, "forming-state",
+                 {Field("phase", Name(next->phase)), Field("round", next->round)});
+      const net::MonitorLock lock(*monitor_);
+      protocol_.Set(*next);
+    }
+    return std::nullopt;
+  }
+
+  Launcher& launcher_;
+  net::Environment& environment_;
+  net::Transport& transport_;
+  const Settings& settings_;
+  const Incarnation incarnation_;
+  EventLog& log_;
+  std::string configured_own_;  // empty: it listens everywhere and does not say where it is reached
+  std::string detected_own_;    // where it has found itself
+  std::string own_;
+  std::vector<std::string> found_;
+  std::string dns_error_;
+  std::optional<Instant> resolved_at_;
+
+  // Run() changes protocol_ with the lock held. The port's thread calls only Notice() and view().
+  const std::unique_ptr<net::Monitor> monitor_;
+  BootstrapProtocol protocol_;
+};
+
+}  // namespace
+
+std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
+    FileSystem& files, const std::filesystem::path& directory) {
+  const std::filesystem::path path = directory / kFileName;
+  if (!MayExist(files, path)) {
+    return std::monostate();
+  }
+  const absl::StatusOr<std::string> text = ReadFile(files, path);
+  if (!text.ok()) {
+    return StartFailure{ExitCode::kDataFolder, std::string(text.status().message())};
+  }
+  std::optional<BootstrapState> state = ParseBootstrapState(*text);
+  if (!state) {
+    return StartFailure{ExitCode::kDataFolder,
+                        absl::StrCat(path.string(), ": damaged, or of a newer version")};
+  }
+  return *std::move(state);
+}
+
+absl::Status BeginBootstrap(FileSystem& files, const std::filesystem::path& directory) {
+  return ReplaceFile(files, directory / kFileName, ToText(BootstrapState()));
+}
+
+std::variant<std::monostate, Proposal, StartFailure> Bootstrap(Launcher& launcher,
+                                                               const Settings& settings,
+                                                               Incarnation incarnation) {
+  auto stored = ReadBootstrapState(launcher.host().files, settings.data_dir);
+  if (const auto* failure = std::get_if<StartFailure>(&stored)) {
+    return *failure;
+  }
+  const auto transports = launcher.OpenTransports(settings);
+  if (const auto* failure = std::get_if<StartFailure>(&transports)) {
+    return *failure;
+  }
+  auto* state = std::get_if<BootstrapState>(&stored);
+  return Bootstrapper(launcher, settings, incarnation,
+                      state == nullptr ? BootstrapState() : std::move(*state),
+                      *std::get<Transports>(transports).peers)
+      .Run();
+}
+
+BootstrapView ViewOfMember(FileSystem& files, const Settings& settings) {
+  BootstrapView view{.cluster = settings.cluster_id(),
+                     .incarnation = {},
+                     .expects = 0,
+                     .client_address = "",
+                     .state = {}};
+  const auto read = ReadBootstrapState(files, settings.data_dir);
+  const auto* state = std::get_if<BootstrapState>(&read);
+  if (state != nullptr && state->phase == BootstrapPhase::kDecided) {
+    view.state = *state;
+    const auto& members = state->proposal.members;
+    if (settings.node_id.value <= members.size()) {
+      view.incarnation = members[settings.node_id.value - 1].incarnation;
+    }
+  }
+  return view;
+}
+
+void SetAdvertised(FileSystem& files, NodeId node, Settings* settings, EventLog* log) {
+  const auto set = [](const std::string& text, std::optional<Address>* address) {
+    if (const auto parsed = ParseAddress(text); parsed.ok() && !*address) {
+      *address = *parsed;
+    }
+  };
+  if (const std::optional<MemberFile> known = ReadMemberFile(files, settings->data_dir, log)) {
+    if (const raft::Member* self = known->membership.Find(known->node); self != nullptr) {
+      set(self->peer_address, &settings->advertise_peer);
+      set(self->client_address, &settings->advertise_client);
+    }
+  }
+  const auto read = ReadBootstrapState(files, settings->data_dir);
+  const auto* state = std::get_if<BootstrapState>(&read);
+  if (node == NodeId() || state == nullptr || state->phase != BootstrapPhase::kDecided ||
+      node.value > state->proposal.members.size()) {
+    return;
+  }
+  const BootstrapMember& member = state->proposal.members[node.value - 1];
+  set(member.peer_address, &settings->advertise_peer);
+  set(member.client_address, &settings->advertise_client);
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,43 @@
+// Runs the bootstrap protocol (bootstrap_protocol.h) on a machine: polls the other machines, serves its own view,
+// and keeps its state in the file `forming` of the data directory.
+
+#ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_
+#define LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_
+
+#include <filesystem>
+#include <variant>
+
+#include "absl/status/status.h"
+#include "core/types.h"
+#include "server/node/base/event_log.h"
+#include "server/node/base/file_system.h"
+#include "server/node/base/settings.h"
+#include "server/node/base/start_failure.h"
+#include "server/node/membership/bootstrap_protocol.h"
+#include "server/node/membership/launcher.h"
+
+namespace lockstep::server {
+
+// Blocks until the cluster is decided. Returns monostate a few seconds after a stop was requested.
+// REQUIRES: Check(settings) is OK; settings.bootstraps(); settings.data_dir exists, and is locked.
+std::variant<std::monostate, Proposal, StartFailure> Bootstrap(Launcher& launcher,
+                                                               const Settings& settings,
+                                                               Incarnation incarnation);
+
+// The stored state; monostate if the node has not taken part in a bootstrap.
+std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
+    FileSystem& files, const std::filesystem::path& directory);
+
+// Durably marks a new data directory as that of a machine that is to bootstrap a cluster.
+absl::Status BeginBootstrap(FileSystem& files, const std::filesystem::path& directory);
+
+// What a running node reports to machines that still bootstrap.
+BootstrapView ViewOfMember(FileSystem& files, const Settings& settings);
+
+// Sets the advertised addresses that the settings leave unset: from the member file, or else as they were
+// decided for `node` (0: not known yet).
+void SetAdvertised(FileSystem& files, NodeId node, Settings* settings, EventLog* log);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_
