@@ -113,6 +113,8 @@ class Drill {
   }
 
   absl::Status MakeNew(const storage::LastState& old) {
+    disk_->MakeDirectory(kNewFolder);
+    disk_->SyncDirectory();
     return storage::MakeFilesOf(old, {kNewCluster, node_},
                                 {.incarnation = {1}, .peer_address = "new", .client_address = {}},
                                 kNewFolder, vfs_.name(), PageBytes());

@@ -1,6 +1,7 @@
 #include "sim/disk/disk.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "core/assert.h"
@@ -8,6 +9,18 @@
 namespace lockstep::sim {
 
 using Verdict = FaultSwitches::Verdict;
+
+namespace {
+
+server::FileInfo InfoOf(const Inode& inode) {
+  return {.type = inode.is_directory ? server::FileType::kDirectory : server::FileType::kRegular,
+          .size = inode.image.bytes().size(),
+          .modified = {inode.modified},
+          .owner = inode.owner,
+          .mode = inode.mode};
+}
+
+}  // namespace
 
 Disk::Disk() = default;
 
@@ -18,7 +31,7 @@ IoResult Disk::Open(std::string_view name, OpenMode mode, std::unique_ptr<FileHa
     last_error_ = IoResult::kIoError;
     return IoResult::kIoError;
   }
-  std::shared_ptr<File> file = name.empty() ? nullptr : Find(name);
+  std::shared_ptr<Inode> file = name.empty() ? nullptr : tree_.Find(name);
   const bool creates = file == nullptr && (mode.create || name.empty());
   const OperationKind kind = creates ? OperationKind::kCreate : OperationKind::kOpen;
   const FaultSwitches::Decision decision = Admit(kind);
@@ -29,16 +42,11 @@ IoResult Disk::Open(std::string_view name, OpenMode mode, std::unique_ptr<FileHa
     result = IoResult::kExists;
   } else if (file == nullptr && !creates) {
     result = IoResult::kNotFound;
-  } else if (creates && room() == 0) {
-    ++counters_.injected_errors;
-    result = IoResult::kFull;
   } else if (creates) {
-    file = MakeFile();
-    file->is_temporary = name.empty();
-    if (!file->is_temporary) {
-      files_.emplace(name, file);
-      directory_changes_.push_back({std::string(name), file, true});
-    }
+    file = MakeInode();
+    result = Link(name, file);
+  } else if (mode.create && file->is_directory) {
+    result = IoResult::kInvalid;
   }
   result = Report(kind, decision, result, name, 0, 0, {});
   if (result == IoResult::kOk) {
@@ -47,34 +55,98 @@ IoResult Disk::Open(std::string_view name, OpenMode mode, std::unique_ptr<FileHa
   return result;
 }
 
-IoResult Disk::Delete(std::string_view name) {
-  if (!alive()) {
-    return IoResult::kIoError;
+IoResult Disk::Link(std::string_view name, std::shared_ptr<Inode> inode) {
+  if (room() == 0) {
+    ++counters_.injected_errors;
+    return IoResult::kFull;
   }
-  const FaultSwitches::Decision decision = Admit(OperationKind::kDelete);
-  IoResult result = IoResult::kOk;
-  if (decision.verdict == Verdict::kFail) {
-    result = decision.error;
-  } else if (const auto found = files_.find(name); found == files_.end()) {
-    result = IoResult::kNotFound;
-  } else {
-    directory_changes_.push_back({found->first, found->second, false});
-    files_.erase(found);
-  }
-  return Report(OperationKind::kDelete, decision, result, name, 0, 0, {});
+  return name.empty() ? IoResult::kOk : tree_.Add(name, std::move(inode));
 }
 
-IoResult Disk::SyncDirectory() {
+template <class Action>
+IoResult Disk::Perform(OperationKind kind, std::string_view name, const Action& action) {
   if (!alive()) {
     return IoResult::kIoError;
   }
-  const FaultSwitches::Decision decision = Admit(OperationKind::kSyncDirectory);
-  if (decision.verdict == Verdict::kProceed && syncs_lie_) {
-    has_lied_ = true;
-  } else if (decision.verdict == Verdict::kProceed) {
-    directory_changes_.clear();
+  const FaultSwitches::Decision decision = Admit(kind);
+  // A sync that is cut does nothing.
+  const bool acts =
+      decision.verdict == Verdict::kProceed ||
+      (decision.verdict == Verdict::kPowerCut && kind != OperationKind::kSyncDirectory);
+  return Report(kind, decision, acts ? action() : decision.error, name, 0, 0, {});
+}
+
+IoResult Disk::Delete(std::string_view name) {
+  return Perform(OperationKind::kDelete, name, [&] { return tree_.Remove(name); });
+}
+
+IoResult Disk::Rename(std::string_view from, std::string_view to) {
+  return Perform(OperationKind::kRename, from, [&] { return tree_.Rename(from, to); });
+}
+
+IoResult Disk::MakeDirectory(std::string_view name) {
+  return Perform(OperationKind::kCreate, name, [&] {
+    if (Exists(name)) {
+      return IoResult::kExists;
+    }
+    std::shared_ptr<Inode> directory = MakeInode();
+    directory->is_directory = true;
+    directory->mode = 0755;
+    return Link(name, std::move(directory));
+  });
+}
+
+IoResult Disk::SyncDirectory(std::string_view name) {
+  return Perform(OperationKind::kSyncDirectory, name, [&] {
+    const std::shared_ptr<Inode> directory = tree_.Find(name);
+    if (directory == nullptr) {
+      return IoResult::kNotFound;
+    }
+    if (syncs_lie_) {
+      has_lied_ = true;
+    } else {
+      tree_.Sync(*directory);
+    }
+    return IoResult::kOk;
+  });
+}
+
+IoResult Disk::Stat(std::string_view name, server::FileInfo& info) {
+  return Perform(OperationKind::kStat, name, [&] {
+    const std::shared_ptr<Inode> inode = tree_.Find(name);
+    if (inode == nullptr) {
+      return IoResult::kNotFound;
+    }
+    info = InfoOf(*inode);
+    return IoResult::kOk;
+  });
+}
+
+IoResult Disk::ListDirectory(std::string_view name, std::vector<std::string>& names) {
+  return Perform(OperationKind::kStat, name, [&] {
+    const std::shared_ptr<Inode> directory = tree_.Find(name);
+    if (directory == nullptr) {
+      return IoResult::kNotFound;
+    }
+    for (const auto& [entry, inode] : directory->entries) {
+      names.push_back(entry);
+    }
+    return directory->is_directory ? IoResult::kOk : IoResult::kInvalid;
+  });
+}
+
+IoResult Disk::SetAttributes(std::string_view name, std::optional<server::FileOwner> owner,
+                             std::optional<std::uint32_t> mode) {
+  if (!alive()) {
+    return IoResult::kIoError;
   }
-  return Report(OperationKind::kSyncDirectory, decision, decision.error, {}, 0, 0, {});
+  const std::shared_ptr<Inode> inode = tree_.Find(name);
+  if (inode == nullptr) {
+    return IoResult::kNotFound;
+  }
+  inode->owner = owner.value_or(inode->owner);
+  inode->mode = mode.value_or(inode->mode);
+  return IoResult::kOk;
 }
 
 void Disk::Crash(Random& random, CrashMode mode) {
@@ -83,33 +155,15 @@ void Disk::Crash(Random& random, CrashMode mode) {
   switches_.Disarm();
   forgot_ = forgot_ || has_lied_;
   has_lied_ = false;
-  SettleDirectory(random, mode);
+  tree_.Settle(random, mode);
   // In order of creation, so that the draws do not depend on names.
-  std::map<std::uint64_t, File*> by_number;
-  for (const auto& [name, file] : files_) {
-    by_number.emplace(file->number, file.get());
+  std::map<std::uint64_t, Inode*> by_number;
+  for (const auto& [name, file] : tree_.Files()) {
+    by_number.emplace(file->number, file);
   }
   for (const auto& [number, file] : by_number) {
     file->image.Settle(random, mode, sector_bytes_);
   }
-}
-
-void Disk::SettleDirectory(Random& random, CrashMode mode) {
-  std::size_t kept = directory_changes_.size();
-  if (mode == CrashMode::kDropAll) {
-    kept = 0;
-  } else if (mode == CrashMode::kRandom) {
-    kept = random.Below(kept + 1);
-  }
-  for (; directory_changes_.size() > kept; directory_changes_.pop_back()) {
-    const DirectoryChange& change = directory_changes_.back();
-    if (change.is_creation) {
-      files_.erase(change.name);
-    } else {
-      files_.emplace(change.name, change.file);
-    }
-  }
-  directory_changes_.clear();
 }
 
 void Disk::StartProcess() {
@@ -121,8 +175,7 @@ void Disk::StartProcess() {
 
 void Disk::Wipe() {
   CORE_ASSERT(open_handles_ == 0);
-  files_.clear();
-  directory_changes_.clear();
+  tree_ = DirectoryTree();
   rotten_.clear();
   has_lied_ = false;
   forgot_ = false;
@@ -137,21 +190,21 @@ bool Disk::Explains(std::string_view text) const {
 }
 
 bool Disk::FlipBitAt(std::uint64_t millionth) {
-  const auto bits_of = [](std::string_view name, const File& file) {
-    const Span spared = Spared(name, file);
+  const auto bits_of = [](std::string_view name, const Inode& file) {
+    const ByteSpan spared = Spared(name, file);
     return 8 * (file.image.bytes().size() - (spared.end - spared.begin));
   };
   std::uint64_t total = 0;
-  for (const auto& [name, file] : files_) {
+  for (const auto& [name, file] : tree_.Files()) {
     total += bits_of(name, *file);
   }
   const std::uint64_t bit =
       total / 1'000'000 * millionth + total % 1'000'000 * millionth / 1'000'000;
   std::uint64_t before = 0;
-  for (const auto& [name, file] : files_) {
+  for (const auto& [name, file] : tree_.Files()) {
     const std::uint64_t bits = bits_of(name, *file);
     if (bit < before + bits) {
-      const Span spared = Spared(name, *file);
+      const ByteSpan spared = Spared(name, *file);
       const std::uint64_t at = bit - before;
       FlipBit(name, at < 8 * spared.begin ? at : at + 8 * (spared.end - spared.begin));
       return true;
@@ -161,9 +214,9 @@ bool Disk::FlipBitAt(std::uint64_t millionth) {
   return false;
 }
 
-Disk::Span Disk::Spared(std::string_view name, const File& file) {
+ByteSpan Disk::Spared(std::string_view name, const Inode& file) {
   const std::uint64_t size = file.image.bytes().size();
-  Span spared;
+  ByteSpan spared;
   if (name.ends_with("-wal")) {
     spared = file.unsynced | file.last_synced | file.earlier_synced;
     spared.end = size;
@@ -183,7 +236,7 @@ void Disk::Corrupt(std::string_view name, std::uint64_t offset, Corruption how) 
   for (std::uint64_t at = begin; at < begin + sector_bytes_ && at < bytes.size(); ++at) {
     bytes[at] = how == Corruption::kZeros ? '\0' : static_cast<char>(random.Next());
   }
-  Find(name)->image.Replace(std::move(bytes));
+  tree_.Find(name)->image.Replace(std::move(bytes));
   MarkRotten(name);
   wal_corrupted_ = wal_corrupted_ || name.ends_with("-wal");
 }
@@ -192,7 +245,7 @@ void Disk::CorruptRecentWrite(std::uint64_t nth, Corruption how) {
   CORE_ASSERT(nth > 0);
   for (std::uint64_t i = nth - 1; i < recent_writes_.size(); ++i) {
     const RecentWrite& write = recent_writes_[i];
-    for (const auto& [name, file] : files_) {
+    for (const auto& [name, file] : tree_.Files()) {
       if (file->number == write.file && write.last_byte < file->image.bytes().size()) {
         Corrupt(name, write.last_byte, how);
         return;
@@ -201,50 +254,63 @@ void Disk::CorruptRecentWrite(std::uint64_t nth, Corruption how) {
   }
 }
 
-void Disk::Evict(File& file) {
+void Disk::Evict(Inode& file) {
   file.image.Evict();
   forgot_ = forgot_ || has_lied_;
 }
 
 // What rots in a write-ahead log may be in the database when it is noticed.
-void Disk::MarkRotten(std::string_view file) { rotten_.emplace(file.substr(0, file.find('-'))); }
+void Disk::MarkRotten(std::string_view file) {
+  file.remove_prefix(DirectoryOf(file).size());
+  rotten_.emplace(file.substr(0, file.find('-')));
+}
 
 std::vector<std::string> Disk::List() const {
   std::vector<std::string> names;
-  for (const auto& [name, file] : files_) {
-    names.push_back(name);
+  for (const auto& [name, file] : tree_.Files()) {
+    names.push_back(name.substr(1));
   }
   return names;
 }
 
-bool Disk::Exists(std::string_view name) const { return Find(name) != nullptr; }
+bool Disk::Exists(std::string_view name) const { return tree_.Find(name) != nullptr; }
+
+void Disk::MakeMountPoint(std::string_view name) {
+  CORE_ASSERT(Exists(name));
+  tree_.Find(name)->is_mount_point = true;
+}
+
+bool Disk::IsMountPoint(std::string_view name) const {
+  return Exists(name) && tree_.Find(name)->is_mount_point;
+}
 
 const std::string& Disk::Content(std::string_view name) const {
-  const auto found = files_.find(name);
-  CORE_ASSERT(found != files_.end());
-  return found->second->image.bytes();
+  const std::shared_ptr<Inode> file = tree_.Find(name);
+  CORE_ASSERT(file != nullptr);
+  return file->image.bytes();
 }
 
 std::string Disk::DurableContent(std::string_view name) const {
-  const std::shared_ptr<File> file = Find(name);
+  const std::shared_ptr<Inode> file = tree_.Find(name);
   CORE_ASSERT(file != nullptr);
   return file->image.Durable();
 }
 
 void Disk::Replace(std::string_view name, std::string content) {
-  std::shared_ptr<File> file = Find(name);
+  std::shared_ptr<Inode> file = tree_.Find(name);
   if (file == nullptr) {
-    file = MakeFile();
-    files_.emplace(name, file);
+    file = MakeInode();
+    const IoResult added = tree_.Add(name, file);
+    CORE_ASSERT(added == IoResult::kOk);
   }
+  file->modified = ++last_modified_;
   file->image.Replace(std::move(content));
   // The name is as durable as the contents.
-  std::erase_if(directory_changes_,
-                [name](const DirectoryChange& change) { return change.name == name; });
+  tree_.SyncName(name);
 }
 
 void Disk::FlipBit(std::string_view name, std::uint64_t bit) {
-  const std::shared_ptr<File> file = Find(name);
+  const std::shared_ptr<Inode> file = tree_.Find(name);
   CORE_ASSERT(file != nullptr);
   file->image.FlipBit(bit);
   MarkRotten(name);
@@ -261,26 +327,9 @@ std::unique_ptr<Disk> Disk::Clone() const {
   clone->recent_writes_ = recent_writes_;
   clone->capacity_ = capacity_;
   clone->rotten_ = rotten_;
-  // A file may be both listed and named by changes at risk: it stays one file.
-  std::map<std::uint64_t, std::shared_ptr<File>> copies;
-  const auto copy_of = [&copies](const File& file) {
-    std::shared_ptr<File>& copy = copies[file.number];
-    if (copy == nullptr) {
-      copy = std::make_shared<File>();
-      copy->number = file.number;
-      copy->image = file.image;
-      copy->unsynced = file.unsynced;
-      copy->last_synced = file.last_synced;
-      copy->earlier_synced = file.earlier_synced;
-    }
-    return copy;
-  };
-  for (const auto& [name, file] : files_) {
-    clone->files_.emplace(name, copy_of(*file));
-  }
-  for (const DirectoryChange& change : directory_changes_) {
-    clone->directory_changes_.push_back({change.name, copy_of(*change.file), change.is_creation});
-  }
+  clone->tree_ = tree_.Clone();
+  clone->user_ = user_;
+  clone->last_modified_ = last_modified_;
   return clone;
 }
 
@@ -328,24 +377,21 @@ std::uint64_t Disk::room() const {
 
 std::uint64_t Disk::BytesInFiles() const {
   std::uint64_t bytes = 0;
-  for (const auto& [name, file] : files_) {
+  for (const auto& [name, file] : tree_.Files()) {
     bytes += file->image.bytes().size();
   }
   return bytes;
 }
 
-std::shared_ptr<Disk::File> Disk::Find(std::string_view name) const {
-  const auto found = files_.find(name);
-  return found == files_.end() ? nullptr : found->second;
-}
-
-std::shared_ptr<Disk::File> Disk::MakeFile() {
-  auto file = std::make_shared<File>();
+std::shared_ptr<Inode> Disk::MakeInode() {
+  auto file = std::make_shared<Inode>();
   file->number = next_file_number_++;
+  file->owner = user_;
+  file->modified = ++last_modified_;
   return file;
 }
 
-FileHandle::FileHandle(Disk& disk, std::string name, std::shared_ptr<Disk::File> file)
+FileHandle::FileHandle(Disk& disk, std::string name, std::shared_ptr<Inode> file)
     : disk_(disk),
       name_(std::move(name)),
       file_(std::move(file)),
@@ -357,6 +403,9 @@ FileHandle::FileHandle(Disk& disk, std::string name, std::shared_ptr<Disk::File>
 FileHandle::~FileHandle() {
   sharing_->wal_index.UnlockAll(wal_index_held_);
   sharing_->lock.Lower(lock_held_, LockLevel::kNone);
+  if (holds_flock_) {
+    file_->is_locked = false;
+  }
   --disk_.open_handles_;
 }
 
@@ -364,6 +413,9 @@ IoResult FileHandle::Read(std::uint64_t offset, std::size_t size, char* to, std:
   read = 0;
   if (!disk_.alive()) {
     return IoResult::kIoError;
+  }
+  if (file_->is_directory) {
+    return IoResult::kInvalid;
   }
   const FaultSwitches::Decision decision = disk_.Admit(OperationKind::kRead, size);
   if (decision.verdict == Verdict::kProceed) {
@@ -395,10 +447,8 @@ IoResult FileHandle::Write(std::uint64_t offset, std::string_view data) {
   }
   if (decision.verdict != Verdict::kFail) {
     file_->image.Write(offset, data);
-    file_->unsynced = file_->unsynced | Disk::Span{offset, offset + data.size()};
-    if (file_->is_temporary) {
-      file_->image.Sync();  // there is nothing to lose: a crash takes the whole file
-    }
+    file_->unsynced = file_->unsynced | ByteSpan{offset, offset + data.size()};
+    file_->modified = ++disk_.last_modified_;
     disk_.counters_.bytes_written += data.size();
     disk_.recent_writes_.push_front({file_->number, offset + data.size() - 1});
     if (disk_.recent_writes_.size() > Disk::kRecentWrites) {
@@ -441,6 +491,30 @@ IoResult FileHandle::Sync() {
     file_->image.FailSync();
   }
   return disk_.Report(OperationKind::kSync, decision, decision.error, name_, 0, 0, {});
+}
+
+IoResult FileHandle::WriteBack() {
+  if (!disk_.alive()) {
+    return IoResult::kIoError;
+  }
+  const FaultSwitches::Decision decision = disk_.Admit(OperationKind::kSync);
+  if (decision.evicts) {
+    disk_.Evict(*file_);
+  } else if (decision.verdict == Verdict::kFail) {
+    file_->image.FailSync();
+  }
+  return disk_.Report(OperationKind::kSync, decision, decision.error, name_, 0, 0, {});
+}
+
+IoResult FileHandle::Stat(server::FileInfo& info) const {
+  info = InfoOf(*file_);
+  return disk_.alive() ? IoResult::kOk : IoResult::kIoError;
+}
+
+bool FileHandle::TryLock() {
+  holds_flock_ = holds_flock_ || !file_->is_locked;
+  file_->is_locked = true;
+  return holds_flock_;
 }
 
 IoResult FileHandle::Size(std::uint64_t& size) const {

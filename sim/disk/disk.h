@@ -1,18 +1,19 @@
 // The simulated disk of one node: its files, what of them is durable, and how it fails.
 //
-// A node's process opens files through Vfs (vfs.h) or Open(). When the process is killed or the
+// A node's process opens files through Vfs (vfs.h), SimFileSystem (file_system.h) or Open(). When the process is killed or the
 // power is cut, the disk stops answering: every handle gets kIoError and changes nothing, so the
 // dead process's SQLite connections can be destroyed without a trace. Once they are gone,
 // StartProcess() brings up the next one.
 //
 // THE MODEL
-//   (1) A write, truncate, creation or deletion is visible at once and durable after the sync
+//   (1) A write, truncate, creation, deletion or rename is visible at once and durable after the sync
 //       that covers it: FileHandle::Sync() for contents, SyncDirectory() for names.
 //   (2) A power cut decides for each change of contents on its own, in the order in which they
 //       were made; a write may be torn between sectors (file_image.h, SetSectorBytes()).
-//   (3) A power cut keeps a prefix of the creations and deletions since the last SyncDirectory(),
-//       as file systems with a journal do. So a file that was synced but whose name was not may
-//       vanish, and a deletion may be undone; the contents come back as (2) says.
+//   (3) A power cut keeps, of each directory, a prefix of the changes of names since its last
+//       SyncDirectory(). So a file that was synced but whose name was not may vanish, a directory may
+//       vanish with all that is in it, and a deletion may be undone; the contents come back as (2)
+//       says. A rename is atomic, and is a change of both of its directories.
 //   (4) Syncing a file does not make its name durable. SQLite knows: it syncs the directory with
 //       the first sync of a journal or WAL that it may have created, as its Unix VFS does.
 //   (5) After a sync that failed, what it should have covered stays at risk, whatever later
@@ -31,13 +32,12 @@
 #ifndef LOCKSTEP_SIM_DISK_DISK_H_
 #define LOCKSTEP_SIM_DISK_DISK_H_
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -45,6 +45,8 @@
 #include <vector>
 
 #include "core/random.h"
+#include "server/node/base/file_system.h"
+#include "sim/disk/directory_tree.h"
 #include "sim/disk/fault_switches.h"
 #include "sim/disk/file_image.h"
 #include "sim/disk/operation.h"
@@ -80,11 +82,23 @@ class Disk {
   // `handle`; otherwise returns kNotFound, kExists, kIoError or kFull and leaves it alone.
   IoResult Open(std::string_view name, OpenMode mode, std::unique_ptr<FileHandle>& handle);
 
-  // Deletes the name; handles that have the file open keep it.
+  // Deletes the name of a file or of an empty directory; handles that have the file open keep it.
   IoResult Delete(std::string_view name);
+  IoResult Rename(std::string_view from, std::string_view to);
+  IoResult MakeDirectory(std::string_view name);
 
-  // Makes all creations and deletions so far durable.
-  IoResult SyncDirectory();
+  // Makes the names in a directory durable; by default those in the root.
+  IoResult SyncDirectory(std::string_view name = {});
+
+  IoResult Stat(std::string_view name, server::FileInfo& info);
+  IoResult ListDirectory(std::string_view name, std::vector<std::string>& names);
+  // Changes those that are given. No operation, no count.
+  IoResult SetAttributes(std::string_view name, std::optional<server::FileOwner> owner,
+                         std::optional<std::uint32_t> mode);
+
+  // Who owns what the process creates.
+  server::FileOwner user() const { return user_; }
+  void SetUser(server::FileOwner user) { user_ = user; }
 
   // ---- Life and death of the process ----
 
@@ -176,9 +190,13 @@ class Disk {
 
   // ---- For tests and for damage: no operation, no count ----
 
-  // The names of all files, in order.
+  // The paths of all files, without a leading '/'. Sorted within each directory.
   std::vector<std::string> List() const;
   bool Exists(std::string_view name) const;
+
+  // A mount point cannot be renamed or removed. REQUIRES: Exists(name).
+  void MakeMountPoint(std::string_view name);
+  bool IsMountPoint(std::string_view name) const;
 
   // What a process would read. REQUIRES: Exists(name).
   const std::string& Content(std::string_view name) const;
@@ -186,7 +204,7 @@ class Disk {
   // What CrashMode::kDropAll would leave, if the name itself is left. REQUIRES: Exists(name).
   std::string DurableContent(std::string_view name) const;
 
-  // Gives `name` these contents durably, making the file if need be.
+  // Gives `name` these contents durably, making the file if need be. REQUIRES: its directory exists.
   void Replace(std::string_view name, std::string content);
 
   // Bit rot (FileImage::FlipBit). REQUIRES: Exists(name); bit < 8 * size.
@@ -198,37 +216,6 @@ class Disk {
 
  private:
   friend class FileHandle;
-
-  struct Span {
-    std::uint64_t begin = ~std::uint64_t{0};
-    std::uint64_t end = 0;
-
-    bool empty() const { return begin >= end; }
-    // The smallest that has both.
-    friend Span operator|(Span a, Span b) {
-      return {std::min(a.begin, b.begin), std::max(a.end, b.end)};
-    }
-  };
-
-  struct File {
-    std::uint64_t number = 0;  // in order of creation
-    bool is_temporary = false;
-    FileImage image;
-    std::weak_ptr<Sharing> sharing;  // alive while the file is open
-
-    // Where the bytes lie that were written since the last sync, and those that the last sync and the
-    // one before it covered.
-    Span unsynced;
-    Span last_synced;
-    Span earlier_synced;
-  };
-
-  // A creation or deletion that no SyncDirectory() has covered.
-  struct DirectoryChange {
-    std::string name;
-    std::shared_ptr<File> file;
-    bool is_creation;
-  };
 
   struct RecentWrite {
     std::uint64_t file;  // its number
@@ -242,17 +229,22 @@ class Disk {
                   std::string_view file, std::uint64_t offset, std::uint64_t size,
                   std::string_view data);
 
+  // One operation on names, which `action` carries out unless it is to fail.
+  template <class Action>
+  IoResult Perform(OperationKind kind, std::string_view name, const Action& action);
+  // Creates the name of a new inode, if there is room.
+  IoResult Link(std::string_view name, std::shared_ptr<Inode> inode);
+
   std::uint64_t BytesInFiles() const;
-  std::shared_ptr<File> Find(std::string_view name) const;
-  std::shared_ptr<File> MakeFile();
-  void SettleDirectory(Random& random, CrashMode mode);
-  void Evict(File& file);
+  std::shared_ptr<Inode> MakeInode();
+  void Evict(Inode& file);
   void MarkRotten(std::string_view file);
   // Bytes of the file that FlipBitAt() spares.
-  static Span Spared(std::string_view name, const File& file);
+  static ByteSpan Spared(std::string_view name, const Inode& file);
 
-  std::map<std::string, std::shared_ptr<File>, std::less<>> files_;
-  std::vector<DirectoryChange> directory_changes_;  // since the last SyncDirectory(), in order
+  DirectoryTree tree_;
+  server::FileOwner user_;
+  std::int64_t last_modified_ = 0;
   std::uint64_t next_file_number_ = 1;
   std::uint64_t sector_bytes_ = kSectorBytes;
   std::deque<RecentWrite> recent_writes_;  // the last one first
@@ -288,7 +280,14 @@ class FileHandle {
   IoResult Write(std::uint64_t offset, std::string_view data);
   IoResult Truncate(std::uint64_t size);
   IoResult Sync();
+  // Makes nothing durable, but fails as Sync() does.
+  IoResult WriteBack();
   IoResult Size(std::uint64_t& size) const;
+  IoResult Stat(server::FileInfo& info) const;
+
+  // An exclusive flock() until the handle is closed. It is independent of SQLite's locks.
+  bool TryLock();
+  bool is_locked() const { return file_->is_locked; }
 
   const std::string& name() const { return name_; }
   Disk& disk() const { return disk_; }
@@ -301,12 +300,13 @@ class FileHandle {
  private:
   friend class Disk;
 
-  FileHandle(Disk& disk, std::string name, std::shared_ptr<Disk::File> file);
+  FileHandle(Disk& disk, std::string name, std::shared_ptr<Inode> file);
 
   Disk& disk_;
   const std::string name_;
-  const std::shared_ptr<Disk::File> file_;
+  const std::shared_ptr<Inode> file_;
   const std::shared_ptr<Sharing> sharing_;
+  bool holds_flock_ = false;
   LockLevel lock_held_ = LockLevel::kNone;
   WalIndex::Holder wal_index_held_;
 };

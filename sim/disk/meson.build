@@ -1,10 +1,10 @@
-sim_disk_src = files('disk.cc', 'fault_switches.cc', 'file_image.cc', 'operation.cc', 'sharing.cc', 'vfs.cc',
-  'vfs_file.cc')
+sim_disk_src = files('directory_tree.cc', 'disk.cc', 'fault_switches.cc', 'file_image.cc', 'file_system.cc',
+  'operation.cc', 'sharing.cc', 'vfs.cc', 'vfs_file.cc')
 if grouped
   sim_disk_src = custom_target('sim_disk_groups', input : sim_disk_src, kwargs : few_in_groups)
 endif
 sim_disk_lib = static_library('sim_disk', sim_disk_src,
   include_directories : root_inc,
-  dependencies : [core_dep, sqlite_dep])
+  dependencies : [core_dep, sqlite_dep, absl_dep])
 sim_disk_dep = declare_dependency(link_with : sim_disk_lib, include_directories : root_inc,
-  dependencies : [core_dep, sqlite_dep])
+  dependencies : [core_dep, sqlite_dep, absl_dep])

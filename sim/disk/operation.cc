@@ -24,6 +24,10 @@ const char* OperationKindName(OperationKind kind) {
       return "sync-directory";
     case OperationKind::kDelete:
       return "delete";
+    case OperationKind::kRename:
+      return "rename";
+    case OperationKind::kStat:
+      return "stat";
   }
   CORE_ASSERT(false);
 }

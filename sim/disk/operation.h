@@ -14,15 +14,17 @@ namespace lockstep::sim {
 
 enum class OperationKind : std::uint8_t {
   kOpen,    // of a file that exists, or of one that does not and is not to be created
-  kCreate,  // the open that makes the file, named or temporary
+  kCreate,  // makes a directory, or a file that is named or temporary
   kRead,
   kWrite,
   kTruncate,  // shortens or lengthens
   kSync,
-  kSyncDirectory,  // makes creations and deletions durable
+  kSyncDirectory,  // makes the names in one directory durable
   kDelete,
+  kRename,
+  kStat,  // of a path, or lists a directory
 };
-inline constexpr std::size_t kOperationKindCount = 8;
+inline constexpr std::size_t kOperationKindCount = 10;
 
 // The kind's name in lower case, for traces.
 const char* OperationKindName(OperationKind kind);
@@ -39,12 +41,14 @@ class OperationKinds {
   static constexpr OperationKinds All() {
     return {OperationKind::kOpen,     OperationKind::kCreate, OperationKind::kRead,
             OperationKind::kWrite,    OperationKind::kSync,   OperationKind::kSyncDirectory,
-            OperationKind::kTruncate, OperationKind::kDelete};
+            OperationKind::kTruncate, OperationKind::kDelete, OperationKind::kRename,
+            OperationKind::kStat};
   }
   // Those that move the disk from one state to another: the points where a power cut matters.
   static constexpr OperationKinds Changes() {
     return {OperationKind::kCreate, OperationKind::kWrite,         OperationKind::kTruncate,
-            OperationKind::kSync,   OperationKind::kSyncDirectory, OperationKind::kDelete};
+            OperationKind::kSync,   OperationKind::kSyncDirectory, OperationKind::kDelete,
+            OperationKind::kRename};
   }
   // Those that a full disk refuses.
   static constexpr OperationKinds NeedSpace() {
@@ -65,12 +69,13 @@ enum class IoResult : std::uint8_t {
   kFull,      // no space left
   kNotFound,  // no file of that name
   kExists,    // asked to create what exists
+  kInvalid,   // the wrong type of file, a directory that is not empty, or a mount point
 };
 
 // One operation that has just ended. The views live only while the observer runs.
 struct Operation {
   OperationKind kind;
-  std::string_view file;  // empty for a temporary file and for kSyncDirectory
+  std::string_view file;  // empty for a temporary file; the old name for kRename
   std::uint64_t offset;   // of kRead and kWrite; the new size for kTruncate; else 0
   std::uint64_t size;     // bytes asked for by kRead and kWrite; else 0
   std::string_view data;  // the bytes read or given to be written

@@ -57,7 +57,7 @@ int Delete(sqlite3_vfs* vfs, const char* name, int sync_directory) noexcept {
   if (result != IoResult::kOk) {
     return SQLITE_IOERR_DELETE;
   }
-  if (sync_directory != 0 && disk.SyncDirectory() != IoResult::kOk) {
+  if (sync_directory != 0 && disk.SyncDirectory(DirectoryOf(name)) != IoResult::kOk) {
     return SQLITE_IOERR_DIR_FSYNC;
   }
   return SQLITE_OK;
@@ -139,6 +139,8 @@ int GetLastError(sqlite3_vfs* vfs, int /*size*/, char* /*message*/) noexcept {
       return ENOENT;
     case IoResult::kExists:
       return EEXIST;
+    case IoResult::kInvalid:
+      return EINVAL;
   }
   return 0;
 }

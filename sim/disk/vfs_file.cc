@@ -81,7 +81,7 @@ int Sync(sqlite3_file* file, int /*flags*/) noexcept {
     return SQLITE_IOERR_FSYNC;
   }
   if (vfs_file.sync_directory_next) {
-    result = vfs_file.handle->disk().SyncDirectory();
+    result = vfs_file.handle->disk().SyncDirectory(DirectoryOf(vfs_file.handle->name()));
     if (result != IoResult::kOk) {
       return SQLITE_IOERR_DIR_FSYNC;
     }

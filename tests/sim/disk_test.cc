@@ -249,7 +249,7 @@ TEST_F(DiskTest, CorruptionHitsTheSectorOfARecentWrite) {
   disk_.CorruptRecentWrite(1, Corruption::kGarbage);  // the last two writes are cut off
   const std::string& left = disk_.Content("a");
   EXPECT_LT(std::count(left.begin(), left.end(), left.back()), 100);
-  EXPECT_TRUE(disk_.Explains("a: wrong checksum"));
+  EXPECT_TRUE(disk_.Explains("/a: wrong checksum"));
 }
 
 TEST_F(DiskTest, AReadCanGiveOneWrongBit) {

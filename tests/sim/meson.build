@@ -4,8 +4,8 @@ micro_benchmarks += executable('sim_disk_benchmark', files('disk_benchmark.cc', 
   dependencies : sim_disk_dep)
 # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
 sim_disk_tests = {
-  'sim_disk' : ['disk_checkpoint_test.cc', 'disk_crash_test.cc', 'disk_fault_test.cc', 'disk_model_test.cc',
-    'disk_sharing_test.cc', 'disk_test.cc', 'disk_vfs_test.cc'],
+  'sim_disk' : ['disk_checkpoint_test.cc', 'disk_crash_test.cc', 'disk_fault_test.cc', 'disk_file_system_test.cc',
+    'disk_model_test.cc', 'disk_sharing_test.cc', 'disk_test.cc', 'disk_vfs_test.cc'],
   'storage_crash' : ['format_change_test.cc', 'storage_crash_test.cc', 'storage_lock_test.cc'],
 }
 sim_disk_test_src = files('disk_db.cc', 'disk_workload.cc', 'storage_workload.cc', '../storage/models.cc')

@@ -407,7 +407,7 @@ TEST(StorageCrashTest, AFullDiskIsNamedAsOne) {
   disk.Arm({.kinds = OperationKinds::NeedSpace(), .error = IoResult::kFull, .for_ever = true});
   process.Run(DrawScript(1, 30));
   EXPECT_EQ(process.status().code(), absl::StatusCode::kResourceExhausted) << process.status();
-  EXPECT_NE(std::string(process.status().message()).find("node/"), std::string::npos);
+  EXPECT_NE(std::string(process.status().message()).find("/log.db"), std::string::npos);
 }
 
 }  // namespace

@@ -38,9 +38,9 @@ TEST(StorageLockTest, AnotherProgramsLockIsWaitedForAndIsAnErrorAtLast) {
   patient.xSleep = Sleep;
   ASSERT_EQ(sqlite3_vfs_register(&patient, 0), SQLITE_OK);
   {
-    auto store = storage::NodeStore::Open("node", "patient", {{7}, {2}});
+    auto store = storage::NodeStore::Open("", "patient", {{7}, {2}});
     ASSERT_TRUE(store.ok()) << store.status();
-    ASSERT_EQ(sqlite3_open_v2("node/state.db", &foreign.database, SQLITE_OPEN_READWRITE, "patient"),
+    ASSERT_EQ(sqlite3_open_v2("state.db", &foreign.database, SQLITE_OPEN_READWRITE, "patient"),
               SQLITE_OK);
     kv::Delta delta;
     for (const int leaves_after : {1, 50, 0}) {

@@ -76,7 +76,7 @@ Process::Process(std::string vfs) : vfs_(std::move(vfs)) { Open(); }
 void Process::Open() {
   store_.reset();
   writes_ = 0;
-  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open("node", vfs_, kIdentity);
+  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open("", vfs_, kIdentity);
   status_ = store.status();
   if (store.ok()) {
     StoredState stored = store->TakeStored();

@@ -1,0 +1,111 @@
+// The names on a simulated disk, and which of them would survive a power cut (disk.h, THE MODEL 3).
+//
+// A path's components are separated by '/'. Empty components and "." are ignored, so that "a", "/a" and "//a" are
+// the same file, and "" and "/" are the root.
+
+#ifndef LOCKSTEP_SIM_DISK_DIRECTORY_TREE_H_
+#define LOCKSTEP_SIM_DISK_DIRECTORY_TREE_H_
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "core/random.h"
+#include "server/node/base/file_system.h"
+#include "sim/disk/file_image.h"
+#include "sim/disk/operation.h"
+#include "sim/disk/sharing.h"
+
+namespace lockstep::sim {
+
+struct ByteSpan {
+  std::uint64_t begin = ~std::uint64_t{0};
+  std::uint64_t end = 0;
+
+  bool empty() const { return begin >= end; }
+  // The smallest that has both.
+  friend ByteSpan operator|(ByteSpan a, ByteSpan b) {
+    return {std::min(a.begin, b.begin), std::max(a.end, b.end)};
+  }
+};
+
+// A file or a directory.
+struct Inode {
+  std::uint64_t number = 0;  // in order of creation
+  bool is_directory = false;
+  bool is_mount_point = false;
+  // These three are durable at once.
+  server::FileOwner owner;
+  std::uint32_t mode = 0644;
+  std::int64_t modified = 0;  // rises with each write to the disk
+
+  std::map<std::string, std::shared_ptr<Inode>, std::less<>> entries;  // of a directory
+
+  FileImage image;
+  // Where the bytes lie that were written since the last sync, and those that the last sync and the
+  // one before it covered.
+  ByteSpan unsynced;
+  ByteSpan last_synced;
+  ByteSpan earlier_synced;
+
+  std::weak_ptr<Sharing> sharing;  // alive while it is open
+  bool is_locked = false;          // by FileHandle::TryLock()
+};
+
+// "a/b" for "a/b/c", and "" for "c".
+std::string_view DirectoryOf(std::string_view path);
+
+class DirectoryTree {
+ public:
+  DirectoryTree();
+
+  // Null if there is none.
+  std::shared_ptr<Inode> Find(std::string_view path) const;
+  // The files below the root, each with its path, which begins with '/'. Sorted within each directory.
+  std::vector<std::pair<std::string, Inode*>> Files() const;
+
+  // Errors are those of the system calls.
+  IoResult Add(std::string_view path, std::shared_ptr<Inode> inode);
+  IoResult Remove(std::string_view path);
+  IoResult Rename(std::string_view from, std::string_view to);
+
+  void Sync(const Inode& directory);
+  // Makes the creation and deletion of this one name durable.
+  void SyncName(std::string_view path);
+  // A power cut: decides which changes are kept, and makes the outcome durable.
+  void Settle(Random& random, CrashMode mode);
+
+  // A copy with the same changes at risk, and nothing open or locked.
+  DirectoryTree Clone() const;
+
+ private:
+  struct Entry {
+    std::shared_ptr<Inode> directory;  // null: there is no such place
+    std::string name;
+  };
+  // A creation has no `from`, and a deletion has no `to`.
+  struct Change {
+    Entry from;
+    Entry to;
+    std::shared_ptr<Inode> inode;
+    std::shared_ptr<Inode> replaced;  // what was at `to`
+
+    std::vector<std::uint64_t> Directories() const;  // their numbers
+  };
+
+  Entry Locate(std::string_view path) const;
+  void Apply(Change change);
+
+  std::shared_ptr<Inode> root_;
+  std::vector<Change> changes_;  // that are not durable, in order
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_DISK_DIRECTORY_TREE_H_
