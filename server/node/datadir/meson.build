@@ -5,6 +5,7 @@ node_datadir_src = files(
   'join_record.cc',
   'member_directory.cc',
   'member_file.cc',
+  'node_files.cc',
   'recover.cc',
   'restore.cc',
   'sealed_text.cc',

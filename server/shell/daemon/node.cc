@@ -7,7 +7,6 @@
 #include <filesystem>
 #include <optional>
 #include <system_error>
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -19,9 +18,8 @@
 #include "server/node/base/version.h"
 #include "server/node/datadir/clean_stop.h"
 #include "server/node/datadir/directory.h"
-#include "server/node/datadir/divergence.h"
-#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
+#include "server/node/datadir/node_files.h"
 #include "server/node/runtime/diagnostics.h"
 #include "server/node/runtime/peer_directory.h"
 #include "server/node/runtime/promise.h"
@@ -63,8 +61,6 @@ constexpr int kGreedyToOthers = 7;
 constexpr Duration kPortsAskedEvery = Seconds(5);
 
 using Failure = std::optional<StartFailure>;
-
-StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
 
 StartFailure CannotListen(const char* setting, const absl::Status& why) {
   return {ExitCode::kAddressInUse, absl::StrCat(setting, ": ", std::string(why.message()))};
@@ -288,47 +284,13 @@ class Node::Impl {
 
   Failure OpenFiles() {
     const Instant begin = Driver::Now();
-    if (const absl::Status status = MakeDirectories(SystemFileSystem(), settings_.data_dir);
-        !status.ok()) {
-      return DataFailure(absl::StrCat("data-dir: ", std::string(status.message())));
+    auto opened = OpenNodeFiles(SystemHost(), settings_, &log_);
+    if (const auto* failure = std::get_if<StartFailure>(&opened)) {
+      return *failure;
     }
-    if (const std::optional<std::string> diverged =
-            ReadDivergence(SystemFileSystem(), settings_.data_dir)) {
-      return StartFailure{
-          ExitCode::kDataFolder,
-          absl::StrCat(settings_.data_dir, ": node ", settings_.node_id.value, " has ", *diverged),
-          true};
-    }
-    absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-        settings_.data_dir, "", storage::Identity{settings_.cluster_id(), settings_.node_id},
-        storage::FirstStart{.incarnation = DrawIncarnation(SystemHost().environment),
-                            .membership = settings_.beginning()},
-        settings_.expects_data ? storage::Expect::kFiles : storage::Expect::kFilesOrNone,
-        storage::kPageBytesDefault, storage::Data::kMachine);
-    if (!store.ok()) {
-      return StartFailure{
-          ExitCode::kDataFolder,
-          absl::StrCat(std::string(store.status().message()), " (this is node ",
-                       settings_.node_id.value, " of cluster ", settings_.cluster_id().value,
-                       ", named '", settings_.cluster_name, "')"),
-          absl::IsDataLoss(store.status())};
-    }
-    store_.emplace(*std::move(store));
-    for (const auto& [file, from, to] :
-         {std::tuple("log.db", store_->log().found_format(), storage::kLogFormatVersion),
-          std::tuple("state.db", store_->state().found_format(), storage::kStateFormatVersion)}) {
-      if (from != to) {
-        log_.Write(LogLevel::kInfo, "format-raised",
-                   {Field("file", file), Field("from", from), Field("to", to)});
-      }
-    }
+    auto& [store, stored] = std::get<OpenedFiles>(opened);
+    store_.emplace(std::move(store));
     disk_.emplace(&*store_, settings_.data_dir);
-    StoredState stored = store_->TakeStored();
-    if (const absl::Status status = ConsumeCleanStop(SystemFileSystem(), settings_.data_dir,
-                                                     store_->incarnation(), &stored);
-        !status.ok()) {
-      return DataFailure(std::string(status.message()));
-    }
     const std::size_t entries = stored.log.entries.size();
     const Index applied = stored.image.summary.applied_index;
     const Term term = stored.log.hard_state.current_term;

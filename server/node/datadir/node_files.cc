@@ -1,0 +1,61 @@
+#include "server/node/datadir/node_files.h"
+
+#include <optional>
+#include <string>
+#include <tuple>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "server/node/datadir/clean_stop.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/join_record.h"
+
+namespace lockstep::server {
+
+std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Settings& settings,
+                                                      EventLog* log, std::uint64_t page_bytes,
+                                                      storage::Data data) {
+  const std::string& directory = settings.data_dir;
+  if (const absl::Status made = MakeDirectories(host.files, directory); !made.ok()) {
+    return StartFailure{ExitCode::kDataFolder, absl::StrCat("data-dir: ", made.message())};
+  }
+  if (const std::optional<std::string> diverged = ReadDivergence(host.files, directory)) {
+    return StartFailure{
+        ExitCode::kDataFolder,
+        absl::StrCat(directory, ": node ", settings.node_id.value, " has ", *diverged), true};
+  }
+  const storage::FirstStart first{.incarnation = DrawIncarnation(host.environment),
+                                  .membership = settings.beginning()};
+  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
+      directory, host.files.vfs(), {settings.cluster_id(), settings.node_id}, first,
+      settings.expects_data ? storage::Expect::kFiles : storage::Expect::kFilesOrNone, page_bytes,
+      data);
+  if (!store.ok()) {
+    return StartFailure{
+        ExitCode::kDataFolder,
+        absl::StrCat(store.status().message(), " (this is node ", settings.node_id.value,
+                     " of cluster ", settings.cluster_id().value, ", named '",
+                     settings.cluster_name, "')"),
+        absl::IsDataLoss(store.status())};
+  }
+  for (const auto& [file, from, to] :
+       {std::tuple("log.db", store->log().found_format(), storage::kLogFormatVersion),
+        std::tuple("state.db", store->state().found_format(), storage::kStateFormatVersion)}) {
+    if (from != to) {
+      log->Write(LogLevel::kInfo, "format-raised",
+                 {Field("file", file), Field("from", from), Field("to", to)});
+    }
+  }
+  StoredState stored = store->TakeStored();
+  if (const absl::Status consumed =
+          ConsumeCleanStop(host.files, directory, store->incarnation(), &stored);
+      !consumed.ok()) {
+    return StartFailure{ExitCode::kDataFolder, std::string(consumed.message())};
+  }
+  return OpenedFiles{*std::move(store), std::move(stored)};
+}
+
+}  // namespace lockstep::server

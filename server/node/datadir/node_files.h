@@ -1,0 +1,33 @@
+// Opens a node's data directory at a start.
+
+#ifndef LOCKSTEP_SERVER_NODE_DATADIR_NODE_FILES_H_
+#define LOCKSTEP_SERVER_NODE_DATADIR_NODE_FILES_H_
+
+#include <cstdint>
+#include <variant>
+
+#include "core/stored_state.h"
+#include "server/node/base/event_log.h"
+#include "server/node/base/host.h"
+#include "server/node/base/settings.h"
+#include "server/node/base/start_failure.h"
+#include "storage/node_store.h"
+#include "storage/page_size.h"
+
+namespace lockstep::server {
+
+struct OpenedFiles {
+  storage::NodeStore store;
+  StoredState stored;  // for Replica::Start()
+};
+
+// Creates the directory and the databases at a first start, refuses diverged data, and consumes the clean-stop
+// record. The last two arguments are those of storage::NodeStore::Open().
+std::variant<OpenedFiles, StartFailure> OpenNodeFiles(
+    const Host& host, const Settings& settings, EventLog* log,
+    std::uint64_t page_bytes = storage::kPageBytesDefault,
+    storage::Data data = storage::Data::kMachine);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_DATADIR_NODE_FILES_H_
