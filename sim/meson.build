@@ -15,10 +15,10 @@ endif
 # run.cc is in no group: tests/rooms_test.py lets only its object file read the real clock.
 sim_lib = static_library('sim', sim_src, 'world/run.cc', page_template,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [core_dep, storage_dep, net_codec_dep, sim_disk_dep, sim_check_dep,
+  dependencies : [node_services_dep, sim_disk_dep, sim_check_dep,
     dependency('nlohmann_json')])
 sim_dep = declare_dependency(link_with : sim_lib, include_directories : root_inc,
-  dependencies : [core_dep, storage_dep, net_codec_dep, sim_disk_dep, sim_check_dep])
+  dependencies : [node_services_dep, sim_disk_dep, sim_check_dep])
 
 subdir('search')
 
@@ -27,7 +27,7 @@ subdir('search')
 # most in itself: a shared library calls even its own functions by way of a table.
 quick_deps = []
 if get_option('b_sanitize') == 'none'
-  foreach name : ['libtcmalloc_minimal', 'sqlite3', 'protobuf-lite']
+  foreach name : ['libtcmalloc_minimal', 'sqlite3', 'protobuf']
     quick_deps += dependency(name, static : true, required : false)
   endforeach
 endif

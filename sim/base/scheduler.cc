@@ -1,6 +1,7 @@
 #include "sim/base/scheduler.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/assert.h"
 
@@ -27,6 +28,23 @@ void Scheduler::At(SimTime time, EventKind kind, std::uint16_t target, std::uint
                    .payload = payload});
   ++next_sequence_;
   std::push_heap(heap_.begin(), heap_.end(), Later{});
+}
+
+void Scheduler::Call(SimTime time, std::function<void()> function) {
+  if (free_callbacks_.empty()) {
+    free_callbacks_.push_back(callbacks_.size());
+    callbacks_.emplace_back();
+  }
+  const std::uint64_t slot = free_callbacks_.back();
+  free_callbacks_.pop_back();
+  callbacks_[slot] = std::move(function);
+  At(time, EventKind::kCallback, 0, 0, slot);
+}
+
+void Scheduler::RunCallback(const Event& event) {
+  const std::function<void()> function = std::exchange(callbacks_[event.payload], nullptr);
+  free_callbacks_.push_back(event.payload);
+  function();
 }
 
 Event Scheduler::Pop() {

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <vector>
 
 #include "sim/base/sim_time.h"
@@ -31,6 +32,7 @@ enum class EventKind : std::uint8_t {
   kWatchAnswer,      // payload: what a node says to a watcher
   kWatcherTimer,     // payload: a watcher that looks after its connection
   kLinkReady,        // target: a sender; payload: to whom something may have been lost
+  kCallback,         // payload: a function that the scheduler holds
 };
 
 // An event as plain data: what it means is up to whoever handles its kind.
@@ -60,6 +62,11 @@ class Scheduler {
     At(now_ + delay, kind, target, life, payload);
   }
 
+  // Adds a kCallback event.
+  void Call(SimTime time, std::function<void()> function);
+  // Handles one.
+  void RunCallback(const Event& event);
+
   bool empty() const { return heap_.empty(); }
 
   // When the next event is due. REQUIRES: !empty().
@@ -72,7 +79,9 @@ class Scheduler {
   void IdleUntil(SimTime time);
 
  private:
-  std::vector<Event> heap_;  // binary, the earliest (time, sequence) in front
+  std::vector<Event> heap_;                       // binary, the earliest (time, sequence) in front
+  std::vector<std::function<void()>> callbacks_;  // by payload
+  std::vector<std::uint64_t> free_callbacks_;
   SimTime now_;
   std::uint64_t next_sequence_ = 0;
   std::uint64_t popped_ = 0;

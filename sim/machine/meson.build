@@ -4,6 +4,9 @@ sim_src += files(
   'network.cc',
   'node.cc',
   'node_probes.cc',
+  'node_services.cc',
   'node_storage.cc',
+  'rpc_network.cc',
+  'rpc_port.cc',
   'transport_codec.cc',
 )

@@ -311,6 +311,17 @@ std::optional<Duration> Network::ClientTransit(std::size_t client) {
   return DrawDelay(random);
 }
 
+std::optional<Duration> Network::CallTransit(NodeId from, NodeId to, Random& random) {
+  if (from == NodeId() || to == NodeId() || from == to) {
+    return DrawDelay(random);
+  }
+  const Link& link = LinkOf(from, to);
+  if (link.cuts > 0 || link.clogs > 0 || Lost(random)) {
+    return std::nullopt;
+  }
+  return DrawDelay(random) + link.slower;
+}
+
 void Network::Cut(NodeId from, NodeId to) { ++Changing(from, to).cuts; }
 
 void Network::Mend(NodeId from, NodeId to) {

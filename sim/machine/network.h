@@ -102,6 +102,10 @@ class Network {
   // client that would read stale data.
   std::optional<Duration> ClientTransit(std::size_t client);
 
+  // The same for a call from one machine to another, which partitions do concern. Node 0 is an operator's
+  // machine, which is never cut off.
+  std::optional<Duration> CallTransit(NodeId from, NodeId to, Random& random);
+
   void Cut(NodeId from, NodeId to);
   void Mend(NodeId from, NodeId to);
   bool IsCut(NodeId from, NodeId to) const;

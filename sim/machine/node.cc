@@ -8,16 +8,26 @@
 #include "core/kv/requests.h"
 #include "core/kv/tables.h"
 #include "core/raft/node.h"
+#include "sim/base/process.h"
 #include "sim/base/violation.h"
 #include "sim/machine/first_release.h"
 #include "sim/machine/lone_node.h"
+#include "sim/machine/node_services.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
 
 // The streams of a node's generator.
-enum Stream : std::uint64_t { kElections = 1, kDisk, kCrashes, kSqlite, kIncarnation, kLimits };
+enum Stream : std::uint64_t {
+  kElections = 1,
+  kDisk,
+  kCrashes,
+  kSqlite,
+  kIncarnation,
+  kLimits,
+  kProcess
+};
 
 bool IsSpare(const Settings& settings, NodeId id) {
   return id.value > static_cast<std::uint64_t>(settings.nodes - settings.spares);
@@ -41,6 +51,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
       disk_random_(random.Child(kDisk)),
       crash_random_(random.Child(kCrashes)),
       limits_random_(random.Child(kLimits)),
+      process_random_(random.Child(kProcess)),
       clock_(clock.offset, clock.drift_ppm),
       vfs_(disk_, "simulated-" + std::to_string(id.value), random.Child(kSqlite)),
       joined_(!IsSpare(settings, id)) {
@@ -51,6 +62,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
 SimNode::~SimNode() {
   // Without this, closing the databases would be work for the disk.
   disk_.KillProcess();
+  KillProcess();
 }
 
 // ---- Life
@@ -59,6 +71,7 @@ void SimNode::Start() {
   if (!disk_.alive()) {
     disk_.StartProcess();
   }
+  StartProcess();
   if (BeganWithFirstRelease() && life_ == 1 && has_started_) {
     WriteAsFirstRelease();
   }
@@ -115,9 +128,36 @@ void SimNode::Start() {
   refusals_ = 0;
   world_.quiet.Disturbed(now());
   stepped_back_ = false;
+  StartServices();
   Tell(&NodeListener::Started);
   Step([](Replica&, Instant) {});
   LookAtDiskIfShort();
+}
+
+void SimNode::StartProcess() {
+  process_ = std::make_unique<Process>(world_.scheduler, &clock_, process_random_.Child(life_));
+  for (int i = 0; i < pauses_; ++i) {
+    process_->Pause();
+  }
+}
+
+void SimNode::StartServices() {
+  server::Settings server = ServerSettingsOf(settings_, id_);
+  server.core = config_;
+  services_ = std::make_unique<NodeServices>(
+      *this, std::move(server), DrawServiceLimits(settings_, process_random_.Child(life_).Child(0)),
+      file_system_, world_.network, world_.calls);
+  if (settings_.node_tasks != 0) {
+    services_->StartTasks();
+  }
+}
+
+void SimNode::KillProcess() {
+  if (process_ != nullptr) {
+    process_->Kill();
+  }
+  services_.reset();
+  process_.reset();
 }
 
 void SimNode::Join() {
@@ -139,6 +179,7 @@ void SimNode::Crash() {
   if (stops_by_itself_) {
     disk_.DisarmFaults();
   }
+  KillProcess();
   replica_.reset();
   files_.reset();
   store_.reset();
@@ -227,11 +268,17 @@ void SimNode::ForgetTrial() {
 
 void SimNode::Pause() {
   ++pauses_;
+  if (process_ != nullptr) {
+    process_->Pause();
+  }
   Tell(&NodeListener::Paused);
 }
 
 void SimNode::Resume() {
   --pauses_;
+  if (process_ != nullptr) {
+    process_->Resume();
+  }
   if (pauses_ > 0) {
     return;
   }
@@ -313,7 +360,7 @@ void SimNode::Receive(const raft::Message& message) {
   Tell(&NodeListener::MessageDone, message);
 }
 
-void SimNode::Submit(Request request, Duration patience) {
+void SimNode::Submit(Request request, std::optional<Duration> patience) {
   if (!running()) {
     return;
   }
@@ -324,7 +371,9 @@ void SimNode::Submit(Request request, Duration patience) {
   Tell(&NodeListener::RequestArrives, request);
   Step([&](Replica& replica, Instant local) {
     const bool waits = settings_.reads_wait != 0 && std::holds_alternative<Read>(request.body);
-    request.deadline = waits ? Instant::Never() : local + patience;
+    if (patience.has_value()) {
+      request.deadline = waits ? Instant::Never() : local + *patience;
+    }
     const RequestId id = request.id;
     replica.Submit(std::move(request), local);
     Tell(&NodeListener::RequestHandled, id);
@@ -514,6 +563,10 @@ void SimNode::CarryOut(Effects&& effects) {
       })) {
     SetAltered(false);  // all of it is that of others now
   }
+  services_->Update();
+  if (effects.membership.has_value()) {
+    services_->SetMembership(effects.membership->membership);
+  }
   if (effects.write.has_value()) {
     log_queue_.push_back(*std::move(effects.write));
     StoreLog();
@@ -535,13 +588,21 @@ void SimNode::CarryOut(Effects&& effects) {
   for (Reply& reply : effects.replies) {
     Tell(&NodeListener::Answers, reply);
     world_.trace.Add(reply.id.value << 8 | reply.result.index());
-    replies_(id_, std::move(reply));
+    if (reply.id.value > NodeServices::kIdBase) {
+      services_->Respond(std::move(reply));
+    } else {
+      replies_(id_, std::move(reply));
+    }
   }
+  std::vector<WatchAnswer> for_services;
   for (WatchAnswer& answer : effects.watch_answers) {
-    if (watchers_) {
+    if (answer.stream.value > NodeServices::kIdBase) {
+      for_services.push_back(std::move(answer));
+    } else if (watchers_) {
       watchers_(id_, std::move(answer));
     }
   }
+  services_->Notify(std::move(for_services));
   deadline_ = effects.deadline;
   ScheduleDeadline();
   if (effects.expelled.has_value() && !crash_is_due_) {
@@ -594,6 +655,9 @@ void SimNode::ClockChanged() {
     world_.quiet.Disturbed(again);
   }
   ScheduleDeadline();
+  if (process_ != nullptr) {
+    process_->ClockChanged();
+  }
   Tell(&NodeListener::ClockChanged);
 }
 

@@ -23,6 +23,7 @@
 #include "sim/base/quiet.h"
 #include "sim/base/scheduler.h"
 #include "sim/disk/disk.h"
+#include "sim/disk/file_system.h"
 #include "sim/disk/vfs.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node_listener.h"
@@ -34,6 +35,10 @@
 
 namespace lockstep::sim {
 
+class NodeServices;
+class Process;
+class RpcNetwork;
+
 // What all machines of a world share.
 struct Surroundings {
   Scheduler& scheduler;
@@ -41,6 +46,7 @@ struct Surroundings {
   Trace& trace;
   ProbeCounts& probes;
   Quiet& quiet;
+  RpcNetwork& calls;
 };
 
 // Where a planned crash strikes.
@@ -85,7 +91,7 @@ class SimNode {
   std::uint32_t life() const { return life_; }
 
   // The power went during the last event, or was planned to: Crash() is due.
-  bool crash_is_due() const { return crash_is_due_; }
+  bool crash_is_due() const { return crash_is_due_ || (running() && disk_.crashed()); }
   // It is due because the disk has failed: the process ends without a power cut.
   bool stops_by_itself() const { return stops_by_itself_; }
   // Whether it runs the first release still. REQUIRES: running().
@@ -118,7 +124,8 @@ class SimNode {
   // Handles an event for this machine: a deadline, something stored, a snapshot read.
   void Handle(const Event& event);
   void Receive(const raft::Message& message);
-  void Submit(Request request, Duration patience);
+  // Without `patience`, the request keeps its deadline.
+  void Submit(Request request, std::optional<Duration> patience);
   // As Replica has them.
   void Watch(WatchStreamId stream, const WatchRequest& request);
   void WatchTaken(WatchStreamId stream, std::uint64_t bytes);
@@ -193,6 +200,9 @@ class SimNode {
 
   // REQUIRES: running().
   const Replica& replica() const { return *replica_; }
+  const NodeServices& services() const { return *services_; }
+  // The process, from the beginning of Start() until Crash().
+  Process& process() { return *process_; }
   // What its process was last started with.
   const ReplicaConfig& config() const { return config_; }
   // What its clock shows, and the true time.
@@ -219,6 +229,9 @@ class SimNode {
   bool BeganWithFirstRelease() const {
     return settings_.upgrade == 1 || (settings_.upgrade == 2 && id_.value % 2 == 0);
   }
+  void StartProcess();
+  void StartServices();
+  void KillProcess();
   void ScheduleDeadline();
   template <typename... Facts, typename... Told>
   void Tell(void (NodeListener::*fact)(const SimNode&, Facts...), const Told&... told) const {
@@ -283,13 +296,17 @@ class SimNode {
   Random disk_random_;
   Random crash_random_;
   Random limits_random_;
+  Random process_random_;
   Clock clock_;
 
   Disk disk_;
   Vfs vfs_;
+  SimFileSystem file_system_{vfs_};
   std::optional<storage::NodeStore> store_;
   std::optional<Files> files_;  // the same, as the process uses it
   std::optional<Replica> replica_;
+  std::unique_ptr<Process> process_;
+  std::unique_ptr<NodeServices> services_;  // while there is a replica
   std::uint32_t life_ = 0;
 
   int pauses_ = 0;

@@ -64,6 +64,12 @@ struct Settings {
   std::int64_t upgrade = 0;     // 1: nodes are of the first release until they start again; 2: only
       // those with even numbers; 3: those with even numbers are of release 0.2
 
+  // The services (sim/machine/node_services.h).
+  std::int64_t node_tasks = 0;  // 0 or 1: nodes run their periodic tasks
+  std::int64_t tiny_thresholds =
+      0;  // 1: each start draws tiny sizes; 2: also tiny admission limits
+  std::int64_t history_revisions_max = 0;
+
   // NetworkSettings.
   std::int64_t delay_min_us = 200;
   std::int64_t delay_spread_us = 2'000;

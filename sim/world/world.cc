@@ -19,7 +19,15 @@ namespace lockstep::sim {
 namespace {
 
 // The streams of a plan's seed while it runs. plan/draw.cc uses others.
-enum Stream : std::uint64_t { kNetwork = 1000, kNodes, kClients, kSqlite, kOperators, kWatchers };
+enum Stream : std::uint64_t {
+  kNetwork = 1000,
+  kNodes,
+  kClients,
+  kSqlite,
+  kOperators,
+  kWatchers,
+  kCalls
+};
 
 // Requests from here on are not the clients'.
 constexpr std::uint64_t kFirstStoryRequest = std::uint64_t{1} << 48;
@@ -42,6 +50,8 @@ World::World(const Plan& plan, Trace& trace)
       network_(NetworkSettingsOf(plan.settings), static_cast<std::size_t>(plan.settings.nodes),
                static_cast<std::size_t>(plan.settings.clients), Random(plan.seed).Child(kNetwork),
                scheduler_, probes_, quiet_),
+      calls_(scheduler_, network_, trace_, Random(plan.seed).Child(kCalls),
+             Microseconds(2 * plan.settings.election_timeout_us)),
       clients_(plan, Random(plan.seed).Child(kClients), scheduler_, network_, judge_, trace_,
                probes_, story_,
                [this](NodeId id, Request request, Duration patience) {
@@ -73,7 +83,7 @@ World::World(const Plan& plan, Trace& trace)
     node_probes_.emplace_back(probes_);
     nodes_.push_back(std::make_unique<SimNode>(
         NodeId{id}, plan.settings, plan.clocks[id - 1], nodes.Child(id),
-        Surroundings{scheduler_, network_, trace_, probes_, quiet_},
+        Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_},
         std::vector<NodeListener*>{&story_, &node_oracles_.back(), &node_probes_.back()},
         [this](NodeId node, Reply reply) {
           Leadership::CheckAnswer(node, reply);
@@ -219,6 +229,9 @@ void World::Dispatch(const Event& event) {
       if (const std::optional<Network::Loss> loss = network_.NoticedLoss(event); loss.has_value()) {
         node(loss->from).MessagesLost(loss->to);
       }
+      return;
+    case EventKind::kCallback:
+      scheduler_.RunCallback(event);
       return;
     case EventKind::kOperatorTimer:
       operators_.Handle(event);

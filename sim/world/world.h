@@ -25,6 +25,7 @@
 #include "sim/machine/network.h"
 #include "sim/machine/node.h"
 #include "sim/machine/node_probes.h"
+#include "sim/machine/rpc_network.h"
 #include "sim/oracles/judge.h"
 #include "sim/oracles/leadership.h"
 #include "sim/oracles/node_oracles.h"
@@ -91,6 +92,7 @@ class World {
   std::size_t node_count() const { return nodes_.size(); }
   Network& network() { return network_; }
   const Network& network() const { return network_; }
+  RpcNetwork& calls() { return calls_; }
   Clients& clients() { return clients_; }
   const Clients& clients() const { return clients_; }
   const Watchers& watchers() const { return watchers_; }
@@ -122,6 +124,7 @@ class World {
   Judge judge_;
   Quiet quiet_;
   Network network_;
+  RpcNetwork calls_;
   std::deque<NodeOracles> node_oracles_;  // by id - 1, as all of these
   std::deque<NodeProbes> node_probes_;
   Nodes nodes_;

@@ -12,6 +12,7 @@
 #include "core/raft/node.h"
 #include "sim/disk/vfs.h"
 #include "sim/machine/node.h"
+#include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim {
@@ -68,11 +69,12 @@ class NodeListenerTest : public testing::Test {
   Network network_{NetworkSettingsOf(settings_), 1, 1, Random(1), scheduler_, probes_, quiet_};
   Recorder recorder_;
   int answers_ = 0;
+  RpcNetwork calls_{scheduler_, network_, trace_, Random(2), Seconds(1)};
   SimNode node_{NodeId{1},
                 settings_,
                 ClockError(),
                 Random(1),
-                Surroundings{scheduler_, network_, trace_, probes_, quiet_},
+                Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_},
                 {&recorder_},
                 [this](NodeId, const Reply&) { ++answers_; }};
 };

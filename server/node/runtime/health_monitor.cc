@@ -11,7 +11,6 @@
 namespace lockstep::server {
 namespace {
 
-constexpr Duration kHealthInterval = Milliseconds(100);
 constexpr Duration kDropsLoggedEvery = Seconds(1);
 
 // Members that are started together need not all be there at once, and elections take a while.
@@ -34,11 +33,12 @@ HealthMonitor::HealthMonitor(const ServiceContext* node, EventLog* log, Callback
       election_timeout_(node->settings->core.raft.election_timeout),
       log_(*log),
       callbacks_(std::move(callbacks)),
-      task_(*node->environment, "health", kHealthInterval, PeriodicTask::First::kAtOnce, [this] {
-        node_.dispatcher->LookAtDisk();
-        LookAtLinks();
-        LookAtLeader();
-      }) {}
+      task_(*node->environment, "health", node->thresholds.health_interval,
+            PeriodicTask::First::kAtOnce, [this] {
+              node_.dispatcher->LookAtDisk();
+              LookAtLinks();
+              LookAtLeader();
+            }) {}
 
 void HealthMonitor::LookAtLinks() {
   const auto now = node_.Now();

@@ -39,6 +39,8 @@ struct ServiceThresholds {
   std::uint64_t scan_bytes = 1 << 20;
   // Of a snapshot in one message, as etcd sends it.
   std::size_t snapshot_message_bytes = 32 << 10;
+  // How often readiness and free disk space are checked.
+  Duration health_interval = Milliseconds(100);
   // How often history is compacted to Settings::history_revisions_max.
   Duration compaction_interval = Seconds(60);
 };

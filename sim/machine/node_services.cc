@@ -1,0 +1,226 @@
+#include "sim/machine/node_services.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/kv/machine.h"
+#include "core/raft/node.h"
+#include "sim/base/pick.h"
+#include "sim/machine/node.h"
+
+namespace lockstep::sim {
+namespace {
+
+// From a port's thread to the core thread, or back.
+constexpr Duration kThreadSwitch = Microseconds(5);
+
+server::Address AddressOf(const std::string& text) { return *server::ParseAddress(text); }
+
+}  // namespace
+
+server::Settings ServerSettingsOf(const Settings& settings, NodeId id) {
+  server::Settings server;
+  server.node_id = id;
+  server.data_dir = "/";
+  for (NodeId each{1}; each.value <= static_cast<std::uint64_t>(settings.nodes);
+       each = each.Next()) {
+    server.members[each] = {.peer = AddressOf(PeerAddressOf(each)),
+                            .client = AddressOf(ClientAddressOf(each))};
+  }
+  server.history_revisions_max = static_cast<std::uint64_t>(settings.history_revisions_max);
+  return server;
+}
+
+ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
+  ServiceLimits limits;
+  server::ServiceThresholds& thresholds = limits.thresholds;
+  const Duration election = Microseconds(settings.election_timeout_us);
+  thresholds.request_timeout = election * 7;
+  thresholds.default_lock_ttl = election * 8;
+  thresholds.health_interval = election / 2;
+  thresholds.compaction_interval = election * 4;
+  if (settings.tiny_thresholds == 0) {
+    return limits;
+  }
+  // Half of them keep their default.
+  const auto draw = [&random](auto* limit, std::initializer_list<std::int64_t> tiny) {
+    if (random.Chance(1, 2)) {
+      *limit = static_cast<std::uint64_t>(Pick(random, tiny));
+    }
+  };
+  draw(&thresholds.encoded_piece_bytes, {1, 100});
+  draw(&thresholds.watch_fragment_bytes, {1, 100});
+  draw(&thresholds.scan_first_keys, {1, 2});
+  draw(&thresholds.scan_keys, {1, 3});
+  draw(&thresholds.scan_bytes, {1, 100});
+  draw(&thresholds.snapshot_message_bytes, {1000, 4096});
+  draw(&limits.window_bytes, {1, 200});
+  if (settings.tiny_thresholds == 2) {
+    draw(&limits.admission.queued_requests_max, {1, 2});
+    draw(&limits.admission.queued_request_bytes_max, {1, 100});
+    draw(&limits.admission.answers_bytes_max, {4, 400});
+    draw(&limits.admission.large_response_bytes, {1, 100});
+  }
+  return limits;
+}
+
+NodeServices::NodeServices(SimNode& node, server::Settings settings, const ServiceLimits& limits,
+                           server::FileSystem& files, const Network& network, RpcNetwork& calls)
+    : Dispatcher(limits.admission, &node.process(), kIdBase),
+      node_(node),
+      process_(node.process()),
+      network_(network),
+      calls_(calls),
+      settings_(std::move(settings)),
+      transport_(calls, process_, {.machine = node.id()}),
+      directory_(node.id(), settings_.members, process_),
+      context_{.settings = &settings_,
+               .thresholds = limits.thresholds,
+               .environment = &process_,
+               .files = &files,
+               .dispatcher = this,
+               .metrics = this,
+               .directory = &directory_,
+               .peer_transport = &transport_,
+               .client_transport = &transport_,
+               .incarnation = node.config().raft.incarnation,
+               .links = [this] { return Stats(); },
+               .started = process_.Now()},
+      services_(&context_, [this](std::function<void()> task) {
+        process_.Post(kThreadSwitch, [this, task = std::move(task)] {
+          task();
+          services_.AfterTurn();
+        });
+      }) {
+  directory_.SetMembership(node.replica().node().membership().membership);
+  directory_.Serve(this);
+  // Clients are told where the cluster is, and not of a machine that is tried alone.
+  if (node.was_tried_alone()) {
+    return;
+  }
+  peer_port_.emplace(calls, process_,
+                     RpcPort::Options{.machine = node.id(),
+                                      .address = settings_.advertised_peer_address().ToString(),
+                                      .methods = services_.PeerMethods()});
+  server::rpc::Methods methods = services_.EtcdMethods();
+  methods.merge(services_.NativeMethods());
+  client_port_.emplace(calls, process_,
+                       RpcPort::Options{.machine = node.id(),
+                                        .address = settings_.advertised_client_address().ToString(),
+                                        .methods = std::move(methods),
+                                        .after_turn = [this] { services_.AfterTurn(); },
+                                        .window_bytes = limits.window_bytes});
+}
+
+// Nothing here reaches a client. It frees the calls that the callbacks own.
+NodeServices::~NodeServices() {
+  for (std::optional<RpcPort>* const port : {&client_port_, &peer_port_}) {
+    if (port->has_value()) {
+      (*port)->Close();
+    }
+  }
+  services_.AfterTurn();
+  for (Input& input : std::exchange(inbox_, {})) {
+    std::visit([this](auto& one) { this->Reject(one); }, input);
+  }
+  AbandonInFlight();
+  services_.StopTasks();
+}
+
+void NodeServices::Update() {
+  const Replica& replica = node_.replica();
+  SetTerm(replica.node().current_term());
+  SetRevision(replica.machine().revision());
+  CompleteStores(replica, node_.LocalTime());
+}
+
+void NodeServices::LookAtDisk() {
+  process_.Post(kThreadSwitch, [this] { node_.LookAtDisk(); });
+}
+
+std::string NodeServices::Leftovers() const {
+  const server::AdmissionCounts counts = admission();
+  const std::pair<const char*, std::uint64_t> sizes[] = {
+      {"queued requests", counts.requests},
+      {"bytes of queued requests", counts.request_bytes},
+      {"bytes of responses", counts.answer_bytes},
+      {"watches", static_cast<std::uint64_t>(watches_)},
+      {"watch streams", static_cast<std::uint64_t>(watch_streams_)},
+      {"open calls", client_port_.has_value() ? client_port_->open_calls() : 0}};
+  for (const auto& [what, size] : sizes) {
+    if (size != 0) {
+      return std::to_string(size) + " " + what;
+    }
+  }
+  return "";
+}
+
+void NodeServices::Enqueue(std::vector<ClientRequest> requests, Caller) {
+  for (ClientRequest& request : requests) {
+    Queue(std::move(request));
+  }
+}
+
+void NodeServices::Enqueue(Control control) { Queue(std::move(control)); }
+
+void NodeServices::Queue(Input input) {
+  if (!process_.alive()) {
+    std::visit([this](auto& one) { this->Reject(one); }, input);
+    return;
+  }
+  inbox_.push_back(std::move(input));
+  process_.Post(kThreadSwitch, [this] { HandleNext(); });
+}
+
+void NodeServices::HandleNext() {
+  if (node_.crash_is_due()) {
+    return;
+  }
+  Input input = std::move(inbox_.front());
+  inbox_.pop_front();
+  if (auto* request = std::get_if<ClientRequest>(&input)) {
+    node_.Submit(Accept(std::move(*request)), std::nullopt);
+  } else {
+    Handle(std::get<Control>(std::move(input)));
+  }
+}
+
+void NodeServices::Handle(Control control) {
+  if (const auto* query = std::get_if<StatusQuery>(&control)) {
+    const Status status = node_.replica().GetStatus(node_.LocalTime());
+    query->done(&status);
+  } else if (auto* store = std::get_if<StoreQuery>(&control)) {
+    Accept(std::move(*store), node_.replica());
+    node_.RequestCheckpoint();
+  } else if (const auto* watch = std::get_if<WatchInput>(&control)) {
+    Accept(*watch);
+    node_.Watch(watch->stream, watch->request);
+  } else if (const auto* taken = std::get_if<TakenAnswers>(&control)) {
+    node_.WatchTaken(taken->stream, taken->bytes);
+  } else {
+    const EndedWatch& ended = std::get<EndedWatch>(control);
+    Accept(ended);
+    node_.EndWatch(ended.stream);
+  }
+}
+
+// Raft's messages go by node ID. A peer counts as connected if it listens at one of its addresses.
+std::vector<server::PeerLinkStats> NodeServices::Stats() const {
+  std::vector<server::PeerLinkStats> links;
+  for (const server::PeerTarget& peer : peers_) {
+    const auto reached =
+        std::find_if(peer.addresses.begin(), peer.addresses.end(), [&](const std::string& address) {
+          const RpcPort* const port = calls_.PortAt(address);
+          return port != nullptr && port->machine() == peer.id &&
+                 !network_.IsCut(node_.id(), peer.id);
+        });
+    const bool connected = reached != peer.addresses.end();
+    links.push_back({.peer = peer.id,
+                     .address = connected ? *reached : peer.addresses.front(),
+                     .addresses = peer.addresses,
+                     .connected = connected});
+  }
+  return links;
+}
+
+}  // namespace lockstep::sim

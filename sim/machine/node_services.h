@@ -1,0 +1,121 @@
+// What a simulated process serves while it has a replica: the same server::Services as lockstepd, behind two
+// RpcPorts, with a Dispatcher that feeds the SimNode.
+
+#ifndef LOCKSTEP_SIM_MACHINE_NODE_SERVICES_H_
+#define LOCKSTEP_SIM_MACHINE_NODE_SERVICES_H_
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "core/random.h"
+#include "core/replica.h"
+#include "server/node/assembly/services.h"
+#include "server/node/base/event_log.h"
+#include "server/node/runtime/dispatcher.h"
+#include "server/node/runtime/peer_directory.h"
+#include "sim/base/process.h"
+#include "sim/machine/rpc_network.h"
+#include "sim/machine/rpc_port.h"
+#include "sim/plan/plan.h"
+
+namespace lockstep::sim {
+
+class SimNode;
+
+// The settings of machine `id` if it is given its members, as with --node-id and --peer.
+server::Settings ServerSettingsOf(const Settings& settings, NodeId id);
+
+// Discards all events.
+class NullLog final : public server::EventLog {
+ public:
+  void SetNode(NodeId) override {}
+  void SetContext(Term, Role) override {}
+  void Write(server::LogLevel, std::string_view, const std::vector<server::Field>&) override {}
+  void WriteLimited(server::LogLevel, const std::string&, Duration, std::string_view,
+                    std::vector<server::Field>) override {}
+};
+
+// What a process is given beside its settings.
+struct ServiceLimits {
+  server::AdmissionLimits admission;
+  server::ServiceThresholds thresholds;
+  std::size_t window_bytes = server::rpc::Client::kRoomBytes;
+};
+// Times follow the plan's election timeout. With Settings::tiny_thresholds, sizes are drawn tiny.
+ServiceLimits DrawServiceLimits(const Settings& settings, Random random);
+
+class NodeServices final : public server::Dispatcher,
+                           private server::PeerLinks,
+                           private server::RequestMetrics {
+ public:
+  // The IDs of its requests and watch streams lie above this.
+  static constexpr std::uint64_t kIdBase = std::uint64_t{1} << 49;
+
+  // Listens at once. REQUIRES: `node` runs; everything named outlives this.
+  NodeServices(SimNode& node, server::Settings settings, const ServiceLimits& limits,
+               server::FileSystem& files, const Network& network, RpcNetwork& calls);
+  // REQUIRES: the node's process was killed.
+  ~NodeServices() override;
+  NodeServices(const NodeServices&) = delete;
+  NodeServices& operator=(const NodeServices&) = delete;
+
+  void StartTasks() { services_.StartTasks(&log_); }
+
+  // ---- The replica's effects
+
+  using Dispatcher::Notify;
+  using Dispatcher::Respond;
+  void SetMembership(const raft::Membership& membership) { directory_.SetMembership(membership); }
+  // To be called whenever effects were taken.
+  void Update();
+
+  void LookAtDisk() override;
+
+  const server::ServiceContext& context() const { return context_; }
+  // What is still held for clients, in words; empty if nothing is.
+  std::string Leftovers() const;
+
+ private:
+  using Input = std::variant<ClientRequest, Control>;
+
+  void Enqueue(std::vector<ClientRequest> requests, Caller caller) override;
+  void Enqueue(Control control) override;
+  void Queue(Input input);
+  void HandleNext();
+  void Handle(Control control);
+
+  void SetPeers(const std::vector<server::PeerTarget>& peers) override { peers_ = peers; }
+  std::vector<server::PeerLinkStats> Stats() const override;
+
+  void CountRequest(server::Method, absl::StatusCode, Duration) override {}
+  void CountRead(ReadPath) override {}
+  void CountOperations(const server::ReplyResult&) override {}
+  void AddWatches(std::int64_t number) override { watches_ += number; }
+  void AddWatchStreams(std::int64_t number) override { watch_streams_ += number; }
+
+  SimNode& node_;
+  Process& process_;
+  const Network& network_;
+  const RpcNetwork& calls_;
+  const server::Settings settings_;
+  NullLog log_;
+  SimTransport transport_;
+  std::vector<server::PeerTarget> peers_;
+  server::PeerDirectory directory_;
+  std::deque<Input> inbox_;
+  std::int64_t watches_ = 0;
+  std::int64_t watch_streams_ = 0;
+  const server::ServiceContext context_;
+  server::Services services_;
+  std::optional<RpcPort> peer_port_;
+  std::optional<RpcPort> client_port_;
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_MACHINE_NODE_SERVICES_H_

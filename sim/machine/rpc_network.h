@@ -1,0 +1,129 @@
+// gRPC calls in the simulated world, from a SimTransport to the rpc::Methods that a process serves. It takes
+// the place of sockets and HTTP/2, and nothing else.
+//
+// Each call has a connection of its own. Its frames arrive in order. A lost frame is retransmitted; after
+// three losses the connection is broken, which each end notices at a time of its own.
+
+#ifndef LOCKSTEP_SIM_MACHINE_RPC_NETWORK_H_
+#define LOCKSTEP_SIM_MACHINE_RPC_NETWORK_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "core/random.h"
+#include "net/transport.h"
+#include "sim/base/process.h"
+#include "sim/base/scheduler.h"
+#include "sim/machine/network.h"
+#include "sim/trace/trace.h"
+
+namespace lockstep::sim {
+
+// Where machine `id` listens unless it is told otherwise.
+std::string PeerAddressOf(NodeId id);
+std::string ClientAddressOf(NodeId id);
+
+// Where calls come from: one of the plan's clients, a machine, or else an operator.
+struct Caller {
+  std::optional<std::size_t> client = {};
+  NodeId machine = {};
+};
+
+struct RpcConnection;
+class RpcPort;
+
+class RpcNetwork {
+ public:
+  using LookUp = std::function<absl::StatusOr<std::vector<std::string>>(const std::string& service,
+                                                                        const std::string& domain)>;
+  using Observer = std::function<void(std::string_view method, std::string_view request)>;
+
+  // A broken connection is noticed within `keepalive`. REQUIRES: everything named outlives this.
+  RpcNetwork(Scheduler& scheduler, Network& network, Trace& trace, const Random& random,
+             Duration keepalive)
+      : scheduler_(scheduler),
+        network_(network),
+        trace_(trace),
+        random_(random),
+        keepalive_(keepalive) {}
+
+  // The name server. Without one, no name is found.
+  void SetLookUp(LookUp look_up) { look_up_ = std::move(look_up); }
+  // `observer` sees each request that reaches a method.
+  void Observe(Observer observer) { observer_ = std::move(observer); }
+  // Null if nobody listens at `address`.
+  const RpcPort* PortAt(const std::string& address) const;
+
+ private:
+  friend class RpcPort;
+  friend class RpcStream;
+  friend class SimTransport;
+  using Connection = std::shared_ptr<RpcConnection>;
+
+  // Calls `deliver` when the frame arrives, unless the connection breaks.
+  void ToServer(const Connection& connection, std::function<void(RpcPort&)> deliver);
+  void ToClient(const Connection& connection, std::function<void()> deliver);
+  std::optional<SimTime> Arrival(const Connection& connection, bool to_server);
+  void Break(const Connection& connection);
+  void EndAtClient(const Connection& connection, net::CallStatus status);
+
+  Scheduler& scheduler_;
+  Network& network_;
+  Trace& trace_;
+  Random random_;
+  const Duration keepalive_;
+  LookUp look_up_;
+  Observer observer_;
+  std::map<std::string, RpcPort*> ports_;  // by address
+  std::uint64_t last_connection_ = 0;
+};
+
+// What both ends of a call know of it.
+struct RpcConnection {
+  std::uint64_t id = 0;
+  Caller caller;
+  std::string address;
+  NodeId server;  // the machine at `address` when the call began; 0: none
+  SimTime last_to_server;
+  SimTime last_to_client;
+  bool is_broken = false;
+  bool has_left_client = false;  // its first frame
+
+  // The client's end.
+  net::Monitor* reader = nullptr;  // null once the client has left
+  std::deque<std::string> responses;
+  std::optional<net::CallStatus> end;
+};
+
+// The calls of one process. For its tasks only.
+class SimTransport final : public net::StreamingTransport {
+ public:
+  SimTransport(RpcNetwork& network, Process& process, const Caller& caller)
+      : network_(network), process_(process), caller_(caller) {}
+
+  net::CallResult Call(const std::string& address, std::string_view method,
+                       std::string_view request, const net::CallParameters& parameters) override;
+  std::unique_ptr<net::CallStream> Open(const std::string& address, std::string_view method,
+                                        const net::CallParameters& parameters) override;
+  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
+                                                  const std::string& domain,
+                                                  Duration timeout) override;
+
+ private:
+  RpcNetwork& network_;
+  Process& process_;
+  const Caller caller_;
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_MACHINE_RPC_NETWORK_H_

@@ -1,0 +1,211 @@
+#include "sim/machine/rpc_port.h"
+
+#include <array>
+
+#include "core/assert.h"
+#include "server/node/rpc/wire.h"
+#include "sim/base/violation.h"
+
+namespace lockstep::sim {
+
+namespace rpc = server::rpc;
+
+class RpcPort::ServerCall final : public rpc::Client {
+ public:
+  ServerCall(RpcPort& port, RpcNetwork::Connection connection, Headers headers)
+      : port_(port),
+        connection_(std::move(connection)),
+        headers_(std::move(headers)),
+        peer_("ipv4:10.0.1.1:" + std::to_string(connection_->id)) {}
+  // The exchange may use the rest.
+  ~ServerCall() override {
+    finished_ = true;
+    exchange.reset();
+  }
+  ServerCall(const ServerCall&) = delete;
+  ServerCall& operator=(const ServerCall&) = delete;
+
+  const std::string& peer() const override { return peer_; }
+
+  std::string_view Header(std::string_view header) const override {
+    for (const auto& [key, value] : headers_) {
+      if (key == header) {
+        return value;
+      }
+    }
+    return {};
+  }
+
+  void SetHeader(std::string_view, std::string_view) override {}  // net::CallStream shows none
+
+  void Send(const google::protobuf::MessageLite& message) override {
+    SendBytes(message.SerializeAsString());
+  }
+
+  void SendBytes(std::string_view message) override {
+    if (finished_) {
+      return;
+    }
+    unread_ += message.size();
+    port_.network_.trace_.Add(message.size());
+    port_.network_.ToClient(connection_,
+                            [to = connection_, bytes = std::string(message)]() mutable {
+                              to->responses.push_back(std::move(bytes));
+                            });
+  }
+
+  void Finish(rpc::Status status) override {
+    if (std::exchange(finished_, true)) {
+      return;
+    }
+    port_.network_.trace_.Add(static_cast<std::uint64_t>(status.code));
+    port_.network_.EndAtClient(
+        connection_,
+        {.code = status.code, .text = std::move(status.text), .detail = std::move(status.detail)});
+    port_.process_.Post({}, [port = &port_, is_open = port_.is_open_, id = connection_->id] {
+      if (*is_open) {
+        port->calls_.erase(id);
+      }
+    });
+  }
+
+  std::size_t waiting_bytes() const override {
+    return unread_ * kRoomBytes / port_.options_.window_bytes;
+  }
+
+  void Acknowledge(std::size_t bytes) {
+    const bool was_full = waiting_bytes() > kRoomBytes;
+    unread_ -= bytes;
+    if (was_full && waiting_bytes() <= kRoomBytes && exchange != nullptr) {
+      exchange->OnRoom();
+    }
+  }
+
+  bool finished() const { return finished_; }
+
+  const rpc::Methods::value_type* method = nullptr;
+  Instant deadline = Instant::Never();
+  std::unique_ptr<rpc::Exchange> exchange;  // null for a unary method
+
+ private:
+  RpcPort& port_;
+  const RpcNetwork::Connection connection_;
+  const Headers headers_;
+  const std::string peer_;
+  std::size_t unread_ = 0;
+  bool finished_ = false;
+};
+
+RpcPort::RpcPort(RpcNetwork& network, Process& process, Options options)
+    : network_(network), process_(process), options_(std::move(options)) {
+  const bool is_free = network_.ports_.emplace(options_.address, this).second;
+  CORE_ASSERT(is_free);
+}
+
+RpcPort::~RpcPort() { Close(); }
+
+void RpcPort::Close() {
+  if (!std::exchange(*is_open_, false)) {
+    return;
+  }
+  network_.ports_.erase(options_.address);
+  for (const auto& [id, call] : calls_) {
+    call->Finish({.code = absl::StatusCode::kUnavailable, .text = "connection reset"});
+  }
+  calls_.clear();
+  for (const auto& [id, connection] : std::exchange(accepted_, {})) {
+    network_.EndAtClient(connection,
+                         {.code = absl::StatusCode::kUnavailable, .text = "connection reset"});
+  }
+}
+
+RpcPort::ServerCall* RpcPort::Find(std::uint64_t id) const {
+  const auto found = calls_.find(id);
+  return found == calls_.end() || found->second->finished() ? nullptr : found->second.get();
+}
+
+void RpcPort::Open(const RpcNetwork::Connection& connection, const std::string& method,
+                   const Headers& headers, std::optional<Duration> timeout) {
+  accepted_.erase(connection->id);
+  ServerCall& call =
+      *(calls_[connection->id] = std::make_unique<ServerCall>(*this, connection, headers));
+  const auto found = options_.methods.find(method);
+  if (found == options_.methods.end()) {
+    call.Finish({.code = absl::StatusCode::kUnimplemented, .text = "unknown method " + method});
+    return;
+  }
+  call.method = &*found;
+  call.deadline = timeout.has_value() ? process_.Now() + *timeout : Instant::Never();
+  if (found->second.open != nullptr) {
+    call.exchange = found->second.open(&call);
+  }
+}
+
+void RpcPort::Receive(std::uint64_t id, std::string message) {
+  ServerCall* const call = Find(id);
+  if (call == nullptr) {
+    return;
+  }
+  if (network_.observer_ != nullptr) {
+    network_.observer_(call->method->first, message);
+  }
+  if (call->exchange != nullptr) {
+    call->exchange->OnMessage(std::move(message));
+  } else {
+    const rpc::Method& method = call->method->second;
+    std::unique_ptr<rpc::Call> unary = method.make();
+    unary->request = std::move(message);
+    unary->peer = std::make_shared<const std::string>(call->peer());
+    unary->began = process_.Now();
+    unary->deadline = call->deadline;
+    unary->origin = {.to = this, .connection = id};
+    method.serve(std::move(unary));
+  }
+  options_.after_turn();
+}
+
+void RpcPort::HalfClose(std::uint64_t id) {
+  if (ServerCall* const call = Find(id); call != nullptr && call->exchange != nullptr) {
+    call->exchange->OnHalfClosed();
+  }
+}
+
+void RpcPort::Acknowledge(std::uint64_t id, std::size_t bytes) {
+  if (ServerCall* const call = Find(id)) {
+    call->Acknowledge(bytes);
+  }
+}
+
+void RpcPort::Cancel(std::uint64_t id) { calls_.erase(id); }
+
+void RpcPort::Return(std::unique_ptr<rpc::Call> call) {
+  process_.Post({},
+                [this, is_open = is_open_, returned = std::shared_ptr<rpc::Call>(std::move(call))] {
+                  if (*is_open) {
+                    Respond(*returned);
+                  }
+                });
+}
+
+void RpcPort::Respond(rpc::Call& call) {
+  call.Complete();
+  ServerCall* const open = Find(call.origin.connection);
+  if (open == nullptr) {
+    return;
+  }
+  if (call.status.ok()) {
+    while (call.tail != nullptr) {
+      call.ContinueMessage(&call.message);
+    }
+    std::array<char, rpc::Prefix::kBytes> prefix{};
+    if (call.message.copy(prefix.data(), prefix.size()) != prefix.size() ||
+        rpc::Prefix::Read(prefix).length != call.message.size() - prefix.size()) {
+      throw Violation("responses are well-formed",
+                      open->method->first + ": the response's length prefix is wrong");
+    }
+    open->SendBytes(std::string_view(call.message).substr(prefix.size()));
+  }
+  open->Finish(call.status);
+}
+
+}  // namespace lockstep::sim

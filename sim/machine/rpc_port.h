@@ -1,0 +1,79 @@
+// The server's end of simulated calls (rpc_network.h): what server/shell/rpc/port.h is to lockstepd.
+
+#ifndef LOCKSTEP_SIM_MACHINE_RPC_PORT_H_
+#define LOCKSTEP_SIM_MACHINE_RPC_PORT_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/node/rpc/call.h"
+#include "sim/base/process.h"
+#include "sim/machine/rpc_network.h"
+
+namespace lockstep::sim {
+
+// Listens for as long as it lives.
+class RpcPort final : public server::rpc::CallReturn {
+ public:
+  struct Options {
+    NodeId machine;
+    std::string address;
+    server::rpc::Methods methods;
+    std::function<void()> after_turn = [] {};
+    // What a client may leave unread before a service has to wait for it.
+    std::size_t window_bytes = server::rpc::Client::kRoomBytes;
+  };
+
+  // REQUIRES: nobody listens at the address; `network` and `process` outlive the port; every unary call
+  // is returned before the port is destroyed.
+  RpcPort(RpcNetwork& network, Process& process, Options options);
+  ~RpcPort() override;
+  RpcPort(const RpcPort&) = delete;
+  RpcPort& operator=(const RpcPort&) = delete;
+
+  NodeId machine() const { return options_.machine; }
+  const server::rpc::Methods& methods() const { return options_.methods; }
+  std::size_t open_calls() const { return calls_.size(); }
+
+  // Resets all connections, and destroys their exchanges. No new call arrives.
+  void Close();
+
+  void Return(std::unique_ptr<server::rpc::Call> call) override;
+
+ private:
+  friend class RpcNetwork;
+  friend class RpcStream;
+  class ServerCall;
+  using Headers = std::vector<std::pair<std::string, std::string>>;
+
+  // The client's frames.
+  void Open(const RpcNetwork::Connection& connection, const std::string& method,
+            const Headers& headers, std::optional<Duration> timeout);
+  void Receive(std::uint64_t id, std::string message);
+  void HalfClose(std::uint64_t id);
+  void Acknowledge(std::uint64_t id, std::size_t bytes);
+  void Cancel(std::uint64_t id);
+
+  // Null if the call has ended.
+  ServerCall* Find(std::uint64_t id) const;
+  void Respond(server::rpc::Call& call);
+
+  RpcNetwork& network_;
+  Process& process_;
+  const Options options_;
+  std::map<std::uint64_t, RpcNetwork::Connection> accepted_;    // and not yet seen by the process
+  std::map<std::uint64_t, std::unique_ptr<ServerCall>> calls_;  // by connection
+  // Shared with posted functions, which may outlive the port.
+  const std::shared_ptr<bool> is_open_ = std::make_shared<bool>(true);
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_MACHINE_RPC_PORT_H_
