@@ -64,8 +64,8 @@ endforeach
 few_in_groups = {'output' : few_names, 'depfile' : 'few.d', 'command' : group_command}
 # For further targets of one directory, whose groups need other file names.
 named_groups = {}
-foreach name : ['bench', 'core', 'core_kv', 'ctl_flags', 'driver', 'e2e', 'fuzz', 'history', 'linearizability', 'net',
-    'node_files', 'node_membership', 'processes', 'raft_scenarios', 'rpc', 'scenarios', 'server', 'sim', 'sim_disk',
+foreach name : ['bench', 'client', 'core', 'core_kv', 'ctl_flags', 'driver', 'e2e', 'fuzz', 'history', 'linearizability', 'net',
+    'node_files', 'node_membership', 'processes', 'raft_scenarios', 'rpc', 'scenarios', 'server', 'settings', 'sim', 'sim_disk',
     'storage', 'transport']
   outputs = []
   foreach number : range(8)
@@ -83,8 +83,10 @@ with_grpc = get_option('grpc')
 subdir('core')
 subdir('net')
 if with_grpc
-  # What net/client.h includes. tests/e2e/api_page_test.py compiles a program with these alone.
-  install_headers('net/client.h', 'net/error.h', 'net/srv.h', 'net/tls.h', 'core/assert.h', 'core/bytes.h',
+  # The client's headers and what they include. tests/e2e/api_page_test.py compiles each of them alone.
+  install_headers('net/client.h', 'net/client/election.h', 'net/client/lease_keeper.h', 'net/client/lock.h',
+    'net/client/watcher.h', 'net/environment.h', 'net/transport.h',
+    'net/error.h', 'net/srv.h', 'net/tls.h', 'core/assert.h', 'core/bytes.h',
     'core/disk_space.h', 'core/random.h', 'core/replica.h', 'core/request.h', 'core/request_limits.h',
     'core/stored_state.h', 'core/types.h', 'core/watch.h',
     'core/kv/codec.h', 'core/kv/rows.h', 'core/kv/types.h', 'core/raft/config.h', 'core/raft/event.h',

@@ -1,5 +1,5 @@
-// The C++ client of a cluster: finds the leader, repeats what was lost on the way, and executes
-// each write exactly once.
+// The C++ client of a cluster: finds a member that works, retries what was lost, and executes each
+// write exactly once. Watches, leases, locks and elections are built on it, in net/client/.
 //
 // Writes carry (session, sequence), and a repeated one the same: whichever node executed it, and
 // however many of its replies were lost, it had its effect once. The session opens itself with the
@@ -16,9 +16,11 @@
 #define LOCKSTEP_NET_CLIENT_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -28,13 +30,19 @@
 #include "core/kv/types.h"
 #include "core/request_limits.h"
 #include "core/types.h"
+#include "net/environment.h"
 #include "net/error.h"
 #include "net/proto/cluster.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
 #include "net/proto/kv.pb.h"
 #include "net/srv.h"
 #include "net/tls.h"
 
 namespace lockstep::net {
+
+class Caller;
+class SessionWriter;
+class StreamingTransport;
 
 // The longest request that a client sends: none that is longer fits a cluster's log. What a cluster
 // accepts is less (lockstep::Limits).
@@ -55,10 +63,12 @@ struct ClientOptions {
   TlsFiles tls;
   // Of a call as a whole, with all its attempts.
   Duration call_timeout = Milliseconds(10'000);
-  // Of one attempt, after which another node is asked.
+  // Of one attempt, after which another node is asked. Within a call, it doubles each time that it
+  // expires.
   Duration attempt_timeout = Milliseconds(2'000);
-  // To get a connection to one node, after which another is asked.
-  Duration connect_timeout = Milliseconds(500);
+  // How long a call waits for a connection to one node before it asks another. The handshake itself
+  // goes on for at least five seconds.
+  Duration connect_timeout = Milliseconds(1'000);
   // Between attempts: doubles from min to max, less a random part of up to a half.
   Duration backoff_min = Milliseconds(20);
   Duration backoff_max = Milliseconds(500);
@@ -69,6 +79,13 @@ struct ClientOptions {
   std::string name;
   // Further calls wait for their turn, within their deadline.
   std::uint64_t calls_in_flight_max = 64;
+  // A connection with calls in flight is pinged at this interval, and closed if no response comes
+  // within the timeout. etcd closes connections that ping more often than every five seconds.
+  Duration keepalive_interval = Seconds(6);
+  Duration keepalive_timeout = Seconds(4);
+  // For an etcd cluster with authentication; an empty user sends no credentials.
+  std::string user = {};
+  std::string password = {};
 };
 
 // Of a read. Any member serves each of them.
@@ -83,18 +100,39 @@ struct PutOptions {
 };
 
 struct CallOptions {
-  std::optional<Duration> timeout;  // instead of ClientOptions::call_timeout
+  std::optional<Duration> timeout = {};  // instead of ClientOptions::call_timeout
+  // If set, polled at least every 50 ms. True ends the call with kClosed. It must not call the client.
+  std::function<bool()> cancelled = nullptr;
+};
+
+struct TxnOptions {
+  // A second execution changes nothing, so that it is retried also on a server without sessions.
+  bool idempotent = false;
+};
+
+// The size of pages adapts to the size of the keys and values.
+struct PageOptions {
+  std::int64_t first_page_keys = 100;
+  std::uint64_t page_bytes = 1 << 20;  // approximately
+};
+struct PagesRead {
+  std::int64_t revision = 0;  // of all pages
+  std::int64_t keys = 0;      // how many were read
+  std::int64_t count = 0;     // all keys of the range, whatever the request's limit and filters
+  bool more = false;          // the request's limit has left keys out
 };
 
 // It certainly had no effect, and will have none.
 struct NotDone {
   ErrorKind kind = ErrorKind::kUnreachable;
   std::string reason;
+  ErrorCause cause = ErrorCause::kUnspecified;
 };
 // It may have had its effect, or may yet have it, once.
 struct Unknown {
   ErrorKind kind = ErrorKind::kUnknown;
   std::string reason;
+  ErrorCause cause = ErrorCause::kUnspecified;
 };
 
 template <class T>
@@ -103,13 +141,35 @@ class Outcome {
   Outcome(T value) : state_(std::move(value)) {}              // NOLINT: the natural conversion
   Outcome(NotDone not_done) : state_(std::move(not_done)) {}  // NOLINT
   Outcome(Unknown unknown) : state_(std::move(unknown)) {}    // NOLINT
+  // Not done if the error is certain, else unknown.
+  Outcome(const Error& error) : state_(Unknown{error.kind, error.text, error.cause}) {  // NOLINT
+    if (error.certain) {
+      state_ = NotDone{error.kind, error.text, error.cause};
+    }
+  }
 
   bool done() const { return std::holds_alternative<T>(state_); }
   // REQUIRES: done().
   const T& value() const { return std::get<T>(state_); }
+  T& value() { return std::get<T>(state_); }
   // Null unless that is the outcome.
   const NotDone* not_done() const { return std::get_if<NotDone>(&state_); }
   const Unknown* unknown() const { return std::get_if<Unknown>(&state_); }
+  // Either of the two; nullopt if done().
+  std::optional<Error> error() const {
+    if (const NotDone* const why = not_done()) {
+      return Error{.kind = why->kind, .certain = true, .text = why->reason, .cause = why->cause};
+    }
+    if (const Unknown* const why = unknown()) {
+      return Error{.kind = why->kind, .certain = false, .text = why->reason, .cause = why->cause};
+    }
+    return std::nullopt;
+  }
+  // Whether it has failed for this cause.
+  bool Is(ErrorCause cause) const {
+    const std::optional<Error> why = error();
+    return why && why->cause == cause;
+  }
 
  private:
   std::variant<T, NotDone, Unknown> state_;
@@ -139,6 +199,11 @@ class Client {
  public:
   // Checks the options; connections are made by the first call. InvalidArgument names the option.
   static absl::StatusOr<std::unique_ptr<Client>> Connect(ClientOptions options);
+  // The same on another clock and network (net/transport.h). `environment` must outlive the client.
+  // The options for TLS, keepalives and the name server are the transport's concern.
+  static absl::StatusOr<std::unique_ptr<Client>> Create(
+      ClientOptions options, Environment* environment,
+      std::shared_ptr<StreamingTransport> transport);
 
   // As Close(), and waits for the calls that are still running. Then it gives its session back, if
   // the node that it asked last is there and answers within kCloseSessionTimeout.
@@ -146,6 +211,8 @@ class Client {
 
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
+
+  // ---- Single keys
 
   // Reads one or several keys as of one moment. A read has no effect, so it is never unknown.
   Outcome<GetReply> Get(const std::string& key, CallOptions options = {}, ReadOptions read = {});
@@ -162,12 +229,62 @@ class Client {
                                           const std::optional<std::string>& expected,
                                           const std::string& value, CallOptions options = {});
   // Gets, puts and deletes of single keys, on conditions of single keys. A transaction with a range, a
-  // lease, `keeps_value`, `keeps_lease` or a nested transaction is not done (kInvalid).
+  // lease, `keeps_value`, `keeps_lease` or a nested transaction is not done (kInvalid): Txn() takes those.
   Outcome<kv::TransactionResult> Transact(const kv::Transaction& transaction,
                                           CallOptions options = {});
 
+  // ---- Ranges and transactions, in the messages of etcd's API (net/proto/etcd/rpc.proto)
+  //
+  // These and the leases also work with etcd and with Lockstep 0.2, which have no sessions for them.
+  // There, a write that may have been executed is not retried: its outcome is unknown.
+
+  Outcome<etcdserverpb::RangeResponse> Range(const etcdserverpb::RangeRequest& request,
+                                             CallOptions options = {});
+  // Reads a range of any size in bounded memory: `take` gets it page by page, all at one revision. If
+  // it returns false, the outcome is kClosed. `options` apply to each page. A range that is not sorted
+  // by key is one page.
+  Outcome<PagesRead> RangePages(
+      etcdserverpb::RangeRequest request,
+      const std::function<bool(const etcdserverpb::RangeResponse& page)>& take,
+      CallOptions options = {}, PageOptions pages = {});
+  Outcome<etcdserverpb::PutResponse> Put(const etcdserverpb::PutRequest& request,
+                                         CallOptions options = {});
+  Outcome<etcdserverpb::DeleteRangeResponse> DeleteRange(
+      const etcdserverpb::DeleteRangeRequest& request, CallOptions options = {});
+  Outcome<etcdserverpb::TxnResponse> Txn(const etcdserverpb::TxnRequest& request,
+                                         CallOptions options = {}, TxnOptions txn = {});
+  // Also done, with an empty response, if a retry finds the revision compacted.
+  Outcome<etcdserverpb::CompactionResponse> Compact(const etcdserverpb::CompactionRequest& request,
+                                                    CallOptions options = {});
+
+  // ---- Leases. LeaseKeeper (net/client/lease_keeper.h) renews one in the background.
+
+  // Also done if a retry finds that the lease exists. Without an ID the client draws one, and the
+  // outcome is never unknown: a lease whose ID nobody learns just expires.
+  Outcome<etcdserverpb::LeaseGrantResponse> LeaseGrant(etcdserverpb::LeaseGrantRequest request,
+                                                       CallOptions options = {});
+  // Also done, with an empty response, if a retry finds the lease gone.
+  Outcome<etcdserverpb::LeaseRevokeResponse> LeaseRevoke(std::int64_t lease,
+                                                         CallOptions options = {});
+  Outcome<etcdserverpb::LeaseTimeToLiveResponse> LeaseTimeToLive(
+      const etcdserverpb::LeaseTimeToLiveRequest& request, CallOptions options = {});
+  Outcome<etcdserverpb::LeaseLeasesResponse> LeaseLeases(CallOptions options = {});
+  // Renews each lease once, and returns their TTLs in seconds, in the same order; 0: it is gone. Does
+  // not count towards calls_in_flight_max.
+  Outcome<std::vector<std::int64_t>> LeaseKeepAlive(const std::vector<std::int64_t>& leases,
+                                                    CallOptions options = {});
+
+  // ---- Administration
+
+  // Passes one member's snapshot, a file in etcd's format, to `take` piece by piece. If it returns
+  // false, the outcome is kClosed. The timeout is for reaching a member; the transfer has none and is
+  // not retried. Returns the size in bytes.
+  Outcome<std::uint64_t> Snapshot(const std::function<bool(std::string_view piece)>& take,
+                                  CallOptions options = {});
+
   // Raises the store's revision to `at_least` if it is lower, and compacts all history before
-  // `at_least`. No key changes. Idempotent. Returns the store's revision.
+  // `at_least`. No key changes. Idempotent. Returns the store's revision. A cluster that cannot do it
+  // fails at once, with kNotReady or the cause kUnimplemented.
   Outcome<Revision> AdvanceRevision(Revision at_least, CallOptions options = {});
 
   // All sessions of the cluster, and how many there can be.
@@ -200,10 +317,17 @@ class Client {
   // later ones.
   void Close();
 
+  const ClientOptions& options() const;
+  // Has the clock of all deadlines.
+  Environment& environment() const;
+
  private:
-  class Impl;
-  explicit Client(std::unique_ptr<Impl> impl);
-  std::unique_ptr<Impl> impl_;
+  friend class Watcher;
+
+  explicit Client(std::unique_ptr<Caller> caller);
+
+  const std::unique_ptr<Caller> caller_;
+  const std::unique_ptr<SessionWriter> writer_;
 };
 
 }  // namespace lockstep::net

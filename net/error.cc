@@ -97,26 +97,27 @@ Error FromCommandError(kv::CommandError error) {
                      "the command was executed when it was sent before, and the reply is kept no "
                      "more");
     case kv::CommandError::kReplyTooLarge:
-      return Certain(ErrorKind::kInvalid,
-                     absl::StrCat("the reply would be too large: keys and values of one have at "
-                                  "most ",
-                                  kv::kReplyBytesMax, " bytes"));
+      return InvalidError(
+          absl::StrCat("the reply would be too large: keys and values of one have at "
+                       "most ",
+                       kv::kReplyBytesMax, " bytes"),
+          ErrorCause::kResponseTooLarge);
     case kv::CommandError::kCompacted:
-      return Certain(ErrorKind::kInvalid, "the revision has been compacted");
+      return InvalidError("the revision has been compacted", ErrorCause::kCompacted);
     case kv::CommandError::kFutureRevision:
-      return Certain(ErrorKind::kInvalid, "the revision has not come yet");
+      return InvalidError("the revision has not come yet", ErrorCause::kFutureRevision);
     case kv::CommandError::kLeaseNotFound:
-      return Certain(ErrorKind::kInvalid, "there is no such lease");
+      return InvalidError("there is no such lease", ErrorCause::kLeaseNotFound);
     case kv::CommandError::kLeaseExists:
-      return Certain(ErrorKind::kInvalid, "there is a lease with this id");
+      return InvalidError("there is a lease with this id", ErrorCause::kLeaseExists);
     case kv::CommandError::kKeyNotFound:
-      return Certain(ErrorKind::kInvalid, "there is no such key");
+      return InvalidError("there is no such key", ErrorCause::kKeyNotFound);
   }
   CORE_ASSERT(false);
 }
 
-Error InvalidError(std::string_view text) {
-  return Certain(ErrorKind::kInvalid, std::string(text));
+Error InvalidError(std::string_view text, ErrorCause cause) {
+  return {.kind = ErrorKind::kInvalid, .certain = true, .text = std::string(text), .cause = cause};
 }
 
 Error OverloadedError(std::string_view text) {

@@ -40,6 +40,21 @@ enum class ErrorKind : std::uint8_t {
 // In lower case with dashes, such as "not-leader"; stable, for people and for scripts.
 std::string_view Name(ErrorKind kind);
 
+// What exactly was wrong, where the kind does not say it. The numbers are those on the wire.
+enum class ErrorCause : std::uint8_t {
+  kUnspecified = 0,
+  kCompacted = 1,
+  kFutureRevision = 2,
+  kLeaseNotFound = 3,
+  kLeaseExists = 4,
+  kKeyNotFound = 5,
+  kRequestTooLarge = 6,  // in bytes or in operations
+  kResponseTooLarge = 7,
+  kPermissionDenied = 8,
+  kUnauthenticated = 9,
+  kUnimplemented = 10,  // the server does not have the method
+};
+
 struct Error {
   ErrorKind kind = ErrorKind::kUnknown;
   // This request certainly had, and will have, no effect. An earlier one with the same session and
@@ -48,6 +63,7 @@ struct Error {
   NodeId leader = {};               // of kNotLeader, 0 if not known
   std::string leader_address = {};  // where clients reach it, empty if not known
   std::string text = {};            // for people
+  ErrorCause cause = ErrorCause::kUnspecified;
 
   friend bool operator==(const Error&, const Error&) = default;
 };
@@ -57,7 +73,7 @@ Error FromRefusal(const Refusal& refusal, std::string_view leader_address);
 Error FromCommandError(kv::CommandError error);
 
 // What is wrong with a request's form, found before it reached the replica.
-Error InvalidError(std::string_view text);
+Error InvalidError(std::string_view text, ErrorCause cause = ErrorCause::kUnspecified);
 // The server's own queue is full.
 Error OverloadedError(std::string_view text);
 Error ShuttingDownError();

@@ -17,21 +17,6 @@ namespace {
 constexpr std::int64_t kMillisecondsMax =
     std::numeric_limits<std::int64_t>::max() / Milliseconds(1).ns;
 
-absl::Status CheckSession(const v1::Session& session) {
-  if (session.id() == 0) {
-    return absl::InvalidArgumentError("session.id is 0");
-  }
-  if (session.sequence() == 0) {
-    return absl::InvalidArgumentError("session.sequence is 0; the first is 1");
-  }
-  if (session.acknowledged() >= session.sequence()) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("session.acknowledged, %u, is not below session.sequence, %u",
-                        session.acknowledged(), session.sequence()));
-  }
-  return absl::OkStatus();
-}
-
 template <class Request>
 absl::StatusOr<kv::Transact> Command(const Request& request, kv::Transaction transaction) {
   kv::Transact command;
@@ -324,6 +309,21 @@ void Encode(const PeerStatus& peer, v1::PeerStatus* out) {
 }
 
 }  // namespace
+
+absl::Status CheckSession(const v1::Session& session) {
+  if (session.id() == 0) {
+    return absl::InvalidArgumentError("session.id is 0");
+  }
+  if (session.sequence() == 0) {
+    return absl::InvalidArgumentError("session.sequence is 0; the first is 1");
+  }
+  if (session.acknowledged() >= session.sequence()) {
+    return absl::InvalidArgumentError(
+        absl::StrFormat("session.acknowledged, %u, is not below session.sequence, %u",
+                        session.acknowledged(), session.sequence()));
+  }
+  return absl::OkStatus();
+}
 
 absl::StatusOr<kv::Transact> DecodeRequest(v1::PutRequest request) {
   return Command(

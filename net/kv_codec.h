@@ -24,6 +24,8 @@
 
 namespace lockstep::net {
 
+absl::Status CheckSession(const v1::Session& session);
+
 // The server's side: a request as the replica takes it. A request without a session becomes a
 // command outside any (session 0).
 absl::StatusOr<kv::Transact> DecodeRequest(v1::PutRequest request);

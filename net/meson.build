@@ -34,7 +34,6 @@ net_api_src = files(
   'error.cc',
   'introduction.cc',
   'kv_codec.cc',
-  'retry.cc',
   'status.cc',
 )
 if grouped
@@ -45,8 +44,30 @@ net_api_lib = static_library('net_api', net_api_src, service_headers, kwargs : o
 net_api_dep = declare_dependency(link_with : [net_api_lib, net_proto_lib], sources : service_headers,
   dependencies : net_api_deps)
 
-# Threads without gRPC, so that ThreadSanitizer can see all of it.
-net_threads_lib = static_library('net_threads', files('client_session.cc', 'outbox.cc', 'system_environment.cc'),
+# The client's logic, which the simulator runs too.
+net_client_src = files(
+  'client/caller.cc',
+  'client/client.cc',
+  'client/election.cc',
+  'client/endpoints.cc',
+  'client/etcd_api.cc',
+  'client/lease_keeper.cc',
+  'client/lock.cc',
+  'client/pages.cc',
+  'client/retry.cc',
+  'client/session.cc',
+  'client/session_writer.cc',
+  'client/watcher.cc',
+)
+if grouped
+  net_client_src = custom_target('net_client_groups', input : net_client_src, kwargs : named_groups['client'])
+endif
+net_client_deps = [net_api_dep, etcd_proto_dep]
+net_client_lib = static_library('net_client', net_client_src, kwargs : own, dependencies : net_client_deps)
+net_client_dep = declare_dependency(link_with : net_client_lib, dependencies : net_client_deps)
+
+# net/shell is all that is not deterministic. Its threads need no gRPC, so that ThreadSanitizer can see all of them.
+net_threads_lib = static_library('net_threads', files('shell/outbox.cc', 'shell/system_environment.cc'),
   kwargs : own, dependencies : [core_dep, threads_dep])
 net_threads_dep = declare_dependency(link_with : net_threads_lib, dependencies : [core_dep, threads_dep])
 
@@ -55,26 +76,28 @@ if with_grpc
   cares_dep = dependency('libcares')
   openssl_dep = dependency('openssl')
 
-  if grouped
-    stubs_pb = custom_target('stubs_groups', kwargs : named_groups['rpc'], input : stubs_pb)
-  endif
-  net_stubs_lib = static_library('net_stubs', stubs_pb, stubs_headers, service_headers, peer_pb[1],
-    include_directories : root_inc, dependencies : [grpcpp_dep, protobuf_dep],
-    override_options : generated_options)
-
-  net_src = files('client.cc', 'client_impl.cc', 'endpoints.cc', 'srv.cc', 'tls.cc')
+  net_src = files('shell/connect.cc', 'shell/grpc_transport.cc', 'shell/srv.cc', 'shell/tls.cc')
   if grouped
     net_src = custom_target('net_groups', input : net_src, kwargs : in_groups)
   endif
-  net_deps = [net_api_dep, net_threads_dep, grpcpp_dep, cares_dep, openssl_dep]
-  net_lib = static_library('net', net_src, stubs_headers, kwargs : own, dependencies : net_deps)
-  net_dep = declare_dependency(link_with : [net_lib, net_stubs_lib], sources : stubs_headers,
-    dependencies : net_deps)
+  net_deps = [net_client_dep, net_threads_dep, grpcpp_dep, cares_dep, openssl_dep]
+  net_lib = static_library('net', net_src, kwargs : own, dependencies : net_deps)
+  net_dep = declare_dependency(link_with : net_lib, dependencies : net_deps)
+
+  # Generated services, for tests that speak gRPC by themselves.
+  if grouped
+    stubs_pb = custom_target('stubs_groups', kwargs : named_groups['rpc'], input : stubs_pb)
+  endif
+  stubs_deps = [net_api_dep, etcd_proto_dep, grpcpp_dep]
+  stubs_lib = static_library('stubs', stubs_pb, stubs_headers, etcd_stubs_pb, build_by_default : false,
+    dependencies : stubs_deps, override_options : generated_options + ['optimization=0'])
+  stubs_dep = declare_dependency(link_with : stubs_lib, sources : [stubs_headers, etcd_stubs_pb[1]],
+    dependencies : stubs_deps)
 
   # For programs elsewhere (docs/api.md): all of it in one archive.
   client_lib = static_library('lockstep', install : true,
-    link_whole : [net_lib, net_stubs_lib, net_api_lib, net_proto_lib, net_threads_lib, net_codec_lib, peer_proto_lib,
-      core_lib, core_proto_lib])
+    link_whole : [net_lib, net_client_lib, net_api_lib, net_proto_lib, etcd_proto_lib, net_threads_lib, net_codec_lib,
+      peer_proto_lib, core_lib, core_proto_lib])
   import('pkgconfig').generate(name : 'lockstep', filebase : 'lockstep', subdirs : 'lockstep',
     description : 'client of a replicated, linearizable key-value store',
     libraries : [client_lib, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep])

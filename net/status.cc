@@ -3,6 +3,8 @@
 #include <optional>
 #include <string>
 
+#include "absl/strings/match.h"
+#include "absl/strings/string_view.h"
 #include "core/assert.h"
 #include "net/proto/kv.pb.h"
 
@@ -79,6 +81,47 @@ std::optional<ErrorKind> Decode(v1::ErrorDetail::Kind kind) {
   }
 }
 
+constexpr absl::string_view kEtcdPrefix = "etcdserver: ";
+
+struct WireText {
+  absl::string_view text;  // a prefix of what follows "etcdserver: "
+  ErrorKind kind;
+  ErrorCause cause = ErrorCause::kUnspecified;
+  // If the native API has the error too, so that both read alike.
+  std::optional<kv::CommandError> native = std::nullopt;
+};
+
+// etcd gives one code to many errors, so only the texts tell them apart. All but kUnknown are certain.
+constexpr WireText kEtcdTexts[] = {
+    {"no leader", ErrorKind::kNotLeader},
+    {"leader changed", ErrorKind::kNotLeader},
+    {"not capable", ErrorKind::kNotReady},
+    {"rpc not supported for learner", ErrorKind::kNotReady},
+    {"invalid auth token", ErrorKind::kNotReady, ErrorCause::kUnauthenticated},
+    {"revision of auth store is old", ErrorKind::kNotReady, ErrorCause::kUnauthenticated},
+    {"authentication failed", ErrorKind::kInvalid, ErrorCause::kUnauthenticated},
+    {"user name is empty", ErrorKind::kInvalid, ErrorCause::kUnauthenticated},
+    {"permission denied", ErrorKind::kInvalid, ErrorCause::kPermissionDenied},
+    {"request is too large", ErrorKind::kInvalid, ErrorCause::kRequestTooLarge},
+    {"too many operations in txn request", ErrorKind::kInvalid, ErrorCause::kRequestTooLarge},
+    {"the answer is too large", ErrorKind::kInvalid, ErrorCause::kResponseTooLarge},
+    {"mvcc: database space exceeded", ErrorKind::kNoSpace},
+    {"too many requests", ErrorKind::kOverloaded},
+    {"server stopped", ErrorKind::kUnknown},
+    {"request timed out", ErrorKind::kUnknown},
+    {"mvcc: required revision has been compacted", {}, {}, kv::CommandError::kCompacted},
+    {"mvcc: required revision is a future revision", {}, {}, kv::CommandError::kFutureRevision},
+    {"requested lease not found", {}, {}, kv::CommandError::kLeaseNotFound},
+    {"lease already exists", {}, {}, kv::CommandError::kLeaseExists},
+    {"key not found", {}, {}, kv::CommandError::kKeyNotFound},
+};
+
+// gRPC's own error for a message that the server does not read.
+bool IsMessageTooLarge(const CallStatus& status) {
+  return status.code == absl::StatusCode::kResourceExhausted &&
+         absl::StrContains(status.text, "message larger than max");
+}
+
 }  // namespace
 
 absl::StatusCode CodeOf(ErrorKind kind) {
@@ -118,6 +161,8 @@ std::string EncodeDetail(const Error& error) {
   detail.set_certain(error.certain);
   detail.set_leader_id(error.leader.value);
   detail.set_leader_address(error.leader_address);
+  static_assert(static_cast<int>(ErrorCause::kResponseTooLarge) == v1::ErrorDetail::Cause_MAX);
+  detail.set_cause(static_cast<v1::ErrorDetail::Cause>(error.cause));
   return detail.SerializeAsString();
 }
 
@@ -129,12 +174,9 @@ Error ErrorOf(const CallStatus& status) {
                                                                          : ErrorKind::kUnknown,
               .certain = false,
               .text = status.text};
-  // What gRPC says for a node that takes no messages of this size, before it reads one.
-  if (status.code == absl::StatusCode::kResourceExhausted &&
-      error.text.find("message larger than max") != std::string::npos) {
-    return {.kind = ErrorKind::kInvalid,
-            .certain = true,
-            .text = "the request is larger than the node takes: " + error.text};
+  if (IsMessageTooLarge(status)) {
+    return InvalidError("the request is larger than the node takes: " + error.text,
+                        ErrorCause::kRequestTooLarge);
   }
   v1::ErrorDetail detail;
   if (status.detail.empty() || !detail.ParseFromString(status.detail)) {
@@ -143,7 +185,8 @@ Error ErrorOf(const CallStatus& status) {
               .certain = true,
               .text =
                   "nobody serves this request there: it is not the port for clients, or the node "
-                  "runs an earlier release"};
+                  "runs an earlier release",
+              .cause = ErrorCause::kUnimplemented};
     }
     return error;
   }
@@ -157,7 +200,67 @@ Error ErrorOf(const CallStatus& status) {
   error.certain = detail.certain();
   error.leader = {detail.leader_id()};
   error.leader_address = detail.leader_address();
+  if (v1::ErrorDetail::Cause_IsValid(detail.cause())) {
+    error.cause = static_cast<ErrorCause>(detail.cause());
+  }
   return error;
+}
+
+Error ErrorOfEtcd(const CallStatus& status) {
+  if (!status.was_sent) {
+    return ErrorOf(status);
+  }
+  std::string text = status.text;
+  if (absl::StartsWith(text, kEtcdPrefix)) {
+    text.erase(0, kEtcdPrefix.size());
+    for (const WireText& known : kEtcdTexts) {
+      if (!absl::StartsWith(text, known.text)) {
+        continue;
+      }
+      if (known.native) {
+        return FromCommandError(*known.native);
+      }
+      return {.kind = known.kind,
+              .certain = known.kind != ErrorKind::kUnknown,
+              .text = text,
+              .cause = known.cause};
+    }
+  }
+  switch (status.code) {
+    case absl::StatusCode::kUnimplemented:
+      return {.kind = ErrorKind::kUnreachable,
+              .certain = true,
+              .text =
+                  "nobody serves etcd's API there: it is not the port for clients, or the node "
+                  "runs an earlier release",
+              .cause = ErrorCause::kUnimplemented};
+    case absl::StatusCode::kPermissionDenied:
+      return InvalidError(text, ErrorCause::kPermissionDenied);
+    case absl::StatusCode::kUnauthenticated:
+      return InvalidError(text, ErrorCause::kUnauthenticated);
+    case absl::StatusCode::kResourceExhausted:
+      return InvalidError(text, IsMessageTooLarge(status) ? ErrorCause::kRequestTooLarge
+                                                          : ErrorCause::kUnspecified);
+    case absl::StatusCode::kInvalidArgument:
+    case absl::StatusCode::kNotFound:
+    case absl::StatusCode::kAlreadyExists:
+    case absl::StatusCode::kFailedPrecondition:
+    case absl::StatusCode::kOutOfRange:
+      return InvalidError(text);
+    case absl::StatusCode::kDeadlineExceeded:
+      return {.kind = ErrorKind::kDeadline, .certain = false, .text = text};
+    default:
+      return UnknownError(text);
+  }
+}
+
+Error ErrorOfCancelReason(const std::string& reason) {
+  // etcd may put "rpc error: code = ... desc = " before its text.
+  const std::size_t start = absl::string_view(reason).find(kEtcdPrefix);
+  if (start == absl::string_view::npos) {
+    return InvalidError(reason.empty() ? "the member refuses the watch" : reason);
+  }
+  return ErrorOfEtcd({.code = absl::StatusCode::kInvalidArgument, .text = reason.substr(start)});
 }
 
 }  // namespace lockstep::net

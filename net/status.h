@@ -48,6 +48,10 @@ std::string EncodeDetail(const Error& error);
 // the error is of kind kUnknown (kDeadline for DEADLINE_EXCEEDED) and not certain, but for the two
 // that are named above: kUnreachable and kInvalid. A call that was not sent is kUnreachable too.
 Error ErrorOf(const CallStatus& status);
+// The same for a method of etcd's API.
+Error ErrorOfEtcd(const CallStatus& status);
+// Why a server has cancelled a watch.
+Error ErrorOfCancelReason(const std::string& reason);
 
 }  // namespace lockstep::net
 

@@ -270,7 +270,7 @@ PLANTED_INCLUDES = [
     ('net/a.cc', '#include "storage/log_store.h"', True),
     ('net/b.cc', '#include <grpcpp/grpcpp.h>', False),
     ('net/codec.cc', '#include <grpcpp/grpcpp.h>', True),
-    ('sim/a.cc', '#include "net/outbox.h"', True),
+    ('sim/a.cc', '#include "net/shell/outbox.h"', True),
     ('sim/b.cc', '#include "server/shell/driver/driver.h"', True),
     ('sim/c.cc', '#include "absl/time/clock.h"', True),
     ('sim/d.cc', '#include "net/codec.h"', False),

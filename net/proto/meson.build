@@ -35,7 +35,7 @@ if with_grpc
       'net/proto/peer.proto'])
   stubs_pb = []
   stubs_headers = []
-  foreach base : ['kv', 'cluster', 'forming']
+  foreach base : ['kv', 'cluster']
     stubs = custom_target(base + '_grpc_pb', input : base + '.proto',
       output : [base + '.grpc.pb.cc', base + '.grpc.pb.h'], depfile : base + '.grpc.pb.d',
       command : [protoc, '--proto_path=' + proto_root, '--dependency_out=@DEPFILE@', grpc_args,

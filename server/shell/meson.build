@@ -16,6 +16,11 @@ if not with_grpc
   subdir_done()
 endif
 
+# Signals and input files, for all programs.
+process_dep = declare_dependency(dependencies : node_base_dep,
+  link_with : static_library('process', files('os/interrupt.cc', 'os/read_file.cc'), include_directories : root_inc,
+    dependencies : node_base_dep))
+
 # gRPC without its library: a port for all clients, and a client for peers and for benchmarks.
 nghttp2_dep = dependency('libnghttp2')
 # Debian has it in all supported releases; the library's version does not tell.
@@ -24,9 +29,7 @@ if cpp.has_function('nghttp2_option_set_stream_reset_rate_limit', dependencies :
   rpc_args += '-DLOCKSTEP_NGHTTP2_LIMITS_RESETS'
 endif
 rpc_src = files(
-  'os/interrupt.cc',
   'os/listener.cc',
-  'os/read_file.cc',
   'rpc/certificate.cc',
   'rpc/client_connection.cc',
   'rpc/frame_filter.cc',
@@ -42,7 +45,7 @@ rpc_src = files(
 if grouped
   rpc_src = custom_target('rpc_groups', input : rpc_src, kwargs : few_in_groups)
 endif
-rpc_deps = [node_base_dep, nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
+rpc_deps = [node_base_dep, process_dep, nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
 rpc_lib = static_library('rpc', rpc_src, reflection_pb, cpp_args : rpc_args, include_directories : root_inc,
   dependencies : rpc_deps)
 rpc_dep = declare_dependency(link_with : rpc_lib, sources : reflection_headers, dependencies : rpc_deps)
@@ -56,6 +59,15 @@ peers_deps = [rpc_dep, net_codec_dep, net_threads_dep]
 peers_dep = declare_dependency(dependencies : peers_deps,
   link_with : static_library('peers', peers_src, include_directories : root_inc, dependencies : peers_deps))
 
+# The table of settings, by which lockstepctl reads some flags too.
+settings_src = files('config/lapsed.cc', 'config/plain_value.cc', 'config/rows.cc', 'config/table.cc')
+if grouped
+  settings_src = custom_target('settings_groups', input : settings_src, kwargs : named_groups['settings'])
+endif
+settings_deps = [node_base_dep, net_dep]
+settings_dep = declare_dependency(dependencies : settings_deps,
+  link_with : static_library('settings', settings_src, include_directories : root_inc, dependencies : settings_deps))
+
 cli11_dep = dependency('CLI11')
 server_src = files(
   'config/etcd/command_line.cc',
@@ -64,10 +76,6 @@ server_src = files(
   'config/etcd/values.cc',
   'config/file.cc',
   'config/flags.cc',
-  'config/lapsed.cc',
-  'config/plain_value.cc',
-  'config/rows.cc',
-  'config/table.cc',
   'daemon/launcher.cc',
   'daemon/node.cc',
   'http/gateway.cc',
@@ -88,7 +96,8 @@ server_src = files(
 if grouped
   server_src = custom_target('server_groups', input : server_src, kwargs : in_groups)
 endif
-server_deps = [node_services_dep, server_driver_dep, node_files_dep, peers_dep, net_dep, dependency('prometheus-cpp-core'),
+server_deps = [node_services_dep, server_driver_dep, node_files_dep, peers_dep, settings_dep,
+  dependency('prometheus-cpp-core'),
   dependency('libmicrohttpd')]
 server_lib = static_library('server', server_src, include_directories : root_inc,
   dependencies : server_deps + [cli11_dep, dependency('tomlplusplus'), dependency('yaml-0.1')])

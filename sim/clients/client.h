@@ -3,7 +3,7 @@
 // they ask for and what they learn from the answers is in sim/workloads.
 //
 // A client in a session has up to Settings::in_flight_max operations under way at once, as
-// net::Client has (net/client_session.h): each is sent again on its own, and the client
+// net::Client has (net/client/session.h): each is sent again on its own, and the client
 // acknowledges the replies below the first command that is still under way. With more than one it
 // also gives a session back now and then, whatever is under way in it, and goes on with another.
 

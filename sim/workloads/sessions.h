@@ -1,5 +1,5 @@
 // The sessions that clients write in (core/kv/sessions.h), as net::Client uses them
-// (net/client_session.h): which session and sequence a command gets, which replies nobody waits for
+// (net/client/session.h): which session and sequence a command gets, which replies nobody waits for
 // any more, when the next command may begin, and which limits a client can have come near.
 
 #ifndef LOCKSTEP_SIM_WORKLOADS_SESSIONS_H_

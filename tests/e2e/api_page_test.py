@@ -7,6 +7,7 @@ Speaks TAP. The example in Python is skipped where python3-grpcio is not install
 that is not.
 """
 
+import glob
 import importlib.util
 import os
 import re
@@ -29,6 +30,11 @@ def run(command: list[str], folder: str, **environment: str) -> str:
     return result.stdout
 
 
+def write(folder: str, name: str, text: str) -> None:
+    with open(os.path.join(folder, name), 'w', encoding='utf-8') as file:
+        file.write(text)
+
+
 class Page:
     """The examples of docs/api.md."""
 
@@ -36,9 +42,12 @@ class Page:
         with open(os.path.join(root, 'docs', 'api.md'), encoding='utf-8') as page:
             self.text = page.read()
 
+    def examples(self, language: str) -> list[str]:
+        return re.findall(rf'^```{language}\n(.*?)^```$', self.text, re.DOTALL | re.MULTILINE)
+
     def example(self, language: str) -> str:
-        """The one that is in this language."""
-        (code,) = re.findall(rf'^```{language}\n(.*?)^```$', self.text, re.DOTALL | re.MULTILINE)
+        """The only one in this language."""
+        (code,) = self.examples(language)
         return code
 
     def command(self, program: str) -> str:
@@ -65,18 +74,40 @@ def install(build: str, folder: str) -> tuple[str, str]:
     raise AssertionError('no lockstep.pc was installed')
 
 
+def try_headers(folder: str, headers: str, pkg_config: str) -> None:
+    """Each installed header compiles alone."""
+    flags = shlex.split(run(['pkg-config', '--cflags', 'lockstep'], folder, PKG_CONFIG_PATH=pkg_config))
+    names = glob.glob('**/*.h', root_dir=headers, recursive=True)
+    assert 'net/client.h' in names, names
+    for name in sorted(names):
+        write(folder, 'alone.cc', f'#include "{name}"\n')
+        run(['g++', '-std=c++20', '-fsyntax-only', *flags, 'alone.cc'], folder)
+
+
 def try_cpp(page: Page, folder: str, pkg_config: str, address: str) -> None:
-    """Compiles and runs the example in C++."""
-    with open(os.path.join(folder, 'greet.cc'), 'w', encoding='utf-8') as file:
-        file.write(page.example('cpp'))
-    run(['bash', '-c', page.command('g++')], folder, PKG_CONFIG_PATH=pkg_config)
-    assert run(['./greet', address], folder) == 'hello\n'
+    """Compiles and runs the examples in C++."""
+    for code, output in zip(page.examples('cpp'), page.examples('output'), strict=True):
+        write(folder, 'greet.cc', code)
+        run(['bash', '-c', page.command('g++')], folder, PKG_CONFIG_PATH=pkg_config)
+        printed = run(['./greet', address], folder)
+        assert printed == output, printed
+
+
+def try_meson(page: Page, folder: str, root: str) -> None:
+    """Configures the example project and compiles its own source; the library is built and tested elsewhere."""
+    project = os.path.join(folder, 'project')
+    os.makedirs(os.path.join(project, 'subprojects'))
+    os.symlink(root, os.path.join(project, 'subprojects', 'lockstep'))  # in place of the download
+    write(project, 'subprojects/lockstep.wrap', page.example('ini'))
+    write(project, 'meson.build', page.example('meson'))
+    write(project, 'greet.cc', page.examples('cpp')[0])
+    run(['meson', 'setup', '--wrap-mode=nodownload', '--force-fallback-for=lockstep', 'build'], project)
+    run(['ninja', '-C', 'build', 'greet.p/greet.cc.o'], project)
 
 
 def try_python(page: Page, folder: str, headers: str, address: str) -> None:
     """Runs the example in Python, with what protoc makes of the installed files."""
-    with open(os.path.join(folder, 'greet.py'), 'w', encoding='utf-8') as file:
-        file.write(page.example('python'))
+    write(folder, 'greet.py', page.example('python'))
     command = page.command('protoc').replace('/usr/include/lockstep', shlex.quote(headers))
     run(['bash', '-c', command], folder)
     answer = run([sys.executable, 'greet.py', address], folder)
@@ -84,12 +115,21 @@ def try_python(page: Page, folder: str, headers: str, address: str) -> None:
 
 
 def try_curl(page: Page, folder: str, address: str) -> None:
-    """Writes and reads by JSON."""
+    """Writes, reads and watches by JSON."""
     answers = []
     for method in ('put', 'range'):
         command = page.command(f'curl http://127.0.0.1:7201/v3/kv/{method}')
         answers.append(run(['bash', '-c', command.replace('127.0.0.1:7201', address)], folder, no_proxy='*'))
     assert '"value":"aGVsbG8="' in answers[1], answers
+    watch = shlex.split(page.command('curl --no-buffer').replace('127.0.0.1:7201', address))
+    with subprocess.Popen([*watch, '--silent', '--max-time', '60', '--noproxy', '*'], stdout=subprocess.PIPE) as curl:
+        try:
+            assert curl.stdout and b'"created":true' in curl.stdout.readline()
+            put = page.command('curl http://127.0.0.1:7201/v3/kv/put').replace('127.0.0.1:7201', address)
+            run(['bash', '-c', put], folder, no_proxy='*')
+            assert b'"value":"aGVsbG8="' in curl.stdout.readline()
+        finally:
+            curl.kill()
 
 
 def main() -> int:
@@ -97,13 +137,15 @@ def main() -> int:
     root, build = (os.path.abspath(argument) for argument in sys.argv[1:])
     page = Page(root)
     failed = 0
-    print('1..3', flush=True)
+    print('1..5', flush=True)
     with tempfile.TemporaryDirectory() as folder, Nodes(1, os.path.join(build, 'server')) as nodes:
         headers, pkg_config = install(build, folder)
         nodes.start(1, [1])
         nodes.put('greeting', 'none')
         address = nodes.client[1]
-        tests = {'C++': lambda: try_cpp(page, folder, pkg_config, address),
+        tests = {'headers': lambda: try_headers(folder, headers, pkg_config),
+                 'C++': lambda: try_cpp(page, folder, pkg_config, address),
+                 'Meson': lambda: try_meson(page, folder, root),
                  'Python': lambda: try_python(page, folder, headers, address),
                  'curl': lambda: try_curl(page, folder, address)}
         for number, (name, test) in enumerate(tests.items(), 1):

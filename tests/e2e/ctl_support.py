@@ -11,6 +11,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 import urllib.request
 from typing import IO, Any, Optional
 
@@ -184,7 +185,8 @@ class Etcd:
 class Proxy:
     """Forwards TCP connections to a local server. It can stall the responses, or cut the server off."""
 
-    def __init__(self, server: str) -> None:
+    def __init__(self, server: str, handshake_seconds: float = 0) -> None:
+        self.handshake_seconds = handshake_seconds
         self.port = int(server.split(':')[1])
         self.listener = socket.create_server(('127.0.0.1', 0))
         self.address = f'127.0.0.1:{self.listener.getsockname()[1]}'
@@ -224,6 +226,7 @@ class Proxy:
         with client, contextlib.suppress(OSError), socket.create_connection(('127.0.0.1', self.port)) as server:
             for end in (client, server):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            time.sleep(self.handshake_seconds)
             while True:
                 for end in select.select([client, server], [], [])[0]:
                     data = end.recv(4096)

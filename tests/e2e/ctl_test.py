@@ -16,8 +16,8 @@ import threading
 import time
 from typing import Callable
 
-from ctl_support import Cluster, Etcd
-from nodes import Nodes, run_tests
+from ctl_support import Cluster, Etcd, Proxy
+from nodes import TIMING, Nodes, free_ports, run_tests
 
 
 class Tests:
@@ -298,6 +298,26 @@ def an_etcd_is_taken_over(programs: str) -> None:
             assert target.run('get', '--all') == theirs
 
 
+def a_distant_member_is_reached(cluster: Cluster) -> None:
+    cluster.heal()
+    with Proxy(cluster.nodes.client[1], handshake_seconds=1.5) as proxy:
+        subprocess.run([cluster.command()[0], '--timeout', '20s', '--endpoints', proxy.address, 'put', 'far', 'away'],
+                       check=True, stdout=subprocess.DEVNULL)
+
+
+def a_follower_is_enough(programs: str) -> None:
+    """The members know each other by client addresses at which the client reaches nobody."""
+    with Nodes(3, programs) as nodes:
+        reachable = dict(nodes.client)
+        nodes.client = {node: f'127.0.0.1:{port}' for node, port in zip(reachable, free_ports(3))}
+        for node, address in reachable.items():
+            nodes.start(node, list(reachable), timing=[*TIMING, '--listen-client', address])
+        nodes.client = reachable
+        for address in reachable.values():
+            subprocess.run([os.path.join(programs, 'lockstepctl'), '--timeout', '20s', '--endpoints', address,
+                            'put', 'k', 'v'], check=True, stdout=subprocess.DEVNULL)
+
+
 def main() -> int:
     programs = os.path.abspath(sys.argv[1])
     with Nodes(3, programs) as nodes:
@@ -308,6 +328,8 @@ def main() -> int:
         known['a_cluster_is_taken_over'] = lambda: a_cluster_is_taken_over(cluster, programs)
         known['a_copy_that_was_away_for_long_is_mended'] = \
             lambda: a_copy_that_was_away_for_long_is_mended(cluster, programs)
+        known['a_distant_member_is_reached'] = lambda: a_distant_member_is_reached(cluster)
+        known['a_follower_is_enough'] = lambda: a_follower_is_enough(programs)
         known['an_etcd_is_taken_over'] = lambda: an_etcd_is_taken_over(programs)
         return run_tests({name: known[name] for name in sys.argv[2:] or known})
 

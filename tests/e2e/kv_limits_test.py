@@ -156,6 +156,22 @@ def a_sequence_number_of_another_method_is_refused(programs: str) -> None:
         call('Put', V1, session=session, key=b'k', value=b'v')
         assert 'already used' in (error := call.error('Delete', V1, session=session, key=b'k')), error
         assert call('Range', key=b'k').count == 1
+        txn = ETCD.TxnRequest(success=[{'request_delete_range': ALL_KEYS}]).SerializeToString()
+        second, third = ({**session, 'sequence': sequence} for sequence in (2, 3))
+        call('Execute', V1, session=second, txn=txn)
+        assert 'already used' in (error := call.error('Txn', V1, session=second, then=[{'put': {'key': b'k'}}])), error
+        call('Delete', V1, session=third, key=b'k')
+        assert 'already used' in (error := call.error('Execute', V1, session=third, txn=txn)), error
+
+
+def execute_needs_a_session_and_runs_once(programs: str) -> None:
+    with one_node(programs) as (_, call):
+        txn = ETCD.TxnRequest(success=[put(b'k')]).SerializeToString()
+        assert 'session.id is 0' in call.error('Execute', V1, txn=txn)
+        session = {'id': call('OpenSession', V1, time_to_live_ms=600_000).session_id, 'sequence': 1}
+        assert 'is not an etcdserverpb.TxnRequest' in call.error('Execute', V1, session=session, txn=b'\xff')
+        assert call('Execute', V1, session=session, txn=txn) == call('Execute', V1, session=session, txn=txn)
+        assert call('Range', key=b'k').kvs[0].version == 1
 
 
 def both_apis_return_the_lease_of_a_key(programs: str) -> None:
@@ -170,7 +186,7 @@ TESTS = (a_large_revision_survives_a_crash_and_a_restore, nesting_is_served_or_r
          comparisons_alone_need_a_quorum, the_quota_releases_after_scattered_deletes,
          the_quota_releases_though_tombstones_are_as_large_as_the_values, the_revision_advances,
          a_sequence_number_of_another_method_is_refused, both_apis_return_the_lease_of_a_key,
-         a_watch_may_start_at_any_future_revision)
+         execute_needs_a_session_and_runs_once, a_watch_may_start_at_any_future_revision)
 
 if __name__ == '__main__':
     sys.exit(run_tests({test.__name__: functools.partial(test, sys.argv[1]) for test in TESTS}))

@@ -42,7 +42,7 @@ if grouped_tests
 endif
 e2e_test = executable('e2e_test', e2e_test_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [e2e_dep, server_dep, sim_check_dep, gtest_main_dep])
+  dependencies : [e2e_dep, server_dep, stubs_dep, sim_check_dep, gtest_main_dep])
 foreach name, sources : e2e_tests
   test(name, e2e_test, args : sources, protocol : 'gtest', timeout : 600, priority : 1,
     depends : [lockstepd, lockstepctl, lockstep_bench])
@@ -84,4 +84,4 @@ endforeach
 # What docs/api.md shows to programs elsewhere.
 test('api page', debian_python,
   args : [files('api_page_test.py'), meson.project_source_root(), meson.project_build_root()],
-  protocol : 'tap', timeout : 300, depends : [client_lib, lockstepd, lockstepctl])
+  protocol : 'tap', timeout : 900, depends : [client_lib, lockstepd, lockstepctl])

@@ -1,11 +1,6 @@
-#include "net/client_session.h"
-
 #include <gtest/gtest.h>
 
-#include <mutex>
-#include <set>
-#include <thread>
-#include <vector>
+#include "net/client/session.h"
 
 namespace lockstep::net {
 namespace {
@@ -43,31 +38,6 @@ TEST(ClientSessionTest, NoSequenceRunsAWindowAheadOfTheOldest) {
   EXPECT_EQ(session.Begin(), std::nullopt);
   session.Finish(1);
   EXPECT_EQ(session.Begin(), ClientSession::kWindow + 1);
-}
-
-TEST(ClientSessionTest, ThreadsNeverShareASequenceOrAcknowledgeOneInUse) {
-  ClientSession session({1});
-  std::mutex mutex;
-  std::set<std::uint64_t> seen;
-  std::vector<std::thread> threads;
-  for (int t = 0; t < 4; ++t) {
-    threads.emplace_back([&] {
-      for (int i = 0; i < 1000; ++i) {
-        const std::optional<std::uint64_t> sequence = session.Begin();
-        if (!sequence) {
-          continue;
-        }
-        EXPECT_LT(session.Acknowledged(), *sequence);
-        session.Finish(*sequence);
-        const std::lock_guard<std::mutex> lock(mutex);
-        EXPECT_TRUE(seen.insert(*sequence).second);
-      }
-    });
-  }
-  for (std::thread& thread : threads) {
-    thread.join();
-  }
-  EXPECT_EQ(session.Acknowledged(), seen.size());
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-#include "net/retry.h"
+#include "net/client/retry.h"
 
 #include <gtest/gtest.h>
 

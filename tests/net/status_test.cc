@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "net/grpc/call_status.h"
 #include "net/proto/kv.grpc.pb.h"
+#include "net/shell/call_status.h"
 #include "tests/net/fake_kv.h"
 
 namespace lockstep::net {
@@ -43,6 +43,7 @@ std::vector<Row> Table() {
        true},
       {FromCommandError(kv::CommandError::kTooManySessions), StatusCode::RESOURCE_EXHAUSTED, true},
       {FromCommandError(kv::CommandError::kUndecodable), StatusCode::UNIMPLEMENTED, true},
+      {FromCommandError(kv::CommandError::kLeaseNotFound), StatusCode::INVALID_ARGUMENT, true},
       {InvalidError("keys is empty"), StatusCode::INVALID_ARGUMENT, true},
       {OverloadedError("queue"), StatusCode::RESOURCE_EXHAUSTED, true},
       {ShuttingDownError(), StatusCode::UNAVAILABLE, true},
@@ -94,6 +95,45 @@ TEST_F(StatusTest, ADeadlineThatPassedLeavesOpenWhatHappened) {
   const Error error = ErrorOf(CallStatusOf(status, context));
   EXPECT_EQ(error.kind, ErrorKind::kDeadline);
   EXPECT_FALSE(error.certain);
+}
+
+TEST(EtcdErrorTest, WhatIsCertain) {
+  using absl::StatusCode;
+  const auto error = [](StatusCode code, const char* text) {
+    return ErrorOfEtcd({.code = code, .text = text});
+  };
+  EXPECT_EQ(
+      error(StatusCode::kOutOfRange, "etcdserver: mvcc: required revision has been compacted"),
+      FromCommandError(kv::CommandError::kCompacted));
+  EXPECT_FALSE(error(StatusCode::kUnavailable,
+                     "etcdserver: request timed out, possibly due to connection lost")
+                   .certain);
+  EXPECT_TRUE(error(StatusCode::kUnavailable, "etcdserver: no leader").certain);
+  EXPECT_FALSE(error(StatusCode::kUnavailable, "Socket closed").certain);
+  EXPECT_FALSE(error(StatusCode::kUnknown, "no leader").certain);
+  EXPECT_EQ(error(StatusCode::kInvalidArgument, "etcdserver: key is not provided"),
+            InvalidError("key is not provided"));
+  EXPECT_EQ(error(StatusCode::kDeadlineExceeded, "").kind, ErrorKind::kDeadline);
+}
+
+TEST(EtcdErrorTest, CausesAreTypes) {
+  using absl::StatusCode;
+  const auto cause = [](StatusCode code, const char* text) {
+    return ErrorOfEtcd({.code = code, .text = text}).cause;
+  };
+  EXPECT_EQ(cause(StatusCode::kInvalidArgument, "etcdserver: request is too large"),
+            ErrorCause::kRequestTooLarge);
+  EXPECT_EQ(
+      cause(StatusCode::kResourceExhausted, "etcdserver: the answer is too large: ask for less"),
+      ErrorCause::kResponseTooLarge);
+  EXPECT_EQ(cause(StatusCode::kPermissionDenied, "anything"), ErrorCause::kPermissionDenied);
+  EXPECT_EQ(cause(StatusCode::kUnauthenticated, "etcdserver: invalid auth token"),
+            ErrorCause::kUnauthenticated);
+  EXPECT_EQ(cause(StatusCode::kUnimplemented, ""), ErrorCause::kUnimplemented);
+  EXPECT_EQ(
+      ErrorOfCancelReason("rpc error: code = PermissionDenied desc = etcdserver: permission denied")
+          .cause,
+      ErrorCause::kPermissionDenied);
 }
 
 TEST(ErrorTest, NamesAreDistinct) {

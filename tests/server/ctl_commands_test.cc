@@ -1,6 +1,5 @@
 // What lockstepctl understands of ranges, watches, leases, locks, and of keys in files.
 
-#include <grpcpp/support/status.h>
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -13,7 +12,6 @@
 
 #include "server/tools/ctl/batch.h"
 #include "server/tools/ctl/copy_mark.h"
-#include "server/tools/ctl/etcd_client.h"
 #include "server/tools/ctl/key_line.h"
 #include "server/tools/ctl/key_range.h"
 #include "server/tools/ctl/line_reader.h"
@@ -267,24 +265,6 @@ TEST(CtlDataTest, HowFarACopyIsComesBack) {
   EXPECT_EQ(read->advanced_to, mark.advanced_to);
   EXPECT_FALSE(CopyMark::FromText("something else").has_value());
   EXPECT_FALSE(CopyMark::FromText("{}").has_value());
-}
-
-TEST(CtlEtcdClientTest, WhatIsCertainAfterAnError) {
-  const auto error = [](grpc::StatusCode code, const char* text) {
-    return ErrorOfEtcd(grpc::Status(code, text));
-  };
-  const net::Error compacted = error(grpc::StatusCode::OUT_OF_RANGE,
-                                     "etcdserver: mvcc: required revision has been compacted");
-  EXPECT_EQ(compacted, net::FromCommandError(kv::CommandError::kCompacted));
-  const net::Error late = error(grpc::StatusCode::UNAVAILABLE,
-                                "etcdserver: request timed out, possibly due to connection lost");
-  EXPECT_FALSE(late.certain);
-  EXPECT_TRUE(error(grpc::StatusCode::UNAVAILABLE, "etcdserver: no leader").certain);
-  EXPECT_FALSE(error(grpc::StatusCode::UNAVAILABLE, "Socket closed").certain);
-  EXPECT_FALSE(error(grpc::StatusCode::UNKNOWN, "no leader").certain);
-  EXPECT_EQ(error(grpc::StatusCode::INVALID_ARGUMENT, "etcdserver: key is not provided"),
-            net::InvalidError("key is not provided"));
-  EXPECT_EQ(error(grpc::StatusCode::DEADLINE_EXCEEDED, "").kind, net::ErrorKind::kDeadline);
 }
 
 TEST(CtlProgramTest, GetsItsWordsVariablesAndInput) {

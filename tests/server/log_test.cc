@@ -193,14 +193,6 @@ TEST(TextTest, Utf8IsToldFromOtherBytes) {
   }
 }
 
-TEST(TextTest, Base64IsThatOfTheRfc) {  // RFC 4648, section 10
-  EXPECT_EQ(Base64(""), "");
-  EXPECT_EQ(Base64("f"), "Zg==");
-  EXPECT_EQ(Base64("fo"), "Zm8=");
-  EXPECT_EQ(Base64("foo"), "Zm9v");
-  EXPECT_EQ(Base64("foobar"), "Zm9vYmFy");
-}
-
 TEST(TextTest, QuotedBytesCanBeReadBack) {
   EXPECT_EQ(Quoted("plain"), "plain");
   EXPECT_EQ(Quoted("two words"), "\"two words\"");

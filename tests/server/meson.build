@@ -26,7 +26,7 @@ if with_grpc
 
   # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
   server_tests = {
-    'server' : ['bootstrap_protocol_test.cc', 'config_test.cc', 'ctl_commands_test.cc', 'ctl_options_test.cc', 'etcd_client_test.cc',
+    'server' : ['bootstrap_protocol_test.cc', 'config_test.cc', 'ctl_commands_test.cc', 'ctl_options_test.cc',
       'etcd_codec_test.cc', 'etcd_program_test.cc', 'health_pages_test.cc',
       'inconsistency_test.cc', 'join_test.cc', 'lapsed_settings_test.cc', 'listener_test.cc', 'log_test.cc',
       'node_test.cc', 'peers/directory_test.cc', 'transaction_text_test.cc', 'trouble_test.cc'],
@@ -44,7 +44,7 @@ if with_grpc
   server_test = executable('server_test', server_test_src,
     cpp_args : '-DLOCKSTEP_SOURCE_ROOT="@0@"'.format(meson.project_source_root()),
     include_directories : root_inc,
-    dependencies : [ctl_dep, e2e_dep, gtest_main_dep, rapidcheck_dep])
+    dependencies : [ctl_dep, server_dep, stubs_dep, e2e_dep, gtest_main_dep, rapidcheck_dep])
   foreach name, sources : server_tests
     test(name, server_test, args : sources, protocol : 'gtest', timeout : 300, depends : [lockstepd, lockstepctl])
   endforeach

@@ -20,10 +20,10 @@
 #include <variant>
 #include <vector>
 
-#include "net/grpc/call_status.h"
 #include "net/proto/cluster.grpc.pb.h"
 #include "net/proto/etcd/rpc.grpc.pb.h"
 #include "net/proto/kv.grpc.pb.h"
+#include "net/shell/call_status.h"
 #include "net/status.h"
 #include "server/shell/os/listener.h"
 #include "server/shell/os/port_watch.h"

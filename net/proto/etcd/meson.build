@@ -2,9 +2,14 @@
 etcd_pb = []
 etcd_headers = []
 foreach base : ['kv', 'auth', 'rpc', 'lock', 'election', 'lease']
+  is_public = with_grpc and base in ['kv', 'auth', 'rpc']
   messages = custom_target('etcd_' + base + '_pb', input : base + '.proto',
     output : [base + '.pb.cc', base + '.pb.h'], depfile : base + '.pb.d',
-    command : [protoc, protoc_args, 'net/proto/etcd/' + base + '.proto'])
+    command : [protoc, protoc_args, 'net/proto/etcd/' + base + '.proto'],
+    install : is_public, install_dir : [false, public_headers / 'net/proto/etcd'], install_tag : [false, 'devel'])
+  if is_public
+    install_data(base + '.proto', install_dir : public_headers / 'net/proto/etcd', install_tag : 'devel')
+  endif
   etcd_pb += messages
   etcd_headers += messages[1]
 endforeach
@@ -13,14 +18,8 @@ if not with_grpc
   subdir_done()
 endif
 
-# Its services as a client calls them.
-etcd_stubs_pb = []
-etcd_stubs_headers = []
-foreach base : ['rpc', 'lock', 'election']
-  stubs = custom_target('etcd_' + base + '_grpc_pb', input : base + '.proto',
-    output : [base + '.grpc.pb.cc', base + '.grpc.pb.h'], depfile : base + '.grpc.pb.d',
-    command : [protoc, '--proto_path=' + proto_root, '--dependency_out=@DEPFILE@', grpc_args,
-      'net/proto/etcd/' + base + '.proto'])
-  etcd_stubs_pb += stubs
-  etcd_stubs_headers += stubs[1]
-endforeach
+# For tests.
+etcd_stubs_pb = custom_target('etcd_rpc_grpc_pb', input : 'rpc.proto',
+  output : ['rpc.grpc.pb.cc', 'rpc.grpc.pb.h'], depfile : 'rpc.grpc.pb.d',
+  command : [protoc, '--proto_path=' + proto_root, '--dependency_out=@DEPFILE@', grpc_args,
+    'net/proto/etcd/rpc.proto'])

@@ -1,6 +1,7 @@
 #include "server/node/assembly/services.h"
 
 #include "server/node/etcd/election_service.h"
+#include "server/node/etcd/execute_service.h"
 #include "server/node/etcd/key_hash.h"
 #include "server/node/etcd/kv_service.h"
 #include "server/node/etcd/lock_service.h"
@@ -27,6 +28,7 @@ Services::Services(const ServiceContext* context, const etcd::RunOnPort& run)
 rpc::Methods Services::EtcdMethods() {
   rpc::Methods methods;
   etcd::AddKv(&batcher_, &methods);
+  etcd::AddExecute(&batcher_, &methods);
   etcd::AddMaintenance(&batcher_, &methods);
   etcd::AddMember(&member_changes_, &methods);
   leases_.AddTo(&methods);

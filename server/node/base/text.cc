@@ -1,12 +1,11 @@
 #include "server/node/base/text.h"
 
 #include <cstddef>
-#include <cstdint>
+
+#include "absl/strings/str_cat.h"
 
 namespace lockstep::server {
 namespace {
-
-constexpr char kHexDigits[] = "0123456789abcdef";
 
 // The length of the well-formed UTF-8 sequence at the front of `bytes` (RFC 3629, section 4);
 // 0 if there is none.
@@ -59,9 +58,7 @@ const char* ShortEscape(char c) {
 bool IsControl(char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7F; }
 
 void AppendHex(char c, std::string* text) {
-  const unsigned byte = static_cast<unsigned char>(c);
-  text->push_back(kHexDigits[byte >> 4]);
-  text->push_back(kHexDigits[byte & 15]);
+  absl::StrAppend(text, absl::Hex(static_cast<unsigned char>(c), absl::kZeroPad2));
 }
 
 }  // namespace
@@ -115,22 +112,6 @@ std::string Quoted(std::string_view bytes) {
     bytes.remove_prefix(length == 0 ? 1 : length);
   }
   return plain ? text : "\"" + text + "\"";
-}
-
-std::string Base64(std::string_view bytes) {
-  constexpr char kDigits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  std::string text;
-  for (std::size_t i = 0; i < bytes.size(); i += 3) {
-    std::uint32_t group = 0;
-    for (std::size_t j = 0; j < 3; ++j) {
-      group = group << 8 | (i + j < bytes.size() ? static_cast<unsigned char>(bytes[i + j]) : 0);
-    }
-    for (std::size_t j = 0; j < 4; ++j) {
-      const bool padding = i + j > bytes.size();
-      text.push_back(padding ? '=' : kDigits[group >> (18 - 6 * j) & 63]);
-    }
-  }
-  return text;
 }
 
 }  // namespace lockstep::server

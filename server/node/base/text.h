@@ -18,8 +18,6 @@ std::string JsonString(std::string_view bytes);
 // \t and \xHH for what is not printable ASCII or UTF-8.
 std::string Quoted(std::string_view bytes);
 
-std::string Base64(std::string_view bytes);
-
 }  // namespace lockstep::server
 
 #endif  // LOCKSTEP_SERVER_NODE_BASE_TEXT_H_

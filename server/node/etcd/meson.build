@@ -3,6 +3,7 @@ node_etcd_src = files(
   'call.cc',
   'election_service.cc',
   'errors.cc',
+  'execute_service.cc',
   'fields.cc',
   'key_hash.cc',
   'key_queue.cc',

@@ -42,6 +42,11 @@ std::optional<net::Error> ErrorOf(const ServiceContext& node, const ReplyResult&
   return std::nullopt;
 }
 
+net::Error SequenceReusedError() {
+  return net::InvalidError(
+      "session.sequence was already used for another request; use the next one");
+}
+
 void NodeCall::Succeed(const google::protobuf::MessageLite& answer) {
   SetMessage(answer);
   Count();

@@ -1,5 +1,6 @@
 #include "server/node/native/kv_service.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -30,13 +31,29 @@ bool IsOnly(const kv::TransactionResult& result) {
 template <class Response>
 bool Fits(const kv::TransactionResult& result) {
   if constexpr (std::is_same_v<Response, v1::TxnResponse>) {
-    return true;
+    return std::all_of(result.results.begin(), result.results.end(),
+                       [](const kv::OperationResult& one) {
+                         return std::holds_alternative<kv::GetResult>(one) ||
+                                std::holds_alternative<kv::PutResult>(one) ||
+                                std::holds_alternative<kv::DeleteResult>(one);
+                       });
   } else if constexpr (std::is_same_v<Response, v1::PutResponse>) {
     return IsOnly<kv::PutResult>(result);
   } else if constexpr (std::is_same_v<Response, v1::DeleteResponse>) {
     return IsOnly<kv::DeleteResult>(result);
   } else {
     return result.succeeded ? IsOnly<kv::PutResult>(result) : IsOnly<kv::GetResult>(result);
+  }
+}
+
+template <class Request>
+bool AsksForForwarding(const Request& request) {
+  if constexpr (requires { request.forward(); }) {
+    return request.forward();
+  } else if constexpr (requires { request.session(); }) {
+    return request.session().forward();
+  } else {
+    return false;
   }
 }
 
@@ -79,8 +96,7 @@ class KvCall final : public NodeCall {
   void Encode(const Result& result) {
     if constexpr (std::is_same_v<Result, kv::TransactionResult>) {
       if (!Fits<Response>(result)) {
-        Fail(net::InvalidError(
-            "session.sequence was already used for another request; use the next one"));
+        Fail(SequenceReusedError());
         return;
       }
     }
@@ -109,6 +125,7 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
           rpc::Call::Return(std::move(call));
           return;
         }
+        const bool forwards = AsksForForwarding(request);
         auto body = net::DecodeRequest(std::move(request));
         if (!body.ok()) {
           call->Fail(net::InvalidError(std::string(body.status().message())));
@@ -126,7 +143,8 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
                                served->reply = std::move(reply);
                                served->hold = std::move(hold);
                                rpc::Call::Return(std::move(served));
-                             }});
+                             },
+                             forwards});
       });
 }
 

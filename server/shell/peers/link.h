@@ -14,7 +14,7 @@
 
 #include "core/random.h"
 #include "net/introduction.h"
-#include "net/outbox.h"
+#include "net/shell/outbox.h"
 #include "server/shell/peers/stream.h"
 #include "server/shell/peers/transport.h"
 

@@ -23,7 +23,7 @@
 #include "core/raft/message.h"
 #include "core/types.h"
 #include "net/introduction.h"
-#include "net/outbox.h"
+#include "net/shell/outbox.h"
 #include "server/node/runtime/peer_links.h"
 
 namespace lockstep::server {

@@ -14,7 +14,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "net/client_session.h"
+#include "net/client/session.h"
 #include "server/shell/os/interrupt.h"
 #include "server/shell/rpc/client_connection.h"
 #include "server/tools/bench/client.h"

@@ -8,7 +8,7 @@ bench_src = files('certificates.cc', 'child.cc', 'client.cc', 'cluster.cc',
 if grouped
   bench_src = custom_target('bench_groups', input : bench_src, kwargs : few_in_groups)
 endif
-bench_deps = [rpc_dep, nghttp2_dep, protobuf_dep, cli11_dep, net_threads_dep, core_dep, absl_dep,
+bench_deps = [rpc_dep, nghttp2_dep, protobuf_dep, cli11_dep, net_client_dep, core_dep, absl_dep,
   etcd_proto_dep, dependency('nlohmann_json')]
 bench_lib = static_library('bench', bench_src,
   cpp_args : version_arg, include_directories : root_inc, implicit_include_directories : false,

@@ -9,9 +9,11 @@
 #include <string>
 #include <vector>
 
-#include "server/tools/ctl/etcd_client.h"
+#include "net/proto/etcd/rpc.pb.h"
 
 namespace lockstep::server::ctl {
+
+namespace pb = etcdserverpb;
 
 class Batch {
  public:

@@ -1,15 +1,22 @@
 #include "server/tools/ctl/cluster.h"
 
+#include <algorithm>
 #include <iostream>
 
 namespace lockstep::server::ctl {
 
-EtcdClientOptions ClusterOf(const Invocation& invocation) {
-  return {.endpoints = invocation.endpoints,
-          .tls = invocation.tls,
-          .timeout = invocation.timeout,
-          .user = "",
-          .password = ""};
+net::ClientOptions ClusterOf(const Invocation& invocation) {
+  net::ClientOptions options;
+  options.endpoints = invocation.endpoints;
+  options.tls = invocation.tls;
+  options.call_timeout = invocation.timeout;
+  // A long timeout is for requests that take long.
+  options.attempt_timeout = std::max(options.attempt_timeout, invocation.timeout / 5);
+  // Long enough for all retries of a write; a killed command's session does not stay for longer.
+  options.session_time_to_live =
+      std::min(invocation.timeout * 2 + Seconds(10), kSessionTimeToLiveMax);
+  options.name = "lockstepctl";
+  return options;
 }
 
 Printed PrintIncomplete(const net::Error& error, bool had_effect, bool json) {

@@ -1,38 +1,26 @@
-// What commands have in common that ask the cluster by etcd's API.
+// What the commands that ask a cluster have in common.
 
 #ifndef LOCKSTEP_SERVER_TOOLS_CTL_CLUSTER_H_
 #define LOCKSTEP_SERVER_TOOLS_CTL_CLUSTER_H_
 
-#include <optional>
 #include <string>
 
 #include "net/client.h"
-#include "server/tools/ctl/etcd_client.h"
 #include "server/tools/ctl/options.h"
 #include "server/tools/ctl/output.h"
 
 namespace lockstep::server::ctl {
 
+namespace pb = etcdserverpb;
+
 // The cluster that the common flags name.
-EtcdClientOptions ClusterOf(const Invocation& invocation);
+net::ClientOptions ClusterOf(const Invocation& invocation);
 
 // REQUIRES: !outcome.done()
 template <class T>
 Printed PrintFailure(const net::Outcome<T>& outcome, bool json) {
   return outcome.not_done() != nullptr ? Print(*outcome.not_done(), json)
                                        : Print(*outcome.unknown(), json);
-}
-
-// Nullopt if the outcome is done.
-template <class T>
-std::optional<net::Error> ErrorOf(const net::Outcome<T>& outcome) {
-  if (const net::NotDone* const not_done = outcome.not_done()) {
-    return net::Error{.kind = not_done->kind, .certain = true, .text = not_done->reason};
-  }
-  if (const net::Unknown* const unknown = outcome.unknown()) {
-    return net::Error{.kind = unknown->kind, .certain = false, .text = unknown->reason};
-  }
-  return std::nullopt;
 }
 
 // The failure of a command that consists of several requests. It is not "certainly not done" if an

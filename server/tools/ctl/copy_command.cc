@@ -6,12 +6,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "net/client/watcher.h"
 #include "server/node/base/text.h"
 #include "server/shell/os/interrupt.h"
 #include "server/tools/ctl/batch.h"
@@ -21,9 +23,7 @@
 #include "server/tools/ctl/imported_leases.h"
 #include "server/tools/ctl/json.h"
 #include "server/tools/ctl/key_range.h"
-#include "server/tools/ctl/pages.h"
 #include "server/tools/ctl/progress_lines.h"
-#include "server/tools/ctl/watcher.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -39,12 +39,13 @@ constexpr int kPassesMax = 8;
 // every revision that a client knows from the source is compacted in the target.
 constexpr std::int64_t kRevisionHeadroom = 1'000'000'000;
 
-EtcdClientOptions SourceOf(const CopyCommand& command, Duration timeout) {
-  return {.endpoints = command.endpoints,
-          .tls = command.tls,
-          .timeout = timeout,
-          .user = command.user,
-          .password = command.password};
+net::ClientOptions SourceOf(const CopyCommand& command, const Invocation& invocation) {
+  net::ClientOptions options = ClusterOf(invocation);
+  options.endpoints = command.endpoints;
+  options.tls = command.tls;
+  options.user = command.user;
+  options.password = command.password;
+  return options;
 }
 
 bool IsIgnored(int signal_number) {
@@ -59,12 +60,13 @@ bool IsIgnored(int signal_number) {
 // A function that returns false or nullopt has set error_.
 class Copier {
  public:
-  Copier(const CopyCommand& command, const Invocation& invocation)
+  Copier(const CopyCommand& command, const Invocation& invocation, net::Client* source,
+         net::Client* target)
       : command_(command),
         json_(invocation.json),
         keys_(KeysWithPrefix(command.prefix)),
-        source_(SourceOf(command, invocation.timeout)),
-        target_(ClusterOf(invocation)),
+        source_(*source),
+        target_(*target),
         writer_(&target_),
         leases_(&target_),
         advances_(!command.keep_history) {}
@@ -90,18 +92,18 @@ class Copier {
   }
   template <class T>
   bool Passed(const net::Outcome<T>& outcome) {
-    return Passed(ErrorOf(outcome));
+    return Passed(outcome.error());
   }
   bool Refuse(const std::string& reason) { return Passed(net::InvalidError(reason)); }
 
   // Whether another comparison overcomes error_.
   bool Recover() {
     batch_.Clear();
-    if (error_ == net::FromCommandError(kv::CommandError::kCompacted)) {
+    if (error_.cause == net::ErrorCause::kCompacted) {
       Tell("a required revision was compacted: comparing all keys again");
       return true;
     }
-    if (error_ == net::FromCommandError(kv::CommandError::kLeaseNotFound)) {
+    if (error_.cause == net::ErrorCause::kLeaseNotFound) {
       Tell("a lease has expired in the target: comparing all keys again");
       return Passed(leases_.RenewAll());
     }
@@ -204,9 +206,9 @@ class Copier {
   }
 
   // The number of keys in the imported range, without the mark.
-  std::optional<std::int64_t> Count(EtcdClient* client) { return Count(client, command_.prefix); }
+  std::optional<std::int64_t> Count(net::Client* client) { return Count(client, command_.prefix); }
 
-  std::optional<std::int64_t> Count(EtcdClient* client, const std::string& prefix) {
+  std::optional<std::int64_t> Count(net::Client* client, const std::string& prefix) {
     pb::RangeRequest request;
     SetKeys(KeysWithPrefix(prefix), &request);
     request.set_count_only(true);
@@ -272,12 +274,14 @@ class Copier {
       return true;
     }
     const std::int64_t revision = mark_.revision + kRevisionHeadroom;
-    const net::Outcome<bool> advanced = target_.AdvanceRevision(revision);
-    if (!Passed(advanced)) {
-      Tell("cannot advance the revision: add the leader to --endpoints, or use --keep-history");
+    const std::optional<net::Error> error =
+        target_.AdvanceRevision({static_cast<std::uint64_t>(revision)}).error();
+    advances_ = !error || (error->kind != net::ErrorKind::kNotReady &&
+                           error->cause != net::ErrorCause::kUnimplemented);
+    if (advances_ && !Passed(error)) {
+      Tell("cannot advance the revision; --keep-history imports without that");
       return false;
     }
-    advances_ = advanced.value();
     if (!advances_) {
       Tell(
           "warning: the target cannot advance its revision until all members run Lockstep 0.3. "
@@ -324,11 +328,11 @@ class Copier {
     return std::move(planner).Finish(advances_ ? mark_.revision : 0);
   }
 
-  bool List(EtcdClient* client, const pb::RangeRequest& request,
+  bool List(net::Client* client, const pb::RangeRequest& request,
             const std::function<void(const mvccpb::KeyValue&)>& add) {
     bool polled = true;
-    const net::Outcome<PagesRead> read =
-        ReadPages(client, request, [&](const pb::RangeResponse& page) {
+    const net::Outcome<net::PagesRead> read =
+        client->RangePages(request, [&](const pb::RangeResponse& page) {
           for (const mvccpb::KeyValue& found : page.kvs()) {
             if (found.key() != kCopyMarkKey) {
               add(found);
@@ -409,7 +413,7 @@ class Copier {
       range.set_key(put.key);
       range.set_revision(mark_.revision);
     }
-    const net::Outcome<pb::TxnResponse> read = source_.Txn(request, net::Repeated::kHasNoEffect);
+    const net::Outcome<pb::TxnResponse> read = source_.Txn(request);
     if (!Passed(read)) {
       // The values together may exceed the source's limit for a response.
       const std::size_t half = puts.size() / 2;
@@ -457,14 +461,13 @@ class Copier {
     has_followed_ = true;
     Tell(absl::StrCat("copied ", source_keys_, " keys as of revision ", mark_.revision,
                       " of the source; following its changes"));
-    Watcher watcher(&source_, {.keys = {keys_}, .start = mark_.revision + 1});
+    net::Watcher watcher(&source_, {.keys = {keys_}, .start = mark_.revision + 1});
     std::optional<std::int64_t> goal;
     Clock::time_point check_at = Clock::now();
     Clock::time_point copy_leases_at = Clock::now() + kCopyLeasesEvery;
     while (!finishing_) {
-      if (watcher.Wait(Milliseconds(100)) == Watcher::Next::kEnded) {
-        return Passed(watcher.compacted() ? net::FromCommandError(kv::CommandError::kCompacted)
-                                          : watcher.error());
+      if (watcher.Wait(Milliseconds(100)) == net::Watcher::Next::kEnded) {
+        return Passed(watcher.error());
       }
       if (!Apply(watcher.events()) || !Poll() || !NoLeaseExpired()) {
         return false;
@@ -568,8 +571,8 @@ class Copier {
   const CopyCommand& command_;
   const bool json_;
   const kv::KeyRange keys_;
-  EtcdClient source_;
-  EtcdClient target_;
+  net::Client& source_;
+  net::Client& target_;
   MarkedWriter writer_;
   ImportedLeases leases_;
   bool advances_;  // the target's revision
@@ -585,13 +588,19 @@ class Copier {
 
 }  // namespace
 
-Printed Run(const CopyCommand& command, const Invocation& invocation) {
+Printed Run(const CopyCommand& command, const Invocation& invocation, net::Client& client) {
   const bool nohup = IsIgnored(SIGHUP);
   bench::CatchInterrupts();
   if (nohup) {
     std::signal(SIGHUP, SIG_IGN);
   }
-  return Copier(command, invocation).Run();
+  const absl::StatusOr<std::unique_ptr<net::Client>> source =
+      net::Client::Connect(SourceOf(command, invocation));
+  if (!source.ok()) {
+    return {ExitCode::kUsage, "",
+            absl::StrCat("lockstepctl: --from: ", std::string(source.status().message()), "\n")};
+  }
+  return Copier(command, invocation, source->get(), &client).Run();
 }
 
 }  // namespace lockstep::server::ctl

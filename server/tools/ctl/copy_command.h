@@ -9,6 +9,10 @@
 
 #include "net/tls.h"
 
+namespace lockstep::net {
+class Client;
+}
+
 namespace lockstep::server::ctl {
 
 struct Invocation;
@@ -25,7 +29,7 @@ struct CopyCommand {
   bool keep_history = false;  // do not advance the target's revision
 };
 
-Printed Run(const CopyCommand& command, const Invocation& invocation);
+Printed Run(const CopyCommand& command, const Invocation& invocation, net::Client& client);
 
 }  // namespace lockstep::server::ctl
 

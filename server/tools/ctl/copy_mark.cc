@@ -2,12 +2,10 @@
 
 #include <iterator>
 #include <nlohmann/json.hpp>
-#include <random>
 #include <utility>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "server/node/base/text.h"
 #include "server/tools/ctl/cluster.h"
 #include "server/tools/ctl/json.h"
 
@@ -16,7 +14,7 @@ namespace lockstep::server::ctl {
 std::string CopyMark::ToText() const {
   return Json()
       .Text("source", source)
-      .Text("prefix_base64", Base64(prefix))
+      .Text("prefix_base64", absl::Base64Escape(prefix))
       .Number("revision", static_cast<std::uint64_t>(revision))
       .Number("advanced_to", static_cast<std::uint64_t>(advanced_to))
       .Number("writer", writer)
@@ -49,7 +47,8 @@ std::optional<CopyMark> CopyMark::FromText(const std::string& text) {
   return valid ? std::optional(mark) : std::nullopt;
 }
 
-MarkedWriter::MarkedWriter(EtcdClient* target) : target_(*target), id_(std::random_device()()) {}
+MarkedWriter::MarkedWriter(net::Client* target)
+    : target_(*target), id_(target->environment().RandomNumber() >> 32) {}
 
 bool MarkedWriter::IsForeign(std::int64_t revision) const {
   const auto after = own_revisions_.upper_bound(revision);
@@ -120,13 +119,12 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
     compare.set_value(text_);
   }
   request.add_failure()->mutable_request_range()->set_key(kCopyMarkKey);
-  const net::Outcome<pb::TxnResponse> outcome =
-      target_.Txn(request, net::Repeated::kChangesNothing);
+  const net::Outcome<pb::TxnResponse> outcome = target_.Txn(request, {}, {.idempotent = true});
   if (!outcome.done()) {
     // etcd's API does not say which limit a request exceeds.
-    if (const std::optional<net::Error> error = ErrorOf(outcome);
+    if (const std::optional<net::Error> error = outcome.error();
         error && error->kind == net::ErrorKind::kInvalid && request.success_size() > 1 &&
-        error != net::FromCommandError(kv::CommandError::kLeaseNotFound)) {
+        error->cause != net::ErrorCause::kLeaseNotFound) {
       Tell(absl::StrCat("the target refused a transaction of ", request.ByteSizeLong(),
                         " bytes and ", request.success_size(),
                         " operations. Its limits are key-bytes-max, request-bytes-max and "

@@ -11,7 +11,6 @@
 
 #include "net/client.h"
 #include "server/tools/ctl/batch.h"
-#include "server/tools/ctl/etcd_client.h"
 
 namespace lockstep::server::ctl {
 
@@ -35,7 +34,7 @@ struct CopyMark {
 // Writes to the target, each time with the next mark.
 class MarkedWriter {
  public:
-  explicit MarkedWriter(EtcdClient* target);
+  explicit MarkedWriter(net::Client* target);
 
   // The mark that is there; nullopt: none. To be called before all others.
   net::Outcome<std::optional<CopyMark>> Load();
@@ -55,7 +54,7 @@ class MarkedWriter {
  private:
   net::Outcome<pb::TxnResponse> Execute(pb::TxnRequest request, const std::string& next);
 
-  EtcdClient& target_;
+  net::Client& target_;
   const std::uint64_t id_;
   std::map<std::int64_t, std::int64_t> own_revisions_;  // ranges: first to last
   CopyMark mark_;

@@ -9,7 +9,6 @@
 #include "server/tools/ctl/cluster.h"
 #include "server/tools/ctl/key_line.h"
 #include "server/tools/ctl/key_range.h"
-#include "server/tools/ctl/pages.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -17,7 +16,7 @@ namespace {
 // The times to live of leases, each asked for once.
 class LeaseTimes {
  public:
-  explicit LeaseTimes(EtcdClient* client) : client_(*client) {}
+  explicit LeaseTimes(net::Client* client) : client_(*client) {}
 
   // In seconds. One that has ended since the key was read has a second: the key is about to go, too.
   // Nullopt: failure() tells.
@@ -46,21 +45,20 @@ class LeaseTimes {
  private:
   static constexpr std::size_t kKnownMax = 1'000'000;
 
-  EtcdClient& client_;
+  net::Client& client_;
   std::map<std::int64_t, std::int64_t> known_;
   std::optional<net::NotDone> failure_;
 };
 
 }  // namespace
 
-Printed Run(const ExportCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+Printed Run(const ExportCommand& command, const Invocation& invocation, net::Client& client) {
   LeaseTimes times(&client);
   pb::RangeRequest request;
   SetKeys(KeysWithPrefix(command.prefix), &request);
   request.set_revision(command.revision);
-  const net::Outcome<PagesRead> outcome =
-      ReadPages(&client, request, [&times](const pb::RangeResponse& page) {
+  const net::Outcome<net::PagesRead> outcome =
+      client.RangePages(request, [&times](const pb::RangeResponse& page) {
         std::string text;
         for (const mvccpb::KeyValue& found : page.kvs()) {
           const std::optional<std::int64_t> time_to_live = times.Of(found.lease());

@@ -6,6 +6,10 @@
 #include <cstdint>
 #include <string>
 
+namespace lockstep::net {
+class Client;
+}
+
 namespace lockstep::server::ctl {
 
 struct Invocation;
@@ -17,7 +21,7 @@ struct ExportCommand {
 };
 
 // Writes to standard output while it reads, so that memory stays bounded.
-Printed Run(const ExportCommand& command, const Invocation& invocation);
+Printed Run(const ExportCommand& command, const Invocation& invocation, net::Client& client);
 
 }  // namespace lockstep::server::ctl
 

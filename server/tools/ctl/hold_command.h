@@ -11,6 +11,10 @@
 
 #include "core/types.h"
 
+namespace lockstep::net {
+class Client;
+}
+
 namespace lockstep::server::ctl {
 
 struct Invocation;
@@ -25,7 +29,7 @@ struct HoldCommand {
 };
 
 // Returns once it is held no more.
-Printed Run(const HoldCommand& command, const Invocation& invocation);
+Printed Run(const HoldCommand& command, const Invocation& invocation, net::Client& client);
 
 }  // namespace lockstep::server::ctl
 

@@ -23,10 +23,10 @@ namespace {
 
 class Importer {
  public:
-  Importer(const ImportCommand& command, const Invocation& invocation)
+  Importer(const ImportCommand& command, const Invocation& invocation, net::Client* client)
       : overwrite_(command.overwrite),
         json_(invocation.json),
-        client_(ClusterOf(invocation)),
+        client_(*client),
         leases_(&client_) {}
 
   Printed Run(LineReader* lines) {
@@ -102,7 +102,7 @@ class Importer {
     read.set_keys_only(true);
     const net::Outcome<pb::RangeResponse> existing = client_.Range(read);
     if (!existing.done()) {
-      return Failed(ErrorOf(existing));
+      return Failed(existing.error());
     }
     const std::int64_t created =
         existing.value().kvs().empty() ? 0 : existing.value().kvs(0).create_revision();
@@ -115,7 +115,7 @@ class Importer {
     if (too_early) {
       pb::DeleteRangeRequest request;
       request.set_key(line.key);
-      failed = Failed(ErrorOf(client_.DeleteRange(request)));
+      failed = Failed(client_.DeleteRange(request).error());
     }
     failed = failed ? failed : Add(line);
     failed = failed ? failed : Flush();
@@ -173,10 +173,9 @@ class Importer {
     pb::TxnRequest request;
     batch_.AddTo(&request);
     // The second time it finds the keys as the first has left them.
-    const net::Outcome<pb::TxnResponse> outcome =
-        client_.Txn(request, net::Repeated::kChangesNothing);
+    const net::Outcome<pb::TxnResponse> outcome = client_.Txn(request, {}, {.idempotent = true});
     if (!outcome.done()) {
-      return Failed(ErrorOf(outcome));
+      return Failed(outcome.error());
     }
     revision_ = outcome.value().header().revision();
     for (int i = 0; i < outcome.value().responses_size(); ++i) {
@@ -246,7 +245,7 @@ class Importer {
 
   const bool overwrite_;
   const bool json_;
-  EtcdClient client_;
+  net::Client& client_;
   Batch batch_;
   // The value and lease of each key in the batch.
   std::vector<std::pair<std::string, std::int64_t>> expected_;
@@ -261,13 +260,13 @@ class Importer {
 
 }  // namespace
 
-Printed Run(const ImportCommand& command, const Invocation& invocation) {
+Printed Run(const ImportCommand& command, const Invocation& invocation, net::Client& client) {
   absl::StatusOr<LineReader> lines = LineReader::Open(command.file);
   if (!lines.ok()) {
     return {ExitCode::kUsage, "",
             absl::StrCat("lockstepctl: ", std::string(lines.status().message()), "\n")};
   }
-  return Importer(command, invocation).Run(&*lines);
+  return Importer(command, invocation, &client).Run(&*lines);
 }
 
 }  // namespace lockstep::server::ctl

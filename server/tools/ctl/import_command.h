@@ -5,6 +5,10 @@
 
 #include <string>
 
+namespace lockstep::net {
+class Client;
+}
+
 namespace lockstep::server::ctl {
 
 struct Invocation;
@@ -16,7 +20,7 @@ struct ImportCommand {
 };
 
 // Writes while it reads: what comes before a bad line is done.
-Printed Run(const ImportCommand& command, const Invocation& invocation);
+Printed Run(const ImportCommand& command, const Invocation& invocation, net::Client& client);
 
 }  // namespace lockstep::server::ctl
 

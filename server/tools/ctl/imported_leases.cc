@@ -33,7 +33,7 @@ std::optional<net::Error> ImportedLeases::Add(std::int64_t lease, std::int64_t t
   const Clock::time_point now = Clock::now();
   const net::Outcome<std::vector<std::int64_t>> renewed = target_.LeaseKeepAlive({lease});
   if (!renewed.done()) {
-    return ErrorOf(renewed);
+    return renewed.error();
   }
   std::int64_t ttl_in_target = renewed.value().front();
   const bool exists = ttl_in_target > 0;
@@ -48,7 +48,7 @@ std::optional<net::Error> ImportedLeases::Add(std::int64_t lease, std::int64_t t
     pb::LeaseGrantRequest request;
     request.set_id(lease);
     request.set_ttl(ttl_in_target);
-    if (std::optional<net::Error> error = ErrorOf(target_.LeaseGrant(request))) {
+    if (std::optional<net::Error> error = target_.LeaseGrant(request).error()) {
       return error;
     }
   }
@@ -82,14 +82,14 @@ std::optional<net::Error> ImportedLeases::Remove(std::int64_t lease) {
   request.set_keys(true);
   const net::Outcome<pb::LeaseTimeToLiveResponse> copy = target_.LeaseTimeToLive(request);
   if (!copy.done() || !copy.value().keys().empty()) {
-    return ErrorOf(copy);
+    return copy.error();
   }
   return Revoke(lease);
 }
 
 std::optional<net::Error> ImportedLeases::Revoke(std::int64_t lease) {
-  const std::optional<net::Error> error = ErrorOf(target_.LeaseRevoke(lease));
-  return error == net::FromCommandError(kv::CommandError::kLeaseNotFound) ? std::nullopt : error;
+  const std::optional<net::Error> error = target_.LeaseRevoke(lease).error();
+  return error && error->cause == net::ErrorCause::kLeaseNotFound ? std::nullopt : error;
 }
 
 std::optional<net::Error> ImportedLeases::Renew(Clock::time_point due_by) {
@@ -111,7 +111,7 @@ std::optional<net::Error> ImportedLeases::Renew(Clock::time_point due_by) {
     due.resize(due.size() - chunk.size());
     const net::Outcome<std::vector<std::int64_t>> ttls = target_.LeaseKeepAlive(chunk);
     if (!ttls.done()) {
-      return ErrorOf(ttls);
+      return ttls.error();
     }
     for (std::size_t i = 0; i < chunk.size(); ++i) {
       if (const std::int64_t ttl = ttls.value()[i]; ttl > 0) {

@@ -11,15 +11,15 @@
 #include <utility>
 #include <vector>
 
+#include "net/client.h"
 #include "net/error.h"
-#include "server/tools/ctl/etcd_client.h"
 
 namespace lockstep::server::ctl {
 
 // An optional error is nullopt on success.
 class ImportedLeases {
  public:
-  explicit ImportedLeases(EtcdClient* target) : target_(*target) {}
+  explicit ImportedLeases(net::Client* target) : target_(*target) {}
 
   bool Contains(std::int64_t lease) const { return leases_.count(lease) != 0; }
   std::vector<std::int64_t> ids() const;
@@ -52,7 +52,7 @@ class ImportedLeases {
   std::optional<net::Error> Revoke(std::int64_t lease);
   std::optional<net::Error> Renew(Clock::time_point due_by);
 
-  EtcdClient& target_;
+  net::Client& target_;
   std::map<std::int64_t, Lease> leases_;
   Clock::time_point next_scan_;
   bool expired_ = false;

@@ -2,6 +2,7 @@
 
 #include <charconv>
 
+#include "absl/strings/escaping.h"
 #include "server/node/base/text.h"
 
 namespace lockstep::server::ctl {
@@ -16,7 +17,8 @@ Json& Json::Text(std::string_view name, std::string_view text) {
 }
 
 Json& Json::Bytes(const std::string& name, std::string_view bytes) {
-  return IsUtf8(bytes) ? Text(name, bytes) : Text(name + "_base64", Base64(bytes));
+  return IsUtf8(bytes) ? Text(name, bytes)
+                       : Text(name + "_base64", absl::Base64Escape({bytes.data(), bytes.size()}));
 }
 
 Json ToJson(const mvccpb::KeyValue& found, bool with_value) {

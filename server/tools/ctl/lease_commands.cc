@@ -1,11 +1,10 @@
 #include "server/tools/ctl/lease_commands.h"
 
+#include <algorithm>
 #include <chrono>
 #include <iostream>
-#include <optional>
 #include <string>
 #include <thread>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "server/node/base/text.h"
@@ -31,8 +30,7 @@ Printed PrintGone(std::int64_t lease, bool json) {
 
 }  // namespace
 
-Printed Run(const LeaseGrantCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+Printed Run(const LeaseGrantCommand& command, const Invocation& invocation, net::Client& client) {
   pb::LeaseGrantRequest request;
   request.set_ttl(command.time_to_live);
   request.set_id(command.lease);
@@ -56,16 +54,14 @@ Printed Run(const LeaseGrantCommand& command, const Invocation& invocation) {
   return printed;
 }
 
-Printed Run(const LeaseRevokeCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+Printed Run(const LeaseRevokeCommand& command, const Invocation& invocation, net::Client& client) {
   std::uint64_t revoked = 0;
-  const std::string gone(net::FromCommandError(kv::CommandError::kLeaseNotFound).text);
   for (const std::int64_t lease : command.leases) {
     const net::Outcome<pb::LeaseRevokeResponse> outcome = client.LeaseRevoke(lease);
     if (outcome.done()) {
       ++revoked;
-    } else if (outcome.not_done() == nullptr || outcome.not_done()->reason != gone) {
-      return PrintIncomplete(*ErrorOf(outcome), revoked > 0, invocation.json);
+    } else if (!outcome.Is(net::ErrorCause::kLeaseNotFound)) {
+      return PrintIncomplete(*outcome.error(), revoked > 0, invocation.json);
     }
   }
   const ExitCode code = revoked == command.leases.size() ? ExitCode::kOk : ExitCode::kNotFound;
@@ -75,8 +71,7 @@ Printed Run(const LeaseRevokeCommand& command, const Invocation& invocation) {
   return {code, absl::StrCat("revoked ", revoked, " of ", command.leases.size(), "\n"), ""};
 }
 
-Printed Run(const LeaseListCommand&, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+Printed Run(const LeaseListCommand&, const Invocation& invocation, net::Client& client) {
   const net::Outcome<pb::LeaseLeasesResponse> outcome = client.LeaseLeases();
   if (!outcome.done()) {
     return PrintFailure(outcome, invocation.json);
@@ -99,8 +94,7 @@ Printed Run(const LeaseListCommand&, const Invocation& invocation) {
   return printed;
 }
 
-Printed Run(const LeaseShowCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+Printed Run(const LeaseShowCommand& command, const Invocation& invocation, net::Client& client) {
   pb::LeaseTimeToLiveRequest request;
   request.set_id(command.lease);
   request.set_keys(true);
@@ -132,13 +126,14 @@ Printed Run(const LeaseShowCommand& command, const Invocation& invocation) {
   return printed;
 }
 
-Printed Run(const LeaseKeepAliveCommand& command, const Invocation& invocation) {
-  EtcdClientOptions cluster = ClusterOf(invocation);
-  std::optional<EtcdClient> client(std::in_place, cluster);
+Printed Run(const LeaseKeepAliveCommand& command, const Invocation& invocation,
+            net::Client& client) {
+  Duration timeout = invocation.timeout;
   std::chrono::steady_clock::time_point ends;  // unless it is renewed
   while (true) {
     const auto asked = std::chrono::steady_clock::now();
-    const net::Outcome<std::vector<std::int64_t>> outcome = client->LeaseKeepAlive({command.lease});
+    const net::Outcome<std::vector<std::int64_t>> outcome =
+        client.LeaseKeepAlive({command.lease}, {.timeout = timeout});
     if (!outcome.done()) {
       if (std::chrono::steady_clock::now() < ends) {
         continue;
@@ -159,11 +154,8 @@ Printed Run(const LeaseKeepAliveCommand& command, const Invocation& invocation) 
     if (command.once || !std::cout) {
       return {};
     }
-    if (Seconds(ttl) / 3 < cluster.timeout) {
-      // A member that does not respond must not use up the TTL.
-      cluster.timeout = Seconds(ttl) / 3;
-      client.emplace(cluster);
-    }
+    // A member that does not respond must not use up the TTL.
+    timeout = std::min(timeout, Seconds(ttl) / 3);
     ends = asked + std::chrono::seconds(ttl);
     std::this_thread::sleep_until(asked + std::chrono::milliseconds(ttl * 1000 / 3));
   }

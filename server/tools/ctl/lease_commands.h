@@ -6,6 +6,10 @@
 #include <cstdint>
 #include <vector>
 
+namespace lockstep::net {
+class Client;
+}
+
 namespace lockstep::server::ctl {
 
 struct Invocation;
@@ -27,12 +31,13 @@ struct LeaseKeepAliveCommand {
   bool once = false;
 };
 
-Printed Run(const LeaseGrantCommand& command, const Invocation& invocation);
-Printed Run(const LeaseRevokeCommand& command, const Invocation& invocation);
-Printed Run(const LeaseListCommand& command, const Invocation& invocation);
-Printed Run(const LeaseShowCommand& command, const Invocation& invocation);
+Printed Run(const LeaseGrantCommand& command, const Invocation& invocation, net::Client& client);
+Printed Run(const LeaseRevokeCommand& command, const Invocation& invocation, net::Client& client);
+Printed Run(const LeaseListCommand& command, const Invocation& invocation, net::Client& client);
+Printed Run(const LeaseShowCommand& command, const Invocation& invocation, net::Client& client);
 // Returns when the lease has ended, unless it is renewed only once.
-Printed Run(const LeaseKeepAliveCommand& command, const Invocation& invocation);
+Printed Run(const LeaseKeepAliveCommand& command, const Invocation& invocation,
+            net::Client& client);
 
 }  // namespace lockstep::server::ctl
 

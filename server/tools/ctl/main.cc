@@ -44,15 +44,15 @@ class Runner {
   Runner(const Invocation& invocation, net::Client* client)
       : invocation_(invocation), json_(invocation.json), client_(*client) {}
 
-  // Those that need no client of ours.
+  // Those that have a file of their own.
   template <class Other>
   Printed operator()(const Other& command) {
-    return Run(command, invocation_);
+    return Run(command, invocation_, client_);
   }
 
   Printed operator()(const PutCommand& command) {
     if (command.lease != 0) {
-      return RunPutWithLease(command, invocation_);
+      return RunPutWithLease(command, invocation_, client_);
     }
     return PrintOutcome(
         client_.Put(command.key, command.value), json_,
@@ -142,7 +142,7 @@ class Runner {
     for (const SessionId session : command.sessions) {
       const net::Outcome<bool> closed = client_.CloseSession(session);
       if (!closed.done()) {
-        return PrintIncomplete(*ErrorOf(closed), existed > 0, json_);
+        return PrintIncomplete(*closed.error(), existed > 0, json_);
       }
       existed += closed.value() ? 1 : 0;
     }
@@ -255,15 +255,8 @@ int Main(const std::vector<std::string>& arguments) {
   if (const auto* snapshot = std::get_if<SnapshotCommand>(&invocation->command)) {
     return Show(RunSnapshot(*snapshot, ClusterOf(*invocation), invocation->json));
   }
-  net::ClientOptions options;
-  options.endpoints = invocation->endpoints;
-  options.tls = invocation->tls;
-  options.call_timeout = invocation->timeout;
-  options.attempt_timeout = std::min(options.attempt_timeout, invocation->timeout);
-  // A command's session is used once: long enough for all its retries, not to pile up for longer.
-  options.session_time_to_live = invocation->timeout * 2 + Seconds(10);
-  options.name = "lockstepctl";
-  const absl::StatusOr<std::unique_ptr<net::Client>> client = net::Client::Connect(options);
+  const absl::StatusOr<std::unique_ptr<net::Client>> client =
+      net::Client::Connect(ClusterOf(*invocation));
   if (!client.ok()) {
     return Usage(client.status(), invocation->json);
   }

@@ -8,7 +8,6 @@
 #include "server/tools/ctl/cluster.h"
 #include "server/tools/ctl/json.h"
 #include "server/tools/ctl/key_range.h"
-#include "server/tools/ctl/pages.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -73,7 +72,7 @@ class KeyWriter {
     return std::cout.good();
   }
 
-  Printed End(const net::Outcome<PagesRead>& outcome) const {
+  Printed End(const net::Outcome<net::PagesRead>& outcome) const {
     if (!outcome.done()) {
       Printed printed = PrintFailure(outcome, json_);
       if (json_ && begun_) {
@@ -81,7 +80,7 @@ class KeyWriter {
       }
       return printed;
     }
-    const PagesRead& read = outcome.value();
+    const net::PagesRead& read = outcome.value();
     Printed printed;
     printed.code = read.keys == 0 ? ExitCode::kNotFound : ExitCode::kOk;
     if (json_) {
@@ -106,7 +105,7 @@ class KeyWriter {
   bool begun_ = false;
 };
 
-Printed PrintCount(const PagesRead& read, bool json) {
+Printed PrintCount(const net::PagesRead& read, bool json) {
   if (!json) {
     return {ExitCode::kOk, absl::StrCat(read.count, "\n"), ""};
   }
@@ -121,12 +120,10 @@ Printed PrintCount(const PagesRead& read, bool json) {
 
 }  // namespace
 
-Printed Run(const GetRangeCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+Printed Run(const GetRangeCommand& command, const Invocation& invocation, net::Client& client) {
   KeyWriter writer(command, invocation.json);
-  const net::Outcome<PagesRead> outcome =
-      ReadPages(&client, RequestOf(command),
-                [&writer](const pb::RangeResponse& page) { return writer.Write(page); });
+  const net::Outcome<net::PagesRead> outcome = client.RangePages(
+      RequestOf(command), [&writer](const pb::RangeResponse& page) { return writer.Write(page); });
   if (!std::cout) {
     return {};  // main() reports it
   }
@@ -134,8 +131,7 @@ Printed Run(const GetRangeCommand& command, const Invocation& invocation) {
                                               : writer.End(outcome);
 }
 
-Printed Run(const DeleteRangeCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+Printed Run(const DeleteRangeCommand& command, const Invocation& invocation, net::Client& client) {
   pb::DeleteRangeRequest request;
   SetKeys(command.keys, &request);
   request.set_prev_kv(command.with_previous);
@@ -166,8 +162,7 @@ Printed Run(const DeleteRangeCommand& command, const Invocation& invocation) {
   return printed;
 }
 
-Printed Run(const CompactCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+Printed Run(const CompactCommand& command, const Invocation& invocation, net::Client& client) {
   pb::CompactionRequest request;
   request.set_revision(command.revision);
   request.set_physical(command.physical);
@@ -183,8 +178,8 @@ Printed Run(const CompactCommand& command, const Invocation& invocation) {
   return {ExitCode::kOk, absl::StrCat("compacted revision ", command.revision, "\n"), ""};
 }
 
-Printed RunPutWithLease(const PutCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
+Printed RunPutWithLease(const PutCommand& command, const Invocation& invocation,
+                        net::Client& client) {
   pb::PutRequest request;
   request.set_key(command.key);
   request.set_value(command.value);

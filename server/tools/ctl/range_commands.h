@@ -8,6 +8,10 @@
 
 #include "core/kv/types.h"
 
+namespace lockstep::net {
+class Client;
+}
+
 namespace lockstep::server::ctl {
 
 struct Invocation;
@@ -45,11 +49,12 @@ struct CompactCommand {
 };
 
 // Writes to standard output while it reads, so that memory stays bounded.
-Printed Run(const GetRangeCommand& command, const Invocation& invocation);
-Printed Run(const DeleteRangeCommand& command, const Invocation& invocation);
-Printed Run(const CompactCommand& command, const Invocation& invocation);
+Printed Run(const GetRangeCommand& command, const Invocation& invocation, net::Client& client);
+Printed Run(const DeleteRangeCommand& command, const Invocation& invocation, net::Client& client);
+Printed Run(const CompactCommand& command, const Invocation& invocation, net::Client& client);
 // REQUIRES: the command has a lease.
-Printed RunPutWithLease(const PutCommand& command, const Invocation& invocation);
+Printed RunPutWithLease(const PutCommand& command, const Invocation& invocation,
+                        net::Client& client);
 
 }  // namespace lockstep::server::ctl
 

@@ -1,13 +1,10 @@
 #include "server/tools/ctl/snapshot_commands.h"
 
 #include <fcntl.h>
-#include <grpcpp/channel.h>
-#include <grpcpp/client_context.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
-#include <chrono>
 #include <cstdint>
 #include <cstdio>
 #include <memory>
@@ -19,7 +16,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "net/proto/etcd/rpc.grpc.pb.h"
+#include "net/client.h"
 #include "server/node/base/text.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/etcd_files/bolt_reader.h"
@@ -27,7 +24,6 @@
 #include "server/node/etcd_files/records.h"
 #include "server/shell/os/system_host.h"
 #include "server/shell/os/write_back.h"
-#include "server/tools/ctl/etcd_client.h"
 #include "server/tools/ctl/output.h"
 #include "storage/status.h"
 
@@ -42,6 +38,20 @@ Printed NotDone(const absl::Status& status, bool json) {
                     : absl::IsResourceExhausted(status) ? net::ErrorKind::kOverloaded
                                                         : net::ErrorKind::kInvalid;
   return Print(net::NotDone{kind, std::string(status.message())}, json);
+}
+
+// The reverse, for a snapshot that was not received.
+absl::Status StatusOf(const net::Error& error) {
+  switch (error.kind) {
+    case net::ErrorKind::kDeadline:
+      return absl::UnavailableError("no endpoint was reached in time (--timeout)");
+    case net::ErrorKind::kOverloaded:
+      return absl::ResourceExhaustedError(error.text);
+    case net::ErrorKind::kInvalid:
+      return absl::InvalidArgumentError(error.text);
+    default:
+      return absl::UnavailableError(error.text);
+  }
 }
 
 // ---- save
@@ -110,37 +120,18 @@ class PartFile {
   bool is_kept_ = false;
 };
 
-absl::Status Receive(EtcdClient* client, const EtcdClient::Member& member, PartFile* file) {
-  grpc::ClientContext context;
-  if (const std::optional<net::Error> error = client->Introduce(member, &context)) {
-    return absl::PermissionDeniedError(error->text);
-  }
-  const auto server = pb::Maintenance::NewStub(member.channel);
-  const auto stream = server->Snapshot(&context, pb::SnapshotRequest());
-  pb::SnapshotResponse response;
-  while (stream->Read(&response)) {
-    if (const absl::Status written = file->Write(response.blob()); !written.ok()) {
-      context.TryCancel();
-      return written;
-    }
-  }
-  const grpc::Status status = stream->Finish();
-  return status.ok() ? absl::OkStatus()
-                     : absl::Status(static_cast<absl::StatusCode>(status.error_code()),
-                                    status.error_message());
-}
-
 // The first endpoint that serves a linearizable read: it has applied every write that was acknowledged before.
-absl::StatusOr<std::string> FindUpToDate(const EtcdClientOptions& cluster, Duration within) {
+absl::StatusOr<std::string> FindUpToDate(const net::ClientOptions& cluster, Duration within) {
   pb::RangeRequest read;
   read.set_key("a");
   read.set_count_only(true);
   std::string reasons;
   for (const std::string& endpoint : cluster.endpoints) {
-    EtcdClientOptions one = cluster;
+    net::ClientOptions one = cluster;
     one.endpoints = {endpoint};
-    one.timeout = within / static_cast<std::int64_t>(cluster.endpoints.size());
-    const net::Outcome<pb::RangeResponse> outcome = EtcdClient(one).Range(read);
+    one.call_timeout = within / static_cast<std::int64_t>(cluster.endpoints.size());
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client, net::Client::Connect(one));
+    const net::Outcome<pb::RangeResponse> outcome = client->Range(read);
     if (outcome.done()) {
       return endpoint;
     }
@@ -152,19 +143,19 @@ absl::StatusOr<std::string> FindUpToDate(const EtcdClientOptions& cluster, Durat
       absl::StrCat("no quorum confirmed that an endpoint is up to date", reasons));
 }
 
-absl::Status Save(const EtcdClientOptions& cluster, PartFile* file) {
-  EtcdClient client(cluster);
-  const auto deadline =
-      std::chrono::steady_clock::now() + std::chrono::nanoseconds(cluster.timeout.ns);
-  std::optional<EtcdClient::Member> member;
-  while (!member && std::chrono::steady_clock::now() < deadline) {
-    member = client.Connected();
-  }
-  if (!member) {
-    return absl::UnavailableError("no endpoint was reached in time (--timeout)");
-  }
-  if (const absl::Status received = Receive(&client, *member, file); !received.ok()) {
-    return {received.code(), absl::StrCat(member->address, ": ", std::string(received.message()))};
+absl::Status Save(const net::ClientOptions& cluster, PartFile* file) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<net::Client> client,
+                            net::Client::Connect(cluster));
+  absl::Status written;
+  const std::optional<net::Error> error = client
+                                              ->Snapshot([&](std::string_view piece) {
+                                                written = file->Write(piece);
+                                                return written.ok();
+                                              })
+                                              .error();
+  LOCKSTEP_RETURN_IF_ERROR(written);
+  if (error) {
+    return StatusOf(*error);
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
                             bolt::Reader::Open(SystemFileSystem(), file->part()));
@@ -228,15 +219,15 @@ Printed Print(const FileStatus& status, bool json) {
 
 struct Runner {
   Printed operator()(const SnapshotSave& save) const {
-    const Duration search = save.require_quorum ? cluster.timeout : cluster.timeout / 2;
+    const Duration search = save.require_quorum ? cluster.call_timeout : cluster.call_timeout / 2;
     const absl::StatusOr<std::string> up_to_date = FindUpToDate(cluster, search);
-    EtcdClientOptions source = cluster;
+    net::ClientOptions source = cluster;
     if (up_to_date.ok()) {
       source.endpoints = {*up_to_date};
     } else if (save.require_quorum) {
       return NotDone(up_to_date.status(), json);
     } else {
-      source.timeout = cluster.timeout - search;
+      source.call_timeout = cluster.call_timeout - search;
     }
     PartFile file(save.file);
     if (!file.status().ok()) {
@@ -286,13 +277,13 @@ struct Runner {
     return printed;
   }
 
-  const EtcdClientOptions& cluster;
+  const net::ClientOptions& cluster;
   bool json;
 };
 
 }  // namespace
 
-Printed RunSnapshot(const SnapshotCommand& command, const EtcdClientOptions& cluster, bool json) {
+Printed RunSnapshot(const SnapshotCommand& command, const net::ClientOptions& cluster, bool json) {
   return std::visit(Runner{cluster, json}, command);
 }
 

@@ -10,9 +10,12 @@
 
 #include "server/node/datadir/restore.h"
 
+namespace lockstep::net {
+struct ClientOptions;
+}
+
 namespace lockstep::server::ctl {
 
-struct EtcdClientOptions;
 struct Printed;
 
 // From the first endpoint, Lockstep's or etcd's, that a quorum confirms to be up to date. If there is none, from
@@ -33,7 +36,7 @@ struct SnapshotRestore {
 using SnapshotCommand = std::variant<SnapshotSave, SnapshotStatus, SnapshotRestore>;
 
 // The timeout of `cluster` is for reaching a member; the file may take longer.
-Printed RunSnapshot(const SnapshotCommand& command, const EtcdClientOptions& cluster, bool json);
+Printed RunSnapshot(const SnapshotCommand& command, const net::ClientOptions& cluster, bool json);
 
 }  // namespace lockstep::server::ctl
 

@@ -24,16 +24,6 @@ absl::Status At(int line, const std::string& what) {
   return absl::InvalidArgumentError(absl::StrCat("line ", line, ": ", what));
 }
 
-int HexDigit(char c) {
-  if (c >= '0' && c <= '9') {
-    return c - '0';
-  }
-  if (c >= 'a' && c <= 'f') {
-    return c - 'a' + 10;
-  }
-  return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-}
-
 // Splits text into statements of words.
 class Scanner {
  public:
@@ -116,13 +106,14 @@ class Scanner {
       case 't':
         return '\t';
       case 'x': {
-        const int high = at_ + 1 < text_.size() ? HexDigit(text_[at_ + 1]) : -1;
-        const int low = at_ + 2 < text_.size() ? HexDigit(text_[at_ + 2]) : -1;
-        if (high < 0 || low < 0) {
+        const std::string_view digits = text_.substr(at_ + 1, 2);
+        const char* const last = digits.data() + digits.size();
+        unsigned char byte = 0;
+        if (digits.size() != 2 || std::from_chars(digits.data(), last, byte, 16).ptr != last) {
           return std::nullopt;
         }
         at_ += 2;
-        return static_cast<char>(high * 16 + low);
+        return static_cast<char>(byte);
       }
       default:
         return std::nullopt;

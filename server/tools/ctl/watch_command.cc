@@ -6,12 +6,12 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "net/client/watcher.h"
 #include "server/node/base/text.h"
 #include "server/tools/ctl/cluster.h"
 #include "server/tools/ctl/json.h"
 #include "server/tools/ctl/key_variables.h"
 #include "server/tools/ctl/program.h"
-#include "server/tools/ctl/watcher.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -64,7 +64,7 @@ Program::Variables VariablesOf(const mvccpb::Event& event) {
 // Says who serves the watch, each time that another one begins to.
 class News {
  public:
-  void Update(const Watcher& watcher) {
+  void Update(const net::Watcher& watcher) {
     const bool is_lost = begun_ > 0 && (watcher.member().empty() || watcher.begun() != begun_);
     if (is_lost && !std::exchange(lost_, true)) {
       Tell(absl::StrCat("the watch was lost, and looks for another member: ", watcher.trouble()));
@@ -100,16 +100,15 @@ std::optional<Printed> RunFor(const mvccpb::Event& event, const WatchCommand& co
 
 }  // namespace
 
-Printed Run(const WatchCommand& command, const Invocation& invocation) {
-  EtcdClient client(ClusterOf(invocation));
-  Watcher watcher(
+Printed Run(const WatchCommand& command, const Invocation& invocation, net::Client& client) {
+  net::Watcher watcher(
       &client,
       {.keys = command.keys, .start = command.revision, .with_previous = command.with_previous});
   const auto begin = std::chrono::steady_clock::now();
   News news;
   while (true) {
-    const Watcher::Next next = watcher.Wait(Milliseconds(200));
-    if (next == Watcher::Next::kEnded) {
+    const net::Watcher::Next next = watcher.Wait(Milliseconds(200));
+    if (next == net::Watcher::Next::kEnded) {
       return Print(net::NotDone{watcher.error().kind, watcher.error().text}, invocation.json);
     }
     news.Update(watcher);

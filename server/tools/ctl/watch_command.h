@@ -9,6 +9,10 @@
 
 #include "core/kv/types.h"
 
+namespace lockstep::net {
+class Client;
+}
+
 namespace lockstep::server::ctl {
 
 struct Invocation;
@@ -22,7 +26,7 @@ struct WatchCommand {
 };
 
 // Returns only when there is nothing more to tell.
-Printed Run(const WatchCommand& command, const Invocation& invocation);
+Printed Run(const WatchCommand& command, const Invocation& invocation, net::Client& client);
 
 }  // namespace lockstep::server::ctl
 

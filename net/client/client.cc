@@ -4,7 +4,8 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "net/client_impl.h"
+#include "net/client/caller.h"
+#include "net/client/session_writer.h"
 #include "net/kv_codec.h"
 
 namespace lockstep::net {
@@ -24,28 +25,20 @@ absl::Status Check(const ClientOptions& options) {
   if (!options.endpoints.empty() && !options.discovery_srv.empty()) {
     return absl::InvalidArgumentError("endpoints and discovery_srv contradict each other");
   }
-  if (!options.discovery_srv.empty()) {
-    if (absl::Status status = CheckDomain(options.discovery_srv); !status.ok()) {
-      return status;
-    }
-  }
-  if (!options.dns.server.empty()) {
-    if (absl::Status status = CheckDnsServer(options.dns.server); !status.ok()) {
-      return status;
-    }
-  }
-  if (absl::Status status = Check(options.tls); !status.ok()) {
-    return status;
-  }
   for (const std::string& endpoint : options.endpoints) {
     if (endpoint.empty()) {
       return absl::InvalidArgumentError("endpoints holds an empty one");
     }
   }
   const std::pair<Duration, const char*> durations[] = {
-      {options.call_timeout, "call_timeout"},       {options.attempt_timeout, "attempt_timeout"},
-      {options.connect_timeout, "connect_timeout"}, {options.backoff_min, "backoff_min"},
-      {options.backoff_max, "backoff_max"},         {options.dns.timeout, "dns.timeout"},
+      {options.call_timeout, "call_timeout"},
+      {options.attempt_timeout, "attempt_timeout"},
+      {options.connect_timeout, "connect_timeout"},
+      {options.backoff_min, "backoff_min"},
+      {options.backoff_max, "backoff_max"},
+      {options.dns.timeout, "dns.timeout"},
+      {options.keepalive_interval, "keepalive_interval"},
+      {options.keepalive_timeout, "keepalive_timeout"},
   };
   for (const auto& [duration, name] : durations) {
     if (absl::Status status = CheckPositive(duration, name); !status.ok()) {
@@ -84,6 +77,36 @@ Outcome<To> Mapped(const Outcome<From>& from, Map map) {
 }
 
 template <class Response>
+Outcome<Response> Ask(Caller& caller, const Method& method,
+                      const google::protobuf::MessageLite& request, const CallOptions& options) {
+  Caller::Call call(caller, options, Caller::Route::kLeader);
+  return caller.Invoke<Response>(call, method, request);
+}
+
+// For requests without a session that a follower can forward.
+template <class Response, class Request>
+Outcome<Response> AskAnyMember(Caller& caller, const Method& method, Request request,
+                               const CallOptions& options) {
+  Caller::Call call(caller, options, Caller::Route::kLeader);
+  return caller.Invoke<Response>(call, method, request,
+                                 [&](const std::optional<Error>&) -> std::optional<Error> {
+                                   request.set_forward(call.forwards());
+                                   return std::nullopt;
+                                 });
+}
+
+template <class Response, class Request>
+Outcome<Response> Write(Caller& caller, SessionWriter& writer, std::string_view path,
+                        Request request, const CallOptions& options) {
+  Caller::Call call(caller, options, Caller::Route::kLeader);
+  return writer.Write<Response>(call, {path, Repeated::kIsNoticed}, std::move(request));
+}
+
+bool IsUnsupported(const Error& error) {
+  return error.kind == ErrorKind::kNotReady || error.cause == ErrorCause::kUnimplemented;
+}
+
+template <class Response>
 ConditionalReply DecodeConditional(const Response& response) {
   return {{response.header().revision()},
           response.succeeded(),
@@ -92,21 +115,33 @@ ConditionalReply DecodeConditional(const Response& response) {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Client>> Client::Connect(ClientOptions options) {
+absl::StatusOr<std::unique_ptr<Client>> Client::Create(
+    ClientOptions options, Environment* environment,
+    std::shared_ptr<StreamingTransport> transport) {
   if (absl::Status status = Check(options); !status.ok()) {
     return status;
   }
-  return std::unique_ptr<Client>(new Client(std::make_unique<Impl>(std::move(options))));
+  return std::unique_ptr<Client>(
+      new Client(std::make_unique<Caller>(std::move(options), environment, std::move(transport))));
 }
 
-Client::Client(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+Client::Client(std::unique_ptr<Caller> caller)
+    : caller_(std::move(caller)), writer_(std::make_unique<SessionWriter>(caller_.get())) {}
 
-Client::~Client() = default;
+Client::~Client() {
+  caller_->Close();
+  caller_->AwaitCalls();
+  writer_->CloseSession();
+}
 
-void Client::Close() { impl_->Close(); }
+void Client::Close() { caller_->Close(); }
+
+const ClientOptions& Client::options() const { return caller_->options(); }
+
+Environment& Client::environment() const { return caller_->environment(); }
 
 Outcome<GetReply> Client::Get(const std::string& key, CallOptions options, ReadOptions read) {
-  return Get(std::vector<std::string>{key}, options, read);
+  return Get(std::vector<std::string>{key}, std::move(options), read);
 }
 
 Outcome<GetReply> Client::Get(const std::vector<std::string>& keys, CallOptions options,
@@ -116,8 +151,8 @@ Outcome<GetReply> Client::Get(const std::vector<std::string>& keys, CallOptions 
   }
   const v1::GetRequest request =
       EncodeRead({.keys = keys, .consistency = read.consistency, .max_age = read.max_age});
-  const Outcome<v1::GetResponse> outcome =
-      impl_->Ask(&KvAsync::Get, request, Repeated::kHasNoEffect, options);
+  const auto outcome = Ask<v1::GetResponse>(
+      *caller_, {"/lockstep.v1.Kv/Get", Repeated::kHasNoEffect}, request, options);
   if (outcome.done() && outcome.value().results_size() != request.keys_size()) {
     return NotDone{ErrorKind::kUnknown, "a node's answer was not one of ours"};
   }
@@ -137,7 +172,8 @@ Outcome<PutReply> Client::Put(const std::string& key, const std::string& value, 
   request.set_key(key);
   request.set_value(value);
   request.set_without_previous(put.without_previous);
-  const Outcome<v1::PutResponse> outcome = impl_->Write(&KvAsync::Put, std::move(request), options);
+  const auto outcome = Write<v1::PutResponse>(*caller_, *writer_, "/lockstep.v1.Kv/Put",
+                                              std::move(request), options);
   return Mapped<PutReply>(outcome, [](const v1::PutResponse& response) {
     return PutReply{{response.header().revision()},
                     DecodeOptional(response.has_previous(), response.previous())};
@@ -147,8 +183,8 @@ Outcome<PutReply> Client::Put(const std::string& key, const std::string& value, 
 Outcome<DeleteReply> Client::Delete(const std::string& key, CallOptions options) {
   v1::DeleteRequest request;
   request.set_key(key);
-  const Outcome<v1::DeleteResponse> outcome =
-      impl_->Write(&KvAsync::Delete, std::move(request), options);
+  const auto outcome = Write<v1::DeleteResponse>(*caller_, *writer_, "/lockstep.v1.Kv/Delete",
+                                                 std::move(request), options);
   return Mapped<DeleteReply>(outcome, [](const v1::DeleteResponse& response) {
     return DeleteReply{{response.header().revision()},
                        DecodeOptional(response.has_previous(), response.previous())};
@@ -160,8 +196,8 @@ Outcome<ConditionalReply> Client::PutIfAbsent(const std::string& key, const std:
   v1::PutIfAbsentRequest request;
   request.set_key(key);
   request.set_value(value);
-  const Outcome<v1::PutIfAbsentResponse> outcome =
-      impl_->Write(&KvAsync::PutIfAbsent, std::move(request), options);
+  const auto outcome = Write<v1::PutIfAbsentResponse>(
+      *caller_, *writer_, "/lockstep.v1.Kv/PutIfAbsent", std::move(request), options);
   return Mapped<ConditionalReply>(outcome, DecodeConditional<v1::PutIfAbsentResponse>);
 }
 
@@ -174,8 +210,8 @@ Outcome<ConditionalReply> Client::CompareAndSet(const std::string& key,
     request.set_expected(*expected);
   }
   request.set_value(value);
-  const Outcome<v1::CompareAndSetResponse> outcome =
-      impl_->Write(&KvAsync::CompareAndSet, std::move(request), options);
+  const auto outcome = Write<v1::CompareAndSetResponse>(
+      *caller_, *writer_, "/lockstep.v1.Kv/CompareAndSet", std::move(request), options);
   return Mapped<ConditionalReply>(outcome, DecodeConditional<v1::CompareAndSetResponse>);
 }
 
@@ -184,8 +220,8 @@ Outcome<kv::TransactionResult> Client::Transact(const kv::Transaction& transacti
   if (const absl::Status status = CheckEncodable(transaction); !status.ok()) {
     return NotDone{ErrorKind::kInvalid, std::string(status.message())};
   }
-  const Outcome<v1::TxnResponse> outcome =
-      impl_->Write(&KvAsync::Txn, EncodeTransaction(transaction), options);
+  const auto outcome = Write<v1::TxnResponse>(*caller_, *writer_, "/lockstep.v1.Kv/Txn",
+                                              EncodeTransaction(transaction), options);
   if (!outcome.done()) {
     return Mapped<kv::TransactionResult>(
         outcome, [](const v1::TxnResponse&) { return kv::TransactionResult(); });
@@ -200,77 +236,94 @@ Outcome<kv::TransactionResult> Client::Transact(const kv::Transaction& transacti
 Outcome<Revision> Client::AdvanceRevision(Revision at_least, CallOptions options) {
   v1::AdvanceRevisionRequest request;
   request.set_revision(at_least.value);
-  const Outcome<v1::AdvanceRevisionResponse> outcome =
-      impl_->Ask(&KvAsync::AdvanceRevision, request, Repeated::kChangesNothing, options);
+  const auto outcome = AskAnyMember<v1::AdvanceRevisionResponse>(
+      *caller_, {"/lockstep.v1.Kv/AdvanceRevision", Repeated::kChangesNothing, IsUnsupported},
+      request, options);
   return Mapped<Revision>(outcome, [](const v1::AdvanceRevisionResponse& response) {
     return Revision{response.header().revision()};
   });
 }
 
 Outcome<v1::SessionsResponse> Client::Sessions(CallOptions options) {
-  return impl_->Ask(&KvAsync::Sessions, v1::SessionsRequest(), Repeated::kHasNoEffect, options);
+  return Ask<v1::SessionsResponse>(*caller_, {"/lockstep.v1.Kv/Sessions", Repeated::kHasNoEffect},
+                                   v1::SessionsRequest(), options);
 }
 
 Outcome<bool> Client::CloseSession(SessionId session, CallOptions options) {
   v1::CloseSessionRequest request;
   request.set_session_id(session.value);
-  const Outcome<v1::CloseSessionResponse> outcome =
-      impl_->Ask(&KvAsync::CloseSession, request, Repeated::kChangesNothing, options);
+  const auto outcome = AskAnyMember<v1::CloseSessionResponse>(
+      *caller_, {"/lockstep.v1.Kv/CloseSession", Repeated::kChangesNothing}, request, options);
   return Mapped<bool>(outcome,
                       [](const v1::CloseSessionResponse& response) { return response.existed(); });
 }
 
 Outcome<v1::MembersResponse> Client::Members(CallOptions options) {
-  return impl_->Ask(&ClusterAsync::Members, v1::MembersRequest(), Repeated::kHasNoEffect, options);
+  return Ask<v1::MembersResponse>(*caller_,
+                                  {"/lockstep.v1.Cluster/Members", Repeated::kHasNoEffect},
+                                  v1::MembersRequest(), options);
 }
 
 Outcome<v1::JoinClusterResponse> Client::JoinCluster(const v1::JoinClusterRequest& request,
                                                      CallOptions options) {
-  return impl_->Ask(&ClusterAsync::JoinCluster, request, Repeated::kChangesNothing, options);
+  return Ask<v1::JoinClusterResponse>(
+      *caller_, {"/lockstep.v1.Cluster/JoinCluster", Repeated::kChangesNothing}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::LeaveCluster(NodeId node, CallOptions options) {
   v1::LeaveClusterRequest request;
   request.set_node_id(node.value);
-  return impl_->Ask(&ClusterAsync::LeaveCluster, request, Repeated::kActsAgain, options);
+  return Ask<v1::MembersResponse>(
+      *caller_, {"/lockstep.v1.Cluster/LeaveCluster", Repeated::kActsAgain}, request, options);
 }
 
 Outcome<v1::MembersResponse> Client::Promote(NodeId learner, CallOptions options) {
   v1::PromoteRequest request;
   request.set_node_id(learner.value);
-  return impl_->Ask(&ClusterAsync::Promote, request, Repeated::kActsAgain, options);
+  return Ask<v1::MembersResponse>(*caller_, {"/lockstep.v1.Cluster/Promote", Repeated::kActsAgain},
+                                  request, options);
 }
 
 Outcome<v1::MembersResponse> Client::Demote(NodeId voter, CallOptions options) {
   v1::DemoteRequest request;
   request.set_node_id(voter.value);
-  return impl_->Ask(&ClusterAsync::Demote, request, Repeated::kActsAgain, options);
+  return Ask<v1::MembersResponse>(*caller_, {"/lockstep.v1.Cluster/Demote", Repeated::kActsAgain},
+                                  request, options);
 }
 
 Outcome<v1::MembersResponse> Client::Replace(NodeId leaving, NodeId learner, CallOptions options) {
   v1::ReplaceRequest request;
   request.set_leaving_id(leaving.value);
   request.set_node_id(learner.value);
-  return impl_->Ask(&ClusterAsync::Replace, request, Repeated::kActsAgain, options);
+  return Ask<v1::MembersResponse>(*caller_, {"/lockstep.v1.Cluster/Replace", Repeated::kActsAgain},
+                                  request, options);
 }
 
 Outcome<v1::MembersResponse> Client::UpdateMember(const v1::UpdateMemberRequest& request,
                                                   CallOptions options) {
-  return impl_->Ask(&ClusterAsync::UpdateMember, request, Repeated::kActsAgain, options);
+  return Ask<v1::MembersResponse>(
+      *caller_, {"/lockstep.v1.Cluster/UpdateMember", Repeated::kActsAgain}, request, options);
 }
 
 Outcome<NodeId> Client::TransferLeadership(NodeId target, CallOptions options) {
   v1::TransferLeadershipRequest request;
   request.set_node_id(target.value);
-  const Outcome<v1::TransferLeadershipResponse> outcome =
-      impl_->Ask(&ClusterAsync::TransferLeadership, request, Repeated::kActsAgain, options);
+  const auto outcome = Ask<v1::TransferLeadershipResponse>(
+      *caller_, {"/lockstep.v1.Cluster/TransferLeadership", Repeated::kActsAgain}, request,
+      options);
   return Mapped<NodeId>(outcome, [](const v1::TransferLeadershipResponse& response) {
     return NodeId{response.node_id()};
   });
 }
 
 Outcome<v1::StatusResponse> Client::Status(const std::string& endpoint, CallOptions options) {
-  return impl_->AskOnly(endpoint, &ClusterAsync::Status, v1::StatusRequest(), options);
+  Caller::Call call(*caller_, options, Caller::Route::kLeader);
+  v1::StatusResponse response;
+  if (const std::optional<Error> error = caller_->InvokeAt(
+          call, endpoint, "/lockstep.v1.Cluster/Status", v1::StatusRequest(), &response)) {
+    return *error;
+  }
+  return response;
 }
 
 }  // namespace lockstep::net

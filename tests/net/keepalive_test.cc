@@ -1,24 +1,23 @@
-// The client for etcd's API, against a server as strict as etcd's are.
+// The client's pings, against a server as strict as etcd's are.
 
-#include "server/tools/ctl/etcd_client.h"
-
-#include <grpcpp/client_context.h>
 #include <grpcpp/server.h>
 #include <grpcpp/server_builder.h>
 #include <gtest/gtest.h>
 
 #include <chrono>
-#include <future>
 #include <memory>
-#include <optional>
 #include <string>
 
+#include "net/client.h"
+#include "net/client/watcher.h"
 #include "net/proto/etcd/rpc.grpc.pb.h"
 
-namespace lockstep::server::ctl {
+namespace lockstep::net {
 namespace {
 
-// Says nothing to those who watch. Ends connections on which pings come sooner than every five seconds.
+namespace pb = etcdserverpb;
+
+// Creates watches and sends no events. Ends connections on which pings come sooner than every five seconds.
 class StrictServer final : public pb::Watch::Service {
  public:
   StrictServer() {
@@ -40,6 +39,9 @@ class StrictServer final : public pb::Watch::Service {
       grpc::ServerContext*,
       grpc::ServerReaderWriter<pb::WatchResponse, pb::WatchRequest>* stream) override {
     for (pb::WatchRequest request; stream->Read(&request);) {
+      pb::WatchResponse response;
+      response.set_created(true);
+      stream->Write(response);
     }
     return grpc::Status::OK;
   }
@@ -48,24 +50,22 @@ class StrictServer final : public pb::Watch::Service {
   std::unique_ptr<grpc::Server> server_;
 };
 
-TEST(EtcdClientTest, AServerThatAllowsFewPingsKeepsASilentWatchOpen) {
+TEST(KeepaliveTest, AServerThatAllowsFewPingsKeepsASilentWatchOpen) {
   // A client that pinged every second would have lost its connection after four.
-  constexpr std::chrono::seconds kSilence(5);
+  constexpr Duration kSilence = Seconds(5);
   const StrictServer server;
-  EtcdClient client({.endpoints = {server.address()}});
-  const std::optional<EtcdClient::Member> member = client.Connected();
-  ASSERT_TRUE(member.has_value());
-  grpc::ClientContext context;
-  const auto stream = pb::Watch::NewStub(member->channel)->Watch(&context);
-  std::future<bool> news = std::async(std::launch::async, [&stream] {
-    pb::WatchResponse response;
-    return stream->Read(&response);
-  });
-  EXPECT_EQ(news.wait_for(kSilence), std::future_status::timeout);
-  context.TryCancel();
-  EXPECT_FALSE(news.get());
-  EXPECT_EQ(stream->Finish().error_code(), grpc::StatusCode::CANCELLED);
+  ClientOptions options;
+  options.endpoints = {server.address()};
+  const absl::StatusOr<std::unique_ptr<Client>> client = Client::Connect(options);
+  ASSERT_TRUE(client.ok()) << client.status();
+  Watcher watcher(client->get(), {.keys = {{"k"}}});
+  while (watcher.begun() == 0) {
+    ASSERT_EQ(watcher.Wait(Milliseconds(50)), Watcher::Next::kNothing);
+  }
+  EXPECT_EQ(watcher.Wait(kSilence), Watcher::Next::kNothing);
+  EXPECT_EQ(watcher.begun(), 1u);
+  EXPECT_EQ(watcher.member(), server.address());
 }
 
 }  // namespace
-}  // namespace lockstep::server::ctl
+}  // namespace lockstep::net

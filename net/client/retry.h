@@ -1,8 +1,8 @@
 // What a client does with a request after an error: the one place that says which requests may be
 // sent again, and after which errors that is of use.
 
-#ifndef LOCKSTEP_NET_RETRY_H_
-#define LOCKSTEP_NET_RETRY_H_
+#ifndef LOCKSTEP_NET_CLIENT_RETRY_H_
+#define LOCKSTEP_NET_CLIENT_RETRY_H_
 
 #include <cstdint>
 
@@ -29,4 +29,4 @@ Next AfterError(Repeated repeated, const Error& error, bool maybe_done);
 
 }  // namespace lockstep::net
 
-#endif  // LOCKSTEP_NET_RETRY_H_
+#endif  // LOCKSTEP_NET_CLIENT_RETRY_H_

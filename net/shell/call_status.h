@@ -1,7 +1,7 @@
 // grpc::Status as deterministic code sees it.
 
-#ifndef LOCKSTEP_NET_GRPC_CALL_STATUS_H_
-#define LOCKSTEP_NET_GRPC_CALL_STATUS_H_
+#ifndef LOCKSTEP_NET_SHELL_CALL_STATUS_H_
+#define LOCKSTEP_NET_SHELL_CALL_STATUS_H_
 
 #include <grpcpp/client_context.h>
 #include <grpcpp/support/status.h>
@@ -24,4 +24,4 @@ inline CallStatus CallStatusOf(const grpc::Status& status, const grpc::ClientCon
 
 }  // namespace lockstep::net
 
-#endif  // LOCKSTEP_NET_GRPC_CALL_STATUS_H_
+#endif  // LOCKSTEP_NET_SHELL_CALL_STATUS_H_

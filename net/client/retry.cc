@@ -1,11 +1,10 @@
-#include "net/retry.h"
+#include "net/client/retry.h"
 
 namespace lockstep::net {
 namespace {
 
 Next AfterErrorOfWrite(const Error& error, bool maybe_done) {
   switch (error.kind) {
-    case ErrorKind::kNoSpace:
     case ErrorKind::kAcknowledged:
       return Next::kEnd;
     case ErrorKind::kUnknownSession:
@@ -19,7 +18,7 @@ Next AfterErrorOfWrite(const Error& error, bool maybe_done) {
 }  // namespace
 
 Next AfterError(Repeated repeated, const Error& error, bool maybe_done) {
-  if (error.kind == ErrorKind::kInvalid) {
+  if (error.kind == ErrorKind::kInvalid || error.kind == ErrorKind::kNoSpace) {
     return Next::kEnd;
   }
   if (repeated == Repeated::kIsNoticed) {

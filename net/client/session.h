@@ -1,13 +1,12 @@
 // A client's side of a session: which sequences are in use, and which replies the cluster may
 // forget.
 //
-// Thread-safe.
+// Not thread-safe.
 
 #ifndef LOCKSTEP_NET_CLIENT_SESSION_H_
 #define LOCKSTEP_NET_CLIENT_SESSION_H_
 
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <set>
 
@@ -38,7 +37,6 @@ class ClientSession {
 
  private:
   const SessionId id_;
-  mutable std::mutex mutex_;
   std::uint64_t next_ = 1;
   std::set<std::uint64_t> in_use_;
 };

@@ -7,8 +7,8 @@
 //
 // Thread-safe. No call waits for anything but the queue's mutex.
 
-#ifndef LOCKSTEP_NET_OUTBOX_H_
-#define LOCKSTEP_NET_OUTBOX_H_
+#ifndef LOCKSTEP_NET_SHELL_OUTBOX_H_
+#define LOCKSTEP_NET_SHELL_OUTBOX_H_
 
 #include <cstdint>
 #include <deque>
@@ -83,4 +83,4 @@ class Outbox {
 
 }  // namespace lockstep::net
 
-#endif  // LOCKSTEP_NET_OUTBOX_H_
+#endif  // LOCKSTEP_NET_SHELL_OUTBOX_H_

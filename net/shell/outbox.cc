@@ -1,4 +1,4 @@
-#include "net/outbox.h"
+#include "net/shell/outbox.h"
 
 #include <algorithm>
 #include <utility>

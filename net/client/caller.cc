@@ -1,0 +1,389 @@
+#include "net/client/caller.h"
+
+#include <google/protobuf/io/coded_stream.h>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "core/kv/codec.h"
+#include "net/srv.h"
+#include "net/status.h"
+
+namespace lockstep::net {
+namespace {
+
+using google::protobuf::MessageLite;
+
+constexpr Duration kTimeoutMax =
+    Seconds(std::int64_t{100} * 365 * 24 * 3600);  // more overflows a clock
+constexpr Duration kPollInterval = Milliseconds(50);
+constexpr Duration kLookUpInterval = Seconds(1);
+
+// gRPC would refuse it on the other side, and say nothing of certainty.
+std::optional<Error> CheckSize(const MessageLite& request) {
+  const std::size_t bytes = request.ByteSizeLong();
+  if (bytes <= kRequestBytesMax) {
+    return std::nullopt;
+  }
+  return InvalidError(absl::StrCat("the request has ", bytes, " bytes; the limit of a message is ",
+                                   kRequestBytesMax),
+                      ErrorCause::kRequestTooLarge);
+}
+
+// The right member, at the wrong time.
+bool IsTemporary(ErrorKind kind) {
+  return kind == ErrorKind::kOverloaded || kind == ErrorKind::kDropped ||
+         kind == ErrorKind::kNotReady || kind == ErrorKind::kTooManyUnacknowledged ||
+         kind == ErrorKind::kTooManySessions;
+}
+
+}  // namespace
+
+bool ParseResponse(const std::string& bytes, MessageLite* response) {
+  google::protobuf::io::CodedInputStream in(reinterpret_cast<const std::uint8_t*>(bytes.data()),
+                                            static_cast<int>(bytes.size()));
+  in.SetRecursionLimit(4 * kv::kCommandNestingMax);
+  return response->ParseFromCodedStream(&in) && in.ConsumedEntireMessage();
+}
+
+Error MalformedResponseError() { return UnknownError("the response is malformed"); }
+
+Caller::Call::Call(Caller& caller, const CallOptions& options, Route route)
+    : caller_(caller),
+      cancelled_(options.cancelled),
+      backoff_(caller.options_.backoff_min),
+      forwards_(route == Route::kAnyMember) {
+  const Duration timeout =
+      std::clamp(options.timeout.value_or(caller.options_.call_timeout), Duration(), kTimeoutMax);
+  deadline_ = caller.environment_.Now() + timeout;
+  // A member that is cut off holds a forwarded request instead of refusing it: leave time for another.
+  attempt_timeout_ = std::min(caller.options_.attempt_timeout, forwards_ ? timeout / 2 : timeout);
+  const MonitorLock lock(*caller_.monitor_);
+  ++caller_.calls_;
+}
+
+Caller::Call::~Call() {
+  const MonitorLock lock(*caller_.monitor_);
+  caller_.turns_ -= has_turn_ ? 1 : 0;
+  --caller_.calls_;
+  caller_.monitor_->NotifyAll();
+}
+
+Caller::Caller(ClientOptions options, Environment* environment,
+               std::shared_ptr<StreamingTransport> transport)
+    : options_(std::move(options)),
+      environment_(*environment),
+      transport_(std::move(transport)),
+      monitor_(environment->NewMonitor()),
+      endpoints_(options_.endpoints),
+      random_(environment->RandomNumber()) {}
+
+std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attempt& attempt,
+                                   const Prepare& prepare) {
+  bool maybe_done = false;  // an attempt may have taken effect
+  const auto end = [&maybe_done](Error error) {
+    error.certain = !maybe_done;
+    return error;
+  };
+  std::optional<Error> error;
+  while (true) {
+    if (const std::optional<Error> over = Admit(call)) {
+      return end(*over);
+    }
+    if (const std::optional<Error> failed =
+            prepare ? prepare(std::exchange(error, std::nullopt)) : std::nullopt) {
+      return end(*failed);
+    }
+    const std::optional<std::string> address = NextAddress(call);
+    if (!address) {
+      continue;
+    }
+    error = Try(call, method, *address, attempt);
+    if (!error) {
+      return std::nullopt;
+    }
+    maybe_done = maybe_done || (method.repeated != Repeated::kHasNoEffect && !error->certain);
+    const MonitorLock lock(*monitor_);
+    if (closed_ || (call.cancelled_ && call.cancelled_())) {
+      return end(Over(call).value_or(*error));
+    }
+    call.last_error_ =
+        absl::StrCat(*address, ": ", std::string(Name(error->kind)), ": ", error->text);
+    if (error->cause == ErrorCause::kUnauthenticated) {
+      token_.clear();
+    }
+    const Next next = AfterError(method.repeated, *error, maybe_done);
+    if (next == Next::kEnd ||
+        (!maybe_done && method.is_final != nullptr && method.is_final(*error))) {
+      if (!error->certain) {
+        endpoints_.Leave(*address);
+      }
+      return end(*error);
+    }
+    if (next == Next::kAgain) {
+      Pause(call);
+    } else {
+      TryElsewhere(call, *address, *error);
+    }
+  }
+}
+
+std::optional<Error> Caller::Invoke(Call& call, const Method& method, const MessageLite& request,
+                                    MessageLite* response, const Prepare& prepare) {
+  if (std::optional<Error> error = CheckSize(request)) {
+    return error;
+  }
+  return Retry(
+      call, method,
+      [&](const std::string& address, const CallParameters& parameters) {
+        return Send(address, method.path, request, response, parameters);
+      },
+      prepare);
+}
+
+std::optional<Error> Caller::InvokeAt(Call& call, const std::string& address, std::string_view path,
+                                      const MessageLite& request, MessageLite* response) {
+  std::optional<Error> error = Admit(call);
+  if (!error) {
+    // No other member can stand in, so the connection may take as long as an attempt.
+    const Duration connect_timeout = std::max(options_.connect_timeout, call.attempt_timeout_);
+    const Instant deadline =
+        environment_.Now() + std::min(connect_timeout, kTimeoutMax / 2) + call.attempt_timeout_;
+    error = Send(address, path, request, response,
+                 ParametersOf(call, std::min(deadline, call.deadline_), connect_timeout));
+  }
+  if (error) {
+    error->certain = true;
+  }
+  return error;
+}
+
+std::optional<Error> Caller::Send(const std::string& address, std::string_view path,
+                                  const MessageLite& request, MessageLite* response,
+                                  const CallParameters& parameters) {
+  const CallResult result =
+      transport_->Call(address, path, request.SerializeAsString(), parameters);
+  if (!result.status.ok()) {
+    return path.starts_with("/lockstep.") ? ErrorOf(result.status) : ErrorOfEtcd(result.status);
+  }
+  return ParseResponse(result.response, response) ? std::nullopt
+                                                  : std::optional(MalformedResponseError());
+}
+
+std::unique_ptr<CallStream> Caller::Open(const std::string& address, std::string_view path,
+                                         CallParameters parameters, bool needs_leader) {
+  if (needs_leader) {
+    parameters.headers.emplace_back("hasleader", "true");
+  }
+  return transport_->Open(address, path, parameters);
+}
+
+void Caller::Abandon(const std::string& address, const Error& error) {
+  const MonitorLock lock(*monitor_);
+  if (error.cause == ErrorCause::kUnauthenticated) {
+    token_.clear();
+  }
+  endpoints_.Leave(address);
+}
+
+std::optional<std::string> Caller::CurrentAddress() {
+  const MonitorLock lock(*monitor_);
+  return endpoints_.Current();
+}
+
+std::optional<Error> Caller::Await(const Call& call, const std::function<bool()>& condition) {
+  while (!AwaitUntil(call, call.deadline_, condition)) {
+    if (std::optional<Error> over = Over(call)) {
+      return over;
+    }
+  }
+  return std::nullopt;
+}
+
+void Caller::Close() {
+  const MonitorLock lock(*monitor_);
+  closed_ = true;
+  monitor_->NotifyAll();
+}
+
+void Caller::AwaitCalls() {
+  const MonitorLock lock(*monitor_);
+  monitor_->Await(Instant::Never(), [this] { return calls_ == 0; });
+}
+
+bool Caller::AwaitUntil(const Call& call, Instant until, const std::function<bool()>& condition) {
+  until = std::min(until, call.deadline_);
+  while (!Over(call)) {
+    if (condition()) {
+      return true;
+    }
+    const Instant now = environment_.Now();
+    if (now >= until) {
+      break;
+    }
+    monitor_->Wait(call.cancelled_ ? std::min(until, now + kPollInterval) : until);
+  }
+  return false;
+}
+
+std::optional<Error> Caller::Over(const Call& call) {
+  const auto over = [&call](ErrorKind kind, const char* why) {
+    return Error{.kind = kind,
+                 .certain = true,
+                 .text = call.last_error_.empty()
+                             ? std::string(why)
+                             : absl::StrCat(why, " (last: ", call.last_error_, ")")};
+  };
+  if (closed_) {
+    return over(ErrorKind::kClosed, "the client was closed");
+  }
+  if (call.cancelled_ && call.cancelled_()) {
+    return over(ErrorKind::kClosed, "the call was cancelled");
+  }
+  if (environment_.Now() >= call.deadline_) {
+    return over(ErrorKind::kDeadline, "the time was over");
+  }
+  return std::nullopt;
+}
+
+void Caller::Pause(Call& call) {
+  call.redirected_ = false;
+  const Duration pause = call.backoff_ - Duration{random_.Between(0, call.backoff_.ns / 2)};
+  call.backoff_ = std::min(call.backoff_ * 2, options_.backoff_max);
+  AwaitUntil(call, environment_.Now() + pause, [] { return false; });
+}
+
+void Caller::TryElsewhere(Call& call, const std::string& address, const Error& error) {
+  const Instant now = environment_.Now();
+  const bool names_leader = error.kind == ErrorKind::kNotLeader &&
+                            error.leader_address != address &&
+                            (error.leader != NodeId() || !error.leader_address.empty());
+  if (names_leader && endpoints_.Follow(error.leader_address, now)) {
+    if (!std::exchange(call.redirected_, true)) {
+      return;  // at once, but not in circles
+    }
+  } else if (names_leader) {
+    absl::StrAppend(&call.last_error_, ", and nobody answers there");
+    if (!std::exchange(call.forwards_, true)) {
+      return;  // the same member may forward it
+    }
+    endpoints_.Leave(address);
+  } else if (error.kind == ErrorKind::kUnreachable) {
+    endpoints_.Miss(address, now);
+  } else if (call.forwards_ || !IsTemporary(error.kind)) {
+    endpoints_.Leave(address);
+  }
+  Pause(call);
+}
+
+std::optional<Error> Caller::Admit(Call& call) {
+  const MonitorLock lock(*monitor_);
+  if (std::optional<Error> over =
+          Await(call, [&] { return !call.needs_turn_ || turns_ < options_.calls_in_flight_max; })) {
+    return over;
+  }
+  if (std::exchange(call.needs_turn_, false)) {
+    call.has_turn_ = true;
+    ++turns_;
+  }
+  call.forwards_ = call.forwards_ || endpoints_.NeedsForwarding(environment_.Now());
+  return std::nullopt;
+}
+
+std::optional<std::string> Caller::NextAddress(Call& call) {
+  if (!options_.discovery_srv.empty()) {
+    LookUpMembers(call);
+  }
+  const MonitorLock lock(*monitor_);
+  std::optional<std::string> address = endpoints_.Current();
+  if (!address) {
+    Pause(call);
+  }
+  return address;
+}
+
+// Asks DNS if no member is known yet, or if all have failed. They stay known if DNS fails too.
+void Caller::LookUpMembers(Call& call) {
+  const Instant now = environment_.Now();
+  {
+    const MonitorLock lock(*monitor_);
+    const bool is_recent =
+        endpoints_.rounds() == looked_up_in_round_ || now < looked_up_at_ + kLookUpInterval;
+    if (is_looking_up_ || (endpoints_.Current() && is_recent)) {
+      return;
+    }
+    is_looking_up_ = true;
+    looked_up_at_ = now;
+    looked_up_in_round_ = endpoints_.rounds();
+  }
+  const absl::StatusOr<std::vector<std::string>> found =
+      transport_->LookUp(kClientService, options_.discovery_srv,
+                         std::clamp(call.deadline_ - now, Duration(), options_.dns.timeout));
+  const MonitorLock lock(*monitor_);
+  is_looking_up_ = false;
+  if (found.ok()) {
+    endpoints_.Replace(*found);
+  } else {
+    call.last_error_ = std::string(found.status().message());
+  }
+}
+
+std::optional<Error> Caller::Try(Call& call, const Method& method, const std::string& address,
+                                 const Attempt& attempt) {
+  const Instant now = environment_.Now();
+  const Duration left = call.deadline_ - now;
+  Duration& timeout = call.attempt_timeout_;
+  // What must not be retried may take all of the time.
+  const Duration granted = method.repeated == Repeated::kActsAgain ? left : std::min(timeout, left);
+  CallParameters parameters =
+      ParametersOf(call, now + granted, std::min(options_.connect_timeout, left / 2));
+  std::optional<Error> error = Authenticate(address, &parameters);
+  if (!error) {
+    error = attempt(address, std::move(parameters));
+  }
+  // The server's clock, or the transport's, may end the attempt a little early.
+  if (environment_.Now() - now >= timeout - timeout / 8) {
+    timeout = std::min(timeout * 2, kTimeoutMax);
+  }
+  return error;
+}
+
+CallParameters Caller::ParametersOf(const Call& call, Instant deadline, Duration connect_timeout) {
+  return {.deadline = deadline,
+          .connect_deadline = environment_.Now() + std::min(connect_timeout, kTimeoutMax),
+          .cancelled = [this, cancelled = call.cancelled_] {
+            const MonitorLock lock(*monitor_);
+            return closed_ || (cancelled && cancelled());
+          }};
+}
+
+std::optional<Error> Caller::Authenticate(const std::string& address, CallParameters* parameters) {
+  if (options_.user.empty()) {
+    return std::nullopt;
+  }
+  std::string token;
+  {
+    const MonitorLock lock(*monitor_);
+    token = token_;
+  }
+  if (token.empty()) {
+    etcdserverpb::AuthenticateRequest request;
+    request.set_name(options_.user);
+    request.set_password(options_.password);
+    etcdserverpb::AuthenticateResponse response;
+    if (std::optional<Error> error =
+            Send(address, "/etcdserverpb.Auth/Authenticate", request, &response, *parameters)) {
+      error->certain = true;  // the request itself was not sent
+      return error;
+    }
+    const MonitorLock lock(*monitor_);
+    token = token_ = response.token();
+  }
+  parameters->headers.emplace_back("token", token);
+  return std::nullopt;
+}
+
+}  // namespace lockstep::net

@@ -1,0 +1,248 @@
+// The functions of Client that use etcd's API.
+
+#include <algorithm>
+#include <cstddef>
+#include <utility>
+
+#include "net/client.h"
+#include "net/client/caller.h"
+#include "net/client/session_writer.h"
+#include "net/status.h"
+
+namespace lockstep::net {
+namespace {
+
+namespace pb = etcdserverpb;
+
+constexpr Caller::Route kAnyMember = Caller::Route::kAnyMember;
+constexpr char kTxn[] = "/etcdserverpb.KV/Txn";
+constexpr Method kTimeToLive = {"/etcdserverpb.Lease/LeaseTimeToLive", Repeated::kHasNoEffect};
+// Renewals in flight on one stream.
+constexpr std::size_t kRenewalsMax = 1000;
+
+template <class Response>
+Outcome<Response> Invoke(Caller& caller, const Method& method,
+                         const google::protobuf::MessageLite& request, const CallOptions& options) {
+  Caller::Call call(caller, options, kAnyMember);
+  return caller.Invoke<Response>(call, method, request);
+}
+
+bool CanWrite(const pb::TxnRequest& request) {
+  const auto writes = [](const pb::RequestOp& operation) {
+    return operation.has_request_txn() ? CanWrite(operation.request_txn())
+                                       : !operation.has_request_range();
+  };
+  return std::any_of(request.success().begin(), request.success().end(), writes) ||
+         std::any_of(request.failure().begin(), request.failure().end(), writes);
+}
+
+// The response to a transaction of one operation, with the transaction's header.
+template <class Response>
+Outcome<Response> OnlyResponse(Outcome<pb::TxnResponse> outcome,
+                               Response* (pb::ResponseOp::*part)()) {
+  if (const std::optional<Error> error = outcome.error()) {
+    return *error;
+  }
+  pb::TxnResponse& whole = outcome.value();
+  if (whole.responses_size() != 1) {
+    return MalformedResponseError();
+  }
+  Response response = std::move(*(whole.mutable_responses(0)->*part)());
+  *response.mutable_header() = whole.header();
+  return response;
+}
+
+// Whether a retry has found done what an earlier attempt asked for.
+template <class T>
+bool RetryFound(const Outcome<T>& outcome, ErrorCause cause) {
+  return outcome.unknown() != nullptr && outcome.unknown()->cause == cause;
+}
+
+// Why a stream has no further response.
+Error ErrorOfStream(const CallStream& stream) {
+  const std::optional<CallStatus>& status = stream.status();
+  return status && !status->ok() ? ErrorOfEtcd(*status)
+                                 : UnknownError("the member has not responded");
+}
+
+}  // namespace
+
+Outcome<pb::RangeResponse> Client::Range(const pb::RangeRequest& request, CallOptions options) {
+  return Invoke<pb::RangeResponse>(*caller_, {"/etcdserverpb.KV/Range", Repeated::kHasNoEffect},
+                                   request, options);
+}
+
+Outcome<pb::PutResponse> Client::Put(const pb::PutRequest& request, CallOptions options) {
+  pb::TxnRequest txn;
+  *txn.add_success()->mutable_request_put() = request;
+  return OnlyResponse(Txn(txn, std::move(options)), &pb::ResponseOp::mutable_response_put);
+}
+
+Outcome<pb::DeleteRangeResponse> Client::DeleteRange(const pb::DeleteRangeRequest& request,
+                                                     CallOptions options) {
+  pb::TxnRequest txn;
+  *txn.add_success()->mutable_request_delete_range() = request;
+  return OnlyResponse(Txn(txn, std::move(options)), &pb::ResponseOp::mutable_response_delete_range);
+}
+
+Outcome<pb::TxnResponse> Client::Txn(const pb::TxnRequest& request, CallOptions options,
+                                     TxnOptions txn) {
+  Caller::Call call(*caller_, options, kAnyMember);
+  if (!CanWrite(request)) {
+    return caller_->Invoke<pb::TxnResponse>(call, {kTxn, Repeated::kHasNoEffect}, request);
+  }
+  const Outcome<v1::ExecuteResponse> executed = writer_->Execute(call, request.SerializeAsString());
+  if (const std::optional<Error> error = executed.error()) {
+    if (!error->certain || error->cause != ErrorCause::kUnimplemented) {
+      return *error;
+    }
+    return caller_->Invoke<pb::TxnResponse>(
+        call, {kTxn, txn.idempotent ? Repeated::kChangesNothing : Repeated::kActsAgain}, request);
+  }
+  pb::TxnResponse response;
+  if (!ParseResponse(executed.value().txn(), &response)) {
+    return MalformedResponseError();
+  }
+  return response;
+}
+
+Outcome<pb::CompactionResponse> Client::Compact(const pb::CompactionRequest& request,
+                                                CallOptions options) {
+  auto outcome = Invoke<pb::CompactionResponse>(
+      *caller_, {"/etcdserverpb.KV/Compact", Repeated::kChangesNothing}, request, options);
+  return RetryFound(outcome, ErrorCause::kCompacted) ? pb::CompactionResponse() : outcome;
+}
+
+Outcome<pb::LeaseGrantResponse> Client::LeaseGrant(pb::LeaseGrantRequest request,
+                                                   CallOptions options) {
+  Caller::Call call(*caller_, options, kAnyMember);
+  const bool is_drawn = request.id() == 0;
+  if (is_drawn) {
+    // Positive, and always of 16 hexadecimal digits.
+    request.set_id(
+        static_cast<std::int64_t>(environment().RandomNumber() >> 2 | std::uint64_t{1} << 62));
+  }
+  auto outcome = caller_->Invoke<pb::LeaseGrantResponse>(
+      call, {"/etcdserverpb.Lease/LeaseGrant", Repeated::kChangesNothing}, request);
+  std::optional<Error> error = outcome.error();
+  if (!error) {
+    return outcome;
+  }
+  if (RetryFound(outcome, ErrorCause::kLeaseExists)) {
+    // The server may have granted a longer TTL than was requested.
+    pb::LeaseTimeToLiveRequest read;
+    read.set_id(request.id());
+    const auto found = caller_->Invoke<pb::LeaseTimeToLiveResponse>(call, kTimeToLive, read);
+    if (found.done()) {
+      pb::LeaseGrantResponse granted;
+      *granted.mutable_header() = found.value().header();
+      granted.set_id(request.id());
+      granted.set_ttl(found.value().grantedttl() > 0 ? found.value().grantedttl() : request.ttl());
+      return granted;
+    }
+    error = found.error().value_or(*error);
+    error->certain = false;
+  }
+  error->certain = error->certain || is_drawn;
+  return *error;
+}
+
+Outcome<pb::LeaseRevokeResponse> Client::LeaseRevoke(std::int64_t lease, CallOptions options) {
+  pb::LeaseRevokeRequest request;
+  request.set_id(lease);
+  auto outcome = Invoke<pb::LeaseRevokeResponse>(
+      *caller_, {"/etcdserverpb.Lease/LeaseRevoke", Repeated::kChangesNothing}, request, options);
+  return RetryFound(outcome, ErrorCause::kLeaseNotFound) ? pb::LeaseRevokeResponse() : outcome;
+}
+
+Outcome<pb::LeaseTimeToLiveResponse> Client::LeaseTimeToLive(
+    const pb::LeaseTimeToLiveRequest& request, CallOptions options) {
+  return Invoke<pb::LeaseTimeToLiveResponse>(*caller_, kTimeToLive, request, options);
+}
+
+Outcome<pb::LeaseLeasesResponse> Client::LeaseLeases(CallOptions options) {
+  return Invoke<pb::LeaseLeasesResponse>(
+      *caller_, {"/etcdserverpb.Lease/LeaseLeases", Repeated::kHasNoEffect},
+      pb::LeaseLeasesRequest(), options);
+}
+
+Outcome<std::vector<std::int64_t>> Client::LeaseKeepAlive(const std::vector<std::int64_t>& leases,
+                                                          CallOptions options) {
+  constexpr Method kMethod = {"/etcdserverpb.Lease/LeaseKeepAlive", Repeated::kHasNoEffect};
+  std::vector<std::int64_t> ttls;
+  if (leases.empty()) {
+    return ttls;
+  }
+  // A later attempt goes on with the leases that are left.
+  const auto renew = [&](const std::string& address,
+                         const CallParameters& parameters) -> std::optional<Error> {
+    const std::unique_ptr<CallStream> stream =
+        caller_->Open(address, kMethod.path, parameters, /*needs_leader=*/true);
+    for (std::size_t sent = ttls.size(); ttls.size() < leases.size();) {
+      for (; sent < std::min(ttls.size() + kRenewalsMax, leases.size()); ++sent) {
+        pb::LeaseKeepAliveRequest request;
+        request.set_id(leases[sent]);
+        stream->Write(request.SerializeAsString());
+      }
+      const std::optional<std::string> bytes = stream->Read(parameters.deadline);
+      if (!bytes) {
+        return ErrorOfStream(*stream);
+      }
+      pb::LeaseKeepAliveResponse response;
+      if (!response.ParseFromString(*bytes) || response.id() != leases[ttls.size()]) {
+        return MalformedResponseError();
+      }
+      ttls.push_back(response.ttl());
+    }
+    return std::nullopt;
+  };
+  Caller::Call call(*caller_, options, kAnyMember);
+  call.SkipQueue();  // a busy client must not lose its leases
+  if (const std::optional<Error> error = caller_->Retry(call, kMethod, renew)) {
+    return *error;
+  }
+  return ttls;
+}
+
+Outcome<std::uint64_t> Client::Snapshot(const std::function<bool(std::string_view)>& take,
+                                        CallOptions options) {
+  constexpr Method kMethod = {
+      "/etcdserverpb.Maintenance/Snapshot", Repeated::kHasNoEffect, [](const Error& error) {
+        return error.kind != ErrorKind::kUnreachable || error.cause == ErrorCause::kUnimplemented;
+      }};
+  std::uint64_t size = 0;
+  const auto receive = [&](const std::string& address,
+                           CallParameters parameters) -> std::optional<Error> {
+    parameters.deadline = Instant::Never();
+    const std::unique_ptr<CallStream> stream =
+        caller_->Open(address, kMethod.path, parameters, /*needs_leader=*/false);
+    stream->Write(pb::SnapshotRequest().SerializeAsString());
+    stream->CloseWrites();
+    while (const std::optional<std::string> bytes = stream->Read(Instant::Never())) {
+      pb::SnapshotResponse response;
+      if (!response.ParseFromString(*bytes)) {
+        return MalformedResponseError();
+      }
+      if (!take(response.blob())) {
+        return Error{.kind = ErrorKind::kClosed, .certain = true, .text = "interrupted"};
+      }
+      size += response.blob().size();
+    }
+    const std::optional<CallStatus>& status = stream->status();
+    if (status && status->ok()) {
+      return std::nullopt;
+    }
+    Error error = ErrorOfStream(*stream);
+    if (error.kind != ErrorKind::kUnreachable) {
+      error.text.insert(0, address + ": ");
+    }
+    return error;
+  };
+  Caller::Call call(*caller_, options, kAnyMember);
+  if (const std::optional<Error> error = caller_->Retry(call, kMethod, receive)) {
+    return *error;
+  }
+  return size;
+}
+
+}  // namespace lockstep::net

@@ -1,0 +1,174 @@
+#include "net/client/session_writer.h"
+
+#include <cstdint>
+#include <utility>
+
+#include "core/types.h"
+
+namespace lockstep::net {
+namespace {
+
+bool IsUnimplemented(const Error& error) { return error.cause == ErrorCause::kUnimplemented; }
+
+constexpr char kExecute[] = "/lockstep.v1.Kv/Execute";
+
+}  // namespace
+
+// A write's sequence number in a session.
+class SessionWriter::Ticket {
+ public:
+  explicit Ticket(SessionWriter& writer) : writer_(writer), monitor_(writer.caller_.monitor()) {}
+  ~Ticket() { Finish(); }
+  Ticket(const Ticket&) = delete;
+  Ticket& operator=(const Ticket&) = delete;
+
+  // Takes a sequence number, if it has none, and writes it into the request.
+  std::optional<Error> Stamp(Caller::Call& call, v1::Session* stamp) {
+    if (session_ == nullptr) {
+      if (std::optional<Error> error = Take(call)) {
+        return error;
+      }
+    }
+    const MonitorLock lock(monitor_);
+    stamp->set_id(session_->id().value);
+    stamp->set_sequence(sequence_);
+    stamp->set_acknowledged(session_->Acknowledged());
+    stamp->set_forward(call.forwards());
+    return std::nullopt;
+  }
+
+  // The session has expired or was closed: the next Stamp() of any new write opens another.
+  void ForgetSession() {
+    {
+      const MonitorLock lock(monitor_);
+      if (writer_.session_ == session_) {
+        writer_.session_ = nullptr;
+      }
+    }
+    Finish();
+  }
+
+ private:
+  std::optional<Error> Take(Caller::Call& call) {
+    const Outcome<std::shared_ptr<ClientSession>> found = writer_.FindSession(call);
+    if (!found.done()) {
+      return found.error();
+    }
+    const MonitorLock lock(monitor_);
+    return writer_.caller_.Await(call, [&] {
+      const std::optional<std::uint64_t> sequence = found.value()->Begin();
+      if (sequence) {
+        session_ = found.value();
+        sequence_ = *sequence;
+      }
+      return sequence.has_value();
+    });
+  }
+
+  void Finish() {
+    if (session_ != nullptr) {
+      const MonitorLock lock(monitor_);
+      std::exchange(session_, nullptr)->Finish(sequence_);
+      monitor_.NotifyAll();
+    }
+  }
+
+  SessionWriter& writer_;
+  Monitor& monitor_;
+  std::shared_ptr<ClientSession> session_;
+  std::uint64_t sequence_ = 0;
+};
+
+Outcome<v1::ExecuteResponse> SessionWriter::Execute(Caller::Call& call, std::string txn) {
+  bool has_execute = false;
+  {
+    const MonitorLock lock(caller_.monitor());
+    has_execute = has_execute_;
+  }
+  v1::ExecuteRequest request;
+  if (!has_execute) {
+    // Before a session is opened: etcd has none, and followers of Lockstep 0.2 do not forward that.
+    auto probe = caller_.Invoke<v1::ExecuteResponse>(
+        call, {kExecute, Repeated::kHasNoEffect, IsUnimplemented}, request);
+    if (!probe.done()) {
+      return probe;
+    }
+  }
+  request.set_txn(std::move(txn));
+  auto outcome = Write<v1::ExecuteResponse>(call, {kExecute, Repeated::kIsNoticed, IsUnimplemented},
+                                            std::move(request));
+  const MonitorLock lock(caller_.monitor());
+  has_execute_ = !outcome.Is(ErrorCause::kUnimplemented);
+  return outcome;
+}
+
+std::optional<Error> SessionWriter::Write(Caller::Call& call, const Method& method,
+                                          const google::protobuf::MessageLite& request,
+                                          v1::Session* stamp,
+                                          google::protobuf::MessageLite* response) {
+  Ticket ticket(*this);
+  const auto check_session = [&ticket](const std::optional<Error>& error) {
+    if (error && error->kind == ErrorKind::kUnknownSession) {
+      ticket.ForgetSession();
+    }
+  };
+  std::optional<Error> error =
+      caller_.Invoke(call, method, request, response, [&](const std::optional<Error>& last) {
+        check_session(last);
+        return ticket.Stamp(call, stamp);
+      });
+  check_session(error);
+  return error;
+}
+
+Outcome<std::shared_ptr<ClientSession>> SessionWriter::FindSession(Caller::Call& call) {
+  {
+    const MonitorLock lock(caller_.monitor());
+    if (const std::optional<Error> over = caller_.Await(call, [this] { return !is_opening_; })) {
+      return *over;
+    }
+    if (session_ != nullptr) {
+      return session_;
+    }
+    is_opening_ = true;
+  }
+  v1::OpenSessionRequest request;
+  request.set_time_to_live_ms(caller_.options().session_time_to_live.ns / Milliseconds(1).ns);
+  request.set_owner(caller_.options().name);
+  // A session whose response was lost just expires.
+  const auto opened = caller_.Invoke<v1::OpenSessionResponse>(
+      call, {"/lockstep.v1.Kv/OpenSession", Repeated::kHasNoEffect}, request,
+      [&](const std::optional<Error>&) -> std::optional<Error> {
+        request.set_forward(call.forwards());
+        return std::nullopt;
+      });
+  const MonitorLock lock(caller_.monitor());
+  is_opening_ = false;
+  caller_.monitor().NotifyAll();
+  if (std::optional<Error> error = opened.error()) {
+    error->text.insert(0, "no session: ");
+    return *error;
+  }
+  session_ = std::make_shared<ClientSession>(SessionId{opened.value().session_id()});
+  return session_;
+}
+
+void SessionWriter::CloseSession() {
+  std::string address = caller_.CurrentAddress().value_or("");
+  if (session_ == nullptr) {
+    return;
+  }
+  v1::CloseSessionRequest request;
+  request.set_session_id(session_->id().value);
+  request.set_forward(true);
+  v1::CloseSessionResponse response;
+  const CallParameters parameters{.deadline = caller_.environment().Now() + kCloseSessionTimeout};
+  // Twice: a follower of an earlier release names the leader instead of forwarding.
+  for (int i = 0; i < 2 && !address.empty(); ++i) {
+    const std::optional<Error> error =
+        caller_.Send(address, "/lockstep.v1.Kv/CloseSession", request, &response, parameters);
+    address = error ? error->leader_address : "";
+  }
+}
+
+}  // namespace lockstep::net

@@ -1,0 +1,299 @@
+#include "net/shell/grpc_transport.h"
+
+#include <grpcpp/channel.h>
+#include <grpcpp/client_context.h>
+#include <grpcpp/completion_queue.h>
+#include <grpcpp/create_channel.h>
+#include <grpcpp/generic/generic_stub.h>
+#include <grpcpp/security/credentials.h>
+#include <grpcpp/support/byte_buffer.h>
+
+#include <algorithm>
+#include <chrono>
+#include <condition_variable>
+#include <cstdint>
+#include <deque>
+#include <limits>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/shell/call_status.h"
+#include "net/srv.h"
+#include "net/system_environment.h"
+#include "net/tls.h"
+
+namespace lockstep::net {
+namespace {
+
+constexpr Duration kCancelPollInterval = Milliseconds(50);
+// For TCP, TLS and HTTP/2 together: several round trips, some of which may be lost.
+constexpr Duration kHandshakeTimeoutMin = Seconds(5);
+
+int ToMilliseconds(Duration duration) {
+  return static_cast<int>(std::clamp<std::int64_t>(duration.ns / Milliseconds(1).ns, 1,
+                                                   std::numeric_limits<int>::max()));
+}
+
+std::chrono::system_clock::time_point ToSystemTime(Instant instant) {
+  return std::chrono::system_clock::now() +
+         std::chrono::nanoseconds((instant - SystemEnvironment().Now()).ns);
+}
+
+std::chrono::system_clock::time_point NextPoll(Instant until) {
+  return ToSystemTime(std::min(until, SystemEnvironment().Now() + kCancelPollInterval));
+}
+
+bool IsCancelled(const CallParameters& parameters) {
+  return parameters.cancelled && parameters.cancelled();
+}
+
+grpc::ByteBuffer ToBuffer(std::string_view bytes) {
+  const grpc::Slice slice(bytes.data(), bytes.size());
+  return {&slice, 1};
+}
+
+std::string FromBuffer(const grpc::ByteBuffer& buffer) {
+  std::string bytes;
+  if (std::vector<grpc::Slice> slices; buffer.Dump(&slices).ok()) {
+    bytes.reserve(buffer.Length());
+    for (const grpc::Slice& slice : slices) {
+      bytes.append(reinterpret_cast<const char*>(slice.begin()), slice.size());
+    }
+  }
+  return bytes;
+}
+
+void Configure(const CallParameters& parameters, grpc::ClientContext* context) {
+  if (parameters.deadline != Instant::Never()) {
+    context->set_deadline(ToSystemTime(parameters.deadline));
+  }
+  for (const auto& [name, value] : parameters.headers) {
+    context->AddMetadata(name, value);
+  }
+}
+
+bool AwaitConnection(grpc::Channel& channel, const CallParameters& parameters) {
+  constexpr auto kRetryGrace = std::chrono::milliseconds(10);
+  const Instant end = std::min(parameters.deadline, parameters.connect_deadline);
+  while (!IsCancelled(parameters)) {
+    const grpc_connectivity_state state = channel.GetState(/*try_to_connect=*/true);
+    if (state == GRPC_CHANNEL_READY) {
+      return true;
+    }
+    // Most likely it waits before it tries again, and other nodes may answer sooner. But gRPC says
+    // the same while it does try again, and notices that it has succeeded only while somebody
+    // waits: without that, a node that came back is found as late as five seconds after (gRPC's own
+    // background poll).
+    if (state == GRPC_CHANNEL_TRANSIENT_FAILURE &&
+        !channel.WaitForStateChange(state, std::chrono::system_clock::now() + kRetryGrace)) {
+      return false;
+    }
+    if (state == GRPC_CHANNEL_SHUTDOWN || SystemEnvironment().Now() >= end) {
+      return false;
+    }
+    channel.WaitForStateChange(state, NextPoll(end));
+  }
+  return false;
+}
+
+CallStatus NoConnection() {
+  return {.code = absl::StatusCode::kUnavailable, .text = "no connection", .was_sent = false};
+}
+
+// Its operations complete while Read() waits.
+class GrpcStream final : public CallStream {
+ public:
+  GrpcStream(const std::shared_ptr<grpc::Channel>& channel, std::string_view method,
+             CallParameters parameters)
+      : parameters_(std::move(parameters)), method_(method), stub_(channel) {
+    if (!AwaitConnection(*channel, parameters_)) {
+      status_ = NoConnection();
+      return;
+    }
+    Configure(parameters_, &context_);
+    stream_ = stub_.PrepareCall(&context_, method_, &queue_);
+    is_writing_ = true;
+    stream_->StartCall(&is_writing_);
+  }
+  ~GrpcStream() override {
+    if (!status_) {
+      context_.TryCancel();
+      while (Read(Instant::Never())) {
+      }
+    }
+    queue_.Shutdown();
+    void* tag = nullptr;
+    bool ok = false;
+    while (queue_.Next(&tag, &ok)) {
+    }
+  }
+  GrpcStream(const GrpcStream&) = delete;
+  GrpcStream& operator=(const GrpcStream&) = delete;
+
+  void Write(std::string_view request) override {
+    unwritten_.emplace_back(request);
+    WriteNext();
+  }
+  void CloseWrites() override {
+    unwritten_.emplace_back(std::nullopt);
+    WriteNext();
+  }
+
+  std::optional<std::string> Read(Instant until) override {
+    while (!status_) {
+      if (!has_ended_ && !std::exchange(is_reading_, true)) {
+        stream_->Read(&response_, &is_reading_);
+      }
+      if (IsCancelled(parameters_)) {
+        context_.TryCancel();
+      }
+      void* tag = nullptr;
+      bool ok = false;
+      if (queue_.AsyncNext(&tag, &ok, NextPoll(until)) != grpc::CompletionQueue::GOT_EVENT) {
+        if (SystemEnvironment().Now() >= until) {
+          break;
+        }
+      } else if (tag == &is_writing_) {
+        is_writing_ = !ok;  // after a failure, nothing more may be written
+        WriteNext();
+      } else if (tag == &end_) {
+        status_ = CallStatusOf(end_, context_);
+      } else if (ok) {
+        is_reading_ = false;
+        return FromBuffer(response_);
+      } else {
+        has_ended_ = true;
+        stream_->Finish(&end_, &end_);
+      }
+    }
+    return std::nullopt;
+  }
+
+  const std::optional<CallStatus>& status() const override { return status_; }
+
+ private:
+  void WriteNext() {
+    if (status_ || has_ended_ || is_writing_ || unwritten_.empty()) {
+      return;
+    }
+    is_writing_ = true;
+    if (const std::optional<std::string>& request = unwritten_.front()) {
+      stream_->Write(ToBuffer(*request), &is_writing_);
+    } else {
+      stream_->WritesDone(&is_writing_);
+    }
+    unwritten_.pop_front();
+  }
+
+  const CallParameters parameters_;
+  const std::string method_;
+  grpc::GenericStub stub_;
+  grpc::CompletionQueue queue_;
+  grpc::ClientContext context_;
+  std::unique_ptr<grpc::GenericClientAsyncReaderWriter> stream_;
+  std::deque<std::optional<std::string>> unwritten_;  // nullopt: the end of the requests
+  // The addresses of these three are the tags of their operations.
+  bool is_writing_ = false;
+  bool is_reading_ = false;
+  grpc::Status end_;
+  grpc::ByteBuffer response_;
+  bool has_ended_ = false;  // no response will come
+  std::optional<CallStatus> status_;
+};
+
+class GrpcTransport final : public StreamingTransport {
+ public:
+  explicit GrpcTransport(const ClientOptions& options)
+      : credentials_(MakeCredentials(options.tls)), dns_server_(options.dns.server) {
+    // A proxy in the environment is meant for downloads.
+    arguments_.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+    arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, ToMilliseconds(options.keepalive_interval));
+    arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, ToMilliseconds(options.keepalive_timeout));
+    arguments_.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
+    arguments_.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
+    // Despite its name, how long one attempt to connect may take.
+    arguments_.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS,
+                      ToMilliseconds(std::max(options.connect_timeout, kHandshakeTimeoutMin)));
+    arguments_.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 500);
+    arguments_.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, 1000);
+    // A read of many keys may be longer than gRPC's 4 MiB. What a node sends is within its limits.
+    arguments_.SetMaxReceiveMessageSize(-1);
+    // Clients of one process do not share a connection.
+    arguments_.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+  }
+
+  // With gRPC's callback API, whose threads also notice at once when an idle connection closes.
+  CallResult Call(const std::string& address, std::string_view method, std::string_view request,
+                  const CallParameters& parameters) override {
+    const std::shared_ptr<grpc::Channel> channel = ChannelTo(address);
+    if (!AwaitConnection(*channel, parameters)) {
+      return {NoConnection()};
+    }
+    const std::string path(method);
+    grpc::GenericStub stub(channel);
+    grpc::ClientContext context;
+    Configure(parameters, &context);
+    const grpc::ByteBuffer sent = ToBuffer(request);
+    grpc::ByteBuffer received;
+    std::mutex mutex;
+    std::condition_variable ended;
+    bool has_ended = false;
+    grpc::Status status;
+    stub.UnaryCall(&context, path, grpc::StubOptions(), &sent, &received, [&](grpc::Status result) {
+      const std::lock_guard<std::mutex> lock(mutex);
+      status = std::move(result);
+      has_ended = true;
+      ended.notify_one();  // under the mutex, since the waiter destroys `ended`
+    });
+    std::unique_lock<std::mutex> lock(mutex);
+    while (!ended.wait_for(lock, std::chrono::nanoseconds(kCancelPollInterval.ns),
+                           [&] { return has_ended; })) {
+      lock.unlock();  // the call may complete on this thread
+      if (IsCancelled(parameters)) {
+        context.TryCancel();
+      }
+      lock.lock();
+    }
+    return {CallStatusOf(status, context), FromBuffer(received)};
+  }
+
+  std::unique_ptr<CallStream> Open(const std::string& address, std::string_view method,
+                                   const CallParameters& parameters) override {
+    return std::make_unique<GrpcStream>(ChannelTo(address), method, parameters);
+  }
+
+  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
+                                                  const std::string& domain,
+                                                  Duration timeout) override {
+    return LookUpService(service, domain, {.server = dns_server_, .timeout = timeout});
+  }
+
+ private:
+  std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    std::shared_ptr<grpc::Channel>& channel = channels_[address];
+    if (channel == nullptr) {
+      channel = grpc::CreateCustomChannel(address, credentials_, arguments_);
+    }
+    return channel;
+  }
+
+  const std::shared_ptr<grpc::ChannelCredentials> credentials_;
+  const std::string dns_server_;
+  grpc::ChannelArguments arguments_;
+  std::mutex mutex_;
+  std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;  // guarded by mutex_
+};
+
+}  // namespace
+
+std::shared_ptr<StreamingTransport> NewGrpcTransport(const ClientOptions& options) {
+  return std::make_shared<GrpcTransport>(options);
+}
+
+}  // namespace lockstep::net

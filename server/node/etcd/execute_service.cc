@@ -1,0 +1,129 @@
+#include "server/node/etcd/execute_service.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "net/error.h"
+#include "net/kv_codec.h"
+#include "net/status.h"
+#include "server/node/etcd/kv_codec.h"
+#include "server/node/native/call.h"
+
+namespace lockstep::server::etcd {
+namespace {
+
+// False for the saved result of a native method, which a client gets that reuses a sequence number.
+bool IsOfEtcdApi(const kv::TransactionResult& result) {
+  return std::none_of(result.results.begin(), result.results.end(),
+                      [](const kv::OperationResult& one) {
+                        return std::holds_alternative<kv::GetResult>(one) ||
+                               std::holds_alternative<kv::DeleteResult>(one);
+                      });
+}
+
+class ExecuteCall final : public NodeCall {
+ public:
+  bool takes_long() const override { return hold.bytes() >= AnswerBytes::kLarge; }
+
+  void Complete() override {
+    if (!reply) {
+      return;  // it has ended before the replica had it
+    }
+    node->metrics->CountOperations(*reply);
+    if (const std::optional<net::Error> error = server::ErrorOf(*node, *reply)) {
+      Fail(*error);
+    } else {
+      Respond(std::get<kv::CommandResult>(*reply));
+    }
+    reply.reset();  // its values may be large, and are encoded
+  }
+
+  std::optional<ReplyResult> reply;
+  AnswerBytes::Hold hold;  // until the client has all of the response
+
+ private:
+  void Respond(const kv::CommandResult& command) {
+    if (const auto* error = std::get_if<kv::CommandError>(&command)) {
+      Fail(net::FromCommandError(*error));
+      return;
+    }
+    const auto& result = std::get<kv::TransactionResult>(command);
+    if (!IsOfEtcdApi(result)) {
+      Fail(SequenceReusedError());
+      return;
+    }
+    v1::ExecuteResponse response;
+    {
+      pb::TxnResponse txn;
+      FillHeader(*node, result.revision, txn.mutable_header());
+      Encode(result, &txn);
+      response.set_txn(txn.SerializeAsString());
+    }
+    Succeed(response);
+  }
+};
+
+absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const ServiceContext& node) {
+  v1::ExecuteRequest request;
+  if (!request.ParseFromString(bytes)) {
+    return absl::InvalidArgumentError(MalformedRequest().message());
+  }
+  if (absl::Status status = net::CheckSession(request.session()); !status.ok()) {
+    return status;
+  }
+  if (absl::Status status = CheckSize(request.txn().size(), node); !status.ok()) {
+    return status;
+  }
+  pb::TxnRequest txn;
+  if (!ParseRequest(request.txn(), &txn)) {
+    return absl::InvalidArgumentError("txn is not an etcdserverpb.TxnRequest");
+  }
+  absl::StatusOr<kv::Transaction> transaction = Decode(
+      std::move(txn), static_cast<int>(node.settings->core.limits.transaction_operations_max));
+  if (!transaction.ok()) {
+    return transaction.status();
+  }
+  return kv::Transact{.session = {request.session().id()},
+                      .sequence = request.session().sequence(),
+                      .acknowledged = request.session().acknowledged(),
+                      .transaction = *std::move(transaction)};
+}
+
+}  // namespace
+
+void AddExecute(Batcher* batcher, rpc::Methods* methods) {
+  (*methods)["/lockstep.v1.Kv/Execute"] =
+      rpc::Unary<ExecuteCall>([batcher](std::unique_ptr<ExecuteCall> call) {
+        call->node = &batcher->context();
+        call->method = Method::kTxn;
+        if (call->request.empty()) {
+          call->SetMessage(v1::ExecuteResponse());
+          rpc::Call::Return(std::move(call));
+          return;
+        }
+        absl::StatusOr<kv::Transact> command =
+            DecodeExecute(std::exchange(call->request, {}), *call->node);
+        if (!command.ok()) {
+          const absl::Status& status = command.status();
+          call->Fail(
+              net::ErrorOfEtcd({.code = status.code(), .text = std::string(status.message())}));
+          rpc::Call::Return(std::move(call));
+          return;
+        }
+        const Instant deadline = DeadlineOf(*call);
+        // The callback is called exactly once, and owns the call until then.
+        batcher->Submit(*std::move(command), deadline,
+                        [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
+                          std::unique_ptr<ExecuteCall> served(waiting);
+                          served->reply = std::move(reply);
+                          served->hold = std::move(hold);
+                          rpc::Call::Return(std::move(served));
+                        });
+      });
+}
+
+}  // namespace lockstep::server::etcd
