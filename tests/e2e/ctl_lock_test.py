@@ -92,9 +92,17 @@ def the_supervisor_is_killed(cluster: Cluster) -> None:
     assert first.end() == 128 + signal.SIGKILL
 
 
+def is_stopped(screen: bytes) -> bool:
+    """Of the process that has printed its ID."""
+    pid = int(screen.split(b'<pid ')[1].split(b'>')[0])
+    with open(f'/proc/{pid}/stat', encoding='utf-8') as stat:
+        return stat.read().rpartition(') ')[2].startswith('T')
+
+
 def a_job_uses_the_terminal(cluster: Cluster) -> None:
     """Under an interactive shell: input, Ctrl-Z and fg, and a Ctrl-C that arrives once."""
-    job = ('import signal, os; signal.signal(2, lambda *_: os.write(1, b"<sigint>")); print("<ready>")\n'
+    job = ('import signal, os; signal.signal(2, lambda *_: os.write(1, b"<sigint>"))\n'
+           'print(f"<pid {os.getpid()}><ready>")\n'
            'while line := input(): print(f"<{line}>")\nraise SystemExit(9)')
     master, terminal = os.openpty()
     shell = subprocess.Popen(['setsid', '--ctty', 'sh', '-is', *cluster.command(
@@ -104,6 +112,9 @@ def a_job_uses_the_terminal(cluster: Cluster) -> None:
     try:
         for typed, expected in ((b'"$@"\n', b'<ready>'), (b'one\n', b'<one>'), (b'\x03', b'<sigint>'),
                                 (b'\x1a', b'Stopped'), (b'fg; echo "<$?>"\ntwo\n', b'<two>'), (b'\n', b'<9>')):
+            if typed.startswith(b'fg'):
+                # The shell waits for lockstepctl alone. Until the job stops too, it reads what is typed.
+                cluster.nodes.wait('the job to stop', lambda: is_stopped(screen))
             os.write(master, typed)
             while expected not in screen:
                 assert select.select([master], [], [], 40)[0], (expected, screen)

@@ -12,10 +12,11 @@ import socket
 import subprocess
 import threading
 import time
+import urllib.error
 import urllib.request
 from typing import IO, Any, Optional
 
-from nodes import Nodes, free_ports
+from nodes import Nodes, despite_elections, free_ports
 
 Json = dict[str, Any]
 
@@ -127,8 +128,18 @@ class Api:
         return self.opener.open(request, timeout=40)
 
     def call(self, path: str, **body: object) -> Json:
-        with self.open(path, body, {}) as response:
-            return json.load(response)
+        def send() -> Json:
+            try:
+                with self.open(path, body, {}) as response:
+                    return json.load(response)
+            except urllib.error.HTTPError as error:
+                if error.code != http.HTTPStatus.SERVICE_UNAVAILABLE:
+                    raise
+                return json.load(error)
+
+        response = despite_elections(send)
+        assert 'code' not in response, response
+        return response
 
     def put(self, key: str, value: str, lease: int = 0) -> int:
         """Returns the revision."""

@@ -16,7 +16,7 @@ import threading
 from base64 import b64encode
 from typing import Any
 
-from nodes import TIMING, Nodes, run_tests
+from nodes import TIMING, Nodes, despite_elections, run_tests
 
 Json = dict[str, Any]
 
@@ -52,9 +52,12 @@ class Cluster:
         return connection.getresponse()
 
     def ask(self, node: int, path: str, request: Json) -> Json:
-        with self.begin(node, path, request) as answer:
-            said = json.loads(answer.read())
-        assert answer.status == 200, said
+        def send() -> Json:
+            with self.begin(node, path, request) as answer:
+                return json.loads(answer.read())
+
+        said = despite_elections(send)
+        assert 'code' not in said, said
         return said
 
     def put(self, node: int, key: str, value: str, lease: str = '0') -> None:

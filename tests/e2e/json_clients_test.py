@@ -16,7 +16,7 @@ import time
 from base64 import b64encode
 from typing import Any
 
-from nodes import Nodes, run_tests
+from nodes import Nodes, despite_elections, run_tests
 
 Json = dict[str, Any]
 
@@ -48,7 +48,8 @@ class Tests:
             return {'status': answer.status, **json.loads(answer.read())}
 
     def put(self, key: str, value: str) -> None:
-        assert self.ask('/v3/kv/put', {'key': text(key), 'value': text(value)})['status'] == 200
+        request = {'key': text(key), 'value': text(value)}
+        assert despite_elections(lambda: self.ask('/v3/kv/put', request))['status'] == 200
 
     def watch(self, key: str) -> http.client.HTTPResponse:
         answer = self.begin('/v3/watch', {'create_request': {'key': text(key)}})

@@ -123,6 +123,18 @@ class Nodes:
             time.sleep(0.1)
 
 
+def despite_elections(send, seconds=40):
+    """Returns send(), a response of the JSON gateway. Retries while it is refused, without effect, for want of a
+    leader: a member that has just started knows none, and a loaded machine causes elections."""
+    end = time.monotonic() + seconds
+    while True:
+        response = send()
+        if (response.get('message') not in ('etcdserver: no leader', 'etcdserver: leader changed')
+                or time.monotonic() > end):
+            return response
+        time.sleep(0.05)
+
+
 class Skip(Exception):
     """A test cannot run here. tests/allowed_skips.toml must list it."""
 
