@@ -1,0 +1,102 @@
+#include "server/shell/daemon/client_endpoint.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "net/client.h"
+#include "server/shell/rpc/reflection.h"
+
+namespace lockstep::server {
+namespace {
+
+// One host gets so many of the clients' descriptors for each that it must leave to the others.
+constexpr int kGreedyToOthers = 7;
+
+// Room for all that our clients send, and for what is a little too large: what is beyond a limit
+// gets an answer that names the limit. What is far too large is not read.
+std::size_t RequestRoom(const Settings& settings) {
+  return std::max(settings.core.limits.request_bytes_max * 2, net::kRequestBytesMax) + (1 << 20);
+}
+
+}  // namespace
+
+std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
+                                                  rpc::PortOptions options, Services* services,
+                                                  Metrics* metrics, const Pages& find_page) {
+  options.name = "clients";
+  options.methods = services->EtcdMethods();
+  gateway_ = std::make_unique<etcd::Gateway>(
+      options.methods, [this](std::function<void()> task) { port_->Run(std::move(task)); });
+  // The bytes of a request take more room as JSON.
+  absl::StatusOr<std::unique_ptr<HttpServer>> pages =
+      HttpServer::Start(find_page, gateway_->Api(RequestRoom(settings) * 3 / 2));
+  if (!pages.ok()) {
+    return client_listeners_.CannotListen(pages.status());
+  }
+  pages_ = *std::move(pages);
+  options.methods.merge(services->NativeMethods());
+  rpc::AddReflection(
+      {kKvServiceName, "lockstep.v1.Cluster", "grpc.health.v1.Health", "etcdserverpb.KV",
+       "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Cluster",
+       "etcdserverpb.Maintenance", "etcdserverpb.Auth", "v3lockpb.Lock", "v3electionpb.Election"},
+      &options.methods);
+  metrics->AddMethods(options.methods);
+  options.message_bytes_max = RequestRoom(settings);
+  options.after_turn = [services] { services->AfterTurn(); };
+  options.admits_greedy = [this](int connection) {
+    const bool admits =
+        LeavesDescriptors(connection + connection / kGreedyToOthers, kKeptFromClients);
+    refused_greedy_ += admits ? 0 : 1;
+    return admits;
+  };
+  options.serve_http = [this](int connection) {
+    // It is another descriptor or two for a client that has one.
+    if (LeavesDescriptors(connection, kKeptFromClients)) {
+      pages_->Serve(connection);
+    } else {
+      close(connection);
+    }
+  };
+  options.pages = find_page;
+  options.needs_http1 = &etcd::Gateway::Serves;
+  port_ = std::make_unique<rpc::Port>(std::move(options));
+  if (std::optional<StartFailure> failure =
+          client_listeners_.Start([this](int connection) { port_->Serve(connection); })) {
+    return failure;
+  }
+  if (!settings.listen_metrics) {
+    return std::nullopt;
+  }
+  // A server of its own: whoever may monitor the node may not use it.
+  pages = HttpServer::Start(find_page);
+  if (!pages.ok()) {
+    return metrics_listeners_.CannotListen(pages.status());
+  }
+  metrics_pages_ = *std::move(pages);
+  return metrics_listeners_.Start([this](int connection) { metrics_pages_->Serve(connection); });
+}
+
+void ClientEndpoint::Drain(Duration timeout) {
+  client_listeners_.Stop();
+  if (port_ != nullptr && timeout.ns > 0) {
+    port_->Drain(timeout);
+  }
+}
+
+void ClientEndpoint::Stop(Duration grace) {
+  if (port_ != nullptr) {
+    port_->Stop(grace);
+  }
+}
+
+// What these still serve ends by tasks for the port, which has no thread for them any more.
+void ClientEndpoint::StopHttp() {
+  pages_.reset();
+  metrics_listeners_.Stop();
+  metrics_pages_.reset();
+  gateway_.reset();
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,57 @@
+// The port on which a node serves clients, with gRPC and HTTP, and the one for metrics.
+
+#ifndef LOCKSTEP_SERVER_SHELL_DAEMON_CLIENT_ENDPOINT_H_
+#define LOCKSTEP_SERVER_SHELL_DAEMON_CLIENT_ENDPOINT_H_
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+
+#include "server/node/assembly/services.h"
+#include "server/node/base/start_failure.h"
+#include "server/shell/daemon/listeners.h"
+#include "server/shell/http/gateway.h"
+#include "server/shell/http/http_server.h"
+#include "server/shell/observe/metrics.h"
+#include "server/shell/rpc/page.h"
+#include "server/shell/rpc/port.h"
+
+namespace lockstep::server {
+
+class ClientEndpoint {
+ public:
+  // The listeners must outlive the endpoint. Those for metrics may be unbound.
+  ClientEndpoint(Listeners* clients, Listeners* monitors)
+      : client_listeners_(*clients), metrics_listeners_(*monitors) {}
+
+  // `options` has the TLS settings. `services` must outlive the endpoint.
+  std::optional<StartFailure> Start(const Settings& settings, rpc::PortOptions options,
+                                    Services* services, Metrics* metrics, const Pages& find_page);
+  // Accepts no more connections. With a timeout, asks clients to turn to other nodes while this one can still respond.
+  void Drain(Duration timeout);
+  // Waits up to `grace` for the calls in flight.
+  void Stop(Duration grace);
+  // The last step: `find_page` is not called after it.
+  void StopHttp();
+
+  // REQUIRES: it serves.
+  rpc::Port& port() { return *port_; }
+  std::uint64_t refused_connections() const {
+    return refused_greedy_ + client_listeners_.refused();
+  }
+
+ private:
+  Listeners& client_listeners_;
+  Listeners& metrics_listeners_;
+  std::atomic<std::uint64_t> refused_greedy_ = 0;  // connections
+  std::unique_ptr<rpc::Port> port_;
+  std::unique_ptr<etcd::Gateway> gateway_;
+  std::unique_ptr<HttpServer> metrics_pages_;
+  std::unique_ptr<HttpServer> pages_;  // with the gateway
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_SHELL_DAEMON_CLIENT_ENDPOINT_H_

@@ -1,0 +1,49 @@
+// The listening sockets of one port.
+
+#ifndef LOCKSTEP_SERVER_SHELL_DAEMON_LISTENERS_H_
+#define LOCKSTEP_SERVER_SHELL_DAEMON_LISTENERS_H_
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "server/node/base/address.h"
+#include "server/node/base/start_failure.h"
+#include "server/shell/os/listener.h"
+
+namespace lockstep::server {
+
+// File descriptors that a port leaves to those below it, and the last to the node's own files: what
+// keeps the cluster together goes before what monitors it, and both before clients.
+inline constexpr std::uint64_t kKeptFromClients = 96;
+inline constexpr std::uint64_t kKeptFromMonitors = 64;
+inline constexpr std::uint64_t kKeptFromPeers = 32;
+
+class Listeners {
+ public:
+  // `setting` names the port in errors.
+  Listeners(const char* setting, std::uint64_t kept_descriptors)
+      : setting_(setting), kept_descriptors_(kept_descriptors) {}
+
+  // Sets `first` to the address that was bound.
+  std::optional<StartFailure> Bind(Address* first, const std::vector<Address>& more);
+  // Passes each connection to `serve`, until Stop().
+  std::optional<StartFailure> Start(const std::function<void(int)>& serve);
+  void Stop();
+
+  // Connections that were refused for want of descriptors, also after Stop().
+  std::uint64_t refused() const;
+  StartFailure CannotListen(const absl::Status& why) const;
+
+ private:
+  const char* const setting_;
+  const std::uint64_t kept_descriptors_;
+  std::vector<std::unique_ptr<Listener>> listeners_;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_SHELL_DAEMON_LISTENERS_H_

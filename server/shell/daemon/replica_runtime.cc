@@ -1,0 +1,153 @@
+#include "server/shell/daemon/replica_runtime.h"
+
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "core/kv/machine.h"
+#include "net/system_environment.h"
+#include "server/node/datadir/clean_stop.h"
+#include "server/node/datadir/node_files.h"
+#include "server/node/runtime/promise.h"
+#include "server/shell/config/lapsed.h"
+#include "server/shell/os/system_host.h"
+
+namespace lockstep::server {
+
+std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Start(
+    const Surroundings& surroundings) {
+  const Settings& settings = surroundings.settings;
+  NodeLog& log = surroundings.log;
+  const Instant begin = Driver::Now();
+  auto opened = OpenNodeFiles(SystemHost(), settings, &log);
+  if (const auto* failure = std::get_if<StartFailure>(&opened)) {
+    return *failure;
+  }
+  auto& [store, stored] = std::get<OpenedFiles>(opened);
+  const std::size_t entries = stored.log.entries.size();
+  const Index applied = stored.image.summary.applied_index;
+  const Term term = stored.log.hard_state.current_term;
+  const bool resumes = term != Term() || applied != Index();
+  std::string error;
+  ReplicaConfig config = settings.replica();
+  config.raft.incarnation = store.incarnation();
+  std::optional<Replica> replica =
+      Replica::Start(config, std::move(stored), Random(net::SystemEnvironment().RandomNumber()),
+                     Driver::Now(), &error);
+  if (!replica) {
+    // Each of the files may be whole by itself, and one of them older than it was.
+    return StartFailure{ExitCode::kDataFolder, absl::StrCat(settings.data_dir, ": ", error), true};
+  }
+  log.SetContext(term, Role::kFollower);
+  log.Write(LogLevel::kInfo, "recovered",
+            {Field("log_entries", entries), Field("keys", replica->machine().key_count()),
+             Field("applied_index", applied), Field("took_ms", Driver::Now() - begin)});
+  if (resumes) {
+    for (const LapsedSetting& lapsed :
+         LapsedSettings(settings, replica->GetStatus(Driver::Now()).membership.membership)) {
+      log.Write(LogLevel::kWarning, "setting-without-effect",
+                {Field("setting", lapsed.setting), Field("counts", lapsed.counts),
+                 Field("change", lapsed.change)});
+    }
+  }
+
+  return std::unique_ptr<ReplicaRuntime>(
+      new ReplicaRuntime(surroundings, std::move(store), *std::move(replica)));
+}
+
+ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings, storage::NodeStore store,
+                               Replica replica)
+    : settings_(surroundings.settings),
+      log_(surroundings.log),
+      metrics_(surroundings.metrics),
+      store_(std::move(store)),
+      disk_(&store_, settings_.data_dir),
+      member_file_(SystemHost(), settings_.data_dir, settings_.cluster_id(), settings_.node_id,
+                   &log_),
+      directory_(settings_.node_id, settings_.members, net::SystemEnvironment()),
+      transport_(TransportOptions(surroundings.tls), {}),
+      peer_calls_(surroundings.tls.peers, settings_.dns_server),
+      client_calls_(surroundings.tls.clients, settings_.dns_server) {
+  // The driver reports only changes.
+  SetMembership(replica.GetStatus(Driver::Now()).membership.membership);
+  directory_.Serve(&transport_);
+  const AdmissionLimits limits{.queued_requests_max = settings_.queued_requests_max,
+                               .queued_peer_bytes_max = settings_.queued_peer_bytes_max,
+                               .answers_bytes_max = settings_.answers_bytes_max};
+  PeerSender* const sender = this;
+  driver_ =
+      std::make_unique<Driver>(std::move(replica), limits, &disk_, sender, &surroundings.observer);
+  started_driver_ = driver_.get();
+  context_ = {.settings = &settings_,
+              .thresholds = {},
+              .environment = &net::SystemEnvironment(),
+              .files = &SystemFileSystem(),
+              .dispatcher = driver_.get(),
+              .metrics = &metrics_,
+              .directory = &directory_,
+              .peer_transport = &peer_calls_,
+              .client_transport = &client_calls_,
+              .incarnation = store_.incarnation(),
+              .links = [this] { return transport_.Stats(); },
+              .started = Driver::Now()};
+}
+
+// The transport's threads call the driver, so they end before it is destroyed.
+ReplicaRuntime::~ReplicaRuntime() {
+  directory_.Serve(nullptr);
+  transport_.Shutdown();
+}
+
+PeerTransportOptions ReplicaRuntime::TransportOptions(const OutgoingTls& tls) {
+  PeerTransportOptions options;
+  // Each request that is forwarded is a message, and so is its response.
+  options.outbox.messages_max += settings_.core.limits.pending_requests_max;
+  options.tls = tls.peers;
+  options.cluster = settings_.cluster_id();
+  options.self = {settings_.node_id, settings_.advertised_peer_address().ToString()};
+  options.election_timeout = settings_.replica().raft.election_timeout;
+  options.on_lost = [this](NodeId peer) {
+    if (Driver* const started = started_driver_) {
+      started->MessagesLost(peer);
+    }
+  };
+  return options;
+}
+
+void ReplicaRuntime::SetMembership(const raft::Membership& membership) {
+  directory_.SetMembership(membership);
+  member_file_.Keep(membership);
+  std::vector<NodeId> peers;
+  for (const PeerTarget& peer : directory_.Peers()) {
+    peers.push_back(peer.id);
+  }
+  metrics_.AddPeers(peers);
+}
+
+void ReplicaRuntime::HandOver(Duration timeout) {
+  // A leader whose data has diverged does not reply.
+  const Promise<bool> answered(net::SystemEnvironment());
+  driver_->Submit(TransferLeadership{}, Driver::Now() + timeout,
+                  [this, answered](const ReplyResult& reply, AnswerBytes::Hold) {
+                    if (const auto* moved = std::get_if<LeadershipTransferred>(&reply)) {
+                      log_.Write(LogLevel::kInfo, "handed-over", {Field("leader", moved->target)});
+                    }
+                    answered.Set(true);
+                  });
+  answered.Take(Driver::Now() + timeout);
+}
+
+bool ReplicaRuntime::Stop(Duration timeout) {
+  const bool clean = driver_->Stop(timeout);
+  if (timeout.ns > 0) {
+    if (const absl::Status status =
+            RecordCleanStop(SystemFileSystem(), settings_.data_dir, driver_->stopped_replica());
+        !status.ok()) {
+      log_.Write(LogLevel::kWarning, "clean-stop-not-recorded",
+                 {Field("error", std::string(status.message()))});
+    }
+  }
+  return clean;
+}
+
+}  // namespace lockstep::server

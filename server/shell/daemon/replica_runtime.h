@@ -1,0 +1,78 @@
+// A running replica with all that it owns: the node's files, the driver's threads, and the connections to peers.
+
+#ifndef LOCKSTEP_SERVER_SHELL_DAEMON_REPLICA_RUNTIME_H_
+#define LOCKSTEP_SERVER_SHELL_DAEMON_REPLICA_RUNTIME_H_
+
+#include <atomic>
+#include <memory>
+#include <optional>
+#include <variant>
+#include <vector>
+
+#include "server/node/base/start_failure.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/runtime/peer_directory.h"
+#include "server/node/runtime/service_context.h"
+#include "server/shell/driver/driver.h"
+#include "server/shell/observe/log.h"
+#include "server/shell/observe/metrics.h"
+#include "server/shell/os/sqlite_disk.h"
+#include "server/shell/peers/transport.h"
+#include "server/shell/rpc/certificates.h"
+#include "server/shell/rpc/node_transport.h"
+#include "storage/node_store.h"
+
+namespace lockstep::server {
+
+class ReplicaRuntime final : private PeerSender {
+ public:
+  // All must outlive the runtime.
+  struct Surroundings {
+    const Settings& settings;
+    const OutgoingTls& tls;
+    NodeLog& log;
+    Metrics& metrics;
+    DriverObserver& observer;
+  };
+
+  // Opens the files, and creates them on a node's first start.
+  static std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> Start(
+      const Surroundings& surroundings);
+  // REQUIRES: the driver has stopped.
+  ~ReplicaRuntime() override;
+  ReplicaRuntime(const ReplicaRuntime&) = delete;
+  ReplicaRuntime& operator=(const ReplicaRuntime&) = delete;
+
+  Driver& driver() { return *driver_; }
+  const ServiceContext& context() const { return context_; }
+
+  // Transfers leadership, if this node leads. Otherwise the others would have no leader until they notice.
+  void HandOver(Duration timeout);
+  // As Driver::Stop(). With a timeout, records the clean stop.
+  bool Stop(Duration timeout);
+
+ private:
+  ReplicaRuntime(const Surroundings& surroundings, storage::NodeStore store, Replica replica);
+  PeerTransportOptions TransportOptions(const OutgoingTls& tls);
+
+  void Send(std::vector<raft::Message> messages) override { transport_.Send(std::move(messages)); }
+  void SetMembership(const raft::Membership& membership) override;
+
+  const Settings& settings_;
+  NodeLog& log_;
+  Metrics& metrics_;
+  storage::NodeStore store_;
+  SqliteDisk disk_;
+  MemberFileKeeper member_file_;
+  PeerDirectory directory_;
+  std::atomic<Driver*> started_driver_ = nullptr;  // for the transport's threads
+  PeerTransport transport_;
+  rpc::NodeTransport peer_calls_;
+  rpc::NodeTransport client_calls_;
+  std::unique_ptr<Driver> driver_;
+  ServiceContext context_;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_SHELL_DAEMON_REPLICA_RUNTIME_H_
