@@ -280,6 +280,26 @@ const char* Name(Probe probe) {
       return "lease ended more than a second after its time";
     case Probe::kNodeCrashedWhileForgetting:
       return "node crashed while it forgot compacted history";
+    case Probe::kEtcdRequestExecuted:
+      return "etcd request executed";
+    case Probe::kEtcdRequestRefused:
+      return "etcd request refused as invalid or inapplicable";
+    case Probe::kRangeStreamedInChunks:
+      return "range streamed in several chunks";
+    case Probe::kWatchResponseFragmented:
+      return "watch response fragmented";
+    case Probe::kLockAcquired:
+      return "lock acquired";
+    case Probe::kLockAcquiredAfterWaiting:
+      return "lock acquired after waiting";
+    case Probe::kLockWaitAbandoned:
+      return "wait for a lock abandoned";
+    case Probe::kElectionObserved:
+      return "election observed";
+    case Probe::kNodeReportedReady:
+      return "node reported ready";
+    case Probe::kSnapshotSaved:
+      return "snapshot saved by a user";
     case Probe::kCount:
       break;
   }

@@ -149,6 +149,16 @@ enum class Probe : std::uint8_t {
   kLeaseEndedWithinASecond,
   kLeaseEndedLater,             // there was no leader
   kNodeCrashedWhileForgetting,  // what was compacted, which takes several entries
+  kEtcdRequestExecuted,
+  kEtcdRequestRefused,
+  kRangeStreamedInChunks,
+  kWatchResponseFragmented,
+  kLockAcquired,
+  kLockAcquiredAfterWaiting,
+  kLockWaitAbandoned,
+  kElectionObserved,
+  kNodeReportedReady,
+  kSnapshotSaved,
   kCount,
 };
 

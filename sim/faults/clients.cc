@@ -2,6 +2,7 @@
 
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
+#include "sim/users/users.h"
 
 namespace lockstep::sim {
 
@@ -16,8 +17,13 @@ std::vector<FaultRow> ClientFaults() {
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kClientPaused);
              strike.at.clients.Pause(strike.fault.client);
+             strike.at.users.Pause(strike.fault.client);
            },
-       .end = [](Strike& strike) { strike.at.clients.Resume(strike.fault.client); }},
+       .end =
+           [](Strike& strike) {
+             strike.at.clients.Resume(strike.fault.client);
+             strike.at.users.Resume(strike.fault.client);
+           }},
       // `client` reaches no node, and no answer reaches it.
       {.kind = FaultKind::kClientCut,
        .name = "client-cut",
@@ -49,6 +55,7 @@ std::vector<FaultRow> ClientFaults() {
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kClientRestarted);
              strike.at.clients.Restart(strike.fault.client);
+             strike.at.users.Restart(strike.fault.client);
            }},
   };
 }

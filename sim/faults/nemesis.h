@@ -30,12 +30,15 @@ namespace lockstep::sim {
 // The running node that leads, of several that think so the one of the latest term; 0 if none.
 NodeId LeaderOf(const Nodes& nodes);
 
+class Users;
+
 // What faults strike, and where they leave their marks.
 struct Targets {
   const Plan& plan;
   Nodes& nodes;
   Network& network;
   Clients& clients;
+  Users& users;
   Operator& operators;
   const Judge& judge;
   Scheduler& scheduler;

@@ -19,6 +19,19 @@ namespace {
 
 std::string NodeText(NodeId node) { return "node " + std::to_string(node.value); }
 
+// Those that the ranges of either branch name.
+void AddRevisions(const kv::Transaction& transaction, std::vector<Revision>& revisions) {
+  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+    for (const kv::Operation& operation : *branch) {
+      if (const auto* range = std::get_if<kv::Range>(&operation)) {
+        revisions.push_back(range->revision);
+      } else if (const auto* nested = std::get_if<kv::Nested>(&operation)) {
+        AddRevisions(nested->transaction.front(), revisions);
+      }
+    }
+  }
+}
+
 }  // namespace
 
 Judge::Judge(std::size_t nodes, ProbeCounts& probes)
@@ -361,17 +374,24 @@ void Judge::Replied(NodeId id, const Reply& reply) {
 // A node may know less than what is committed, and never more.
 void Judge::CheckReadRefused(NodeId id, const AskedRead& asked, kv::CommandError error) {
   const PlainStore& store = exactly_once_.reference().store();
-  const Revision wanted = asked.read.range.has_value() ? asked.read.range->revision : Revision();
+  std::vector<Revision> wanted;
+  if (asked.read.range.has_value()) {
+    wanted.push_back(asked.read.range->revision);
+  } else if (asked.read.transaction.has_value()) {
+    AddRevisions(*asked.read.transaction, wanted);
+  }
   const bool sees_all = asked.read.consistency == Consistency::kLinearizable;
-  const bool is_right =
-      wanted != Revision() &&
-      ((error == kv::CommandError::kCompacted && !store.CanRead(wanted)) ||
-       (error == kv::CommandError::kFutureRevision && (!sees_all || wanted > asked.committed)));
-  if (!is_right) {
+  const auto explains = [&](Revision revision) {
+    return revision != Revision() &&
+           ((error == kv::CommandError::kCompacted && !store.CanRead(revision)) ||
+            (error == kv::CommandError::kFutureRevision &&
+             (!sees_all || revision > asked.committed)));
+  };
+  if (std::none_of(wanted.begin(), wanted.end(), explains)) {
     throw Violation("refusals are right",
-                    NodeText(id) + " has refused to read revision " + std::to_string(wanted.value) +
-                        " with error " + std::to_string(static_cast<int>(error)) +
-                        ", and revisions " + std::to_string(store.compacted().value) + " to " +
+                    NodeText(id) + " has refused a read with error " +
+                        std::to_string(static_cast<int>(error)) + ", and revisions " +
+                        std::to_string(store.compacted().value) + " to " +
                         std::to_string(asked.committed.value) + " can be read",
                     {{.kind = Evidence::Kind::kAnswered, .node = id}});
   }

@@ -10,6 +10,7 @@ sim_src += files(
   'digests.cc',
   'disputes.cc',
   'election_safety.cc',
+  'etcd_model.cc',
   'exactly_once.cc',
   'fresh_reads.cc',
   'judge.cc',

@@ -113,8 +113,13 @@ void WatchAnswers::Check(Stream& stream, const WatchCreated& said, const Answer&
 }
 
 void WatchAnswers::Check(Stream& stream, const WatchRefused& said, const Answer& answer) {
-  const bool is_right = !stream.creating.empty() && said.reason == WatchRefused::Reason::kIdTaken &&
-                        stream.watches.contains(stream.creating.front().id);
+  const auto has_reason = [&](const CreateWatch& asked) {
+    const std::string& end = asked.keys.end;
+    return (said.reason == WatchRefused::Reason::kIdTaken && stream.watches.contains(asked.id)) ||
+           (said.reason == WatchRefused::Reason::kEmptyRange && !end.empty() && end != kv::kNoEnd &&
+            end <= asked.keys.key);
+  };
+  const bool is_right = !stream.creating.empty() && has_reason(stream.creating.front());
   if (!is_right) {
     throw answer.Wrong(
         "valid requests are accepted",

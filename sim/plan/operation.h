@@ -34,6 +34,15 @@ enum class ClientAction : std::uint8_t {
   kManyPuts,
   kAdvanceRevision,
   kLargeRevision,
+  kEtcdKv,
+  kEtcdScan,
+  kEtcdWatch,
+  kEtcdLease,
+  kEtcdLock,
+  kEtcdCampaign,
+  kEtcdObserve,
+  kEtcdInspect,
+  kEtcdSnapshot,
 };
 
 // A client that is busy starts it when it is free.

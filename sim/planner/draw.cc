@@ -36,6 +36,8 @@ enum Stream : std::uint64_t {
   kTrials,
   kOvertaken,
   kStore,
+  kServices = 70,
+  kScripts,
   kCutsAfterFailedSyncs = 90,
   kFaults = 100,  // plus the kind
 };
@@ -155,6 +157,12 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
     // About what the keys take, so that it is reached and released.
     settings.data_bytes_max =
         settings.keys * (settings.value_bytes + 64) * Pick(store, {2, 3, 4}) / 2;
+  }
+
+  if (Random services = seed.Child(kServices); !measured.has_value()) {
+    settings.node_tasks = Pick(services, {0, 0, 1});
+    settings.tiny_thresholds = Pick(services, {0, 1, 1, 2});
+    settings.history_revisions_max = settings.node_tasks * Pick(services, {0, 0, 3, 50});
   }
 
   Random snapshots = seed.Child(kSnapshots);
@@ -359,7 +367,8 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
           DrawWatches(plan.settings, parent.Child(kStore).Child(2)),
           DrawLongHistories(plan.settings, parent.Child(kStore).Child(3)),
           DrawAdvances(plan.settings, parent.Child(kStore).Child(4)),
-          DrawLargeRevision(plan.settings, parent.Child(kStore).Child(5))}) {
+          DrawLargeRevision(plan.settings, parent.Child(kStore).Child(5)),
+          DrawScripts(plan.settings, parent.Child(kScripts))}) {
       plan.operations.insert(plan.operations.end(), more.begin(), more.end());
     }
   }

@@ -9,7 +9,7 @@ namespace {
 
 std::vector<ActionRow> AllRows() {
   std::vector<ActionRow> rows;
-  for (const auto workload : {KeyActions, TransactionActions, StoreActions}) {
+  for (const auto workload : {KeyActions, TransactionActions, StoreActions, ApiActions}) {
     const std::vector<ActionRow> more = workload();
     rows.insert(rows.end(), more.begin(), more.end());
   }

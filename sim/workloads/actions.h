@@ -89,6 +89,8 @@ struct ActionRow {
   StoreRequest (*ask_store)(const StoreAsking& asking) = nullptr;
   // Or somebody begins to watch, and does so to the end (sim/clients/watchers.h).
   bool watches = false;
+  // Or a user runs a script against the real services (sim/users/scripts.h).
+  bool is_script = false;
 };
 
 inline constexpr std::size_t kKeysMax = 16;  // of one operation
@@ -97,6 +99,7 @@ inline constexpr std::size_t kKeysMax = 16;  // of one operation
 std::vector<ActionRow> KeyActions();
 std::vector<ActionRow> TransactionActions();
 std::vector<ActionRow> StoreActions();
+std::vector<ActionRow> ApiActions();
 
 // All of them, in the order of ClientAction.
 const std::vector<ActionRow>& ActionRows();

@@ -145,6 +145,39 @@ std::vector<PlannedOperation> DrawWatches(const Settings& settings, Random rando
   return watches;
 }
 
+std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random random) {
+  std::vector<PlannedOperation> scripts;
+  if (random.Chance(1, 2)) {
+    return scripts;
+  }
+  const std::int64_t end_us = settings.fault_phase_us + 4 * settings.election_timeout_us;
+  for (const ActionRow& row : ActionRows()) {
+    Random times = random.Child(static_cast<std::uint64_t>(row.action));
+    // Most other scripts judge what the KV requests have written.
+    const bool is_kv = row.action == ClientAction::kEtcdKv;
+    if (!row.is_script || (!is_kv && times.Chance(1, 2))) {
+      continue;
+    }
+    const bool queues =
+        row.action == ClientAction::kEtcdLock || row.action == ClientAction::kEtcdCampaign;
+    const std::int64_t gap_us = (is_kv                                    ? 1
+                                 : row.action == ClientAction::kEtcdLease ? 2
+                                                                          : 20) *
+                                Pick(times, {150'000, 500'000});
+    for (std::int64_t at_us = times.Between(0, gap_us); at_us < end_us;) {
+      PlannedOperation script{
+          .at = SimTime{} + Microseconds(at_us), .action = row.action, .keys = {0}};
+      script.client = times.Below(static_cast<std::uint64_t>(settings.clients));
+      scripts.push_back(std::move(script));
+      // Bursts make queues, and fill the limits of admission.
+      const bool is_burst = times.Chance(queues ? 2 : 1, queues ? 3 : 5);
+      at_us += 1 + times.Between(
+                       0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
+    }
+  }
+  return scripts;
+}
+
 void DrawConsistencies(const Settings& settings, Random random,
                        std::vector<PlannedOperation>& operations) {
   const std::uint64_t permille = static_cast<std::uint64_t>(Pick(random, {0, 300, 600, 900}));

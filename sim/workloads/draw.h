@@ -37,6 +37,9 @@ std::vector<PlannedOperation> DrawWatches(const Settings& settings, Random rando
 void DrawConsistencies(const Settings& settings, Random random,
                        std::vector<PlannedOperation>& operations);
 
+// Scripts of users of the gRPC APIs, in half of the runs. Each run has a mix of its own.
+std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random random);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_WORKLOADS_DRAW_H_

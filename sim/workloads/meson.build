@@ -1,5 +1,6 @@
 sim_src += files(
   'actions.cc',
+  'api.cc',
   'draw.cc',
   'keys.cc',
   'sessions.cc',

@@ -26,7 +26,8 @@ enum Stream : std::uint64_t {
   kSqlite,
   kOperators,
   kWatchers,
-  kCalls
+  kCalls,
+  kUsers
 };
 
 // Requests from here on are not the clients'.
@@ -65,9 +66,12 @@ World::World(const Plan& plan, Trace& trace)
                }),
       watchers_(plan, Random(plan.seed).Child(kWatchers), scheduler_, network_, nodes_, trace_,
                 probes_),
+      users_({plan, nodes_, scheduler_, quiet_, judge_, probes_}, scheduler_, calls_,
+             Random(plan.seed).Child(kUsers)),
       operators_(plan, nodes_, Random(plan.seed).Child(kOperators), scheduler_, trace, probes_,
                  quiet_),
-      nemesis_(Targets{plan, nodes_, network_, clients_, operators_, judge_, scheduler_, probes_},
+      nemesis_(Targets{plan, nodes_, network_, clients_, users_, operators_, judge_, scheduler_,
+                       probes_},
                trace, story_, quiet_),
       leadership_(static_cast<std::size_t>(plan.settings.nodes)) {
   judge_.Begin(BeginningOf(plan.settings));
@@ -125,9 +129,9 @@ void World::Run(std::optional<std::uint64_t> events_max) {
   while (!Settled() && MajorityIsLeft()) {
     Step();
     catching_up_.Look(*this);
-    if (operations_begun_ == plan_.operations.size()) {
+    if (operations_begun_ == plan_.operations.size() && users_.idle()) {
       // Counted anew for each operation: clients may have a queue of them.
-      CheckLiveness(*this, std::max(faults_end, clients_.waiting_since()));
+      CheckLiveness(*this, std::max({faults_end, clients_.waiting_since(), users_.idle_since()}));
     }
   }
   if (!MajorityIsLeft()) {
@@ -136,6 +140,7 @@ void World::Run(std::optional<std::uint64_t> events_max) {
     clients_.GiveUp();
   }
   judge_.CheckEnd();
+  users_.CheckEnd();
   const history::History resolved = clients_.ResolvedHistory(judge_.exactly_once(), now());
   const absl::StatusOr<history::CheckReport> report = history::CheckLinearizability(resolved);
   if (!report.ok()) {
@@ -213,6 +218,8 @@ void World::Dispatch(const Event& event) {
       if (const PlannedOperation& operation = plan_.operations[event.payload];
           RowOf(operation.action).watches) {
         watchers_.Begin(operation);
+      } else if (RowOf(operation.action).is_script) {
+        users_.Begin(operation);
       } else {
         clients_.Begin(operation);
       }
@@ -330,7 +337,8 @@ const Reply* World::AnswerTo(RequestId request) const {
 NodeId World::Leader() const { return LeaderOf(nodes_); }
 
 bool World::Settled() const {
-  if (!clients_.idle() || !operators_.idle() || operations_begun_ < plan_.operations.size()) {
+  if (!clients_.idle() || !users_.idle() || !operators_.idle() ||
+      operations_begun_ < plan_.operations.size()) {
     return false;
   }
   const NodeId leader = Leader();

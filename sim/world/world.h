@@ -32,6 +32,7 @@
 #include "sim/plan/plan.h"
 #include "sim/story/teller.h"
 #include "sim/trace/trace.h"
+#include "sim/users/users.h"
 #include "sim/world/catching_up.h"
 #include "sim/world/pace.h"
 #include "sim/world/service.h"
@@ -130,6 +131,7 @@ class World {
   Nodes nodes_;
   Clients clients_;
   Watchers watchers_;
+  Users users_;
   Operator operators_;
   Nemesis nemesis_;
 

@@ -14,9 +14,9 @@ using grpc::health::v1::HealthCheckResponse;
 class Health::Watcher final : public Exchange {
  public:
   Watcher(Health* health, Client* client) : health_(*health), client_(*client) {
-    health_.watchers_.insert(this);
+    position_ = health_.watchers_.insert(health_.watchers_.end(), this);
   }
-  ~Watcher() override { health_.watchers_.erase(this); }
+  ~Watcher() override { health_.watchers_.erase(position_); }
 
   void OnMessage(std::string message) override {
     HealthCheckRequest request;
@@ -43,6 +43,7 @@ class Health::Watcher final : public Exchange {
 
  private:
   Health& health_;
+  std::list<Watcher*>::iterator position_;
   Client& client_;
   std::optional<std::string> service_;
 };

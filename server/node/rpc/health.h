@@ -3,8 +3,8 @@
 #ifndef LOCKSTEP_SERVER_NODE_RPC_HEALTH_H_
 #define LOCKSTEP_SERVER_NODE_RPC_HEALTH_H_
 
+#include <list>
 #include <map>
-#include <set>
 #include <string>
 
 #include "server/node/rpc/call.h"
@@ -28,7 +28,7 @@ class Health {
   class Watcher;
 
   std::map<std::string, bool> services_;
-  std::set<Watcher*> watchers_;
+  std::list<Watcher*> watchers_;  // in the order of their calls
 };
 
 }  // namespace lockstep::server::rpc

@@ -1,0 +1,170 @@
+#include <algorithm>
+#include <vector>
+
+#include "sim/base/pick.h"
+#include "sim/users/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr char kLeaseProperty[] = "etcd leases match the model";
+constexpr std::int64_t kLeaseTtlMax = 9'000'000'000;
+
+// Its TTL in seconds; 0 if there is no such lease. No ID is granted twice, so a lease that is absent
+// stays so.
+std::int64_t TtlOf(const User& user, std::int64_t id) {
+  const auto& leases = user.store().leases();
+  const auto found = leases.find({static_cast<std::uint64_t>(id)});
+  return found == leases.end() ? 0 : found->second.time_to_live.ns / Seconds(1).ns;
+}
+
+void Revoke(User& user) {
+  pb::LeaseRevokeRequest request;
+  request.set_id(user.DrawLease());
+  const bool existed = TtlOf(user, request.id()) != 0;
+  const auto called = user.Call<pb::LeaseRevokeResponse>(
+      user.DrawMember(), "/etcdserverpb.Lease/LeaseRevoke", request);
+  if (!called.ok() && called.error != EtcdError::kLeaseNotFound) {
+    user.CheckUnavailable(called, request);
+    return;
+  }
+  user.Require((existed || !called.ok()) && TtlOf(user, request.id()) == 0, kLeaseProperty,
+               called.start, "\"" + called.status.text + "\" is the wrong result of", request);
+}
+
+void AskTimeToLive(User& user) {
+  pb::LeaseTimeToLiveRequest request;
+  request.set_id(user.DrawLease());
+  request.set_keys(user.OneIn(2));
+  const std::int64_t granted = TtlOf(user, request.id());
+  const auto called = user.Call<pb::LeaseTimeToLiveResponse>(
+      user.DrawMember(), "/etcdserverpb.Lease/LeaseTimeToLive", request);
+  if (!called.ok()) {
+    user.CheckUnavailable(called, request);
+    return;
+  }
+  const pb::LeaseTimeToLiveResponse& response = called.response;
+  const Revision revision = user.CheckHeader(called.start, response.header(), true);
+  std::vector<std::string> keys;
+  for (const kv::KeyValue& key : KeysAt(user.store(), {"a", std::string(kv::kNoEnd)}, revision)) {
+    if (request.keys() && key.lease.value == static_cast<std::uint64_t>(request.id())) {
+      keys.push_back(key.key);
+    }
+  }
+  const bool is_right = response.ttl() == -1 ? TtlOf(user, request.id()) == 0
+                                             : granted != 0 && response.grantedttl() == granted &&
+                                                   response.ttl() >= 0 && response.ttl() <= granted;
+  user.Require(
+      is_right && response.id() == request.id() &&
+          std::equal(keys.begin(), keys.end(), response.keys().begin(), response.keys().end()),
+      kLeaseProperty, called.start, "the lease was granted " + std::to_string(granted) + " s",
+      response);
+}
+
+void ListLeases(User& user) {
+  std::vector<std::pair<std::int64_t, bool>> known;  // and whether each existed
+  for (const LeaseId lease : user.world.leases) {
+    const auto id = static_cast<std::int64_t>(lease.value);
+    known.emplace_back(id, TtlOf(user, id) != 0);
+  }
+  const pb::LeaseLeasesRequest request;
+  const auto called = user.Call<pb::LeaseLeasesResponse>(
+      user.DrawMember(), "/etcdserverpb.Lease/LeaseLeases", request);
+  if (!called.ok()) {
+    user.CheckUnavailable(called, request);
+    return;
+  }
+  const auto& listed = called.response.leases();
+  for (const auto& [id, existed] : known) {
+    const bool is_listed =
+        std::any_of(listed.begin(), listed.end(),
+                    [id = id](const pb::LeaseStatus& each) { return each.id() == id; });
+    user.Require(is_listed ? existed : TtlOf(user, id) == 0, kLeaseProperty, called.start,
+                 "the list is wrong about lease " + std::to_string(id), called.response);
+  }
+}
+
+// Responses come in the order of the requests, and the stream ends after the last.
+void KeepAlive(User& user) {
+  const CallStart start = user.Begin(user.DrawMember());
+  const std::unique_ptr<net::CallStream> stream =
+      user.Open(start.member, "/etcdserverpb.Lease/LeaseKeepAlive");
+  std::vector<std::pair<std::int64_t, std::int64_t>> sent;  // IDs and their TTLs
+  pb::LeaseKeepAliveRequest request;
+  for (std::int64_t left = user.random.Between(1, 4); left > 0; --left) {
+    request.set_id(user.DrawLease());
+    sent.emplace_back(request.id(), TtlOf(user, request.id()));
+    stream->Write(request.SerializeAsString());
+  }
+  stream->CloseWrites();
+  std::size_t count = 0;
+  for (pb::LeaseKeepAliveResponse response; User::Read(*stream, user.Deadline(), &response);
+       ++count) {
+    user.CheckHeader(start, response.header(), false);
+    user.Require(count < sent.size() && response.id() == sent[count].first &&
+                     (response.ttl() == 0 ? TtlOf(user, response.id()) == 0
+                                          : response.ttl() == sent[count].second),
+                 kLeaseProperty, start,
+                 "keep-alive response " + std::to_string(count) + " is wrong", response);
+  }
+  if (const std::optional<net::CallStatus>& status = stream->status(); !status.has_value()) {
+    user.Require(!user.IsCalm(start, start.time), "streams make progress", start, "no response to",
+                 request);
+  } else if (status->ok()) {
+    user.Require(count == sent.size(), kLeaseProperty, start,
+                 "the stream ends without a response to", request);
+  } else {
+    user.CheckUnavailable(start, *status, Classify(*status), request);
+  }
+}
+
+}  // namespace
+
+std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl) {
+  pb::LeaseGrantRequest request;
+  request.set_id(id);
+  request.set_ttl(ttl);
+  const auto called = user.Call<pb::LeaseGrantResponse>(user.DrawMember(),
+                                                        "/etcdserverpb.Lease/LeaseGrant", request);
+  if (!called.ok()) {
+    if (ttl <= kLeaseTtlMax || called.error != EtcdError::kLeaseTtlTooLarge) {
+      user.CheckUnavailable(called, request);
+    }
+    return 0;
+  }
+  const pb::LeaseGrantResponse& response = called.response;
+  user.CheckHeader(called.start, response.header(), true);
+  // etcd's minimum: one and a half election timeouts, rounded up.
+  const std::int64_t granted =
+      std::max(ttl, (user.election_timeout().ns * 3 / 2 - 1) / Seconds(1).ns + 1);
+  const std::int64_t committed = TtlOf(user, response.id());
+  user.Require(ttl <= kLeaseTtlMax && response.ttl() == granted && response.id() != 0 &&
+                   (id == 0 || response.id() == id) && (committed == 0 || committed == granted),
+               kLeaseProperty, called.start, ToText(response) + " is the wrong response to",
+               request);
+  return response.id();
+}
+
+void UseLease(User& user) {
+  switch (user.random.Below(8)) {
+    case 0:
+      return Revoke(user);
+    case 1:
+      return ListLeases(user);
+    case 2:
+      return AskTimeToLive(user);
+    case 3:
+    case 4:
+      return KeepAlive(user);
+    default:
+      break;
+  }
+  const std::int64_t id = user.OneIn(2) ? user.UniqueLease() : 0;
+  if (const std::int64_t granted =
+          GrantLease(user, id, Pick(user.random, {-1, 0, 1, 2, 2, 5, 5, kLeaseTtlMax + 1}));
+      granted != 0) {
+    user.world.leases.push_back({static_cast<std::uint64_t>(granted)});
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,332 @@
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "net/proto/etcd/election.pb.h"
+#include "net/proto/etcd/lock.pb.h"
+#include "sim/users/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr char kOneHolder[] = "one lock holder";
+constexpr char kElectionProperty[] = "elections match the model";
+
+// The key that was created first: its owner holds the lock, or is elected.
+std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& name,
+                                         Revision revision) {
+  const std::vector<kv::KeyValue> keys = KeysAt(user.store(), {name + "/", name + "0"}, revision);
+  const auto first =
+      std::min_element(keys.begin(), keys.end(), [](const kv::KeyValue& a, const kv::KeyValue& b) {
+        return a.create_revision < b.create_revision;
+      });
+  return first == keys.end() ? std::nullopt : std::optional(*first);
+}
+
+std::string QueueName(const User& user, const char* kind) {
+  return absl::StrCat("a-", kind, user.operation.keys.front());
+}
+
+// One call of Lock or Campaign.
+class Waiter {
+ public:
+  Waiter(User& user, std::string name) : user_(user), name_(std::move(name)) {}
+
+  // Returns what to send: 0 lets the server grant a lease.
+  std::int64_t DrawLease() {
+    if (user_.OneIn(20)) {
+      lease_ = user_.UniqueLease();  // nobody has granted it
+    } else if (!user_.OneIn(6)) {
+      const std::int64_t id =
+          user_.OneIn(2) ? 0 : user_.UniqueLease() * user_.random.Between(-1, 1);
+      lease_ = GrantLease(
+          user_, id, user_.random.Between(1, 3) + user_.election_timeout().ns * 6 / Seconds(1).ns);
+    }
+    if (lease_ != 0) {
+      key_ = absl::StrCat(name_, lease_ < 0 ? "/-" : "/", absl::Hex(lease_ < 0 ? -lease_ : lease_));
+    }
+    return lease_;
+  }
+
+  // True if the call has succeeded.
+  bool Wait(std::string_view method, const google::protobuf::Message& request, EtcdError place_lost,
+            google::protobuf::Message* response) {
+    start_ = user_.Begin(user_.DrawMember());
+    std::unique_ptr<net::CallStream> stream = user_.Open(start_.member, method);
+    stream->Write(request.SerializeAsString());
+    stream->CloseWrites();
+    const Instant end =
+        user_.process.Now() +
+        (user_.OneIn(4) ? user_.DrawTime(user_.election_timeout()) : user_.election_timeout() * 30);
+    while (!stream->status().has_value() && user_.process.Now() < end) {
+      if (User::Read(*stream, std::min(end, user_.process.Now() + user_.election_timeout()),
+                     response)) {
+        return true;
+      }
+      CheckNotForgotten(request);
+    }
+    if (const std::optional<net::CallStatus> status = stream->status()) {
+      const EtcdError error = Classify(*status, /*has_code=*/false);
+      const bool has_cause =
+          (error == place_lost && !OwnKey().has_value()) ||
+          (error == EtcdError::kLeaseNotFound &&
+           !user_.store().leases().contains({static_cast<std::uint64_t>(lease_)}));
+      if (!has_cause) {
+        user_.CheckUnavailable(start_, *status, error, request);
+      }
+    } else {
+      stream.reset();
+      CheckLeavesQueue(request);
+    }
+    return false;
+  }
+
+  // Returns the key. Its create revision is the fencing token.
+  kv::KeyValue CheckHolds(const pb::ResponseHeader& header, const std::string& key,
+                          const google::protobuf::Message& response) const {
+    const std::optional<kv::KeyValue> first =
+        FirstInQueue(user_, name_, user_.CheckHeader(start_, header, true));
+    user_.Require(first.has_value() && first->key == key, kOneHolder, start_,
+                  "the first in the queue is " + (first.has_value() ? first->key : "nobody"),
+                  response);
+    kv::KeyValue held = first.value_or(kv::KeyValue());
+    user_.Require(held.lease != LeaseId() &&
+                      (lease_ == 0 ||
+                       (key == key_ && held.lease.value == static_cast<std::uint64_t>(lease_))),
+                  kOneHolder, start_, "the key does not expire with the caller's lease", response);
+    user_.world.probes.Count(held.create_revision.value <
+                                     static_cast<std::uint64_t>(header.revision())
+                                 ? Probe::kLockAcquiredAfterWaiting
+                                 : Probe::kLockAcquired);
+    return held;
+  }
+
+  const CallStart& start() const { return start_; }
+
+ private:
+  std::optional<kv::KeyValue> OwnKey() const {
+    return user_.store().Find(key_, user_.store().revision());
+  }
+
+  // REQUIRES: created_ is known.
+  bool HasPredecessor() const {
+    const std::optional<kv::KeyValue> first = FirstInQueue(user_, name_, user_.store().revision());
+    return first.has_value() && first->create_revision < created_;
+  }
+
+  void CheckNotForgotten(const google::protobuf::Message& request) {
+    if (const std::optional<kv::KeyValue> own = OwnKey()) {
+      created_ = own->create_revision;
+    }
+    if (created_ == Revision() || HasPredecessor()) {
+      return;
+    }
+    const SimTime now = user_.world.scheduler.now();
+    turn_since_ = std::min(turn_since_, now);
+    const SimTime long_ago = now - user_.election_timeout() * 8;
+    user_.Require(turn_since_ > long_ago || !user_.IsCalm(start_, now), "no waiter is forgotten",
+                  start_, "nobody is ahead in the queue, and there is no response to", request);
+  }
+
+  // The key of a caller who has left would block the queue for as long as its lease is renewed.
+  void CheckLeavesQueue(const google::protobuf::Message& request) {
+    if (created_ == Revision() || !HasPredecessor()) {
+      return;
+    }
+    user_.world.probes.Count(Probe::kLockWaitAbandoned);
+    const SimTime left = user_.world.scheduler.now();
+    user_.process.Sleep(user_.election_timeout() * 3);
+    user_.Require(!OwnKey().has_value() || !HasPredecessor() || user_.MayBeOverloaded() ||
+                      !user_.IsCalm(start_, left),
+                  "no waiter is forgotten", start_,
+                  "the key is still in the queue after the cancellation of", request);
+  }
+
+  User& user_;
+  const std::string name_;
+  std::int64_t lease_ = 0;
+  std::string key_;  // empty if the server chooses the lease
+  CallStart start_;
+  Revision created_;  // of the key; 0: it was not seen
+  SimTime turn_since_ = SimTime::Never();
+};
+
+// False: the holder dies, and its lease has to expire.
+bool Hold(User& user) {
+  user.process.Sleep(user.DrawTime(user.election_timeout() * (user.OneIn(4) ? 5 : 1)));
+  return !user.OneIn(8);
+}
+
+template <class Response>
+void Release(User& user, std::string_view method, const google::protobuf::Message& request,
+             const std::string& key, bool deletes) {
+  const bool existed = user.store().Find(key, user.store().revision()).has_value();
+  const auto called = user.Call<Response>(user.DrawMember(), method, request);
+  if (!called.ok()) {
+    user.CheckUnavailable(called, request);
+    return;
+  }
+  const Revision revision = user.CheckHeader(called.start, called.response.header(), true);
+  const bool exists = user.store().Find(key, revision).has_value();
+  // A lease may expire at any time, so a key that is to stay is judged only while its lease is there.
+  const std::optional<kv::KeyValue> before = user.store().Find(key, called.start.revision);
+  const bool must_stay =
+      !deletes && existed && user.store().leases().contains(before.value_or(kv::KeyValue()).lease);
+  user.Require(deletes ? !exists : exists || !must_stay, kOneHolder, called.start,
+               exists ? "the key remains after" : "the key is deleted by", request);
+}
+
+void Proclaim(User& user, const v3electionpb::LeaderKey& leader) {
+  v3electionpb::ProclaimRequest request;
+  *request.mutable_leader() = leader;
+  request.set_value(user.UniqueValue());
+  const bool is_stale = user.OneIn(5);
+  request.mutable_leader()->set_rev(leader.rev() - (is_stale ? 1 : 0));
+  request.mutable_leader()->set_lease(user.OneIn(4) ? 0 : leader.lease());
+  const auto called = user.Call<v3electionpb::ProclaimResponse>(
+      user.DrawMember(), "/v3electionpb.Election/Proclaim", request);
+  if (called.ok()) {
+    const Revision revision = user.CheckHeader(called.start, called.response.header(), true);
+    const mvccpb::KeyValue key =
+        ToProto(user.store().Find(leader.key(), revision).value_or(kv::KeyValue()));
+    user.Require(key.value() == request.value() &&
+                     key.create_revision() == request.leader().rev() &&
+                     key.lease() == leader.lease(),
+                 kElectionProperty, called.start, "the key is " + ToText(key) + " after", request);
+    return;
+  }
+  if (IsCertain(called.error)) {
+    user.world.refused_values.insert(request.value());
+  }
+  if (called.error != EtcdError::kNotElected ||
+      !(is_stale || !user.store().Find(leader.key(), user.store().revision()).has_value())) {
+    user.CheckUnavailable(called, request);
+  }
+}
+
+bool IsElectedAt(const User& user, const std::string& name, const mvccpb::KeyValue& key,
+                 std::int64_t revision) {
+  const std::optional<kv::KeyValue> first =
+      FirstInQueue(user, name, {static_cast<std::uint64_t>(revision)});
+  return first.has_value() && ToProto(*first).SerializeAsString() == key.SerializeAsString();
+}
+
+void AskWhoIsElected(User& user, const v3electionpb::LeaderRequest& request) {
+  const auto called = user.Call<v3electionpb::LeaderResponse>(
+      user.DrawMember(), "/v3electionpb.Election/Leader", request);
+  if (called.ok()) {
+    user.CheckHeader(called.start, called.response.header(), true);
+    user.Require(IsElectedAt(user, request.name(), called.response.kv(),
+                             called.response.header().revision()),
+                 kElectionProperty, called.start, "this is not the first in the queue",
+                 called.response);
+    return;
+  }
+  bool was_empty = !FirstInQueue(user, request.name(), called.start.revision).has_value();
+  for (const PlainStore::Change& change :
+       user.store().ChangesBetween(called.start.revision, user.store().revision())) {
+    was_empty = was_empty || (change.key.starts_with(request.name()) &&
+                              !FirstInQueue(user, request.name(), change.id.revision).has_value());
+  }
+  if (called.error != EtcdError::kNobodyElected || !was_empty) {
+    user.CheckUnavailable(called, request);
+  }
+}
+
+}  // namespace
+
+void TakeLock(User& user) {
+  v3lockpb::LockRequest request;
+  request.set_name(QueueName(user, "lock"));
+  Waiter waiter(user, request.name());
+  request.set_lease(waiter.DrawLease());
+  v3lockpb::LockResponse response;
+  if (!waiter.Wait("/v3lockpb.Lock/Lock", request, EtcdError::kSessionExpired, &response)) {
+    return;
+  }
+  waiter.CheckHolds(response.header(), response.key(), response);
+  if (Hold(user)) {
+    v3lockpb::UnlockRequest unlock;
+    unlock.set_key(response.key());
+    Release<v3lockpb::UnlockResponse>(user, "/v3lockpb.Lock/Unlock", unlock, response.key(),
+                                      /*deletes=*/true);
+  }
+}
+
+void Campaign(User& user) {
+  v3electionpb::CampaignRequest request;
+  request.set_name(QueueName(user, "election"));
+  request.set_value(user.UniqueValue());
+  Waiter waiter(user, request.name());
+  request.set_lease(waiter.DrawLease());
+  v3electionpb::CampaignResponse response;
+  if (!waiter.Wait("/v3electionpb.Election/Campaign", request, EtcdError::kNotElected, &response)) {
+    return;
+  }
+  const v3electionpb::LeaderKey& leader = response.leader();
+  const mvccpb::KeyValue key =
+      ToProto(waiter.CheckHolds(response.header(), leader.key(), response));
+  user.Require(leader.name() == request.name() && leader.rev() == key.create_revision() &&
+                   leader.lease() == key.lease() && key.value() == request.value(),
+               kElectionProperty, waiter.start(), "the key is " + ToText(key), response);
+  for (std::uint64_t left = user.random.Below(3); left > 0; --left) {
+    Proclaim(user, leader);
+  }
+  if (Hold(user)) {
+    v3electionpb::ResignRequest resign;
+    *resign.mutable_leader() = leader;
+    const bool is_stale = user.OneIn(8);
+    resign.mutable_leader()->set_rev(leader.rev() - (is_stale ? 1 : 0));
+    Release<v3electionpb::ResignResponse>(user, "/v3electionpb.Election/Resign", resign,
+                                          leader.key(), /*deletes=*/!is_stale);
+  }
+}
+
+void ObserveElection(User& user) {
+  v3electionpb::LeaderRequest request;
+  request.set_name(QueueName(user, "election"));
+  AskWhoIsElected(user, request);
+  const CallStart start = user.Begin(user.DrawMember());
+  const std::unique_ptr<net::CallStream> stream =
+      user.Open(start.member, "/v3electionpb.Election/Observe");
+  stream->Write(request.SerializeAsString());
+  stream->CloseWrites();
+  const Instant end = user.process.Now() + user.DrawTime(user.election_timeout() * 12);
+  mvccpb::KeyValue last;
+  for (v3electionpb::LeaderResponse response; User::Read(*stream, end, &response);
+       last = response.kv()) {
+    const mvccpb::KeyValue& key = response.kv();
+    user.CheckHeader(start, response.header(), false);
+    const bool was_elected = IsElectedAt(user, request.name(), key, response.header().revision()) ||
+                             IsElectedAt(user, request.name(), key, key.mod_revision());
+    const bool is_in_order = std::pair(last.create_revision(), last.mod_revision()) <=
+                             std::pair(key.create_revision(), key.mod_revision());
+    user.Require(was_elected && is_in_order, kElectionProperty, start,
+                 "after " + ToText(last) + " an observer gets", response);
+    user.world.probes.Count(Probe::kElectionObserved);
+  }
+  if (const std::optional<net::CallStatus>& status = stream->status()) {
+    user.CheckUnavailable(start, *status, Classify(*status, /*has_code=*/false), request);
+    return;
+  }
+  // Whoever was elected two timeouts ago, and still is, must have been reported.
+  const Revision revision = user.store().revision();
+  const std::optional<kv::KeyValue> elected = FirstInQueue(user, request.name(), revision);
+  const auto is_reported = [&] {
+    return !elected.has_value() ||
+           static_cast<std::uint64_t>(last.mod_revision()) >= elected->mod_revision.value;
+  };
+  const Instant patience = user.process.Now() + user.election_timeout() * 2;
+  for (v3electionpb::LeaderResponse response;
+       !is_reported() && User::Read(*stream, patience, &response);) {
+    last = response.kv();
+  }
+  user.Require(is_reported() || stream->status().has_value() ||
+                   FirstInQueue(user, request.name(), user.store().revision()) != elected ||
+                   !user.IsCalm(start, start.time),
+               "streams make progress", start,
+               "an observer has not got the current leader, but only", last);
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,220 @@
+#include <algorithm>
+#include <set>
+
+#include "core/raft/node.h"
+#include "net/proto/health.pb.h"
+#include "server/node/assembly/services.h"
+#include "server/node/etcd_files/sha256.h"
+#include "sim/base/pick.h"
+#include "sim/users/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr char kStatusProperty[] = "members report their state";
+
+// For calls that a member answers from its own state, whatever the cluster does.
+template <class Response>
+bool IsAnswered(const User& user, const Called<Response>& called,
+                const google::protobuf::Message& request) {
+  user.Require(called.ok() || called.error == EtcdError::kTransport, kStatusProperty, called.start,
+               "\"" + called.status.text + "\" is the response to", request);
+  return called.ok();
+}
+
+void AskStatus(User& user) {
+  const pb::StatusRequest request;
+  const auto called =
+      user.Call<pb::StatusResponse>(user.DrawMember(), "/etcdserverpb.Maintenance/Status", request);
+  if (!IsAnswered(user, called, request)) {
+    return;
+  }
+  const pb::StatusResponse& status = called.response;
+  const Reference& reference = user.world.judge.exactly_once().reference();
+  const Revision revision = user.CheckHeader(called.start, status.header(), false);
+  const bool lacks_leader = std::find(status.errors().begin(), status.errors().end(),
+                                      "etcdserver: no leader") != status.errors().end();
+  user.Require(status.raftappliedindex() <= status.raftindex() &&
+                   status.raftindex() <= reference.last_index().value &&
+                   reference.RevisionAt({status.raftappliedindex()}) == revision &&
+                   lacks_leader == (status.leader() == 0) &&
+                   status.dbsizeinuse() <= status.dbsize(),
+               kStatusProperty, called.start, "the status contradicts itself or the log", status);
+}
+
+void AskAlarms(User& user) {
+  pb::AlarmRequest request;
+  request.set_action(static_cast<pb::AlarmRequest::AlarmAction>(user.random.Below(3)));
+  request.set_alarm(static_cast<pb::AlarmType>(user.random.Below(3)));
+  request.set_memberid(user.OneIn(2) ? 0 : user.DrawMember().value);
+  const auto called =
+      user.Call<pb::AlarmResponse>(user.DrawMember(), "/etcdserverpb.Maintenance/Alarm", request);
+  // Alarms follow their causes, and cannot be switched.
+  if ((request.action() != pb::AlarmRequest::GET &&
+       called.status.code == absl::StatusCode::kUnimplemented) ||
+      !IsAnswered(user, called, request)) {
+    return;
+  }
+  for (const pb::AlarmMember& alarm : called.response.alarms()) {
+    const bool is_wanted = (request.alarm() == pb::NONE || request.alarm() == alarm.alarm()) &&
+                           (request.memberid() == 0 || request.memberid() == alarm.memberid());
+    user.Require(
+        is_wanted && (alarm.alarm() == pb::NOSPACE || user.world.judge.HasSeenAlteredData()),
+        kStatusProperty, called.start, "the alarm has no cause, or was not asked for", alarm);
+  }
+}
+
+// These have nothing to do here. They must respond as etcd does, and disturb nothing.
+void CallWithoutEffect(User& user) {
+  const NodeId member = user.DrawMember();
+  const std::uint64_t kind = user.random.Below(5);
+  if (kind == 0) {
+    const pb::DefragmentRequest request;
+    IsAnswered(
+        user,
+        user.Call<pb::DefragmentResponse>(member, "/etcdserverpb.Maintenance/Defragment", request),
+        request);
+  } else if (kind == 1) {
+    const pb::HashRequest request;
+    if (const auto called =
+            user.Call<pb::HashResponse>(member, "/etcdserverpb.Maintenance/Hash", request);
+        !called.ok()) {
+      user.CheckUnavailable(called, request);
+    }
+  } else if (kind == 2) {
+    const pb::AuthStatusRequest request;
+    const auto called =
+        user.Call<pb::AuthStatusResponse>(member, "/etcdserverpb.Auth/AuthStatus", request);
+    user.Require(!IsAnswered(user, called, request) || !called.response.enabled(), kStatusProperty,
+                 called.start, "nobody has enabled authentication", called.response);
+  } else if (kind == 3) {
+    pb::AuthenticateRequest request;
+    request.set_name("root");
+    request.set_password(user.UniqueValue());
+    const auto called =
+        user.Call<pb::AuthenticateResponse>(member, "/etcdserverpb.Auth/Authenticate", request);
+    user.Require(called.error == EtcdError::kTransport ||
+                     called.status.code == absl::StatusCode::kFailedPrecondition,
+                 kStatusProperty, called.start,
+                 "authentication is not enabled, and it does not refuse", request);
+  } else {
+    constexpr const char* kVersions[] = {"3.5", "3.5.0", "3.4", "three"};
+    const std::uint64_t version = user.random.Below(std::size(kVersions));
+    pb::DowngradeRequest request;
+    request.set_action(static_cast<pb::DowngradeRequest::DowngradeAction>(user.random.Below(3)));
+    request.set_version(kVersions[version]);
+    const auto called =
+        user.Call<pb::DowngradeResponse>(member, "/etcdserverpb.Maintenance/Downgrade", request);
+    const bool succeeds = request.action() == pb::DowngradeRequest::CANCEL ||
+                          (request.action() == pb::DowngradeRequest::VALIDATE && version < 2);
+    user.Require(called.error == EtcdError::kTransport || called.ok() == succeeds, kStatusProperty,
+                 called.start, "\"" + called.status.text + "\" is the wrong result of", request);
+  }
+}
+
+void ListMembers(User& user) {
+  pb::MemberListRequest request;
+  request.set_linearizable(user.OneIn(2));
+  const auto called = user.Call<pb::MemberListResponse>(
+      user.DrawMember(), "/etcdserverpb.Cluster/MemberList", request);
+  if (!called.ok()) {
+    user.CheckUnavailable(called, request);
+    return;
+  }
+  const raft::Membership& committed = user.world.judge.committed_membership();
+  const auto& listed = called.response.members();
+  const bool is_right = std::equal(
+      listed.begin(), listed.end(), committed.members.begin(), committed.members.end(),
+      [](const pb::Member& a, const auto& b) {
+        return a.id() == b.first.value && a.islearner() == (b.second.learner && !b.second.promote);
+      });
+  user.Require(is_right || !user.IsCalm(called.start, called.start.time), kStatusProperty,
+               called.start, "these are not the members", called.response);
+}
+
+// A member that reports ready serves reads, and a healthy one reports ready.
+void CheckReadiness(User& user) {
+  using grpc::health::v1::HealthCheckResponse;
+  grpc::health::v1::HealthCheckRequest request;
+  request.set_service(server::kKvServiceName);
+  const CallStart start = user.Begin(user.DrawMember());
+  HealthCheckResponse health;
+  if (user.OneIn(2)) {
+    health = user.Call<HealthCheckResponse>(start.member, "/grpc.health.v1.Health/Check", request)
+                 .response;
+  } else {
+    const std::unique_ptr<net::CallStream> stream =
+        user.Open(start.member, "/grpc.health.v1.Health/Watch");
+    stream->Write(request.SerializeAsString());
+    const Instant end = user.Deadline();
+    while (health.status() != HealthCheckResponse::SERVING && User::Read(*stream, end, &health)) {
+    }
+  }
+  if (health.status() != HealthCheckResponse::SERVING) {
+    user.Require(health.status() != HealthCheckResponse::NOT_SERVING ||
+                     user.settings().node_tasks == 0 || user.world.judge.HasSeenAlteredData() ||
+                     user.world.judge.WasAnother() || !user.IsCalm(start, start.time),
+                 "a ready node can serve", start, "a healthy member reports", health);
+    return;
+  }
+  user.world.probes.Count(Probe::kNodeReportedReady);
+  pb::RangeRequest read;
+  read.set_key("u");
+  read.set_serializable(true);
+  const auto called = user.Call<pb::RangeResponse>(start.member, "/etcdserverpb.KV/Range", read);
+  user.Require(
+      (called.error != EtcdError::kStateUnconfirmed && called.error != EtcdError::kNoLeader) ||
+          user.node(start.member).life() != start.life,
+      "a ready node can serve", start,
+      "it is ready, and responds \"" + called.status.text + "\" to", read);
+}
+
+}  // namespace
+
+void Inspect(User& user) {
+  constexpr void (*kScripts[])(User&) = {AskStatus,   AskAlarms,      CallWithoutEffect,
+                                         ListMembers, CheckReadiness, CheckReadiness};
+  kScripts[user.random.Below(std::size(kScripts))](user);
+}
+
+void SaveSnapshot(User& user) {
+  const pb::SnapshotRequest request;
+  const CallStart start = user.Begin(user.DrawMember());
+  const std::unique_ptr<net::CallStream> stream =
+      user.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
+  stream->Write(request.SerializeAsString());
+  stream->CloseWrites();
+  const std::int64_t messages_max =
+      user.OneIn(5) ? user.random.Between(0, 3) : kMany;  // then the user leaves
+  std::string file;
+  std::string last;  // message: the hash
+  for (std::int64_t count = 0; count < messages_max; ++count) {
+    pb::SnapshotResponse response;
+    if (!User::Read(*stream, user.Deadline(), &response)) {
+      break;
+    }
+    file += std::exchange(last, response.blob());
+  }
+  if (!stream->status().has_value() || !stream->status()->ok()) {
+    // Disks fail and fill up, and two snapshots may be in progress.
+    const bool may_fail = messages_max != kMany || !user.IsCalm(start, start.time) ||
+                          user.MayBeOverloaded() ||
+                          (stream->status().has_value() &&
+                           (Classify(*stream->status()) == EtcdError::kTransport ||
+                            stream->status()->code == absl::StatusCode::kResourceExhausted));
+    user.Require(may_fail || user.node(start.member)
+                                 .disk()
+                                 .Explains(stream->status().value_or(net::CallStatus()).text),
+                 "snapshots can be saved", start,
+                 "\"" + stream->status().value_or(net::CallStatus()).text + "\" is the response to",
+                 request);
+    return;
+  }
+  server::Sha256 hash;
+  hash.Add(file);
+  user.Require(hash.Finish() == last, "snapshots can be saved", start,
+               "the last message is not the hash of the response to", request);
+  user.world.probes.Count(Probe::kSnapshotSaved);
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,55 @@
+// What users do, one function for each action of a plan (sim/workloads/api.cc).
+
+#ifndef LOCKSTEP_SIM_USERS_SCRIPTS_H_
+#define LOCKSTEP_SIM_USERS_SCRIPTS_H_
+
+#include <string>
+
+#include "sim/users/user.h"
+
+namespace lockstep::sim {
+
+// One request to etcd's KV service.
+void CallKv(User& user);
+// RangeStream, or HashKV.
+void ScanKeys(User& user);
+// A stream of watches, for some time.
+void WatchKeys(User& user);
+// One call of the Lease service.
+void UseLease(User& user);
+// Waits for a lock, holds it and releases it; or gives up.
+void TakeLock(User& user);
+// The same for an election, with proclamations.
+void Campaign(User& user);
+// Asks who is elected, and observes the election for some time.
+void ObserveElection(User& user);
+// One call of the Maintenance, Auth or health service, or MemberList.
+void Inspect(User& user);
+// Streams a snapshot.
+void SaveSnapshot(User& user);
+
+// ---- For scripts
+
+// A range of the keys that CallKv() writes. With `may_be_open`, it may have no end.
+kv::KeyRange DrawKeys(User& user, bool may_be_open);
+pb::RangeRequest DrawRange(User& user);
+// Judges the response to a request that was sent as, or is equivalent to, this transaction.
+void CheckTxn(User& user, const pb::TxnRequest& request, const Called<pb::TxnResponse>& called);
+// The response to a single operation, as a transaction with that operation would have it.
+template <class Response>
+Called<pb::TxnResponse> AsTxn(const Called<Response>& called, Response* (pb::ResponseOp::*slot)()) {
+  Called<pb::TxnResponse> txn{
+      .start = called.start, .status = called.status, .error = called.error};
+  *txn.response.mutable_header() = called.response.header();
+  txn.response.set_succeeded(true);
+  Response& inner = *(txn.response.add_responses()->*slot)() = called.response;
+  inner.clear_header();
+  inner.mutable_header()->set_revision(called.response.header().revision());
+  return txn;
+}
+// 0 if none was granted.
+std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_USERS_SCRIPTS_H_

@@ -1,0 +1,161 @@
+#include "sim/users/user.h"
+
+#include <google/protobuf/text_format.h>
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "core/raft/node.h"
+#include "sim/base/violation.h"
+#include "sim/machine/node_services.h"
+
+namespace lockstep::sim {
+
+// ShortDebugString() differs from run to run in newer releases of protobuf.
+std::string ToText(const google::protobuf::Message& message) {
+  google::protobuf::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  std::string text;
+  printer.PrintToString(message, &text);
+  return absl::StrCat(message.GetDescriptor()->name(), " { ", text, "}");
+}
+
+NodeId User::DrawMember() { return {1 + random.Below(world.nodes.size())}; }
+
+std::int64_t User::DrawRevision() {
+  const auto now = static_cast<std::int64_t>(store().revision().value);
+  const std::int64_t back = random.Between(0, OneIn(4) ? 100 : 10);
+  return std::max<std::int64_t>(now + 2 - back, 1);
+}
+
+std::int64_t User::DrawLease() {
+  if (world.leases.empty() || OneIn(10)) {
+    return UniqueLease();
+  }
+  const std::size_t back = random.Below(std::min<std::size_t>(world.leases.size(), 3));
+  return static_cast<std::int64_t>(world.leases[world.leases.size() - 1 - back].value);
+}
+
+std::string User::UniqueValue() {
+  std::string value = absl::StrCat("u", number_, ".", ++uniques_);
+  value.resize(std::max(value.size(), static_cast<std::size_t>(settings().value_bytes)), 'x');
+  return value;
+}
+
+std::int64_t User::UniqueLease() {
+  return static_cast<std::int64_t>(number_ + 1) * 1000 + ++uniques_;
+}
+
+CallStart User::Begin(NodeId member) const {
+  return {.time = world.scheduler.now(),
+          .member = member,
+          .life = node(member).life(),
+          .revision = store().revision(),
+          .has_latest_version = world.judge.committed_membership().rules >= raft::kRulesKnown};
+}
+
+net::CallStatus User::CallInto(NodeId member, std::string_view method,
+                               const google::protobuf::Message& request,
+                               google::protobuf::Message* response) {
+  // A short deadline reaches the replica.
+  const Instant deadline =
+      OneIn(20) ? process.Now() + DrawTime(election_timeout() / 50) : Deadline();
+  has_short_deadline_ = deadline < Deadline();
+  const net::CallResult result = transport.Call(
+      ClientAddressOf(member), method, request.SerializeAsString(), {.deadline = deadline});
+  if (result.status.ok() && !response->ParseFromString(result.response)) {
+    throw Violation("responses are well-formed",
+                    absl::StrCat(std::string(method), ": the response cannot be parsed"));
+  }
+  return result.status;
+}
+
+std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view method) {
+  net::CallParameters parameters;
+  if (OneIn(2)) {
+    parameters.headers.emplace_back("hasleader", "true");
+  }
+  has_short_deadline_ = false;
+  return transport.Open(ClientAddressOf(member), method, parameters);
+}
+
+bool User::Read(net::CallStream& stream, Instant until, google::protobuf::Message* response) {
+  const std::optional<std::string> bytes = stream.Read(until);
+  if (bytes.has_value() && !response->ParseFromString(*bytes)) {
+    throw Violation("responses are well-formed",
+                    std::string(response->GetTypeName()) + " cannot be parsed");
+  }
+  return bytes.has_value();
+}
+
+void User::Require(bool holds, const char* property, const CallStart& start, std::string_view what,
+                   const google::protobuf::Message& evidence) const {
+  if (holds) {
+    return;
+  }
+  throw Violation(property,
+                  absl::StrCat("node ", start.member.value, ", called by client ", operation.client,
+                               " at revision ", start.revision.value, ": ", std::string(what), ": ",
+                               ToText(evidence)),
+                  {{.kind = Evidence::Kind::kAnswered, .node = start.member}});
+}
+
+Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& header,
+                           bool is_linearizable) const {
+  const Revision revision{static_cast<std::uint64_t>(header.revision())};
+  Require(header.member_id() != 0 && header.cluster_id() != 0, "responses are well-formed", start,
+          "the header names no member", header);
+  Require(revision >= Revision{1} && revision <= store().revision(), "reads show what is committed",
+          start, "the response's revision is not committed", header);
+  Require(!is_linearizable || revision >= start.revision, "reads are fresh", start,
+          "the response is older than the call", header);
+  return revision;
+}
+
+void User::CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
+                            const google::protobuf::Message& request) const {
+  bool has_reason = false;
+  switch (error) {
+    case EtcdError::kTransport:
+    case EtcdError::kNoSpace:  // judged by SpaceRule
+      return;
+    case EtcdError::kTimedOut:
+    case EtcdError::kNoLeader:
+    case EtcdError::kStateUnconfirmed:
+    case EtcdError::kTooManyRequests:  // also during a leadership transfer
+      has_reason = has_short_deadline_ || MayBeOverloaded() || !IsCalm(start, start.time);
+      break;
+    case EtcdError::kNotCapable:
+      // The leader may not have applied the new version yet.
+      has_reason = !start.has_latest_version || !IsCalm(start, start.time);
+      break;
+    default:
+      break;
+  }
+  Require(has_reason, "refusals have a reason", start,
+          "\"" + status.text + "\" is no true response to", request);
+}
+
+bool User::IsCalm(const CallStart& start, SimTime since) const {
+  const SimNode& member = node(start.member);
+  const SimTime now = world.scheduler.now();
+  return world.quiet.HasLasted(now - since + election_timeout() * 10, now) &&
+         member.life() == start.life &&
+         world.judge.committed_membership().Find(start.member) != nullptr &&
+         settings().link_bytes_per_second == 0 &&
+         std::all_of(world.nodes.begin(), world.nodes.end(),
+                     [&](const std::unique_ptr<SimNode>& each) {
+                       return world.judge.committed_membership().Find(each->id()) == nullptr ||
+                              (each->IsWell() && each->replica().node().leader() != NodeId() &&
+                               each->replica().machine().revision() >= start.revision);
+                     });
+}
+
+bool User::MayBeOverloaded() const {
+  const Settings defaults;
+  return settings().tiny_thresholds == 2 || settings().own_limits != 0 ||
+         settings().pending_requests_max < defaults.pending_requests_max ||
+         settings().uncommitted_bytes_max < defaults.uncommitted_bytes_max;
+}
+
+}  // namespace lockstep::sim

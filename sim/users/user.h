@@ -1,0 +1,158 @@
+// A user of the cluster's gRPC APIs. It runs one script, as a task of its client's process: it sends requests to
+// the real services, and judges each response by what is committed. A script ends by its own deadlines.
+
+#ifndef LOCKSTEP_SIM_USERS_USER_H_
+#define LOCKSTEP_SIM_USERS_USER_H_
+
+#include <google/protobuf/message.h>
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/random.h"
+#include "net/transport.h"
+#include "sim/base/probes.h"
+#include "sim/base/process.h"
+#include "sim/base/quiet.h"
+#include "sim/machine/node.h"
+#include "sim/machine/rpc_network.h"
+#include "sim/oracles/etcd_model.h"
+#include "sim/oracles/judge.h"
+#include "sim/plan/plan.h"
+
+namespace lockstep::sim {
+
+// What all users of a world share.
+struct UserWorld {
+  const Plan& plan;
+  const std::vector<std::unique_ptr<SimNode>>& nodes;
+  const Scheduler& scheduler;
+  const Quiet& quiet;
+  const Judge& judge;
+  ProbeCounts& probes;
+
+  std::vector<LeaseId> leases = {};                   // that users were granted
+  std::set<std::string> refused_values = {};          // of puts that certainly had no effect
+  std::map<std::int64_t, std::uint32_t> hashes = {};  // from HashKV, by revision
+};
+
+// A call, and what was committed when it began.
+struct CallStart {
+  SimTime time;
+  NodeId member;
+  std::uint32_t life = 0;  // of the member
+  Revision revision;
+  bool has_latest_version = false;  // the cluster
+};
+
+template <class Response>
+struct Called {
+  CallStart start;
+  net::CallStatus status;
+  EtcdError error = EtcdError::kNone;
+  Response response;
+
+  bool ok() const { return status.ok(); }
+};
+
+// On one line.
+std::string ToText(const google::protobuf::Message& message);
+
+class User {
+ public:
+  // `number` is unique in the run.
+  User(UserWorld& shared, Process& client, RpcNetwork& calls, const PlannedOperation& planned,
+       std::uint64_t number, const Random& stream)
+      : world(shared),
+        process(client),
+        transport(calls, client, {.client = planned.client}),
+        operation(planned),
+        random(stream),
+        number_(number) {}
+
+  UserWorld& world;
+  Process& process;
+  SimTransport transport;
+  const PlannedOperation& operation;
+  Random random;
+
+  const Settings& settings() const { return world.plan.settings; }
+  // The committed data.
+  const PlainStore& store() const { return world.judge.exactly_once().reference().store(); }
+  const SimNode& node(NodeId id) const { return *world.nodes[id.value - 1]; }
+  Duration election_timeout() const { return Microseconds(settings().election_timeout_us); }
+
+  // ---- Draws
+
+  NodeId DrawMember();
+  bool OneIn(std::uint64_t n) { return random.Chance(1, n); }
+  // Up to `max`.
+  Duration DrawTime(Duration max) { return {random.Between(0, max.ns)}; }
+  // Near the current revision: mostly of the past, sometimes of the future.
+  std::int64_t DrawRevision();
+  // Mostly one that a user was granted, and that may have expired.
+  std::int64_t DrawLease();
+  // No other call of the run uses these.
+  std::string UniqueValue();
+  std::int64_t UniqueLease();
+
+  // ---- Calls
+
+  CallStart Begin(NodeId member) const;
+  // `method` is a path such as "/etcdserverpb.KV/Range".
+  template <class Response>
+  Called<Response> Call(NodeId member, std::string_view method,
+                        const google::protobuf::Message& request) {
+    Called<Response> called{.start = Begin(member)};
+    called.status = CallInto(member, method, request, &called.response);
+    called.error = Classify(called.status, /*has_code=*/!method.starts_with("/v3"));
+    return called;
+  }
+  // Sometimes with the header that requires a leader.
+  std::unique_ptr<net::CallStream> Open(NodeId member, std::string_view method);
+  // False if the stream has ended, or `until` has passed.
+  static bool Read(net::CallStream& stream, Instant until, google::protobuf::Message* response);
+  // When a call that begins now is given up.
+  Instant Deadline() { return process.Now() + election_timeout() * 8; }
+
+  // ---- Oracles
+
+  // Throws Violation unless `holds`.
+  void Require(bool holds, const char* property, const CallStart& start, std::string_view what,
+               const google::protobuf::Message& evidence) const;
+  // Checks who responded, and returns the header's revision. It must be committed and, if `is_linearizable`,
+  // not older than the call.
+  Revision CheckHeader(const CallStart& start, const pb::ResponseHeader& header,
+                       bool is_linearizable) const;
+  // For an error that the request and the data do not explain: the state of the cluster must.
+  void CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
+                        const google::protobuf::Message& request) const;
+  template <class Response>
+  void CheckUnavailable(const Called<Response>& called,
+                        const google::protobuf::Message& request) const {
+    CheckUnavailable(called.start, called.status, called.error, request);
+  }
+  // Whether the member is part of a working cluster, and nothing has gone wrong since long before `since`.
+  bool IsCalm(const CallStart& start, SimTime since) const;
+  // Whether the plan's limits are so low that this load may exceed them.
+  bool MayBeOverloaded() const;
+
+ private:
+  net::CallStatus CallInto(NodeId member, std::string_view method,
+                           const google::protobuf::Message& request,
+                           google::protobuf::Message* response);
+
+  const std::uint64_t number_;
+  std::int64_t uniques_ = 0;
+  bool has_short_deadline_ = false;  // the last call
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_USERS_USER_H_

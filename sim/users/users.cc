@@ -1,0 +1,106 @@
+#include "sim/users/users.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/assert.h"
+#include "sim/base/violation.h"
+#include "sim/users/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+using Script = void (*)(User&);
+
+Script ScriptOf(ClientAction action) {
+  switch (action) {
+    case ClientAction::kEtcdKv:
+      return CallKv;
+    case ClientAction::kEtcdScan:
+      return ScanKeys;
+    case ClientAction::kEtcdWatch:
+      return WatchKeys;
+    case ClientAction::kEtcdLease:
+      return UseLease;
+    case ClientAction::kEtcdLock:
+      return TakeLock;
+    case ClientAction::kEtcdCampaign:
+      return Campaign;
+    case ClientAction::kEtcdObserve:
+      return ObserveElection;
+    case ClientAction::kEtcdInspect:
+      return Inspect;
+    case ClientAction::kEtcdSnapshot:
+      return SaveSnapshot;
+    default:
+      break;
+  }
+  CORE_ASSERT(false);
+}
+
+}  // namespace
+
+Users::Users(UserWorld world, Scheduler& scheduler, RpcNetwork& calls, const Random& random)
+    : world_(std::move(world)),
+      scheduler_(scheduler),
+      calls_(calls),
+      random_(random),
+      clients_(static_cast<std::size_t>(world_.plan.settings.clients)) {
+  for (Client& client : clients_) {
+    StartProcess(client);
+  }
+}
+
+void Users::StartProcess(Client& client) {
+  client.process.reset();
+  client.process =
+      std::make_unique<Process>(scheduler_, nullptr, random_.Child(0).Child(++processes_));
+  for (int i = 0; i < client.pauses; ++i) {
+    client.process->Pause();
+  }
+}
+
+void Users::Begin(const PlannedOperation& operation) {
+  Process& process = *clients_[operation.client].process;
+  process.Start([this, &process, &operation, number = ++users_] {
+    // By its time, so that removing one operation from a plan does not change another.
+    User user(world_, process, calls_, operation, number,
+              random_.Child(1).Child(static_cast<std::uint64_t>(operation.at.ns)));
+    ScriptOf(operation.action)(user);
+    idle_since_ = scheduler_.now();
+  });
+}
+
+void Users::Pause(std::size_t client) {
+  ++clients_[client].pauses;
+  clients_[client].process->Pause();
+}
+
+void Users::Resume(std::size_t client) {
+  --clients_[client].pauses;
+  clients_[client].process->Resume();
+}
+
+void Users::Restart(std::size_t client) { StartProcess(clients_[client]); }
+
+bool Users::idle() const {
+  return std::all_of(clients_.begin(), clients_.end(),
+                     [](const Client& client) { return client.process->task_count() == 0; });
+}
+
+void Users::CheckEnd() const {
+  if (world_.refused_values.empty()) {
+    return;
+  }
+  for (const PlainStore::Change& change :
+       world_.judge.exactly_once().reference().store().changes()) {
+    if (change.made.has_value() &&
+        world_.refused_values.contains(std::string(change.made->value.view()))) {
+      throw Violation("refusals are certain", "a put of " + change.key +
+                                                  " was refused, and was executed at revision " +
+                                                  std::to_string(change.id.revision.value));
+    }
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,22 @@
+// Users of the gRPC APIs. A script draws its requests while it runs, from the seed and the operation's time.
+// The operation's key names the lock or election.
+
+#include "sim/workloads/actions.h"
+
+namespace lockstep::sim {
+
+std::vector<ActionRow> ApiActions() {
+  return {
+      {.action = ClientAction::kEtcdKv, .name = "etcd-kv", .is_script = true},
+      {.action = ClientAction::kEtcdScan, .name = "etcd-scan", .is_script = true},
+      {.action = ClientAction::kEtcdWatch, .name = "etcd-watch", .is_script = true},
+      {.action = ClientAction::kEtcdLease, .name = "etcd-lease", .is_script = true},
+      {.action = ClientAction::kEtcdLock, .name = "etcd-lock", .is_script = true},
+      {.action = ClientAction::kEtcdCampaign, .name = "etcd-campaign", .is_script = true},
+      {.action = ClientAction::kEtcdObserve, .name = "etcd-observe", .is_script = true},
+      {.action = ClientAction::kEtcdInspect, .name = "etcd-inspect", .is_script = true},
+      {.action = ClientAction::kEtcdSnapshot, .name = "etcd-snapshot", .is_script = true},
+  };
+}
+
+}  // namespace lockstep::sim
