@@ -205,8 +205,7 @@ class Client {
       ClientOptions options, Environment* environment,
       std::shared_ptr<StreamingTransport> transport);
 
-  // As Close(), and waits for the calls that are still running. Then it gives its session back, if
-  // the node that it asked last is there and answers within kCloseSessionTimeout.
+  // Calls Shutdown().
   ~Client();
 
   Client(const Client&) = delete;
@@ -316,6 +315,9 @@ class Client {
   // Cancels running calls, which end as kClosed (unknown, if they may have been sent), and refuses
   // later ones.
   void Close();
+  // As Close(), and waits for the calls that are still running. Then it closes its session, if the node
+  // that it asked last responds within kCloseSessionTimeout.
+  void Shutdown();
 
   const ClientOptions& options() const;
   // Has the clock of all deadlines.

@@ -2,6 +2,7 @@ version_arg = '-DLOCKSTEP_VERSION="@0@"'.format(meson.project_version())
 
 subdir('node')
 subdir('shell')
+subdir('tools/ctl/import')
 
 if with_grpc
   subdir('tools/ctl')

@@ -128,7 +128,9 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Create(
 Client::Client(std::unique_ptr<Caller> caller)
     : caller_(std::move(caller)), writer_(std::make_unique<SessionWriter>(caller_.get())) {}
 
-Client::~Client() {
+Client::~Client() { Shutdown(); }
+
+void Client::Shutdown() {
   caller_->Close();
   caller_->AwaitCalls();
   writer_->CloseSession();

@@ -154,12 +154,17 @@ Outcome<std::shared_ptr<ClientSession>> SessionWriter::FindSession(Caller::Call&
 }
 
 void SessionWriter::CloseSession() {
-  std::string address = caller_.CurrentAddress().value_or("");
-  if (session_ == nullptr) {
+  std::shared_ptr<ClientSession> session;
+  {
+    const MonitorLock lock(caller_.monitor());
+    session = std::exchange(session_, nullptr);
+  }
+  if (session == nullptr) {
     return;
   }
+  std::string address = caller_.CurrentAddress().value_or("");
   v1::CloseSessionRequest request;
-  request.set_session_id(session_->id().value);
+  request.set_session_id(session->id().value);
   request.set_forward(true);
   v1::CloseSessionResponse response;
   const CallParameters parameters{.deadline = caller_.environment().Now() + kCloseSessionTimeout};

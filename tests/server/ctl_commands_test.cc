@@ -10,10 +10,10 @@
 #include <variant>
 #include <vector>
 
-#include "server/tools/ctl/batch.h"
-#include "server/tools/ctl/copy_mark.h"
+#include "server/tools/ctl/import/batch.h"
+#include "server/tools/ctl/import/copy_mark.h"
+#include "server/tools/ctl/import/key_range.h"
 #include "server/tools/ctl/key_line.h"
-#include "server/tools/ctl/key_range.h"
 #include "server/tools/ctl/line_reader.h"
 #include "server/tools/ctl/options.h"
 #include "server/tools/ctl/program.h"

@@ -114,4 +114,8 @@ std::string Quoted(std::string_view bytes) {
   return plain ? text : "\"" + text + "\"";
 }
 
+std::string LeaseDigits(std::int64_t lease) {
+  return absl::StrCat(absl::Hex(static_cast<std::uint64_t>(lease), absl::kZeroPad16));
+}
+
 }  // namespace lockstep::server

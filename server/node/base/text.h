@@ -3,6 +3,7 @@
 #ifndef LOCKSTEP_SERVER_NODE_BASE_TEXT_H_
 #define LOCKSTEP_SERVER_NODE_BASE_TEXT_H_
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -17,6 +18,9 @@ std::string JsonString(std::string_view bytes);
 // `bytes` as one printable word: itself, if that is plain, else in double quotes with \" \\ \n \r
 // \t and \xHH for what is not printable ASCII or UTF-8.
 std::string Quoted(std::string_view bytes);
+
+// A lease's ID as people write it: 16 hexadecimal digits.
+std::string LeaseDigits(std::int64_t lease);
 
 }  // namespace lockstep::server
 

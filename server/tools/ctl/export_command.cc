@@ -7,8 +7,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/tools/ctl/cluster.h"
+#include "server/tools/ctl/import/key_range.h"
 #include "server/tools/ctl/key_line.h"
-#include "server/tools/ctl/key_range.h"
 
 namespace lockstep::server::ctl {
 namespace {

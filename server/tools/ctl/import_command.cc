@@ -10,9 +10,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/base/text.h"
-#include "server/tools/ctl/batch.h"
 #include "server/tools/ctl/cluster.h"
-#include "server/tools/ctl/imported_leases.h"
+#include "server/tools/ctl/import/batch.h"
+#include "server/tools/ctl/import/imported_leases.h"
 #include "server/tools/ctl/json.h"
 #include "server/tools/ctl/key_line.h"
 #include "server/tools/ctl/line_reader.h"

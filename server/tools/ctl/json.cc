@@ -36,10 +36,6 @@ Json ToJson(const mvccpb::KeyValue& found, bool with_value) {
   return json;
 }
 
-std::string LeaseDigits(std::int64_t lease) {
-  return absl::StrCat(absl::Hex(static_cast<std::uint64_t>(lease), absl::kZeroPad16));
-}
-
 absl::StatusOr<std::int64_t> ReadLease(const std::string& digits) {
   std::uint64_t number = 0;
   const char* const last = digits.data() + digits.size();

@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/kv.pb.h"
+#include "server/node/base/text.h"
 
 namespace lockstep::server::ctl {
 
@@ -43,9 +44,7 @@ std::string JsonArray(const Range& range, ToText to_text) {
 // it has one.
 Json ToJson(const mvccpb::KeyValue& found, bool with_value = true);
 
-// A lease's id as people write it: hexadecimal digits.
-std::string LeaseDigits(std::int64_t lease);
-// The way back. InvalidArgument: these are none, or 0.
+// The reverse of LeaseDigits(). InvalidArgument: these are no hexadecimal digits, or 0.
 absl::StatusOr<std::int64_t> ReadLease(const std::string& digits);
 
 }  // namespace lockstep::server::ctl

@@ -6,8 +6,8 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/base/text.h"
 #include "server/tools/ctl/cluster.h"
+#include "server/tools/ctl/import/key_range.h"
 #include "server/tools/ctl/json.h"
-#include "server/tools/ctl/key_range.h"
 
 namespace lockstep::server::ctl {
 namespace {

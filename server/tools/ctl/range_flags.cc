@@ -1,7 +1,7 @@
 #include "server/tools/ctl/range_flags.h"
 
 #include "absl/strings/str_cat.h"
-#include "server/tools/ctl/key_range.h"
+#include "server/tools/ctl/import/key_range.h"
 #include "server/tools/ctl/subcommands.h"
 
 namespace lockstep::server::ctl {

@@ -1,8 +1,8 @@
 // Marks a target whose import is unfinished. The mark is a key that changes in the same transactions as
 // the copied keys, so each of them is executed once however often it is sent, and two imports never mix.
 
-#ifndef LOCKSTEP_SERVER_TOOLS_CTL_COPY_MARK_H_
-#define LOCKSTEP_SERVER_TOOLS_CTL_COPY_MARK_H_
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_COPY_MARK_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_COPY_MARK_H_
 
 #include <cstdint>
 #include <map>
@@ -10,7 +10,8 @@
 #include <string>
 
 #include "net/client.h"
-#include "server/tools/ctl/batch.h"
+#include "server/tools/ctl/import/batch.h"
+#include "server/tools/ctl/import/console.h"
 
 namespace lockstep::server::ctl {
 
@@ -34,7 +35,7 @@ struct CopyMark {
 // Writes to the target, each time with the next mark.
 class MarkedWriter {
  public:
-  explicit MarkedWriter(net::Client* target);
+  MarkedWriter(net::Client* target, ImportConsole* console);
 
   // The mark that is there; nullopt: none. To be called before all others.
   net::Outcome<std::optional<CopyMark>> Load();
@@ -55,6 +56,7 @@ class MarkedWriter {
   net::Outcome<pb::TxnResponse> Execute(pb::TxnRequest request, const std::string& next);
 
   net::Client& target_;
+  ImportConsole& console_;
   const std::uint64_t id_;
   std::map<std::int64_t, std::int64_t> own_revisions_;  // ranges: first to last
   CopyMark mark_;
@@ -63,4 +65,4 @@ class MarkedWriter {
 
 }  // namespace lockstep::server::ctl
 
-#endif  // LOCKSTEP_SERVER_TOOLS_CTL_COPY_MARK_H_
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_COPY_MARK_H_

@@ -1,10 +1,9 @@
 // The leases of an import in the target cluster. They keep their IDs and TTLs, and the import renews
 // them until their owners can.
 
-#ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORTED_LEASES_H_
-#define LOCKSTEP_SERVER_TOOLS_CTL_IMPORTED_LEASES_H_
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_IMPORTED_LEASES_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_IMPORTED_LEASES_H_
 
-#include <chrono>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -34,30 +33,28 @@ class ImportedLeases {
   std::optional<net::Error> Remove(std::int64_t lease);
 
   // To be called often; cheap if no renewal is due.
-  std::optional<net::Error> RenewDue() { return Renew(Clock::now()); }
-  std::optional<net::Error> RenewAll() { return Renew(Clock::time_point::max()); }
+  std::optional<net::Error> RenewDue() { return Renew(target_.environment().Now()); }
+  std::optional<net::Error> RenewAll() { return Renew(Instant::Never()); }
   // Whether a renewal since the last call has found a lease expired, and so its keys deleted. Such a
   // lease is no longer contained.
   bool TakeExpired() { return std::exchange(expired_, false); }
 
  private:
-  using Clock = std::chrono::steady_clock;
-
   struct Lease {
-    Clock::time_point due;
+    Instant due;
     std::int64_t ttl = 0;  // as given to Add()
     bool granted = false;
   };
 
   std::optional<net::Error> Revoke(std::int64_t lease);
-  std::optional<net::Error> Renew(Clock::time_point due_by);
+  std::optional<net::Error> Renew(Instant due_by);
 
   net::Client& target_;
   std::map<std::int64_t, Lease> leases_;
-  Clock::time_point next_scan_;
+  std::optional<Instant> next_scan_;
   bool expired_ = false;
 };
 
 }  // namespace lockstep::server::ctl
 
-#endif  // LOCKSTEP_SERVER_TOOLS_CTL_IMPORTED_LEASES_H_
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_IMPORTED_LEASES_H_

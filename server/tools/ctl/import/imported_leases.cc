@@ -1,19 +1,18 @@
-#include "server/tools/ctl/imported_leases.h"
+#include "server/tools/ctl/import/imported_leases.h"
 
 #include <algorithm>
 #include <cstddef>
 
 #include "absl/strings/str_cat.h"
-#include "server/tools/ctl/cluster.h"
-#include "server/tools/ctl/json.h"
+#include "server/node/base/text.h"
 
 namespace lockstep::server::ctl {
 namespace {
 
 constexpr std::int64_t kTtlOfExpiredLease = 5;  // seconds
 
-std::chrono::milliseconds RenewalInterval(std::int64_t ttl) {
-  return std::chrono::milliseconds(std::min<std::int64_t>(ttl, 3600) * 1000 / 3);
+Duration RenewalInterval(std::int64_t ttl) {
+  return Milliseconds(std::min<std::int64_t>(ttl, 3600) * 1000 / 3);
 }
 
 }  // namespace
@@ -30,7 +29,7 @@ std::optional<net::Error> ImportedLeases::Add(std::int64_t lease, std::int64_t t
   if (Contains(lease)) {
     return std::nullopt;
   }
-  const Clock::time_point now = Clock::now();
+  const Instant now = target_.environment().Now();
   const net::Outcome<std::vector<std::int64_t>> renewed = target_.LeaseKeepAlive({lease});
   if (!renewed.done()) {
     return renewed.error();
@@ -45,7 +44,7 @@ std::optional<net::Error> ImportedLeases::Add(std::int64_t lease, std::int64_t t
   }
   if (!exists) {
     ttl_in_target = ttl > 0 ? ttl : kTtlOfExpiredLease;
-    pb::LeaseGrantRequest request;
+    etcdserverpb::LeaseGrantRequest request;
     request.set_id(lease);
     request.set_ttl(ttl_in_target);
     if (std::optional<net::Error> error = target_.LeaseGrant(request).error()) {
@@ -77,10 +76,10 @@ std::optional<net::Error> ImportedLeases::Remove(std::int64_t lease) {
   if (!removed || !removed.mapped().granted) {
     return std::nullopt;
   }
-  pb::LeaseTimeToLiveRequest request;
+  etcdserverpb::LeaseTimeToLiveRequest request;
   request.set_id(lease);
   request.set_keys(true);
-  const net::Outcome<pb::LeaseTimeToLiveResponse> copy = target_.LeaseTimeToLive(request);
+  const net::Outcome<etcdserverpb::LeaseTimeToLiveResponse> copy = target_.LeaseTimeToLive(request);
   if (!copy.done() || !copy.value().keys().empty()) {
     return copy.error();
   }
@@ -92,12 +91,12 @@ std::optional<net::Error> ImportedLeases::Revoke(std::int64_t lease) {
   return error && error->cause == net::ErrorCause::kLeaseNotFound ? std::nullopt : error;
 }
 
-std::optional<net::Error> ImportedLeases::Renew(Clock::time_point due_by) {
-  if (due_by < next_scan_) {
+std::optional<net::Error> ImportedLeases::Renew(Instant due_by) {
+  if (next_scan_ && due_by < *next_scan_) {
     return std::nullopt;
   }
-  const Clock::time_point now = Clock::now();
-  next_scan_ = now + std::chrono::milliseconds(100);
+  const Instant now = target_.environment().Now();
+  next_scan_ = now + Milliseconds(100);
   std::vector<std::int64_t> due;
   for (const auto& [id, lease] : leases_) {
     if (lease.due <= due_by) {

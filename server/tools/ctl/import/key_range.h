@@ -1,7 +1,7 @@
 // Which keys a command is about, as people say it.
 
-#ifndef LOCKSTEP_SERVER_TOOLS_CTL_KEY_RANGE_H_
-#define LOCKSTEP_SERVER_TOOLS_CTL_KEY_RANGE_H_
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_KEY_RANGE_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_KEY_RANGE_H_
 
 #include <string>
 
@@ -24,4 +24,4 @@ void SetKeys(const kv::KeyRange& keys, Request* request) {
 
 }  // namespace lockstep::server::ctl
 
-#endif  // LOCKSTEP_SERVER_TOOLS_CTL_KEY_RANGE_H_
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_KEY_RANGE_H_

@@ -1,4 +1,4 @@
-#include "server/tools/ctl/copy_plan.h"
+#include "server/tools/ctl/import/copy_plan.h"
 
 #include <algorithm>
 #include <tuple>

@@ -1,8 +1,8 @@
 // Compares the keys of two clusters, and plans the writes that make the target equal to the source: the
 // same keys, values and leases, created in the same order. That order decides who holds a lock.
 
-#ifndef LOCKSTEP_SERVER_TOOLS_CTL_COPY_PLAN_H_
-#define LOCKSTEP_SERVER_TOOLS_CTL_COPY_PLAN_H_
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_COPY_PLAN_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_COPY_PLAN_H_
 
 #include <cstdint>
 #include <map>
@@ -57,4 +57,4 @@ class CopyPlanner {
 
 }  // namespace lockstep::server::ctl
 
-#endif  // LOCKSTEP_SERVER_TOOLS_CTL_COPY_PLAN_H_
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_COPY_PLAN_H_

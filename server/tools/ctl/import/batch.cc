@@ -1,4 +1,4 @@
-#include "server/tools/ctl/batch.h"
+#include "server/tools/ctl/import/batch.h"
 
 #include <algorithm>
 #include <utility>
@@ -6,9 +6,7 @@
 namespace lockstep::server::ctl {
 namespace {
 
-// Well below what a cluster takes with its default settings, and etcd.
-constexpr std::size_t kChangesMax = 64;
-constexpr std::size_t kBytesMax = 512 << 10;
+constexpr std::size_t kBytesMax = 512 << 10;  // a third of the default limit
 
 }  // namespace
 
@@ -29,7 +27,7 @@ Batch::Change Batch::Delete(const std::string& key) {
 }
 
 bool Batch::Takes(const Change& change) const {
-  return empty() || (!has_lease_ && !change.has_lease && size() < kChangesMax &&
+  return empty() || (!has_lease_ && !change.has_lease && size() < changes_max_ &&
                      bytes_ + change.bytes <= kBytesMax && keys_.count(change.key) == 0);
 }
 

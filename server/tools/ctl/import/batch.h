@@ -1,7 +1,7 @@
 // Changes of keys that go into one transaction, to be written faster than one after the other.
 
-#ifndef LOCKSTEP_SERVER_TOOLS_CTL_BATCH_H_
-#define LOCKSTEP_SERVER_TOOLS_CTL_BATCH_H_
+#ifndef LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_BATCH_H_
+#define LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_BATCH_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -17,6 +17,11 @@ namespace pb = etcdserverpb;
 
 class Batch {
  public:
+  // Well below what a cluster takes with its default settings, and etcd.
+  static constexpr std::size_t kChangesMax = 64;
+
+  explicit Batch(std::size_t changes_max = kChangesMax) : changes_max_(changes_max) {}
+
   // A change of one key that is to go in. `bytes`: its size. A key with a lease has a transaction, and
   // so a revision, of its own: the order in which such keys were made decides who holds a lock.
   struct Change {
@@ -34,7 +39,7 @@ class Batch {
   bool Takes(const std::vector<Change>& changes) const;
   // REQUIRES: Takes(change)
   void Add(Change change);
-  void Clear() { *this = Batch(); }
+  void Clear() { *this = Batch(changes_max_); }
 
   bool empty() const { return keys_.empty(); }
   std::size_t size() const { return keys_.size(); }
@@ -42,6 +47,7 @@ class Batch {
   void AddTo(pb::TxnRequest* request) const;
 
  private:
+  std::size_t changes_max_;
   std::set<std::string> keys_;  // no transaction changes a key twice
   std::size_t bytes_ = 0;
   bool has_lease_ = false;
@@ -50,4 +56,4 @@ class Batch {
 
 }  // namespace lockstep::server::ctl
 
-#endif  // LOCKSTEP_SERVER_TOOLS_CTL_BATCH_H_
+#endif  // LOCKSTEP_SERVER_TOOLS_CTL_IMPORT_BATCH_H_

@@ -1,4 +1,4 @@
-#include "server/tools/ctl/key_range.h"
+#include "server/tools/ctl/import/key_range.h"
 
 namespace lockstep::server::ctl {
 

@@ -1,4 +1,4 @@
-#include "server/tools/ctl/copy_mark.h"
+#include "server/tools/ctl/import/copy_mark.h"
 
 #include <iterator>
 #include <nlohmann/json.hpp>
@@ -6,20 +6,15 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "server/tools/ctl/cluster.h"
-#include "server/tools/ctl/json.h"
 
 namespace lockstep::server::ctl {
 
 std::string CopyMark::ToText() const {
-  return Json()
-      .Text("source", source)
-      .Text("prefix_base64", absl::Base64Escape(prefix))
-      .Number("revision", static_cast<std::uint64_t>(revision))
-      .Number("advanced_to", static_cast<std::uint64_t>(advanced_to))
-      .Number("writer", writer)
-      .Number("step", step)
-      .Object();
+  return nlohmann::ordered_json{
+      {"source", source},     {"prefix_base64", absl::Base64Escape(prefix)},
+      {"revision", revision}, {"advanced_to", advanced_to},
+      {"writer", writer},     {"step", step}}
+      .dump();
 }
 
 std::optional<CopyMark> CopyMark::FromText(const std::string& text) {
@@ -47,8 +42,8 @@ std::optional<CopyMark> CopyMark::FromText(const std::string& text) {
   return valid ? std::optional(mark) : std::nullopt;
 }
 
-MarkedWriter::MarkedWriter(net::Client* target)
-    : target_(*target), id_(target->environment().RandomNumber() >> 32) {}
+MarkedWriter::MarkedWriter(net::Client* target, ImportConsole* console)
+    : target_(*target), console_(*console), id_(target->environment().RandomNumber() >> 32) {}
 
 bool MarkedWriter::IsForeign(std::int64_t revision) const {
   const auto after = own_revisions_.upper_bound(revision);
@@ -125,11 +120,11 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
     if (const std::optional<net::Error> error = outcome.error();
         error && error->kind == net::ErrorKind::kInvalid && request.success_size() > 1 &&
         error->cause != net::ErrorCause::kLeaseNotFound) {
-      Tell(absl::StrCat("the target refused a transaction of ", request.ByteSizeLong(),
-                        " bytes and ", request.success_size(),
-                        " operations. Its limits are key-bytes-max, request-bytes-max and "
-                        "transaction-operations-max "
-                        "(lockstepd etcd: 4 KiB, --max-request-bytes, --max-txn-ops)"));
+      console_.Tell(absl::StrCat("the target refused a transaction of ", request.ByteSizeLong(),
+                                 " bytes and ", request.success_size(),
+                                 " operations. Its limits are key-bytes-max, request-bytes-max and "
+                                 "transaction-operations-max "
+                                 "(lockstepd etcd: 4 KiB, --max-request-bytes, --max-txn-ops)"));
     }
     return outcome;
   }

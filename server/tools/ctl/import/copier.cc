@@ -1,0 +1,552 @@
+#include "server/tools/ctl/import/copier.h"
+
+#include <algorithm>
+#include <functional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "net/client/watcher.h"
+#include "server/node/base/text.h"
+#include "server/tools/ctl/import/copy_mark.h"
+#include "server/tools/ctl/import/copy_plan.h"
+#include "server/tools/ctl/import/imported_leases.h"
+#include "server/tools/ctl/import/key_range.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+constexpr Duration kCheckEvery = Milliseconds(500);
+constexpr Duration kCopyLeasesEvery = Seconds(60);
+// Passes in a row that may fail to make the two sides equal.
+constexpr int kPassesMax = 8;
+// The target's revision starts this far above the source's, which keeps growing during the import. So
+// every revision that a client knows from the source is compacted in the target.
+constexpr std::int64_t kRevisionHeadroom = 1'000'000'000;
+
+// Starting, resuming, recovering and finishing are one operation: compare both sides and write the
+// difference. No record of progress is trusted, and success requires a comparison that finds nothing.
+// Following the source's changes only keeps the last difference small.
+//
+// A function that returns false or nullopt has set error_.
+class Copier {
+ public:
+  Copier(const CopyOptions& options, net::Client& source, net::Client& target,
+         ImportConsole& console)
+      : options_(options),
+        keys_(KeysWithPrefix(options.prefix)),
+        source_(source),
+        target_(target),
+        console_(console),
+        writer_(&target, &console),
+        leases_(&target),
+        advances_(!options.keep_history),
+        batch_(options.keys_per_request) {}
+
+  CopyResult Run() {
+    if (!Begin()) {
+      return Failure();
+    }
+    while (!options_.once && !finishing_) {
+      if (!Synchronize(/*verify=*/false) || (!Follow() && !Recover())) {
+        return Failure();
+      }
+    }
+    return Synchronize(/*verify=*/true) ? Finish() : Failure();
+  }
+
+ private:
+  bool Passed(const std::optional<net::Error>& error) {
+    if (error) {
+      error_ = *error;
+    }
+    return !error;
+  }
+  template <class T>
+  bool Passed(const net::Outcome<T>& outcome) {
+    return Passed(outcome.error());
+  }
+  bool Refuse(const std::string& reason) { return Passed(net::InvalidError(reason)); }
+
+  // Whether another comparison overcomes error_.
+  bool Recover() {
+    batch_.Clear();
+    if (error_.cause == net::ErrorCause::kCompacted) {
+      console_.Tell("a required revision was compacted: comparing all keys again");
+      return true;
+    }
+    if (error_.cause == net::ErrorCause::kLeaseNotFound) {
+      console_.Tell("a lease has expired in the target: comparing all keys again");
+      return Passed(leases_.RenewAll());
+    }
+    return false;
+  }
+
+  CopyResult Failure() const {
+    return {.error = error_, .has_changed_keys = changes_ > 0, .is_unfinished = writer_.marked()};
+  }
+
+  Instant Now() const { return target_.environment().Now(); }
+
+  // Called between the requests of every long loop: heeds the user and renews leases.
+  bool Poll() {
+    const ImportConsole::Request request =
+        finishing_ ? ImportConsole::Request::kNone : console_.request();
+    if (request != ImportConsole::Request::kNone) {
+      if (!has_followed_ || request == ImportConsole::Request::kAbort) {
+        return Passed(
+            net::Error{.kind = net::ErrorKind::kClosed, .certain = true, .text = "interrupted"});
+      }
+      console_.Finishing();
+      finishing_ = true;
+      console_.Tell("finishing: comparing all keys; another signal aborts");
+    }
+    return Passed(leases_.RenewDue());
+  }
+
+  bool NoLeaseExpired() {
+    return !leases_.TakeExpired() ||
+           Passed(net::FromCommandError(kv::CommandError::kLeaseNotFound));
+  }
+
+  bool Begin() {
+    if (!Passed(writer_.Load())) {
+      return false;
+    }
+    if (writer_.marked()) {
+      mark_ = writer_.mark();
+      console_.Tell("resuming an unfinished import");
+      return true;
+    }
+    const std::optional<std::int64_t> there = Count(&target_);
+    if (there && *there > 0 && !options_.overwrite) {
+      return Refuse(absl::StrCat("the target has ", *there,
+                                 " such keys itself: --overwrite puts the source's in their place, "
+                                 "and deletes the others"));
+    }
+    return there && ReadSourceRevision() && Write();
+  }
+
+  // Updates mark_.revision. Refuses a source that is not the one of this import, since synchronizing
+  // with that would delete what has been copied.
+  bool ReadSourceRevision() {
+    pb::RangeRequest request;
+    request.set_key(kCopyMarkKey);
+    net::Outcome<pb::RangeResponse> outcome = source_.Range(request);
+    if (!Passed(outcome) && error_.kind == net::ErrorKind::kInvalid && !options_.prefix.empty()) {
+      // The user's permissions may cover only the prefix.
+      request.set_key(options_.prefix);
+      request.set_count_only(true);
+      outcome = source_.Range(request);
+    }
+    if (!Passed(outcome)) {
+      return false;
+    }
+    const pb::RangeResponse& response = outcome.value();
+    const std::string cluster = std::to_string(response.header().cluster_id());
+    if (!writer_.marked()) {
+      mark_.source = cluster;
+      mark_.prefix = options_.prefix;
+    }
+    if (mark_.source != cluster || mark_.prefix != options_.prefix) {
+      return Refuse(absl::StrCat("an import of other keys was not finished (cluster ", mark_.source,
+                                 ", prefix ", Quoted(mark_.prefix),
+                                 "): finish it, or delete the key ", kCopyMarkKey));
+    }
+    // Cluster IDs cannot show this: two clusters with the same configuration share one.
+    if (!response.kvs().empty() && response.kvs(0).value() == writer_.mark().ToText()) {
+      return Passed(writer_.Finish()) && Refuse("--from and --endpoints name the same cluster");
+    }
+    if (response.header().revision() < mark_.revision) {
+      return Refuse(absl::StrCat("the source went back from revision ", mark_.revision, " to ",
+                                 response.header().revision(),
+                                 ": it was restored or wiped. To import it anyway, delete the key ",
+                                 kCopyMarkKey, " and use --overwrite"));
+    }
+    mark_.revision = response.header().revision();
+    return true;
+  }
+
+  // The number of keys in the imported range, without the mark.
+  std::optional<std::int64_t> Count(net::Client* client) { return Count(client, options_.prefix); }
+
+  std::optional<std::int64_t> Count(net::Client* client, const std::string& prefix) {
+    pb::RangeRequest request;
+    SetKeys(KeysWithPrefix(prefix), &request);
+    request.set_count_only(true);
+    const net::Outcome<pb::RangeResponse> all = client->Range(request);
+    if (!Passed(all)) {
+      return std::nullopt;
+    }
+    if (!absl::StartsWith(kCopyMarkKey, prefix)) {
+      return all.value().count();
+    }
+    request.Clear();
+    request.set_key(kCopyMarkKey);
+    request.set_count_only(true);
+    const net::Outcome<pb::RangeResponse> mark = client->Range(request);
+    if (!Passed(mark)) {
+      return std::nullopt;
+    }
+    return all.value().count() - mark.value().count();
+  }
+
+  // ---- comparing
+
+  // Makes the target equal to the source at its current revision. With `verify`, repeats until a
+  // comparison confirms that, and leaves every lease with its full TTL.
+  bool Synchronize(bool verify) {
+    bool has_revision = false;
+    for (int pass = 0; pass < kPassesMax; ++pass) {
+      leases_.TakeExpired();  // the comparison will find their keys missing
+      has_revision = has_revision || (ReadSourceRevision() && AdvanceRevision() && CopyLeases());
+      const std::optional<CopyPlan> plan = has_revision ? Compare() : std::nullopt;
+      if (plan && Execute(*plan) && Passed(leases_.RenewAll()) && NoLeaseExpired()) {
+        if (plan->empty() || !verify) {
+          return true;
+        }
+      } else if (Recover()) {
+        has_revision = false;
+      } else {
+        return false;
+      }
+    }
+    return Refuse(absl::StrCat(
+        "source and target still differ after ", kPassesMax,
+        " passes: stop clients that write to the target, and pause the source's compaction"));
+  }
+
+  bool AdvanceRevision() {
+    // A watch resumes at the revision after the last one that it has seen.
+    if (!advances_ || mark_.revision + 1 < mark_.advanced_to) {
+      return true;
+    }
+    // Advancing compacts the history of all keys. `all` is counted first, so that a lease that
+    // expires in between cannot hide a key outside the prefix.
+    const std::optional<std::int64_t> all = Count(&target_, "");
+    const std::optional<std::int64_t> imported = all ? Count(&target_) : std::nullopt;
+    if (!all || !imported) {
+      return false;
+    }
+    if (!options_.prefix.empty() && *all > *imported) {
+      advances_ = false;
+      console_.Tell(
+          "warning: the target's revision is not advanced, to keep the history of its keys outside "
+          "--prefix. Revisions may go backwards: clients must discard those of the source");
+      return true;
+    }
+    const std::int64_t revision = mark_.revision + kRevisionHeadroom;
+    const std::optional<net::Error> error =
+        target_.AdvanceRevision({static_cast<std::uint64_t>(revision)}).error();
+    advances_ = !error || (error->kind != net::ErrorKind::kNotReady &&
+                           error->cause != net::ErrorCause::kUnimplemented);
+    if (advances_ && !Passed(error)) {
+      console_.Tell("cannot advance the revision; --keep-history imports without that");
+      return false;
+    }
+    if (!advances_) {
+      console_.Tell(
+          "warning: the target cannot advance its revision until all members run Lockstep 0.3. "
+          "Revisions may go backwards: clients must discard those of the source");
+      return true;
+    }
+    mark_.advanced_to = revision;
+    return Write();
+  }
+
+  std::optional<CopyPlan> Compare() {
+    CopyPlanner planner;
+    std::string foreign_key;
+    bool target_is_empty = true;
+    pb::RangeRequest request;
+    SetKeys(keys_, &request);
+    if (!List(&target_, request, [&](const mvccpb::KeyValue& found) {
+          planner.AddTarget(found);
+          target_is_empty = false;
+          if (writer_.IsForeign(found.mod_revision())) {
+            foreign_key = found.key();
+          }
+        })) {
+      return std::nullopt;
+    }
+    if (!foreign_key.empty() && !options_.overwrite) {
+      // Without the mark, later runs need --overwrite, too.
+      if (Passed(writer_.Finish())) {
+        Refuse(absl::StrCat("another client has written ", Quoted(foreign_key),
+                            " to the target, so the import is abandoned. --overwrite completes it "
+                            "and discards such writes"));
+      }
+      return std::nullopt;
+    }
+    request.set_revision(mark_.revision);
+    request.set_keys_only(target_is_empty);
+    source_keys_ = 0;
+    if (!List(&source_, request, [&](const mvccpb::KeyValue& found) {
+          planner.AddSource(found);
+          ++source_keys_;
+        })) {
+      return std::nullopt;
+    }
+    return std::move(planner).Finish(advances_ ? mark_.revision : 0);
+  }
+
+  bool List(net::Client* client, const pb::RangeRequest& request,
+            const std::function<void(const mvccpb::KeyValue&)>& add) {
+    bool polled = true;
+    const net::Outcome<net::PagesRead> read = client->RangePages(
+        request,
+        [&](const pb::RangeResponse& page) {
+          for (const mvccpb::KeyValue& found : page.kvs()) {
+            if (found.key() != kCopyMarkKey) {
+              add(found);
+            }
+          }
+          console_.ShowProgress("comparing keys");
+          polled = Poll();
+          return polled;
+        },
+        {}, options_.pages);
+    return polled && Passed(read);
+  }
+
+  // ---- leases
+
+  // Includes those without keys: a client that holds no lock at the moment has one.
+  bool CopyLeases() {
+    for (const std::int64_t lease : leases_.ids()) {
+      const std::optional<std::int64_t> ttl = TtlInSource(lease);
+      if (!ttl || !Passed(*ttl == 0 ? leases_.Remove(lease) : leases_.Update(lease, *ttl)) ||
+          !Poll()) {
+        return false;
+      }
+    }
+    const net::Outcome<pb::LeaseLeasesResponse> listed = source_.LeaseLeases();
+    if (!Passed(listed)) {
+      if (options_.prefix.empty() || error_.kind != net::ErrorKind::kInvalid) {
+        return false;
+      }
+      // A user whose permissions cover only the prefix.
+      console_.Tell("warning: leases without keys are not copied; the source does not list them: " +
+                    error_.text);
+      return true;
+    }
+    const auto& all = listed.value().leases();
+    return std::all_of(all.begin(), all.end(), [this](const pb::LeaseStatus& lease) {
+      return CopyLease(lease.id()) && Poll();
+    });
+  }
+
+  bool CopyLease(std::int64_t lease) {
+    if (lease == 0 || leases_.Contains(lease)) {
+      return true;
+    }
+    const std::optional<std::int64_t> ttl = TtlInSource(lease);
+    return ttl && Passed(leases_.Add(lease, *ttl));
+  }
+
+  // The granted TTL; 0 if the lease is gone.
+  std::optional<std::int64_t> TtlInSource(std::int64_t lease) {
+    pb::LeaseTimeToLiveRequest request;
+    request.set_id(lease);
+    const net::Outcome<pb::LeaseTimeToLiveResponse> outcome = source_.LeaseTimeToLive(request);
+    return Passed(outcome) ? std::optional(outcome.value().grantedttl()) : std::nullopt;
+  }
+
+  // ---- writing
+
+  bool Execute(const CopyPlan& plan) {
+    for (const std::string& key : plan.deletes) {
+      if (!Add(Batch::Delete(key))) {
+        return false;
+      }
+    }
+    const std::span<const CopyPlan::Put> puts(plan.puts);
+    for (std::size_t done = 0; done < puts.size(); done += options_.keys_per_request) {
+      console_.ShowProgress(absl::StrCat("copied ", done, " of ", puts.size(), " keys"));
+      if (!Copy(puts.subspan(done, std::min(options_.keys_per_request, puts.size() - done)))) {
+        return false;
+      }
+    }
+    return Write();
+  }
+
+  bool Copy(std::span<const CopyPlan::Put> puts) {
+    pb::TxnRequest request;
+    for (const CopyPlan::Put& put : puts) {
+      pb::RangeRequest& range = *request.add_success()->mutable_request_range();
+      range.set_key(put.key);
+      range.set_revision(mark_.revision);
+    }
+    const net::Outcome<pb::TxnResponse> read = source_.Txn(request);
+    if (!Passed(read)) {
+      // The values together may exceed the source's limit for a response.
+      const std::size_t half = puts.size() / 2;
+      return error_.kind == net::ErrorKind::kInvalid && half > 0 && Copy(puts.first(half)) &&
+             Copy(puts.subspan(half));
+    }
+    for (const CopyPlan::Put& put : puts) {
+      if (put.delete_first && !Add(Batch::Delete(put.key))) {
+        return false;
+      }
+    }
+    for (const pb::ResponseOp& response : read.value().responses()) {
+      for (const mvccpb::KeyValue& found : response.response_range().kvs()) {
+        if (!Add(Batch::Put(found.key(), found.value(), found.lease()))) {
+          return false;
+        }
+      }
+    }
+    return true;
+  }
+
+  // Writes the batch first if the change does not fit into it.
+  bool Add(Batch::Change change) {
+    if ((!batch_.Takes(change) && !Write()) || !CopyLease(change.operation.request_put().lease())) {
+      return false;
+    }
+    batch_.Add(std::move(change));
+    return true;
+  }
+
+  // Writes the batch and the mark.
+  bool Write() {
+    if (!Passed(writer_.Write(batch_, mark_))) {
+      return false;
+    }
+    changes_ += batch_.size();
+    batch_.Clear();
+    return Poll();
+  }
+
+  // ---- following
+
+  // Applies the source's changes until the user asks to finish.
+  bool Follow() {
+    has_followed_ = true;
+    console_.Tell(absl::StrCat("copied ", source_keys_, " keys as of revision ", mark_.revision,
+                               " of the source; following its changes"));
+    net::Watcher watcher(&source_, {.keys = {keys_}, .start = mark_.revision + 1});
+    std::optional<std::int64_t> goal;
+    Instant check_at = Now();
+    Instant copy_leases_at = Now() + kCopyLeasesEvery;
+    while (!finishing_) {
+      if (watcher.Wait(Milliseconds(100)) == net::Watcher::Next::kEnded) {
+        return Passed(watcher.error());
+      }
+      if (!Apply(watcher.events()) || !Poll() || !NoLeaseExpired()) {
+        return false;
+      }
+      if (Now() >= copy_leases_at && !watcher.member().empty()) {
+        if (!CopyLeases()) {
+          return false;
+        }
+        copy_leases_at = Now() + kCopyLeasesEvery;
+      }
+      if (Now() < check_at) {
+        continue;
+      }
+      const std::optional<std::int64_t> needed = RevisionToCatchUp();
+      if (!needed) {
+        return false;
+      }
+      goal = std::min(goal.value_or(*needed), *needed);  // a busy source is always a little ahead
+      check_at = Now() + kCheckEvery;
+      if (mark_.revision >= *goal) {
+        check_at = Instant::Never();
+        console_.Tell(
+            "caught up. To switch: stop the clients that write to the source, end this command "
+            "with Ctrl-C or SIGTERM, and after exit code 0 start them with the target");
+      }
+      console_.ShowProgress(absl::StrCat("copied changes up to revision ", mark_.revision));
+    }
+    return true;
+  }
+
+  // The source's revision, or mark_.revision if no imported key has changed since that.
+  std::optional<std::int64_t> RevisionToCatchUp() {
+    pb::RangeRequest request;
+    SetKeys(keys_, &request);
+    request.set_min_mod_revision(mark_.revision + 1);
+    request.set_limit(1);
+    request.set_keys_only(true);
+    const net::Outcome<pb::RangeResponse> newer = source_.Range(request);
+    const std::optional<std::int64_t> here = Passed(newer) ? Count(&target_) : std::nullopt;
+    const std::optional<std::int64_t> there = here ? Count(&source_) : std::nullopt;
+    if (!there) {
+      return std::nullopt;
+    }
+    return newer.value().kvs().empty() && here == there ? mark_.revision
+                                                        : newer.value().header().revision();
+  }
+
+  bool Apply(const std::vector<mvccpb::Event>& events) {
+    for (auto event = events.begin(); event != events.end();) {
+      mark_.revision = event->kv().mod_revision();
+      // A transaction of the source stays one transaction if it fits into a batch.
+      std::vector<Batch::Change> changes;
+      for (; event != events.end() && event->kv().mod_revision() == mark_.revision; ++event) {
+        if (const mvccpb::KeyValue& now = event->kv(); now.key() != kCopyMarkKey) {
+          changes.push_back(event->type() == mvccpb::Event::DELETE
+                                ? Batch::Delete(now.key())
+                                : Batch::Put(now.key(), now.value(), now.lease()));
+        }
+      }
+      if (!batch_.empty() && !batch_.Takes(changes) && !Write()) {
+        return false;
+      }
+      for (Batch::Change& change : changes) {
+        if (!Add(std::move(change))) {
+          return false;
+        }
+      }
+    }
+    return batch_.empty() || Write();
+  }
+
+  // REQUIRES: a comparison has found no difference.
+  CopyResult Finish() {
+    const std::optional<std::int64_t> latest = RevisionToCatchUp();
+    if (!latest || !Passed(leases_.RenewAll()) || !NoLeaseExpired() || !Passed(writer_.Finish())) {
+      return Failure();
+    }
+    const bool source_changed = *latest > mark_.revision;
+    if (source_changed) {
+      console_.Tell(
+          absl::StrCat("warning: changes in the source after revision ", mark_.revision,
+                       " are not imported: a client still writes there, or a lease has expired"));
+    }
+    return {.error = std::nullopt,
+            .has_changed_keys = changes_ > 0,
+            .keys = source_keys_,
+            .source_revision = mark_.revision,
+            .source_changed = source_changed,
+            .revision_advanced = advances_};
+  }
+
+  const CopyOptions& options_;
+  const kv::KeyRange keys_;
+  net::Client& source_;
+  net::Client& target_;
+  ImportConsole& console_;
+  MarkedWriter writer_;
+  ImportedLeases leases_;
+  bool advances_;  // the target's revision
+  CopyMark mark_;  // for the next write
+  Batch batch_;
+  std::uint64_t changes_ = 0;      // written by this process
+  std::uint64_t source_keys_ = 0;  // at the last comparison
+  bool has_followed_ = false;      // from then on kFinish does not abort
+  bool finishing_ = false;
+  net::Error error_;
+};
+
+}  // namespace
+
+CopyResult CopyCluster(const CopyOptions& options, net::Client& source, net::Client& target,
+                       ImportConsole& console) {
+  return Copier(options, source, target, console).Run();
+}
+
+}  // namespace lockstep::server::ctl
