@@ -232,6 +232,12 @@ const char* Name(Probe probe) {
       return "snapshot of altered data rejected";
     case Probe::kRecovered:
       return "cluster made anew from one node's files";
+    case Probe::kRestored:
+      return "backup restored";
+    case Probe::kMemberDirectoryReplaced:
+      return "member/ deleted, replaced or put back";
+    case Probe::kCleanStopUsed:
+      return "start with a clean-stop record";
     case Probe::kTriedAlone:
       return "node was a cluster by itself before";
     case Probe::kOtherClusterMet:

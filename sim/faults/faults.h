@@ -45,6 +45,8 @@ struct FaultRow {
 
   // Not by itself: it makes sense only together with others (plan/draw.cc, plan/scenarios.h).
   bool in_company = false;
+  // It works on a machine of its own (sim/drills), and costs as much as many starts.
+  bool is_drill = false;
   std::int64_t (*draw_amount)(Random& random, const Settings& settings) = nullptr;
 
   // ---- What it does
@@ -63,6 +65,7 @@ std::vector<FaultRow> ClockFaults();
 std::vector<FaultRow> DiskFaults();
 std::vector<FaultRow> ClientFaults();
 std::vector<FaultRow> OperatorFaults();
+std::vector<FaultRow> DrillFaults();
 
 // All of them, in the order of FaultKind.
 const std::vector<FaultRow>& FaultRows();

@@ -2,6 +2,7 @@ sim_src += files(
   'clients.cc',
   'clocks.cc',
   'disks.cc',
+  'drills.cc',
   'faults.cc',
   'nemesis.cc',
   'network.cc',

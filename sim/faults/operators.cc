@@ -1,7 +1,6 @@
 // What operators do: ask the cluster for other members or another leader (world/operator.h), and
-// try and recover machines by themselves.
+// try machines by themselves.
 
-#include "sim/clients/recovery_drill.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"
@@ -65,25 +64,6 @@ std::vector<FaultRow> OperatorFaults() {
        .group = true,
        .in_company = true,
        .begin = Ask},
-      // They make a new cluster from a copy of the files of `node`, with the power cut at the
-      // `amount`-th change.
-      {.kind = FaultKind::kRecover,
-       .name = "recover",
-       .node = true,
-       .amount = "change",
-       .amount_min = 1,
-       .amount_max = kMany,
-       .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 80); },
-       .begin =
-           [](Strike& strike) {
-             SimNode& node = strike.node();
-             const Targets& targets = strike.at;
-             if (!node.is_another() &&
-                 RehearseRecovery(strike.id, node.disk(), targets.plan.settings, strike.Count(),
-                                  targets.judge, Random(strike.Count()))) {
-               targets.probes.Count(Probe::kRecovered);
-             }
-           }},
       // `node` was a cluster by itself before it first started here, and got `amount` writes; its
       // disk is emptied when the fault ends.
       {.kind = FaultKind::kTriedAlone,

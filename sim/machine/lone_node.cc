@@ -11,11 +11,13 @@
 namespace lockstep::sim {
 
 LoneNode::LoneNode(ReplicaConfig config, storage::NodeStore store, Random random,
-                   std::function<Violation(const std::string&)> failure)
+                   std::function<Violation(const std::string&)> failure,
+                   std::optional<StoredState> stored)
     : store_(std::move(store)), failure_(std::move(failure)) {
   config.raft.incarnation = store_.incarnation();
   std::string error;
-  replica_ = Replica::Start(config, store_.TakeStored(), random, Instant{}, &error);
+  replica_ = Replica::Start(config, stored ? *std::move(stored) : store_.TakeStored(), random,
+                            Instant{}, &error);
   if (!replica_.has_value()) {
     throw failure_(error);
   }

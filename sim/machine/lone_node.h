@@ -14,6 +14,7 @@
 #include "core/kv/types.h"
 #include "core/random.h"
 #include "core/replica.h"
+#include "core/stored_state.h"
 #include "core/types.h"
 #include "core/watch.h"
 #include "sim/base/violation.h"
@@ -23,10 +24,11 @@ namespace lockstep::sim {
 
 class LoneNode {
  public:
-  // Starts on what `store` has read. Throws what `failure` makes of words if anything goes wrong,
+  // Starts on what `store` has read, which is `stored` if the caller has taken it. Throws what `failure` makes of words if anything goes wrong,
   // now and later.
   LoneNode(ReplicaConfig config, storage::NodeStore store, Random random,
-           std::function<Violation(const std::string&)> failure);
+           std::function<Violation(const std::string&)> failure,
+           std::optional<StoredState> stored = std::nullopt);
 
   const Replica& replica() const { return *replica_; }
 

@@ -72,6 +72,9 @@ enum class FaultKind : std::uint8_t {
   kGarbageSector,
   kZeroedSector,
   kTruncatedFile,
+  kRestore,
+  kReplaceMember,
+  kCleanStop,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

@@ -383,8 +383,8 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
     const bool wanted =
         random.Chance(often ? 2 : 1, 4) && Possible(row.kind, plan.settings, victims, budget);
     std::int64_t mean_us = Pick(random, {1'000'000, 3'000'000, 8'000'000, 20'000'000});
-    if (row.kind == FaultKind::kRecover) {
-      mean_us = 20'000'000;  // it costs as much as several starts
+    if (row.is_drill) {
+      mean_us = 20'000'000;
     } else if (damages) {
       mean_us = often ? 10'000'000 : Pick(random, {20'000'000, 60'000'000});
     }

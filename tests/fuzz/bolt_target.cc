@@ -2,8 +2,8 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/drills/bolt_files.h"
 #include "tests/fuzz/target.h"
-#include "tests/server/bolt_files.h"
 
 namespace lockstep::fuzz {
 namespace {

@@ -12,7 +12,7 @@
 #include "server/node/etcd_files/bolt_format.h"
 #include "server/node/etcd_files/sha256.h"
 #include "server/shell/os/system_host.h"
-#include "tests/server/bolt_files.h"
+#include "sim/drills/bolt_files.h"
 
 namespace lockstep::server::bolt {
 namespace {

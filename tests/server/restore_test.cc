@@ -15,11 +15,11 @@
 #include "server/node/etcd_files/records.h"
 #include "server/node/etcd_files/sha256.h"
 #include "server/shell/os/system_host.h"
+#include "sim/drills/bolt_files.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 #include "tests/core/kv_log.h"
 #include "tests/core/kv_open_image.h"
-#include "tests/server/bolt_files.h"
 #include "tests/storage/temporary_folder.h"
 
 namespace lockstep::server {
@@ -290,12 +290,12 @@ TEST_F(RestoreTest, ContradictionsAreFoundBeforeANodeStarts) {
                                                {{ToBytes({.revision = 2}), PutRecord("a", 2)},
                                                 {ToBytes({.revision = 3}), PutRecord("a", 3)}}}}));
   EXPECT_TRUE(absl::IsDataLoss(failure)) << failure;
-  EXPECT_TRUE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir));
+  EXPECT_TRUE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir).value());
   ASSERT_TRUE(RestoreFromEtcd(SystemHost(),
                               Write({{"key", {{ToBytes({.revision = 2}), PutRecord("a", 2)}}}}),
                               options_)
                   .ok());
-  EXPECT_FALSE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir));
+  EXPECT_FALSE(IsRestoreCutOff(SystemFileSystem(), options_.data_dir).value());
 }
 
 TEST_F(RestoreTest, AFolderWithANodesFilesIsLeftAlone) {

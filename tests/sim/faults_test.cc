@@ -102,6 +102,8 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kStartAnew, Probe::kNodeExpelled},
       {FaultKind::kAlterMemory, Probe::kMemoryAltered},
       {FaultKind::kRecover, Probe::kRecovered},
+      {FaultKind::kRestore, Probe::kRestored},
+      {FaultKind::kReplaceMember, Probe::kMemberDirectoryReplaced},
       {FaultKind::kClientPause, Probe::kClientPaused},
       {FaultKind::kClientCut, Probe::kClientCutOff},
       {FaultKind::kClientDuplicate, Probe::kRequestDuplicated},

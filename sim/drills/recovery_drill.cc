@@ -1,6 +1,7 @@
-#include "sim/clients/recovery_drill.h"
+#include "sim/drills/recovery_drill.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
@@ -10,17 +11,23 @@
 #include <variant>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
 #include "core/kv/tables.h"
 #include "core/raft/node.h"
 #include "core/replica.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/join_record.h"
+#include "server/node/datadir/member_directory.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/datadir/recover.h"
 #include "sim/base/violation.h"
-#include "sim/disk/vfs.h"
+#include "sim/drills/drill_machine.h"
 #include "sim/machine/lone_node.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
@@ -28,26 +35,40 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr ClusterId kNewCluster{kCluster.value + 1};
-constexpr char kNewFolder[] = "new";
+constexpr char kDirectory[] = "/data";
+constexpr char kNewCluster[] = "recovered";
+constexpr std::uint64_t kRecoverySteps = 90;
+constexpr std::uint32_t kFileMode = 0640;
 
-class Drill {
+class RecoveryDrill {
  public:
-  Drill(NodeId node, const Disk& disk, const Settings& settings, const Judge& judge, Random random)
-      : node_(node),
+  RecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
+                const Judge& judge, Random random)
+      : identity_(identity),
+        node_(identity.node),
         settings_(settings),
         judge_(judge),
-        random_(random),
-        disk_(disk.Clone()),
-        vfs_(*disk_, "recovery", random.Child(0)) {
-    disk_->LieAboutSyncs(false);
-    disk_->SetRoom(Disk::kPlenty);
-    PullThePlug();  // the files are those of a machine that is gone
+        machine_(disk.Clone(), random,
+                 [node = identity.node](const std::string& why) {
+                   return Violation(
+                       "one node's files make a cluster",
+                       absl::StrCat("recovering from those of node ", node.value, ": ", why),
+                       {{.kind = Evidence::Kind::kStored, .node = node}});
+                 }),
+        disk_(machine_.disk()),
+        flags_(FlagsOf(kDirectory, kNewCluster, node_)) {
+    machine_.CutPower(CrashMode::kRandom);  // the files are those of a machine that is gone
   }
 
-  bool Run(std::uint64_t cut_at) {
+  bool Run() {
+    // A repair has begun to move the files aside.
+    if (server::RecordDecides(machine_.files(), "/").value_or(false) &&
+        !server::ReadJoinRecord(machine_.files(), "/").value_or(server::JoinRecord()).files_made) {
+      return false;
+    }
+    MoveDatabases();
     const absl::StatusOr<storage::LastState> old = ReadOld();
-    if (has_gap_ && disk_->may_have_lost_transactions()) {
+    if (has_gap_ && disk_.may_have_lost_transactions()) {
       if (!absl::IsDataLoss(old.status())) {
         Fail("a gap between the state and the log is not reported as corruption");
       }
@@ -56,44 +77,169 @@ class Drill {
     if (!old.ok()) {
       const std::string why = old.status().ToString();
       // There are none yet; or they are damaged, and that has a cause.
-      if (absl::IsFailedPrecondition(old.status()) || disk_->Explains(why) ||
+      if (absl::IsFailedPrecondition(old.status()) || disk_.Explains(why) ||
           judge_.HasSeenAlteredData()) {
         return false;
       }
       Fail(why);
     }
-    disk_->CutPowerAt(cut_at);
-    if (const absl::Status status = MakeNew(*old); !disk_->crashed() && !status.ok()) {
-      Fail(status.ToString());
+    WriteNotes(*old);
+    RecoverUntilDone(*old);
+    machine_.CutPower(CrashMode::kDropAll);
+    CheckDirectory();
+    std::optional<DrillMachine::Started> started = machine_.Start(flags_);
+    if (!started) {
+      Fail("the recovered node does not start: " + machine_.refusal());
     }
-    if (disk_->crashed()) {
-      PullThePlug();
-      BeginAgain(*old);
-    }
-    disk_->DisarmFaults();
-    // What is said to be done is durable.
-    disk_->Crash(random_, CrashMode::kDropAll);
-    disk_->StartProcess();
-    Lead(*old);
+    Lead(*old, *std::move(started));
     return true;
   }
 
  private:
-  Violation Failure(const std::string& why) const {
-    return {"one node's files make a cluster",
-            "recovering from those of node " + std::to_string(node_.value) + ": " + why,
-            {{.kind = Evidence::Kind::kStored, .node = node_}}};
-  }
-  [[noreturn]] void Fail(const std::string& why) const { throw Failure(why); }
+  [[noreturn]] void Fail(const std::string& why) const { machine_.Fail(why); }
 
-  void PullThePlug() {
-    disk_->Crash(random_, CrashMode::kRandom);
-    disk_->StartProcess();
+  static std::string PathOf(const std::string& name) { return absl::StrCat(kDirectory, "/", name); }
+
+  // Into a directory that holds nothing else.
+  void MoveDatabases() {
+    disk_.SetUser(kServiceUser);
+    machine_.Check(server::MakeDirectories(machine_.files(), kDirectory));
+    for (const std::string& name : disk_.List()) {
+      if (name.starts_with("log.db") || name.starts_with("state.db")) {
+        machine_.Check(server::MoveFile(machine_.files(), name, PathOf(name)));
+        disk_.SetAttributes(PathOf(name), kServiceUser, kFileMode);
+      }
+    }
+  }
+
+  // The other files that a node may have. Draws how it is started, and who recovers it.
+  void WriteNotes(const storage::LastState& old) {
+    Random& random = machine_.random();
+    const auto write = [this](const char* name, const std::string& text) {
+      disk_.Replace(PathOf(name), text);
+      disk_.SetAttributes(PathOf(name), kServiceUser, kFileMode);
+    };
+    write(server::kMemberFileName,
+          server::ToText(server::MemberFile{identity_.cluster, node_, old.members}));
+    if (random.Chance(1, 2)) {
+      server::JoinRecord record;
+      record.cluster = identity_.cluster;
+      record.incarnation = {1};
+      record.node = node_;
+      record.files_made = true;
+      write(server::kJoinRecordName, server::ToText(record));
+      const server::Member self = flags_.members.at(node_);
+      flags_.join = {{"lost", 2380}};
+      flags_.listen_peer = self.peer;
+      flags_.listen_client = self.client;
+      flags_.node_id = {};
+      flags_.members.clear();
+    }
+    if (random.Chance(1, 4)) {
+      write(server::kDivergedName, "diverged");
+    }
+    if (random.Chance(1, 4)) {
+      machine_.Check(server::LinkMemberDirectory(machine_.host(), kDirectory));
+    }
+    machine_.CutPower(CrashMode::kKeepAll);
+    for (const std::string& name :
+         machine_.files().ListDirectory(kDirectory).value_or(std::vector<std::string>())) {
+      if (!disk_.Content(PathOf(name)).empty()) {
+        old_files_[name] = disk_.Content(PathOf(name));
+      }
+    }
+    disk_.SetUser(random.Chance(1, 2) ? kServiceUser : server::FileOwner());
+  }
+
+  void RecoverUntilDone(const storage::LastState& old) {
+    server::RecoverOptions options;
+    options.data_dir = kDirectory;
+    options.new_cluster_name = kNewCluster;
+    options.node = machine_.random().Chance(1, 2) ? node_ : NodeId();
+    options.peer_address = "drill:2380";
+    options.client_address = "drill:2379";
+    const auto command = [&]() -> absl::Status {
+      const absl::StatusOr<server::RecoverPlan> plan =
+          server::PlanRecovery(machine_.files(), options);
+      if (!plan.ok()) {
+        return plan.status();
+      }
+      if (plan->node != node_ ||
+          (plan->unfinished.empty() && (plan->last != old.last || plan->keys != old.keys))) {
+        Fail("the plan that the operator confirms is not of these files");
+      }
+      return server::Recover(machine_.host(), options).status();
+    };
+    for (std::uint64_t interruptions = machine_.random().Below(3);; --interruptions) {
+      if (interruptions > 0) {
+        machine_.Interrupt(kRecoverySteps);
+      }
+      const absl::Status status = machine_.Run(command);
+      if (status.ok()) {
+        return;
+      }
+      if (machine_.was_interrupted()) {
+        CheckEarlyStart(old);
+        continue;
+      }
+      // An earlier attempt was complete but for its report. The start makes it durable.
+      if (!absl::IsFailedPrecondition(status) || !machine_.Start(flags_)) {
+        Fail("it fails: " + status.ToString());
+      }
+      return;
+    }
+  }
+
+  bool HoldsOldFiles(const std::string& directory) const {
+    return std::all_of(old_files_.begin(), old_files_.end(), [&](const auto& file) {
+      const std::string path = absl::StrCat(directory, "/", file.first);
+      return disk_.Exists(path) && disk_.Content(path) == file.second;
+    });
+  }
+
+  bool HasCopyOfOldFiles() {
+    const std::vector<std::string> names =
+        machine_.files().ListDirectory(kDirectory).value_or(std::vector<std::string>());
+    return std::any_of(names.begin(), names.end(),
+                       [this](const std::string& name) { return HoldsOldFiles(PathOf(name)); });
+  }
+
+  // A supervisor starts the node after an interrupted recovery, and that start may be struck too.
+  void CheckEarlyStart(const storage::LastState& old) {
+    if (HoldsOldFiles(kDirectory)) {
+      return;
+    }
+    if (!HasCopyOfOldFiles()) {
+      Fail("the old files are changed, and there is no copy of them");
+    }
+    const std::unique_ptr<DrillMachine> fork = machine_.Fork();
+    if (fork->random().Chance(1, 2)) {
+      fork->Interrupt(1);
+    }
+    const std::optional<DrillMachine::Started> started = fork->Start(flags_);
+    if (started && started->files.stored.machine != nullptr) {
+      CheckKeys(old, *started->files.stored.machine);
+    } else if (fork->reached_databases() && (started || !fork->was_interrupted())) {
+      Fail("a start opens files that are half replaced: " + fork->refusal());
+    }
+  }
+
+  void CheckDirectory() {
+    if (!HasCopyOfOldFiles()) {
+      Fail("there is no copy of the old files");
+    }
+    for (const char* name :
+         {"log.db", "log.db-entries", "state.db", "state.db-blocks", server::kJoinRecordName}) {
+      const absl::StatusOr<server::FileInfo> info = machine_.files().Stat(PathOf(name));
+      if (info.ok() && (info->owner != kServiceUser || info->mode != kFileMode)) {
+        Fail(PathOf(name) + " has another owner or mode than before");
+      }
+    }
   }
 
   absl::StatusOr<storage::LastState> ReadOld() {
-    absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles(
-        "", vfs_.name(), {kCluster, node_}, storage::Expect::kFiles, PageBytes());
+    absl::StatusOr<storage::NodeFiles> files =
+        storage::LockNodeFiles(kDirectory, machine_.files().vfs(), identity_);
     if (!files.ok()) {
       return files.status();
     }
@@ -109,47 +255,13 @@ class Drill {
     if (!stored.log.entries.empty() && !is_superseded) {
       ends_at_ = std::max(ends_at_, stored.log.entries.back().index);
     }
-    return storage::ReadLastState(&*files, "");
-  }
-
-  absl::Status MakeNew(const storage::LastState& old) {
-    disk_->MakeDirectory(kNewFolder);
-    disk_->SyncDirectory();
-    return storage::MakeFilesOf(old, {kNewCluster, node_},
-                                {.incarnation = {1}, .peer_address = "new", .client_address = {}},
-                                kNewFolder, vfs_.name(), PageBytes());
-  }
-
-  // What a recovery that was cut off has made is thrown away, and it has changed nothing else.
-  void BeginAgain(const storage::LastState& old) {
-    for (const std::string& name : disk_->List()) {
-      if (name.starts_with(kNewFolder)) {
-        disk_->Delete(name);
-      }
-    }
-    const absl::StatusOr<storage::LastState> again = ReadOld();
-    if (!again.ok() || again->last != old.last || again->image != old.image) {
-      Fail("after a power cut the old files are not what they were: " + again.status().ToString());
-    }
-    if (const absl::Status status = MakeNew(old); !status.ok()) {
-      Fail(status.ToString());
-    }
+    return storage::ReadLastState(&*files, kDirectory);
   }
 
   // The new cluster of one holds what `old` amounts to, elects its only voter, and commits. Clients
   // of the old one go on with it.
-  void Lead(const storage::LastState& old) {
-    absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-        kNewFolder, vfs_.name(), {kNewCluster, node_}, {}, storage::Expect::kFiles, PageBytes());
-    if (!store.ok()) {
-      Fail(store.status().ToString());
-    }
-    ReplicaConfig config = ReplicaConfigOf(settings_, node_);
-    config.raft.cluster = kNewCluster;
-    config.history_age = {};  // only the drill compacts
-    config.history_bytes = 0;
-    LoneNode node(config, *std::move(store), random_,
-                  [this](const std::string& why) { return Failure(why); });
+  void Lead(const storage::LastState& old, DrillMachine::Started started) {
+    LoneNode node = machine_.Lead(std::move(started), settings_);
     const Replica& replica = node.replica();
     CheckData(old, replica.machine());
     CheckLeases(old, replica.machine());
@@ -290,7 +402,7 @@ class Drill {
 
   // What the node holds need not be what was committed.
   bool IsBeyondBelief() const {
-    return judge_.HasSeenAlteredData() || judge_.promises_are_void() || disk_->may_have_forgotten();
+    return judge_.HasSeenAlteredData() || judge_.promises_are_void() || disk_.may_have_forgotten();
   }
 
   // Clients that were told of all that the old cluster has ever committed, whichever node had it.
@@ -353,23 +465,23 @@ class Drill {
     return commands;
   }
 
-  std::uint64_t PageBytes() const { return static_cast<std::uint64_t>(settings_.page_bytes); }
-
+  const storage::Identity identity_;
   const NodeId node_;
   const Settings& settings_;
   const Judge& judge_;
-  Random random_;
-  std::unique_ptr<Disk> disk_;
-  Index ends_at_;         // what the old files hold
-  bool has_gap_ = false;  // their log begins after their state ends
-  Vfs vfs_;
+  DrillMachine machine_;
+  Disk& disk_;
+  server::Settings flags_;                        // of the recovered node
+  std::map<std::string, std::string> old_files_;  // their contents, by name
+  Index ends_at_;                                 // what the old files hold
+  bool has_gap_ = false;                          // their log begins after their state ends
 };
 
 }  // namespace
 
-bool RehearseRecovery(NodeId node, const Disk& disk, const Settings& settings, std::uint64_t cut_at,
+bool RehearseRecovery(const storage::Identity& identity, const Disk& disk, const Settings& settings,
                       const Judge& judge, Random random) {
-  return Drill(node, disk, settings, judge, random).Run(cut_at);
+  return RecoveryDrill(identity, disk, settings, judge, random).Run();
 }
 
 }  // namespace lockstep::sim

@@ -1,7 +1,7 @@
-// Databases in memory, for tests of what writes and reads them.
+// bbolt databases in memory, for drills and tests.
 
-#ifndef LOCKSTEP_TESTS_SERVER_BOLT_FILES_H_
-#define LOCKSTEP_TESTS_SERVER_BOLT_FILES_H_
+#ifndef LOCKSTEP_SIM_DRILLS_BOLT_FILES_H_
+#define LOCKSTEP_SIM_DRILLS_BOLT_FILES_H_
 
 #include <algorithm>
 #include <map>
@@ -87,4 +87,4 @@ inline absl::StatusOr<Buckets> Read(std::string_view bytes) {
 
 }  // namespace lockstep::server::bolt
 
-#endif  // LOCKSTEP_TESTS_SERVER_BOLT_FILES_H_
+#endif  // LOCKSTEP_SIM_DRILLS_BOLT_FILES_H_

@@ -1,0 +1,147 @@
+#include "sim/drills/clean_stop_drill.h"
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "absl/status/status.h"
+#include "absl/strings/str_cat.h"
+#include "core/raft/node.h"
+#include "core/replica.h"
+#include "server/node/datadir/clean_stop.h"
+#include "server/node/datadir/node_files.h"
+#include "sim/drills/drill_machine.h"
+#include "sim/machine/node_services.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr char kRecord[] = "/clean-stop";
+
+class CleanStopDrill {
+ public:
+  CleanStopDrill(const SimNode& node, Random random)
+      : node_(node),
+        before_(node.replica().GetStatus(node.replica().node().now())),
+        machine_(node.disk().Clone(), random, [id = node.id()](const std::string& why) {
+          return Violation("a clean stop keeps what was applied",
+                           absl::StrCat("node ", id.value, ": ", why));
+        }) {}
+
+  bool Run() {
+    if (machine_.random().Chance(1, 2)) {
+      machine_.Interrupt(3);
+    }
+    const absl::Status recorded = machine_.Run(
+        [this] { return server::RecordCleanStop(machine_.files(), "/", node_.replica()); });
+    if (!machine_.was_interrupted()) {
+      machine_.Check(recorded);
+    }
+    machine_.CutPower(CrashMode::kDropAll);
+    const std::string record =
+        machine_.disk().Exists(kRecord) ? machine_.disk().Content(kRecord) : "";
+    bool was_used = false;
+    {
+      std::optional<server::OpenedFiles> files = Open();
+      if (!files) {
+        return false;
+      }
+      was_used = files->stored.applied_at_stop.has_value();
+      CheckReplica(*files, recorded.ok());
+      machine_.disk().KillProcess();
+    }
+    machine_.CutPower(CrashMode::kDropAll);
+    if (machine_.disk().Exists(kRecord)) {
+      machine_.Fail("the record is back after a start and a power cut");
+    }
+    if (was_used && machine_.random().Chance(1, 2)) {
+      CheckStaleRecord(record);
+    }
+    return was_used;
+  }
+
+ private:
+  // Nullopt if the files are corrupt.
+  std::optional<server::OpenedFiles> Open() {
+    server::Settings flags = FlagsOf("/", "", before_.id);
+    flags.etcd.emplace().cluster = before_.cluster;
+    NullLog log;
+    auto opened = server::OpenNodeFiles(machine_.host(), flags, &log);
+    if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
+      if (!node_.disk().Explains(failure->text)) {
+        machine_.Fail(failure->text);
+      }
+      return std::nullopt;
+    }
+    return std::get<server::OpenedFiles>(std::move(opened));
+  }
+
+  // The replica gets no message, and its time stands still.
+  void CheckReplica(server::OpenedFiles& files, bool is_recorded) {
+    const raft::DurableState& log = files.stored.log;
+    const Index applied = before_.summary.applied_index;
+    // A stopping node stores its pending writes first. This copy may lack them.
+    const bool is_stored = before_.durable_index == before_.last_index &&
+                           log.hard_state.current_term == before_.term &&
+                           log.base.index.value + log.entries.size() == before_.last_index.value;
+    std::string error;
+    std::optional<Replica> replica =
+        Replica::Start(node_.config(), std::move(files.stored), Random(1), Instant(), &error);
+    if (!replica) {
+      machine_.Fail(error);
+    }
+    for (std::optional<Index> last; last != replica->machine().applied_index();) {
+      last = replica->machine().applied_index();
+      replica->Advance(Instant());
+      static_cast<void>(replica->TakeEffects());
+    }
+    const Status after = replica->GetStatus(Instant());
+    if (after.summary.applied_index > applied) {
+      if (after.checkpoint_index < after.summary.applied_index) {
+        machine_.Fail("it applies entries that it did not know to be committed");
+      }
+    } else if (!is_stored) {
+      return;
+    } else if (!after.is_replaying && (before_.is_replaying || after.summary != before_.summary)) {
+      machine_.Fail(absl::StrCat("it serves index ", after.summary.applied_index.value,
+                                 ", and may have served a later one"));
+    } else if (after.is_replaying && is_recorded && !before_.is_replaying && applied != Index() &&
+               replica->machine().membership().membership.Find(after.id) != nullptr) {
+      machine_.Fail(absl::StrCat("it does not serve after a clean stop at index ", applied.value));
+    }
+  }
+
+  // Release 0.2 leaves the record in place, and goes on with the log.
+  void CheckStaleRecord(const std::string& record) {
+    if (std::optional<server::OpenedFiles> files = Open()) {
+      raft::Write write;
+      write.id = {1};
+      write.hard_state = raft::HardState{before_.term.Next(), {}};
+      machine_.Check(files->store.log().Save({&write, 1}));
+    }
+    machine_.disk().Replace(kRecord, record);
+    if (const std::optional<server::OpenedFiles> files = Open();
+        files && files->stored.applied_at_stop) {
+      machine_.Fail("the record counts although the node has run since");
+    }
+  }
+
+  const SimNode& node_;
+  const Status before_;
+  DrillMachine machine_;
+};
+
+}  // namespace
+
+bool RehearseCleanStop(const SimNode& node, const Judge& judge, Random random) {
+  const Disk& disk = node.disk();
+  if (judge.HasSeenAlteredData() || judge.promises_are_void() || disk.may_have_forgotten() ||
+      disk.may_have_lost_transactions() || disk.has_failed()) {
+    return false;
+  }
+  return CleanStopDrill(node, random).Run();
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,210 @@
+#include "sim/drills/drill_machine.h"
+
+#include <utility>
+#include <variant>
+
+#include "core/replica.h"
+#include "server/node/base/exit_codes.h"
+#include "server/node/base/start_failure.h"
+#include "server/node/membership/launcher.h"
+#include "server/node/membership/start.h"
+#include "sim/machine/node_services.h"
+
+namespace lockstep::sim {
+namespace {
+
+enum class Interruption : std::uint8_t {
+  kPowerCut,
+  kKill,
+  kFailedStat,
+  kFailedChange,
+  kFailedOperation,
+  kFullDisk,
+};
+
+constexpr OperationKinds kNameChanges = {OperationKind::kCreate, OperationKind::kRename,
+                                         OperationKind::kDelete, OperationKind::kSyncDirectory};
+
+// Lets `how` strike the n-th operation from now that it applies to.
+void Strike(Disk& disk, Interruption how, std::uint64_t nth, bool evicts) {
+  switch (how) {
+    case Interruption::kPowerCut:
+      return disk.CutPowerAt(nth);
+    case Interruption::kKill:
+      return disk.KillProcess();
+    case Interruption::kFailedStat:
+      return disk.Arm({.kinds = {OperationKind::kStat}, .nth = nth});
+    case Interruption::kFailedChange:
+      return disk.Arm({.kinds = OperationKinds::Changes(), .nth = nth, .evicts = evicts});
+    case Interruption::kFailedOperation:
+      return disk.Arm({.kinds = OperationKinds::All(), .nth = nth});
+    case Interruption::kFullDisk:
+      return disk.Arm({.kinds = OperationKinds::NeedSpace(),
+                       .nth = nth,
+                       .error = IoResult::kFull,
+                       .for_ever = true});
+  }
+}
+
+}  // namespace
+
+server::Settings FlagsOf(const std::string& data_dir, const std::string& cluster_name, NodeId id) {
+  server::Settings flags;
+  flags.data_dir = data_dir;
+  flags.cluster_name = cluster_name;
+  flags.node_id = id;
+  flags.members[id] = {.peer = {"drill", 2380}, .client = server::Address{"drill", 2379}};
+  return flags;
+}
+
+class DrillMachine::Launcher final : public server::Launcher {
+ public:
+  explicit Launcher(DrillMachine* machine) : machine_(*machine) {}
+
+  server::Host host() override { return machine_.host(); }
+  server::EventLog& log() override { return log_; }
+  bool StopRequested() override { return false; }
+
+  std::variant<server::Transports, server::StartFailure> OpenTransports(
+      const server::Settings& /*settings*/) override {
+    return NoNetwork();
+  }
+  std::variant<std::unique_ptr<server::BootstrapPorts>, server::StartFailure> Listen(
+      const server::Settings& /*settings*/, server::rpc::Methods /*peer_methods*/) override {
+    return NoNetwork();
+  }
+
+  std::optional<server::StartFailure> StartNode(const server::Settings& settings) override {
+    machine_.reached_databases_ = true;
+    auto opened = server::OpenNodeFiles(host(), settings, &log_);
+    if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
+      return *failure;
+    }
+    started_.emplace(Started{settings, std::get<server::OpenedFiles>(std::move(opened))});
+    return std::nullopt;
+  }
+
+  std::optional<Started> TakeStarted() { return std::move(started_); }
+
+ private:
+  static server::StartFailure NoNetwork() {
+    return {server::ExitCode::kNotJoined, "it looks for other members"};
+  }
+
+  DrillMachine& machine_;
+  NullLog log_;
+  std::optional<Started> started_;
+};
+
+DrillMachine::DrillMachine(std::unique_ptr<Disk> disk, Random random, Failure failure,
+                           std::string name)
+    : disk_(std::move(disk)),
+      random_(random.Child(1)),
+      failure_(std::move(failure)),
+      vfs_(*disk_, std::move(name), random.Child(0)),
+      files_(vfs_) {
+  disk_->LieAboutSyncs(false);
+  disk_->SetRoom(Disk::kPlenty);
+}
+
+std::unique_ptr<DrillMachine> DrillMachine::Fork() {
+  auto fork = std::make_unique<DrillMachine>(disk_->Clone(), Random(random_.Next()), failure_,
+                                             vfs_.name() + "-fork");
+  fork->seconds_ = seconds_;
+  return fork;
+}
+
+void DrillMachine::CutPower(CrashMode mode) {
+  disk_->Crash(random_, mode);
+  disk_->StartProcess();
+}
+
+void DrillMachine::Interrupt(std::uint64_t steps) {
+  constexpr Interruption kKinds[] = {
+      Interruption::kPowerCut,     Interruption::kPowerCut,        Interruption::kKill,
+      Interruption::kKill,         Interruption::kFailedStat,      Interruption::kFailedStat,
+      Interruption::kFailedChange, Interruption::kFailedOperation, Interruption::kFullDisk};
+  const Interruption how = kKinds[random_.Below(std::size(kKinds))];
+  const std::uint64_t step = random_.Below(steps);
+  const std::uint64_t nth = random_.Chance(1, 3) ? 1 : 1 + random_.Below(20);
+  const bool evicts = random_.Chance(1, 2);
+  errors_when_armed_ = disk_->counters().injected_errors;
+  if (step == 0) {
+    Strike(*disk_, how, nth, evicts);
+    return;
+  }
+  disk_->Observe([=, this, done = std::uint64_t{0}](const Operation& operation) mutable {
+    if (kNameChanges.Contains(operation.kind) && ++done == step) {
+      Strike(*disk_, how, nth, evicts);
+    }
+  });
+}
+
+void DrillMachine::Disarm() {
+  const std::uint64_t errors = disk_->counters().injected_errors;
+  was_interrupted_ = !disk_->alive() || errors > errors_when_armed_.value_or(errors);
+  errors_when_armed_.reset();
+  disk_->Observe(nullptr);
+  disk_->DisarmFaults();
+}
+
+void DrillMachine::EndProcess() {
+  // After a kill or an error, the power may go as well.
+  if (disk_->crashed() || (was_interrupted_ && random_.Chance(1, 4))) {
+    CutPower(random_.Chance(1, 3) ? CrashMode::kDropAll : CrashMode::kRandom);
+  } else {
+    disk_->KillProcess();
+    disk_->StartProcess();
+  }
+}
+
+absl::Status DrillMachine::Run(absl::FunctionRef<absl::Status()> command) {
+  absl::Status status = command();
+  if (!disk_->alive()) {
+    status = absl::AbortedError("killed");
+  }
+  Disarm();
+  EndProcess();
+  return status;
+}
+
+std::optional<DrillMachine::Started> DrillMachine::Start(server::Settings settings) {
+  settings.repair = false;
+  reached_databases_ = false;
+  {
+    Launcher launcher(this);
+    const auto outcome = server::StartMember(launcher, &settings);
+    Disarm();
+    if (disk_->alive() && std::holds_alternative<NodeId>(outcome)) {
+      return launcher.TakeStarted();
+    }
+    const auto* failure = std::get_if<server::StartFailure>(&outcome);
+    refusal_ = failure != nullptr ? failure->text : "killed";
+  }
+  EndProcess();
+  return std::nullopt;
+}
+
+LoneNode DrillMachine::Lead(Started node, const Settings& settings) {
+  ReplicaConfig config = ReplicaConfigOf(settings, node.settings.node_id);
+  config.raft.cluster = node.settings.cluster_id();
+  config.history_age = {};
+  config.history_bytes = 0;
+  return {config, std::move(node.files.store), Random(random_.Next()), failure_,
+          std::move(node.files.stored)};
+}
+
+void DrillMachine::Check(const absl::Status& status) const {
+  if (!status.ok()) {
+    Fail(status.ToString());
+  }
+}
+
+std::unique_ptr<net::Monitor> DrillMachine::NewMonitor() { Fail("an offline command waits"); }
+
+std::unique_ptr<net::Task> DrillMachine::Spawn(const char* name,
+                                               std::function<void()> /*function*/) {
+  Fail(std::string("an offline command starts the task ") + name);
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,8 @@
+sim_src += files(
+  'clean_stop_drill.cc',
+  'drill_machine.cc',
+  'etcd_restore.cc',
+  'member_directory_drill.cc',
+  'recovery_drill.cc',
+  'restore_drill.cc',
+)

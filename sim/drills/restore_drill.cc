@@ -1,0 +1,407 @@
+#include "sim/drills/restore_drill.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <span>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "core/kv/machine.h"
+#include "core/kv/requests.h"
+#include "core/kv/tables.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/datadir/restore.h"
+#include "server/node/etcd_files/export.h"
+#include "server/node/etcd_files/records.h"
+#include "server/node/etcd_files/sha256.h"
+#include "sim/base/pick.h"
+#include "sim/drills/bolt_files.h"
+#include "sim/drills/drill_machine.h"
+#include "storage/node_store.h"
+#include "storage/state_reader.h"
+#include "storage/status.h"
+
+namespace lockstep::sim {
+namespace {
+
+namespace etcd_files = server::etcd_files;
+
+constexpr char kSnapshotFile[] = "/snapshot.db";
+constexpr char kRestoredCluster[] = "restored";
+constexpr std::uint64_t kRestoreSteps = 58;
+
+Violation RestoreFailure(const std::string& why) {
+  return {"a backup restores the committed data", why};
+}
+
+std::string WithHash(std::string database) {
+  server::Sha256 hash;
+  hash.Add(database);
+  return database.append(hash.Finish());
+}
+
+absl::StatusOr<std::string> Export(server::FileSystem& files, std::size_t step_bytes) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<storage::StateReader> state,
+                            storage::StateReader::Open("/state.db", files.vfs()));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<server::File> file,
+                            files.Create(kSnapshotFile, 0600));
+  const server::GoOn write_back = [&file](std::uint64_t bytes) {
+    return file->WriteBack(0, bytes);
+  };
+  LOCKSTEP_RETURN_IF_ERROR(
+      server::WriteEtcdDatabase(state.get(), file.get(), write_back, step_bytes));
+  return server::ReadFile(files, kSnapshotFile);
+}
+
+class RestoreDrill {
+ public:
+  RestoreDrill(const std::string& snapshot, const Settings& settings, const Judge& judge,
+               Random random)
+      : snapshot_(snapshot),
+        settings_(settings),
+        judge_(judge),
+        machine_(std::make_unique<Disk>(), random, RestoreFailure),
+        random_(machine_.random()) {}
+
+  void Run() {
+    absl::StatusOr<server::bolt::Buckets> buckets = server::bolt::Read(snapshot_);
+    machine_.Check(buckets.status());
+    BuildModel((*buckets)[etcd_files::kMetaBucket][etcd_files::kConsistentIndex]);
+    DrawOptions();
+    OfferCorruptFile();
+    const bool has_hash = options_.checks_hash || random_.Chance(1, 2);
+    machine_.disk().Replace(
+        kSnapshotFile,
+        snapshot_.substr(0, snapshot_.size() - (has_hash ? 0 : server::Sha256::kBytes)));
+    RestoreUntilDone();
+    machine_.CutPower(CrashMode::kDropAll);
+    CheckDirectory();
+    std::optional<DrillMachine::Started> node = machine_.Start(flags_);
+    if (!node) {
+      machine_.Fail("the restored node does not start: " + machine_.refusal());
+    }
+    CheckData(*node);
+    if (random_.Chance(1, 3)) {
+      CompareOrigins(*std::move(buckets), node->files.stored.image.membership.membership.origin);
+    } else if (options_.members.members.size() == 1) {
+      Serve(*std::move(node));
+    }
+  }
+
+ private:
+  void BuildModel(const std::string& consistent_index) {
+    const Index index{etcd_files::ReadBigEndian(consistent_index).value_or(~std::uint64_t{0})};
+    if (index > judge_.canonical().last_index()) {
+      machine_.Fail(
+          absl::StrCat("the snapshot is of index ", index.value, ", which is not committed"));
+    }
+    while (model_.last_index() < index) {
+      model_.Apply(judge_.canonical().At(model_.last_index().Next()).entry);
+    }
+  }
+
+  void DrawOptions() {
+    constexpr const char* kDirectories[] = {"data", "/data/", "/var/lib/node"};
+    const std::string directory = kDirectories[random_.Below(std::size(kDirectories))];
+    const auto members = static_cast<std::uint64_t>(Pick(random_, {1, 1, 3}));
+    flags_ = FlagsOf(directory, kRestoredCluster, NodeId{1 + random_.Below(members)});
+    for (NodeId id{1}; id.value <= members; id = id.Next()) {
+      const std::string host = absl::StrCat("restored-", id.value);
+      flags_.members[id] = {.peer = {host, 2380}, .client = server::Address{host, 2379}};
+    }
+    options_.data_dir = directory;
+    options_.identity = {flags_.cluster_id(), flags_.node_id};
+    options_.members = flags_.beginning();
+    options_.checks_hash = random_.Chance(2, 3);
+    options_.mark_compacted = random_.Chance(1, 3);
+    if (options_.mark_compacted) {
+      options_.bump_revision = static_cast<std::uint64_t>(Pick(random_, {0, 1, 1'000'000'000}));
+    }
+    options_.inherits_owner = random_.Chance(1, 2);
+    options_.batch_bytes =
+        1 + snapshot_.size() / static_cast<std::size_t>(Pick(random_, {1, 4, 16}));
+
+    Disk& disk = machine_.disk();
+    machine_.Check(machine_.files().SetOwner("/", kServiceUser));
+    disk.SetUser(kServiceUser);
+    if (random_.Chance(1, 3)) {
+      machine_.Check(server::MakeDirectories(machine_.files(), directory));
+      has_other_file_ = true;
+      disk.Replace(directory + "/notes", "the operator's");
+      options_.caller_holds_lock = random_.Chance(1, 2);
+    }
+    disk.SetUser(options_.inherits_owner ? server::FileOwner() : kServiceUser);
+  }
+
+  absl::Status Restore(DrillMachine& machine, const server::RestoreOptions& options) {
+    return machine.Run([&] {
+      const std::unique_ptr<server::DirectoryLock> lock =
+          options.caller_holds_lock ? machine.files().TryLockDirectory(options.data_dir) : nullptr;
+      const absl::StatusOr<server::Restored> restored =
+          server::RestoreFromEtcd(machine.host(), kSnapshotFile, options);
+      reported_ = restored.ok() ? std::optional(*restored) : std::nullopt;
+      return restored.status();
+    });
+  }
+
+  void OfferCorruptFile() {
+    std::string file = snapshot_;
+    if (options_.checks_hash && random_.Chance(1, 2)) {
+      char& byte = file[random_.Below(file.size())];
+      byte = static_cast<char>(byte ^ 1 << random_.Below(8));
+    } else if (options_.checks_hash && random_.Chance(1, 2)) {
+      file.resize(file.size() - server::Sha256::kBytes);
+    } else {
+      file.resize(random_.Below(file.size() - server::Sha256::kBytes));
+    }
+    Disk& disk = machine_.disk();
+    disk.Replace(kSnapshotFile, std::move(file));
+    const std::vector<std::string> before = disk.List();
+    const absl::Status status = Restore(machine_, options_);
+    if ((!absl::IsDataLoss(status) && !absl::IsFailedPrecondition(status)) ||
+        disk.List() != before) {
+      machine_.Fail("a corrupt or truncated snapshot is not refused before anything is written: " +
+                    status.ToString());
+    }
+  }
+
+  void RestoreUntilDone() {
+    for (std::uint64_t interruptions = random_.Below(3);; --interruptions) {
+      if (interruptions > 0) {
+        machine_.Interrupt(kRestoreSteps);
+      }
+      const absl::Status status = Restore(machine_, options_);
+      if (status.ok()) {
+        CheckReport();
+        return;
+      }
+      if (machine_.was_interrupted()) {
+        CheckEarlyStart();
+        continue;
+      }
+      // An earlier attempt was complete but for its report. The start makes it durable.
+      if (!absl::IsFailedPrecondition(status) || !machine_.Start(flags_)) {
+        machine_.Fail("the restore fails: " + status.ToString());
+      }
+      return;
+    }
+  }
+
+  // A supervisor starts the node after an interrupted restore, and that start may be struck too.
+  void CheckEarlyStart() {
+    const std::unique_ptr<DrillMachine> fork = machine_.Fork();
+    const std::size_t entries =
+        fork->files().ListDirectory(options_.data_dir).value_or(std::vector<std::string>()).size();
+    if (entries == (has_other_file_ ? 1 : 0)) {
+      return;  // the restore has left no trace: this would be an ordinary first start
+    }
+    if (random_.Chance(1, 2)) {
+      fork->Interrupt(1);
+    }
+    if (const std::optional<DrillMachine::Started> node = fork->Start(flags_)) {
+      CheckData(*node);
+    }
+  }
+
+  Revision ExpectedRevision() const { return {model_.revision().value + options_.bump_revision}; }
+
+  Revision ExpectedCompaction() const {
+    const bool has_only_present = options_.mark_compacted || !model_.store().keeps_history();
+    return has_only_present && ExpectedRevision() > Revision{1} ? ExpectedRevision()
+                                                                : model_.store().compacted();
+  }
+
+  void CheckReport() const {
+    if (reported_->revision != ExpectedRevision() || reported_->compacted != ExpectedCompaction() ||
+        reported_->keys != model_.store().keys().size() ||
+        reported_->leases != model_.store().leases().size()) {
+      machine_.Fail("the restore reports other data than the snapshot holds");
+    }
+  }
+
+  void CheckDirectory() {
+    server::FileSystem& files = machine_.files();
+    if (has_other_file_ && !server::MayExist(files, options_.data_dir / "notes")) {
+      machine_.Fail("the restore has deleted a file that is not its own");
+    }
+    if (!server::MayExist(files, options_.data_dir / "log.db")) {
+      machine_.Fail("a restore that was complete is lost in a power cut");
+    }
+    const absl::StatusOr<storage::Identity> identity =
+        server::IdentityOfDirectory(files, options_.data_dir, "", NodeId());
+    if (identity.value_or(storage::Identity()) != options_.identity) {
+      machine_.Fail("the file 'members' does not name the restored node");
+    }
+    for (const char* name :
+         {".", "log.db", "log.db-entries", "state.db", "state.db-blocks", "members"}) {
+      if (files.Stat(options_.data_dir / name).value_or(server::FileInfo()).owner != kServiceUser) {
+        machine_.Fail(absl::StrCat((options_.data_dir / name).string(),
+                                   " does not belong to the node's user"));
+      }
+    }
+  }
+
+  void CheckData(const DrillMachine::Started& node) {
+    const kv::Machine* const data = node.files.stored.machine.get();
+    if (data == nullptr || data->applied_index() <= judge_.canonical().last_index()) {
+      machine_.Fail("a node starts empty, or at an index that the old cluster has used");
+    }
+    const raft::Membership& members = data->membership().membership;
+    if (members.members != options_.members.members || members.origin == Origin()) {
+      machine_.Fail("the restored cluster has other members than were given, or no origin");
+    }
+    if (data->revision() != ExpectedRevision() ||
+        data->store().history().compacted() != ExpectedCompaction()) {
+      machine_.Fail(absl::StrCat("the restored revisions are ",
+                                 data->store().history().compacted().value, " to ",
+                                 data->revision().value, ", not ", ExpectedCompaction().value,
+                                 " to ", ExpectedRevision().value));
+    }
+    const Revision oldest = std::max(ExpectedCompaction(), Revision{1});
+    for (const Revision revision : {oldest, ExpectedRevision()}) {
+      CheckKeysAt(revision, *data);
+    }
+    CheckHistory(*data);
+    CheckLeases(*data);
+  }
+
+  void CheckKeysAt(Revision revision, const kv::Machine& data) const {
+    kv::Range all{.keys = {std::string(kv::kNoEnd), std::string(kv::kNoEnd)}, .revision = revision};
+    const auto read = data.Read(all);
+    all.revision = std::min(revision, model_.revision());
+    const auto* result = std::get_if<kv::RangeResult>(&read);
+    if (result == nullptr || *result != model_.store().Select(all, all.revision)) {
+      machine_.Fail(absl::StrCat("the restored keys differ at revision ", revision.value));
+    }
+  }
+
+  // Each change that can be watched, in order.
+  void CheckHistory(const kv::Machine& data) const {
+    const Revision compacted = std::min(ExpectedCompaction(), model_.revision());
+    std::string error;
+    std::vector<kv::KeyRow> rows =
+        kv::ReadRows(data.ToImage().rows, &error).value_or(kv::Contents()).keys;
+    std::erase_if(rows,
+                  [compacted](const kv::KeyRow& row) { return row.id.revision <= compacted; });
+    const std::span<const PlainStore::Change> changes =
+        model_.store().ChangesBetween(compacted, model_.revision());
+    const auto is_same = [](const kv::KeyRow& row, const PlainStore::Change& change) {
+      return row.id.revision == change.id.revision && row.key_value.key == change.key &&
+             (change.made ? row.key_value == *change.made : row.key_value.version == 0);
+    };
+    if (!std::equal(rows.begin(), rows.end(), changes.begin(), changes.end(), is_same)) {
+      machine_.Fail(absl::StrCat("the restored history differs after revision ", compacted.value));
+    }
+  }
+
+  // Each has its keys, and its whole TTL, which etcd's format rounds up to seconds.
+  void CheckLeases(const kv::Machine& data) const {
+    if (data.store().leases().size() != model_.store().leases().size()) {
+      machine_.Fail("the number of restored leases differs");
+    }
+    for (const auto& [id, lease] : model_.store().leases()) {
+      const Duration ttl = Seconds((lease.time_to_live.ns - 1) / Seconds(1).ns + 1);
+      const kv::LeaseInfo expected{.lease = id,
+                                   .time_to_live = ttl,
+                                   .ends = {data.time().value + static_cast<std::uint64_t>(ttl.ns)},
+                                   .keys = model_.store().KeysOf(id)};
+      if (data.FindLease(id) != expected) {
+        machine_.Fail(absl::StrCat("restored lease ", id.value, " lacks keys or its full TTL"));
+      }
+    }
+  }
+
+  // Members refuse each other unless their origins are equal. That must depend on the data, and not on the member
+  // or on the file's other bytes.
+  void CompareOrigins(server::bolt::Buckets buckets, Origin origin) {
+    const bool differs = random_.Chance(1, 2);
+    buckets[etcd_files::kMembersBucket]["a member"] = "of the old cluster";
+    if (differs) {
+      const LeaseId lease{random_.Next() >> 1 | 1};
+      buckets[etcd_files::kLeaseBucket][etcd_files::BigEndian(lease.value)] =
+          etcd_files::LeaseRecord(lease, Seconds(5));
+    }
+    DrillMachine other(std::make_unique<Disk>(), Random(random_.Next()), RestoreFailure,
+                       "drill-other");
+    other.disk().Replace(kSnapshotFile, WithHash(server::bolt::BytesOf(buckets)));
+    server::RestoreOptions options = options_;
+    options.identity.node = options.members.members.rbegin()->first;
+    options.caller_holds_lock = false;
+    other.Check(Restore(other, options));
+    const std::optional<server::MemberFile> known = server::ParseMemberFile(
+        other.disk().Content((options.data_dir / server::kMemberFileName).string()));
+    if (!known || (known->membership.origin != origin) != differs) {
+      machine_.Fail(differs ? "members that were restored from different data accept each other"
+                            : "members that were restored from the same data refuse each other");
+    }
+  }
+
+  void Serve(DrillMachine::Started started) {
+    LoneNode node = machine_.Lead(std::move(started), settings_);
+    const Index begin = node.replica().machine().applied_index();
+    node.GoOn([&] { return node.replica().machine().applied_index() > begin; });
+    const kv::CommandResult done =
+        node.Ask(kv::Transact{.transaction = kv::PutTransaction("k", "v")});
+    const auto* result = std::get_if<kv::TransactionResult>(&done);
+    if (result == nullptr || result->revision != ExpectedRevision().Next()) {
+      machine_.Fail("the first write after the restore does not get the next revision");
+    }
+  }
+
+  const std::string& snapshot_;
+  const Settings& settings_;
+  const Judge& judge_;
+  DrillMachine machine_;
+  Random& random_;
+  Reference model_;  // at the snapshot's index
+  server::Settings flags_;
+  server::RestoreOptions options_;
+  bool has_other_file_ = false;
+  std::optional<server::Restored> reported_;
+};
+
+}  // namespace
+
+std::optional<std::string> RehearseBackup(const storage::Identity& identity, const Disk& disk,
+                                          const Judge& judge, Random random) {
+  DrillMachine machine(disk.Clone(), random, RestoreFailure);
+  const absl::StatusOr<storage::NodeStore> store =
+      storage::NodeStore::Open("", machine.files().vfs(), identity, {}, storage::Expect::kFiles);
+  if (!store.ok() || disk.may_have_forgotten()) {
+    return std::nullopt;  // the node's own starts are judged
+  }
+  const auto step_bytes = static_cast<std::size_t>(Pick(machine.random(), {1, 10'000, 1 << 20}));
+  machine.disk().Arm({.kinds = {OperationKind::kRead, OperationKind::kWrite, OperationKind::kSync},
+                      .nth = 1 + machine.random().Below(40),
+                      .evicts = true});
+  absl::StatusOr<std::string> database = Export(machine.files(), step_bytes);
+  machine.disk().DisarmFaults();
+  if (!database.ok() && machine.disk().has_failed()) {
+    database = Export(machine.files(), step_bytes);
+  }
+  if (!database.ok() &&
+      (disk.Explains(database.status().ToString()) || judge.HasSeenAlteredData())) {
+    return std::nullopt;
+  }
+  machine.Check(database.status());
+  return WithHash(*std::move(database));
+}
+
+bool RehearseRestore(const std::string& snapshot, const Settings& settings, const Judge& judge,
+                     Random random) {
+  if (judge.HasSeenAlteredData() || judge.promises_are_void()) {
+    return false;
+  }
+  RestoreDrill(snapshot, settings, judge, random).Run();
+  return true;
+}
+
+}  // namespace lockstep::sim

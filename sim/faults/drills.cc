@@ -1,0 +1,86 @@
+// What operators do offline, on a machine of their own (sim/drills). With the plan's seed, `amount` seeds all that a
+// drill draws.
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/drills/clean_stop_drill.h"
+#include "sim/drills/member_directory_drill.h"
+#include "sim/drills/recovery_drill.h"
+#include "sim/drills/restore_drill.h"
+#include "sim/faults/faults.h"
+#include "sim/faults/nemesis.h"
+#include "sim/plan/plan.h"
+
+namespace lockstep::sim {
+namespace {
+
+Random DrawsOf(const Strike& strike) { return Random(strike.at.plan.seed).Child(strike.Count()); }
+
+storage::Identity IdentityOf(const Strike& strike) { return {kCluster, strike.id}; }
+
+void RecoverCopy(Strike& strike) {
+  const Targets& targets = strike.at;
+  if (!strike.node().is_another() &&
+      RehearseRecovery(IdentityOf(strike), strike.node().disk(), targets.plan.settings,
+                       targets.judge, DrawsOf(strike))) {
+    targets.probes.Count(Probe::kRecovered);
+  }
+}
+
+void BackUpAndRestore(Strike& strike) {
+  const Targets& targets = strike.at;
+  if (strike.node().is_another()) {
+    return;
+  }
+  const std::optional<std::string> snapshot = RehearseBackup(
+      IdentityOf(strike), strike.node().disk(), targets.judge, DrawsOf(strike).Child(0));
+  if (snapshot &&
+      RehearseRestore(*snapshot, targets.plan.settings, targets.judge, DrawsOf(strike).Child(1))) {
+    targets.probes.Count(Probe::kRestored);
+  }
+}
+
+void ReplaceMemberDirectory(Strike& strike) {
+  RehearseMemberDirectory(DrawsOf(strike));
+  strike.at.probes.Count(Probe::kMemberDirectoryReplaced);
+}
+
+void StopCopyCleanly(Strike& strike) {
+  const SimNode& node = strike.node();
+  if (node.running() && !node.is_another() &&
+      RehearseCleanStop(node, strike.at.judge, DrawsOf(strike))) {
+    strike.at.probes.Count(Probe::kCleanStopUsed);
+  }
+}
+
+FaultRow DrillRow(FaultKind kind, const char* name, bool of_node, const char* amount,
+                  void (*begin)(Strike&)) {
+  return {
+      .kind = kind,
+      .name = name,
+      .node = of_node,
+      .amount = amount,
+      .amount_min = 1,
+      .amount_max = kMany,
+      .is_drill = true,
+      .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 1'000'000); },
+      .begin = begin};
+}
+
+}  // namespace
+
+std::vector<FaultRow> DrillFaults() {
+  return {
+      // Plans of format 1 call this amount "change".
+      DrillRow(FaultKind::kRecover, "recover", true, "change", RecoverCopy),
+      DrillRow(FaultKind::kRestore, "restore", true, "variant", BackUpAndRestore),
+      DrillRow(FaultKind::kReplaceMember, "replace-member-directory", false, "variant",
+               ReplaceMemberDirectory),
+      DrillRow(FaultKind::kCleanStop, "clean-stop", true, "variant", StopCopyCleanly),
+  };
+}
+
+}  // namespace lockstep::sim
