@@ -284,17 +284,17 @@ TEST_F(JoinTest, ARepairPutsTheOldFilesAsideBeforeAnybodyIsAsked) {
   }
   settings.node_id = {2};
   EXPECT_EQ(BeginRepair(SystemHost(), settings, "read wrongly", &log_), std::nullopt);
-  EXPECT_FALSE(RecordDecides(SystemFileSystem(), settings.data_dir))
+  EXPECT_FALSE(RecordDecides(SystemFileSystem(), settings.data_dir).value())
       << "the files are whole when they are read again";
   const std::string log = settings.data_dir + "/log.db";
   std::filesystem::rename(log, log + ".away");
   ASSERT_EQ(ReplaceFile(SystemFileSystem(), log, std::string(10'000, 'x')), absl::OkStatus());
   EXPECT_TRUE(BeginRepair(SystemHost(), settings, "damage", &log_).has_value());
-  EXPECT_FALSE(RecordDecides(SystemFileSystem(), settings.data_dir))
+  EXPECT_FALSE(RecordDecides(SystemFileSystem(), settings.data_dir).value())
       << "not damage, but another program's file";
   std::filesystem::remove(log);
   EXPECT_EQ(BeginRepair(SystemHost(), settings, "two\nlines", &log_), std::nullopt);
-  ASSERT_TRUE(RecordDecides(SystemFileSystem(), settings.data_dir));
+  ASSERT_TRUE(RecordDecides(SystemFileSystem(), settings.data_dir).value());
   EXPECT_TRUE(std::holds_alternative<std::monostate>(JoinOnce(settings)));
   const JoinRecord record = ParseJoinRecord(Record(settings)).value();
   EXPECT_EQ(record.repairs, NodeId{2});

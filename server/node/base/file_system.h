@@ -92,6 +92,7 @@ class FileSystem {
   virtual absl::Status MakeDirectory(const Path& path) = 0;
   // The names in it, sorted.
   virtual absl::StatusOr<std::vector<std::string>> ListDirectory(const Path& path) = 0;
+  // PermissionDenied if this user may not open it.
   virtual absl::Status SyncDirectory(const Path& path) = 0;
   // An exclusive advisory lock. Null if it is held already, or if the directory cannot be opened.
   virtual std::unique_ptr<DirectoryLock> TryLockDirectory(const Path& path) = 0;

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <vector>
 
 #include "absl/strings/str_format.h"
 #include "storage/database_file.h"
@@ -20,11 +21,22 @@ fs::path ParentOf(const fs::path& path) {
   return named.has_parent_path() ? named.parent_path() : fs::path(".");
 }
 
+// An empty directory may be that of a process that was killed before it synced the name.
+absl::Status SyncNameIfEmpty(FileSystem& files, const fs::path& directory) {
+  if (!files.ListDirectory(directory).value_or(std::vector<std::string>()).empty() ||
+      IsLinkOrMountPoint(files, directory).value_or(false)) {
+    return absl::OkStatus();
+  }
+  // Whoever cannot open the parent has not created the directory here either.
+  const absl::Status synced = files.SyncDirectory(ParentOf(directory));
+  return absl::IsPermissionDenied(synced) ? absl::OkStatus() : synced;
+}
+
 }  // namespace
 
 absl::Status MakeDirectories(FileSystem& files, const fs::path& directory) {
   if (IsDirectory(files, directory)) {
-    return absl::OkStatus();
+    return SyncNameIfEmpty(files, directory);
   }
   const fs::path parent = ParentOf(directory);
   if (parent != directory) {
@@ -36,7 +48,7 @@ absl::Status MakeDirectories(FileSystem& files, const fs::path& directory) {
   }
   absl::Status synced = files.SyncDirectory(parent);
   if (!synced.ok() && created.ok()) {
-    files.Remove(directory).IgnoreError();  // or the next attempt would take it for durable
+    files.Remove(directory).IgnoreError();  // a later sync might report success for a lost name
   }
   return synced;
 }
@@ -77,6 +89,14 @@ absl::Status RemoveAll(FileSystem& files, const fs::path& path) {
   return removed ? files.SyncDirectory(ParentOf(path)) : absl::OkStatus();
 }
 
+absl::StatusOr<bool> Exists(FileSystem& files, const fs::path& path) {
+  const absl::Status found = files.Stat(path).status();
+  if (!found.ok() && !absl::IsNotFound(found)) {
+    return found;
+  }
+  return found.ok();
+}
+
 bool MayExist(FileSystem& files, const fs::path& path) {
   return !absl::IsNotFound(files.Stat(path).status());
 }
@@ -86,9 +106,11 @@ bool IsDirectory(FileSystem& files, const fs::path& path) {
   return info.ok() && info->type == FileType::kDirectory;
 }
 
-bool IsLinkOrMountPoint(FileSystem& files, const fs::path& path) {
-  // The caller reports an error when it uses the path.
+absl::StatusOr<bool> IsLinkOrMountPoint(FileSystem& files, const fs::path& path) {
   const absl::StatusOr<FileInfo> info = files.StatLink(path);
+  if (!info.ok() && !absl::IsNotFound(info.status())) {
+    return info.status();
+  }
   return info.ok() && (info->type == FileType::kSymbolicLink || files.IsMountPoint(path));
 }
 

@@ -15,7 +15,7 @@
 
 namespace lockstep::server {
 
-// Creates `directory` and its parents where absent, durably.
+// Creates `directory` and its parents where absent, durably. Finishes a call that was cut off.
 absl::Status MakeDirectories(FileSystem& files, const std::filesystem::path& directory);
 
 absl::StatusOr<std::string> ReadFile(FileSystem& files, const std::filesystem::path& path);
@@ -31,14 +31,16 @@ absl::Status MoveFile(FileSystem& files, const std::filesystem::path& from,
 // Removes a file, or a directory with its contents, durably. Succeeds if there is none.
 absl::Status RemoveAll(FileSystem& files, const std::filesystem::path& path);
 
-// False only if `path` is certainly absent. After an I/O error the caller goes on to use the file, and reports
+absl::StatusOr<bool> Exists(FileSystem& files, const std::filesystem::path& path);
+
+// False only if `path` is certainly absent. Only for callers to whom "true" is harmless: after an I/O error the caller goes on to use the file, and reports
 // what that gives, instead of skipping it.
 bool MayExist(FileSystem& files, const std::filesystem::path& path);
 
 bool IsDirectory(FileSystem& files, const std::filesystem::path& path);
 
 // Whether `path` is a symbolic link or a mount point, so that its contents may be on another volume.
-bool IsLinkOrMountPoint(FileSystem& files, const std::filesystem::path& path);
+absl::StatusOr<bool> IsLinkOrMountPoint(FileSystem& files, const std::filesystem::path& path);
 
 // The size of a database and its companion files (storage/database_file.h). Missing files count as 0. Any thread
 // may ask while another writes.

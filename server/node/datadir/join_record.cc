@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/sealed_text.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -24,11 +25,13 @@ std::optional<JoinRecord> ReadJoinRecord(FileSystem& files,
   return ParseJoinRecord(ReadFile(files, directory / kJoinRecordName).value_or(""));
 }
 
-bool RecordDecides(FileSystem& files, const std::filesystem::path& directory) {
-  if (!MayExist(files, directory / kJoinRecordName)) {
+absl::StatusOr<bool> RecordDecides(FileSystem& files, const std::filesystem::path& directory) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, directory / kJoinRecordName));
+  if (!exists) {
     return false;
   }
-  const std::optional<JoinRecord> record = ReadJoinRecord(files, directory);
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(files, directory / kJoinRecordName));
+  const std::optional<JoinRecord> record = ParseJoinRecord(text);
   return !record || record->repairs != NodeId();
 }
 

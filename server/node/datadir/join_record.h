@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "absl/status/statusor.h"
 #include "core/types.h"
 #include "net/environment.h"
 #include "server/node/base/file_system.h"
@@ -44,8 +45,8 @@ Incarnation DrawIncarnation(net::Environment& environment);
 inline constexpr char kJoinRecordName[] = "join";
 
 // Whether the directory belongs to a node that is being, or was, made anew by a repair, so that its
-// record says who it is and not the configuration; or has a record that cannot be read.
-bool RecordDecides(FileSystem& files, const std::filesystem::path& directory);
+// record says who it is and not the configuration; or has a corrupt record.
+absl::StatusOr<bool> RecordDecides(FileSystem& files, const std::filesystem::path& directory);
 
 }  // namespace lockstep::server
 

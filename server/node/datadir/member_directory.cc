@@ -147,13 +147,14 @@ class MemberDirectory {
 
   absl::Status Follow() {
     LOCKSTEP_ASSIGN_OR_RETURN(const MemberLink link, ReadValidLink());
-    const bool has_unlinked_data = link.id == 0 && HasData();
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool has_unlinked_data, link.id == 0 ? HasData() : false);
     if (has_unlinked_data && !settings_.etcd) {
       return absl::OkStatus();
     }
     LOCKSTEP_ASSIGN_OR_RETURN(const MemberContents contents, InspectMember(files_, member_));
     // INVARIANT 4.
-    if (settings_.etcd && IsOnOtherVolume()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_on_other_volume, IsOnOtherVolume());
+    if (settings_.etcd && is_on_other_volume) {
       const bool keeps_data = has_unlinked_data || (link.id != 0 && IsUnchanged(link, contents));
       if (!keeps_data) {
         return Refuse(kOnOtherVolume);
@@ -167,7 +168,8 @@ class MemberDirectory {
                                    AsideOf(contents.placeholder).string(),
                                    ", which can be used as a data-dir"));
       }
-      return contents.has_etcd_files ? KeepUnlinkedData(contents) : absl::OkStatus();
+      return contents.has_etcd_files ? KeepUnlinkedData(contents, is_on_other_volume)
+                                     : absl::OkStatus();
     }
     if (IsUnchanged(link, contents)) {
       return absl::OkStatus();
@@ -188,21 +190,30 @@ class MemberDirectory {
     return !contents.has_etcd_files && contents.placeholder == link.id && !link.moving;
   }
 
-  bool IsOnOtherVolume() const {
-    return IsLinkOrMountPoint(files_, member_) || IsLinkOrMountPoint(files_, member_ / "snap");
+  absl::StatusOr<bool> IsOnOtherVolume() const {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_member, IsLinkOrMountPoint(files_, member_));
+    return is_member ? true : IsLinkOrMountPoint(files_, member_ / "snap");
   }
 
   // A node that is still waiting to join has promised nothing.
-  bool HasData() const {
-    const std::optional<JoinRecord> record = ReadJoinRecord(files_, root_);
-    return RecordDecides(files_, root_) || (record && record->files_made) ||
-           (!IsRestoreCutOff(files_, root_) &&
-            (MayExist(files_, root_ / "log.db") || MayExist(files_, root_ / "state.db")));
+  absl::StatusOr<bool> HasData() const {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool has_record, Exists(files_, root_ / kJoinRecordName));
+    if (has_record) {
+      LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(files_, root_ / kJoinRecordName));
+      const std::optional<JoinRecord> record = ParseJoinRecord(text);
+      if (!record || record->repairs != NodeId() || record->files_made) {
+        return true;
+      }
+    }
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_cut_off, IsRestoreCutOff(files_, root_));
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool has_log, Exists(files_, root_ / "log.db"));
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool has_state, Exists(files_, root_ / "state.db"));
+    return !is_cut_off && (has_log || has_state);
   }
 
   absl::Status Refuse(const std::string& cause) const {
     std::string text = cause;
-    if (HasData()) {
+    if (HasData().value_or(false)) {
       absl::StrAppend(&text, ". To continue with the data in ", root_.string(),
                       " instead, move member/ out of it",
                       MayExist(files_, link_) ? absl::StrCat(" and delete ", link_.string()) : "");
@@ -232,7 +243,7 @@ class MemberDirectory {
 
   // Release 0.2 did not record what it imported, but it wrote `members` and `join` right afterwards. File times
   // only choose between keeping the data and refusing to start.
-  absl::Status KeepUnlinkedData(const MemberContents& contents) {
+  absl::Status KeepUnlinkedData(const MemberContents& contents, bool is_on_other_volume) {
     const absl::StatusOr<FileInfo> record = files_.Stat(
         root_ / (MayExist(files_, root_ / kJoinRecordName) ? kJoinRecordName : kMemberFileName));
     if (!record.ok() || contents.modified > record->modified) {
@@ -245,7 +256,7 @@ class MemberDirectory {
       return etcd;
     }
     LOCKSTEP_RETURN_IF_ERROR(CheckNotRunning(root_));
-    return IsOnOtherVolume() ? absl::OkStatus() : RetireMember(/*is_imported=*/false);
+    return is_on_other_volume ? absl::OkStatus() : RetireMember(/*is_imported=*/false);
   }
 
   absl::Status RetireMember(bool is_imported) {
@@ -299,7 +310,8 @@ class MemberDirectory {
   // The operator has undone a restore, by putting the previous member/ back.
   absl::Status SwapBack(MemberLink link, std::uint64_t id) {
     const fs::path aside = AsideOf(id);
-    if (id != link.id && !MayExist(files_, aside / kJoinRecordName)) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_set_aside, Exists(files_, aside / kJoinRecordName));
+    if (id != link.id && !is_set_aside) {
       return Refuse(
           "it is a placeholder whose data is not in this directory: a copy of member/ alone is no "
           "backup. Restore a snapshot, or delete member/ to start empty");
@@ -352,7 +364,8 @@ absl::Status LinkMemberDirectory(const Host& host, const fs::path& data_dir) {
   if (lock == nullptr) {
     return PathError(data_dir, kNotLocked);
   }
-  if (MayExist(files, data_dir / kMemberLinkName)) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_linked, Exists(files, data_dir / kMemberLinkName));
+  if (is_linked) {
     return absl::OkStatus();
   }
   const fs::path member = data_dir / kEtcdMemberDirectory;

@@ -397,13 +397,21 @@ absl::Status InheritOwner(FileSystem& files, const fs::path& path, const Restore
 
 absl::Status MakeOwnedDirectory(FileSystem& files, const fs::path& directory,
                                 const RestoreOptions& options) {
+  if (!options.inherits_owner) {
+    return MakeDirectories(files, directory);
+  }
   fs::path path;
   for (const fs::path& name : directory) {
     path /= name;
-    if (!IsDirectory(files, path)) {
-      LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, path));
-      LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, path, options));
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, path));
+    if (!exists) {
+      // It gets its name last: a later attempt leaves the owner of an existing directory alone.
+      const fs::path unnamed = absl::StrCat(path.string(), ".", kNewDirectory);
+      LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, unnamed));
+      LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, unnamed, options));
+      LOCKSTEP_RETURN_IF_ERROR(files.Rename(unnamed, path));
     }
+    LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, path));  // syncs the name
   }
   return absl::OkStatus();
 }
@@ -424,11 +432,13 @@ absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
 
 absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
   std::vector<const char*> names = {kLog, "forming", kJoinRecordName, kRecoveryName, kDivergedName};
-  if (!IsRestoreCutOff(files, directory)) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_cut_off, IsRestoreCutOff(files, directory));
+  if (!is_cut_off) {
     names.insert(names.end(), {kState, kMemberFileName});
   }
   for (const char* name : names) {
-    if (MayExist(files, directory / name)) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, directory / name));
+    if (exists) {
       return absl::FailedPreconditionError(
           absl::StrCat(directory.string(), ": has files of a node already, such as ", name,
                        ": stop the node and move the directory away first"));
@@ -439,14 +449,20 @@ absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
 
 }  // namespace
 
-bool IsRestoreCutOff(FileSystem& files, const fs::path& directory) {
+absl::StatusOr<bool> IsRestoreCutOff(FileSystem& files, const fs::path& directory) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_begun, Exists(files, directory / kNewDirectory));
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_log, Exists(files, directory / kLog));
+  if (!has_begun || has_log) {
+    return false;
+  }
   // A node that is repairing itself has no log.db either.
-  return MayExist(files, directory / kNewDirectory) && !MayExist(files, directory / kLog) &&
-         !RecordDecides(files, directory);
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool repairs, RecordDecides(files, directory));
+  return !repairs;
 }
 
 absl::Status DiscardUnfinishedRestore(FileSystem& files, const fs::path& directory) {
-  if (IsRestoreCutOff(files, directory)) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_cut_off, IsRestoreCutOff(files, directory));
+  if (is_cut_off) {
     LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(files, directory));
   }
   return RemoveAll(files, directory / kNewDirectory);
@@ -475,7 +491,8 @@ absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const fs::path& path,
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckHasNoNode(files, directory));
   const fs::path fresh = directory / kNewDirectory;
-  LOCKSTEP_RETURN_IF_ERROR(MakeOwnedDirectory(files, fresh, options));
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, fresh));
+  LOCKSTEP_RETURN_IF_ERROR(InheritOwner(files, fresh, options));
   LOCKSTEP_RETURN_IF_ERROR(RemovePartialFiles(files, directory));
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / kMemberLinkName));
   const auto make = [&]() -> absl::StatusOr<Restored> {

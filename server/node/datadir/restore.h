@@ -69,7 +69,7 @@ absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const std::filesystem
                                          const RestoreOptions& options);
 
 // Whether a call for this directory ended before its files were whole. No node may start there.
-bool IsRestoreCutOff(FileSystem& files, const std::filesystem::path& directory);
+absl::StatusOr<bool> IsRestoreCutOff(FileSystem& files, const std::filesystem::path& directory);
 
 // Removes what such a call has left. REQUIRES: the caller holds the directory's lock.
 absl::Status DiscardUnfinishedRestore(FileSystem& files, const std::filesystem::path& directory);

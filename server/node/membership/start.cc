@@ -89,7 +89,8 @@ absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, Ev
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(host.files, folder));
   LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(host, settings, log));
-  if (IsRestoreCutOff(host.files, folder)) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_cut_off, IsRestoreCutOff(host.files, folder));
+  if (is_cut_off) {
     return absl::FailedPreconditionError(absl::StrCat(
         settings.data_dir,
         ": 'snapshot restore' was cut off here: run it again, or use an empty data-dir"));
@@ -127,8 +128,11 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
   LearnPeerAddress(host, settings, log);
   LearnCluster(host, settings, log);
   for (int starts = 1;; ++starts) {
-    if (settings->joins() || settings->bootstraps() || settings->etcd ||
-        RecordDecides(host.files, settings->data_dir)) {
+    const absl::StatusOr<bool> record_decides = RecordDecides(host.files, settings->data_dir);
+    if (!record_decides.ok()) {
+      return StartFailure{ExitCode::kDataFolder, std::string(record_decides.status().message())};
+    }
+    if (settings->joins() || settings->bootstraps() || settings->etcd || *record_decides) {
       const auto joined = Join(launcher, *settings);
       if (const auto* failure = std::get_if<StartFailure>(&joined)) {
         return WithNameHint(host, *failure, *settings, log);

@@ -210,8 +210,13 @@ class PosixFileSystem final : public FileSystem {
   }
 
   absl::Status SyncDirectory(const Path& path) override {
-    const auto directory = PosixFile::Open(path, O_RDONLY | O_DIRECTORY);
-    return directory.ok() ? (*directory)->Sync() : directory.status();
+    const int descriptor = open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (descriptor < 0) {
+      const int error = errno;
+      const absl::Status status = PathError(path, error);
+      return error == EACCES ? absl::PermissionDeniedError(status.message()) : status;
+    }
+    return PosixFile(descriptor, path).Sync();
   }
 
   std::unique_ptr<DirectoryLock> TryLockDirectory(const Path& path) override {
