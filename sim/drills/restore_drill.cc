@@ -71,10 +71,13 @@ class RestoreDrill {
         machine_(std::make_unique<Disk>(), random, RestoreFailure),
         random_(machine_.random()) {}
 
-  void Run() {
+  void Run(Revision at_least) {
     absl::StatusOr<server::bolt::Buckets> buckets = server::bolt::Read(snapshot_);
     machine_.Check(buckets.status());
     BuildModel((*buckets)[etcd_files::kMetaBucket][etcd_files::kConsistentIndex]);
+    if (model_.revision() < at_least) {
+      machine_.Fail("the snapshot is older than what its member had applied before the request");
+    }
     DrawOptions();
     OfferCorruptFile();
     const bool has_hash = options_.checks_hash || random_.Chance(1, 2);
@@ -395,12 +398,12 @@ std::optional<std::string> RehearseBackup(const storage::Identity& identity, con
   return WithHash(*std::move(database));
 }
 
-bool RehearseRestore(const std::string& snapshot, const Settings& settings, const Judge& judge,
-                     Random random) {
+bool RehearseRestore(const std::string& snapshot, Revision at_least, const Settings& settings,
+                     const Judge& judge, Random random) {
   if (judge.HasSeenAlteredData() || judge.promises_are_void()) {
     return false;
   }
-  RestoreDrill(snapshot, settings, judge, random).Run();
+  RestoreDrill(snapshot, settings, judge, random).Run(at_least);
   return true;
 }
 

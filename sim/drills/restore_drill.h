@@ -7,6 +7,7 @@
 #include <string>
 
 #include "core/random.h"
+#include "core/types.h"
 #include "sim/disk/disk.h"
 #include "sim/oracles/judge.h"
 #include "sim/plan/plan.h"
@@ -20,10 +21,10 @@ std::optional<std::string> RehearseBackup(const storage::Identity& identity, con
                                           const Judge& judge, Random random);
 
 // Restores `snapshot`, a file as the Snapshot RPC streams it, with drawn options and interruptions. Throws Violation
-// unless the result is the committed state at the snapshot's index. Returns false, and does nothing, in a run whose
-// faults void that promise.
-bool RehearseRestore(const std::string& snapshot, const Settings& settings, const Judge& judge,
-                     Random random);
+// unless the result is the committed state at the snapshot's index, with a revision of `at_least`. Returns false, and
+// does nothing, in a run whose faults void that promise.
+bool RehearseRestore(const std::string& snapshot, Revision at_least, const Settings& settings,
+                     const Judge& judge, Random random);
 
 }  // namespace lockstep::sim
 

@@ -37,8 +37,8 @@ void BackUpAndRestore(Strike& strike) {
   }
   const std::optional<std::string> snapshot = RehearseBackup(
       IdentityOf(strike), strike.node().disk(), targets.judge, DrawsOf(strike).Child(0));
-  if (snapshot &&
-      RehearseRestore(*snapshot, targets.plan.settings, targets.judge, DrawsOf(strike).Child(1))) {
+  if (snapshot && RehearseRestore(*snapshot, Revision(), targets.plan.settings, targets.judge,
+                                  DrawsOf(strike).Child(1))) {
     targets.probes.Count(Probe::kRestored);
   }
 }

@@ -6,6 +6,7 @@
 #include "server/node/assembly/services.h"
 #include "server/node/etcd_files/sha256.h"
 #include "sim/base/pick.h"
+#include "sim/drills/restore_drill.h"
 #include "sim/users/scripts.h"
 
 namespace lockstep::sim {
@@ -180,6 +181,9 @@ void Inspect(User& user) {
 void SaveSnapshot(User& user) {
   const pb::SnapshotRequest request;
   const CallStart start = user.Begin(user.DrawMember());
+  const SimNode& member = user.node(start.member);
+  const bool was_another = member.is_another();
+  const Revision applied = member.running() ? member.replica().machine().revision() : Revision();
   const std::unique_ptr<net::CallStream> stream =
       user.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
   stream->Write(request.SerializeAsString());
@@ -215,6 +219,11 @@ void SaveSnapshot(User& user) {
   user.Require(hash.Finish() == last, "snapshots can be saved", start,
                "the last message is not the hash of the response to", request);
   user.world.probes.Count(Probe::kSnapshotSaved);
+  if (!was_another && !member.is_another() && user.OneIn(6) &&
+      RehearseRestore(file + last, applied, user.settings(), user.world.judge,
+                      Random(user.random.Next()))) {
+    user.world.probes.Count(Probe::kRestored);
+  }
 }
 
 }  // namespace lockstep::sim
