@@ -121,7 +121,7 @@ absl::StatusOr<std::vector<std::string>> SimFileSystem::ListDirectory(const Path
 }
 
 absl::Status SimFileSystem::SyncDirectory(const Path& path) {
-  return ToStatus(disk_.SyncDirectory(path.native()), path);
+  return ToStatus(path.empty() ? IoResult::kNotFound : disk_.SyncDirectory(path.native()), path);
 }
 
 std::unique_ptr<server::DirectoryLock> SimFileSystem::TryLockDirectory(const Path& path) {
