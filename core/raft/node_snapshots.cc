@@ -17,6 +17,15 @@ Duration TimeFor(std::size_t bytes, std::uint64_t bytes_per_second) {
                                     bytes_per_second)};
 }
 
+bool HoldsOnlyNoOps(const Log& log, Index to) {
+  for (Index index{1}; index <= to; index = index.Next()) {
+    if (index <= log.base().index || log.At(index).kind != EntryKind::kNoOp) {
+      return false;
+    }
+  }
+  return true;
+}
+
 }  // namespace
 
 // ---- The log
@@ -76,6 +85,13 @@ void Node::CompactLog() {
     }
   }
   if (to <= log_.base().index) {
+    return;
+  }
+  // Only its log shows that a cluster of members who agreed on their first configuration is still
+  // new (IsBootstrapping).
+  const Member* self = committed_membership().membership.Find(config_.id);
+  if (committed_membership().index == Index() && self != nullptr &&
+      self->incarnation != Incarnation() && HoldsOnlyNoOps(log_, to)) {
     return;
   }
   log_.CompactTo(to);

@@ -306,6 +306,22 @@ const char* Name(Probe probe) {
       return "node reported ready";
     case Probe::kSnapshotSaved:
       return "snapshot saved by a user";
+    case Probe::kBootstrapAccepted:
+      return "bootstrap proposal accepted";
+    case Probe::kBootstrapAbandoned:
+      return "bootstrap proposal abandoned";
+    case Probe::kBootstrapDecided:
+      return "bootstrap decided";
+    case Probe::kJoinRefused:
+      return "join refused";
+    case Probe::kRepairBegun:
+      return "repair begun";
+    case Probe::kCrashedBeforeJoined:
+      return "node crashed while it waited to join";
+    case Probe::kMembershipChangedAsEtcd:
+      return "membership changed through the etcd api";
+    case Probe::kMachineMoved:
+      return "machine moved";
     case Probe::kCount:
       break;
   }

@@ -162,6 +162,14 @@ enum class Probe : std::uint8_t {
   kElectionObserved,
   kNodeReportedReady,
   kSnapshotSaved,
+  kBootstrapAccepted,
+  kBootstrapAbandoned,
+  kBootstrapDecided,
+  kJoinRefused,
+  kRepairBegun,
+  kCrashedBeforeJoined,
+  kMembershipChangedAsEtcd,
+  kMachineMoved,
   kCount,
 };
 

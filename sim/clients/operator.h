@@ -1,7 +1,8 @@
-// Those who run the cluster: they add machines, remove, replace, promote and demote members, and
-// hand leadership over, while everything else goes on. One request at a time, repeated at one
-// member after the other until it is answered for certain, or given up after its patience. A
-// machine that is being added is not given up: it may have been added already.
+// Those who run the cluster: they add machines, remove, replace, promote and demote members, and transfer
+// leadership, while everything else goes on. They also run its name server.
+//
+// They do one task at a time, so that spare machines get their IDs in order. A task is given up after its
+// patience, except one that adds a machine or moves one: that may have happened already.
 
 #ifndef LOCKSTEP_SIM_CLIENTS_OPERATOR_H_
 #define LOCKSTEP_SIM_CLIENTS_OPERATOR_H_
@@ -9,44 +10,43 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
-#include <optional>
+#include <set>
+#include <string>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "core/random.h"
-#include "core/replica.h"
-#include "sim/base/probes.h"
-#include "sim/base/scheduler.h"
+#include "sim/base/process.h"
+#include "sim/clients/member_client.h"
 #include "sim/machine/node.h"
+#include "sim/machine/node_listener.h"
+#include "sim/oracles/identities.h"
+#include "sim/oracles/judge.h"
 #include "sim/plan/plan.h"
-#include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 
 using Nodes = std::vector<std::unique_ptr<SimNode>>;
 
-class Operator {
+class Operator final : public NodeListener {
  public:
   // REQUIRES: everything named outlives this.
-  Operator(const Plan& plan, Nodes& nodes, const Random& random, Scheduler& scheduler, Trace& trace,
-           ProbeCounts& probes, Quiet& quiet);
-
-  // Requests with ids from here on are the operators'; not as many as would reach the next room.
-  static constexpr std::uint64_t kFirstRequest = std::uint64_t{1} << 47;
+  Operator(const Settings& settings, Nodes& nodes, const Judge& judge, Identities& identities,
+           const Random& random, Surroundings world);
+  ~Operator() override { process_.Kill(); }
+  Operator(const Operator&) = delete;
+  Operator& operator=(const Operator&) = delete;
 
   // `node` is the one that the request names, 0 if it names none; `group` as in Fault.
   void Ask(FaultKind kind, NodeId node, std::uint64_t group);
 
-  // A member that has lost its files, or may not trust them, takes its own place again: the next
-  // machine joins instead of `node`, if there is one left. That goes on after Heal().
-  void Repair(NodeId node);
+  // With Settings::repair, a node that repairs itself gets the next spare machine's ID, and one that
+  // cannot is replaced by that machine. This goes on after Heal().
+  void GivenUp(const SimNode& node) override;
 
-  void Answer(const Reply& reply);
-  // A kOperatorTimer event.
-  void Handle(const Event& event);
-
-  // Nothing is asked for any more but repairs, and that a machine which may have been added is.
+  // Only repairs, and the addition or move that has begun, are still carried out.
   void Heal();
-  bool idle() const { return !task_ && queue_.empty(); }
+  bool idle() const { return !is_busy_; }
 
  private:
   struct Task {
@@ -54,34 +54,43 @@ class Operator {
     NodeId node;  // that it names
     std::uint64_t group = 0;
     bool repairs = false;
-    NodeId added;  // the machine that joins, 0 if none
-    SimTime give_up;
   };
 
-  void Queue(Task task);
-  void Next();
-  void Try();
-  void Done();
-  NodeId PickTarget();
-  // What makes the members in `group` voters and all others learners, as `seen` by the operator.
-  static std::vector<raft::StandingChange> Reshape(const raft::Membership& seen,
-                                                   std::uint64_t group);
-  std::variant<raft::MembershipChange, TransferLeadership> BodyOf(const Task& task,
-                                                                  NodeId target) const;
+  void Queue(const Task& task);
+  void Run();
+  void Do(const Task& task);
+  void Add(NodeId replaces);
+  void AddByUrl(SimNode& machine);
+  void Rejoin(SimNode& machine);
+  void Move(SimNode& machine);
 
-  const Plan& plan_;
+  SimNode& node(NodeId id) const { return *nodes_[id.value - 1]; }
+  bool has_spare() const { return next_spare_.value <= nodes_.size(); }
+  bool IsMember(NodeId id) const { return judge_.committed_membership().Find(id) != nullptr; }
+  // A late copy of the request that added it would add it again once it is removed, or has moved.
+  bool MayBeAddedAgain(NodeId id) const;
+  // The ID to name in a request to remove `id`: one that nobody has, if that is not safe.
+  NodeId Removable(NodeId id) const;
+  bool HasOtherFounder(NodeId id) const;
+  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service);
+
+  const Settings& settings_;
   Nodes& nodes_;
+  const Judge& judge_;
+  Identities& identities_;
   Random random_;
-  Scheduler& scheduler_;
-  Trace& trace_;
-  ProbeCounts& probes_;
-  Quiet& quiet_;
+  Random dns_random_;
+  Surroundings world_;
+  Process process_;
+  MemberClient client_;
 
   std::deque<Task> queue_;
-  std::optional<Task> task_;
-  NodeId next_machine_;                    // to be added; beyond the last when all are
-  NodeId leader_;                          // as last heard
-  std::uint64_t attempt_ = kFirstRequest;  // the id of the last request
+  bool is_busy_ = false;
+  bool is_essential_ = false;  // the current task: Heal() does not end it
+  Instant give_up_;            // the current request
+  NodeId next_spare_;          // beyond the last machine if none is left
+  std::set<NodeId> added_in_doubt_;
+  bool has_moved_ = false;
   bool healed_ = false;
 };
 

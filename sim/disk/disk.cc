@@ -261,7 +261,7 @@ void Disk::Evict(Inode& file) {
 
 // What rots in a write-ahead log may be in the database when it is noticed.
 void Disk::MarkRotten(std::string_view file) {
-  file.remove_prefix(DirectoryOf(file).size());
+  file.remove_prefix(file.rfind('/') + 1);  // npos + 1 is 0
   rotten_.emplace(file.substr(0, file.find('-')));
 }
 
@@ -318,19 +318,24 @@ void Disk::FlipBit(std::string_view name, std::uint64_t bit) {
 
 std::unique_ptr<Disk> Disk::Clone() const {
   auto clone = std::make_unique<Disk>();
-  clone->next_file_number_ = next_file_number_;
+  clone->CopyFilesOf(*this);
   clone->syncs_lie_ = syncs_lie_;
-  clone->has_lied_ = has_lied_;
-  clone->forgot_ = forgot_;
-  clone->wal_corrupted_ = wal_corrupted_;
   clone->sector_bytes_ = sector_bytes_;
-  clone->recent_writes_ = recent_writes_;
   clone->capacity_ = capacity_;
-  clone->rotten_ = rotten_;
-  clone->tree_ = tree_.Clone();
   clone->user_ = user_;
-  clone->last_modified_ = last_modified_;
   return clone;
+}
+
+void Disk::CopyFilesOf(const Disk& other) {
+  CORE_ASSERT(open_handles_ == 0);
+  next_file_number_ = other.next_file_number_;
+  has_lied_ = other.has_lied_;
+  forgot_ = other.forgot_;
+  wal_corrupted_ = other.wal_corrupted_;
+  recent_writes_ = other.recent_writes_;
+  rotten_ = other.rotten_;
+  tree_ = other.tree_.Clone();
+  last_modified_ = other.last_modified_;
 }
 
 FaultSwitches::Decision Disk::Admit(OperationKind kind, std::uint64_t bytes) {

@@ -153,6 +153,9 @@ class Disk {
   // cut took what a lying sync had promised.
   bool Explains(std::string_view text) const;
 
+  // Whether bits of this file, or of this database's files, were changed.
+  bool MayBeCorrupt(std::string_view name) const { return rotten_.contains(name); }
+
   // Whether an operation of this process was made to fail.
   bool has_failed() const { return counters_.injected_errors > errors_at_start_; }
 
@@ -213,6 +216,9 @@ class Disk {
   // A copy with the same files and the same things at risk. It has no handles, no faults armed, no
   // observer, counters of zero, and its process runs.
   std::unique_ptr<Disk> Clone() const;
+  // Takes the files of `other` in place of its own, with what is at risk and what is corrupt.
+  // REQUIRES: no handle is open.
+  void CopyFilesOf(const Disk& other);
 
  private:
   friend class FileHandle;

@@ -13,7 +13,7 @@ namespace lockstep::sim {
 namespace {
 
 void Arm(Strike& strike, const DiskFault& disk_fault) {
-  if (strike.node().running()) {
+  if (strike.node().has_process()) {
     strike.StaysDownFor(strike.fault.lasts);
     strike.node().disk().Arm(disk_fault);
   }
@@ -247,7 +247,11 @@ std::vector<FaultRow> DiskFaults() {
        .draw_amount = [](Random& random, const Settings&) { return random.Between(0, 999'999); },
        .begin =
            [](Strike& strike) {
-             if (strike.node().disk().FlipBitAt(strike.Count())) {
+             // The bootstrap state has no checksum.
+             const SimNode& node = strike.node();
+             const bool is_spared =
+                 node.awaits_id() || (node.flags().bootstraps() && !node.has_started());
+             if (!is_spared && strike.node().disk().FlipBitAt(strike.Count())) {
                strike.at.probes.Count(Probe::kBitRotted);
              }
            }},

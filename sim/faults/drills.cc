@@ -19,7 +19,9 @@ namespace {
 
 Random DrawsOf(const Strike& strike) { return Random(strike.at.plan.seed).Child(strike.Count()); }
 
-storage::Identity IdentityOf(const Strike& strike) { return {kCluster, strike.id}; }
+storage::Identity IdentityOf(const Strike& strike) {
+  return {strike.node().config().raft.cluster, strike.id};
+}
 
 void RecoverCopy(Strike& strike) {
   const Targets& targets = strike.at;

@@ -157,7 +157,7 @@ void Nemesis::Heal() {
       // Without new entries nobody compares, and whom it sends its data would never be content.
       Crash(*node, {});
     }
-    if (!node->running() && node->may_start()) {
+    if (node->may_start()) {
       node->Start();
     }
   }
@@ -216,20 +216,23 @@ void Nemesis::Crash(SimNode& node, Duration downtime, void (SimNode::*how)()) {
   }
   targets_.scheduler.After(healed_ ? pause : down, EventKind::kRestart,
                            static_cast<std::uint16_t>(node.id().value), node.life());
-  if (targets_.plan.settings.repair != 0 && node.has_lost_files()) {
-    targets_.operators.Repair(node.id());
+  if (node.successor() != NodeId()) {
+    SimNode& successor = *targets_.nodes[node.successor().value - 1];
+    successor.Succeed(node);
+    targets_.scheduler.After({}, EventKind::kRestart,
+                             static_cast<std::uint16_t>(successor.id().value), successor.life());
   }
 }
 
 void Nemesis::CrashIfRunning(SimNode& node, Duration downtime, void (SimNode::*how)()) {
-  if (node.running()) {
+  if (node.has_process()) {
     Crash(node, downtime, how);
   }
 }
 
 void Nemesis::Restart(const Event& event) {
   SimNode& target = *targets_.nodes[std::size_t{event.target} - 1];
-  if (!target.running() && target.may_start() && target.life() == event.life) {
+  if (target.may_start() && target.life() == event.life) {
     target.Start();
   }
 }

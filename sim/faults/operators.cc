@@ -58,6 +58,8 @@ std::vector<FaultRow> OperatorFaults() {
        .node = true,
        .in_company = true,
        .begin = Ask},
+      // `node` is restarted with another peer port.
+      {.kind = FaultKind::kMove, .name = "move", .node = true, .in_company = true, .begin = Ask},
       // The members in `group` are to be voters, all others learners.
       {.kind = FaultKind::kReshape,
        .name = "reshape",

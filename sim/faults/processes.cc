@@ -43,7 +43,7 @@ std::vector<FaultRow> ProcessFaults() {
        .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 40); },
        .begin =
            [](Strike& strike) {
-             if (strike.node().running()) {
+             if (strike.node().has_process()) {
                strike.StaysDownFor(strike.fault.lasts);
                strike.node().CutPowerAtChange(strike.Count());
              }

@@ -1,12 +1,15 @@
 sim_src += files(
   'first_release.cc',
+  'launcher.cc',
   'lone_node.cc',
   'network.cc',
   'node.cc',
   'node_probes.cc',
   'node_services.cc',
+  'node_start.cc',
   'node_storage.cc',
   'rpc_network.cc',
   'rpc_port.cc',
+  'server_settings.cc',
   'transport_codec.cc',
 )

@@ -8,9 +8,12 @@
 #include "core/kv/requests.h"
 #include "core/kv/tables.h"
 #include "core/raft/node.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/member_file.h"
 #include "sim/base/process.h"
 #include "sim/base/violation.h"
 #include "sim/machine/first_release.h"
+#include "sim/machine/launcher.h"
 #include "sim/machine/lone_node.h"
 #include "sim/machine/node_services.h"
 #include "sim/trace/describe.h"
@@ -41,9 +44,9 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
     : id_(id),
       settings_(settings),
       config_(ReplicaConfigOf(settings, id)),
-      first_start_{
-          .incarnation = {(random.Child(kIncarnation).Next() >> 1) | 1},
-          .membership = IsSpare(settings, id) ? raft::Membership() : BeginningOf(settings)},
+      flags_(IsSpare(settings, id) ? server::Settings() : FounderSettings(settings, id)),
+      addresses_(AddressesOf(id)),
+      trial_incarnation_{(random.Child(kIncarnation).Next() >> 1) | 1},
       world_(surroundings),
       listeners_(std::move(listeners)),
       replies_(std::move(replies)),
@@ -55,6 +58,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
       clock_(clock.offset, clock.drift_ppm),
       vfs_(disk_, "simulated-" + std::to_string(id.value), random.Child(kSqlite)),
       joined_(!IsSpare(settings, id)) {
+  config_.raft.cluster = ClusterOf(settings);
   disk_.SetSectorBytes(static_cast<std::uint64_t>(settings.sector_bytes));
   Tell(&NodeListener::ClockChanged);
 }
@@ -67,109 +71,12 @@ SimNode::~SimNode() {
 
 // ---- Life
 
-void SimNode::Start() {
-  if (!disk_.alive()) {
-    disk_.StartProcess();
-  }
-  StartProcess();
-  if (BeganWithFirstRelease() && life_ == 1 && has_started_) {
-    WriteAsFirstRelease();
-  }
-  const std::uint64_t cut = std::exchange(cut_in_start_, 0);
-  if (cut > 0) {
-    disk_.CutPowerAt(cut);
-  }
-  if (fault_in_start_.has_value()) {
-    disk_.Arm(*std::exchange(fault_in_start_, std::nullopt));
-  }
-  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-      "", vfs_.name(), storage::Identity{.cluster = kCluster, .node = id_}, first_start_,
-      has_started_ ? storage::Expect::kFiles : storage::Expect::kFilesOrNone,
-      static_cast<std::uint64_t>(settings_.page_bytes),
-      has_altered_data_ || alter_in_start_ ? storage::Data::kRows : storage::Data::kMachine);
-  if (!Stored(store.status(), "opening the node's files")) {
-    CountFailedStart(store.status(), cut > 0);
-    return;
-  }
-  has_started_ = true;
-  if (BeganWithFirstRelease() && life_ == 1) {
-    world_.probes.Count(Probe::kUpgraded);
-  }
-  store_.emplace(*std::move(store));
-  files_.emplace(&*store_, disk_);
-  StoredState stored = store_->TakeStored();
-  config_ = ReplicaConfigOf(settings_, id_);
-  config_.raft.incarnation = store_->incarnation();
-  if (settings_.own_limits != 0) {
-    DrawLimits(limits_random_.Child(life_), &config_);
-  }
-  SetAltered(has_altered_data_ && !kv::Machine::FromImage(stored.image).has_value());
-  Tell(&NodeListener::Loaded, stored);
-  if (std::exchange(alter_in_start_, false)) {
-    AlterMemory(&stored.image);
-  }
-  std::string error;
-  replica_ = Replica::Start(config_, std::move(stored), election_random_.Child(life_), LocalTime(),
-                            &error);
-  if (!replica_.has_value() &&
-      (disk_.may_have_forgotten() || disk_.may_have_lost_transactions() || has_altered_data_)) {
-    // Each file, or each row, may be whole by itself, and one of them older than it was; or a
-    // checkpoint has summed up what was in the memory.
-    const absl::Status damage = absl::DataLossError(error);
-    StopBecause(damage);
-    CountFailedStart(damage, false);
-    return;
-  }
-  if (!replica_.has_value()) {
-    throw Violation("a node starts on its own files",
-                    "node " + std::to_string(id_.value) + ": " + error,
-                    {{.kind = Evidence::Kind::kStarted, .node = id_}});
-  }
-  refusals_ = 0;
-  world_.quiet.Disturbed(now());
-  stepped_back_ = false;
-  StartServices();
-  Tell(&NodeListener::Started);
-  Step([](Replica&, Instant) {});
-  LookAtDiskIfShort();
-}
-
-void SimNode::StartProcess() {
-  process_ = std::make_unique<Process>(world_.scheduler, &clock_, process_random_.Child(life_));
-  for (int i = 0; i < pauses_; ++i) {
-    process_->Pause();
-  }
-}
-
-void SimNode::StartServices() {
-  server::Settings server = ServerSettingsOf(settings_, id_);
-  server.core = config_;
-  services_ = std::make_unique<NodeServices>(
-      *this, std::move(server), DrawServiceLimits(settings_, process_random_.Child(life_).Child(0)),
-      file_system_, world_.network, world_.calls);
-  if (settings_.node_tasks != 0) {
-    services_->StartTasks();
-  }
-}
-
-void SimNode::KillProcess() {
-  if (process_ != nullptr) {
-    process_->Kill();
-  }
-  services_.reset();
-  process_.reset();
-}
-
-void SimNode::Join() {
-  world_.probes.Count(Probe::kMachineJoined);
-  joined_ = true;
-  Start();
-}
+bool SimNode::awaits_id() const { return repairs_ || (IsSpare(settings_, id_) && !has_started_); }
 
 void SimNode::Crash() {
   world_.quiet.Disturbed(now());  // the fault that causes it may have ended long ago
   const std::uint64_t how = crash_random_.Below(4);
-  const bool power_cut = !stops_by_itself_ && (how != 0 || disk_.crashed());
+  const bool power_cut = disk_.crashed() || (!stops_by_itself_ && how != 0);
   Tell(&NodeListener::Stops, power_cut);
   if (power_cut) {
     disk_.Crash(crash_random_, how <= 1 ? CrashMode::kDropAll : CrashMode::kRandom);
@@ -200,8 +107,10 @@ void SimNode::Crash() {
 
 void SimNode::Wipe() {
   Crash();
-  EmptyDisk();
-  disk_is_gone_ = has_started_;
+  if (!awaits_id()) {
+    EmptyDisk();
+    disk_is_gone_ = has_started_;
+  }
 }
 
 void SimNode::EmptyDisk() {
@@ -211,24 +120,26 @@ void SimNode::EmptyDisk() {
 
 void SimNode::WipeAndForget() {
   Wipe();
+  if (awaits_id() || IsSpare(settings_, id_)) {
+    return;  // it would join again, under another ID
+  }
   has_started_ = false;
   disk_is_gone_ = false;
   is_another_ = true;
-  ++first_start_.incarnation.value;
   Tell(&NodeListener::IdentityChanged);
   world_.probes.Count(Probe::kStartedAnew);
 }
 
 void SimNode::TryAlone(std::uint64_t writes) {
   if (has_started_ || life_ > 0 || running() || disk_.room() < Disk::kPlenty ||
-      settings_.upgrade != 0) {
+      settings_.upgrade != 0 || settings_.bootstrap != kMembersGiven || IsSpare(settings_, id_)) {
     return;
   }
   const auto failure = [this](const std::string& why) {
     return Violation("a node serves alone", "node " + std::to_string(id_.value) + ": " + why);
   };
-  storage::FirstStart first = first_start_;
-  first.membership = raft::MembershipOf({id_});
+  const storage::FirstStart first{.incarnation = trial_incarnation_,
+                                  .membership = raft::MembershipOf({id_})};
   absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
       "", vfs_.name(), {kCluster, id_}, first, storage::Expect::kFilesOrNone,
       static_cast<std::uint64_t>(settings_.page_bytes));
@@ -250,7 +161,7 @@ void SimNode::TryAlone(std::uint64_t writes) {
 
 void SimNode::ForgetTrial() {
   Tell(&NodeListener::TrialEnds);
-  if (running()) {
+  if (has_process()) {
     Crash();
   }
   EmptyDisk();
@@ -259,10 +170,10 @@ void SimNode::ForgetTrial() {
   is_another_ = false;
   trial_revision_ = Revision();
   refusals_ = 0;
+  has_diverged_ = false;
   expulsions_ = 0;
   alter_in_start_ = false;
   SetAltered(false);
-  ++first_start_.incarnation.value;
   Tell(&NodeListener::IdentityChanged);
 }
 
@@ -454,17 +365,6 @@ void SimNode::Calm() {
   alter_in_start_ = false;
 }
 
-// What has refused the files for good is told from what may pass.
-void SimNode::CountFailedStart(const absl::Status& status, bool cut) {
-  Tell(&NodeListener::DidNotStart, status, cut);
-  if (!disk_.crashed() && !disk_.has_failed()) {
-    ++refusals_;
-    if (given_up()) {
-      Tell(&NodeListener::GivenUp);
-    }
-  }
-}
-
 // The process before this one was of the first release: so are its files, and whatever happens to
 // this start happens while they are lifted. Files that are damaged stay as they are.
 void SimNode::WriteAsFirstRelease() {
@@ -516,6 +416,11 @@ void SimNode::Diverged(const std::string& why) {
   stop_reason_ = why;
   stops_by_itself_ = true;
   crash_is_due_ = true;
+  if (flags_.repair && !is_another_) {
+    has_diverged_ = true;
+    server::MarkDiverged(file_system_, flags_.data_dir, why).IgnoreError();  // or it is found again
+    return;
+  }
   refusals_ = kRefusalsMax;
   Tell(&NodeListener::GivenUp);
 }
@@ -566,6 +471,9 @@ void SimNode::CarryOut(Effects&& effects) {
   services_->Update();
   if (effects.membership.has_value()) {
     services_->SetMembership(effects.membership->membership);
+    if (member_file_ != nullptr) {
+      member_file_->Keep(effects.membership->membership);
+    }
   }
   if (effects.write.has_value()) {
     log_queue_.push_back(*std::move(effects.write));

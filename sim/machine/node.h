@@ -18,6 +18,8 @@
 #include "core/random.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "server/node/base/settings.h"
+#include "server/node/base/start_failure.h"
 #include "sim/base/clock.h"
 #include "sim/base/probes.h"
 #include "sim/base/quiet.h"
@@ -27,17 +29,26 @@
 #include "sim/disk/vfs.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node_listener.h"
+#include "sim/machine/server_settings.h"
 #include "sim/plan/plan.h"
 #include "sim/trace/trace.h"
 #include "storage/node_store.h"
 #include "storage/state_jobs.h"
 #include "storage/store_disk.h"
 
+namespace lockstep::net {
+class Monitor;
+}
+namespace lockstep::server {
+class MemberFileKeeper;
+}
+
 namespace lockstep::sim {
 
 class NodeServices;
 class Process;
 class RpcNetwork;
+class SimLauncher;
 
 // What all machines of a world share.
 struct Surroundings {
@@ -69,10 +80,13 @@ class SimNode {
 
   NodeId id() const { return id_; }
 
+  // One more listener. REQUIRES: it outlives this, and no process has started.
+  void AddListener(NodeListener* listener) { listeners_.push_back(listener); }
+
   // ---- Life
 
-  // Starts a process on what the disk holds. Throws Violation if the files are refused, unless the
-  // power is cut meanwhile. REQUIRES: !running().
+  // Starts a process on what the disk holds, which runs until it has a replica or has to wait. Throws
+  // Violation if the files are refused without a cause. REQUIRES: !has_process().
   void Start();
   // The power is cut, or, if the draw says so, only the process dies.
   void Crash();
@@ -81,6 +95,8 @@ class SimNode {
   void Resume();
 
   bool running() const { return replica_.has_value(); }
+  // It runs, or is on its way there: it bootstraps, joins or repairs itself.
+  bool has_process() const { return process_ != nullptr; }
   bool paused() const { return pauses_ > 0; }
   bool stores_log() const { return !log_group_.empty(); }
   // The next write to state.db that is not done; null if there is none.
@@ -91,22 +107,47 @@ class SimNode {
   std::uint32_t life() const { return life_; }
 
   // The power went during the last event, or was planned to: Crash() is due.
-  bool crash_is_due() const { return crash_is_due_ || (running() && disk_.crashed()); }
+  bool crash_is_due() const { return crash_is_due_ || (has_process() && disk_.crashed()); }
   // It is due because the disk has failed: the process ends without a power cut.
   bool stops_by_itself() const { return stops_by_itself_; }
   // Whether it runs the first release still. REQUIRES: running().
   bool IsOfFirstRelease() const;
   bool IsOfRelease02() const;
 
-  // Its files are damaged or gone, or it is no member any more: starting it again would not help,
-  // and it stays down.
-  bool given_up() const { return refusals_ >= kRefusalsMax || expulsions_ >= kExpulsionsMax; }
+  // It will never run under its ID again: its files are damaged or gone, or it is no member any more.
+  bool given_up() const { return repairs_ || is_down_for_good(); }
   // Whether it is to run: it is not given up, and was a member from the beginning or has joined.
-  bool may_start() const { return joined_ && !given_up(); }
+  bool is_in_service() const { return joined_ && !given_up(); }
+  // Whether Start() is due.
+  bool may_start() const { return joined_ && !has_process() && !is_down_for_good(); }
+  // Whether it has ever opened its files as the member of its ID.
+  bool has_started() const { return has_started_; }
+  // Whether it is on its way to an ID. Its disk is then neither corrupted nor wiped, for the ID that it
+  // would get next is another machine's.
+  bool awaits_id() const;
   // Whether it gave up because its files are damaged, so that another machine may take its place.
   bool has_lost_files() const { return refusals_ >= kRefusalsMax && !is_another_; }
-  // Starts the process of a machine that was added.
-  void Join();
+
+  // What its processes are started with, and where they listen.
+  const server::Settings& flags() const { return flags_; }
+  const MachineAddresses& addresses() const { return addresses_; }
+  // Starts the first process of a spare machine.
+  void Join(server::Settings flags);
+  // Whether a JoinCluster request of this machine got no response, and may still arrive.
+  bool joins_in_doubt() const { return joins_in_doubt_ > 0; }
+  // Stops the process, so that the next one listens at another peer port. REQUIRES: running().
+  void MovePeerPort();
+  bool has_moved() const { return addresses_.peer.port != AddressesOf(id_).peer.port; }
+
+  // It has moved its corrupt files aside, and asks for a new ID after AllowRejoin().
+  bool repairs() const { return repairs_; }
+  void AllowRejoin();
+  // The ID that its repair has got; 0 until then. Its process then ends.
+  NodeId successor() const { return successor_; }
+  // A SimNode's ID is fixed: this spare takes over the disk, the flags and the addresses of the machine
+  // that has got its ID. REQUIRES: neither has a process.
+  void Succeed(SimNode& repaired);
+
   // Makes it a cluster by itself, which gets so many writes and is stopped. What then starts here
   // on its files is not the member of its number. Does nothing if it has ever started.
   void TryAlone(std::uint64_t writes);
@@ -116,8 +157,6 @@ class SimNode {
   bool was_tried_alone() const { return trial_revision_ != Revision(); }
   // The revision of the data that it got then.
   Revision trial_revision() const { return trial_revision_; }
-  // The identity of the files that it makes first.
-  Incarnation first_incarnation() const { return first_start_.incarnation; }
   // Why it last stopped by itself or did not start; for people.
   const std::string& stop_reason() const { return stop_reason_; }
 
@@ -229,8 +268,17 @@ class SimNode {
   bool BeganWithFirstRelease() const {
     return settings_.upgrade == 1 || (settings_.upgrade == 2 && id_.value % 2 == 0);
   }
+  bool is_down_for_good() const {
+    return refusals_ >= kRefusalsMax || expulsions_ >= kExpulsionsMax || successor_ != NodeId();
+  }
   void StartProcess();
-  void StartServices();
+  void Launch(bool cut);
+  void AwaitSpareId();
+  std::optional<server::StartFailure> StartNode(const server::Settings& server);
+  server::StartFailure Failed(const server::StartFailure& failure);
+  absl::Status StatusOf(const server::StartFailure& failure) const;
+  void StopNotJoined(const server::StartFailure& failure);
+  void StartServices(server::Settings server);
   void KillProcess();
   void ScheduleDeadline();
   template <typename... Facts, typename... Told>
@@ -287,7 +335,9 @@ class SimNode {
   const NodeId id_;
   const Settings settings_;
   ReplicaConfig config_;
-  storage::FirstStart first_start_;
+  server::Settings flags_;
+  MachineAddresses addresses_;
+  const Incarnation trial_incarnation_;
   Surroundings world_;
   std::vector<NodeListener*> listeners_;
   std::function<void(NodeId, Reply)> replies_;
@@ -306,6 +356,9 @@ class SimNode {
   std::optional<Files> files_;  // the same, as the process uses it
   std::optional<Replica> replica_;
   std::unique_ptr<Process> process_;
+  std::unique_ptr<SimLauncher> launcher_;
+  std::unique_ptr<net::Monitor> repair_turn_;
+  std::unique_ptr<server::MemberFileKeeper> member_file_;
   std::unique_ptr<NodeServices> services_;  // while there is a replica
   std::uint32_t life_ = 0;
 
@@ -337,6 +390,12 @@ class SimNode {
   std::string stop_reason_;
   bool has_started_ = false;  // ever, with success
   bool joined_ = true;
+  std::optional<std::string> judged_failure_;  // of this start, which listeners know already
+  std::uint64_t joins_in_doubt_ = 0;
+  bool has_diverged_ = false;  // and has noted that on its disk
+  bool repairs_ = false;
+  bool may_rejoin_ = false;
+  NodeId successor_;
   int expulsions_ = 0;
   int refusals_ = 0;           // of its files since they were last accepted
   bool disk_is_gone_ = false;  // with what it had promised

@@ -13,6 +13,10 @@
 #include "core/replica.h"
 #include "core/types.h"
 
+namespace lockstep::server {
+struct Settings;
+}
+
 namespace lockstep::sim {
 
 class SimNode;
@@ -28,6 +32,12 @@ class NodeListener {
 
   // ---- The machine and its process
 
+  // A process knows which member it is, and is about to open that member's files.
+  virtual void Identified(const SimNode&, const server::Settings&) {}
+  // It has found them corrupt.
+  virtual void FoundCorruption(const SimNode&) {}
+  // It exits because the cluster refuses it: SimNode::stop_reason() says why.
+  virtual void NotJoined(const SimNode&) {}
   // A process has read `stored` from its files; then: its replica runs.
   virtual void Loaded(const SimNode&, const StoredState& /*stored*/) {}
   virtual void Started(const SimNode&) {}
@@ -35,7 +45,7 @@ class NodeListener {
   virtual void DidNotStart(const SimNode&, const absl::Status&, bool /*cut*/) {}
   // The process ends, by itself or by force. What it holds is there for the last time.
   virtual void Stops(const SimNode&, bool /*power_cut*/) {}
-  // It will not be started again: SimNode::stop_reason() says why.
+  // It will not run under its ID again: SimNode::stop_reason() says why.
   virtual void GivenUp(const SimNode&) {}
   virtual void Paused(const SimNode&) {}
   virtual void Resumed(const SimNode&) {}

@@ -32,6 +32,9 @@ void NodeProbes::Stops(const SimNode& node, bool) {
   if (node.running() && node.replica().machine().store().history().is_sweeping()) {
     counts_.Count(Probe::kNodeCrashedWhileForgetting);
   }
+  if (node.has_process() && !node.running() && !node.crash_is_due() && !node.paused()) {
+    counts_.Count(Probe::kCrashedBeforeJoined);
+  }
   if (node.disk().crashed()) {
     counts_.Count(Probe::kNodeCrashedBetweenStorageOperations);
   }
@@ -53,7 +56,7 @@ void NodeProbes::GivenUp(const SimNode&) { counts_.Count(Probe::kNodeGivenUp); }
 void NodeProbes::Paused(const SimNode&) { counts_.Count(Probe::kNodePaused); }
 
 void NodeProbes::MessageArrives(const SimNode& node, const raft::Message& message) {
-  if (message.cluster != kCluster || message.to != node.id()) {
+  if (message.cluster != node.config().raft.cluster || message.to != node.id()) {
     counts_.Count(Probe::kStrayMessageDelivered);
   } else if (message.term < node.replica().node().current_term()) {
     counts_.Count(Probe::kMessageFromEarlierTermDelivered);

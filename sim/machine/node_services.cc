@@ -14,22 +14,7 @@ namespace {
 // From a port's thread to the core thread, or back.
 constexpr Duration kThreadSwitch = Microseconds(5);
 
-server::Address AddressOf(const std::string& text) { return *server::ParseAddress(text); }
-
 }  // namespace
-
-server::Settings ServerSettingsOf(const Settings& settings, NodeId id) {
-  server::Settings server;
-  server.node_id = id;
-  server.data_dir = "/";
-  for (NodeId each{1}; each.value <= static_cast<std::uint64_t>(settings.nodes);
-       each = each.Next()) {
-    server.members[each] = {.peer = AddressOf(PeerAddressOf(each)),
-                            .client = AddressOf(ClientAddressOf(each))};
-  }
-  server.history_revisions_max = static_cast<std::uint64_t>(settings.history_revisions_max);
-  return server;
-}
 
 ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   ServiceLimits limits;
@@ -100,13 +85,13 @@ NodeServices::NodeServices(SimNode& node, server::Settings settings, const Servi
   }
   peer_port_.emplace(calls, process_,
                      RpcPort::Options{.machine = node.id(),
-                                      .address = settings_.advertised_peer_address().ToString(),
+                                      .address = node.addresses().peer.ToString(),
                                       .methods = services_.PeerMethods()});
   server::rpc::Methods methods = services_.EtcdMethods();
   methods.merge(services_.NativeMethods());
   client_port_.emplace(calls, process_,
                        RpcPort::Options{.machine = node.id(),
-                                        .address = settings_.advertised_client_address().ToString(),
+                                        .address = node.addresses().client.ToString(),
                                         .methods = std::move(methods),
                                         .after_turn = [this] { services_.AfterTurn(); },
                                         .window_bytes = limits.window_bytes});

@@ -27,9 +27,6 @@ namespace lockstep::sim {
 
 class SimNode;
 
-// The settings of machine `id` if it is given its members, as with --node-id and --peer.
-server::Settings ServerSettingsOf(const Settings& settings, NodeId id);
-
 // Discards all events.
 class NullLog final : public server::EventLog {
  public:

@@ -39,9 +39,15 @@ void CheckUncommitted(NodeId id, const raft::Node& node, std::uint64_t bytes_max
 // What the checkpoint covers is only kept for followers: for those that lag a little, and for those
 // that are sent a snapshot.
 void CheckCovered(NodeId id, const raft::Config& config, const raft::Node& node, Index checkpoint) {
-  const Index base = node.log().base().index;
+  Index base = node.log().base().index;
+  // The no-ops with which a log begins may stay: they show that its cluster is new.
+  while (node.log().base().index == Index() && base < checkpoint &&
+         base < node.log().last_index() &&
+         node.log().At(base.Next()).kind == raft::EntryKind::kNoOp) {
+    base = base.Next();
+  }
   const std::uint64_t covered = checkpoint > base ? checkpoint.value - base.value : 0;
-  if (covered <= config.entries_retained || node.keeps_log_after() != base) {
+  if (covered <= config.entries_retained || node.keeps_log_after() != node.log().base().index) {
     return Check(id, "entries in its log that its checkpoint covers", covered,
                  config.entries_retained);
   }

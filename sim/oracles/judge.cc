@@ -137,7 +137,7 @@ void Judge::Configured(NodeId id, const raft::Node& raft) {
 
 bool Judge::Knows(NodeId id, NodeId other) const {
   const Node& node = At(id);
-  if (node.membership == raft::Membership()) {
+  if (node.membership.members.empty()) {
     return true;
   }
   const auto since = known_since_.find(other);
@@ -156,8 +156,7 @@ bool Judge::HasSeenAlteredData() const {
 bool Judge::AlteredDataMayCount() const {
   const auto was_altered = [this](NodeId id) { return At(id).was_altered; };
   return std::any_of(nodes_.begin(), nodes_.end(), [&](const Node& node) {
-    return node.membership != raft::Membership() &&
-           LacksMajority(node.membership, was_altered).empty();
+    return !node.membership.members.empty() && LacksMajority(node.membership, was_altered).empty();
   });
 }
 

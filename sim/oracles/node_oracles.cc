@@ -28,7 +28,7 @@ std::string NodeText(NodeId node) { return "node " + std::to_string(node.value);
 
 // Whether the message reaches the node that it is meant for.
 bool IsOurs(const SimNode& node, const raft::Message& message) {
-  return message.cluster == kCluster && message.to == node.id();
+  return message.cluster == node.config().raft.cluster && message.to == node.id();
 }
 
 // Committed or not, joint or not: the last one counts (Raft §4.1).

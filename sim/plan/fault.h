@@ -75,6 +75,7 @@ enum class FaultKind : std::uint8_t {
   kRestore,
   kReplaceMember,
   kCleanStop,
+  kMove,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

@@ -28,6 +28,8 @@ const std::vector<SettingField>& SettingFields() {
   static const std::vector<SettingField> fields = {
       {"nodes", &Settings::nodes, 1, 9},
       {"spares", &Settings::spares, 0, 8},
+      {"bootstrap", &Settings::bootstrap, kMembersGiven, kBootstrapAsEtcd},
+      {"member_api_etcd_permille", &Settings::member_api_etcd_permille, 0, 1000},
       {"clients", &Settings::clients, 1, 100},
       {"keys", &Settings::keys, 1, 1000},
       {"fault_phase_us", &Settings::fault_phase_us, 0, kHour},

@@ -20,8 +20,15 @@
 
 namespace lockstep::sim {
 
-// Every cluster of a plan is this one.
-inline constexpr ClusterId kCluster{1};
+// The cluster of a plan: the one with lockstepd's default name. With kBootstrapAsEtcd it has another ID, so
+// code that may run in any plan takes it from SimNode::config().
+inline constexpr ClusterId kCluster{0x314d3b508dc24d60};
+
+// The values of Settings::bootstrap: how the first members start.
+inline constexpr std::int64_t kMembersGiven = 0;     // --node-id and --peer
+inline constexpr std::int64_t kBootstrapByList = 1;  // --bootstrap-expect and --discover
+inline constexpr std::int64_t kBootstrapByDns = 2;   // --bootstrap-expect and --discovery-srv
+inline constexpr std::int64_t kBootstrapAsEtcd = 3;  // etcd's --initial-cluster
 
 // What the core does unless it is told otherwise.
 inline constexpr ReplicaConfig kCoreDefaults;
@@ -32,6 +39,8 @@ struct Settings {
   // The cluster and its clients.
   std::int64_t nodes = 3;
   std::int64_t spares = 0;  // of the nodes, the last ones: they are no members at first
+  std::int64_t bootstrap = kMembersGiven;
+  std::int64_t member_api_etcd_permille = 0;  // of the operators' requests go to etcd's API
   std::int64_t clients = 3;
   std::int64_t keys = 5;
   std::int64_t fault_phase_us = 30'000'000;  // faults end then
@@ -98,8 +107,9 @@ struct Settings {
   std::int64_t page_bytes = 4096;                  // of both databases: 512, 1024, 2048 or 4096
   std::int64_t sector_bytes = 512;                 // torn or corrupted as a unit: 512 or 4096
   std::int64_t disk_reserve_bytes = 16 << 20;      // with less room no data is added
-  std::int64_t repair = 0;  // 0 or 1: in the place of a node whose files are damaged or gone joins
-                            // the next of the spares, as a node that repairs itself does
+  // 0 or 1: nodes with corrupt files repair themselves, and get the IDs of the spares. A node that
+  // cannot is replaced by the next spare.
+  std::int64_t repair = 0;
 
   // Clients: an attempt counts as lost after so long, an operation is given up after its patience.
   std::int64_t attempt_timeout_us = 1'000'000;
@@ -154,6 +164,11 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id);
 // Draws what operators give one node by itself: how much it sends, keeps and takes at a time. What
 // the nodes of a cluster must agree on stays as it is.
 void DrawLimits(Random random, ReplicaConfig* config);
+
+// The number of first members.
+inline std::uint64_t Founders(const Settings& settings) {
+  return static_cast<std::uint64_t>(settings.nodes - settings.spares);
+}
 
 // The most of the first members that the others are a majority without.
 std::size_t Minority(const Settings& settings);

@@ -6,6 +6,7 @@
 #include "core/random.h"
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"
+#include "sim/planner/membership.h"
 #include "sim/planner/scenarios.h"
 #include "sim/workloads/draw.h"
 
@@ -38,6 +39,7 @@ enum Stream : std::uint64_t {
   kStore,
   kServices = 70,
   kScripts,
+  kMembership = 80,
   kCutsAfterFailedSyncs = 90,
   kFaults = 100,  // plus the kind
 };
@@ -401,6 +403,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   TrySomeAlone(plan.settings, parent.Child(kTrials), plan.faults);
   if (!measured.has_value()) {
     AddRequests(plan.settings, parent.Child(kOperators).Child(1), plan.faults);
+    DrawMembership(parent.Child(kMembership), victims, plan);
   }
   DuelForLeases(parent.Child(kLeaseDuels), plan);
   if (!measured.has_value()) {

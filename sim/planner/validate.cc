@@ -95,6 +95,10 @@ std::string Validate(const Plan& plan) {
   if (!config.empty()) {
     return config;
   }
+  if (plan.settings.upgrade != 0 &&
+      (plan.settings.bootstrap != kMembersGiven || plan.settings.member_api_etcd_permille != 0)) {
+    return "earlier releases are simulated only with given members and the native API";
+  }
   if (plan.settings.spares >= plan.settings.nodes) {
     return "no member is left beside " + std::to_string(plan.settings.spares) + " spares";
   }

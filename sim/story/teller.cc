@@ -65,8 +65,8 @@ std::string InWords(const history::Operation& record) {
 }
 
 // Says of a message that reaches `target` why it should not have; of any other nothing.
-std::string StrayNote(const raft::Message& message, NodeId target) {
-  if (message.cluster != kCluster) {
+std::string StrayNote(const raft::Message& message, ClusterId cluster, NodeId target) {
+  if (message.cluster != cluster) {
     return ", which is another cluster's";
   }
   return message.to != target ? ", which is for " + NodeName(message.to) : "";
@@ -292,8 +292,9 @@ void Teller::Straying(const raft::Message& message, std::uint64_t number, NodeId
   if (on()) {
     raft::Message stray = message;
     stray.to = target;
-    TellMessage(Kind::kSend, stray, number,
-                "-> " + NodeName(target) + " " + Describe(message) + StrayNote(message, target));
+    TellMessage(
+        Kind::kSend, stray, number,
+        "-> " + NodeName(target) + " " + Describe(message) + StrayNote(message, cluster_, target));
   }
 }
 
@@ -322,7 +323,7 @@ void Teller::Delivered(const raft::Message& message, std::uint64_t number, NodeI
   }
   TellMessage(Kind::kReceive, arrived, number,
               "<- " + NodeName(message.from) + " " + Describe(message) +
-                  StrayNote(message, target) +
+                  StrayNote(message, cluster_, target) +
                   (At(target).paused ? ", which waits for the end of the pause" : ""));
 }
 

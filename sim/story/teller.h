@@ -24,8 +24,8 @@ namespace lockstep::sim::story {
 
 class Teller : public NodeListener, public NetworkListener {
  public:
-  Teller(Trace& trace, const Scheduler& scheduler, std::size_t nodes)
-      : trace_(trace), scheduler_(scheduler), nodes_(nodes) {}
+  Teller(Trace& trace, const Scheduler& scheduler, ClusterId cluster, std::size_t nodes)
+      : trace_(trace), scheduler_(scheduler), cluster_(cluster), nodes_(nodes) {}
 
   // For events that others put into words.
   bool on() const { return trace_.on(); }
@@ -88,6 +88,7 @@ class Teller : public NodeListener, public NetworkListener {
 
   Trace& trace_;
   const Scheduler& scheduler_;
+  const ClusterId cluster_;
   std::vector<Node> nodes_;  // by id - 1
 };
 

@@ -20,7 +20,13 @@ std::string ToText(const google::protobuf::Message& message) {
   return absl::StrCat(message.GetDescriptor()->name(), " { ", text, "}");
 }
 
-NodeId User::DrawMember() { return {1 + random.Below(world.nodes.size())}; }
+NodeId User::DrawMember() {
+  NodeId member{1 + random.Below(world.nodes.size())};
+  while (node(member).successor() != NodeId()) {
+    member = node(member).successor();  // it has repaired itself
+  }
+  return member;
+}
 
 std::int64_t User::DrawRevision() {
   const auto now = static_cast<std::int64_t>(store().revision().value);
@@ -61,8 +67,9 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   const Instant deadline =
       OneIn(20) ? process.Now() + DrawTime(election_timeout() / 50) : Deadline();
   has_short_deadline_ = deadline < Deadline();
-  const net::CallResult result = transport.Call(
-      ClientAddressOf(member), method, request.SerializeAsString(), {.deadline = deadline});
+  const net::CallResult result =
+      transport.Call(node(member).addresses().client.ToString(), method,
+                     request.SerializeAsString(), {.deadline = deadline});
   if (result.status.ok() && !response->ParseFromString(result.response)) {
     throw Violation("responses are well-formed",
                     absl::StrCat(std::string(method), ": the response cannot be parsed"));
@@ -76,7 +83,7 @@ std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view meth
     parameters.headers.emplace_back("hasleader", "true");
   }
   has_short_deadline_ = false;
-  return transport.Open(ClientAddressOf(member), method, parameters);
+  return transport.Open(node(member).addresses().client.ToString(), method, parameters);
 }
 
 bool User::Read(net::CallStream& stream, Instant until, google::protobuf::Message* response) {

@@ -1,4 +1,5 @@
 sim_src += files(
+  'addresses.cc',
   'catching_up.cc',
   'liveness.cc',
   'pace.cc',

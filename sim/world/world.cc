@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <span>
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
@@ -13,6 +14,7 @@
 #include "sim/oracles/majorities.h"
 #include "sim/trace/describe.h"
 #include "sim/workloads/actions.h"
+#include "sim/world/addresses.h"
 #include "sim/world/liveness.h"
 
 namespace lockstep::sim {
@@ -46,7 +48,8 @@ bool IsToldThatItIsApart(const SimNode& node) {
 World::World(const Plan& plan, Trace& trace)
     : plan_(plan),
       trace_(trace),
-      story_(trace, scheduler_, static_cast<std::size_t>(plan.settings.nodes)),
+      story_(trace, scheduler_, ClusterOf(plan.settings),
+             static_cast<std::size_t>(plan.settings.nodes)),
       judge_(static_cast<std::size_t>(plan.settings.nodes), probes_),
       network_(NetworkSettingsOf(plan.settings), static_cast<std::size_t>(plan.settings.nodes),
                static_cast<std::size_t>(plan.settings.clients), Random(plan.seed).Child(kNetwork),
@@ -68,8 +71,9 @@ World::World(const Plan& plan, Trace& trace)
                 probes_),
       users_({plan, nodes_, scheduler_, quiet_, judge_, probes_}, scheduler_, calls_,
              Random(plan.seed).Child(kUsers)),
-      operators_(plan, nodes_, Random(plan.seed).Child(kOperators), scheduler_, trace, probes_,
-                 quiet_),
+      identities_(plan.settings, judge_),
+      operators_(plan.settings, nodes_, judge_, identities_, Random(plan.seed).Child(kOperators),
+                 Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}),
       nemesis_(Targets{plan, nodes_, network_, clients_, users_, operators_, judge_, scheduler_,
                        probes_},
                trace, story_, quiet_),
@@ -88,13 +92,12 @@ World::World(const Plan& plan, Trace& trace)
     nodes_.push_back(std::make_unique<SimNode>(
         NodeId{id}, plan.settings, plan.clocks[id - 1], nodes.Child(id),
         Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_},
-        std::vector<NodeListener*>{&story_, &node_oracles_.back(), &node_probes_.back()},
+        std::vector<NodeListener*>{&story_, &identities_, &node_oracles_.back(),
+                                   &node_probes_.back(), &operators_},
         [this](NodeId node, Reply reply) {
           Leadership::CheckAnswer(node, reply);
           if (reply.id.value >= kFirstStoryRequest) {
             story_answers_.emplace(reply.id, std::move(reply));
-          } else if (reply.id.value >= Operator::kFirstRequest) {
-            operators_.Answer(reply);
           } else {
             clients_.Answer(node, std::move(reply));
           }
@@ -133,6 +136,9 @@ void World::Run(std::optional<std::uint64_t> events_max) {
       // Counted anew for each operation: clients may have a queue of them.
       CheckLiveness(*this, std::max({faults_end, clients_.waiting_since(), users_.idle_since()}));
     }
+  }
+  for (const SimTime since = now(); MajorityIsLeft() && !AddressesAreListed(*this, since);) {
+    RunUntil(now() + Milliseconds(100));
   }
   if (!MajorityIsLeft()) {
     // Nothing will come right; what is left must still do no wrong.
@@ -239,9 +245,6 @@ void World::Dispatch(const Event& event) {
       return;
     case EventKind::kCallback:
       scheduler_.RunCallback(event);
-      return;
-    case EventKind::kOperatorTimer:
-      operators_.Handle(event);
       return;
     case EventKind::kFaultEnd:
     case EventKind::kFaultTurn:
@@ -356,15 +359,15 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
   const raft::Member* member = members.Find(node.id());
   if (node.is_another()) {
     // It is told so by those whom it knows; they may all have been replaced.
-    return node.given_up() || member == nullptr;
+    return node.given_up() || member == nullptr || IsStranded(node);
   }
   if (member == nullptr) {
     // Who was removed learns it, unless it never heard of anybody.
-    return !node.running() || node.replica().node().membership().membership == raft::Membership() ||
+    return !node.running() || node.replica().node().membership().membership.members.empty() ||
            IsToldThatItIsApart(node);
   }
   if (!node.running()) {
-    return node.given_up();
+    return !node.is_in_service() || IsStranded(node);
   }
   const raft::Node& raft = node.replica().node();
   return !member->promote && !member->outgoing && raft.current_term() == leader.current_term() &&
@@ -373,9 +376,21 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
          HasNothingToDo(node);
 }
 
+// A bootstrap needs all first members, or one that knows how it has ended.
+bool World::IsStranded(const SimNode& node) const {
+  if (node.has_started() || !node.flags().bootstraps() || node.awaits_id()) {
+    return false;
+  }
+  const auto founders = std::span(nodes_).first(Founders(plan_.settings));
+  const auto is_lost = [](const auto& each) { return each->given_up() || each->is_another(); };
+  return std::any_of(founders.begin(), founders.end(), is_lost) &&
+         std::none_of(founders.begin(), founders.end(),
+                      [&](const auto& each) { return each->has_started() && !is_lost(each); });
+}
+
 bool World::MajorityIsLeft() const {
-  const auto is_lost = [](const SimNode& each) {
-    return each.given_up() || each.is_another() || each.has_altered_data();
+  const auto is_lost = [this](const SimNode& each) {
+    return each.given_up() || each.is_another() || each.has_altered_data() || IsStranded(each);
   };
   if (std::none_of(nodes_.begin(), nodes_.end(),
                    [&](const auto& each) { return is_lost(*each); })) {
@@ -388,7 +403,7 @@ bool World::MajorityIsLeft() const {
              return true;
            }
            const raft::Membership& members = each->replica().node().membership().membership;
-           return members == raft::Membership() || LacksMajority(members, is_left).empty();
+           return members.members.empty() || LacksMajority(members, is_left).empty();
          });
 }
 
@@ -421,8 +436,12 @@ Duration World::SettlingBound() const {
   const std::int64_t parts = 2 * rows * 100 / static_cast<std::int64_t>(part_bytes);
   // Each machine that still joins does so in several rounds.
   const std::int64_t elections = 40 + 20 * settings.spares;
-  return Microseconds(elections * settings.election_timeout_us + 8 * settings.attempt_timeout_us +
-                      4 * settings.snapshot_timeout_us + settings.delay_tail_us +
+  // Bootstrap and join have timeouts of their own: a call of 2 s may be in flight, and DNS is cached as long.
+  const std::int64_t joins_us =
+      5'000'000 * (settings.spares + (settings.bootstrap == kMembersGiven ? 0 : 1));
+  return Microseconds(joins_us + elections * settings.election_timeout_us +
+                      8 * settings.attempt_timeout_us + 4 * settings.snapshot_timeout_us +
+                      settings.delay_tail_us +
                       (entries + std::min(parts, 2 * rows)) * round_trip_us + carried_us);
 }
 

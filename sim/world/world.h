@@ -26,6 +26,7 @@
 #include "sim/machine/node.h"
 #include "sim/machine/node_probes.h"
 #include "sim/machine/rpc_network.h"
+#include "sim/oracles/identities.h"
 #include "sim/oracles/judge.h"
 #include "sim/oracles/leadership.h"
 #include "sim/oracles/node_oracles.h"
@@ -112,6 +113,7 @@ class World {
   void CheckLeases(const SimNode& node);
   void CheckLeadership(SimNode& node);
   void CheckAllLeadership();
+  bool IsStranded(const SimNode& node) const;
   bool HasNothingToDo(const SimNode& node) const;
   bool HasSettled(const SimNode& node, const raft::Node& leader) const;
   void ScheduleNextOperation();
@@ -132,6 +134,7 @@ class World {
   Clients clients_;
   Watchers watchers_;
   Users users_;
+  Identities identities_;
   Operator operators_;
   Nemesis nemesis_;
 

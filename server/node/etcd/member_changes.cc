@@ -86,6 +86,11 @@ std::optional<Outcome> MemberChanges::Try(const MemberChange& change, absl::Stat
   if (!status) {
     return std::nullopt;
   }
+  if (status->leader == status->id && status->membership.index > status->commit_index) {
+    // The response may depend on the members, and an uncommitted change can still be lost.
+    *why = Error(StatusCode::kUnavailable, "unhealthy cluster");
+    return std::nullopt;
+  }
   if (status->leader == status->id) {
     return TryAsLeader(change, status->membership.membership, why);
   }

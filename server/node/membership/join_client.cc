@@ -37,9 +37,20 @@ class JoinAttempt {
     for (const auto& [id, member] : known.members) {
       AddMember(member.peer_address, ClientAddressIn(member.client_address));
     }
-    if (!settings.discovery_srv.empty() && targets_.empty()) {
-      Discover(net::kClientService);
-      if (settings.peers_use_tls()) {
+    // A repair may have lost the member file too, or find it outdated.
+    for (const Address& address : settings.discover) {
+      AddMember(address.ToString(), "");
+    }
+    if (settings.etcd) {
+      for (const StartedAsEtcd::Peer& peer : settings.etcd->initial_cluster) {
+        AddMember(peer.address.ToString(), "");
+      }
+    }
+    if (!settings.discovery_srv.empty()) {
+      if (!settings.bootstraps()) {
+        Discover(net::kClientService);
+      }
+      if (settings.bootstraps() || settings.peers_use_tls()) {
         Discover(net::kPeerService);
       }
     }

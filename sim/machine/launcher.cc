@@ -1,0 +1,79 @@
+#include "sim/machine/launcher.h"
+
+#include "absl/status/statusor.h"
+#include "net/status.h"
+#include "net/transport.h"
+#include "sim/machine/rpc_port.h"
+
+namespace lockstep::sim {
+namespace {
+
+class JoinTransport final : public net::Transport {
+ public:
+  explicit JoinTransport(const SimLauncher::Machine& machine)
+      : transport_(machine.calls, machine.process, {.machine = machine.id}),
+        in_doubt_(machine.joins_in_doubt) {}
+
+  net::CallResult Call(const std::string& address, std::string_view method,
+                       std::string_view request, const net::CallParameters& parameters) override {
+    const bool joins = method == "/lockstep.v1.Cluster/JoinCluster";
+    in_doubt_ += joins ? 1 : 0;  // before the call: the process may be killed in it
+    net::CallResult result = transport_.Call(address, method, request, parameters);
+    if (joins && (result.status.ok() || net::ErrorOf(result.status).certain)) {
+      --in_doubt_;
+    }
+    return result;
+  }
+
+  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
+                                                  const std::string& domain,
+                                                  Duration timeout) override {
+    return transport_.LookUp(service, domain, timeout);
+  }
+
+ private:
+  SimTransport transport_;
+  std::uint64_t& in_doubt_;
+};
+
+class SimBootstrapPorts final : public server::BootstrapPorts {
+ public:
+  SimBootstrapPorts(const SimLauncher::Machine& machine, server::rpc::Methods methods)
+      : port_(machine.calls, machine.process,
+              {.machine = machine.id,
+               .address = machine.peer_address,
+               .methods = std::move(methods)}) {}
+
+ private:
+  RpcPort port_;
+};
+
+}  // namespace
+
+std::variant<server::Transports, server::StartFailure> SimLauncher::OpenTransports(
+    const server::Settings&) {
+  machine_.before_calls();
+  const auto transport = std::make_shared<JoinTransport>(machine_);
+  return server::Transports{.peers = transport, .clients = transport};
+}
+
+std::variant<std::unique_ptr<server::BootstrapPorts>, server::StartFailure> SimLauncher::Listen(
+    const server::Settings&, server::rpc::Methods peer_methods) {
+  return std::unique_ptr<server::BootstrapPorts>(
+      std::make_unique<SimBootstrapPorts>(machine_, std::move(peer_methods)));
+}
+
+void SimLauncher::Write(server::LogLevel, std::string_view event,
+                        const std::vector<server::Field>& fields) {
+  if (event == "formed") {
+    machine_.probes.Count(Probe::kBootstrapDecided);
+  } else if (event == "forming-state" && fields.front().value() == "accepted") {
+    machine_.probes.Count(Probe::kBootstrapAccepted);
+  } else if (event == "forming-state" && fields.front().value() == "abandoned") {
+    machine_.probes.Count(Probe::kBootstrapAbandoned);
+  } else if (event == "data-damaged") {
+    machine_.probes.Count(Probe::kRepairBegun);
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,134 @@
+#include "sim/machine/server_settings.h"
+
+#include <cstdint>
+#include <string>
+#include <variant>
+
+#include "server/node/membership/initial_cluster.h"
+#include "sim/base/pick.h"
+#include "sim/machine/rpc_network.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr char kDomain[] = "cluster.test";
+
+std::string NameOf(const server::Address& peer) { return "etcd-" + peer.host; }
+
+server::Settings CommonSettings(const Settings& settings, NodeId id) {
+  server::Settings server;
+  server.data_dir = "/";
+  server.repair = settings.repair != 0;
+  server.core = ReplicaConfigOf(settings, id);
+  server.history_revisions_max = static_cast<std::uint64_t>(settings.history_revisions_max);
+  server.listen_peer = AddressesOf(id).peer;
+  server.listen_client = AddressesOf(id).client;
+  return server;
+}
+
+server::Settings EtcdSettings(const Settings& settings, NodeId id,
+                              const std::vector<server::Address>& peers) {
+  server::Settings server = CommonSettings(settings, id);
+  const MachineAddresses own = AddressesOf(id);
+  server.advertise_peer = own.peer;
+  server.advertise_client = own.client;
+  server::StartedAsEtcd& etcd = server.etcd.emplace();
+  etcd.name = NameOf(own.peer);
+  etcd.client_urls = {"http://" + own.client.ToString()};
+  for (const server::Address& peer : peers) {
+    etcd.initial_cluster.push_back({NameOf(peer), peer});
+  }
+  return server;
+}
+
+}  // namespace
+
+MachineAddresses AddressesOf(NodeId id) {
+  return {.peer = *server::ParseAddress(PeerAddressOf(id)),
+          .client = *server::ParseAddress(ClientAddressOf(id))};
+}
+
+server::Settings FounderSettings(const Settings& settings, NodeId id) {
+  server::Settings server = CommonSettings(settings, id);
+  // Each machine lists them in another order.
+  std::vector<server::Address> peers;
+  const std::uint64_t founders = Founders(settings);
+  for (std::uint64_t i = 0; i < founders; ++i) {
+    peers.push_back(AddressesOf({1 + (id.value + i) % founders}).peer);
+  }
+  switch (settings.bootstrap) {
+    case kBootstrapByList:
+      server.bootstrap_expect = founders;
+      server.discover = peers;
+      return server;
+    case kBootstrapByDns:
+      // It has to find out which of the addresses is its own.
+      server.bootstrap_expect = founders;
+      server.discovery_srv = kDomain;
+      server.listen_peer->host = "0.0.0.0";
+      server.listen_client->host = "0.0.0.0";
+      return server;
+    case kBootstrapAsEtcd:
+      return EtcdSettings(settings, id, peers);
+    default:
+      server.node_id = id;
+      server.listen_peer.reset();
+      server.listen_client.reset();
+      for (NodeId each{1}; each.value <= founders; each = each.Next()) {
+        server.members[each] = {.peer = AddressesOf(each).peer, .client = AddressesOf(each).client};
+      }
+      return server;
+  }
+}
+
+server::Settings JoinSettings(const Settings& settings, NodeId id, NodeId replaces,
+                              Random& random) {
+  server::Settings server = CommonSettings(settings, id);
+  server.join_replaces = replaces;
+  server.join_as_learner = replaces == NodeId() && random.Chance(1, 4);
+  server.join_priority = static_cast<std::uint64_t>(Pick(random, {0, 0, 0, 2}));
+  if (random.Chance(1, 4)) {
+    server.discovery_srv = kDomain;
+    return server;
+  }
+  const std::uint64_t others = id.value - 1;
+  const std::uint64_t first = random.Below(others);
+  for (std::uint64_t i = 0; i < others; ++i) {
+    const MachineAddresses other = AddressesOf({1 + (first + i) % others});
+    if (random.Chance(1, 3)) {
+      server.join.push_back(other.peer);
+    }
+    server.join.push_back(other.client);
+  }
+  return server;
+}
+
+server::Settings AddedMemberSettings(const Settings& settings, NodeId id,
+                                     const std::vector<server::Address>& peers) {
+  std::vector<server::Address> all = peers;
+  all.push_back(AddressesOf(id).peer);
+  server::Settings server = EtcdSettings(settings, id, all);
+  server.etcd->joins = true;
+  return server;
+}
+
+void SetPeerAddress(const server::Address& peer, server::Settings* server) {
+  if (const auto self = server->members.find(server->node_id); self != server->members.end()) {
+    self->second.peer = peer;
+    server->given["peer"] = {};
+  } else {
+    server->listen_peer = peer;
+    server->advertise_peer = peer;
+    server->given["advertise-peer"] = {peer.ToString()};
+  }
+}
+
+ClusterId ClusterOf(const Settings& settings) {
+  if (settings.bootstrap != kBootstrapAsEtcd) {
+    return kCluster;
+  }
+  const auto identity = server::IdentityInNewCluster(FounderSettings(settings, NodeId{1}));
+  return std::get<server::InitialIdentity>(identity).cluster;
+}
+
+}  // namespace lockstep::sim

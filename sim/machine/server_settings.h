@@ -1,0 +1,43 @@
+// The settings that lockstepd would get from its flags on each machine of a plan.
+
+#ifndef LOCKSTEP_SIM_MACHINE_SERVER_SETTINGS_H_
+#define LOCKSTEP_SIM_MACHINE_SERVER_SETTINGS_H_
+
+#include <vector>
+
+#include "core/random.h"
+#include "core/types.h"
+#include "server/node/base/address.h"
+#include "server/node/base/settings.h"
+#include "sim/plan/plan.h"
+
+namespace lockstep::sim {
+
+// Where a machine is reached.
+struct MachineAddresses {
+  server::Address peer;
+  server::Address client;
+};
+
+// Those that machine `id` has at first.
+MachineAddresses AddressesOf(NodeId id);
+
+// For one of the first members, as Settings::bootstrap says.
+server::Settings FounderSettings(const Settings& settings, NodeId id);
+
+// For a spare machine with --join or --discovery-srv. `replaces` is 0 or a member.
+server::Settings JoinSettings(const Settings& settings, NodeId id, NodeId replaces, Random& random);
+
+// For a spare machine that MemberAdd has added to the members at `peers`.
+server::Settings AddedMemberSettings(const Settings& settings, NodeId id,
+                                     const std::vector<server::Address>& peers);
+
+// What an operator changes when the machine's peer port moves to `peer`.
+void SetPeerAddress(const server::Address& peer, server::Settings* server);
+
+// The ID of the plan's cluster.
+ClusterId ClusterOf(const Settings& settings);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_MACHINE_SERVER_SETTINGS_H_

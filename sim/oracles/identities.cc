@@ -1,0 +1,175 @@
+#include "sim/oracles/identities.h"
+
+#include <algorithm>
+
+#include "server/node/datadir/member_file.h"
+#include "sim/base/violation.h"
+#include "sim/machine/node.h"
+#include "sim/machine/server_settings.h"
+#include "sim/oracles/member_responses.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr char kOneCluster[] = "one cluster is bootstrapped";
+constexpr char kOneId[] = "a machine gets one ID";
+
+[[noreturn]] void Fail(const char* property, const SimNode& node, const std::string& what) {
+  throw Violation(property, "machine " + std::to_string(node.id().value) + " " + what,
+                  {{.kind = Evidence::Kind::kStarted, .node = node.id()}});
+}
+
+// SQLite removes its own side files when it closes a database.
+bool HoldsData(const std::string& name) {
+  return (name.starts_with("log.db") || name.starts_with("state.db")) && !name.ends_with("-wal") &&
+         !name.ends_with("-shm") && !name.ends_with("-journal");
+}
+
+bool HasMemberFile(const Disk& disk) {
+  return disk.Exists(server::kMemberFileName) && !disk.MayBeCorrupt(server::kMemberFileName);
+}
+
+}  // namespace
+
+Identities::Identities(const Settings& settings, const Judge& judge)
+    : settings_(settings),
+      judge_(judge),
+      cluster_(ClusterOf(settings)),
+      last_id_{Founders(settings)} {}
+
+void Identities::Expect(NodeId machine, NodeId id) {
+  machines_[machine].expected = id;
+  last_id_ = std::max(last_id_, id);
+}
+
+void Identities::Identified(const SimNode& node, const server::Settings& server) {
+  if (server.cluster_id() != cluster_) {
+    Fail(kOneCluster, node, "starts in cluster " + std::to_string(server.cluster_id().value));
+  }
+  const NodeId expected = node.repairs() ? machines_[node.id()].expected : node.id();
+  if (server.node_id != expected) {
+    Fail(kOneId, node,
+         "starts as node " + std::to_string(server.node_id.value) + " instead of " +
+             std::to_string(expected.value));
+  }
+  if (node.repairs()) {
+    CheckFilesKept(node);
+  }
+}
+
+void Identities::FoundCorruption(const SimNode& node) {
+  std::vector<std::string> names = node.disk().List();
+  std::erase_if(names, [](const std::string& name) { return !HoldsData(name); });
+  machines_[node.id()].corrupt_files = names;
+}
+
+void Identities::CheckFilesKept(const SimNode& node) const {
+  const std::vector<std::string> present = node.disk().List();
+  for (const std::string& name : machines_.at(node.id()).corrupt_files) {
+    if (!node.disk().may_have_forgotten() &&
+        std::none_of(present.begin(), present.end(), [&](const std::string& path) {
+          return path.starts_with("damaged-") && path.ends_with("/" + name);
+        })) {
+      Fail("a repair deletes nothing", node, "has not kept its corrupt " + name);
+    }
+  }
+}
+
+void Identities::Loaded(const SimNode& node, const StoredState& stored) {
+  if (node.is_another() || node.disk().may_have_forgotten()) {
+    return;
+  }
+  if (node.id().value > Founders(settings_)) {
+    CheckAdded(node);
+  } else if (stored.image.membership.index == Index()) {
+    CheckBeginning(node, stored.image.membership.membership);
+  }
+}
+
+// Machines that have lost their disks no longer count: the others may have begun again without them.
+void Identities::CheckBeginning(const SimNode& node, const raft::Membership& beginning) {
+  const raft::Member* const self = beginning.Find(node.id());
+  if (self == nullptr || beginning.members.size() != Founders(settings_) ||
+      (node.flags().bootstraps() && self->incarnation != node.config().raft.incarnation)) {
+    Fail(kOneCluster, node, "begins with the wrong members: " + raft::ToText(beginning));
+  }
+  for (const auto& [id, other] : machines_) {
+    if (other.beginning.has_value() && *other.beginning != beginning) {
+      Fail(kOneCluster, node, "begins with other members than machine " + std::to_string(id.value));
+    }
+  }
+  machines_[node.id()].beginning = beginning;
+}
+
+void Identities::CheckAdded(const SimNode& node) const {
+  const Incarnation incarnation = node.config().raft.incarnation;
+  bool was_added = false;
+  for (const raft::MembershipAt& committed : CommittedConfigurations(judge_, Index())) {
+    for (const auto& [id, member] : committed.membership.members) {
+      was_added = was_added || id == node.id();
+      const bool is_unknown = member.incarnation == Incarnation();
+      if (!is_unknown && (id == node.id()) != (member.incarnation == incarnation)) {
+        Fail(kOneId, node,
+             "has files that do not fit node " + std::to_string(id.value) + " of entry " +
+                 std::to_string(committed.index.value));
+      }
+    }
+  }
+  if (!was_added) {
+    Fail(kOneId, node, "starts before its addition is committed");
+  }
+}
+
+void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
+  if (effects.membership.has_value() && !node.is_another() &&
+      effects.membership->membership.next_id > last_id_.Next()) {
+    Fail(kOneId, node,
+         "has a member for which there is no machine: " +
+             raft::ToText(effects.membership->membership));
+  }
+}
+
+void Identities::NotJoined(const SimNode& node) {
+  if (!node.disk().has_failed() && !MayBeRefused(node)) {
+    Fail("a machine that belongs to the cluster joins it", node, "exits: " + node.stop_reason());
+  }
+}
+
+bool Identities::MayBeRefused(const SimNode& node) const {
+  const server::Settings& flags = node.flags();
+  if (node.repairs()) {
+    // A leader that was deposed may not know a member that was added.
+    return judge_.committed_membership().Find(node.id()) == nullptr ||
+           node.id().value > Founders(settings_);
+  }
+  if (flags.bootstraps()) {
+    // After a wipe the cluster has bootstrapped without its new incarnation.
+    const auto machine = machines_.find(node.id());
+    return machine != machines_.end() && machine->second.was_wiped;
+  }
+  if (flags.etcd.has_value()) {
+    return flags.etcd->joins;  // it may reach only members that lag; it is started again
+  }
+  return flags.join_replaces != NodeId() &&
+         (judge_.committed_membership().Find(flags.join_replaces) == nullptr ||
+          flags.join_replaces.value > Founders(settings_));
+}
+
+// The join record and the bootstrap state can be rebuilt, or done without.
+void Identities::GivenUp(const SimNode& node) {
+  const Disk& disk = node.disk();
+  if (node.has_started() && !node.repairs() && !node.is_another() && !node.disk_is_gone() &&
+      !disk.may_have_forgotten() && machines_[node.id()].corrupt_files.empty() && !node.running() &&
+      !disk.MayBeCorrupt("log.db") && !disk.MayBeCorrupt("state.db") && HasMemberFile(disk) &&
+      !disk.MayBeCorrupt("lockstep")) {
+    Fail("a node with intact data starts", node, "is given up: " + node.stop_reason());
+  }
+}
+
+void Identities::DiskEmptied(const SimNode& node) {
+  Machine& machine = machines_[node.id()];
+  machine.was_wiped = true;
+  machine.beginning.reset();
+}
+
+}  // namespace lockstep::sim

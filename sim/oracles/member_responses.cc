@@ -1,0 +1,98 @@
+#include "sim/oracles/member_responses.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+#include "sim/base/violation.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Addresses are left out: a node also reports where its own settings say that members are.
+bool Equals(const v1::Member& told, const std::pair<const NodeId, raft::Member>& committed) {
+  const auto& [id, member] = committed;
+  return told.node_id() == id.value && (told.standing() == v1::Member::VOTER) == member.voter &&
+         (told.standing() == v1::Member::LEARNER) == member.learner &&
+         told.promote() == member.promote && told.replaces() == member.replaces.value &&
+         told.priority() == member.priority && told.incarnation() == member.incarnation.value;
+}
+
+bool Equals(const etcdserverpb::Member& told,
+            const std::pair<const NodeId, raft::Member>& committed) {
+  const auto& [id, member] = committed;
+  return told.id() == id.value && told.islearner() == (member.learner && !member.promote) &&
+         told.peerurls_size() == 1 && told.peerurls(0) == "http://" + member.peer_address;
+}
+
+template <class Members>
+bool Lists(const Members& told, const raft::Membership& committed) {
+  return std::equal(told.begin(), told.end(), committed.members.begin(), committed.members.end(),
+                    [](const auto& one, const auto& other) { return Equals(one, other); });
+}
+
+}  // namespace
+
+std::vector<raft::MembershipAt> CommittedConfigurations(const Judge& judge, Index after) {
+  std::vector<raft::MembershipAt> configurations;
+  for (Index index = after.Next(); index <= judge.canonical().last_index(); index = index.Next()) {
+    const raft::Entry& entry = judge.canonical().At(index).entry;
+    if (entry.kind == raft::EntryKind::kMembership) {
+      configurations.push_back({index, *raft::DecodeMembership(entry.payload.view())});
+    }
+  }
+  return configurations;
+}
+
+MemberResponses::MemberResponses(const Judge& judge, std::string request, Condition is_done)
+    : judge_(judge),
+      request_(std::move(request)),
+      is_done_(std::move(is_done)),
+      begun_at_(judge.canonical().last_index()) {}
+
+void MemberResponses::Succeeded(const v1::MembersResponse& response) const {
+  const std::vector<raft::MembershipAt> since = CommittedConfigurations(judge_, begun_at_);
+  const auto named = std::find_if(since.begin(), since.end(), [&](const raft::MembershipAt& each) {
+    return each.index.value == response.membership_index();
+  });
+  if (named == since.end()) {
+    Fail("names entry " + std::to_string(response.membership_index()) +
+         ", which is no configuration that was committed since");
+  }
+  if (!Lists(response.members(), named->membership)) {
+    Fail("lists other members than " + raft::ToText(named->membership));
+  }
+  if (!is_done_(named->membership)) {
+    Fail("succeeds without its change: " + raft::ToText(named->membership));
+  }
+}
+
+// These responses name no entry, and a request that changes nothing succeeds.
+void MemberResponses::Succeeded(
+    const google::protobuf::RepeatedPtrField<etcdserverpb::Member>& members) const {
+  const std::vector<raft::MembershipAt> all = CommittedConfigurations(judge_, Index());
+  if (std::none_of(all.begin(), all.end(), [&](const raft::MembershipAt& each) {
+        return Lists(members, each.membership) && is_done_(each.membership);
+      })) {
+    Fail("succeeds, and no committed configuration has its change and the members that it lists");
+  }
+}
+
+// A leader that was deposed may still respond, so any committed configuration counts.
+void MemberResponses::NotFound(NodeId id) const {
+  const std::vector<raft::MembershipAt> all = CommittedConfigurations(judge_, Index());
+  const auto lacks = [id](const raft::MembershipAt& each) {
+    return each.membership.Find(id) == nullptr;
+  };
+  if (judge_.committed_membership().Find(id) != nullptr &&
+      std::none_of(all.begin(), all.end(), lacks)) {
+    Fail("does not find node " + std::to_string(id.value) + ", whose removal is not committed");
+  }
+}
+
+void MemberResponses::Fail(const std::string& what) const {
+  throw Violation("operators are told what was committed",
+                  "the response to " + request_ + " " + what);
+}
+
+}  // namespace lockstep::sim
