@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""Checks what each room may use: by its includes, and by what its object files import.
+"""Checks what each room, and each layer within sim/ and server/, may use: by its includes, and by what
+its object files import.
 
 usage: rooms_test.py SOURCE_ROOT LIB_DIR_OR_FILE... -- COMPILER...
 
-The arguments after SOURCE_ROOT are static libraries, each named after its room (libcore.a), and
-programs. COMPILER compiles the planted samples that show that this test finds what it looks for.
+The arguments after SOURCE_ROOT are static libraries, each named after its room (libcore.a;
+libnode_*.a are of server/node), and programs.
+COMPILER compiles the planted samples that show that this test finds what it looks for.
 Speaks TAP: one line for each rule, and for each planted offence.
 """
 
@@ -16,15 +18,29 @@ import tempfile
 
 ROOMS = ('core', 'storage', 'net', 'server', 'sim')
 
-# What of ours each room may include, by the beginning of the path. `sim` speaks through net's codec
-# and must not learn of gRPC; nothing but the programs' tests may know `sim`.
+# What of ours each room may include, by the beginning of the path. Nothing but the tests may know
+# `sim`.
 MAY_USE = {
     'core': ('core/',),
     'storage': ('storage/', 'core/'),
     'net': ('net/', 'core/'),
-    'sim': ('sim/', 'core/', 'storage/', 'net/codec'),
+    'sim': ('sim/', 'core/', 'storage/', 'net/', 'server/node/'),
     'server': ('server/', 'core/', 'storage/', 'net/'),
 }
+
+# The directories of a room, from the bottom up: each may include only itself and those before it.
+LAYERS = {
+    'sim': ('base', 'disk', 'history', 'trace', 'plan', 'workloads', 'machine', 'oracles', 'rules', 'story',
+            'clients', 'drills', 'users', 'faults', 'planner', 'page', 'world', 'search', 'explore', 'cli'),
+    'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/datadir', 'node/runtime', 'node/native',
+               'node/etcd', 'node/membership', 'node/assembly',
+               'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/config',
+               'shell/observe', 'shell/daemon', 'tools/ctl', 'tools/bench'),
+}
+
+# What runs in a simulation, but for the real implementations of net's interfaces.
+DETERMINISTIC = ('core/', 'storage/', 'sim/', 'server/node/', 'net/')
+REAL_NET = ('net/shell/', 'net/system_environment.h')
 
 # All that core may include from elsewhere. A header that is neither pure nor deterministic stays
 # out; a pure one that is missing here can be added.
@@ -54,6 +70,7 @@ GRPC = re.compile(r'^(grpc|grpcpp|grpc\+\+)/')
 INCLUDE_EXCEPTIONS = {
     ('sim/history/linearizability', 'absl/container/flat_hash_map.h'):
         'the checker looks up in them and never iterates',
+    ('server/node/', 'atomic'): 'the real shell calls it from several threads',
     ('sim/disk/disk.h', 'thread'): 'asserts that one thread owns a disk; starts none',
     ('storage/raw_file.cc', 'unistd.h'): 'syncs a directory of the real file system, never a simulated one',
     # Around the simulation, not in it: how long it took, how long to go on, with how many processes.
@@ -82,7 +99,7 @@ IMPURE_CPP = re.compile(
     r'_Hash_bytes|_Fnv_hash|__detail::_Prime_rehash_policy|get_time|put_time)|'
     r'absl::(\w+::)*(Mutex|CondVar|Now|SleepFor|Time\b|GetCurrentTimeNanos|BitGen|random_internal|'
     r'SpinLock|container_internal::\w*(Seed|raw_hash|GenerateNewSeed)|hash_internal)|'
-    r'grpc::|prometheus::')
+    r'grpc::(?!health::v1::)|prometheus::')
 
 # C++ that core must not import either: files and streams. (std::ios_base::Init is harmless: headers
 # of Abseil and protobuf include <iostream>, which makes every user initialise the standard streams.)
@@ -95,10 +112,21 @@ IMPURE_C = re.compile(
     r'pthread_create|pthread_mutex_\w+|pthread_cond_\w+|getrandom|getentropy|rand|srand|random|'
     r'arc4random\w*|fork|socket|connect|poll|select|epoll_\w+)$')
 
+# The node reaches files, names and its process only through server/node/base/host.h. It may compute
+# with std::filesystem::path.
+NODE_IMPURE = re.compile(
+    r'^((f|posix_)?(open|stat|sync|datasync|truncate|allocate|lock|chmod|chown)(at)?(64)?|lstat|statvfs|'
+    r'p?(read|write)v?(64)?|opendir|mkdir|rmdir|rename|unlink|mkstemp|getaddrinfo|gethostname|getifaddrs|'
+    r'getenv|getpid|geteuid|exit|_exit|kill|raise)$|'
+    r'^std::filesystem::(?!(__cxx11::)?(path|filesystem_error)::|hash_value)|'
+    r'^std::basic_(if|of|f)stream|^std::w?c(in|out|err|log)$')
+
 # (room, object file as a pattern, symbol as a pattern): why this is no offence.
 IMPORT_EXCEPTIONS = [
     # The checker looks up in hash tables and never iterates over them.
     ('sim', r'(^|_)linearizability', r'hash_internal|container_internal|_Hash_bytes'),
+    # Looks up the fields of a JSON object in a map of protobuf's, and never iterates over it.
+    ('server/node', r'restored_wal|node_files', r'_Hash_bytes|hash_internal'),
     # Real time for people, as for the include above.
     ('sim', r'^world_run\.cc', r'^std::chrono::\w+::steady_clock::now|^clock_gettime$'),
 ]
@@ -124,6 +152,27 @@ def includes_of(path):
                 yield number, match.group(1) == '"', match.group(2)
 
 
+def is_deterministic(path):
+    return path.startswith(DETERMINISTIC) and not path.startswith(REAL_NET)
+
+
+def layer_of(path):
+    """The position of its directory in LAYERS; None if it is in none."""
+    room = path.split('/')[0]
+    return next((position for position, layer in enumerate(LAYERS[room])
+                 if path.startswith(f'{room}/{layer}/')), None)
+
+
+def offence_of_layers(file, header):
+    room = file.split('/')[0]
+    if room not in LAYERS or not header.startswith(room + '/'):
+        return None
+    own, other = layer_of(file), layer_of(header)
+    if own is not None and other is not None and other > own:
+        return f'{LAYERS[room][own]} lies below {LAYERS[room][other]}'
+    return None
+
+
 def offence_of_include(file, quoted, header):
     """Why `file` must not include `header`, or None."""
     room = file.split('/')[0]
@@ -132,16 +181,18 @@ def offence_of_include(file, quoted, header):
     if header.split('/')[0] in ROOMS:
         if not header.startswith(MAY_USE[room]):
             return f'{room} may use only {", ".join(MAY_USE[room])}'
-        return None
+        if is_deterministic(file) and not is_deterministic(header):
+            return 'it must be deterministic'
+        return offence_of_layers(file, header)
     if header.split('/')[0] == 'tests':
         return 'no room may use the tests'
     if quoted and '/' not in header:
         return 'our own includes start with the room'
     if room == 'core' and header not in CORE_MAY_INCLUDE and not file.endswith('.proto'):
         return 'not on the list of what core may include (tests/rooms_test.py)'
-    if room in ('core', 'storage', 'sim') and NOT_DETERMINISTIC.match(header):
-        return f'{room} must be deterministic'
-    if GRPC.match(header) and (room not in ('net', 'server') or file.startswith('net/codec')):
+    if is_deterministic(file) and NOT_DETERMINISTIC.match(header):
+        return 'it must be deterministic'
+    if GRPC.match(header) and is_deterministic(file):
         return 'must build without gRPC'
     return None
 
@@ -151,6 +202,8 @@ def include_offences(root, room):
     for file in source_files(root):
         if not file.startswith(room + '/'):
             continue
+        if room in LAYERS and layer_of(file) is None:
+            found.append(f'{file}: is in no layer (tests/rooms_test.py)')
         for number, quoted, header in includes_of(os.path.join(root, file)):
             why = offence_of_include(file, quoted, header)
             if why:
@@ -201,7 +254,7 @@ def import_offences(archive, room):
             bad = not CORE_MAY_IMPORT_FROM_C.match(name)
         else:
             bad = IMPURE_C.match(name)
-        if bad:
+        if bad or (room == 'server/node' and NODE_IMPURE.search(readable[name])):
             found.append(f'{object_} imports {readable[name]}')
     return found
 
@@ -268,14 +321,31 @@ PLANTED_INCLUDES = [
     ('storage/b.cc', '#include <random>', True),
     ('storage/c.cc', '#include "core/replica.h"', False),
     ('net/a.cc', '#include "storage/log_store.h"', True),
-    ('net/b.cc', '#include <grpcpp/grpcpp.h>', False),
+    ('net/shell/b.cc', '#include <grpcpp/grpcpp.h>', False),
     ('net/codec.cc', '#include <grpcpp/grpcpp.h>', True),
-    ('sim/a.cc', '#include "net/shell/outbox.h"', True),
-    ('sim/b.cc', '#include "server/shell/driver/driver.h"', True),
-    ('sim/c.cc', '#include "absl/time/clock.h"', True),
-    ('sim/d.cc', '#include "net/codec.h"', False),
-    ('server/a.cc', '#include "sim/world/world.h"', True),
-    ('server/b.cc', '#include <thread>', False),
+    ('net/client/a.cc', '#include <thread>', True),
+    ('net/client/b.cc', '#include "net/system_environment.h"', True),
+    ('sim/world/a.cc', '#include "net/shell/outbox.h"', True),
+    ('sim/world/b.cc', '#include "server/shell/driver/driver.h"', True),
+    ('sim/world/c.cc', '#include "absl/time/clock.h"', True),
+    ('sim/world/d.cc', '#include "net/codec.h"', False),
+    ('sim/world/e.cc', '#include "server/node/etcd/kv_service.h"', False),
+    ('sim/world/f.cc', '#include "sim/machine/node.h"', False),
+    ('sim/world/g.cc', '#include <atomic>', True),
+    ('sim/machine/a.cc', '#include "sim/world/world.h"', True),
+    ('sim/loose.cc', '', True),
+    ('sim/unlisted/a.cc', '', True),
+    ('server/loose.h', '', True),
+    ('server/node/loose.h', '', True),
+    ('server/node/base/a.cc', '#include "server/node/rpc/call.h"', True),
+    ('server/node/etcd/a.cc', '#include "server/shell/os/system_host.h"', True),
+    ('server/node/etcd/b.cc', '#include <mutex>', True),
+    ('server/node/etcd/c.cc', '#include <grpcpp/grpcpp.h>', True),
+    ('server/node/etcd/d.cc', '#include <atomic>', False),
+    ('server/node/etcd/e.cc', '#include "server/node/etcd_files/records.h"', False),
+    ('server/shell/os/a.cc', '#include "sim/world/world.h"', True),
+    ('server/shell/os/b.cc', '#include <thread>', False),
+    ('server/shell/os/c.cc', '#include "server/tools/ctl/options.h"', True),
 ]
 
 # C functions that core must not import, each called in a planted sample.
@@ -360,6 +430,15 @@ def check_planted_symbols(tap, compiler):
             f'{name}: not found' for name in PLANTED_C
             if not re.search(rf'imports {name}$', found, re.MULTILINE)])
 
+        node = compile_archive(compiler, folder, 'node', '''#include <filesystem>
+#include <unistd.h>
+bool Exists(const std::filesystem::path& path) { return std::filesystem::exists(path.parent_path()); }
+int Sync() { return fsync(0); }
+''')
+        names = sorted(re.sub(r'.* imports |\(.*', '', each) for each in import_offences(node, 'server/node'))
+        tap.check('finds the system calls of a node, and no use of a path',
+                  [] if names == ['fsync', 'std::filesystem::status'] else names or ['not found'])
+
         headers = '\n'.join(header for header, _, _ in PLANTED_CPP)
         uses = ''.join(f'void Use{i}() {{ {use} }}\n' for i, (_, use, _) in enumerate(PLANTED_CPP))
         found = '\n'.join(
@@ -397,6 +476,7 @@ def main():
         name = os.path.basename(binary)
         if name.endswith('.a'):
             room = name[len('lib'):-len('.a')].split('_')[0]  # libcore_proto.a: core
+            room = 'server/node' if room == 'node' else room
             tap.check(f'{name} imports nothing impure', import_offences(binary, room))
             tap.check(f'{name} has no static state', static_state(binary, room, text_of(root, room)))
         else:
