@@ -22,6 +22,11 @@ auto& ConfigField(Config& config, Field Limits::*field) {
   return config.limits.*field;
 }
 
+template <class Config, class Field>
+auto& ConfigField(Config& config, Field kv::Bounds::*field) {
+  return config.bounds.*field;
+}
+
 }  // namespace lockstep
 
 #endif  // LOCKSTEP_CORE_CONFIG_FIELD_H_

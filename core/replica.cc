@@ -81,8 +81,9 @@ class Replica::Impl {
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
         retention_(config.history_age, config.history_bytes),
         forwarding_(random.Next()),
-        watches_(config.watch_progress_interval),
+        watches_(config.watch_progress_interval, config.watch_limits),
         replay_(replay) {
+    machine_.Configure(config.bounds, config.segment_bytes);
     Apply();
   }
 
@@ -220,6 +221,7 @@ class Replica::Impl {
     status.pending_reads = requests_.reads();
     status.short_of_space = reserve_.is_short();
     status.disk = disk_;
+    status.room_left = reserve_.left();
     status.is_replaying = !replay_.is_done();
     if (node_.ConflictsWithLeader()) {
       status.inconsistency = "this member has committed entries that its leader does not have";
@@ -229,6 +231,19 @@ class Replica::Impl {
                              ", and none has a majority";
     }
     return status;
+  }
+
+  Sizes GetSizes() const {
+    Sizes sizes = node_.GetSizes();
+    sizes.request_indexes = requests_.index_size();
+    sizes.confirmed_reads = reads_.size();
+    sizes.held_commands = held_.size();
+    sizes.proposed_commands = proposed_.size();
+    sizes.forwarded_commands = forwarding_.size();
+    sizes.forwards_seen = forwarding_.seen();
+    sizes.digests = digests_.size();
+    sizes.retention_marks = retention_.size();
+    return sizes;
   }
 
   std::size_t pending_requests() const { return requests_.size(); }
@@ -462,6 +477,7 @@ class Replica::Impl {
 
   void Installed(kv::Machine machine, Instant now) {
     machine_ = std::move(machine);
+    machine_.Configure(config_.bounds, config_.segment_bytes);
     watches_.Installed(machine_);
     digests_.SnapshotApplied();
     checkpoints_.Installed(applied());
@@ -625,6 +641,8 @@ void Replica::RequestCheckpoint(Instant now) { impl_->RequestCheckpoint(now); }
 Effects Replica::TakeEffects() { return impl_->TakeEffects(); }
 Status Replica::GetStatus(Instant now) const { return impl_->GetStatus(now); }
 std::size_t Replica::pending_requests() const { return impl_->pending_requests(); }
+Sizes Replica::GetSizes() const { return impl_->GetSizes(); }
+
 const kv::Machine& Replica::machine() const { return impl_->machine(); }
 const raft::Node& Replica::node() const { return impl_->node(); }
 

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "core/disk_space.h"
+#include "core/kv/bounds.h"
 #include "core/kv/types.h"
 #include "core/raft/config.h"
 #include "core/raft/event.h"
@@ -24,6 +25,7 @@
 #include "core/random.h"
 #include "core/request.h"
 #include "core/request_limits.h"
+#include "core/sizes.h"
 #include "core/stored_state.h"
 #include "core/types.h"
 #include "core/watch.h"
@@ -58,6 +60,11 @@ struct ReplicaConfig {
   // versions of keys take so much memory; 0 sets no such bound (core/disk_space.h).
   std::uint64_t disk_reserve_bytes = 0;
   std::uint64_t data_bytes_max = 0;
+
+  // Thresholds that no operator sets. The simulator makes them tiny, so that short runs reach them.
+  kv::Bounds bounds = {};  // the same on all members
+  WatchLimits watch_limits = {};
+  std::uint64_t segment_bytes = kv::kSegmentBytes;
 };
 
 using raft::Event;
@@ -136,6 +143,8 @@ struct Status {
   bool is_replaying = false;
   // How the members' data is known to differ. Empty if it is not.
   std::string inconsistency;
+  // What data may still take before this node is short of space (DiskReserve::left()).
+  std::uint64_t room_left = 0;
 };
 
 class Replica {
@@ -198,6 +207,8 @@ class Replica {
 
   // Accepted and not answered yet.
   std::size_t pending_requests() const;
+
+  Sizes GetSizes() const;
 
   // The applied state. Valid until the next input.
   const kv::Machine& machine() const;

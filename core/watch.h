@@ -85,6 +85,15 @@ struct WatchAnswer {
       0;  // about what it takes, to be told to WatchTaken() when the client has it
 };
 
+// How much work watches cause at a time. None is 0.
+struct WatchLimits {
+  // A client that does not read is sent no more changes than these.
+  std::uint64_t unread_bytes_max = 2 << 20;
+  // About what one input lets the watches read that are behind, and what one answer holds.
+  std::uint64_t versions_at_once = 4096;
+  std::uint64_t event_bytes_max = 1 << 20;
+};
+
 }  // namespace lockstep
 
 #endif  // LOCKSTEP_CORE_WATCH_H_

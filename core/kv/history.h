@@ -114,6 +114,11 @@ class History {
 
   std::size_t size() const { return tree_.living(); }  // keys that are there
   std::size_t bytes() const { return versions_.bytes(); }
+  // See Versions.
+  std::vector<KeyValue> Share(const std::vector<const Version*>& versions) const {
+    return versions_.Share(versions);
+  }
+  void SetSegmentBytes(std::size_t bytes) { versions_.SetSegmentBytes(bytes); }
   // Of the current version of each key: what the quota counts. Unlike bytes() it falls with the delete
   // itself, and is equal on all replicas.
   std::uint64_t live_bytes() const { return live_bytes_; }

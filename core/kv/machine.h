@@ -13,6 +13,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/kv/bounds.h"
 #include "core/kv/command_view.h"
 #include "core/kv/rows.h"
 #include "core/kv/sessions.h"
@@ -37,6 +38,13 @@ class Machine {
   static std::optional<Machine> FromRows(const Summary& summary, raft::MembershipAt membership,
                                          std::span<const Row> others, std::size_t keys,
                                          const NextRow& next, std::string* error);
+
+  // Replaces the defaults from now on. `segment_bytes`: see Versions::SetSegmentBytes().
+  void Configure(const Bounds& bounds, std::size_t segment_bytes) {
+    sessions_.SetBounds(bounds);
+    store_.SetReplyBytesMax(bounds.reply_bytes_max);
+    store_.SetSegmentBytes(segment_bytes);
+  }
 
   // Ends the sessions and leases whose time has come, applies one entry, and returns what its proposer is to
   // be told (nullopt for a no-op). A command that cannot be decoded passes like a no-op and is

@@ -105,7 +105,7 @@ void Sessions::SetRules(std::uint32_t rules) {
   for (auto& [id, session] : sessions_) {
     for (auto reply = session.replies.begin(); reply != session.replies.end();) {
       const auto next = std::next(reply);
-      if (reply->second.bytes > kKeptReplyBytesMax) ForgetReply(id, session, reply);
+      if (reply->second.bytes > bounds_.kept_reply_bytes_max) ForgetReply(id, session, reply);
       reply = next;
     }
   }
@@ -130,8 +130,9 @@ std::optional<ClusterTime> Sessions::NextExpiry() {
 bool Sessions::Open(SessionId id, const OpenSession& command, ClusterTime now) {
   CORE_ASSERT(sessions_.empty() || sessions_.rbegin()->first < id);
   CORE_ASSERT(delta_id_ < id);
-  if (rules_ >= 2 && sessions_.size() >= kSessionsMax && now >= no_room_before_) MakeRoom(now);
-  if (sessions_.size() >= kSessionsMax) return false;
+  if (rules_ >= 2 && sessions_.size() >= bounds_.sessions_max && now >= no_room_before_)
+    MakeRoom(now);
+  if (sessions_.size() >= bounds_.sessions_max) return false;
   Session& session = sessions_.emplace_hint(sessions_.end(), id, Session())->second;
   session.time_to_live = command.time_to_live;
   session.owner = command.owner;
@@ -176,8 +177,8 @@ std::optional<CommandResult> Sessions::Admit(SessionId id, std::uint64_t sequenc
   // whose replies would keep that one out for ever.
   const bool is_first = rules_ >= 2 && sequence == session.acknowledged + 1;
   if (!is_first &&
-      (session.replies.size() + session.forgotten.size() >= kUnacknowledgedRepliesMax ||
-       session.reply_bytes >= kUnacknowledgedReplyBytesMax)) {
+      (session.replies.size() + session.forgotten.size() >= bounds_.unacknowledged_replies_max ||
+       session.reply_bytes >= bounds_.unacknowledged_reply_bytes_max)) {
     return CommandError::kTooManyUnacknowledged;
   }
   return std::nullopt;
@@ -190,7 +191,7 @@ void Sessions::Save(SessionId id, std::uint64_t sequence, TransactionResult repl
   AddReply(id, found->second, sequence, std::move(reply));
   if (rules_ < 2) return;
   const auto added = found->second.replies.find(sequence);
-  if (added->second.bytes > kKeptReplyBytesMax) ForgetReply(id, found->second, added);
+  if (added->second.bytes > bounds_.kept_reply_bytes_max) ForgetReply(id, found->second, added);
   ForgetRepliesOfIdleSessions();
 }
 
@@ -322,14 +323,14 @@ void Sessions::ForgetReply(SessionId id, Session& session,
 
 // Forgets more than it must, so that it has to walk over all sessions once for many replies.
 void Sessions::ForgetRepliesOfIdleSessions() {
-  if (reply_bytes_ <= kKeptRepliesBytesMax) return;
+  if (reply_bytes_ <= bounds_.kept_replies_bytes_max) return;
   std::vector<std::pair<ClusterTime, SessionId>> by_use;
   for (const auto& [id, session] : sessions_) {
     if (!session.replies.empty()) by_use.emplace_back(session.last_used, id);
   }
   std::sort(by_use.begin(), by_use.end());
   for (const auto& [last_used, id] : by_use) {
-    if (reply_bytes_ <= kKeptRepliesBytesMax / 4 * 3) return;
+    if (reply_bytes_ <= bounds_.kept_replies_bytes_max / 4 * 3) return;
     Session& session = sessions_.find(id)->second;
     while (!session.replies.empty()) ForgetReply(id, session, session.replies.begin());
   }
@@ -353,7 +354,8 @@ void Sessions::MakeRoom(ClusterTime now) {
     if (until <= now) candidates.push_back({has_written, session.last_used, id});
   }
   std::sort(candidates.begin(), candidates.end());
-  candidates.resize(std::min(candidates.size(), kSessionsEndedAtOnce));
+  const std::size_t at_once = bounds_.sessions_max * kSessionsEndedAtOnce / kSessionsMax;
+  candidates.resize(std::min(candidates.size(), std::max<std::size_t>(at_once, 1)));
   for (const Candidate& candidate : candidates) End(sessions_.find(candidate.id));
 }
 

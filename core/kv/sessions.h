@@ -19,39 +19,11 @@
 #include <utility>
 #include <vector>
 
+#include "core/kv/bounds.h"
 #include "core/kv/rows.h"
 #include "core/kv/types.h"
 
 namespace lockstep::kv {
-
-// These bounds decide what is applied, so that nodes that disagree about them diverge: changing one
-// is a change of the command format (command.proto).
-
-// One session per client process. At some 200 bytes each without replies they cost megabytes, and
-// a client that opens sessions in a loop is stopped before it costs more.
-inline constexpr std::size_t kSessionsMax = 10'000;
-
-// From rules 2 on, sessions that nobody seems to need make room for new ones, so many at a time:
-// first those that have never written, then those that were idle for longest. None that was used
-// within these times: a client is about to write for the first time, or to repeat what it has sent.
-inline constexpr std::size_t kSessionsEndedAtOnce = kSessionsMax / 100;
-inline constexpr Duration kUnwrittenSessionSpared = Seconds(1);
-inline constexpr Duration kIdleSessionSpared = Seconds(10);
-
-// A client acknowledges with its next command, so that it needs as many as it has commands under
-// way at once; clients with more than this are better off with two sessions.
-inline constexpr std::size_t kUnacknowledgedRepliesMax = 1024;
-
-// Replies carry values, so that their number alone bounds nothing. Reached when a session's replies
-// hold so many bytes. One may exceed it; by rules 2 the oldest that the client waits for, as well.
-inline constexpr std::uint64_t kUnacknowledgedReplyBytesMax = 4 << 20;
-
-// From rules 2 on, the values in the replies of all sessions cost no more than this together:
-// beyond it, the sessions that were idle for longest forget their replies, and remember only which
-// commands were executed. A single reply above kKeptReplyBytesMax is not kept at all; that of a
-// command with one operation always is (kCommandBytesMax).
-inline constexpr std::uint64_t kKeptReplyBytesMax = 17 << 20;
-inline constexpr std::uint64_t kKeptRepliesBytesMax = 64 << 20;
 
 // A session is stored in one row. Under rules 1 its replies can be larger than a row may be
 // (SQLite: 1,000,000,000 bytes): it cannot be stored until they are acknowledged or forgotten.
@@ -70,6 +42,8 @@ class Sessions {
   // saying why, if they cannot be that. `rules` are those of the state (raft::Membership).
   static std::optional<Sessions> FromRows(const Summary& summary, std::uint32_t rules,
                                           std::vector<SessionRow> rows, std::string* error);
+
+  void SetBounds(const Bounds& bounds) { bounds_ = bounds; }
 
   // Goes by other rules from now on, and forgets what they do not keep.
   void SetRules(std::uint32_t rules);
@@ -154,6 +128,7 @@ class Sessions {
   void End(std::map<SessionId, Session>::iterator session);
 
   std::uint32_t rules_ = 1;
+  Bounds bounds_;
   std::map<SessionId, Session> sessions_;
   std::set<Expiry> expiries_;         // one for each session
   mutable std::uint64_t digest_ = 0;  // of what is counted: all but some replies

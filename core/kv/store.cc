@@ -239,9 +239,9 @@ std::optional<CommandError> Store::Refuses(const Range& range) const {
 // Operations see those before them: what they have put and deleted so far is followed, by its size.
 bool Store::ReplyFits(const TransactionView& transaction) const {
   // A key and its value came in one command.
-  constexpr std::size_t kAlwaysFit = kReplyBytesMax / kCommandBytesMax;
+  const std::size_t always_fit = reply_bytes_max_ / kCommandBytesMax;
   if (transaction.is_plain &&
-      std::max(transaction.then.size(), transaction.otherwise.size()) <= kAlwaysFit) {
+      std::max(transaction.then.size(), transaction.otherwise.size()) <= always_fit) {
     return true;
   }
   const Path path = PathOf(transaction);
@@ -249,7 +249,7 @@ bool Store::ReplyFits(const TransactionView& transaction) const {
     auto next = path.begin();
     ReplySize size{.selects = selects};
     AddReplySize(transaction, next, size);
-    return size.bytes <= kReplyBytesMax;
+    return size.bytes <= reply_bytes_max_;
   };
   return fits(false) || (rules_ >= raft::kRulesWithSelectedSize && fits(true));
 }
@@ -258,7 +258,7 @@ void Store::AddReplySize(const TransactionView& transaction, Path::const_iterato
                          ReplySize& size) const {
   using Kind = OperationView::Kind;
   for (const OperationView& operation : *path++ ? transaction.then : transaction.otherwise) {
-    if (size.bytes > kReplyBytesMax) return;
+    if (size.bytes > reply_bytes_max_) return;
     if (operation.kind == Kind::kNested) {
       AddReplySize(transaction.nested[operation.more], path, size);
       continue;
@@ -289,7 +289,7 @@ std::uint64_t Store::SizeOf(const Range& range) const {
   std::uint64_t bytes = 0;
   history_.Walk(range.keys, range.revision, [&](const Version& version) {
     bytes += version.key->key().size() + (range.keys_only ? 0 : version.value().size());
-    return --left > 0 && bytes <= kReplyBytesMax;
+    return --left > 0 && bytes <= reply_bytes_max_;
   });
   return bytes;
 }
@@ -510,7 +510,7 @@ RangeResult Store::Select(const Range& range, bool shares) const {
 
   const std::vector<const Version*> chosen = Choose(range, result.count, result.more);
   if (shares && !range.keys_only) {
-    result.found = Versions::Share(chosen);
+    result.found = history_.Share(chosen);
     return result;
   }
   result.found.reserve(chosen.size());

@@ -46,6 +46,9 @@ class Store {
 
   // The cluster version that decides what commands do from now on.
   void SetRules(std::uint32_t rules) { rules_ = rules; }
+  void SetReplyBytesMax(std::uint64_t bytes) { reply_bytes_max_ = bytes; }
+  std::uint64_t reply_bytes_max() const { return reply_bytes_max_; }
+  void SetSegmentBytes(std::size_t bytes) { history_.SetSegmentBytes(bytes); }
 
   // `transaction` will be executed soon. What that needs is fetched from memory meanwhile: the index by
   // the first call, the keys by the second and their versions by the third, each a little later.
@@ -113,7 +116,7 @@ class Store {
   void AddPath(const TransactionView& transaction, Path& path) const;
   std::optional<CommandError> Refuses(const TransactionView& transaction,
                                       Path::const_iterator& path) const;
-  // Whether its reply would have no more than kReplyBytesMax if it were executed.
+  // Whether its reply would have no more than reply_bytes_max() if it were executed.
   bool ReplyFits(const TransactionView& transaction) const;
   void AddReplySize(const TransactionView& transaction, Path::const_iterator& path,
                     ReplySize& size) const;
@@ -139,6 +142,7 @@ class Store {
   std::uint32_t rules_ = 1;
   Revision revision_ = {1};
   History history_;
+  std::uint64_t reply_bytes_max_ = kReplyBytesMax;
   Leases leases_;
   std::optional<HistoryRow> stored_history_;  // as of the last delta
 };

@@ -12,14 +12,9 @@
 namespace lockstep::kv {
 namespace {
 
-// What malloc adds to this leaves a whole number of pages.
-constexpr std::size_t kSegmentBytes = (256 << 10) - 64;
 constexpr std::size_t kWord = 8;
 // A search for an id walks through about so much of a segment.
 constexpr std::size_t kMarkBytes = 4096;
-
-// An answer keeps at most eight times the memory that copies of its values would take.
-constexpr std::size_t kWorthSharingBytes = kSegmentBytes / 8;
 
 // Moving what lives in a segment costs as much as it frees where this share of it lives.
 constexpr std::size_t kWorthKeepingPercent = 60;
@@ -82,10 +77,11 @@ std::size_t Version::room() const {
 
 // Versions follow it.
 struct Versions::Segment {
-  static Segment* Make() {
-    std::shared_ptr<char[]> memory(new char[kSegmentBytes]);
+  static Segment* Make(std::size_t bytes) {
+    std::shared_ptr<char[]> memory(new char[bytes]);
     char* const begin = memory.get();
-    return new (begin) Segment{.memory = std::move(memory)};
+    return new (begin)
+        Segment{.memory = std::move(memory), .size = static_cast<std::uint32_t>(bytes)};
   }
   static void Release(Segment* segment) {
     const std::shared_ptr<char[]> memory = std::move(segment->memory);
@@ -98,7 +94,8 @@ struct Versions::Segment {
   std::uint64_t number = 0;
   std::uint64_t first_id = 0;  // the last two: of ordered_ alone
   std::uint64_t last_id = 0;
-  std::uint32_t used = sizeof(Segment);  // bytes
+  std::uint32_t size = 0;                // bytes
+  std::uint32_t used = sizeof(Segment);  // the same
   std::uint32_t living = 0;              // the same, of versions that are not erased
   std::uint32_t wanted = 0;              // the same, of the values that Share() is asked for
   bool is_ordered = false;
@@ -133,6 +130,7 @@ Versions& Versions::operator=(Versions&& other) noexcept {
   by_first_id_ = std::exchange(other.by_first_id_, {});
   sparse_ = std::exchange(other.sparse_, {});
   last_number_ = other.last_number_;
+  segment_bytes_ = other.segment_bytes_;
   bytes_ = std::exchange(other.bytes_, 0);
   outside_bytes_ = std::exchange(other.outside_bytes_, 0);
   return *this;
@@ -209,10 +207,15 @@ void Versions::Erase(Version* version) {
   if (segment != ordered_.last && segment != settled_.last) Closed(segment);
 }
 
+void Versions::SetSegmentBytes(std::size_t bytes) {
+  CORE_ASSERT(bytes <= kSegmentBytes);
+  segment_bytes_ = bytes;
+}
+
 std::size_t Versions::bytes() const {
   std::size_t bytes = bytes_ + outside_bytes_;
   for (const List* const list : {&ordered_, &settled_}) {
-    if (list->last != nullptr) bytes -= kSegmentBytes - list->last->living;
+    if (list->last != nullptr) bytes -= list->last->size - list->last->living;
   }
   return bytes;
 }
@@ -242,10 +245,12 @@ Version* Versions::Next(Version* version) {
   return next;
 }
 
-std::vector<KeyValue> Versions::Share(const std::vector<const Version*>& versions) {
+std::vector<KeyValue> Versions::Share(const std::vector<const Version*>& versions) const {
+  // An answer keeps at most eight times the memory that copies of its values would take.
+  const std::size_t worth_sharing = segment_bytes_ / 8;
   std::size_t inside_bytes = 0;
   for (const Version* version : versions) inside_bytes += version->size_;
-  const bool may_share = inside_bytes >= kWorthSharingBytes;
+  const bool may_share = inside_bytes >= worth_sharing;
   if (may_share) {
     for (const Version* version : versions) SegmentOf(version)->wanted = 0;
     for (const Version* version : versions) SegmentOf(version)->wanted += version->size_;
@@ -254,8 +259,7 @@ std::vector<KeyValue> Versions::Share(const std::vector<const Version*>& version
   shared.reserve(versions.size());
   for (const Version* version : versions) {
     const Segment* const segment = SegmentOf(version);
-    const bool shares =
-        may_share && version->is_outside_ == 0 && segment->wanted >= kWorthSharingBytes;
+    const bool shares = may_share && version->is_outside_ == 0 && segment->wanted >= worth_sharing;
     shared.push_back(version->ToKeyValue(!shares));
     if (shares) shared.back().value = Bytes::Within(segment->memory, version->value());
   }
@@ -274,10 +278,11 @@ Version* Versions::LivingFrom(Segment* segment, std::size_t place) {
 
 Version* Versions::Room(List& list, std::size_t bytes) {
   Segment* segment = list.last;
-  if (segment == nullptr || segment->used + bytes > kSegmentBytes) {
+  if (segment == nullptr ||
+      segment->used + bytes > std::min<std::size_t>(segment->size, segment_bytes_)) {
     Segment* const full = segment;
-    segment = Segment::Make();
-    bytes_ += kSegmentBytes;
+    segment = Segment::Make(std::max(segment_bytes_, sizeof(Segment) + bytes));
+    bytes_ += segment->size;
     segment->number = ++last_number_;
     segment->is_ordered = &list == &ordered_;
     segment->previous = full;
@@ -308,7 +313,7 @@ void Versions::Free(Segment* segment) {
   (segment->next == nullptr ? list.last : segment->next->previous) = segment->previous;
   if (segment->is_ordered) by_first_id_.erase(segment->first_id);
   if (segment->is_sparse) sparse_.erase(segment->sparse());
-  bytes_ -= kSegmentBytes;
+  bytes_ -= segment->size;
   Segment::Release(segment);
 }
 

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "core/bytes.h"
+#include "core/kv/bounds.h"
 #include "core/kv/tables.h"
 #include "core/kv/types.h"
 
@@ -97,6 +98,9 @@ class Versions {
   Versions& operator=(const Versions&) = delete;
   ~Versions();
 
+  // The size of new segments. One version always fits. REQUIRES: at most kSegmentBytes.
+  void SetSegmentBytes(std::size_t bytes);
+
   // Adds a version as the key's newest. `value` is part of `source`, if that is given.
   // REQUIRES: RowIdOf(id) is greater than that of every version before it.
   Version* Append(Key* key, const RowId& id, Revision create_revision, std::uint64_t version,
@@ -116,7 +120,7 @@ class Versions {
 
   // As ToKeyValue() of each, but values that together fill an eighth of their segment are not copied:
   // they keep the segment's memory, whatever becomes of the versions. Any thread may read and drop them.
-  static std::vector<KeyValue> Share(const std::vector<const Version*>& versions);
+  std::vector<KeyValue> Share(const std::vector<const Version*>& versions) const;
 
   // Gives a mostly empty segment back, if there is one. It may move versions whose ids are below
   // `row_id`: they have no order from then on.
@@ -149,6 +153,7 @@ class Versions {
   std::map<std::uint64_t, Segment*> by_first_id_;  // of ordered_
   std::map<Sparse, Segment*> sparse_;
   std::uint64_t last_number_ = 0;
+  std::size_t segment_bytes_ = kSegmentBytes;
   std::size_t bytes_ = 0;  // of segments
   std::size_t outside_bytes_ = 0;
 };

@@ -43,7 +43,8 @@ std::string Validate(const Config& config) {
     return "the bound of clocks' drift must be from 0 to 999999 millionths";
   }
   if (config.append_entries_max == 0 || config.append_bytes_max == 0 ||
-      config.appends_in_flight_max == 0 || config.uncommitted_bytes_max == 0) {
+      config.appends_in_flight_max == 0 || config.uncommitted_bytes_max == 0 ||
+      config.window_bytes_min == 0 || config.held_messages_max == 0) {
     return "the bounds of appends must be positive";
   }
   if (config.snapshot_part_bytes == 0 || config.snapshot_bytes_per_second == 0) {

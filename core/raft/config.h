@@ -42,6 +42,12 @@ struct Config {
   std::uint64_t append_entries_max = 256;
   std::uint64_t append_bytes_max = 1 << 20;
   std::uint64_t appends_in_flight_max = 64;
+  // The smallest window (core/raft/window.h). Less than the default says more of the time that a
+  // message takes than of what a link carries.
+  std::uint64_t window_bytes_min = 64 << 10;
+
+  // Of the messages that wait until a term or a vote is durable.
+  std::uint64_t held_messages_max = 1024;
   // The leader refuses proposals while this many bytes are appended but not committed.
   std::uint64_t uncommitted_bytes_max = 64 << 20;
 

@@ -5,6 +5,7 @@
 #ifndef LOCKSTEP_CORE_RAFT_FORWARDED_READS_H_
 #define LOCKSTEP_CORE_RAFT_FORWARDED_READS_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <vector>
@@ -45,6 +46,8 @@ class ForwardedReads {
   std::vector<RequestId> TakeAll();
 
   void TellState(StateSink& sink) const;
+
+  std::size_t size() const { return waiting_.size() + asked_.size(); }
 
  private:
   std::vector<RequestId> waiting_;

@@ -5,7 +5,7 @@
 namespace lockstep::raft {
 
 void HeldMessages::Hold(WriteId until, Message message) {
-  if (held_.size() == kMax) {
+  if (held_.size() == max_) {
     held_.pop_front();
   }
   held_.push_back({until, std::move(message)});

@@ -15,8 +15,12 @@ namespace lockstep::raft {
 
 class HeldMessages {
  public:
+  explicit HeldMessages(std::size_t max) : max_(max) {}
+
+  std::size_t size() const { return held_.size(); }
+
   // Holds `message` until the write with this id is durable. Writes come in their order. A disk
-  // that stalls while peers go on asking must not fill the memory: of more than kMax messages the
+  // that stalls while peers go on asking must not fill the memory: of more than `max` messages the
   // oldest is lost, as any message may be.
   void Hold(WriteId until, Message message);
 
@@ -27,12 +31,11 @@ class HeldMessages {
   void TellState(WriteId persisted, StateSink& sink) const;
 
  private:
-  static constexpr std::size_t kMax = 1024;
-
   struct Held {
     WriteId until;
     Message message;
   };
+  std::size_t max_;
   std::deque<Held> held_;
 };
 

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_RAFT_MEMBERSHIP_HISTORY_H_
 #define LOCKSTEP_CORE_RAFT_MEMBERSHIP_HISTORY_H_
 
+#include <cstddef>
 #include <deque>
 
 #include "core/raft/membership.h"
@@ -38,6 +39,8 @@ class MembershipHistory {
   // Beside the log: what others say.
   MembershipClaims& claims() { return claims_; }
   const MembershipClaims& claims() const { return claims_; }
+
+  std::size_t size() const { return history_.size(); }
 
  private:
   std::deque<MembershipAt> history_;  // by index, rising; never empty

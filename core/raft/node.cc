@@ -77,7 +77,8 @@ Node::Node(const Config& config, const DurableState& durable, AppliedState appli
       commit_index_(applied.position.index),
       role_(Follower{}),
       receiver_(applied.received),
-      covered_(applied.position.index) {
+      covered_(applied.position.index),
+      held_(config.held_messages_max) {
   may_wish_ = now_ + config_.election_timeout * 2;
   for (const Entry& entry : durable.entries) {
     if (entry.kind == EntryKind::kMembership && entry.index > applied.position.index) {

@@ -35,6 +35,7 @@
 #include "core/raft/snapshot_view.h"
 #include "core/raft/state_sink.h"
 #include "core/random.h"
+#include "core/sizes.h"
 #include "core/types.h"
 
 namespace lockstep::raft {
@@ -252,6 +253,9 @@ class Node {
   Message MakeMessage(NodeId to, Term term, Body body) const;
   // All that decides the node's future (core/raft/state_sink.h). REQUIRES: the effects are taken.
   void TellState(StateSink& sink) const;
+
+  // Of its own containers.
+  Sizes GetSizes() const;
 
  private:
   struct Follower {

@@ -101,7 +101,7 @@ void Node::TrackMembers() {
   });
   for (const auto& [id, member] : members) {
     if (id != config_.id) {
-      leader.peers.try_emplace(id, log_.last_index(), now_);
+      leader.peers.try_emplace(id, log_.last_index(), now_, Window(config_.window_bytes_min));
     }
     if (member.learner && !member.outgoing) {
       leader.catching_up.try_emplace(

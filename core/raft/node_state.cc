@@ -1,4 +1,4 @@
-// Node::TellState(): which parts of a node's state its future depends on.
+// Node: how large its state is, and which parts of it its future depends on.
 
 #include <algorithm>
 
@@ -6,6 +6,18 @@
 #include "core/raft/node.h"
 
 namespace lockstep::raft {
+
+Sizes Node::GetSizes() const {
+  Sizes sizes{.held_messages = held_.size(),
+              .configurations = history_.size(),
+              .unconfirmed_reads = forwarded_.size()};
+  if (const auto* leader = std::get_if<Leader>(&role_)) {
+    sizes.round_times = leader->round_times.size();
+    sizes.uncommitted_entries = leader->appended.size();
+    sizes.unconfirmed_reads += leader->reads.size();
+  }
+  return sizes;
+}
 
 void Node::TellState(StateSink& sink) const {
   CORE_ASSERT(!has_pending_);

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <utility>
 
 #include "core/raft/config.h"
 #include "core/raft/message.h"
@@ -24,12 +25,14 @@ class Progress {
 
   // Of a follower of which nothing is known, to which a leader whose log ends at `last_index` is
   // elected at `now`.
-  Progress(Index last_index, Instant now) : next_(last_index.Next()), last_contact_(now) {}
+  Progress(Index last_index, Instant now, Window window = Window())
+      : next_(last_index.Next()), window_(std::move(window)), last_contact_(now) {}
 
   State state() const { return state_; }
   Index match_index() const { return match_; }  // durably stored by the follower
   Index next_index() const { return next_; }    // of the next entry to send
   std::uint64_t in_flight() const { return window_.appends().size(); }
+  const Window& window() const { return window_; }
   Instant last_contact() const { return last_contact_; }
   bool ever_heard() const { return ever_heard_; }
   std::uint64_t acknowledged_round() const { return acknowledged_round_; }

@@ -5,6 +5,7 @@
 #ifndef LOCKSTEP_CORE_RAFT_READS_H_
 #define LOCKSTEP_CORE_RAFT_READS_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -59,6 +60,9 @@ class Reads {
   std::vector<RequestId> TakeAll();
 
   void TellState(StateSink& sink) const;
+
+  // Of this node's own requests.
+  std::size_t size() const { return waiting_.requests.size() + confirming_.requests.size(); }
 
  private:
   ReadBatch waiting_;

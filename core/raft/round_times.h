@@ -5,6 +5,7 @@
 #ifndef LOCKSTEP_CORE_RAFT_ROUND_TIMES_H_
 #define LOCKSTEP_CORE_RAFT_ROUND_TIMES_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -32,6 +33,8 @@ class RoundTimes {
 
   // What was measured is worth nothing: the clock has gone back.
   void Clear() { rounds_.clear(); }
+
+  std::size_t size() const { return rounds_.size(); }
 
  private:
   // Rounds that follow each other quickly share the time of the first.

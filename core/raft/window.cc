@@ -5,12 +5,11 @@
 namespace lockstep::raft {
 namespace {
 
-// Less than this says more of the time that a message takes than of what a link carries.
-constexpr std::uint64_t kBytesMin = 64 << 10;
 // What 10 Gbit/s carry in 50 ms.
 constexpr std::uint64_t kBytesMax = 64 << 20;
-// Not much on a slow link, and soon more on a fast one.
-constexpr std::uint64_t kFirstGuess = 256 << 10;
+// The first window, in smallest ones: not much on a slow link, and soon more on a fast one.
+constexpr std::uint64_t kFirstGuess = 4;
+
 // So many late answers until the way is measured: after it has changed, and else. That costs the
 // time of the way, in which little is sent.
 constexpr std::uint64_t kLateAfterChange = 8;
@@ -25,16 +24,19 @@ std::uint64_t Within(Duration aim, std::uint64_t bytes, Duration took) {
   const std::int64_t micros = std::max<std::int64_t>(took.ns / 1000, 1);
   const auto fits = static_cast<std::uint64_t>(aim.ns / 1000) * std::min(bytes, kBytesMax) /
                     static_cast<std::uint64_t>(micros);
-  return std::clamp(fits, kBytesMin, kBytesMax);
+  return std::min(fits, kBytesMax);
 }
 
 }  // namespace
 
-Window::Window()
-    : bytes_max_(kFirstGuess), late_until_measured_(kLateAfterChange), fastest_(kNone) {}
+Window::Window(std::uint64_t bytes_min)
+    : bytes_min_(bytes_min),
+      bytes_max_(kFirstGuess * bytes_min),
+      late_until_measured_(kLateAfterChange),
+      fastest_(kNone) {}
 
 std::uint64_t Window::AppendBytesMax(const Config& config) const {
-  return std::min(config.append_bytes_max, std::max(bytes_max_ / kAppends, kBytesMin));
+  return std::min(config.append_bytes_max, std::max(bytes_max_ / kAppends, bytes_min_));
 }
 
 void Window::Sent(Index last, std::uint64_t bytes, bool again, Instant now) {
@@ -67,7 +69,7 @@ Duration Window::Answered(Index match, const Config& config, Instant now) {
 void Window::Clear() {
   if (under_way_ > bytes_max_ / 2) {
     // So much was lost together: the way takes less, or what waits for it has no room for more.
-    bytes_max_ = std::max(bytes_max_ / 2, kBytesMin);
+    bytes_max_ = std::max(bytes_max_ / 2, bytes_min_);
   }
   if (!appends_.empty()) {
     lost_since_ = appends_.front().sent;
@@ -89,13 +91,14 @@ void Window::Learn(const Append& answered, Duration took, const Config& config) 
     measures_ = false;
   }
   fastest_ = std::min(fastest_, took);
-  if (answered.with_it < kBytesMin) {
+  if (answered.with_it < bytes_min_) {
     return;
   }
   const Duration aim = Aim(config);
   // A second append may always follow the one that is under way: else nothing is while that is
   // stored and answered.
-  const std::uint64_t fits = std::max(Within(aim, answered.with_it, took), answered.bytes + 1);
+  const std::uint64_t fits =
+      std::max({Within(aim, answered.with_it, took), bytes_min_, answered.bytes + 1});
   if (fits > bytes_max_) {
     bytes_max_ = std::min(fits, bytes_max_ * 2);
   } else if (took > aim) {

@@ -32,7 +32,7 @@ class Window {
     Instant sent_before;  // what an answer may be one to, if so
   };
 
-  Window();
+  explicit Window(std::uint64_t bytes_min = Config().window_bytes_min);
 
   // The appends under way, in the order in which they left.
   const std::deque<Append>& appends() const { return appends_; }
@@ -56,6 +56,10 @@ class Window {
   void Clear();
 
   std::uint64_t bytes_max() const { return bytes_max_; }
+  // The time aimed at.
+  Duration Aim(const Config& config) const;
+  // Whether the next append is to go alone.
+  bool measures() const { return measures_; }
 
   // How long an answer may be missing before what it answers can be lost:
   // config.retransmit_timeout, or twice what the fastest took, if that is longer. After an answer
@@ -71,11 +75,11 @@ class Window {
   Instant lost_since() const { return lost_since_; }
 
  private:
-  Duration Aim(const Config& config) const;
   void Learn(const Append& answered, Duration took, const Config& config);
 
   std::deque<Append> appends_;
-  std::uint64_t under_way_ = 0;        // bytes of appends_
+  std::uint64_t under_way_ = 0;  // bytes of appends_
+  std::uint64_t bytes_min_;
   std::uint64_t bytes_max_;            // a guess, until something was answered
   std::uint64_t late_until_measured_;  // answers, before one append goes alone
   bool measures_ = false;              // the next append that goes alone does

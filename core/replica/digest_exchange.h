@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_DIGEST_EXCHANGE_H_
 #define LOCKSTEP_CORE_REPLICA_DIGEST_EXCHANGE_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -37,6 +38,8 @@ class DigestExchange {
 
   // Where digests differ and none has a quorum, according to the last leader; 0 if nowhere.
   Index disputed() const { return disputed_; }
+
+  std::size_t size() const { return watch_.size(); }
 
  private:
   std::uint64_t interval_;

@@ -13,6 +13,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_DIGEST_WATCH_H_
 #define LOCKSTEP_CORE_REPLICA_DIGEST_WATCH_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -49,6 +50,8 @@ class DigestWatch {
 
   // Why this replica has diverged, in words, once that is known.
   const std::optional<std::string>& diverged() const { return diverged_; }
+
+  std::size_t size() const { return own_.size() + agreed_.size() + reports_.size(); }
 
  private:
   // So many indexes are remembered: replicas lag behind each other.

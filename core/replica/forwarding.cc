@@ -21,6 +21,15 @@ void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
   if (!asked_.empty() && (node.leader() != asked_of_ || node.current_term() != asked_in_)) {
     GiveUp("the leader has changed", requests);
   }
+  // Frees expired commands once they are more than half of all: no leader may come for long.
+  if (size() > 2 * requests.size()) {
+    std::erase_if(unsent_, [&](const Command& each) { return !requests.Holds(each.request); });
+    std::erase_if(asked_, [&](const auto& each) { return !requests.Holds(each.second.request); });
+  }
+  if (!seen_.empty() && node.role() != raft::Role::kLeader) {
+    seen_.clear();
+    seen_in_order_.clear();
+  }
   const NodeId leader = node.leader();
   if (unsent_.empty() || leader == NodeId() || leader == node.config().id) {
     return;

@@ -7,6 +7,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_FORWARDING_H_
 #define LOCKSTEP_CORE_REPLICA_FORWARDING_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -56,6 +57,9 @@ class Forwarding {
 
   // Puts what there is to say before what `messages` hold: entries come after word of where they are.
   void AddTo(std::vector<raft::Message>& messages);
+
+  std::size_t size() const { return unsent_.size() + asked_.size(); }
+  std::size_t seen() const { return seen_.size(); }
 
  private:
   struct Asked {

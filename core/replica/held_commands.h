@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_HELD_COMMANDS_H_
 #define LOCKSTEP_CORE_REPLICA_HELD_COMMANDS_H_
 
+#include <cstddef>
 #include <utility>
 #include <vector>
 
@@ -31,6 +32,8 @@ class HeldCommands {
   }
 
   bool empty() const { return held_.empty(); }
+
+  std::size_t size() const { return held_.size(); }
 
  private:
   std::vector<Request> held_;

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_PROPOSED_COMMANDS_H_
 #define LOCKSTEP_CORE_REPLICA_PROPOSED_COMMANDS_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -27,6 +28,8 @@ class ProposedCommands {
                                         Index applied) const;
 
   void ForgetUpTo(Index applied);
+
+  std::size_t size() const { return positions_.size() + keys_.size(); }
 
  private:
   using Key = std::pair<SessionId, std::uint64_t>;  // the session, and the command's number in it

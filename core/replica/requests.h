@@ -92,6 +92,10 @@ class Requests {
 
   std::vector<Reply> TakeReplies() { return std::exchange(replies_, {}); }
 
+  std::size_t index_size() const {
+    return deadlines_.size() + waiters_.size() + await_leaving_joint_.size();
+  }
+
  private:
   // Those that are no commands.
   struct Pending {

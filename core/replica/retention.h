@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_RETENTION_H_
 #define LOCKSTEP_CORE_REPLICA_RETENTION_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -23,6 +24,8 @@ class Retention {
   // space. To be called with each input, on all nodes: who leads next knows
   // how old things are.
   std::optional<Revision> Due(const kv::Machine& machine, std::uint64_t room, Instant now);
+
+  std::size_t size() const { return marks_.size(); }
 
  private:
   struct Mark {

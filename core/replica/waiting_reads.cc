@@ -124,10 +124,12 @@ void WaitingReads::Answer(const kv::Machine& machine, ClusterTime now, Requests&
     result.now = now;
     if (const auto error = Carry(awaited->read, machine, &result)) {
       requests.Answer(id, kv::CommandResult(*error));
-    } else if (const std::uint64_t bytes = BytesOf(result); bytes > kv::kReplyBytesMax) {
+    } else if (const std::uint64_t bytes = BytesOf(result);
+               bytes > machine.store().reply_bytes_max()) {
       requests.Refuse(id, RefusalKind::kInvalid,
                       "the answer would have " + std::to_string(bytes) +
-                          " bytes; one has at most " + std::to_string(kv::kReplyBytesMax));
+                          " bytes; one has at most " +
+                          std::to_string(machine.store().reply_bytes_max()));
     } else {
       requests.Answer(id, std::move(result));
     }

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 #define LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 
+#include <cstddef>
 #include <map>
 #include <optional>
 
@@ -28,6 +29,8 @@ class WaitingReads {
 
   // Answers the reads whose index is applied. `now` is about the cluster's time.
   void Answer(const kv::Machine& machine, ClusterTime now, Requests& requests);
+
+  std::size_t size() const { return confirmed_.size(); }
 
  private:
   std::multimap<Index, RequestId> confirmed_;  // by the index that must be applied first

@@ -13,14 +13,8 @@ namespace {
 using kv::Version;
 using kv::Versions;
 
-// A client that does not read is told no more changes than these at a time.
-constexpr std::uint64_t kOnTheWayMax = 2 << 20;
 constexpr std::uint64_t kAnswerBytes = 64;
 constexpr std::size_t kWatchesOfStreamMax = 200'000;
-
-// What one input lets those that are behind read, and one answer hold: about so much.
-constexpr std::size_t kVersionsAtOnce = 4096;
-constexpr std::uint64_t kEventBytesMax = 1 << 20;
 
 bool IsOfInterest(const Version& change, const CreateWatch& asked) {
   return !(change.is_delete() ? asked.without_deletes : asked.without_puts);
@@ -193,7 +187,7 @@ void Watches::Taken(WatchStreamId id, std::uint64_t bytes) {
   }
   Stream& stream = found->second;
   stream.on_the_way -= std::min(bytes, stream.on_the_way);
-  if (stream.on_the_way < kOnTheWayMax) {
+  if (stream.on_the_way < limits_.unread_bytes_max) {
     behind_.insert(behind_.end(), stream.waiting.begin(), stream.waiting.end());
     stream.waiting.clear();
   }
@@ -296,7 +290,7 @@ void Watches::TellLive(const kv::Machine& machine, Instant now) {
   }
   for (auto& [number, found] : news) {
     Watch& watch = *watches_.at(number);
-    if (watch.stream->on_the_way >= kOnTheWayMax) {
+    if (watch.stream->on_the_way >= limits_.unread_bytes_max) {
       RemoveFromIndex(watch);
       FallBehind(watch, found.first);
       continue;
@@ -309,7 +303,8 @@ void Watches::TellLive(const kv::Machine& machine, Instant now) {
 
 void Watches::ReadOn(const kv::Machine& machine, Instant now) {
   std::size_t looked_at = 0;
-  for (std::size_t left = behind_.size(); left > 0 && looked_at < kVersionsAtOnce; --left) {
+  for (std::size_t left = behind_.size(); left > 0 && looked_at < limits_.versions_at_once;
+       --left) {
     const std::uint64_t number = behind_.front();
     behind_.pop_front();
     const auto found = watches_.find(number);
@@ -317,7 +312,7 @@ void Watches::ReadOn(const kv::Machine& machine, Instant now) {
       continue;  // canceled since
     }
     Watch& watch = *found->second;
-    if (watch.stream->on_the_way >= kOnTheWayMax) {
+    if (watch.stream->on_the_way >= limits_.unread_bytes_max) {
       watch.stream->waiting.push_back(number);
       continue;
     }
@@ -341,7 +336,8 @@ std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant no
   const Version* left = nullptr;
   Revision last;
   const auto take = [&](const Version& change) {
-    const bool is_enough = looked_at >= kVersionsAtOnce || news.payload >= kEventBytesMax;
+    const bool is_enough =
+        looked_at >= limits_.versions_at_once || news.payload >= limits_.event_bytes_max;
     if (is_enough && change.revision() != last) {
       left = &change;
       return false;
@@ -355,7 +351,7 @@ std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant no
   };
   const std::optional<std::vector<const Version*>> of_key =
       watch.asked.keys.end.empty()
-          ? history.ChangesOf(watch.asked.keys.key, watch.next, kVersionsAtOnce)
+          ? history.ChangesOf(watch.asked.keys.key, watch.next, limits_.versions_at_once)
           : std::nullopt;
   if (of_key) {
     (void)std::all_of(of_key->begin(), of_key->end(),

@@ -26,7 +26,8 @@ namespace lockstep {
 class Watches {
  public:
   // Watches that want to know of progress are told after so long without a change.
-  explicit Watches(Duration progress_interval) : progress_interval_(progress_interval) {}
+  explicit Watches(Duration progress_interval, const WatchLimits& limits = {})
+      : progress_interval_(progress_interval), limits_(limits) {}
 
   // A stream begins with its first request.
   void Request(WatchStreamId stream, const WatchRequest& request, const kv::Machine& machine,
@@ -92,6 +93,7 @@ class Watches {
   void Say(Stream& stream, decltype(WatchAnswer::said) said, std::uint64_t payload = 0);
 
   Duration progress_interval_;
+  WatchLimits limits_;
   std::map<WatchStreamId, Stream> streams_;
   std::map<WatchStreamId, std::vector<WatchRequest>> held_;
   std::map<std::uint64_t, std::unique_ptr<Watch>> watches_;  // by number

@@ -1,5 +1,7 @@
 #include "sim/base/probes.h"
 
+#include <algorithm>
+
 namespace lockstep::sim {
 
 const char* Name(Probe probe) {
@@ -250,6 +252,20 @@ const char* Name(Probe probe) {
       return "message refused by the queue of a narrow link";
     case Probe::kSenderToldOfLoss:
       return "sender told that messages were lost";
+    case Probe::kVersionProposed:
+      return "cluster version proposed";
+    case Probe::kMembershipProposed:
+      return "configuration proposed";
+    case Probe::kSnapshotPartSent:
+      return "part of a snapshot sent";
+    case Probe::kFaultTriggered:
+      return "fault triggered by a probe";
+    case Probe::kRequestBeyondLimits:
+      return "request beyond the limits of a node";
+    case Probe::kSessionBoundReached:
+      return "bound of sessions reached";
+    case Probe::kReplyTooLarge:
+      return "reply too large";
     case Probe::kSessionClosed:
       return "session closed by its client";
     case Probe::kCommandOvertaken:
@@ -326,6 +342,12 @@ const char* Name(Probe probe) {
       break;
   }
   return "?";
+}
+
+std::string NameInPlans(Probe probe) {
+  std::string name = Name(probe);
+  std::replace(name.begin(), name.end(), ' ', '-');
+  return name;
 }
 
 bool MustBeReached(Probe probe) {

@@ -7,6 +7,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <string>
 
 namespace lockstep::sim {
 
@@ -135,6 +136,13 @@ enum class Probe : std::uint8_t {
   kMessageRefusedByQueue,
   kSenderToldOfLoss,
   kSessionClosed,
+  kVersionProposed,
+  kMembershipProposed,
+  kSnapshotPartSent,
+  kFaultTriggered,
+  kRequestBeyondLimits,
+  kSessionBoundReached,
+  kReplyTooLarge,
   kCommandOvertaken,  // by a later one of its session
   kReadOfThePast,
   kReadOfCompacted,
@@ -177,6 +185,9 @@ inline constexpr std::size_t kProbeCount = static_cast<std::size_t>(Probe::kCoun
 
 // The probe's name, as reports print it.
 const char* Name(Probe probe);
+
+// The same with hyphens for spaces, as plans have it.
+std::string NameInPlans(Probe probe);
 
 // Whether a large hunt is to reach it. Not so for what is better never seen.
 bool MustBeReached(Probe probe);

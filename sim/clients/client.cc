@@ -98,7 +98,10 @@ void Clients::StartNext(std::size_t index) {
       MaybeCloseSession(index);
       if (!client.session.is_open()) {
         task.aim = Aim::kOpenSession;
-        task.body = kv::OpenSession{.time_to_live = Microseconds(plan_.settings.session_ttl_us)};
+        task.body =
+            kv::OpenSession{.time_to_live = Microseconds(plan_.settings.session_ttl_us),
+                            .owner = std::string(
+                                static_cast<std::size_t>(plan_.settings.session_owner_bytes), 'o')};
         Start(index, std::move(task));
         continue;
       }
@@ -355,10 +358,16 @@ void Clients::Receive(std::size_t index, Task& task, kv::CommandError error) {
       return EndWithout(index, task);
     case kv::CommandError::kTooManySessions:
     case kv::CommandError::kTooManyUnacknowledged:
+      if (HasOwnBounds(plan_.settings)) {
+        probes_.Count(Probe::kSessionBoundReached);
+        return EndWithout(index, task);  // the reference has judged it
+      }
       CheckSessionLimit(error, plan_, transport_.requests());
       return RetryOrEnd(index, task, Microseconds(plan_.settings.attempt_timeout_us));
     case kv::CommandError::kReplyForgotten:  // an attempt before this one was executed
+      return EndWithout(index, task);
     case kv::CommandError::kReplyTooLarge:
+      probes_.Count(Probe::kReplyTooLarge);
       return EndWithout(index, task);
     case kv::CommandError::kCompacted:
     case kv::CommandError::kFutureRevision:
@@ -446,7 +455,9 @@ void Clients::Receive(std::size_t index, Task& task, NodeId from, const Refusal&
       TryNextNode(client);
       return RetryOrEnd(index, task, pause);
     case RefusalKind::kInvalid:
-      throw Violation("valid requests are accepted", "a client was told: " + refusal.text);
+      probes_.Count(Probe::kRequestBeyondLimits);  // sim/rules/refusals.cc has judged it
+      --task.unresolved;
+      return EndWithout(index, task);
   }
 }
 

@@ -189,6 +189,17 @@ bool Disk::Explains(std::string_view text) const {
          });
 }
 
+void Disk::ReplaceDatabase(std::string_view database, const Disk& other) {
+  for (const Disk* disk : {static_cast<const Disk*>(this), &other}) {
+    for (const std::string& name : disk->List()) {
+      if (name.starts_with(database)) {
+        Replace(name, other.Exists(name) ? other.Content(name) : "");
+      }
+    }
+  }
+  MarkRotten(database);
+}
+
 bool Disk::FlipBitAt(std::uint64_t millionth) {
   const auto bits_of = [](std::string_view name, const Inode& file) {
     const ByteSpan spared = Spared(name, file);

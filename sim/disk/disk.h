@@ -210,6 +210,9 @@ class Disk {
   // Gives `name` these contents durably, making the file if need be. REQUIRES: its directory exists.
   void Replace(std::string_view name, std::string content);
 
+  // Puts the files of `database` on `other` in the place of its own here, which counts as damage.
+  void ReplaceDatabase(std::string_view database, const Disk& other);
+
   // Bit rot (FileImage::FlipBit). REQUIRES: Exists(name); bit < 8 * size.
   void FlipBit(std::string_view name, std::uint64_t bit);
 

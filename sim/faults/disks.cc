@@ -4,10 +4,13 @@
 #include <algorithm>
 #include <memory>
 
+#include "core/assert.h"
 #include "sim/base/pick.h"
+#include "sim/disk/vfs.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"
+#include "storage/node_store.h"
 
 namespace lockstep::sim {
 namespace {
@@ -52,6 +55,26 @@ bool MayStartAnew(const Targets& targets, NodeId id) {
          std::all_of(nodes.begin(), nodes.end(), [&](const auto& each) {
            return each->id() == id || each->given_up() || targets.judge.Knows(each->id(), id);
          });
+}
+
+void PutForeignLog(Strike& strike) {
+  SimNode& node = strike.node();
+  if (!node.running()) {
+    return;
+  }
+  const raft::Config config = node.config().raft;
+  const raft::Membership members = node.replica().node().membership().membership;
+  strike.Crash();
+  Disk other;
+  const Vfs vfs(other, "foreign", Random(strike.number));
+  const bool is_made =
+      storage::NodeStore::Open("", vfs.name(), {config.cluster, config.id},
+                               {.incarnation = config.incarnation.Next(), .membership = members},
+                               storage::Expect::kFilesOrNone,
+                               static_cast<std::uint64_t>(strike.at.plan.settings.page_bytes))
+          .ok();
+  CORE_ASSERT(is_made);
+  node.disk().ReplaceDatabase("log.db", other);
 }
 
 std::int64_t DrawRead(Random& random, const Settings&) { return random.Between(1, 50); }
@@ -258,6 +281,14 @@ std::vector<FaultRow> DiskFaults() {
       CorruptionRow<Corruption::kGarbage>(FaultKind::kGarbageSector, "garbage-sector"),
       CorruptionRow<Corruption::kZeros>(FaultKind::kZeroedSector, "zeroed-sector"),
       CorruptionRow<Corruption::kTruncation>(FaultKind::kTruncatedFile, "truncated-file"),
+      // `node` crashes, and somebody puts back the log.db of another installation of the same member.
+      {.kind = FaultKind::kForeignLog,
+       .name = "foreign-log",
+       .node = true,
+       .lasts = true,
+       .harms_node = true,
+       .damages_files = true,
+       .begin = PutForeignLog},
       // Syncs are reported and not done while it lasts (docs/fault-model.md).
       {.kind = FaultKind::kLyingDisk,
        .name = "lying-disk",

@@ -56,6 +56,9 @@ std::string Describe(const Fault& fault) {
   if (row.amount != nullptr) {
     text += std::string(" ") + row.amount + "=" + std::to_string(fault.amount);
   }
+  if (fault.trigger.has_value()) {
+    text += (fault.strikes_trigger ? " where=" : " when=") + NameInPlans(*fault.trigger);
+  }
   return text;
 }
 

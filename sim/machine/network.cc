@@ -37,7 +37,8 @@ NetworkSettings NetworkSettingsOf(const Settings& settings) {
           .late_copy = Microseconds(settings.late_copy_us),
           .bytes_per_second = number(settings.link_bytes_per_second),
           .queue_bytes = number(settings.link_queue_bytes),
-          .tells_losses = settings.tells_losses != 0};
+          .tells_losses = settings.tells_losses != 0,
+          .tells_at_once = settings.tells_losses == 2};
 }
 
 Network::Network(const NetworkSettings& settings, std::size_t nodes, std::size_t clients,
@@ -183,6 +184,9 @@ void Network::Lose(const raft::Message& message, std::uint64_t number, Probe pro
   if (Link& link = LinkOf(message.from, message.to);
       link.cuts > 0 && net::GoesInSequence(message)) {
     link.lost_in_sequence = true;
+    if (settings_.tells_at_once) {
+      NoticeLossAt(scheduler_.now() + settings_.delay_min, message.from, message.to);
+    }
   }
   if (listener_ != nullptr) {
     listener_->Lost(message, number, why);
@@ -267,7 +271,8 @@ std::optional<Network::Loss> Network::NoticedLoss(const Event& event) {
   const Loss loss{.from = NodeId{event.target}, .to = NodeId{event.payload}};
   Link& link = LinkOf(loss.from, loss.to);
   const bool refused = std::exchange(link.refuses, false);
-  const bool lost = link.cuts == 0 && std::exchange(link.lost_in_sequence, false);
+  const bool lost =
+      (link.cuts == 0 || settings_.tells_at_once) && std::exchange(link.lost_in_sequence, false);
   if (!settings_.tells_losses || !(refused || lost)) {
     return std::nullopt;
   }

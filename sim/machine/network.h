@@ -53,6 +53,8 @@ struct NetworkSettings {
   // Whether a sender learns that something which goes in sequence was refused, or was lost with a
   // link that is whole again.
   bool tells_losses = false;
+  // Or with one that is still cut, as when connections are refused.
+  bool tells_at_once = false;
 };
 
 NetworkSettings NetworkSettingsOf(const Settings& settings);

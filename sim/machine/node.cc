@@ -279,12 +279,12 @@ void SimNode::Submit(Request request, std::optional<Duration> patience) {
     waiting_.push_back([this, request, patience] { Submit(request, patience); });
     return;
   }
+  const bool waits = settings_.reads_wait != 0 && std::holds_alternative<Read>(request.body);
+  if (patience.has_value()) {
+    request.deadline = waits ? Instant::Never() : LocalTime() + *patience;
+  }
   Tell(&NodeListener::RequestArrives, request);
   Step([&](Replica& replica, Instant local) {
-    const bool waits = settings_.reads_wait != 0 && std::holds_alternative<Read>(request.body);
-    if (patience.has_value()) {
-      request.deadline = waits ? Instant::Never() : local + *patience;
-    }
     const RequestId id = request.id;
     replica.Submit(std::move(request), local);
     Tell(&NodeListener::RequestHandled, id);

@@ -155,6 +155,9 @@ void NodeProbes::NoticeMembership(const raft::Node& node) {
     counts_.Count(Probe::kMembershipTruncated);
   }
   if (node.role() == Role::kLeader) {
+    counts_.Count(now.membership.rules > membership_before_.membership.rules
+                      ? Probe::kVersionProposed
+                      : Probe::kMembershipProposed);
     for (const auto& [id, member] : now.membership.members) {
       const raft::Member* before = membership_before_.membership.Find(id);
       if (member.voter && before != nullptr && before->learner && before->promote) {
@@ -178,6 +181,8 @@ void NodeProbes::Sends(const SimNode&, const raft::Message& message, std::uint64
     if (!append->success) {
       counts_.Count(Probe::kAppendRefused);
     }
+  } else if (std::holds_alternative<raft::InstallSnapshot>(message.body)) {
+    counts_.Count(Probe::kSnapshotPartSent);
   }
 }
 

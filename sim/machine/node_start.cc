@@ -158,7 +158,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   config_.raft.cluster = server.cluster_id();
   config_.raft.incarnation = store.incarnation();
   if (settings_.own_limits != 0) {
-    DrawLimits(limits_random_.Child(life_), &config_);
+    DrawLimits(settings_, limits_random_.Child(life_), &config_);
   }
   SetAltered(has_altered_data_ && !kv::Machine::FromImage(stored.image).has_value());
   Tell(&NodeListener::Loaded, stored);

@@ -6,12 +6,6 @@
 
 namespace lockstep::sim {
 
-void CampaignRule::Started() {
-  now_ = {};
-  latest_ = {};
-  heard_.reset();
-}
-
 void CampaignRule::Campaigns() const {
   if (heard_.has_value() && latest_ < heard_->now + election_timeout_) {
     throw Violation("nobody campaigns too early",

@@ -48,6 +48,7 @@ void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, In
     }
     if (index > last_index()) {
       entries_.push_back(*found);
+      bytes_.push_back(bytes_.back() + entries_.back().entry.payload.size());
       committed_in_.push_back(log.TermAt(commit).value_or(found->entry.term));
       committed_by_.push_back(node);
       continue;

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_SIM_ORACLES_CANONICAL_LOG_H_
 #define LOCKSTEP_SIM_ORACLES_CANONICAL_LOG_H_
 
+#include <cstdint>
 #include <vector>
 
 #include "core/types.h"
@@ -18,6 +19,11 @@ class CanonicalLog {
 
   // REQUIRES: 1 <= index <= last_index().
   const ShadowEntry& At(Index index) const { return entries_[index.value - 1]; }
+
+  // Of the payloads after `after` up to `last`. REQUIRES: after <= last <= last_index().
+  std::uint64_t BytesBetween(Index after, Index last) const {
+    return bytes_[last.value] - bytes_[after.value];
+  }
 
   // 0 at index 0. REQUIRES: index <= last_index().
   Term TermAt(Index index) const;
@@ -39,9 +45,10 @@ class CanonicalLog {
   void Covered(NodeId node, raft::LogPosition position) const;
 
  private:
-  std::vector<ShadowEntry> entries_;  // from index 1
-  std::vector<Term> committed_in_;    // of each entry, the term in which it was decided; rising
-  std::vector<NodeId> committed_by_;  // of each entry, the first
+  std::vector<ShadowEntry> entries_;     // from index 1
+  std::vector<std::uint64_t> bytes_{0};  // up to each index
+  std::vector<Term> committed_in_;       // of each entry, the term in which it was decided; rising
+  std::vector<NodeId> committed_by_;     // of each entry, the first
 };
 
 }  // namespace lockstep::sim

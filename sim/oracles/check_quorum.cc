@@ -7,12 +7,6 @@
 
 namespace lockstep::sim {
 
-void CheckQuorum::Started() {
-  term_ = {};
-  now_ = {};
-  heard_.clear();
-}
-
 void CheckQuorum::Leads(Term term, const raft::Membership& membership) {
   if (term != term_) {
     term_ = term;

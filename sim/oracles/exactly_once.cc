@@ -97,6 +97,10 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
                   std::to_string(machine.store().leases().size()) + " leases",
                   std::to_string(store.leases().size()));
   }
+  if (machine.ListSessions() != reference_.sessions()) {
+    throw Differs(node, applied, applied, std::to_string(machine.session_count()) + " sessions",
+                  "others");
+  }
   for (const auto& [id, lease] : store.leases()) {
     const kv::LeaseInfo expected{.lease = id,
                                  .time_to_live = lease.time_to_live,

@@ -23,6 +23,8 @@ namespace lockstep::sim {
 
 class ExactlyOnce {
  public:
+  void SetBounds(const kv::Bounds& bounds) { reference_.SetBounds(bounds); }
+
   // `canonical` has grown, at this time: executes what is new in the reference.
   void Committed(const CanonicalLog& canonical, SimTime now);
 

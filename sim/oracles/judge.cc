@@ -377,6 +377,9 @@ void Judge::CheckReadRefused(NodeId id, const AskedRead& asked, kv::CommandError
   if (asked.read.range.has_value()) {
     wanted.push_back(asked.read.range->revision);
   } else if (asked.read.transaction.has_value()) {
+    if (error == kv::CommandError::kReplyTooLarge && store.bounds_replies()) {
+      return;
+    }
     AddRevisions(*asked.read.transaction, wanted);
   }
   const bool sees_all = asked.read.consistency == Consistency::kLinearizable;

@@ -116,6 +116,9 @@ class Judge {
     return At(node).durable.last().index >= index || At(node).state.applied_index >= index;
   }
 
+  // The bounds that all members apply.
+  void SetBounds(const kv::Bounds& bounds) { exactly_once_.SetBounds(bounds); }
+
   // The configuration that the cluster begins with.
   void Begin(const raft::Membership& membership);
   // The one that is in force when all that anybody has committed is applied.

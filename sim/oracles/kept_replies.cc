@@ -13,16 +13,10 @@
 namespace lockstep::sim {
 namespace {
 
-// The bounds that core/kv/sessions.h states, repeated here so that a change of them is noticed.
-constexpr std::size_t kSessionsMax = 10'000;
-constexpr std::size_t kSessionsEndedAtOnce = 100;
+// The bounds that core/kv/bounds.h states, repeated here so that a change of them is noticed.
+static_assert(kv::Bounds() == kv::Bounds{10'000, 1024, 4 << 20, 17 << 20, 64 << 20, 256 << 20});
 constexpr std::uint64_t kUnwrittenSparedNs = 1'000'000'000;
 constexpr std::uint64_t kIdleSparedNs = 10'000'000'000;
-constexpr std::size_t kRepliesMax = 1024;
-constexpr std::uint64_t kReplyBytesOfSessionMax = 4 << 20;
-constexpr std::uint64_t kReplyBytesMax = 17 << 20;
-constexpr std::uint64_t kAllReplyBytesMax = 64 << 20;
-constexpr std::uint64_t kAllReplyBytesAfterwards = 48 << 20;
 
 std::uint64_t BytesOf(const std::optional<kv::KeyValue>& value) {
   return value.has_value() ? value->key.size() + value->value.size() : 0;
@@ -65,7 +59,7 @@ void KeptReplies::SetRules(std::uint32_t rules) {
   for (auto& [id, session] : sessions_) {
     std::vector<std::uint64_t> large;
     for (const auto& [sequence, reply] : session.replies) {
-      if (BytesOf(reply) > kReplyBytesMax) {
+      if (BytesOf(reply) > bounds_.kept_reply_bytes_max) {
         large.push_back(sequence);
       }
     }
@@ -89,15 +83,16 @@ void KeptReplies::Advance(ClusterTime now) {
 }
 
 kv::CommandResult KeptReplies::Open(SessionId id, const kv::OpenSession& command) {
-  if (rules_ >= 2 && sessions_.size() >= kSessionsMax) {
+  if (rules_ >= 2 && sessions_.size() >= bounds_.sessions_max) {
     MakeRoom();
   }
-  if (sessions_.size() >= kSessionsMax) {
+  if (sessions_.size() >= bounds_.sessions_max) {
     return kv::CommandError::kTooManySessions;
   }
   Session& session = sessions_[id];
   session.time_to_live =
       static_cast<std::uint64_t>(std::max<std::int64_t>(command.time_to_live.ns, 0));
+  session.owner = command.owner;
   session.last_used = now_;
   return kv::SessionOpened{id};
 }
@@ -133,8 +128,8 @@ std::optional<kv::CommandResult> KeptReplies::Admit(const kv::Transact& command)
   // The oldest that its client waits for ends the refusals, and so is none of them.
   const bool oldest = command.sequence == session.acknowledged + 1 && rules_ > 1;
   if (IsKept(command) && !oldest &&
-      (session.replies.size() + session.forgotten.size() >= kRepliesMax ||
-       session.bytes >= kReplyBytesOfSessionMax)) {
+      (session.replies.size() + session.forgotten.size() >= bounds_.unacknowledged_replies_max ||
+       session.bytes >= bounds_.unacknowledged_reply_bytes_max)) {
     return kv::CommandError::kTooManyUnacknowledged;
   }
   return std::nullopt;
@@ -152,10 +147,20 @@ void KeptReplies::Keep(const kv::Transact& command, const kv::TransactionResult&
   if (rules_ < 2) {
     return;
   }
-  if (bytes > kReplyBytesMax) {
+  if (bytes > bounds_.kept_reply_bytes_max) {
     Forget(session, command.sequence);
   }
   ForgetOfIdle();
+}
+
+std::vector<kv::SessionInfo> KeptReplies::List() const {
+  std::vector<kv::SessionInfo> list;
+  for (const auto& [id, session] : sessions_) {
+    list.push_back({id, session.owner, Duration{static_cast<std::int64_t>(session.time_to_live)},
+                    Duration{static_cast<std::int64_t>(now_ - session.last_used)},
+                    session.replies.size(), session.bytes});
+  }
+  return list;
 }
 
 // What only reads may be executed again.
@@ -182,7 +187,7 @@ void KeptReplies::Forget(Session& session, std::uint64_t sequence) {
 }
 
 void KeptReplies::ForgetOfIdle() {
-  if (bytes_ <= kAllReplyBytesMax) {
+  if (bytes_ <= bounds_.kept_replies_bytes_max) {
     return;
   }
   std::vector<std::pair<std::uint64_t, SessionId>> by_use;
@@ -191,7 +196,7 @@ void KeptReplies::ForgetOfIdle() {
   }
   std::sort(by_use.begin(), by_use.end());
   for (const auto& [last_used, id] : by_use) {
-    if (bytes_ <= kAllReplyBytesAfterwards) {
+    if (bytes_ <= bounds_.kept_replies_bytes_max / 4 * 3) {
       return;
     }
     Session& session = sessions_.at(id);
@@ -212,7 +217,7 @@ void KeptReplies::MakeRoom() {
     }
   }
   std::sort(unused.begin(), unused.end());
-  unused.resize(std::min(unused.size(), kSessionsEndedAtOnce));
+  unused.resize(std::min(unused.size(), std::max<std::size_t>(bounds_.sessions_max / 100, 1)));
   for (const auto& [has_written, last_used, id] : unused) {
     Close(id);
   }

@@ -9,7 +9,10 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <string>
+#include <vector>
 
+#include "core/kv/bounds.h"
 #include "core/kv/types.h"
 #include "core/types.h"
 
@@ -17,6 +20,8 @@ namespace lockstep::sim {
 
 class KeptReplies {
  public:
+  void SetBounds(const kv::Bounds& bounds) { bounds_ = bounds; }
+
   // The cluster goes by these rules from now on (raft::Membership::rules).
   void SetRules(std::uint32_t rules);
 
@@ -33,11 +38,15 @@ class KeptReplies {
   // It was executed.
   void Keep(const kv::Transact& command, const kv::TransactionResult& result);
 
+  // All sessions, as a read of them is answered.
+  std::vector<kv::SessionInfo> List() const;
+
   // How often a command was answered with a reply that was kept.
   std::uint64_t replays() const { return replays_; }
 
  private:
   struct Session {
+    std::string owner;
     std::uint64_t time_to_live = 0;
     std::uint64_t last_used = 0;
     std::uint64_t acknowledged = 0;
@@ -52,6 +61,7 @@ class KeptReplies {
   void ForgetOfIdle();
   void MakeRoom();
 
+  kv::Bounds bounds_;
   std::uint32_t rules_ = 1;
   std::uint64_t now_ = 0;
   std::map<SessionId, Session> sessions_;

@@ -21,24 +21,6 @@ std::string Name(NodeId node) { return "node " + std::to_string(node.value); }
       {{.kind = Evidence::Kind::kLed, .node = leader.config().id, .term = leader.current_term()}});
 }
 
-// The log has been compacted: what stays is for followers that lag a little, unless the disk has no
-// room for it, or it has many bytes.
-void CheckRetained(const Replica& replica, Index base_before) {
-  const raft::Node& node = replica.node();
-  const Status status = replica.GetStatus(Instant{});
-  const std::uint64_t covered = status.checkpoint_index.value;
-  const std::uint64_t retained = std::min(covered, node.config().entries_retained);
-  const Index base = node.log().base().index;
-  const bool has_room = !status.disk.has_value() || status.disk->free_bytes >= std::uint64_t{1}
-                                                                                   << 30;
-  const bool is_small = node.log().bytes() < node.config().entries_retained_bytes / 2;
-  if (has_room && is_small && base.value > std::max(base_before.value, covered - retained)) {
-    Fail("who lags a little gets entries", node,
-         "keeps the log from index " + std::to_string(base.value) +
-             " on, and its checkpoint is of " + std::to_string(covered));
-  }
-}
-
 // By the promises that it has itself, counted without the core's own arithmetic.
 void CheckLease(SimNode& node, SimTime now) {
   const raft::Node& raft = node.replica().node();
@@ -76,16 +58,12 @@ void Leadership::Look(SimNode& node, const std::vector<std::unique_ptr<SimNode>>
     leader.session_times.Pass();
     return;
   }
-  const Index base = raft.log().base().index;
   if (!leader.leads || leader.term != raft.current_term()) {
     leader.leads = true;
     leader.term = raft.current_term();
     leader.wronged.clear();
     leader.went_back = false;
-  } else if (base != leader.base) {
-    CheckRetained(replica, leader.base);
   }
-  leader.base = base;
   leader.went_back |= is_behind;
   if (!clocks.LeasesHold()) {
     leader.session_times.Pass();

@@ -1,5 +1,5 @@
-// What a leader owes others beside safety: it goes by what they say, and keeps no more and no less
-// for them than it should. Each of these looks like a slow cluster if it is wrong, and like nothing
+// What a leader owes others beside safety: it goes by what they say, and lets time pass.
+// Each of these looks like a slow cluster if it is wrong, and like nothing
 // to clients.
 
 #ifndef LOCKSTEP_SIM_ORACLES_LEADERSHIP_H_
@@ -39,7 +39,6 @@ class Leadership {
     bool went_back = false;  // that clock, in this term or just before
     bool leads = false;
     Term term;
-    Index base;  // of its log
     SessionTimes session_times;
     // Followers whose disks it takes for full, though they are not.
     struct Wronged {

@@ -103,12 +103,13 @@ void NodeOracles::Started(const SimNode& node) {
                     {{.kind = Evidence::Kind::kStarted, .node = id_}});
   }
   judge_.Configured(id_, raft);
-  campaign_rule_.Started();
-  check_quorum_.Started();
-  transfer_rule_.Started();
-  preference_.Started();
+  const Duration timeout = node.config().raft.election_timeout;
+  campaign_rule_ = CampaignRule(id_, timeout);
+  check_quorum_ = CheckQuorum(id_, timeout);
+  transfer_rule_ = TransferRule(id_, timeout);
+  preference_ = Preference(id_, timeout);
+  space_rule_ = SpaceRule(id_, node.config().disk_reserve_bytes);
   stalled_disk_.Started();
-  space_rule_.Started();
   traffic_.Started();
   commit_news_ = {};
   bootstrap_ = {};
@@ -303,7 +304,7 @@ void NodeOracles::SawSpace(const SimNode&, const DiskSpace& space) { space_rule_
 
 void NodeOracles::MeasuredSpace(const SimNode& node, const DiskSpace& space) {
   if (settings_.data_bytes_max != 0 && space.free_bytes == Disk::kPlenty) {
-    CheckQuota(node.replica(), static_cast<std::uint64_t>(settings_.data_bytes_max));
+    CheckQuota(node.replica(), node.config().data_bytes_max);
   }
 }
 

@@ -211,9 +211,9 @@ kv::RangeResult PlainStore::Select(const kv::Range& range, Revision revision) co
 // ---- Transactions
 
 void PlainStore::Judge(const kv::Transaction& transaction, Verdicts& verdicts) const {
-  verdicts[&transaction] =
-      std::all_of(transaction.conditions.begin(), transaction.conditions.end(),
-                  [this](const kv::Condition& condition) { return Holds(condition); });
+  verdicts[&transaction] = std::all_of(
+      transaction.conditions.begin(), transaction.conditions.end(),
+      [this](const kv::Condition& condition) { return Holds(condition, revision_, rules_); });
   for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
     for (const kv::Operation& operation : *branch) {
       if (const auto* nested = std::get_if<kv::Nested>(&operation)) {
@@ -223,17 +223,110 @@ void PlainStore::Judge(const kv::Transaction& transaction, Verdicts& verdicts) c
   }
 }
 
-bool PlainStore::Holds(const kv::Condition& condition) const {
-  const kv::KeyRange range{condition.key, condition.end};
-  bool is_empty = true;
-  for (auto each = keys_.lower_bound(range.key); each != keys_.end() && IsIn(each->first, range);
-       ++each) {
-    is_empty = false;
-    if (!sim::Holds(condition, each->second, rules_)) {
-      return false;
+bool PlainStore::Holds(const kv::Condition& condition, Revision revision,
+                       std::uint32_t rules) const {
+  const std::vector<KeyValue> found =
+      Select(kv::Range{.keys = {condition.key, condition.end}}, revision).found;
+  return found.empty() ? sim::Holds(condition, std::nullopt, rules)
+                       : std::all_of(found.begin(), found.end(), [&](const KeyValue& each) {
+                           return sim::Holds(condition, each, rules);
+                         });
+}
+
+kv::TransactionResult PlainStore::Select(const kv::Transaction& transaction, Revision revision,
+                                         std::uint32_t rules) const {
+  kv::TransactionResult result;
+  result.revision = revision;
+  result.succeeded = std::all_of(
+      transaction.conditions.begin(), transaction.conditions.end(),
+      [&](const kv::Condition& condition) { return Holds(condition, revision, rules); });
+  for (const kv::Operation& each : result.succeeded ? transaction.then : transaction.otherwise) {
+    if (const auto* get = std::get_if<kv::Get>(&each)) {
+      result.results.emplace_back(kv::GetResult{Find(get->key, revision)});
+    } else if (const auto* range = std::get_if<kv::Range>(&each)) {
+      result.results.emplace_back(Select(*range, revision));
+    } else {
+      result.results.emplace_back(kv::NestedResult{
+          {Select(std::get<kv::Nested>(each).transaction.front(), revision, rules)}});
     }
   }
-  return !is_empty || sim::Holds(condition, std::nullopt, rules_);
+  return result;
+}
+
+void PlainStore::Flatten(const kv::Transaction& transaction, const Verdicts& verdicts,
+                         std::vector<const kv::Operation*>& operations) {
+  for (const kv::Operation& each :
+       verdicts.at(&transaction) ? transaction.then : transaction.otherwise) {
+    if (const auto* nested = std::get_if<kv::Nested>(&each)) {
+      Flatten(nested->transaction.front(), verdicts, operations);
+    } else {
+      operations.push_back(&each);
+    }
+  }
+}
+
+std::uint64_t PlainStore::EstimateReply(const std::vector<const kv::Operation*>& operations,
+                                        bool selects) const {
+  std::uint64_t bytes = 0;
+  std::uint64_t written = 0;
+  std::map<std::string, std::uint64_t> named;  // the size of each value so far
+  const auto add_range = [&](kv::Range range) {
+    if (!selects) {
+      const bool needs_all = range.order != SortOrder::kNone || HasBounds(range);
+      range = {.keys = range.keys,
+               .revision = range.revision,
+               .limit = needs_all ? 0 : range.limit,
+               .keys_only = range.keys_only,
+               .count_only = range.count_only};
+      bytes += written;
+    }
+    for (const KeyValue& each : Select(range, revision_).found) {
+      bytes += each.key.size() + each.value.size();
+    }
+    for (const auto& [key, value_bytes] : named) {
+      if (selects && !range.count_only && IsIn(key, range.keys)) {
+        bytes += key.size() + (range.keys_only ? 0 : value_bytes);
+      }
+    }
+  };
+  const auto add_key = [&](const std::string& key, bool is_returned,
+                           std::optional<std::uint64_t> new_bytes) {
+    const std::optional<KeyValue> found = Find(key);
+    std::uint64_t& value_bytes =
+        named.emplace(key, found.has_value() ? found->value.size() : 0).first->second;
+    bytes += is_returned ? key.size() + value_bytes : 0;
+    if (new_bytes.has_value()) {
+      value_bytes = *new_bytes;
+      written += key.size() + value_bytes;
+    }
+  };
+  for (const kv::Operation* each : operations) {
+    if (const auto* get = std::get_if<kv::Get>(each)) {
+      add_key(get->key, true, std::nullopt);
+    } else if (const auto* put = std::get_if<kv::Put>(each)) {
+      add_key(put->key, !put->without_previous,
+              put->keeps_value ? std::nullopt : std::optional<std::uint64_t>(put->value.size()));
+    } else if (const auto* removal = std::get_if<kv::Delete>(each)) {
+      add_key(removal->key, true, 0);
+    } else if (const auto* range = std::get_if<kv::Range>(each)) {
+      add_range(*range);
+    } else if (const auto& removals = std::get<kv::DeleteRange>(*each);
+               !removals.without_previous) {
+      add_range({.keys = removals.keys});
+    }
+  }
+  return bytes;
+}
+
+bool PlainStore::ReplyFits(const kv::Transaction& transaction, const Verdicts& verdicts) const {
+  if (!bounds_replies() || rules_ < 2) {
+    return true;
+  }
+  std::vector<const kv::Operation*> operations;
+  Flatten(transaction, verdicts, operations);
+  return EstimateReply(operations, false) <= reply_bytes_max_ ||
+         (rules_ >= raft::kRulesWithSelectedSize &&
+          EstimateReply(operations, true) <= reply_bytes_max_);
 }
 
 std::optional<CommandError> PlainStore::Refuses(const kv::Transaction& transaction,
@@ -267,6 +360,9 @@ kv::CommandResult PlainStore::Execute(const kv::Transaction& transaction) {
   Judge(transaction, verdicts);
   if (const std::optional<CommandError> error = Refuses(transaction, verdicts)) {
     return *error;
+  }
+  if (!ReplyFits(transaction, verdicts)) {
+    return CommandError::kReplyTooLarge;
   }
   Begin();
   kv::TransactionResult result = Execute(transaction, verdicts);

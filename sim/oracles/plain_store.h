@@ -36,6 +36,9 @@ class PlainStore {
   // From now on earlier revisions can be asked for, until they are compacted.
   void KeepHistory();
   void SetRules(std::uint32_t rules) { rules_ = rules; }
+  // Without this no reply is too large.
+  void SetReplyBytesMax(std::uint64_t bytes) { reply_bytes_max_ = bytes; }
+  bool bounds_replies() const { return reply_bytes_max_ < kv::kReplyBytesMax; }
 
   // What an entry with this command is answered; its number is `index`, and its time `now`.
   kv::CommandResult Execute(const kv::Transaction& transaction);
@@ -50,6 +53,10 @@ class PlainStore {
   // What the range holds, whether or not that may still be asked for. `revision` is that of the data if
   // the range names none.
   kv::RangeResult Select(const kv::Range& range, Revision revision) const;
+
+  // What a transaction without writes gives at `revision`, under the cluster version `rules`.
+  kv::TransactionResult Select(const kv::Transaction& transaction, Revision revision,
+                               std::uint32_t rules) const;
 
   Revision revision() const { return revision_; }
   // Earlier revisions are refused. 0: none is.
@@ -86,7 +93,15 @@ class PlainStore {
   using Verdicts = std::map<const kv::Transaction*, bool>;
 
   void Judge(const kv::Transaction& transaction, Verdicts& verdicts) const;
-  bool Holds(const kv::Condition& condition) const;
+  bool Holds(const kv::Condition& condition, Revision revision, std::uint32_t rules) const;
+  // The operations that are executed, in their order, without the nested transactions themselves.
+  static void Flatten(const kv::Transaction& transaction, const Verdicts& verdicts,
+                      std::vector<const kv::Operation*>& operations);
+  // The size of their reply as it is estimated beforehand: from all that ranges may hold, or from
+  // what they select.
+  std::uint64_t EstimateReply(const std::vector<const kv::Operation*>& operations,
+                              bool selects) const;
+  bool ReplyFits(const kv::Transaction& transaction, const Verdicts& verdicts) const;
   std::optional<kv::CommandError> Refuses(const kv::Transaction& transaction,
                                           const Verdicts& verdicts) const;
 
@@ -106,6 +121,7 @@ class PlainStore {
   kv::OperationResult Execute(const kv::Nested& nested, const Verdicts& verdicts);
 
   std::uint32_t rules_ = 1;
+  std::uint64_t reply_bytes_max_ = kv::kReplyBytesMax;
   Revision revision_ = {1};
   bool keeps_history_ = false;
   Revision began_;  // the history; 0: with the data

@@ -18,9 +18,6 @@ class Preference {
   Preference(NodeId node, Duration election_timeout)
       : node_(node), election_timeout_(election_timeout) {}
 
-  // A process starts: what was before is forgotten.
-  void Started() { *this = Preference(node_, election_timeout_); }
-
   // The node is told the time. What follows happens then.
   void Now(Instant now);
 

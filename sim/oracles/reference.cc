@@ -12,6 +12,9 @@ namespace {
 // What tells a command from others. Sent again, one of a session may acknowledge more than before;
 // and a leader may make it fit for members of the first release.
 std::string IdentityOf(const kv::Command& command) {
+  if (const auto* open = std::get_if<kv::OpenSession>(&command)) {
+    return kv::EncodeCommand(kv::OpenSession{open->time_to_live});
+  }
   const auto* transact = std::get_if<kv::Transact>(&command);
   if (transact == nullptr) {
     return kv::EncodeCommand(command);

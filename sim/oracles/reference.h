@@ -23,11 +23,18 @@ namespace lockstep::sim {
 
 class Reference {
  public:
+  // To be called before the first entry.
+  void SetBounds(const kv::Bounds& bounds) {
+    kept_replies_.SetBounds(bounds);
+    store_.SetReplyBytesMax(bounds.reply_bytes_max);
+  }
+
   // Executes the next committed entry. REQUIRES: entry.index follows the last one.
   void Apply(const raft::Entry& entry);
 
   // The data after all entries.
   const PlainStore& store() const { return store_; }
+  std::vector<kv::SessionInfo> sessions() const { return kept_replies_.List(); }
   Revision revision() const { return store_.revision(); }
   Index last_index() const { return {results_.size() - 1}; }
 

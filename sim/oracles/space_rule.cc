@@ -22,11 +22,6 @@ bool AddsData(const kv::Transaction& transaction) {
   return false;
 }
 
-void SpaceRule::Started() {
-  is_short_ = false;
-  others_.clear();
-}
-
 void SpaceRule::Told(const DiskSpace& space) {
   is_short_ = space.free_bytes + space.state_free_bytes < reserve_bytes_;
 }

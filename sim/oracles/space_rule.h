@@ -24,9 +24,6 @@ class SpaceRule {
   SpaceRule(NodeId node, std::uint64_t reserve_bytes)
       : node_(node), reserve_bytes_(reserve_bytes) {}
 
-  // A process starts: what was before is forgotten.
-  void Started();
-
   // The node is told what room there is.
   void Told(const DiskSpace& space);
   bool is_short() const { return is_short_; }

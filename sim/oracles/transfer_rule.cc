@@ -11,12 +11,6 @@ constexpr char kProperty[] = "leadership is handed over in order";
 
 }  // namespace
 
-void TransferRule::Started() {
-  latest_ = {};
-  began_.reset();
-  asked_ = {};
-}
-
 void TransferRule::Took() const {
   if (began_.has_value()) {
     throw Violation(kProperty, "node " + std::to_string(node_.value) +

@@ -17,9 +17,6 @@ class TransferRule {
   TransferRule(NodeId node, Duration election_timeout)
       : node_(node), election_timeout_(election_timeout) {}
 
-  // A process starts: what was before is forgotten.
-  void Started();
-
   // The node is told the time. What follows happens then.
   void Now(Instant now) { latest_ = std::max(latest_, now); }
 

@@ -4,8 +4,10 @@
 #define LOCKSTEP_SIM_PLAN_FAULT_H_
 
 #include <cstdint>
+#include <optional>
 
 #include "core/types.h"
+#include "sim/base/probes.h"
 #include "sim/base/sim_time.h"
 
 namespace lockstep::sim {
@@ -76,6 +78,7 @@ enum class FaultKind : std::uint8_t {
   kReplaceMember,
   kCleanStop,
   kMove,
+  kForeignLog,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.
@@ -91,6 +94,10 @@ struct Fault {
   Duration lasts{};
   std::int64_t amount = 0;
   std::uint64_t client = 0;  // from 0
+  // If set, the fault begins when this probe is first counted after `at`; and with `strikes_trigger`
+  // it strikes the node at which that happens instead of `node`.
+  std::optional<Probe> trigger = {};
+  bool strikes_trigger = false;
 
   friend bool operator==(const Fault&, const Fault&) = default;
 };

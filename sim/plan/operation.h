@@ -43,6 +43,7 @@ enum class ClientAction : std::uint8_t {
   kEtcdObserve,
   kEtcdInspect,
   kEtcdSnapshot,
+  kInspect,
 };
 
 // A client that is busy starts it when it is free.

@@ -66,11 +66,25 @@ const std::vector<SettingField>& SettingFields() {
        &Set<&C::watch_progress_interval>},
       {"lease_reads", &Settings::lease_reads, 0, 2},
       {"clock_drift_ppm", &Settings::clock_drift_ppm, 0, 999'999, &Set<&R::clock_drift_ppm>},
-      {"own_limits", &Settings::own_limits, 0, 1},
+      {"own_limits", &Settings::own_limits, 0, 3},
       {"upgrade", &Settings::upgrade, 0, 3},
       {"node_tasks", &Settings::node_tasks, 0, 1},
       {"tiny_thresholds", &Settings::tiny_thresholds, 0, 2},
       {"history_revisions_max", &Settings::history_revisions_max, 0, kMany},
+      {"sessions_max", &Settings::sessions_max, 1, kCoreDefaults.bounds.sessions_max,
+       &Set<&kv::Bounds::sessions_max>},
+      {"unacknowledged_replies_max", &Settings::unacknowledged_replies_max, 1,
+       kCoreDefaults.bounds.unacknowledged_replies_max,
+       &Set<&kv::Bounds::unacknowledged_replies_max>},
+      {"unacknowledged_reply_bytes_max", &Settings::unacknowledged_reply_bytes_max, 1,
+       kCoreDefaults.bounds.unacknowledged_reply_bytes_max,
+       &Set<&kv::Bounds::unacknowledged_reply_bytes_max>},
+      {"kept_reply_bytes_max", &Settings::kept_reply_bytes_max, 1,
+       kCoreDefaults.bounds.kept_reply_bytes_max, &Set<&kv::Bounds::kept_reply_bytes_max>},
+      {"kept_replies_bytes_max", &Settings::kept_replies_bytes_max, 1,
+       kCoreDefaults.bounds.kept_replies_bytes_max, &Set<&kv::Bounds::kept_replies_bytes_max>},
+      {"reply_bytes_max", &Settings::reply_bytes_max, 1, kCoreDefaults.bounds.reply_bytes_max,
+       &Set<&kv::Bounds::reply_bytes_max>},
       {"delay_min_us", &Settings::delay_min_us, 0, kHour},
       {"delay_spread_us", &Settings::delay_spread_us, 0, kHour},
       {"tail_permille", &Settings::tail_permille, 0, 1000},
@@ -86,7 +100,7 @@ const std::vector<SettingField>& SettingFields() {
       {"late_copy_us", &Settings::late_copy_us, 0, kHour},
       {"link_bytes_per_second", &Settings::link_bytes_per_second, 0, kMany},
       {"link_queue_bytes", &Settings::link_queue_bytes, 1, kMany},
-      {"tells_losses", &Settings::tells_losses, 0, 1},
+      {"tells_losses", &Settings::tells_losses, 0, 2},
       {"disk_min_us", &Settings::disk_min_us, 0, kHour},
       {"disk_spread_us", &Settings::disk_spread_us, 0, kHour},
       {"disk_stall_permille", &Settings::disk_stall_permille, 0, 1000},
@@ -102,6 +116,7 @@ const std::vector<SettingField>& SettingFields() {
       {"reads_wait", &Settings::reads_wait, 0, 1},
       {"session_permille", &Settings::session_permille, 0, 1000},
       {"session_ttl_us", &Settings::session_ttl_us, 1, kHour},
+      {"session_owner_bytes", &Settings::session_owner_bytes, 0, kSessionOwnerBytesMax},
       {"value_bytes", &Settings::value_bytes, 0, 1 << 20},
       {"in_flight_max", &Settings::in_flight_max, 1, 64},
       {"forward_permille", &Settings::forward_permille, 0, 1000},
@@ -125,7 +140,11 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
   return config;
 }
 
-void DrawLimits(Random random, ReplicaConfig* config) {
+bool HasOwnBounds(const Settings& settings) {
+  return ReplicaConfigOf(settings, NodeId{1}).bounds != kv::Bounds();
+}
+
+void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) {
   const auto draw = [&random](std::uint64_t* limit, std::initializer_list<std::uint64_t> others) {
     const std::uint64_t choice = random.Below(others.size() + 1);
     *limit = choice == others.size() ? *limit : *(others.begin() + choice);
@@ -140,6 +159,43 @@ void DrawLimits(Random random, ReplicaConfig* config) {
   draw(&config->checkpoint_entries, {5, 100});
   draw(&config->checkpoint_bytes, {500, 5'000});
   draw(&config->digest_interval, {16, 24});
+  if (settings.own_limits < 2) {
+    return;
+  }
+
+  // Oracles that look at the whole cluster take the plan's timeouts for the longest.
+  const auto shorten = [&random](std::initializer_list<Duration*> times) {
+    const std::int64_t eighths = random.Between(7, 8);
+    for (Duration* time : times) {
+      *time = *time / 8 * eighths;
+    }
+  };
+  shorten({&raft.election_timeout, &raft.heartbeat_interval, &raft.disk_stall_timeout});
+  shorten({&raft.retransmit_timeout});
+  shorten({&raft.snapshot_timeout, &raft.snapshot_kept});
+  shorten({&config->history_age, &config->watch_progress_interval});
+  raft.clock_drift_ppm += random.Between(0, 1) * (999'999 - raft.clock_drift_ppm) / 100;
+  draw(&raft.window_bytes_min, {50, 300, 2'000});
+  draw(&raft.held_messages_max, {8, 16});  // a candidate holds a request for each peer
+  draw(&raft.entries_retained_bytes, {100, 2'000});
+  draw(&raft.snapshot_bytes_per_second, {2 * raft.snapshot_bytes_per_second});
+  draw(&raft.snapshot_log_bytes_max, {512 << 20});
+  draw(&config->history_bytes, {2 * config->history_bytes});
+  draw(&config->data_bytes_max, {2 * config->data_bytes_max});
+  draw(&config->disk_reserve_bytes, {0, config->disk_reserve_bytes});
+  draw(&config->segment_bytes, {400, 1'000, 8'000});
+  draw(&config->watch_limits.unread_bytes_max, {1'000, 10'000});
+  draw(&config->watch_limits.versions_at_once, {4, 64});
+  draw(&config->watch_limits.event_bytes_max, {200, 2'000});
+
+  // Few nodes refuse requests for their size, or clients would get little done.
+  if (Limits& limits = config->limits; settings.own_limits == 3 && random.Chance(1, 3)) {
+    draw(&limits.key_bytes_max, {2, 64});
+    draw(&limits.value_bytes_max, {8, 100});
+    draw(&limits.transaction_operations_max, {2, 50});
+    draw(&limits.request_bytes_max, {40, 1'000});
+    draw(&limits.pending_requests_max, {10, 100});
+  }
 }
 
 std::size_t Minority(const Settings& settings) {

@@ -69,8 +69,10 @@ struct Settings {
   std::int64_t lease_reads = 0;  // 0 or 1; 2: nodes with odd numbers only
   // The bound that nodes reckon with.
   std::int64_t clock_drift_ppm = kCoreDefaults.raft.clock_drift_ppm;
-  std::int64_t own_limits = 0;  // 0 or 1: nodes have limits of their own, and others at each start
-  std::int64_t upgrade = 0;     // 1: nodes are of the first release until they start again; 2: only
+  // 1: nodes have some limits of their own, and others at each start; 2: all that may differ, except
+  // the limits of requests; 3: those too
+  std::int64_t own_limits = 0;
+  std::int64_t upgrade = 0;  // 1: nodes are of the first release until they start again; 2: only
       // those with even numbers; 3: those with even numbers are of release 0.2
 
   // The services (sim/machine/node_services.h).
@@ -78,6 +80,14 @@ struct Settings {
   std::int64_t tiny_thresholds =
       0;  // 1: each start draws tiny sizes; 2: also tiny admission limits
   std::int64_t history_revisions_max = 0;
+
+  // kv::Bounds.
+  std::int64_t sessions_max = kCoreDefaults.bounds.sessions_max;
+  std::int64_t unacknowledged_replies_max = kCoreDefaults.bounds.unacknowledged_replies_max;
+  std::int64_t unacknowledged_reply_bytes_max = kCoreDefaults.bounds.unacknowledged_reply_bytes_max;
+  std::int64_t kept_reply_bytes_max = kCoreDefaults.bounds.kept_reply_bytes_max;
+  std::int64_t kept_replies_bytes_max = kCoreDefaults.bounds.kept_replies_bytes_max;
+  std::int64_t reply_bytes_max = kCoreDefaults.bounds.reply_bytes_max;
 
   // NetworkSettings.
   std::int64_t delay_min_us = 200;
@@ -95,7 +105,7 @@ struct Settings {
   std::int64_t late_copy_us = 0;
   std::int64_t link_bytes_per_second = 0;  // 0: whatever comes
   std::int64_t link_queue_bytes = 1 << 20;
-  std::int64_t tells_losses = 0;  // 0 or 1
+  std::int64_t tells_losses = 0;  // 0 or 1; 2: also at once, while the link is cut
 
   // Disks: one write to log.db or state.db takes at least this long, and up to so much more; so
   // many in a thousand take a stall on top.
@@ -117,6 +127,7 @@ struct Settings {
   std::int64_t reads_wait = 0;          // 0 or 1: reads have no deadline at the node
   std::int64_t session_permille = 800;  // of the clients work within a session
   std::int64_t session_ttl_us = 60'000'000;
+  std::int64_t session_owner_bytes = 0;
   std::int64_t value_bytes = 16;
   std::int64_t in_flight_max = 1;  // commands that a client in a session has under way at once
 
@@ -161,9 +172,12 @@ struct Plan {
 // The settings as those who need them speak.
 ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id);
 
-// Draws what operators give one node by itself: how much it sends, keeps and takes at a time. What
-// the nodes of a cluster must agree on stays as it is.
-void DrawLimits(Random random, ReplicaConfig* config);
+// Whether the cluster has other kv::Bounds than a server.
+bool HasOwnBounds(const Settings& settings);
+
+// Draws what one node has by itself, as Settings::own_limits says. What the nodes of a cluster must
+// agree on stays as it is, and no timeout grows.
+void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config);
 
 // The number of first members.
 inline std::uint64_t Founders(const Settings& settings) {

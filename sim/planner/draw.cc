@@ -40,6 +40,10 @@ enum Stream : std::uint64_t {
   kServices = 70,
   kScripts,
   kMembership = 80,
+  kTriggers = 85,
+  kCorrelation,
+  kBounds,
+  kInspections,
   kCutsAfterFailedSyncs = 90,
   kFaults = 100,  // plus the kind
 };
@@ -105,7 +109,7 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   settings.mangle_permille = net.Chance(1, 2) ? net.Between(1, 50) : 0;
   settings.stray_permille = net.Chance(1, 3) ? Pick(net, {5, 50, 200}) : 0;
 
-  settings.tells_losses = net.Child(0).Chance(1, 2) ? 1 : 0;
+  settings.tells_losses = net.Child(0).Between(0, 3) % 3;
   if (net.Chance(1, 2)) {
     settings.late_copy_permille = Pick(net, {5, 20, 100});
     settings.late_copy_us = timeout * Pick(net, {4, 10, 30});
@@ -134,12 +138,13 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   settings.value_bytes = Pick(work, {0, 16, 16, 300});
   settings.reads_wait = work.Chance(1, 3) ? 1 : 0;
   settings.in_flight_max = Pick(work, {1, 1, 2, 4, 16, 64});
+  settings.session_owner_bytes = Pick(work, {0, 5, kSessionOwnerBytesMax});
 
   Random reads = seed.Child(kReads);
   settings.lease_reads = Pick(reads, {0, 0, 1, 1, 1, 2});
   settings.clock_drift_ppm = Pick(reads, {100, 10'000, 200'000});  // see DrawClocks()
 
-  settings.own_limits = seed.Child(kOwnLimits).Chance(1, 3) ? 1 : 0;
+  settings.own_limits = seed.Child(kOwnLimits).Chance(1, 2) ? 2 : 0;
   if (Random upgrade = seed.Child(kUpgrade); upgrade.Chance(1, 8)) {
     settings.upgrade = Pick(upgrade, {1, 1, 2});
   } else if (upgrade.Chance(1, 8)) {
@@ -263,15 +268,18 @@ class FaultDraw {
   Random random_;
 };
 
+// What operators ask for, each as likely as it is listed.
+constexpr FaultKind kRequests[] = {FaultKind::kJoin,     FaultKind::kJoin,    FaultKind::kReplace,
+                                   FaultKind::kReplace,  FaultKind::kLeave,   FaultKind::kDemote,
+                                   FaultKind::kPromote,  FaultKind::kPromote, FaultKind::kTransfer,
+                                   FaultKind::kTransfer, FaultKind::kReshape, FaultKind::kReshape,
+                                   FaultKind::kPrefer};
+
 // Requests of operators, in place of a fault of each kind by itself: they only make sense together.
 void AddRequests(const Settings& settings, Random random, std::vector<Fault>& faults) {
   if (!random.Chance(1, 2)) {
     return;
   }
-  using enum FaultKind;
-  static constexpr FaultKind kRequests[] = {kJoin,    kJoin,    kReplace, kReplace,  kLeave,
-                                            kDemote,  kPromote, kPromote, kTransfer, kTransfer,
-                                            kReshape, kReshape, kPrefer};
   const std::int64_t mean_us = Pick(random, {500'000, 2'000'000, 5'000'000});
   for (std::int64_t at_us = random.Between(0, 2 * mean_us); at_us < settings.fault_phase_us;
        at_us += 1 + random.Between(0, 2 * mean_us)) {
@@ -344,6 +352,36 @@ void AddFaults(const Settings& settings, FaultKind kind, std::int64_t mean_us,
   }
 }
 
+// Any probe may trigger any fault that the cluster must survive. Half of the draws are from the
+// states that are shortest, and from the faults that end a state at once.
+void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fault>& faults) {
+  using enum Probe;
+  static constexpr Probe kShortStates[] = {
+      kElectionStarted,    kLeaderElected,   kVersionProposed,
+      kMembershipProposed, kLearnerPromoted, kSnapshotPartSent,
+      kSnapshotInstalled,  kLogTruncated,    kGroupCommitOfSeveralWrites,
+      kNodeShortOfSpace};
+  static constexpr FaultKind kSudden[] = {FaultKind::kCrash, FaultKind::kCrashInWrite,
+                                          FaultKind::kIsolate, FaultKind::kPause,
+                                          FaultKind::kDiskStall};
+  const std::vector<std::uint64_t> no_victims;
+  FaultDraw draw(settings, no_victims, random.Child(0));
+  for (std::int64_t left = Pick(random, {0, 0, 5, 20, 40}); left > 0; --left) {
+    const FaultKind kind = random.Chance(1, 2) ? kSudden[random.Below(std::size(kSudden))]
+                                               : FaultRows()[random.Below(FaultRows().size())].kind;
+    const bool is_request = std::count(std::begin(kRequests), std::end(kRequests), kind) != 0;
+    if (is_request ? settings.nodes == 1 : !Possible(kind, settings, no_victims, Budget::kWithin)) {
+      continue;
+    }
+    Fault fault =
+        draw.Draw(kind, random.Chance(1, 3) ? 0 : random.Between(0, settings.fault_phase_us));
+    fault.trigger = random.Chance(1, 2) ? kShortStates[random.Below(std::size(kShortStates))]
+                                        : static_cast<Probe>(random.Below(kProbeCount));
+    fault.strikes_trigger = RowOf(kind).node && random.Chance(2, 3);
+    faults.push_back(fault);
+  }
+}
+
 template <typename Planned>  // faults or operations
 void SortByTime(std::vector<Planned>& planned) {
   std::stable_sort(planned.begin(), planned.end(),
@@ -370,7 +408,8 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
           DrawLongHistories(plan.settings, parent.Child(kStore).Child(3)),
           DrawAdvances(plan.settings, parent.Child(kStore).Child(4)),
           DrawLargeRevision(plan.settings, parent.Child(kStore).Child(5)),
-          DrawScripts(plan.settings, parent.Child(kScripts))}) {
+          DrawScripts(plan.settings, parent.Child(kScripts)),
+          DrawInspections(plan.settings, parent.Child(kInspections))}) {
       plan.operations.insert(plan.operations.end(), more.begin(), more.end());
     }
   }
@@ -394,6 +433,10 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
       AddFaults(plan.settings, row.kind, mean_us, victims, parent, plan.faults);
     }
   }
+  CorrelateFaults(plan.settings, parent.Child(kCorrelation), plan.faults);
+  if (!measured.has_value()) {
+    AddTriggeredFaults(plan.settings, parent.Child(kTriggers), plan.faults);
+  }
   StallSomeIsolatedLeaders(parent.Child(kStalledLeaders), plan.faults);
   CutStartsAfterFailedSyncs(parent.Child(kCutsAfterFailedSyncs), plan.faults);
   LoseOneAtTheEnd(plan.settings, victims, parent.Child(kLastLoss), plan.faults);
@@ -410,6 +453,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
     OvertakeLeaders(parent.Child(kOvertaken), plan);
     LetFaultsLast(parent.Child(kLastingFaults), plan);
     SlowDownAllDisks(parent.Child(kLastingFaults).Child(2), plan);
+    ShrinkBounds(parent.Child(kBounds), plan);
     ShortenQueues(parent.Child(kLastingFaults).Child(1), plan);
   }
   SortByTime(plan.faults);

@@ -4,6 +4,7 @@
 
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"
+#include "sim/workloads/actions.h"
 
 namespace lockstep::sim {
 namespace {
@@ -45,6 +46,8 @@ void NarrowLinks(Random random, Plan& plan) {
   settings.patience_us = std::max(settings.patience_us, settings.attempt_timeout_us);
   if (random.Chance(1, 2)) {
     settings.delay_min_us = settings.election_timeout_us / Pick(random, {10, 5});
+    // One entry in each of these round trips is less than clients that retry add.
+    settings.own_limits = 0;
   }
   settings.append_entries_max = 256;
   settings.append_bytes_max = 1 << 20;
@@ -309,6 +312,52 @@ void ShortenQueues(Random random, Plan& plan) {
   if (narrows && random.Chance(1, 3)) {
     plan.settings.link_queue_bytes = Pick(random, {500, 5'000});
   }
+}
+
+void CorrelateFaults(const Settings& settings, Random random, std::vector<Fault>& faults) {
+  std::vector<Fault> copies;
+  for (const Fault& fault : faults) {
+    const FaultRow& row = RowOf(fault.kind);
+    if (!row.harms_node || row.damages_files || row.is_beyond_model ||
+        !random.Child(static_cast<std::uint64_t>(fault.kind)).Chance(1, 6)) {
+      continue;
+    }
+    for (std::uint64_t node = 1; node <= static_cast<std::uint64_t>(settings.nodes); ++node) {
+      if (node != fault.node && random.Chance(1, 2)) {
+        Fault& copy = copies.emplace_back(fault);
+        copy.node = node;
+        copy.at = copy.at + Microseconds(random.Between(0, settings.election_timeout_us));
+      }
+    }
+  }
+  faults.insert(faults.end(), copies.begin(), copies.end());
+}
+
+void ShrinkBounds(Random random, Plan& plan) {
+  Settings& settings = plan.settings;
+  // Scripts expect the limits of a server.
+  if (std::any_of(plan.operations.begin(), plan.operations.end(),
+                  [](const PlannedOperation& each) { return RowOf(each.action).is_script; })) {
+    return;
+  }
+  if (settings.own_limits == 2) {
+    settings.own_limits = 3;
+  }
+  // The first release applies other bounds.
+  if (settings.upgrade != 0 || !random.Chance(1, 3)) {
+    return;
+  }
+  const std::int64_t value = settings.value_bytes + 10;
+  settings.session_permille = 1000;
+  settings.sessions_max =
+      Pick(random, {settings.clients, settings.clients + 1, settings.sessions_max});
+  settings.unacknowledged_replies_max = Pick(random, {1, 2, 8});
+  settings.unacknowledged_reply_bytes_max = Pick(random, {500, 4 << 20});
+  settings.kept_reply_bytes_max = Pick(random, {1, 300 + value, 17 << 20});
+  settings.kept_replies_bytes_max = Pick(random, {1, 4 * (300 + value), 64 << 20});
+  settings.reply_bytes_max = Pick(random, {value, 3 * value, 256 << 20});
+  // A drill applies the log with the bounds of a server.
+  std::erase_if(plan.faults, [](const Fault& fault) { return RowOf(fault.kind).is_drill; });
 }
 
 }  // namespace lockstep::sim

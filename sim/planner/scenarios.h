@@ -62,6 +62,12 @@ void SlowDownAllDisks(Random random, Plan& plan);
 // then lose appends by their own doing, and must begin again where the hole is.
 void ShortenQueues(Random random, Plan& plan);
 
+// Lets some kinds of faults strike several machines at about the same time, as a common cause does.
+void CorrelateFaults(const Settings& settings, Random random, std::vector<Fault>& faults);
+
+// Gives some runs limits of requests, and bounds of sessions and replies, that their clients reach.
+void ShrinkBounds(Random random, Plan& plan);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_PLANNER_SCENARIOS_H_

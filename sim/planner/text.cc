@@ -127,6 +127,15 @@ std::uint64_t ReadGroup(std::string_view text) {
   return group;
 }
 
+Probe ReadProbe(std::string_view name) {
+  for (std::size_t i = 0; i < kProbeCount; ++i) {
+    if (NameInPlans(static_cast<Probe>(i)) == name) {
+      return static_cast<Probe>(i);
+    }
+  }
+  throw BadLine{"there is no probe \"" + std::string(name) + "\""};
+}
+
 Fault ReadFault(const std::vector<std::string_view>& words) {
   if (words.size() < 3) {
     throw BadLine{"a fault needs a time and a kind"};
@@ -154,6 +163,10 @@ Fault ReadFault(const std::vector<std::string_view>& words) {
     }
     if (row.amount != nullptr) {
       fault.amount = ReadNumber<std::int64_t>(arguments.Take(row.amount));
+    }
+    fault.strikes_trigger = row.node && arguments.Has("where");
+    if (fault.strikes_trigger || arguments.Has("when")) {
+      fault.trigger = ReadProbe(arguments.Take(fault.strikes_trigger ? "where" : "when"));
     }
     arguments.ExpectNoMore();
     return fault;

@@ -7,6 +7,8 @@
 //   clock node=1 offset=12.500000 drift_ppm=-30     missing: a perfect clock
 //   at 1.250000 crash node=leader for=0.400000      faults
 //   at 2.000000 partition group=1,3 for=5.000000
+//   at 3.000000 crash node=1 for=0.100000 when=snapshot-sent    once that probe is counted;
+//                                                   with where= it strikes the node that counts it
 //   op 0.013000 client=0 put keys=4                 operations
 // Times are seconds with up to six decimals. A line that begins with # is a remark; empty lines
 // mean nothing. Fault and operation lines may come in any order.

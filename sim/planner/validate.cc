@@ -37,6 +37,9 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   if (row.client && fault.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
     return name + ": there is no client " + std::to_string(fault.client);
   }
+  if (row.is_drill && HasOwnBounds(plan.settings)) {
+    return name + ": it needs the default bounds of sessions and replies";
+  }
   if (row.amount != nullptr && (fault.amount < row.amount_min || fault.amount > row.amount_max)) {
     return name + ": " + Between(row.amount, row.amount_min, row.amount_max, fault.amount);
   }

@@ -1,5 +1,7 @@
 #include "sim/workloads/actions.h"
 
+#include <algorithm>
+
 #include "absl/strings/str_join.h"
 #include "core/assert.h"
 #include "sim/trace/trace.h"
@@ -13,6 +15,8 @@ std::vector<ActionRow> AllRows() {
     const std::vector<ActionRow> more = workload();
     rows.insert(rows.end(), more.begin(), more.end());
   }
+  std::sort(rows.begin(), rows.end(),
+            [](const ActionRow& a, const ActionRow& b) { return a.action < b.action; });
   for (std::size_t i = 0; i < rows.size(); ++i) {
     CORE_ASSERT(static_cast<std::size_t>(rows[i].action) == i + 1);  // each action has one row
   }

@@ -203,4 +203,18 @@ void DrawConsistencies(const Settings& settings, Random random,
   }
 }
 
+std::vector<PlannedOperation> DrawInspections(const Settings& settings, Random random) {
+  std::vector<PlannedOperation> reads;
+  for (std::int64_t left = Pick(random, {0, 10, 50}); left > 0; --left) {
+    PlannedOperation& read = reads.emplace_back();
+    read.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us));
+    read.client = random.Below(static_cast<std::uint64_t>(settings.clients));
+    read.action = ClientAction::kInspect;
+    read.keys = {random.Below(static_cast<std::uint64_t>(settings.keys))};
+    read.consistency =
+        random.Chance(1, 3) ? Consistency::kSerializable : Consistency::kLinearizable;
+  }
+  return reads;
+}
+
 }  // namespace lockstep::sim

@@ -40,6 +40,9 @@ void DrawConsistencies(const Settings& settings, Random random,
 // Scripts of users of the gRPC APIs, in half of the runs. Each run has a mix of its own.
 std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random random);
 
+// Reads of everything but keys: read-only transactions, leases and sessions.
+std::vector<PlannedOperation> DrawInspections(const Settings& settings, Random random);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_WORKLOADS_DRAW_H_

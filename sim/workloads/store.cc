@@ -65,6 +65,12 @@ kv::Range SomeRange(const StoreAsking& asking, kv::KeyRange keys) {
   if (random.Chance(1, 8)) {
     range.create_revision_max = SomeRevision(asking);
   }
+  if (random.Chance(1, 16)) {
+    range.mod_revision_max = SomeRevision(asking);
+  }
+  if (random.Chance(1, 16)) {
+    range.create_revision_min = SomeRevision(asking);
+  }
   range.keys_only = random.Chance(1, 6);
   range.count_only = random.Chance(1, 6);
   return range;
@@ -97,7 +103,8 @@ kv::Condition SomeCondition(const StoreAsking& asking) {
       condition.number = random.Below(kSharedLeases + 3) - 2;  // also -1 and -2
       break;
     case 1:
-      condition.target = kv::Target::kModRevision;
+      condition.target =
+          random.Chance(1, 2) ? kv::Target::kModRevision : kv::Target::kCreateRevision;
       condition.number = SomeRevision(asking).value;
       break;
     case 2:
@@ -153,6 +160,42 @@ StoreRequest ReadRange(const StoreAsking& asking) {
               .consistency = operation.consistency,
               .max_age = operation.max_age,
               .range = SomeRange(asking, std::move(keys))};
+}
+
+void RemoveWrites(kv::Transaction& transaction) {
+  for (auto* branch : {&transaction.then, &transaction.otherwise}) {
+    std::erase_if(*branch, [](const kv::Operation& operation) {
+      return std::holds_alternative<kv::Put>(operation) ||
+             std::holds_alternative<kv::Delete>(operation) ||
+             std::holds_alternative<kv::DeleteRange>(operation);
+    });
+    for (kv::Operation& operation : *branch) {
+      if (auto* nested = std::get_if<kv::Nested>(&operation)) {
+        RemoveWrites(nested->transaction.front());
+      }
+    }
+  }
+}
+
+StoreRequest Inspect(const StoreAsking& asking) {
+  Read read{
+      .keys = {}, .consistency = asking.operation.consistency, .max_age = asking.operation.max_age};
+  switch (asking.random.Below(5)) {
+    case 0:
+      read.sessions = true;
+      break;
+    case 1:
+      read.leases = true;
+      break;
+    case 2:
+      read.lease = SomeLease(asking);
+      break;
+    default:
+      read.transaction = SomeTransaction(asking, 1, 2);
+      RemoveWrites(*read.transaction);
+      break;
+  }
+  return read;
 }
 
 StoreRequest Grant(const StoreAsking& asking) {
@@ -254,6 +297,7 @@ std::vector<ActionRow> StoreActions() {
        .name = "large-revision",
        .keys_max = kKeysMax,
        .ask_store = LargeRevision},
+      {.action = ClientAction::kInspect, .name = "inspect", .writes = false, .ask_store = Inspect},
   };
 }
 

@@ -23,7 +23,8 @@ bool MayFill(const raft::Config& config, const Settings& settings) {
   constexpr std::int64_t kEnough = 64 << 10;
   return static_cast<std::int64_t>(config.append_bytes_max) >= kEnough &&
          static_cast<std::int64_t>(config.append_entries_max) * settings.value_bytes >= kEnough &&
-         config.appends_in_flight_max >= 16;
+         config.appends_in_flight_max >= 16 &&
+         static_cast<std::int64_t>(config.window_bytes_min) >= kEnough;
 }
 
 bool HasEntriesFor(const raft::Node& leader, const SimNode& follower) {

@@ -79,6 +79,7 @@ World::World(const Plan& plan, Trace& trace)
                trace, story_, quiet_),
       leadership_(static_cast<std::size_t>(plan.settings.nodes)) {
   judge_.Begin(BeginningOf(plan.settings));
+  judge_.SetBounds(ReplicaConfigOf(plan.settings, NodeId{1}).bounds);
   judge_.clocks().SetDrift(plan.settings.clock_drift_ppm);
   if (plan.settings.trust_clocks != 0) {
     judge_.clocks().Trust();
@@ -102,6 +103,8 @@ World::World(const Plan& plan, Trace& trace)
             clients_.Answer(node, std::move(reply));
           }
         }));
+    rules_.Watch(*nodes_.back(), {plan.settings, judge_, quiet_, network_, nodes_});
+    nodes_.back()->AddListener(&triggers_);
     nodes_.back()->TellWatchers(
         [this](NodeId node, WatchAnswer answer) { watchers_.Answer(node, std::move(answer)); });
   }
@@ -111,7 +114,7 @@ void World::Start() {
   // What begins with the run is there before the nodes are: their first starts can fail too.
   for (; next_fault_ < plan_.faults.size() && plan_.faults[next_fault_].at == SimTime{};
        ++next_fault_) {
-    BeginFault(plan_.faults[next_fault_]);
+    BeginOrArm(plan_.faults[next_fault_]);
   }
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     if (node->may_start()) {
@@ -144,6 +147,8 @@ void World::Run(std::optional<std::uint64_t> events_max) {
     // Nothing will come right; what is left must still do no wrong.
     RunUntil(now() + Microseconds(20 * plan_.settings.election_timeout_us));
     clients_.GiveUp();
+  } else {
+    RunUntil(now() + RestTime(plan_.settings) + Microseconds(plan_.settings.election_timeout_us));
   }
   judge_.CheckEnd();
   users_.CheckEnd();
@@ -173,6 +178,7 @@ void World::Step() {
   trace_.Add(static_cast<std::uint64_t>(event.kind) << 32 | event.target);
   Dispatch(event);
   nemesis_.CrashWhatIsDue();
+  BeginTriggeredFaults();
   if (judges_service_) {
     service_.Look(*this);
     slow_service_.Look(*this);
@@ -234,7 +240,7 @@ void World::Dispatch(const Event& event) {
       return;
     case EventKind::kFault:
       if (!healed_) {
-        BeginFault(plan_.faults[event.payload]);
+        BeginOrArm(plan_.faults[event.payload]);
       }
       ScheduleNextFault();
       return;
@@ -309,6 +315,24 @@ std::size_t World::BeginFault(const Fault& fault) {
   const std::size_t number = nemesis_.Begin(fault);
   CheckAllLeadership();
   return number;
+}
+
+void World::BeginOrArm(const Fault& fault) {
+  if (fault.trigger.has_value()) {
+    triggers_.Arm(fault);
+  } else {
+    BeginFault(fault);
+  }
+}
+
+void World::BeginTriggeredFaults() {
+  if (healed_) {
+    return;
+  }
+  for (const Fault& fault : triggers_.TakeDue()) {
+    BeginFault(fault);
+    nemesis_.CrashWhatIsDue();
+  }
 }
 
 void World::EndFault(std::size_t number) {

@@ -22,6 +22,7 @@
 #include "sim/clients/operator.h"
 #include "sim/clients/watchers.h"
 #include "sim/faults/nemesis.h"
+#include "sim/faults/triggers.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node.h"
 #include "sim/machine/node_probes.h"
@@ -31,6 +32,7 @@
 #include "sim/oracles/leadership.h"
 #include "sim/oracles/node_oracles.h"
 #include "sim/plan/plan.h"
+#include "sim/rules/rules.h"
 #include "sim/story/teller.h"
 #include "sim/trace/trace.h"
 #include "sim/users/users.h"
@@ -118,6 +120,8 @@ class World {
   bool HasSettled(const SimNode& node, const raft::Node& leader) const;
   void ScheduleNextOperation();
   void ScheduleNextFault();
+  void BeginOrArm(const Fault& fault);
+  void BeginTriggeredFaults();
 
   const Plan& plan_;
   Trace& trace_;
@@ -130,6 +134,8 @@ class World {
   RpcNetwork calls_;
   std::deque<NodeOracles> node_oracles_;  // by id - 1, as all of these
   std::deque<NodeProbes> node_probes_;
+  Triggers triggers_{probes_};
+  Rules rules_;
   Nodes nodes_;
   Clients clients_;
   Watchers watchers_;

@@ -6,6 +6,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/raft/node.h"
 #include "tests/core/replicas.h"
 
 namespace lockstep {
@@ -56,6 +57,18 @@ TEST_F(ForwardingTest, AMemberThatDoesNotLeadAnswersWithWhatItsOwnReplicaHasAppl
   replicas_.Run(Milliseconds(300));
   ASSERT_NE(DoneOf(id), nullptr);
   EXPECT_EQ(replicas_.replica(other_).machine().Find("k")->mod_revision, DoneOf(id)->revision);
+}
+
+TEST_F(ForwardingTest, AMemberWithoutALeaderKeepsNoExpiredCommands) {
+  replicas_.Cut(other_);
+  replicas_.Run(Seconds(3));
+  ASSERT_EQ(replicas_.replica(other_).node().leader(), NodeId());
+  for (int i = 0; i < 10; ++i) {
+    PutThroughOther("k", Milliseconds(50));
+    EXPECT_EQ(replicas_.replica(other_).GetSizes().forwarded_commands, 1u);
+    replicas_.Run(Milliseconds(100));
+  }
+  EXPECT_EQ(replicas_.replica(other_).GetSizes().forwarded_commands, 0u);
 }
 
 TEST_F(ForwardingTest, TheAnswerWaitsForNoHeartbeat) {

@@ -751,7 +751,7 @@ TEST_F(CampaignRuleTest, FindsACampaignSoonAfterAWordOfTheLeader) {
   At(150);
   oracle_.Campaigns();
   oracle_.Heard();
-  oracle_.Started();
+  oracle_ = CampaignRule(kA, Milliseconds(100));  // a restart
   At(151);
   oracle_.Campaigns();
 }
@@ -809,8 +809,8 @@ TEST_F(CheckQuorumTest, LetsALeaderBeThatIsHeard) {
   oracle_.Heard(kB);
   Leads(149);
   EXPECT_EQ(Broken([&] { Leads(150); }), "leaders are heard");
-  Leads(151, Term{3});  // elected again
-  oracle_.Started();
+  Leads(151, Term{3});                           // elected again
+  oracle_ = CheckQuorum(kA, Milliseconds(100));  // a restart
   Leads(20);
 }
 
@@ -837,7 +837,7 @@ TEST_F(TransferRuleTest, FindsOneThatDoesNotEnd) {
   oracle_.DoneWhatWasDue();
   At(150);
   EXPECT_EQ(Broken([&] { oracle_.DoneWhatWasDue(); }), property_);
-  oracle_.Started();
+  oracle_ = TransferRule(kA, Milliseconds(100));  // a restart
   oracle_.DoneWhatWasDue();
 }
 

@@ -1,0 +1,44 @@
+// Faults that wait for a probe, so that they meet states which are short or come once.
+
+#ifndef LOCKSTEP_SIM_FAULTS_TRIGGERS_H_
+#define LOCKSTEP_SIM_FAULTS_TRIGGERS_H_
+
+#include <cstdint>
+#include <vector>
+
+#include "core/types.h"
+#include "sim/base/probes.h"
+#include "sim/machine/node_listener.h"
+#include "sim/plan/fault.h"
+
+namespace lockstep::sim {
+
+// Listens to all nodes, to know which of them counts a probe.
+class Triggers : public NodeListener {
+ public:
+  // REQUIRES: `probes` outlives this.
+  explicit Triggers(ProbeCounts& probes) : probes_(probes) {}
+
+  // REQUIRES: the fault has a trigger.
+  void Arm(const Fault& fault) { armed_.push_back({fault, probes_.Of(*fault.trigger)}); }
+
+  // The faults whose probes were counted since they were armed. To be called after each event.
+  std::vector<Fault> TakeDue();
+
+  void BeforeInput(const SimNode& node, Instant local) override;
+  void Stops(const SimNode& node, bool power_cut) override;
+
+ private:
+  struct Armed {
+    Fault fault;
+    std::uint64_t count = 0;  // of its probe then
+  };
+
+  ProbeCounts& probes_;
+  std::vector<Armed> armed_;
+  NodeId active_;  // in this event; 0 if none was
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_FAULTS_TRIGGERS_H_

@@ -1,0 +1,117 @@
+// A leader tells its followers the latest digest that a quorum has reported, and that digests differ
+// where none has a quorum (core/replica/digest_watch.h).
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <variant>
+
+#include "core/kv/machine.h"
+#include "sim/oracles/majorities.h"
+#include "sim/rules/rule.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Of the latest indexes so many must be remembered.
+constexpr std::size_t kRemembered = 6;
+
+class DigestRule : public NodeListener {
+ public:
+  explicit DigestRule(const RuleContext& context) : context_(context) {}
+
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    if (!std::holds_alternative<raft::AppendEntriesReply>(message.body) ||
+        message.state.index == Index()) {
+      return;
+    }
+    state_.agreed = {};
+    if (SenderOf(context_, node, message) == nullptr) {
+      return;
+    }
+    state_.reports[message.state.index][message.from] = message.state.digest;
+    if (state_.reports.size() > kRemembered) {
+      state_.reports.erase(state_.reports.begin());
+    }
+    for (auto at = state_.reports.rbegin(); at != state_.reports.rend() && state_.agreed == Index();
+         ++at) {
+      const auto has_reported = [&](NodeId id) {
+        return id == message.to ? HasOwn(node, at->first) : at->second.contains(id);
+      };
+      if (LacksMajority(RaftOf(node).membership().membership, has_reported).empty()) {
+        state_.agreed = at->first;
+      }
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects&) override {
+    const kv::Machine& machine = node.replica().machine();
+    if (RaftOf(node).role() != Role::kLeader) {
+      state_ = {};
+    } else if (HasOwn(node, machine.applied_index()) &&
+               !state_.own.contains(machine.applied_index())) {
+      state_.own[machine.applied_index()] = machine.summary().digest;
+      if (state_.own.size() > kRemembered) {
+        state_.own.erase(state_.own.begin());
+      }
+    }
+  }
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    const auto* append = std::get_if<raft::AppendEntries>(&message.body);
+    if (append == nullptr || node.IsOfFirstRelease() || context_.judge.WasAnother()) {
+      return;
+    }
+    if (!context_.judge.HasSeenAlteredData() && !context_.judge.promises_are_void()) {
+      if (message.state.index < state_.agreed) {
+        Break("digests are compared", node,
+              "does not tell what a quorum has reported of index " +
+                  std::to_string(state_.agreed.value));
+      }
+      return;
+    }
+    for (const auto& [index, reports] : state_.reports) {
+      const auto own = state_.own.find(index);
+      if (append->disputed != Index() || index <= message.state.index || own == state_.own.end() ||
+          !HasOwn(node, index)) {
+        continue;
+      }
+      for (const auto& [id, digest] : reports) {
+        if (digest != own->second && RaftOf(node).progress(id) != nullptr) {
+          Break("differing digests are reported", node,
+                "does not tell that digests differ at index " + std::to_string(index.value));
+        }
+      }
+    }
+  }
+
+ private:
+  // Whether the leader surely remembers a digest of its own of that index.
+  bool HasOwn(const SimNode& node, Index index) const {
+    const std::uint64_t interval = node.config().digest_interval;
+    const Index applied = node.replica().machine().applied_index();
+    return index.value % interval == 0 && index <= applied &&
+           applied.value - index.value < kRemembered * interval &&
+           index <= context_.judge.canonical().last_index() &&
+           context_.judge.canonical().TermAt(index) == RaftOf(node).current_term();
+  }
+
+  struct State {
+    std::map<Index, std::map<NodeId, std::uint64_t>> reports;
+    std::map<Index, std::uint64_t> own;
+    Index agreed;  // if all digests are equal
+  };
+
+  const RuleContext context_;
+  State state_;
+};
+
+}  // namespace
+
+Rule MakeDigestRule(const RuleContext& context) { return std::make_unique<DigestRule>(context); }
+
+}  // namespace lockstep::sim

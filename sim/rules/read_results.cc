@@ -1,0 +1,109 @@
+// What reads of transactions, leases and sessions return, and the cluster time that comes with every
+// read. The judge looks at the other fields, and compares a replica's leases and sessions with the
+// reference.
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <tuple>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "core/kv/machine.h"
+#include "sim/rules/rule.h"
+
+namespace lockstep::sim {
+namespace {
+
+std::vector<kv::LeaseInfo> LeasesFor(const Read& read, const kv::Machine& machine) {
+  std::vector<kv::LeaseInfo> leases;
+  if (read.leases) {
+    leases = machine.ListLeases();
+  } else if (const auto lease =
+                 read.lease.has_value() ? machine.FindLease(*read.lease) : std::nullopt) {
+    leases.push_back(*lease);
+  }
+  return leases;
+}
+
+class ReadResultRule : public NodeListener {
+ public:
+  explicit ReadResultRule(const RuleContext& context) : context_(context) {}
+
+  void Started(const SimNode& node) override {
+    reads_.clear();
+    last_ = RaftOf(node).log().last();
+    appended_ = RaftOf(node).now();
+  }
+
+  void RequestArrives(const SimNode&, const Request& request) override {
+    if (const auto* read = std::get_if<Read>(&request.body)) {
+      reads_.insert_or_assign(request.id, *read);
+    }
+  }
+
+  void BeforeInput(const SimNode& node, Instant) override { is_batch_ = node.effects_wait(); }
+
+  void Answers(const SimNode& node, const Reply& reply) override {
+    const auto read = reads_.extract(reply.id);
+    const auto* result = std::get_if<ReadResult>(&reply.result);
+    // After several inputs the state need not be that of the answer any more.
+    if (!read.empty() && result != nullptr && !is_batch_ && !node.is_another() &&
+        !node.has_altered_data()) {
+      Check(node, read.mapped(), *result);
+    }
+  }
+
+  void Rested(const SimNode& node) override {
+    if (std::exchange(last_, RaftOf(node).log().last()) != RaftOf(node).log().last()) {
+      appended_ = RaftOf(node).now();
+    }
+  }
+
+ private:
+  void Check(const SimNode& node, const Read& read, const ReadResult& result) const {
+    // A new field of ReadResult must be judged here. `keys` and `path` are the judge's.
+    const auto& [revision, keys, path, sessions, range, transaction, leases, now] = result;
+    const kv::Machine& machine = node.replica().machine();
+    const PlainStore& store = context_.judge.exactly_once().reference().store();
+    const auto by_end = [](const kv::LeaseInfo& a, const kv::LeaseInfo& b) {
+      return a.ends < b.ends;
+    };
+    if (revision != machine.revision() || (!read.range.has_value() && range != kv::RangeResult()) ||
+        sessions != (read.sessions ? machine.ListSessions() : std::vector<kv::SessionInfo>()) ||
+        leases != LeasesFor(read, machine) ||
+        (read.leases && leases.size() != machine.store().leases().size()) ||
+        !std::is_sorted(leases.begin(), leases.end(), by_end) ||
+        transaction != (read.transaction.has_value()
+                            ? store.Select(*read.transaction, revision, machine.rules())
+                            : kv::TransactionResult())) {
+      Break("reads show what is committed", node,
+            "answers a read with what it has not applied, or was not asked for");
+    }
+    // The time of the last entry, and what has passed since it came.
+    const raft::Node& raft = RaftOf(node);
+    const auto passed = static_cast<std::uint64_t>((raft.now() - appended_).ns);
+    if (raft.log().last() == last_ && last_.index != Index() &&
+        now.value != raft.log().last_time().value + passed) {
+      Break("remaining TTLs are right", node,
+            "answers a read with a cluster time that is not that of its log");
+    }
+  }
+
+  const RuleContext context_;
+  std::map<RequestId, Read> reads_;
+  bool is_batch_ = false;
+  raft::LogPosition last_;  // of the log, before the step
+  Instant appended_;
+};
+
+}  // namespace
+
+Rule MakeReadResultRule(const RuleContext& context) {
+  return std::make_unique<ReadResultRule>(context);
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,291 @@
+// Every refusal has a true reason, which held at some step while the request waited; and what is beyond
+// the node's limits is refused. Changes of members and of the leader: member_changes.cc.
+
+#include <algorithm>
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <variant>
+
+#include "core/kv/codec.h"
+#include "core/kv/machine.h"
+#include "sim/oracles/majorities.h"
+#include "sim/oracles/space_rule.h"
+#include "sim/rules/rule.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Of what Limits bound, the most that a request has.
+struct Extent {
+  void Key(const std::string& key, std::uint64_t allowance = 0) {
+    key_bytes = std::max(key_bytes, key.size() - std::min<std::uint64_t>(key.size(), allowance));
+    bytes += key.size();
+  }
+  void Value(const std::string& value) {
+    value_bytes = std::max<std::uint64_t>(value_bytes, value.size());
+    bytes += value.size();
+  }
+  // The bounds of a range may be the successors of keys.
+  void Add(const kv::KeyRange& keys) {
+    Key(keys.key, keys.end.empty() ? 0 : 1);
+    Key(keys.end, 1);
+  }
+  void Add(const kv::Get& get) { Key(get.key); }
+  void Add(const kv::Delete& removal) { Key(removal.key); }
+  void Add(const kv::Put& put) {
+    Key(put.key);
+    Value(put.value);
+  }
+  void Add(const kv::Range& range) { Add(range.keys); }
+  void Add(const kv::DeleteRange& removal) { Add(removal.keys); }
+  void Add(const kv::Nested& nested) { Add(nested.transaction.front()); }
+  void Add(const kv::Transaction& transaction) {
+    operations = std::max<std::uint64_t>({operations, transaction.conditions.size(),
+                                          transaction.then.size(), transaction.otherwise.size()});
+    for (const kv::Condition& condition : transaction.conditions) {
+      Add(kv::KeyRange{condition.key, condition.end});
+      Value(condition.value);
+    }
+    for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+      for (const kv::Operation& operation : *branch) {
+        std::visit([this](const auto& each) { Add(each); }, operation);
+      }
+    }
+  }
+  void Add(const Read& read) {
+    operations = read.keys.size();
+    for (const std::string& key : read.keys) {
+      Key(key);
+    }
+    if (read.range.has_value()) {
+      Add(*read.range);
+    }
+    if (read.transaction.has_value()) {
+      Add(*read.transaction);
+    }
+  }
+
+  std::uint64_t key_bytes = 0;
+  std::uint64_t value_bytes = 0;
+  std::uint64_t operations = 0;
+  std::uint64_t bytes = 0;
+};
+
+bool IsInvalid(const Request& request, const Limits& limits) {
+  constexpr std::uint64_t kAny = std::numeric_limits<std::uint32_t>::max();
+  const bool is_malformed = std::visit(
+      [](const auto& body) {
+        if constexpr (requires { Check(body, Limits()); }) {
+          return !Check(body, Limits{kAny, kAny, kAny, kAny, kAny}).empty();
+        } else {
+          return false;
+        }
+      },
+      request.body);
+  if (is_malformed) {
+    return true;
+  }
+  Extent extent;
+  if (const auto* read = std::get_if<Read>(&request.body)) {
+    extent.Add(*read);
+  } else if (const auto* transact = std::get_if<kv::Transact>(&request.body)) {
+    extent.Add(transact->transaction);
+  }
+  return extent.key_bytes > limits.key_bytes_max || extent.value_bytes > limits.value_bytes_max ||
+         extent.operations > limits.transaction_operations_max ||
+         extent.bytes > limits.request_bytes_max;
+}
+
+std::optional<kv::Command> CommandOf(const Request& request) {
+  return std::visit(
+      [](const auto& body) -> std::optional<kv::Command> {
+        if constexpr (std::is_constructible_v<kv::Command, decltype(body)>) {
+          return body;
+        } else {
+          return std::nullopt;
+        }
+      },
+      request.body);
+}
+
+bool NeedsRoom(const kv::Command& command) {
+  const auto* transact = std::get_if<kv::Transact>(&command);
+  return std::holds_alternative<kv::GrantLease>(command) ||
+         (transact != nullptr && AddsData(transact->transaction));
+}
+
+bool QuorumLacksSpace(const raft::Node& leader) {
+  const auto has_space = [&leader](NodeId id) {
+    return leader.progress(id) == nullptr || !leader.progress(id)->short_of_space();
+  };
+  const raft::Membership& membership = leader.membership().membership;
+  return std::any_of(membership.members.begin(), membership.members.end(),
+                     [&](const auto& each) { return !has_space(each.first); }) &&
+         !LacksMajority(membership, has_space).empty();
+}
+
+bool HasTooMuchUncommitted(const SimNode& node, const kv::Command& command) {
+  const raft::Log& log = RaftOf(node).log();
+  std::uint64_t bytes = 0;
+  for (Index index = std::max(node.commit_before(), log.base().index).Next();
+       index <= log.last_index(); index = index.Next()) {
+    bytes += log.At(index).payload.size();
+  }
+  return bytes > 0 &&
+         bytes + kv::EncodeCommand(command).size() > node.config().raft.uncommitted_bytes_max;
+}
+
+class RefusalRule : public NodeListener {
+ public:
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    const Instant now = std::max(RaftOf(node).now(), node.LocalTime());
+    state_.pending.insert_or_assign(
+        request.id, Pending{.request = request,
+                            .step = state_.step + 1,
+                            .arrived = now,
+                            .version = node.replica().machine().rules(),
+                            .is_invalid = IsInvalid(request, node.config().limits),
+                            .finds_no_room = state_.pending.size() >=
+                                                 node.config().limits.pending_requests_max ||
+                                             now >= request.deadline});
+  }
+
+  void BeforeInput(const SimNode& node, Instant) override {
+    ++state_.step;
+    Observe(RaftOf(node));
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    using Kind = raft::Event::Kind;
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == Kind::kTransferBegan || event.kind == Kind::kTransferEnded) {
+        state_.transfers = event.kind == Kind::kTransferBegan;
+        state_.transferred = state_.step;
+      } else if (event.kind == Kind::kShortOfSpace || event.kind == Kind::kHasSpace) {
+        state_.is_short = event.kind == Kind::kShortOfSpace;
+        state_.lacked_space = state_.step;
+      } else if (event.kind == Kind::kSnapshotInstalled) {
+        state_.installed = state_.step;
+      }
+    }
+    Observe(RaftOf(node));
+  }
+
+  void Answers(const SimNode& node, const Reply& reply) override {
+    const auto found = state_.pending.extract(reply.id);
+    if (found.empty()) {
+      Break("each request is answered once", node,
+            "answers request " + std::to_string(reply.id.value) + " again, or nobody sent it");
+    }
+    const Pending& pending = found.mapped();
+    const auto* refusal = std::get_if<Refusal>(&reply.result);
+    if (pending.is_invalid && (refusal == nullptr || refusal->kind != RefusalKind::kInvalid)) {
+      Break("limits hold", node, "accepts a request that is beyond its limits");
+    }
+    if (refusal == nullptr) {
+      return;
+    }
+    // A new field of Refusal must be judged here.
+    const auto& [kind, leader, text, is_state_unconfirmed] = *refusal;
+    const auto* read = std::get_if<Read>(&pending.request.body);
+    const bool needs_no_leader = read != nullptr && read->consistency == Consistency::kSerializable;
+    const bool names_another = kind == RefusalKind::kNotLeader &&
+                               state_.leader_changed < pending.step &&
+                               leader != RaftOf(node).leader();
+    if (!HasReason(node, pending, kind) || names_another || text.empty() ||
+        is_state_unconfirmed != (kind == RefusalKind::kNotLeader && needs_no_leader)) {
+      Break("refusals have true reasons", node,
+            "refuses a request with \"" + text + "\", which is not so");
+    }
+  }
+
+ private:
+  struct Pending {
+    Request request;
+    std::uint64_t step = 0;  // its first
+    Instant arrived;
+    std::uint32_t version = 0;  // of the cluster, as applied then
+    bool is_invalid = false;
+    bool finds_no_room = false;  // or no time
+  };
+  struct State {
+    std::map<RequestId, Pending> pending;
+    std::uint64_t step = 0;
+    Term term;
+    NodeId leader;
+    bool transfers = false;
+    bool is_short = false;
+    // The last step in which each was so.
+    std::uint64_t followed = 0;
+    std::uint64_t leader_changed = 0;  // or none was known
+    std::uint64_t transferred = 0;
+    std::uint64_t lacked_space = 0;
+    std::uint64_t installed = 0;
+  };
+
+  void Observe(const raft::Node& raft) {
+    const auto note = [this](std::uint64_t& last, bool holds) {
+      last = holds ? state_.step : last;
+    };
+    const bool leads = raft.role() == Role::kLeader;
+    note(state_.followed, !leads);
+    note(state_.leader_changed, raft.leader() == NodeId() || raft.leader() != state_.leader ||
+                                    raft.current_term() != state_.term);
+    note(state_.transferred, state_.transfers);
+    note(state_.lacked_space, state_.is_short || (leads && QuorumLacksSpace(raft)));
+    state_.leader = raft.leader();
+    state_.term = raft.current_term();
+  }
+
+  bool HasReason(const SimNode& node, const Pending& pending, RefusalKind kind) const {
+    const raft::Node& raft = RaftOf(node);
+    const auto held = [&pending](std::uint64_t last) { return last >= pending.step; };
+    const bool is_read = std::holds_alternative<Read>(pending.request.body);
+    const std::optional<kv::Command> command = CommandOf(pending.request);
+    const bool administers = !is_read && !command.has_value();
+    // The leader of a forwarded command decides as for its own, which are judged there.
+    const bool is_forwarded =
+        command.has_value() && pending.request.forwards && held(state_.followed);
+    switch (kind) {
+      case RefusalKind::kNotLeader:
+        return is_read ? held(state_.leader_changed) || raft.expelled() ||
+                             (held(state_.followed) &&
+                              raft.now() >= pending.arrived + raft.config().election_timeout)
+                       : held(state_.followed);
+      case RefusalKind::kOverloaded:
+        return pending.finds_no_room ||
+               (command.has_value() && (held(state_.followed) || held(state_.transferred) ||
+                                        HasTooMuchUncommitted(node, *command)));
+      case RefusalKind::kInvalid:
+        return pending.is_invalid || administers ||
+               (is_read && node.config().bounds.reply_bytes_max < kv::kReplyBytesMax);
+      case RefusalKind::kDropped:
+        return !is_read && (is_forwarded || held(state_.leader_changed));
+      case RefusalKind::kUnknown:
+        return raft.now() >= pending.request.deadline || is_forwarded ||
+               (!is_read && held(state_.installed)) || (administers && held(state_.transferred));
+      case RefusalKind::kNotReady:
+        return administers ||
+               (command.has_value() && (is_forwarded || kv::VersionOf(*command) > pending.version));
+      case RefusalKind::kNoSpace:
+        return command.has_value() && NeedsRoom(*command) &&
+               (is_forwarded || held(state_.lacked_space));
+    }
+    return false;
+  }
+
+  State state_;
+};
+
+}  // namespace
+
+Rule MakeRefusalRule() { return std::make_unique<RefusalRule>(); }
+
+}  // namespace lockstep::sim

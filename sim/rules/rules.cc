@@ -1,0 +1,30 @@
+#include "sim/rules/rules.h"
+
+#include <utility>
+
+namespace lockstep::sim {
+
+void Rules::Watch(SimNode& node, const RuleContext& context) {
+  node.AddListener(terms_.get());
+  const auto add = [&](Rule rule) {
+    node.AddListener(rule.get());
+    rules_.push_back(std::move(rule));
+  };
+  add(MakeVoteRule(context));
+  add(MakeElectionTimerRule());
+  add(MakeReplicationRule(context));
+  add(MakeFlowControlRule(context));
+  add(MakeReadOrderRule(context));
+  add(MakeCompactionRule());
+  add(MakeSnapshotRule());
+  add(MakeConfigurationRule(context));
+  add(MakeDigestRule(context));
+  add(MakeRefusalRule());
+  add(MakeMemberChangeRule());
+  add(MakeReadResultRule(context));
+  add(MakeSizeRule(context));
+  add(MakeMemberProgressRule(context));
+  add(MakeRequestProgressRule(context));
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,130 @@
+// No container of a replica grows without a bound, and at rest all are back at their base, in every
+// role. What is applied and not stored is bounded too, and counts against the room on the disk.
+
+#include "core/sizes.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "core/kv/machine.h"
+#include "sim/rules/rule.h"
+#include "sim/rules/rules.h"
+
+namespace lockstep::sim {
+namespace {
+
+void Bound(const SimNode& node, const char* what, std::uint64_t size, std::uint64_t max) {
+  if (size > max) {
+    Break("resource bounds", node,
+          "has " + std::to_string(size) + " " + what + ", and may have " + std::to_string(max));
+  }
+}
+
+class SizeRule : public NodeListener {
+ public:
+  explicit SizeRule(const RuleContext& context) : context_(context) {}
+
+  void Started(const SimNode& node) override {
+    state_ = {.busy = node.now(),
+              .checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index};
+  }
+
+  void RequestHandled(const SimNode& node, RequestId) override {
+    state_.requests_max = std::max(state_.requests_max, node.replica().pending_requests());
+    state_.busy = node.now();
+  }
+
+  void MeasuredSpace(const SimNode& node, const DiskSpace& space) override {
+    const std::uint64_t reserve = node.config().disk_reserve_bytes;
+    if (reserve == 0 || space.free_bytes == Disk::kPlenty || node.effects_wait() ||
+        !IsInCluster(node)) {
+      return;
+    }
+    const std::uint64_t room = space.free_bytes + space.state_free_bytes;
+    Bound(node, "bytes left for data", node.replica().GetStatus(Instant{}).room_left,
+          room - std::min(room, reserve + Backlog(node)));
+  }
+
+  void EffectsTaken(const SimNode&, const Effects& effects) override {
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == raft::Event::Kind::kCheckpointStored ||
+          event.kind == raft::Event::Kind::kSnapshotInstalled) {
+        state_.checkpoint = event.index;
+      }
+    }
+  }
+
+  void Rested(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    const Index applied = node.replica().machine().applied_index();
+    state_.highest = std::max(state_.highest, raft.log().last_index());
+    if (node.replica().pending_requests() > 0) {
+      state_.busy = node.now();
+    }
+    if (!IsInCluster(node)) {
+      return;
+    }
+    const Duration rest = RestTime(context_.settings);
+    const bool rests = node.now() >= state_.busy + rest &&
+                       context_.quiet.HasLasted(rest, node.now()) && raft.leader() != NodeId() &&
+                       applied >= std::max(state_.highest, context_.judge.canonical().last_index());
+    // Expired requests are dropped once they are half of all.
+    const std::uint64_t requests = rests ? 0 : 2 * state_.requests_max + 1;
+    const std::uint64_t uncommitted = raft.log().last_index().value - raft.commit_index().value;
+
+    // A new field of Sizes must get a bound here.
+    const auto [held_messages, round_times, configurations, uncommitted_entries, unconfirmed_reads,
+                request_indexes, confirmed_reads, held_commands, proposed_commands,
+                forwarded_commands, forwards_seen, digests, retention_marks] =
+        node.replica().GetSizes();
+    Bound(node, "held messages", held_messages,
+          rests && !node.stores_log() ? 0 : raft.config().held_messages_max);
+    Bound(node, "times of rounds", round_times, 66);
+    Bound(node, "configurations", configurations, 1 + uncommitted);
+    Bound(node, "times of uncommitted entries", uncommitted_entries, uncommitted);
+    Bound(node, "deadlines and waiters", request_indexes, 2 * node.replica().pending_requests());
+    Bound(node, "held commands", held_commands, 2 * state_.requests_max + 1);
+    Bound(node, "forwarded commands", forwarded_commands, requests);
+    Bound(node, "numbers of forwarded commands", forwards_seen,
+          rests && raft.role() != Role::kLeader ? 0 : 65'536);
+    Bound(node, "digests", digests, 3 * 16);
+    Bound(node, "marks of history", retention_marks, 102);
+    if (rests) {
+      Bound(node, "reads and proposals at rest",
+            unconfirmed_reads + confirmed_reads + proposed_commands, 0);
+    }
+    if (node.storing_state() == nullptr) {
+      Bound(node, "bytes applied since its checkpoint and none under way", Backlog(node),
+            node.config().checkpoint_bytes);
+    }
+  }
+
+ private:
+  bool IsInCluster(const SimNode& node) const {
+    return !node.is_another() && !context_.judge.promises_are_void();
+  }
+
+  std::uint64_t Backlog(const SimNode& node) const {
+    return context_.judge.canonical().BytesBetween(state_.checkpoint,
+                                                   node.replica().machine().applied_index());
+  }
+
+  struct State {
+    SimTime busy;  // with a request, last
+    Index checkpoint;
+    Index highest = {};            // in its log
+    std::size_t requests_max = 0;  // that waited at a time
+  };
+
+  const RuleContext context_;
+  State state_;
+};
+
+}  // namespace
+
+Rule MakeSizeRule(const RuleContext& context) { return std::make_unique<SizeRule>(context); }
+
+}  // namespace lockstep::sim
