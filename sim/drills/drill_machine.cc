@@ -185,6 +185,18 @@ std::optional<DrillMachine::Started> DrillMachine::Start(server::Settings settin
   return std::nullopt;
 }
 
+std::optional<DrillMachine::Started> DrillMachine::StartWithEachStatFailing(
+    const server::Settings& settings) {
+  for (std::uint64_t nth = 1;; ++nth) {
+    errors_when_armed_ = disk_->counters().injected_errors;
+    Strike(*disk_, Interruption::kFailedStat, nth, /*evicts=*/false);
+    std::optional<Started> started = Start(settings);
+    if (reached_databases_ || !was_interrupted_) {
+      return started;
+    }
+  }
+}
+
 LoneNode DrillMachine::Lead(Started node, const Settings& settings) {
   ReplicaConfig config = ReplicaConfigOf(settings, node.settings.node_id);
   config.raft.cluster = node.settings.cluster_id();

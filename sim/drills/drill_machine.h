@@ -69,6 +69,9 @@ class DrillMachine final : private net::Environment {
 
   // Starts a node as lockstepd does, up to its open files. It does not repair itself.
   std::optional<Started> Start(server::Settings settings);
+  // For a start that may have to be refused: tries it with the first stat() failing, then with the second, and so on,
+  // until one reaches the databases or has no error.
+  std::optional<Started> StartWithEachStatFailing(const server::Settings& settings);
   // Of the last Start(): why it failed, and whether it got as far as the databases.
   const std::string& refusal() const { return refusal_; }
   bool reached_databases() const { return reached_databases_; }

@@ -32,7 +32,6 @@ constexpr char kMembers[] = "/data/members";
 constexpr char kOldRestore[] = "/old-restore";
 
 // For DrillMachine::Interrupt().
-constexpr std::uint64_t kRefusalSteps = 2;
 constexpr std::uint64_t kRelinkSteps = 20;
 constexpr std::uint64_t kNewDataSteps = 85;
 constexpr std::uint64_t kImportSteps = 100;
@@ -54,9 +53,8 @@ Dataset DatasetOf(const storage::Identity& identity, Incarnation incarnation,
 }
 
 struct ExpectEmpty {};
-struct ExpectRefusal {};
 // With which data the node is to start: none, a dataset by its number, or a restore's.
-using Expected = std::variant<ExpectEmpty, std::size_t, EtcdRestore, ExpectRefusal>;
+using Expected = std::variant<ExpectEmpty, std::size_t, EtcdRestore>;
 
 class MemberDirectoryDrill {
  public:
@@ -161,7 +159,7 @@ class MemberDirectoryDrill {
     const Disk& disk = machine_.disk();
     const bool has_state = disk.Exists("/data/state.db") && !disk.Exists("/data/restored.new");
     if (!disk.Exists(kLink) && (disk.Exists("/data/log.db") || has_state)) {
-      Start(ExpectRefusal(), kRefusalSteps);
+      ExpectRefusal();
       return false;
     }
     Start(before, kNewDataSteps);
@@ -169,7 +167,6 @@ class MemberDirectoryDrill {
   }
 
   void TryUnusualState() {
-    Expected expected = ExpectRefusal();
     Remove(kMember);
     switch (random_.Below(8)) {
       case 0:
@@ -205,15 +202,13 @@ class MemberDirectoryDrill {
         Tell("unlinked, with an older restore");
         Remove(kLink);
         Move(kOldRestore, kMember);
-        expected = current_;
-        break;
+        return Start(current_, kRelinkSteps);
       default:
         Tell("deleted under release 0.2");
         WriteMembersAsOlderRelease();
-        expected = current_;
-        break;
+        return Start(current_, kRelinkSteps);
     }
-    Start(expected, std::holds_alternative<ExpectRefusal>(expected) ? kRefusalSteps : kRelinkSteps);
+    ExpectRefusal();
   }
 
   // It leaves out the first comment.
@@ -236,19 +231,22 @@ class MemberDirectoryDrill {
     TryStart(expected);
   }
 
+  void ExpectRefusal() {
+    machine_.CutPower(CrashMode::kKeepAll);  // so that no later one changes the list
+    const std::vector<std::string> before = machine_.disk().List();
+    machine_.StartWithEachStatFailing(flags_);
+    if (machine_.reached_databases() || machine_.disk().List() != before) {
+      machine_.Fail("the start is not refused before it changes anything");
+    }
+  }
+
   // False if it was interrupted.
   bool TryStart(const Expected& expected) {
     {
       std::optional<DrillMachine::Started> node = machine_.Start(flags_);
-      if (std::holds_alternative<ExpectRefusal>(expected) && machine_.reached_databases()) {
-        machine_.Fail("the start is not refused");
-      }
       if (!node && machine_.was_interrupted()) {
         Tell("interrupted");
         return false;
-      }
-      if (std::holds_alternative<ExpectRefusal>(expected)) {
-        return true;
       }
       if (!node) {
         machine_.Fail("the start fails: " + machine_.refusal());

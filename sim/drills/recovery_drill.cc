@@ -204,7 +204,7 @@ class RecoveryDrill {
                        [this](const std::string& name) { return HoldsOldFiles(PathOf(name)); });
   }
 
-  // A supervisor starts the node after an interrupted recovery, and that start may be struck too.
+  // A supervisor starts the node after an interrupted recovery.
   void CheckEarlyStart(const storage::LastState& old) {
     if (HoldsOldFiles(kDirectory)) {
       return;
@@ -213,10 +213,7 @@ class RecoveryDrill {
       Fail("the old files are changed, and there is no copy of them");
     }
     const std::unique_ptr<DrillMachine> fork = machine_.Fork();
-    if (fork->random().Chance(1, 2)) {
-      fork->Interrupt(1);
-    }
-    const std::optional<DrillMachine::Started> started = fork->Start(flags_);
+    const std::optional<DrillMachine::Started> started = fork->StartWithEachStatFailing(flags_);
     if (started && started->files.stored.machine != nullptr) {
       CheckKeys(old, *started->files.stored.machine);
     } else if (fork->reached_databases() && (started || !fork->was_interrupted())) {

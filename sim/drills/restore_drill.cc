@@ -198,7 +198,7 @@ class RestoreDrill {
     }
   }
 
-  // A supervisor starts the node after an interrupted restore, and that start may be struck too.
+  // A supervisor starts the node after an interrupted restore.
   void CheckEarlyStart() {
     const std::unique_ptr<DrillMachine> fork = machine_.Fork();
     const std::size_t entries =
@@ -206,10 +206,7 @@ class RestoreDrill {
     if (entries == (has_other_file_ ? 1 : 0)) {
       return;  // the restore has left no trace: this would be an ordinary first start
     }
-    if (random_.Chance(1, 2)) {
-      fork->Interrupt(1);
-    }
-    if (const std::optional<DrillMachine::Started> node = fork->Start(flags_)) {
+    if (const std::optional<DrillMachine::Started> node = fork->StartWithEachStatFailing(flags_)) {
       CheckData(*node);
     }
   }
