@@ -242,12 +242,15 @@ class Joiner {
 
   // What was begun in one way must not be ended in another: somebody may count on it.
   std::optional<StartFailure> CheckBegun() {
+    if (record_.files_made || record_.repairs != NodeId()) {
+      return std::nullopt;  // the bootstrap is over: its state may be corrupt
+    }
     const auto stored = ReadBootstrapState(files_, directory_);
     if (const auto* failure = std::get_if<StartFailure>(&stored)) {
       return *failure;
     }
     const bool bootstrapped = std::holds_alternative<BootstrapState>(stored);
-    const bool asks = record_.node == NodeId() && record_.repairs == NodeId();
+    const bool asks = record_.node == NodeId();
     if (asks && bootstrapped != settings_.bootstraps()) {
       return DataFailure(absl::StrCat(
           directory_.string(), bootstrapped

@@ -1,0 +1,109 @@
+// Machines that bootstrap, join and repair themselves, with a power cut at every other step in turn.
+
+#include "core/raft/membership.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+
+#include "sim/plan/plan.h"
+#include "sim/planner/validate.h"
+#include "sim/trace/trace.h"
+#include "sim/world/world.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Three members and one spare, without clients.
+Plan PlanOf(std::int64_t bootstrap) {
+  Plan plan;
+  plan.seed = 5;
+  plan.settings.nodes = 4;
+  plan.settings.spares = 1;
+  plan.settings.bootstrap = bootstrap;
+  plan.settings.node_tasks = 1;
+  plan.settings.fault_phase_us = 4'000'000;
+  plan.clocks.resize(4);
+  return plan;
+}
+
+void Add(Plan& plan, std::int64_t at_ms, FaultKind kind, std::uint64_t node,
+         std::int64_t amount = 0) {
+  plan.faults.push_back({.at = SimTime{} + Milliseconds(at_ms),
+                         .kind = kind,
+                         .node = node,
+                         .lasts = Milliseconds(100),
+                         .amount = amount});
+  std::stable_sort(plan.faults.begin(), plan.faults.end(),
+                   [](const Fault& a, const Fault& b) { return a.at < b.at; });
+}
+
+struct Outcome {
+  std::string members;
+  ProbeCounts probes;
+};
+
+Outcome RunToEnd(const Plan& plan) {
+  EXPECT_EQ(Validate(plan), "");
+  Trace trace;
+  World world(plan, trace);
+  world.Start();
+  world.Run();
+  return {raft::ToText(world.judge().committed_membership()), world.probes()};
+}
+
+// Cuts the power of `node` at every other change of its next start after `at_ms`.
+void CutInTurn(const Plan& plan, std::int64_t at_ms, std::uint64_t node,
+               const std::string& members) {
+  std::uint64_t cuts = 0;
+  for (std::int64_t change = 1; change <= 60; change += 2) {
+    Plan cut = plan;
+    Add(cut, at_ms, FaultKind::kCrashInStart, node, change);
+    const Outcome outcome = RunToEnd(cut);
+    EXPECT_EQ(outcome.members, members) << "change " << change;
+    cuts += outcome.probes.Of(Probe::kNodeCrashedInStart);
+  }
+  EXPECT_GE(cuts, 15U);
+}
+
+class MembershipTest : public testing::TestWithParam<std::int64_t> {};
+
+TEST_P(MembershipTest, ABootstrapSurvivesPowerCuts) {
+  CutInTurn(PlanOf(GetParam()), 0, 1, "voters 1 2 3");
+}
+
+TEST_P(MembershipTest, AReplacementSurvivesPowerCuts) {
+  Plan plan = PlanOf(GetParam());
+  Add(plan, 2'500, FaultKind::kReplace, 2);
+  // With etcd's API the new member may be a learner.
+  const std::string members = RunToEnd(plan).members;
+  EXPECT_TRUE(members == "voters 1 3 4" || members == "voters 1 3, learner 4") << members;
+  CutInTurn(plan, 0, 4, members);
+}
+
+TEST_P(MembershipTest, ARepairSurvivesPowerCuts) {
+  Plan plan = PlanOf(GetParam());
+  plan.settings.repair = 1;
+  Add(plan, 2'500, FaultKind::kBitRot, 3, 100'000);
+  Add(plan, 2'510, FaultKind::kCrash, 3);
+  CutInTurn(plan, 2'550, 3, "voters 1 2 4");
+}
+
+TEST_P(MembershipTest, AMemberThatMovesIsListedAtItsNewAddress) {
+  Plan plan = PlanOf(GetParam());
+  Add(plan, 2'500, FaultKind::kMove, 2);
+  Trace trace;
+  World world(plan, trace);
+  world.Start();
+  world.Run();
+  EXPECT_EQ(world.judge().committed_membership().Find(NodeId{2})->peer_address, "10.0.0.2:7102");
+}
+
+INSTANTIATE_TEST_SUITE_P(Bootstraps, MembershipTest,
+                         testing::Values(kMembersGiven, kBootstrapByList, kBootstrapByDns,
+                                         kBootstrapAsEtcd));
+
+}  // namespace
+}  // namespace lockstep::sim
