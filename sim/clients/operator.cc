@@ -218,7 +218,7 @@ absl::StatusOr<std::vector<std::string>> Operator::LookUp(const std::string& ser
       addresses.push_back(each->addresses().peer.ToString());
     }
   }
-  if (healed_ || !dns_random_.Chance(1, 4)) {
+  if (healed_ || !dns_random_.Chance(1, 8)) {
     return addresses;
   }
   if (dns_random_.Chance(1, 3)) {

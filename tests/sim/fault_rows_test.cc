@@ -18,6 +18,7 @@ Subjects InTheCode() {
   const std::map<std::string, std::vector<FaultRow>> rows = {
       {"processes", ProcessFaults()}, {"network", NetworkFaults()}, {"clocks", ClockFaults()},
       {"disks", DiskFaults()},        {"clients", ClientFaults()},  {"operators", OperatorFaults()},
+      {"drills", DrillFaults()},
   };
   Subjects subjects;
   for (const auto& [subject, kinds] : rows) {

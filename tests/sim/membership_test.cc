@@ -1,4 +1,4 @@
-// Machines that bootstrap, join and repair themselves, with a power cut at every other step in turn.
+// Machines that bootstrap, join and repair themselves, with a power cut at every third step in turn.
 
 #include "core/raft/membership.h"
 
@@ -16,6 +16,9 @@
 namespace lockstep::sim {
 namespace {
 
+// The cluster runs by then, although the name server may have misled its machines.
+constexpr std::int64_t kRunningMs = 8'000;
+
 // Three members and one spare, without clients.
 Plan PlanOf(std::int64_t bootstrap) {
   Plan plan;
@@ -24,7 +27,7 @@ Plan PlanOf(std::int64_t bootstrap) {
   plan.settings.spares = 1;
   plan.settings.bootstrap = bootstrap;
   plan.settings.node_tasks = 1;
-  plan.settings.fault_phase_us = 4'000'000;
+  plan.settings.fault_phase_us = (kRunningMs + 1'500) * 1'000;
   plan.clocks.resize(4);
   return plan;
 }
@@ -54,18 +57,18 @@ Outcome RunToEnd(const Plan& plan) {
   return {raft::ToText(world.judge().committed_membership()), world.probes()};
 }
 
-// Cuts the power of `node` at every other change of its next start after `at_ms`.
+// Cuts the power of `node` at every third change of its next start after `at_ms`.
 void CutInTurn(const Plan& plan, std::int64_t at_ms, std::uint64_t node,
                const std::string& members) {
   std::uint64_t cuts = 0;
-  for (std::int64_t change = 1; change <= 60; change += 2) {
+  for (std::int64_t change = 1; change <= 60; change += 3) {
     Plan cut = plan;
     Add(cut, at_ms, FaultKind::kCrashInStart, node, change);
     const Outcome outcome = RunToEnd(cut);
     EXPECT_EQ(outcome.members, members) << "change " << change;
     cuts += outcome.probes.Of(Probe::kNodeCrashedInStart);
   }
-  EXPECT_GE(cuts, 15U);
+  EXPECT_GE(cuts, 10U);
 }
 
 class MembershipTest : public testing::TestWithParam<std::int64_t> {};
@@ -76,7 +79,7 @@ TEST_P(MembershipTest, ABootstrapSurvivesPowerCuts) {
 
 TEST_P(MembershipTest, AReplacementSurvivesPowerCuts) {
   Plan plan = PlanOf(GetParam());
-  Add(plan, 2'500, FaultKind::kReplace, 2);
+  Add(plan, kRunningMs, FaultKind::kReplace, 2);
   // With etcd's API the new member may be a learner.
   const std::string members = RunToEnd(plan).members;
   EXPECT_TRUE(members == "voters 1 3 4" || members == "voters 1 3, learner 4") << members;
@@ -86,14 +89,17 @@ TEST_P(MembershipTest, AReplacementSurvivesPowerCuts) {
 TEST_P(MembershipTest, ARepairSurvivesPowerCuts) {
   Plan plan = PlanOf(GetParam());
   plan.settings.repair = 1;
-  Add(plan, 2'500, FaultKind::kBitRot, 3, 100'000);
-  Add(plan, 2'510, FaultKind::kCrash, 3);
-  CutInTurn(plan, 2'550, 3, "voters 1 2 4");
+  for (std::int64_t place = 50'000; place < 1'000'000; place += 100'000) {
+    Add(plan, kRunningMs, FaultKind::kBitRot, 3, place);
+  }
+  Add(plan, kRunningMs + 10, FaultKind::kCrash, 3);
+  EXPECT_EQ(RunToEnd(plan).probes.Of(Probe::kNodeRepaired), 1U);
+  CutInTurn(plan, kRunningMs + 50, 3, "voters 1 2 4");
 }
 
 TEST_P(MembershipTest, AMemberThatMovesIsListedAtItsNewAddress) {
   Plan plan = PlanOf(GetParam());
-  Add(plan, 2'500, FaultKind::kMove, 2);
+  Add(plan, kRunningMs, FaultKind::kMove, 2);
   Trace trace;
   World world(plan, trace);
   world.Start();

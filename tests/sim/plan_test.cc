@@ -118,9 +118,11 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     expected.nodes = 5;
     expected.spares = 0;
     expected.repair = 0;
-    expected.bootstrap = kMembersGiven;  // these three: DrawMembership
+    expected.bootstrap = kMembersGiven;
     expected.member_api_etcd_permille = 0;
-    expected.node_tasks = plan.settings.node_tasks;
+    expected.node_tasks = 0;
+    expected.tiny_thresholds = 0;
+    expected.history_revisions_max = 0;
     expected.link_queue_bytes = plan.settings.link_queue_bytes;  // ShortenQueues
     if (expected.attempt_timeout_us == 20 * expected.election_timeout_us) {
       // It may be about overtaken leaders, which nobody measures with (OvertakeLeaders).
