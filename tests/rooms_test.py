@@ -24,7 +24,7 @@ MAY_USE = {
     'core': ('core/',),
     'storage': ('storage/', 'core/'),
     'net': ('net/', 'core/'),
-    'sim': ('sim/', 'core/', 'storage/', 'net/', 'server/node/'),
+    'sim': ('sim/', 'core/', 'storage/', 'net/', 'server/node/', 'server/tools/ctl/import/'),
     'server': ('server/', 'core/', 'storage/', 'net/'),
 }
 
@@ -35,11 +35,11 @@ LAYERS = {
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/datadir', 'node/runtime', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
                'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/config',
-               'shell/observe', 'shell/daemon', 'tools/ctl', 'tools/bench'),
+               'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl', 'tools/bench'),
 }
 
 # What runs in a simulation, but for the real implementations of net's interfaces.
-DETERMINISTIC = ('core/', 'storage/', 'sim/', 'server/node/', 'net/')
+DETERMINISTIC = ('core/', 'storage/', 'sim/', 'server/node/', 'server/tools/ctl/import/', 'net/')
 REAL_NET = ('net/shell/', 'net/system_environment.h')
 
 # All that core may include from elsewhere. A header that is neither pure nor deterministic stays
@@ -476,7 +476,7 @@ def main():
         name = os.path.basename(binary)
         if name.endswith('.a'):
             room = name[len('lib'):-len('.a')].split('_')[0]  # libcore_proto.a: core
-            room = 'server/node' if room == 'node' else room
+            room = {'node': 'server/node', 'import': 'server/tools/ctl/import'}.get(room, room)
             tap.check(f'{name} imports nothing impure', import_offences(binary, room))
             tap.check(f'{name} has no static state', static_state(binary, room, text_of(root, room)))
         else:

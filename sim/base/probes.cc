@@ -338,6 +338,18 @@ const char* Name(Probe probe) {
       return "membership changed through the etcd api";
     case Probe::kMachineMoved:
       return "machine moved";
+    case Probe::kLibraryWriteRetried:
+      return "library write done after a lost response";
+    case Probe::kLibraryReadSeveralPages:
+      return "library read several pages";
+    case Probe::kLibraryWatchResumed:
+      return "library watch resumed";
+    case Probe::kLibraryLockAcquired:
+      return "library acquired a lock";
+    case Probe::kImportCompleted:
+      return "import completed";
+    case Probe::kImportResumed:
+      return "import completed after an interruption";
     case Probe::kCount:
       break;
   }

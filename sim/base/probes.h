@@ -178,6 +178,12 @@ enum class Probe : std::uint8_t {
   kCrashedBeforeJoined,
   kMembershipChangedAsEtcd,
   kMachineMoved,
+  kLibraryWriteRetried,
+  kLibraryReadSeveralPages,
+  kLibraryWatchResumed,
+  kLibraryLockAcquired,
+  kImportCompleted,
+  kImportResumed,
   kCount,
 };
 

@@ -44,6 +44,11 @@ enum class ClientAction : std::uint8_t {
   kEtcdInspect,
   kEtcdSnapshot,
   kInspect,
+  kLibraryWrite,
+  kLibraryPages,
+  kLibraryWatch,
+  kLibraryLock,
+  kImport,
 };
 
 // A client that is busy starts it when it is free.

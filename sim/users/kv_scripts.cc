@@ -84,33 +84,6 @@ pb::Compare DrawCompare(User& user) {
   return compare;
 }
 
-pb::TxnRequest DrawTxn(User& user, bool writes, int depth) {
-  pb::TxnRequest txn;
-  for (std::uint64_t left = user.random.Below(3); left > 0; --left) {
-    *txn.add_compare() = DrawCompare(user);
-  }
-  for (auto* const branch : {txn.mutable_success(), txn.mutable_failure()}) {
-    for (std::uint64_t left = user.random.Below(3); left > 0; --left) {
-      pb::RequestOp& operation = *branch->Add();
-      const std::uint64_t kind = user.random.Below(8);
-      if (DrawsInvalid(user)) {
-        continue;
-      }
-      if (kind == 0 && depth > 0) {
-        *operation.mutable_request_txn() = DrawTxn(user, writes, depth - 1);
-      } else if (kind < 4 || !writes) {
-        *operation.mutable_request_range() = DrawRange(user);
-      } else if (kind == 4) {
-        // etcd's check for duplicate keys overlooks a range without an end.
-        *operation.mutable_request_delete_range() = DrawDelete(user, /*may_be_open=*/false);
-      } else {
-        *operation.mutable_request_put() = DrawPut(user);
-      }
-    }
-  }
-  return txn;
-}
-
 // Calls `visit` with each operation, also of nested transactions.
 template <class Visit>
 void ForEachOperation(const pb::TxnRequest& txn, const Visit& visit) {
@@ -340,6 +313,33 @@ pb::RangeRequest DrawRange(User& user) {
   range.set_min_create_revision(DrawFilter(user));
   range.set_max_create_revision(DrawFilter(user));
   return range;
+}
+
+pb::TxnRequest DrawTxn(User& user, bool writes, int depth) {
+  pb::TxnRequest txn;
+  for (std::uint64_t left = user.random.Below(3); left > 0; --left) {
+    *txn.add_compare() = DrawCompare(user);
+  }
+  for (auto* const branch : {txn.mutable_success(), txn.mutable_failure()}) {
+    for (std::uint64_t left = user.random.Below(3); left > 0; --left) {
+      pb::RequestOp& operation = *branch->Add();
+      const std::uint64_t kind = user.random.Below(8);
+      if (DrawsInvalid(user)) {
+        continue;
+      }
+      if (kind == 0 && depth > 0) {
+        *operation.mutable_request_txn() = DrawTxn(user, writes, depth - 1);
+      } else if (kind < 4 || !writes) {
+        *operation.mutable_request_range() = DrawRange(user);
+      } else if (kind == 4) {
+        // etcd's check for duplicate keys overlooks a range without an end.
+        *operation.mutable_request_delete_range() = DrawDelete(user, /*may_be_open=*/false);
+      } else {
+        *operation.mutable_request_put() = DrawPut(user);
+      }
+    }
+  }
+  return txn;
 }
 
 void CheckTxn(User& user, const pb::TxnRequest& request, const Called<pb::TxnResponse>& called) {

@@ -13,21 +13,6 @@ namespace {
 constexpr char kOneHolder[] = "one lock holder";
 constexpr char kElectionProperty[] = "elections match the model";
 
-// The key that was created first: its owner holds the lock, or is elected.
-std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& name,
-                                         Revision revision) {
-  const std::vector<kv::KeyValue> keys = KeysAt(user.store(), {name + "/", name + "0"}, revision);
-  const auto first =
-      std::min_element(keys.begin(), keys.end(), [](const kv::KeyValue& a, const kv::KeyValue& b) {
-        return a.create_revision < b.create_revision;
-      });
-  return first == keys.end() ? std::nullopt : std::optional(*first);
-}
-
-std::string QueueName(const User& user, const char* kind) {
-  return absl::StrCat("a-", kind, user.operation.keys.front());
-}
-
 // One call of Lock or Campaign.
 class Waiter {
  public:
@@ -235,6 +220,20 @@ void AskWhoIsElected(User& user, const v3electionpb::LeaderRequest& request) {
 }
 
 }  // namespace
+
+std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& name,
+                                         Revision revision) {
+  const std::vector<kv::KeyValue> keys = KeysAt(user.store(), {name + "/", name + "0"}, revision);
+  const auto first =
+      std::min_element(keys.begin(), keys.end(), [](const kv::KeyValue& a, const kv::KeyValue& b) {
+        return a.create_revision < b.create_revision;
+      });
+  return first == keys.end() ? std::nullopt : std::optional(*first);
+}
+
+std::string QueueName(const User& user, const char* kind) {
+  return absl::StrCat("a-", kind, user.operation.keys.front());
+}
 
 void TakeLock(User& user) {
   v3lockpb::LockRequest request;

@@ -3,6 +3,7 @@
 #ifndef LOCKSTEP_SIM_USERS_SCRIPTS_H_
 #define LOCKSTEP_SIM_USERS_SCRIPTS_H_
 
+#include <optional>
 #include <string>
 
 #include "sim/users/user.h"
@@ -27,12 +28,27 @@ void ObserveElection(User& user);
 void Inspect(User& user);
 // Streams a snapshot.
 void SaveSnapshot(User& user);
+// Through net::Client: writes of all forms, from several tasks; a paginated read; a watch that resumes; a lock,
+// a campaign or an observer.
+void WriteWithLibrary(User& user);
+void ReadPagesWithLibrary(User& user);
+void WatchWithLibrary(User& user);
+void LockWithLibrary(User& user);
+// `lockstepctl import --from`.
+void Import(User& user);
 
 // ---- For scripts
 
 // A range of the keys that CallKv() writes. With `may_be_open`, it may have no end.
 kv::KeyRange DrawKeys(User& user, bool may_be_open);
 pb::RangeRequest DrawRange(User& user);
+// `depth` limits its nesting.
+pb::TxnRequest DrawTxn(User& user, bool writes, int depth);
+// `kind` is "lock" or "election".
+std::string QueueName(const User& user, const char* kind);
+// The key that was created first: its owner holds the lock, or is elected.
+std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& name,
+                                         Revision revision);
 // Judges the response to a request that was sent as, or is equivalent to, this transaction.
 void CheckTxn(User& user, const pb::TxnRequest& request, const Called<pb::TxnResponse>& called);
 // The response to a single operation, as a transaction with that operation would have it.

@@ -40,6 +40,9 @@ struct UserWorld {
   std::vector<LeaseId> leases = {};                   // that users were granted
   std::set<std::string> refused_values = {};          // of puts that certainly had no effect
   std::map<std::int64_t, std::uint32_t> hashes = {};  // from HashKV, by revision
+  std::set<std::string> values_put_once = {};         // of the library's writes
+  bool is_importing = false;
+  std::set<std::int64_t> imported_leases = {};  // their IDs in the target
 };
 
 // A call, and what was committed when it began.

@@ -1,6 +1,8 @@
 #include "sim/users/users.h"
 
 #include <algorithm>
+#include <set>
+#include <string>
 #include <utility>
 
 #include "core/assert.h"
@@ -32,6 +34,16 @@ Script ScriptOf(ClientAction action) {
       return Inspect;
     case ClientAction::kEtcdSnapshot:
       return SaveSnapshot;
+    case ClientAction::kLibraryWrite:
+      return WriteWithLibrary;
+    case ClientAction::kLibraryPages:
+      return ReadPagesWithLibrary;
+    case ClientAction::kLibraryWatch:
+      return WatchWithLibrary;
+    case ClientAction::kLibraryLock:
+      return LockWithLibrary;
+    case ClientAction::kImport:
+      return Import;
     default:
       break;
   }
@@ -89,9 +101,10 @@ bool Users::idle() const {
 }
 
 void Users::CheckEnd() const {
-  if (world_.refused_values.empty()) {
+  if (world_.refused_values.empty() && world_.values_put_once.empty()) {
     return;
   }
+  std::set<std::string> executed;
   for (const PlainStore::Change& change :
        world_.judge.exactly_once().reference().store().changes()) {
     if (change.made.has_value() &&
@@ -99,6 +112,12 @@ void Users::CheckEnd() const {
       throw Violation("refusals are certain", "a put of " + change.key +
                                                   " was refused, and was executed at revision " +
                                                   std::to_string(change.id.revision.value));
+    }
+    const std::string value(change.made.has_value() ? change.made->value.view() : "");
+    if (world_.values_put_once.contains(value) && !executed.insert(value).second) {
+      throw Violation("the library writes exactly once",
+                      "a put of " + change.key + " was executed again at revision " +
+                          std::to_string(change.id.revision.value));
     }
   }
 }

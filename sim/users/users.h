@@ -31,7 +31,7 @@ class Users {
   // When the last one ended.
   SimTime idle_since() const { return idle_since_; }
 
-  // Throws Violation if a put that was refused has been executed.
+  // Throws Violation if a put that was refused has been executed, or one of the library twice.
   void CheckEnd() const;
 
  private:

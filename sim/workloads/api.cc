@@ -16,6 +16,11 @@ std::vector<ActionRow> ApiActions() {
       {.action = ClientAction::kEtcdObserve, .name = "etcd-observe", .is_script = true},
       {.action = ClientAction::kEtcdInspect, .name = "etcd-inspect", .is_script = true},
       {.action = ClientAction::kEtcdSnapshot, .name = "etcd-snapshot", .is_script = true},
+      {.action = ClientAction::kLibraryWrite, .name = "library-write", .is_script = true},
+      {.action = ClientAction::kLibraryPages, .name = "library-pages", .is_script = true},
+      {.action = ClientAction::kLibraryWatch, .name = "library-watch", .is_script = true},
+      {.action = ClientAction::kLibraryLock, .name = "library-lock", .is_script = true},
+      {.action = ClientAction::kImport, .name = "import", .is_script = true},
   };
 }
 

@@ -158,12 +158,16 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random rando
     if (!row.is_script || (!is_kv && times.Chance(1, 2))) {
       continue;
     }
-    const bool queues =
-        row.action == ClientAction::kEtcdLock || row.action == ClientAction::kEtcdCampaign;
-    const std::int64_t gap_us = (is_kv                                    ? 1
-                                 : row.action == ClientAction::kEtcdLease ? 2
-                                                                          : 20) *
-                                Pick(times, {150'000, 500'000});
+    const bool queues = row.action == ClientAction::kEtcdLock ||
+                        row.action == ClientAction::kEtcdCampaign ||
+                        row.action == ClientAction::kLibraryLock;
+    const std::int64_t gap_us =
+        (is_kv                                    ? 1
+         : row.action == ClientAction::kEtcdLease ? 2
+         : row.action == ClientAction::kLibraryWrite || row.action == ClientAction::kLibraryPages
+             ? 6
+             : 20) *
+        Pick(times, {150'000, 500'000});
     for (std::int64_t at_us = times.Between(0, gap_us); at_us < end_us;) {
       PlannedOperation script{
           .at = SimTime{} + Microseconds(at_us), .action = row.action, .keys = {0}};
@@ -173,6 +177,14 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random rando
       const bool is_burst = times.Chance(queues ? 2 : 1, queues ? 3 : 5);
       at_us += 1 + times.Between(
                        0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
+    }
+    // Progress is demanded only once all has been calm for some time.
+    const bool retries =
+        row.action == ClientAction::kLibraryWrite || row.action == ClientAction::kLibraryLock;
+    for (int i = 0; retries && i < 4; ++i) {
+      const std::int64_t at_us = end_us + 10 * settings.election_timeout_us +
+                                 times.Between(0, settings.election_timeout_us);
+      scripts.push_back({.at = SimTime{} + Microseconds(at_us), .action = row.action, .keys = {0}});
     }
   }
   return scripts;

@@ -318,6 +318,11 @@ def a_follower_is_enough(programs: str) -> None:
                             'put', 'k', 'v'], check=True, stdout=subprocess.DEVNULL)
 
 
+def the_server_is_not_linked(programs: str) -> None:
+    libraries = subprocess.check_output(['ldd', os.path.join(programs, 'lockstepctl')], text=True)
+    assert not any(name in libraries for name in ('microhttpd', 'prometheus', 'yaml')), libraries
+
+
 def main() -> int:
     programs = os.path.abspath(sys.argv[1])
     with Nodes(3, programs) as nodes:
@@ -330,6 +335,7 @@ def main() -> int:
             lambda: a_copy_that_was_away_for_long_is_mended(cluster, programs)
         known['a_distant_member_is_reached'] = lambda: a_distant_member_is_reached(cluster)
         known['a_follower_is_enough'] = lambda: a_follower_is_enough(programs)
+        known['the_server_is_not_linked'] = lambda: the_server_is_not_linked(programs)
         known['an_etcd_is_taken_over'] = lambda: an_etcd_is_taken_over(programs)
         return run_tests({name: known[name] for name in sys.argv[2:] or known})
 

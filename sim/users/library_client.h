@@ -1,0 +1,59 @@
+// A net::Client in the simulator, with drawn options. Beside the faults of the world, it may meet members that
+// it cannot reach, members that lack lockstep.v1.Kv/Execute, and connections that break at the worst moment.
+
+#ifndef LOCKSTEP_SIM_USERS_LIBRARY_CLIENT_H_
+#define LOCKSTEP_SIM_USERS_LIBRARY_CLIENT_H_
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/client.h"
+#include "net/transport.h"
+#include "sim/users/user.h"
+
+namespace lockstep::sim {
+
+class LibraryClient {
+ public:
+  // Puts another transport between the client and the given one.
+  using Wrap = std::function<std::shared_ptr<net::StreamingTransport>(
+      std::shared_ptr<net::StreamingTransport>)>;
+
+  explicit LibraryClient(User& user, const Wrap& wrap = nullptr);
+
+  net::Client& client() { return *client_; }
+  // The script must call it last: a destructor must not wait while the process may be killed.
+  void Shutdown() { client_->Shutdown(); }
+
+  // From now on the client reaches nobody.
+  void Disconnect();
+
+  // The state of the world when a call begins.
+  std::vector<CallStart> Begin() const;
+  // Whether nothing since long before `starts` explains a failure.
+  bool IsHealthy(const std::vector<CallStart>& starts) const;
+  // Throws Violation if a call has run out of time in a healthy cluster.
+  void CheckProgress(const std::vector<CallStart>& starts, const std::optional<net::Error>& error,
+                     const char* what) const;
+  // How many responses the connections have lost on purpose.
+  std::uint64_t losses() const;
+
+ private:
+  class Connections;
+
+  User& user_;
+  std::vector<NodeId> members_;  // the endpoints
+  std::shared_ptr<Connections> connections_;
+  std::unique_ptr<net::Client> client_;
+};
+
+// Throws Violation unless `holds`.
+void Require(const User& user, bool holds, const char* property, const std::string& what);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_USERS_LIBRARY_CLIENT_H_
