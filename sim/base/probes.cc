@@ -130,6 +130,8 @@ const char* Name(Probe probe) {
       return "history too hard to check";
     case Probe::kNodeCrashedInStart:
       return "node crashed in start";
+    case Probe::kNodeShutDown:
+      return "node shut down";
     case Probe::kSnapshotLost:
       return "snapshot lost with its connection";
     case Probe::kMessageClogged:

@@ -74,6 +74,7 @@ enum class Probe : std::uint8_t {
   kLateReplyIgnored,
   kHistoryTooHardToCheck,
   kNodeCrashedInStart,
+  kNodeShutDown,
   kSnapshotLost,
   kMessageClogged,
   kLinkFlapped,

@@ -60,6 +60,25 @@ std::vector<FaultRow> ProcessFaults() {
              strike.node().CrashAt(strike.number % 2 == 0 ? CrashPoint::kBeforeStoring
                                                           : CrashPoint::kAfterStoring);
            }},
+      // `node` gets SIGTERM, with a shutdown timeout of `amount` milliseconds.
+      {.kind = FaultKind::kStop,
+       .name = "stop",
+       .node = true,
+       .lasts = true,
+       .amount = "timeout_ms",
+       .amount_min = 1,
+       .amount_max = 60'000,
+       .harms_node = true,
+       .draw_amount =
+           [](Random& random, const Settings& settings) {
+             return random.Between(1, 1 + 4 * settings.election_timeout_us / 1000);
+           },
+       .begin =
+           [](Strike& strike) {
+             strike.StaysDownFor(strike.fault.lasts);
+             strike.node().Stop(Milliseconds(strike.fault.amount));
+           }},
+
       // The power of every node is cut; each starts after up to `lasts`.
       {.kind = FaultKind::kCrashAll, .name = "crash-all", .lasts = true, .begin = CrashAll},
       // The process of `node` stands still while its clock runs.

@@ -73,7 +73,24 @@ SimNode::~SimNode() {
 
 bool SimNode::awaits_id() const { return repairs_ || (IsSpare(settings_, id_) && !has_started_); }
 
+void SimNode::Stop(Duration timeout) {
+  if (!running() || paused() || crash_is_due() || std::exchange(is_stopping_, true)) {
+    return;
+  }
+  world_.quiet.Begins();
+  ++disturbances_;
+  services_->Stop(timeout, [this] {
+    world_.probes.Count(Probe::kNodeShutDown);
+    stop_reason_ = "it was asked to stop";
+    stops_by_itself_ = true;
+    crash_is_due_ = true;
+  });
+}
+
 void SimNode::Crash() {
+  if (std::exchange(is_stopping_, false)) {
+    world_.quiet.Ends(now());
+  }
   world_.quiet.Disturbed(now());  // the fault that causes it may have ended long ago
   const std::uint64_t how = crash_random_.Below(4);
   const bool power_cut = disk_.crashed() || (!stops_by_itself_ && how != 0);
@@ -346,7 +363,7 @@ void SimNode::MessagesLost(NodeId peer) {
 bool SimNode::IsWell() const { return harms_ == 0 && IsWellOrSlow(); }
 
 bool SimNode::IsWellOrSlow() const {
-  return running() && !paused() && harms_ == slowdowns_ && !is_another_ &&
+  return running() && !paused() && !is_stopping_ && harms_ == slowdowns_ && !is_another_ &&
          replica_->node().WhyItWaits().empty();
 }
 

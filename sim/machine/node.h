@@ -90,6 +90,9 @@ class SimNode {
   void Start();
   // The power is cut, or, if the draw says so, only the process dies.
   void Crash();
+  // SIGTERM: the process hands over its leadership and drains, for at most `timeout`. Crash() is then
+  // due. Does nothing to a process that is paused, or has no replica.
+  void Stop(Duration timeout);
   // The process stands still while time goes on: what reaches it waits. Pauses nest.
   void Pause();
   void Resume();
@@ -385,6 +388,7 @@ class SimNode {
   storage::StateResult state_result_;         // of the job that is to be reported
 
   CrashPoint crash_point_ = CrashPoint::kNone;
+  bool is_stopping_ = false;
   bool crash_is_due_ = false;
   bool stops_by_itself_ = false;  // crash_is_due_, and the process ends without a power cut
   std::string stop_reason_;

@@ -5,7 +5,10 @@
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
+#include "server/node/datadir/clean_stop.h"
+#include "server/node/runtime/shutdown.h"
 #include "sim/base/pick.h"
+#include "sim/base/violation.h"
 #include "sim/machine/node.h"
 
 namespace lockstep::sim {
@@ -110,6 +113,45 @@ NodeServices::~NodeServices() {
   }
   AbandonInFlight();
   services_.StopTasks();
+}
+
+void NodeServices::Stop(Duration timeout, std::function<void()> exit) {
+  process_.Start([this, timeout, exit = std::move(exit)] {
+    services_.StopTasks();
+    server::HandOverLeadership(context_, log_, timeout / 2);
+    StopAdmitting();
+    process_.Post(kThreadSwitch, [this, timeout, exit] {
+      DrainStep(server::Drain(process_.Now(), timeout), node_.replica().machine().applied_index(),
+                exit);
+    });
+  });
+}
+
+void NodeServices::DrainStep(server::Drain drain, Index applied,
+                             const std::function<void()>& exit) {
+  const Instant now = process_.Now();
+  if (!node_.crash_is_due() && drain.TakeCheckpointRequest(now, has_requests_in_flight())) {
+    node_.RequestCheckpoint();
+  }
+  if (node_.crash_is_due()) {
+    return;
+  }
+  if (!drain.IsOver(now, has_requests_in_flight(), node_.storing_state() != nullptr)) {
+    process_.Post(settings_.core.raft.heartbeat_interval / 4,
+                  [this, drain, applied, exit] { DrainStep(drain, applied, exit); });
+    return;
+  }
+  const Index stored = node_.replica().GetStatus(now).checkpoint_index;
+  if (drain.is_complete() && stored < applied) {
+    throw Violation("a clean stop stores all that was applied",
+                    "node " + std::to_string(node_.id().value) + " had applied index " +
+                        std::to_string(applied.value) + ", and stops with a checkpoint of index " +
+                        std::to_string(stored.value),
+                    {{.kind = Evidence::Kind::kStored, .node = node_.id()}});
+  }
+  // Without the record, the next start is as after a crash.
+  server::RecordCleanStop(*context_.files, settings_.data_dir, node_.replica()).IgnoreError();
+  exit();
 }
 
 void NodeServices::Update() {

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -17,6 +18,7 @@
 #include "server/node/assembly/services.h"
 #include "server/node/base/event_log.h"
 #include "server/node/runtime/dispatcher.h"
+#include "server/node/runtime/drain.h"
 #include "server/node/runtime/peer_directory.h"
 #include "sim/base/process.h"
 #include "sim/machine/rpc_network.h"
@@ -63,6 +65,9 @@ class NodeServices final : public server::Dispatcher,
 
   void StartTasks() { services_.StartTasks(&log_); }
 
+  // Shuts down as lockstepd does on SIGTERM, and then calls `exit` outside any task.
+  void Stop(Duration timeout, std::function<void()> exit);
+
   // ---- The replica's effects
 
   using Dispatcher::Notify;
@@ -83,6 +88,7 @@ class NodeServices final : public server::Dispatcher,
   void Enqueue(std::vector<ClientRequest> requests, Caller caller) override;
   void Enqueue(Control control) override;
   void Queue(Input input);
+  void DrainStep(server::Drain drain, Index applied, const std::function<void()>& exit);
   void HandleNext();
   void Handle(Control control);
 

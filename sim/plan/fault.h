@@ -79,6 +79,7 @@ enum class FaultKind : std::uint8_t {
   kCleanStop,
   kMove,
   kForeignLog,
+  kStop,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

@@ -62,6 +62,7 @@ FaultKind Simpler(FaultKind kind) {
     case FaultKind::kCrashAll:
     case FaultKind::kCrashInStart:
     case FaultKind::kCrashInState:
+    case FaultKind::kStop:
       return FaultKind::kCrash;
     default:
       return kind;

@@ -134,9 +134,13 @@ std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl) {
   }
   const pb::LeaseGrantResponse& response = called.response;
   user.CheckHeader(called.start, response.header(), true);
-  // etcd's minimum: one and a half election timeouts, rounded up.
-  const std::int64_t granted =
-      std::max(ttl, (user.election_timeout().ns * 3 / 2 - 1) / Seconds(1).ns + 1);
+  // etcd's minimum: one and a half of the member's election timeouts, rounded up. A member that has
+  // restarted meanwhile may have another timeout.
+  const SimNode& member = user.node(called.start.member);
+  const std::int64_t minimum =
+      (member.config().raft.election_timeout.ns * 3 / 2 - 1) / Seconds(1).ns + 1;
+  const bool has_restarted = member.life() != called.start.life;
+  const std::int64_t granted = std::max(ttl, has_restarted ? response.ttl() : minimum);
   const std::int64_t committed = TtlOf(user, response.id());
   user.Require(ttl <= kLeaseTtlMax && response.ttl() == granted && response.id() != 0 &&
                    (id == 0 || response.id() == id) && (committed == 0 || committed == granted),

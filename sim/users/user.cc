@@ -127,6 +127,7 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
     case EtcdError::kNoSpace:  // judged by SpaceRule
       return;
     case EtcdError::kTimedOut:
+    case EtcdError::kStopped:
     case EtcdError::kNoLeader:
     case EtcdError::kStateUnconfirmed:
     case EtcdError::kTooManyRequests:  // also during a leadership transfer

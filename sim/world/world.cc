@@ -10,6 +10,7 @@
 #include "sim/disk/vfs.h"
 #include "sim/history/linearizability.h"
 #include "sim/history/linearizability_proof.h"
+#include "sim/machine/node_services.h"
 #include "sim/oracles/lease_reads.h"
 #include "sim/oracles/majorities.h"
 #include "sim/trace/describe.h"
@@ -149,6 +150,7 @@ void World::Run(std::optional<std::uint64_t> events_max) {
     clients_.GiveUp();
   } else {
     RunUntil(now() + RestTime(plan_.settings) + Microseconds(plan_.settings.election_timeout_us));
+    CheckServicesAtRest();
   }
   judge_.CheckEnd();
   users_.CheckEnd();
@@ -166,6 +168,21 @@ void World::Run(std::optional<std::uint64_t> events_max) {
   }
   if (report->verdict == history::Verdict::kGaveUp) {
     probes_.Count(Probe::kHistoryTooHardToCheck);
+  }
+}
+
+// Every user has finished, and all connections have had the time to end.
+void World::CheckServicesAtRest() {
+  const SimTime limit = now() + SettlingBound();
+  for (const std::unique_ptr<SimNode>& node : nodes_) {
+    while (node->running() && !node->services().Leftovers().empty()) {
+      if (now() > limit) {
+        throw Violation("resource bounds",
+                        "the services of node " + std::to_string(node->id().value) +
+                            " still hold " + node->services().Leftovers());
+      }
+      RunUntil(now() + Microseconds(plan_.settings.election_timeout_us));
+    }
   }
 }
 

@@ -115,6 +115,7 @@ class World {
   void CheckLeases(const SimNode& node);
   void CheckLeadership(SimNode& node);
   void CheckAllLeadership();
+  void CheckServicesAtRest();
   bool IsStranded(const SimNode& node) const;
   bool HasNothingToDo(const SimNode& node) const;
   bool HasSettled(const SimNode& node, const raft::Node& leader) const;

@@ -72,6 +72,7 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kCrashInStorage, Probe::kNodeCrashedBetweenStorageOperations},
       {FaultKind::kCrashInWrite, Probe::kNodeCrashedWhileWriteInFlight},
       {FaultKind::kCrashAll, Probe::kWholeClusterDown},
+      {FaultKind::kStop, Probe::kNodeShutDown},
       {FaultKind::kPause, Probe::kNodePaused},
       {FaultKind::kPartition, Probe::kMinorityCutOff},
       {FaultKind::kOneWay, Probe::kOneWayCut},

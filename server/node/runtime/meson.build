@@ -4,4 +4,5 @@ node_runtime_src = files(
   'health_monitor.cc',
   'peer_directory.cc',
   'periodic_task.cc',
+  'shutdown.cc',
 )

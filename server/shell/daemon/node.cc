@@ -8,6 +8,7 @@
 #include "server/node/assembly/services.h"
 #include "server/node/base/contact.h"
 #include "server/node/runtime/diagnostics.h"
+#include "server/node/runtime/shutdown.h"
 #include "server/shell/daemon/client_endpoint.h"
 #include "server/shell/daemon/listeners.h"
 #include "server/shell/daemon/peer_endpoint.h"
@@ -71,7 +72,8 @@ class Node::Impl {
           log_.Write(LogLevel::kError, "port-silent",
                      {Field("setting", port.setting), Field("address", port.address.ToString())});
           if (answered) {
-            runtime_->HandOver(kPortsAskedEvery);  // clients may reach another one
+            HandOverLeadership(runtime_->context(), log_,
+                               kPortsAskedEvery);  // clients may reach another one
           }
         });
     return std::nullopt;
@@ -95,7 +97,7 @@ class Node::Impl {
     monitor_.reset();
     services_->StopTasks();
     if (timeout.ns > 0) {
-      runtime_->HandOver(timeout / 2);
+      HandOverLeadership(runtime_->context(), log_, timeout / 2);
     }
     clients_->Drain(std::min(timeout, kServerGrace));
     // The ports go on meanwhile: members must hear from this node, and clients that have not left are

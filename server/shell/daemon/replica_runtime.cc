@@ -8,7 +8,6 @@
 #include "net/system_environment.h"
 #include "server/node/datadir/clean_stop.h"
 #include "server/node/datadir/node_files.h"
-#include "server/node/runtime/promise.h"
 #include "server/shell/config/lapsed.h"
 #include "server/shell/os/system_host.h"
 
@@ -122,19 +121,6 @@ void ReplicaRuntime::SetMembership(const raft::Membership& membership) {
     peers.push_back(peer.id);
   }
   metrics_.AddPeers(peers);
-}
-
-void ReplicaRuntime::HandOver(Duration timeout) {
-  // A leader whose data has diverged does not reply.
-  const Promise<bool> answered(net::SystemEnvironment());
-  driver_->Submit(TransferLeadership{}, Driver::Now() + timeout,
-                  [this, answered](const ReplyResult& reply, AnswerBytes::Hold) {
-                    if (const auto* moved = std::get_if<LeadershipTransferred>(&reply)) {
-                      log_.Write(LogLevel::kInfo, "handed-over", {Field("leader", moved->target)});
-                    }
-                    answered.Set(true);
-                  });
-  answered.Take(Driver::Now() + timeout);
 }
 
 bool ReplicaRuntime::Stop(Duration timeout) {

@@ -46,8 +46,6 @@ class ReplicaRuntime final : private PeerSender {
   Driver& driver() { return *driver_; }
   const ServiceContext& context() const { return context_; }
 
-  // Transfers leadership, if this node leads. Otherwise the others would have no leader until they notice.
-  void HandOver(Duration timeout);
   // As Driver::Stop(). With a timeout, records the clean stop.
   bool Stop(Duration timeout);
 

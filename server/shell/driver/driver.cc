@@ -145,16 +145,16 @@ QueueLengths Driver::queues() const {
 
 bool Driver::Stop(Duration timeout) {
   StopAdmitting();
-  const Instant now = Now();
-  inbox_.Put(Drain{now + timeout / 2, now + timeout});
+  inbox_.Put(Drain(Now(), timeout));
   core_thread_.join();
-  abandoned_ = !drained_;
+  const bool drained = drain_.has_value() && drain_->is_complete();
+  abandoned_ = !drained;
   log_queue_.Close();
   state_queue_.Close();
   log_thread_.join();
   state_thread_.join();
   joined_ = true;
-  return drained_ && !failed_;
+  return drained && !failed_;
 }
 
 // The core thread.
@@ -164,8 +164,7 @@ void Driver::RunCore() {
   CarryOut(replica_.TakeEffects());
   std::vector<Input> inputs;
   while (!Drained()) {
-    const Instant until =
-        drain_ ? std::min({deadline_, drain_->answer_until, drain_->stop_at}) : deadline_;
+    const Instant until = drain_ ? std::min(deadline_, drain_->deadline()) : deadline_;
     if (!inbox_.TakeAll(ToTimePoint(until), &inputs)) {
       break;  // the disk has failed
     }
@@ -295,16 +294,11 @@ bool Driver::Drained() {
     return false;
   }
   const Instant now = Now();
-  if (!last_checkpoint_requested_ && (!has_requests_in_flight() || now >= drain_->answer_until) &&
-      now < drain_->stop_at) {
-    last_checkpoint_requested_ = true;
-    drain_->answer_until = Instant::Never();
+  if (drain_->TakeCheckpointRequest(now, has_requests_in_flight())) {
     replica_.RequestCheckpoint(now);
     CarryOut(replica_.TakeEffects());
   }
-  const bool finished = last_checkpoint_requested_ && state_writes_under_way_ == 0;
-  drained_ = finished && !has_requests_in_flight();
-  return finished || now >= drain_->stop_at;
+  return drain_->IsOver(now, has_requests_in_flight(), state_writes_under_way_ != 0);
 }
 
 void Driver::AnswerTheRest() {

@@ -32,6 +32,7 @@
 #include "core/kv/machine.h"
 #include "core/replica.h"
 #include "server/node/runtime/dispatcher.h"
+#include "server/node/runtime/drain.h"
 #include "server/shell/os/mailbox.h"
 #include "storage/disk.h"
 #include "storage/state_jobs.h"
@@ -125,10 +126,6 @@ class Driver final : public Dispatcher {
     WriteId id;
     DiskSpace space;
   };
-  struct Drain {
-    Instant answer_until;
-    Instant stop_at;
-  };
   using Input = std::variant<ClientRequest, Control, PeerMessage, LostMessages, LogPersisted,
                              storage::StateResult, DiskSpace, Drain>;
 
@@ -174,9 +171,7 @@ class Driver final : public Dispatcher {
   Instant deadline_;
   Instant last_sample_;
   std::size_t state_writes_under_way_ = 0;  // or reported and not handled
-  std::optional<Drain> drain_;
-  bool last_checkpoint_requested_ = false;
-  bool drained_ = false;  // read by Stop() once the core thread has ended
+  std::optional<Drain> drain_;              // read by Stop() once the core thread has ended
 
   std::atomic<bool> abandoned_ = false;  // leave what is queued for the disk
   std::atomic<bool> failed_ = false;

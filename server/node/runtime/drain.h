@@ -1,0 +1,50 @@
+// When a node that admits no more requests writes its last checkpoint, and when it stops.
+
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_DRAIN_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_DRAIN_H_
+
+#include <algorithm>
+
+#include "core/types.h"
+
+namespace lockstep::server {
+
+// Requests in flight get half of the timeout. A checkpoint that is not stored by its end is left to the
+// next start.
+class Drain {
+ public:
+  Drain(Instant now, Duration timeout)
+      : respond_until_(now + timeout / 2), stop_at_(now + timeout) {}
+
+  // True at most once: the caller must request a checkpoint, before it calls IsOver().
+  bool TakeCheckpointRequest(Instant now, bool has_requests) {
+    if (checkpoint_requested_ || (has_requests && now < respond_until_) || now >= stop_at_) {
+      return false;
+    }
+    checkpoint_requested_ = true;
+    respond_until_ = Instant::Never();
+    return true;
+  }
+
+  // Whether to stop now. `writes_state`: a write to state.db has not been reported yet.
+  bool IsOver(Instant now, bool has_requests, bool writes_state) {
+    const bool finished = checkpoint_requested_ && !writes_state;
+    is_complete_ = finished && !has_requests;
+    return finished || now >= stop_at_;
+  }
+
+  // All was done in time.
+  bool is_complete() const { return is_complete_; }
+  // When to ask again if nothing happens before.
+  Instant deadline() const { return std::min(respond_until_, stop_at_); }
+
+ private:
+  Instant respond_until_;
+  Instant stop_at_;
+  bool checkpoint_requested_ = false;
+  bool is_complete_ = false;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_DRAIN_H_

@@ -1,0 +1,24 @@
+#include "server/node/runtime/shutdown.h"
+
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include "server/node/runtime/promise.h"
+
+namespace lockstep::server {
+
+void HandOverLeadership(const ServiceContext& node, EventLog& log, Duration timeout) {
+  // Not Execute(): a leader whose data has diverged never replies.
+  const Promise<ReplyResult> result(*node.environment);
+  const Instant deadline = node.Now() + timeout;
+  node.dispatcher->Submit(
+      TransferLeadership{}, deadline,
+      [result](ReplyResult reply, const AnswerBytes::Hold&) { result.Set(std::move(reply)); });
+  const ReplyResult reply = result.Take(deadline).value_or(Unserved::kOutcomeUnknown);
+  if (const auto* moved = std::get_if<LeadershipTransferred>(&reply)) {
+    log.Write(LogLevel::kInfo, "handed-over", {Field("leader", moved->target)});
+  }
+}
+
+}  // namespace lockstep::server

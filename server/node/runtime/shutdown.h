@@ -1,0 +1,18 @@
+// The first step of a graceful shutdown. The next is a Drain (drain.h).
+
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_SHUTDOWN_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_SHUTDOWN_H_
+
+#include "core/types.h"
+#include "server/node/base/event_log.h"
+#include "server/node/runtime/service_context.h"
+
+namespace lockstep::server {
+
+// Transfers leadership if this node leads: otherwise the others would have no leader until they notice.
+// Blocks for up to `timeout`.
+void HandOverLeadership(const ServiceContext& node, EventLog& log, Duration timeout);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_SHUTDOWN_H_
