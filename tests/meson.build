@@ -61,6 +61,9 @@ test('counting', import('python').find_installation('python3'), args : files('co
 test('groups', import('python').find_installation('python3'), args : files('group_sources_test.py'),
   protocol : 'tap')
 
+test('mutation sites', import('python').find_installation('python3'),
+  args : [files('mutation_sites_test.py'), cpp.cmd_array()], protocol : 'tap', timeout : 120)
+
 # Plans that once failed.
 test('seeds', import('python').find_installation('python3'),
   args : [files('seeds_test.py'), lockstep_sim, meson.project_source_root()], protocol : 'tap',
