@@ -1,6 +1,7 @@
 #include "server/node/etcd/kv_service.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <variant>
 
@@ -58,6 +59,49 @@ absl::StatusOr<Batcher::Asked<pb::RangeResponse>> AskRange(const pb::RangeReques
           }};
 }
 
+// At cluster version 1 every put returns the previous value. A client gets it only on request.
+absl::StatusOr<Batcher::Asked<pb::PutResponse>> AskPut(pb::PutRequest request) {
+  const bool wants_previous = request.prev_kv();
+  absl::StatusOr<RequestBody> body = AsTransaction(Decode(std::move(request)));
+  if (!body.ok()) {
+    return body.status();
+  }
+  return Batcher::Asked<pb::PutResponse>{
+      .body = *std::move(body),
+      .encode = [wants_previous](ReplyResult& reply, pb::PutResponse* response) {
+        if (wants_previous) {
+          Encode(OnlyResult<kv::PutResult>(reply), response);
+        }
+      }};
+}
+
+// The same for the puts of a transaction. That version has no nested ones.
+class WantedPrevious {
+ public:
+  explicit WantedPrevious(const pb::TxnRequest& request) {
+    for (const bool succeeds : {true, false}) {
+      const auto& branch = succeeds ? request.success() : request.failure();
+      for (int i = 0; i < branch.size(); ++i) {
+        if (branch[i].request_put().prev_kv()) {
+          puts_.emplace(succeeds, i);
+        }
+      }
+    }
+  }
+
+  void DropOthers(pb::TxnResponse* response) const {
+    for (int i = 0; i < response->responses_size(); ++i) {
+      if (response->responses(i).response_put().has_prev_kv() &&
+          !puts_.contains({response->succeeded(), i})) {
+        response->mutable_responses(i)->mutable_response_put()->clear_prev_kv();
+      }
+    }
+  }
+
+ private:
+  std::set<std::pair<bool, int>> puts_;  // by branch and position
+};
+
 bool IsSerializable(const google::protobuf::RepeatedPtrField<pb::RequestOp>& operations) {
   return std::all_of(operations.begin(), operations.end(), [](const pb::RequestOp& operation) {
     return operation.has_request_range() && operation.request_range().serializable();
@@ -106,12 +150,8 @@ void AddKv(Batcher* batcher, rpc::Methods* methods) {
   rpc::Methods& all = *methods;
   all["/etcdserverpb.KV/Range"] =
       batcher->Unary<pb::RangeRequest, pb::RangeResponse>(Method::kRange, AskRange);
-  all["/etcdserverpb.KV/Put"] = batcher->Unary<pb::PutRequest, pb::PutResponse>(
-      Method::kPut,
-      [](pb::PutRequest request) { return AsTransaction(Decode(std::move(request))); },
-      [](ReplyResult& reply, pb::PutResponse* response) {
-        Encode(OnlyResult<kv::PutResult>(reply), response);
-      });
+  all["/etcdserverpb.KV/Put"] =
+      batcher->Unary<pb::PutRequest, pb::PutResponse>(Method::kPut, AskPut);
   all["/etcdserverpb.KV/DeleteRange"] =
       batcher->Unary<pb::DeleteRangeRequest, pb::DeleteRangeResponse>(
           Method::kDeleteRange,
@@ -122,14 +162,17 @@ void AddKv(Batcher* batcher, rpc::Methods* methods) {
   all["/etcdserverpb.KV/Txn"] = batcher->Unary<pb::TxnRequest, pb::TxnResponse>(
       Method::kTxn,
       [batcher](pb::TxnRequest request) -> absl::StatusOr<Batcher::Asked<pb::TxnResponse>> {
+        WantedPrevious wanted(request);
         absl::StatusOr<RequestBody> body =
             AskTxn(std::move(request), batcher->context().settings->core.limits);
         if (!body.ok()) {
           return body.status();
         }
         return Batcher::Asked<pb::TxnResponse>{
-            .body = *std::move(body), .encode = [](ReplyResult& reply, pb::TxnResponse* response) {
+            .body = *std::move(body),
+            .encode = [wanted = std::move(wanted)](ReplyResult& reply, pb::TxnResponse* response) {
               Encode(TransactionOf(reply), response);
+              wanted.DropOthers(response);
             }};
       });
   all["/etcdserverpb.KV/Compact"] = batcher->Unary<pb::CompactionRequest, pb::CompactionResponse>(
