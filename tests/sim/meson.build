@@ -52,6 +52,7 @@ sim_tests = {
     'plan_test.cc', 'scheduler_test.cc', 'story_test.cc', 'waste_test.cc', 'workloads_test.cc', 'world_test.cc'],
   # Whole clusters, once for each fault and each moment of it.
   'faults' : ['faults_test.cc'],
+  'fields' : ['fields_test.cc'],
   'membership' : ['membership_test.cc'],
   # These fork, so nothing else is in their process.
   'search' : ['hunt_test.cc', 'shrink_test.cc', 'worker_pool_test.cc'],

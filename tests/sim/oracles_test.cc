@@ -729,7 +729,7 @@ TEST_F(BoundsTest, FindsMoreOfAnythingThanItMayHold) {
   EXPECT_EQ(BrokenWith(config), "resource bounds");
   // The log holds everything that a checkpoint up to its end would cover.
   config = config_;
-  config.raft.entries_retained = 2;
+  config.raft.entries_retained = 1;  // beside the first no-op, which may stay
   EXPECT_EQ(Broken([&] { CheckBounds(kA, config, *replica_, Index{3}, false); }),
             "resource bounds");
   EXPECT_EQ(Broken([&] { CheckBounds(kA, config, *replica_, Index{3}, true); }), "");

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <optional>
 #include <set>
 #include <string>
@@ -123,7 +124,17 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     expected.node_tasks = 0;
     expected.tiny_thresholds = 0;
     expected.history_revisions_max = 0;
-    expected.link_queue_bytes = plan.settings.link_queue_bytes;  // ShortenQueues
+    expected.link_queue_bytes = plan.settings.link_queue_bytes;            // ShortenQueues
+    expected.own_limits = std::min<std::int64_t>(expected.own_limits, 2);  // ShrinkBounds
+    if (HasOwnBounds(expected)) {
+      for (const auto field :
+           {&Settings::session_permille, &Settings::sessions_max,
+            &Settings::unacknowledged_replies_max, &Settings::unacknowledged_reply_bytes_max,
+            &Settings::kept_reply_bytes_max, &Settings::kept_replies_bytes_max,
+            &Settings::reply_bytes_max}) {
+        expected.*field = plan.settings.*field;
+      }
+    }
     if (expected.attempt_timeout_us == 20 * expected.election_timeout_us) {
       // It may be about overtaken leaders, which nobody measures with (OvertakeLeaders).
       expected.entries_retained = plan.settings.entries_retained;

@@ -19,7 +19,8 @@ TEST(WorkloadsTest, EachActionIsWhole) {
     EXPECT_TRUE(names.insert(row.name).second) << row.name;
     EXPECT_GE(row.keys_min, 1U) << row.name;
     EXPECT_LE(row.keys_min, row.keys_max) << row.name;
-    EXPECT_EQ((row.ask != nullptr) + (row.ask_store != nullptr) + row.watches, 1) << row.name;
+    EXPECT_EQ((row.ask != nullptr) + (row.ask_store != nullptr) + row.watches + row.is_script, 1)
+        << row.name;
     EXPECT_EQ(row.ask == nullptr, row.learn == nullptr) << row.name;
   }
 }

@@ -1,0 +1,197 @@
+// Seeds draw every field of a request and of a node's configuration. A new field stops this file from
+// compiling until it is listed, and then fails a test until it is drawn.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <type_traits>
+#include <variant>
+#include <vector>
+
+#include "absl/strings/str_split.h"
+#include "core/replica.h"
+#include "sim/machine/node_listener.h"
+#include "sim/planner/draw.h"
+#include "sim/trace/trace.h"
+#include "sim/world/world.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Which values the fields have had.
+class Values {
+ public:
+  template <class... Field>
+  void AddFields(const std::string& type, const std::string& names, const Field&... fields) {
+    const std::vector<std::string> split = absl::StrSplit(names, ", ");
+    std::size_t i = 0;
+    (Add(type + "." + split[i++], fields), ...);
+  }
+
+  // Those that have had one value only, or not each alternative.
+  std::set<std::string> Constant() const {
+    std::set<std::string> constant;
+    for (const auto& [name, field] : fields_) {
+      if (field.values.size() < field.wanted) {
+        constant.insert(name);
+      }
+    }
+    return constant;
+  }
+
+ private:
+  struct Seen {
+    std::set<std::string> values;
+    std::size_t wanted = 2;
+  };
+
+  void Add(const std::string& name, const std::string& value) {
+    Seen& field = fields_[name];
+    if (field.values.size() < field.wanted) {
+      field.values.insert(value);
+    }
+  }
+  template <class T>
+  void Add(const std::string& name, const std::optional<T>& value) {
+    Add(name, value.has_value());
+    if (value.has_value()) {
+      Add(name, *value);
+    }
+  }
+  template <class T>
+  void Add(const std::string& name, const std::vector<T>& values) {
+    Add(name, values.size());
+    for (const T& value : values) {
+      Add(name, value);
+    }
+  }
+  template <class... T>
+  void Add(const std::string& name, const std::variant<T...>& value) {
+    fields_[name + " alternatives"].wanted = sizeof...(T);
+    Add(name + " alternatives", value.index());
+    std::visit([&](const auto& held) { Add(name, held); }, value);
+  }
+  template <class T>
+  void Add(const std::string& name, const T& value) {
+    if constexpr (std::is_integral_v<T> || std::is_enum_v<T>) {
+      Add(name, std::to_string(static_cast<std::uint64_t>(value)));
+    } else if constexpr (requires { value.ns; }) {
+      Add(name, value.ns);
+    } else if constexpr (requires { value.Next(); }) {
+      Add(name, value.value);
+    } else {
+      Note(*this, value);
+    }
+  }
+
+  std::map<std::string, Seen> fields_;
+};
+
+#define FIELDS(Type, ...)                               \
+  void Note(Values& values, const Type& object) {       \
+    const auto& [__VA_ARGS__] = object;                 \
+    values.AddFields(#Type, #__VA_ARGS__, __VA_ARGS__); \
+  }
+
+FIELDS(raft::Config, cluster, id, incarnation, election_timeout, heartbeat_interval,
+       disk_stall_timeout, retransmit_timeout, snapshot_timeout, lease_reads, clock_drift_ppm,
+       append_entries_max, append_bytes_max, appends_in_flight_max, window_bytes_min,
+       held_messages_max, uncommitted_bytes_max, entries_retained, entries_retained_bytes,
+       snapshot_part_bytes, snapshot_bytes_per_second, snapshot_kept, snapshot_log_bytes_max)
+FIELDS(Limits, key_bytes_max, value_bytes_max, transaction_operations_max, request_bytes_max,
+       pending_requests_max)
+FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_reply_bytes_max,
+       kept_reply_bytes_max, kept_replies_bytes_max, reply_bytes_max)
+FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max)
+FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, digest_interval,
+       history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
+       bounds, watch_limits, segment_bytes)
+
+void Note(Values& values, const kv::Transaction& object);
+FIELDS(kv::KeyRange, key, end)
+FIELDS(kv::Condition, key, target, comparison, value, number, end)
+FIELDS(kv::Get, key)
+FIELDS(kv::Put, key, value, without_previous, lease, keeps_value, keeps_lease)
+FIELDS(kv::Delete, key)
+FIELDS(kv::Range, keys, revision, limit, order, target, mod_revision_min, mod_revision_max,
+       create_revision_min, create_revision_max, keys_only, count_only)
+FIELDS(kv::DeleteRange, keys, without_previous)
+FIELDS(kv::Nested, transaction)
+FIELDS(kv::Transaction, conditions, then, otherwise)
+FIELDS(kv::OpenSession, time_to_live, owner)
+FIELDS(kv::CloseSession, session)
+FIELDS(kv::Transact, session, sequence, acknowledged, transaction)
+FIELDS(kv::Compact, revision, advances)
+FIELDS(kv::GrantLease, lease, time_to_live)
+FIELDS(kv::RevokeLease, lease)
+FIELDS(kv::RenewLease, lease)
+FIELDS(Read, keys, consistency, max_age, sessions, range, transaction, leases, lease)
+FIELDS(raft::NewMember, incarnation, peer_address, client_address, priority, promote, replaces,
+       keeps_standing, rules_known, origin)
+FIELDS(raft::StandingChange, id, standing)
+FIELDS(raft::MemberUpdate, id, peer_address, client_address, priority, promote_replacing)
+FIELDS(raft::MembershipChange, add, standings, updates)
+FIELDS(TransferLeadership, target)
+FIELDS(Request, id, deadline, body, forwards)
+
+TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
+  std::optional<std::set<std::string>> never_differ;
+  Values of_all_clusters;
+  for (std::uint64_t seed = 1; seed <= 100; ++seed) {
+    const Settings settings = DrawPlan(seed, Budget::kWithin).settings;
+    Values values;
+    for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(settings.nodes); ++id) {
+      ReplicaConfig config = ReplicaConfigOf(settings, NodeId{id});
+      if (settings.own_limits != 0) {
+        DrawLimits(settings, Random(seed).Child(id), &config);
+      }
+      EXPECT_EQ(raft::Validate(config.raft), "");
+      Note(values, config);
+      Note(of_all_clusters, config);
+    }
+    const std::set<std::string> constant = values.Constant();
+    never_differ = never_differ.value_or(constant);
+    std::erase_if(*never_differ, [&](const std::string& name) { return !constant.contains(name); });
+  }
+  const std::set<std::string> identity = {"raft::Config.cluster", "raft::Config.incarnation"};
+  std::erase_if(*never_differ,
+                [](const std::string& name) { return name.starts_with("kv::Bounds."); });
+  EXPECT_EQ(*never_differ, identity);
+  EXPECT_EQ(of_all_clusters.Constant(), identity);
+}
+
+TEST(FieldsTest, NodesAreAskedWithEveryFieldOfARequest) {
+  struct Listener : NodeListener {
+    void RequestArrives(const SimNode&, const Request& request) override { Note(values, request); }
+    Values values;
+  } listener;
+  const std::set<std::string> excused = {
+      "kv::Nested.transaction",                // is always one
+      "raft::MemberUpdate.promote_replacing",  // no API sets it
+      "raft::NewMember.rules_known",           // machines that join are of this release
+      "raft::NewMember.keeps_standing",  // only a repair sets these two, and few seeds have one
+      "raft::NewMember.origin",
+  };
+  std::set<std::string> undrawn = {"all"};
+  for (std::uint64_t seed = 1; seed <= 200 && !undrawn.empty(); ++seed) {
+    const Plan plan = DrawPlan(seed, Budget::kWithin);
+    Trace trace;
+    World world(plan, trace);
+    for (std::uint64_t id = 1; id <= world.node_count(); ++id) {
+      world.node(NodeId{id}).AddListener(&listener);
+    }
+    world.Start();
+    world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));
+    undrawn = listener.values.Constant();
+    std::erase_if(undrawn, [&](const std::string& name) { return excused.contains(name); });
+  }
+  EXPECT_EQ(undrawn, std::set<std::string>());
+}
+
+}  // namespace
+}  // namespace lockstep::sim
