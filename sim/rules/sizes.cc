@@ -28,7 +28,8 @@ class SizeRule : public NodeListener {
   explicit SizeRule(const RuleContext& context) : context_(context) {}
 
   void Started(const SimNode& node) override {
-    state_ = {.busy = node.now(),
+    state_ = {.started = node.now(),
+              .busy = node.now(),
               .checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index};
   }
 
@@ -96,7 +97,8 @@ class SizeRule : public NodeListener {
       Bound(node, "reads and proposals at rest",
             unconfirmed_reads + confirmed_reads + proposed_commands, 0);
     }
-    if (node.storing_state() == nullptr) {
+    // A start after a clean stop applies entries, and leaves their checkpoint to the first input.
+    if (node.storing_state() == nullptr && node.now() > state_.started) {
       Bound(node, "bytes applied since its checkpoint and none under way", Backlog(node),
             node.config().checkpoint_bytes);
     }
@@ -113,6 +115,7 @@ class SizeRule : public NodeListener {
   }
 
   struct State {
+    SimTime started;
     SimTime busy;  // with a request, last
     Index checkpoint;
     Index highest = {};            // in its log
