@@ -11,6 +11,7 @@
 #include "net/kv_codec.h"
 #include "net/status.h"
 #include "server/node/etcd/kv_codec.h"
+#include "server/node/etcd/wanted_previous.h"
 #include "server/node/native/call.h"
 
 namespace lockstep::server::etcd {
@@ -42,6 +43,7 @@ class ExecuteCall final : public NodeCall {
     reply.reset();  // its values may be large, and are encoded
   }
 
+  std::optional<WantedPrevious> wanted_previous;
   std::optional<ReplyResult> reply;
   AnswerBytes::Hold hold;  // until the client has all of the response
 
@@ -61,13 +63,15 @@ class ExecuteCall final : public NodeCall {
       pb::TxnResponse txn;
       FillHeader(*node, result.revision, txn.mutable_header());
       Encode(result, &txn);
+      wanted_previous->DropOthers(&txn);
       response.set_txn(txn.SerializeAsString());
     }
     Succeed(response);
   }
 };
 
-absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const ServiceContext& node) {
+absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const ServiceContext& node,
+                                           std::optional<WantedPrevious>* wanted_previous) {
   v1::ExecuteRequest request;
   if (!request.ParseFromString(bytes)) {
     return absl::InvalidArgumentError(MalformedRequest().message());
@@ -82,6 +86,7 @@ absl::StatusOr<kv::Transact> DecodeExecute(const std::string& bytes, const Servi
   if (!ParseRequest(request.txn(), &txn)) {
     return absl::InvalidArgumentError("txn is not an etcdserverpb.TxnRequest");
   }
+  wanted_previous->emplace(txn);
   absl::StatusOr<kv::Transaction> transaction = Decode(
       std::move(txn), static_cast<int>(node.settings->core.limits.transaction_operations_max));
   if (!transaction.ok()) {
@@ -106,7 +111,7 @@ void AddExecute(Batcher* batcher, rpc::Methods* methods) {
           return;
         }
         absl::StatusOr<kv::Transact> command =
-            DecodeExecute(std::exchange(call->request, {}), *call->node);
+            DecodeExecute(std::exchange(call->request, {}), *call->node, &call->wanted_previous);
         if (!command.ok()) {
           const absl::Status& status = command.status();
           call->Fail(

@@ -1,7 +1,6 @@
 #include "server/node/etcd/kv_service.h"
 
 #include <algorithm>
-#include <set>
 #include <string>
 #include <variant>
 
@@ -9,6 +8,7 @@
 #include "core/kv/requests.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/kv_codec.h"
+#include "server/node/etcd/wanted_previous.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -74,33 +74,6 @@ absl::StatusOr<Batcher::Asked<pb::PutResponse>> AskPut(pb::PutRequest request) {
         }
       }};
 }
-
-// The same for the puts of a transaction. That version has no nested ones.
-class WantedPrevious {
- public:
-  explicit WantedPrevious(const pb::TxnRequest& request) {
-    for (const bool succeeds : {true, false}) {
-      const auto& branch = succeeds ? request.success() : request.failure();
-      for (int i = 0; i < branch.size(); ++i) {
-        if (branch[i].request_put().prev_kv()) {
-          puts_.emplace(succeeds, i);
-        }
-      }
-    }
-  }
-
-  void DropOthers(pb::TxnResponse* response) const {
-    for (int i = 0; i < response->responses_size(); ++i) {
-      if (response->responses(i).response_put().has_prev_kv() &&
-          !puts_.contains({response->succeeded(), i})) {
-        response->mutable_responses(i)->mutable_response_put()->clear_prev_kv();
-      }
-    }
-  }
-
- private:
-  std::set<std::pair<bool, int>> puts_;  // by branch and position
-};
 
 bool IsSerializable(const google::protobuf::RepeatedPtrField<pb::RequestOp>& operations) {
   return std::all_of(operations.begin(), operations.end(), [](const pb::RequestOp& operation) {
