@@ -27,6 +27,10 @@ class CompactionRule : public NodeListener {
     base_ = raft.log().base().index;
     bytes_ = raft.log().bytes();
     snapshot_ = raft.keeps_log_after();
+    if (!snapshot_.has_value()) {
+      last_part_
+          .reset();  // the next view may be opened at the same index, and turn out to be later
+    }
     followers_.clear();
     for (const auto& [id, member] : raft.membership().membership.members) {
       if (const raft::Progress* progress = raft.progress(id);

@@ -232,10 +232,10 @@ void StreamRange(User& user) {
   }
   called.status = *stream->status();
   called.error = Classify(called.status);
-  // A scan may also lose its revision on the way.
+  // A scan may also lose its revision on the way. A serializable one may be of any revision.
+  const Revision oldest = request.serializable() ? Revision{1} : called.start.revision;
   if ((!is_supported && called.status.code == absl::StatusCode::kUnimplemented) ||
-      (called.error == EtcdError::kCompacted && chunks > 0 &&
-       !user.store().CanRead(called.start.revision))) {
+      (called.error == EtcdError::kCompacted && chunks > 0 && !user.store().CanRead(oldest))) {
     return;
   }
   if (called.ok() && chunks > 1) {

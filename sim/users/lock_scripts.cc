@@ -107,6 +107,14 @@ class Waiter {
     if (created_ == Revision() || HasPredecessor()) {
       return;
     }
+    // A member that lags cannot know.
+    if (turn_revision_ == Revision()) {
+      turn_revision_ = user_.store().revision();
+    }
+    const SimNode& member = user_.node(start_.member);
+    if (!member.running() || member.replica().machine().revision() < turn_revision_) {
+      return;
+    }
     const SimTime now = user_.world.scheduler.now();
     turn_since_ = std::min(turn_since_, now);
     const SimTime long_ago = now - user_.election_timeout() * 8;
@@ -133,7 +141,8 @@ class Waiter {
   std::int64_t lease_ = 0;
   std::string key_;  // empty if the server chooses the lease
   CallStart start_;
-  Revision created_;  // of the key; 0: it was not seen
+  Revision created_;        // of the key; 0: it was not seen
+  Revision turn_revision_;  // at which nobody was ahead; 0: not yet
   SimTime turn_since_ = SimTime::Never();
 };
 

@@ -15,6 +15,7 @@ namespace lockstep::sim {
 std::string ToText(const google::protobuf::Message& message) {
   google::protobuf::TextFormat::Printer printer;
   printer.SetSingleLineMode(true);
+  printer.SetTruncateStringFieldLongerThan(60);
   std::string text;
   printer.PrintToString(message, &text);
   return absl::StrCat(message.GetDescriptor()->name(), " { ", text, "}");
