@@ -165,7 +165,9 @@ bool AddressKeeper::CorrectOwnEntry() {
   const std::optional<Status> status = node_.dispatcher->GetStatusNow(Milliseconds(500));
   const raft::Member* listed =
       status ? status->membership.membership.Find(settings_.node_id) : nullptr;
-  if (listed == nullptr || status->leader == NodeId()) {
+  // An uncommitted configuration may hold a correction that is about to be truncated.
+  if (listed == nullptr || status->leader == NodeId() ||
+      status->membership.index > status->commit_index) {
     return false;
   }
   const Correction correction = FindCorrection(*listed);
