@@ -13,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
 #include "core/kv/tables.h"
@@ -201,12 +202,17 @@ class RestoreDrill {
   // A supervisor starts the node after an interrupted restore.
   void CheckEarlyStart() {
     const std::unique_ptr<DrillMachine> fork = machine_.Fork();
-    const std::size_t entries =
-        fork->files().ListDirectory(options_.data_dir).value_or(std::vector<std::string>()).size();
-    if (entries == (has_other_file_ ? 1 : 0)) {
+    const std::vector<std::string> entries =
+        fork->files().ListDirectory(options_.data_dir).value_or(std::vector<std::string>());
+    if (entries.size() == (has_other_file_ ? 1 : 0)) {
       return;  // the restore has left no trace: this would be an ordinary first start
     }
     if (const std::optional<DrillMachine::Started> node = fork->StartWithEachStatFailing(flags_)) {
+      if (node->files.stored.machine == nullptr) {
+        machine_.Fail(absl::StrCat("a node starts empty on an unfinished restore in ",
+                                   options_.data_dir.string(), ", beside [",
+                                   absl::StrJoin(entries, " "), "]"));
+      }
       CheckData(*node);
     }
   }

@@ -78,6 +78,9 @@ void CheckBounds(NodeId id, const ReplicaConfig& config, const Replica& replica,
     return;
   }
   CheckCovered(id, config.raft, node, checkpoint);
+  if (node.leader() == NodeId()) {
+    return;  // a start after a clean stop applies entries, and leaves their checkpoint to the first input
+  }
   const Index applied = replica.machine().applied_index();
   Check(id, "entries applied since its checkpoint and none under way",
         applied > checkpoint ? applied.value - checkpoint.value : 0, config.checkpoint_entries);

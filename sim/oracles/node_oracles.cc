@@ -172,12 +172,11 @@ void NodeOracles::BeforeInput(const SimNode& node, Instant local) {
   if (!node.effects_wait()) {
     space_rule_.StepBegins();
     if (node.role_before() == Role::kLeader) {
-      promotions_.Leads(told_, node.replica().node().log().last_index());
+      promotions_.Leads(node.replica().node().now(), node.replica().node().log().last_index());
     } else {
       promotions_.LeadsNoMore();
     }
   }
-  told_ = local;
   judge_.Now(node.now());
   campaign_rule_.Now(local);
   check_quorum_.Now(local);
@@ -399,7 +398,7 @@ void NodeOracles::NoticeMembership(const SimNode& node) {
     for (const auto& [id, member] : raft.membership().membership.members) {
       const raft::Member* before = membership_before_.membership.Find(id);
       if (member.voter && before != nullptr && before->learner) {
-        promotions_.MadeVoter(id, raft.progress(id)->match_index(), told_);
+        promotions_.MadeVoter(id, raft.progress(id)->match_index(), raft.now());
       }
     }
   }

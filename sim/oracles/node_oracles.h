@@ -123,7 +123,6 @@ class NodeOracles : public NodeListener {
   std::uint64_t write_errors_ = 0;  // of the disk, when the last save began
   bool must_not_start_ = false;     // on the files that were loaded last
 
-  Instant told_;                          // the replica, last
   raft::MembershipAt stored_membership_;  // in the files on which it last started
   raft::MembershipAt membership_before_;  // the last change
   // Of the message and the request that are being handled.

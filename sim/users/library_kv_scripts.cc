@@ -314,7 +314,7 @@ void WriteWithLibrary(User& user) {
     for (std::int64_t left = Pick(user.random, {1, 1, 3}); left > 0; --left) {
       writers.push_back(user.process.Spawn("writer", [&user, &library] {
         for (std::int64_t writes = user.random.Between(1, 4); writes > 0; --writes) {
-          Write(user, library).Run();
+          user.RunTask([&] { Write(user, library).Run(); });
           user.process.Sleep(user.OneIn(3) ? user.DrawTime(user.election_timeout() * 4)
                                            : Duration());
         }

@@ -10,6 +10,22 @@
 #include "sim/machine/node_services.h"
 
 namespace lockstep::sim {
+namespace {
+
+// With tiny messages a member may lag for longer than any timeout, although nothing has failed.
+bool IsInStep(const SimNode& node, Index committed) {
+  constexpr std::uint64_t kLagMax = 16;
+  const raft::Node& raft = node.replica().node();
+  const auto& members = raft.membership().membership.members;
+  return raft.leader() != NodeId() &&
+         node.replica().machine().applied_index().value + kLagMax >= committed.value &&
+         std::none_of(members.begin(), members.end(), [&raft](const auto& member) {
+           const raft::Progress* const progress = raft.progress(member.first);
+           return progress != nullptr && progress->state() == raft::Progress::State::kSnapshot;
+         });
+}
+
+}  // namespace
 
 // ShortDebugString() differs from run to run in newer releases of protobuf.
 std::string ToText(const google::protobuf::Message& message) {
@@ -146,18 +162,27 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
 }
 
 bool User::IsCalm(const CallStart& start, SimTime since) const {
-  const SimNode& member = node(start.member);
   const SimTime now = world.scheduler.now();
+  const raft::Membership& members = world.judge.committed_membership();
+  const auto keeps_up = [&](const std::unique_ptr<SimNode>& each) {
+    return members.Find(each->id()) == nullptr ||
+           (each->IsWell() && each->replica().machine().revision() >= start.revision &&
+            IsInStep(*each, world.judge.canonical().last_index()));
+  };
   return world.quiet.HasLasted(now - since + election_timeout() * 10, now) &&
-         member.life() == start.life &&
-         world.judge.committed_membership().Find(start.member) != nullptr &&
+         node(start.member).life() == start.life && members.Find(start.member) != nullptr &&
          settings().link_bytes_per_second == 0 &&
-         std::all_of(world.nodes.begin(), world.nodes.end(),
-                     [&](const std::unique_ptr<SimNode>& each) {
-                       return world.judge.committed_membership().Find(each->id()) == nullptr ||
-                              (each->IsWell() && each->replica().node().leader() != NodeId() &&
-                               each->replica().machine().revision() >= start.revision);
-                     });
+         std::all_of(world.nodes.begin(), world.nodes.end(), keeps_up);
+}
+
+void User::RunTask(const std::function<void()>& body) const {
+  try {
+    body();
+  } catch (const Violation&) {
+    if (!world.judge.HasSeenAlteredData()) {
+      throw;
+    }
+  }
 }
 
 bool User::MayBeOverloaded() const {

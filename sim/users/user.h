@@ -7,6 +7,7 @@
 #include <google/protobuf/message.h>
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -145,6 +146,9 @@ class User {
   bool IsCalm(const CallStart& start, SimTime since) const;
   // Whether the plan's limits are so low that this load may exceed them.
   bool MayBeOverloaded() const;
+  // Runs the body of one of its tasks. Once a member's data was altered, a violation only ends the
+  // task: that member contradicts the model until its digest is compared.
+  void RunTask(const std::function<void()>& body) const;
 
  private:
   net::CallStatus CallInto(NodeId member, std::string_view method,

@@ -78,7 +78,7 @@ void Users::Begin(const PlannedOperation& operation) {
     // By its time, so that removing one operation from a plan does not change another.
     User user(world_, process, calls_, operation, number,
               random_.Child(1).Child(static_cast<std::uint64_t>(operation.at.ns)));
-    ScriptOf(operation.action)(user);
+    user.RunTask([&] { ScriptOf(operation.action)(user); });
     idle_since_ = scheduler_.now();
   });
 }
