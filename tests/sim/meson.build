@@ -54,6 +54,7 @@ sim_tests = {
   'faults' : ['faults_test.cc'],
   'fields' : ['fields_test.cc'],
   'membership' : ['membership_test.cc'],
+  'api_coverage' : ['api_coverage_test.cc'],
   # These fork, so nothing else is in their process.
   'search' : ['hunt_test.cc', 'shrink_test.cc', 'worker_pool_test.cc'],
   'chaos_property' : ['chaos_property_test.cc'],

@@ -1,0 +1,111 @@
+// Seeds call every method that a node serves, and set every field of its request.
+
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sim/machine/rpc_port.h"
+#include "sim/planner/draw.h"
+#include "sim/world/world.h"
+
+namespace lockstep::sim {
+namespace {
+
+using google::protobuf::Descriptor;
+using google::protobuf::FieldDescriptor;
+using google::protobuf::Message;
+
+// Methods and fields that no simulated user sends, and why.
+const std::map<std::string, std::string>& NotDrawn() {
+  static const std::map<std::string, std::string> reasons = {};
+  return reasons;
+}
+
+// `path` is "/package.Service/Method".
+const Descriptor* RequestOf(std::string_view path) {
+  std::string name(path.substr(1));
+  std::replace(name.begin(), name.end(), '/', '.');
+  const auto* const method =
+      google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
+  return method == nullptr ? nullptr : method->input_type();
+}
+
+void AddFields(const Descriptor& type, std::set<std::string>* fields) {
+  for (int i = 0; i < type.field_count(); ++i) {
+    const FieldDescriptor& field = *type.field(i);
+    if (fields->emplace(field.full_name()).second && field.message_type() != nullptr) {
+      AddFields(*field.message_type(), fields);
+    }
+  }
+}
+
+void RemoveSetFields(const Message& message, std::set<std::string>* fields) {
+  const google::protobuf::Reflection& reflection = *message.GetReflection();
+  std::vector<const FieldDescriptor*> present;
+  reflection.ListFields(message, &present);
+  for (const FieldDescriptor* const field : present) {
+    fields->erase(std::string(field->full_name()));
+    if (field->message_type() != nullptr && !field->is_repeated()) {
+      RemoveSetFields(reflection.GetMessage(message, field), fields);
+    } else if (field->message_type() != nullptr) {
+      for (int i = 0; i < reflection.FieldSize(message, field); ++i) {
+        RemoveSetFields(reflection.GetRepeatedMessage(message, field, i), fields);
+      }
+    }
+  }
+}
+
+// The paths of the methods of the client port, and the full names of their requests' fields.
+std::set<std::string> MethodsAndFields() {
+  const Plan plan{.clocks = std::vector<ClockError>(3)};
+  Trace trace;
+  World world(plan, trace);
+  world.Start();
+  std::set<std::string> all;
+  for (const auto& [path, method] : world.calls().PortAt(ClientAddressOf({1}))->methods()) {
+    const Descriptor* const request = RequestOf(path);
+    EXPECT_NE(request, nullptr) << path;
+    all.insert(path);
+    if (request != nullptr && !NotDrawn().contains(path)) {
+      AddFields(*request, &all);
+    }
+  }
+  return all;
+}
+
+TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
+  std::set<std::string> missing = MethodsAndFields();
+  ASSERT_GT(missing.size(), 100U);
+  for (const auto& [name, reason] : NotDrawn()) {
+    EXPECT_EQ(missing.erase(name), 1U) << name << " does not exist";
+  }
+  for (std::uint64_t seed = 1; seed <= 300 && !missing.empty(); ++seed) {
+    const Plan plan = DrawPlan(seed);
+    Trace trace;
+    World world(plan, trace);
+    world.calls().Observe([&missing](std::string_view path, std::string_view bytes) {
+      missing.erase(std::string(path));
+      const std::unique_ptr<Message> request(google::protobuf::MessageFactory::generated_factory()
+                                                 ->GetPrototype(RequestOf(path))
+                                                 ->New());
+      if (request->ParseFromString(std::string(bytes))) {
+        RemoveSetFields(*request, &missing);
+      }
+    });
+    world.Start();
+    world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));
+  }
+  EXPECT_EQ(missing, std::set<std::string>())
+      << "draw these in sim/users or sim/clients, or list them in NotDrawn()";
+}
+
+}  // namespace
+}  // namespace lockstep::sim
