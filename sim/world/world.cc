@@ -177,9 +177,9 @@ void World::CheckServicesAtRest() {
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     while (node->running() && !node->services().Leftovers().empty()) {
       if (now() > limit) {
-        throw Violation("resource bounds",
-                        "the services of node " + std::to_string(node->id().value) +
-                            " still hold " + node->services().Leftovers());
+        throw Violation("resource bounds", "the services of node " +
+                                               std::to_string(node->id().value) + " still hold " +
+                                               node->services().Leftovers());
       }
       RunUntil(now() + Microseconds(plan_.settings.election_timeout_us));
     }

@@ -9,8 +9,8 @@
 #include <variant>
 
 #include "server/node/base/address.h"
-#include "server/node/base/start_failure.h"
 #include "server/node/base/settings.h"
+#include "server/node/base/start_failure.h"
 #include "server/shell/observe/log.h"
 
 namespace lockstep::server {
