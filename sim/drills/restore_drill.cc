@@ -207,14 +207,20 @@ class RestoreDrill {
     if (entries.size() == (has_other_file_ ? 1 : 0)) {
       return;  // the restore has left no trace: this would be an ordinary first start
     }
-    if (const std::optional<DrillMachine::Started> node = fork->StartWithEachStatFailing(flags_)) {
-      if (node->files.stored.machine == nullptr) {
-        machine_.Fail(absl::StrCat("a node starts empty on an unfinished restore in ",
-                                   options_.data_dir.string(), ", beside [",
-                                   absl::StrJoin(entries, " "), "]"));
-      }
-      CheckData(*node);
+    const std::filesystem::path marker = options_.data_dir / "restored.new";
+    const absl::StatusOr<std::vector<std::string>> written = fork->files().ListDirectory(marker);
+    const std::optional<DrillMachine::Started> node = fork->StartWithEachStatFailing(flags_);
+    // A power cut between two starts may take a marker that was not synced yet, and so the only trace.
+    const bool has_lost_trace = entries.size() == (has_other_file_ ? 2 : 1) && written.ok() &&
+                                written->empty() && !server::MayExist(fork->files(), marker);
+    if (!node || (has_lost_trace && node->files.stored.machine == nullptr)) {
+      return;
     }
+    if (node->files.stored.machine == nullptr) {
+      machine_.Fail("a node starts empty on an unfinished restore, beside " +
+                    absl::StrJoin(entries, ", "));
+    }
+    CheckData(*node);
   }
 
   Revision ExpectedRevision() const { return {model_.revision().value + options_.bump_revision}; }

@@ -7,6 +7,7 @@
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
+#include "sim/machine/node_services.h"
 #include "sim/oracles/disputes.h"
 #include "sim/oracles/quota.h"
 #include "sim/oracles/senders.h"
@@ -330,7 +331,10 @@ void NodeOracles::EffectsTaken(const SimNode& node, const Effects& effects) {
   }
   preference_.Follows(raft.leader(), raft.membership());
   for (const WatchAnswer& answer : effects.watch_answers) {
-    if (!node.is_another()) {
+    // Unlike the watchers, users of the services watch the key that alter-memory adds.
+    const bool may_be_altered =
+        judge_.HasSeenAlteredData() && answer.stream.value >= NodeServices::kIdBase;
+    if (!node.is_another() && !may_be_altered) {
       watch_answers_.Answered(id_, answer, node.replica().machine().store().history().compacted(),
                               judge_.exactly_once().reference().store());
     }

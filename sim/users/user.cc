@@ -143,12 +143,16 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
     case EtcdError::kTransport:
     case EtcdError::kNoSpace:  // judged by SpaceRule
       return;
-    case EtcdError::kTimedOut:
     case EtcdError::kStopped:
     case EtcdError::kNoLeader:
     case EtcdError::kStateUnconfirmed:
     case EtcdError::kTooManyRequests:  // also during a leadership transfer
       has_reason = has_short_deadline_ || MayBeOverloaded() || !IsCalm(start, start.time);
+      break;
+    case EtcdError::kTimedOut:
+      // The result of a forwarded command is lost if its entry overtakes the leader's response.
+      has_reason = has_short_deadline_ || MayBeOverloaded() || settings().in_order == 0 ||
+                   !IsCalm(start, start.time);
       break;
     case EtcdError::kNotCapable:
       // The leader may not have applied the new version yet.

@@ -97,7 +97,9 @@ class WatchStream {
          !is_complete() && User::Read(*stream_, user_.Deadline(), &response);) {
       Check(response);
     }
-    user_.Require(is_complete() || stream_->status().has_value() || !user_.IsCalm(start_, since),
+    // At cluster version 1 there is no history, and a watch of the past waits for one.
+    user_.Require(is_complete() || stream_->status().has_value() || !start_.has_latest_version ||
+                      !user_.IsCalm(start_, since),
                   "streams make progress", start_, "a watch gets no more events",
                   watches_.empty() ? pb::WatchCreateRequest() : watches_.begin()->second.request);
   }
