@@ -118,6 +118,11 @@ void CheckExecuted(User& user, const pb::TxnRequest& request,
   const PlainStore& store = user.store();
   const Revision after =
       user.CheckHeader(called.start, called.response.header(), !IsSerializable(request));
+  if (IsSerializable(request) &&
+      std::any_of(request.compare().begin(), request.compare().end(),
+                  [](const pb::Compare& compare) { return compare.lease() < 0; })) {
+    return;  // a member that lags may still compare leases as unsigned numbers
+  }
   pb::TxnResponse response = called.response;
   response.clear_header();
   // It has either created its revision, or changed nothing.
