@@ -15,6 +15,7 @@ namespace lockstep::sim {
 namespace {
 
 constexpr char kExactlyOnce[] = "the library writes exactly once";
+constexpr char kNative[] = "native responses match the model";
 constexpr char kPages[] = "pages are of one revision";
 constexpr char kResumes[] = "a resumed watch misses and repeats nothing";
 
@@ -60,7 +61,7 @@ class Write {
         };
       }
     }
-    switch (user_.random.Below(8)) {
+    switch (user_.random.Below(9)) {
       case 0:
         return Put();
       case 1:
@@ -69,6 +70,8 @@ class Write {
         return Transact();
       case 3:
         return PutWithLease();
+      case 4:
+        return Delete();
       default:
         return Txn();
     }
@@ -105,12 +108,29 @@ class Write {
   }
 
   void Put() {
-    const net::Outcome<net::PutReply> put = client_.Put(key_, value_, options_);
+    const bool without_previous = user_.OneIn(4);
+    const net::Outcome<net::PutReply> put =
+        client_.Put(key_, value_, options_, {.without_previous = without_previous});
     if (CheckOutcome(put.error())) {
       CheckPut(true, put.value().revision);
       Require(user_,
-              put.value().previous == user_.store().Find(key_, put.value().revision.Previous()),
+              (without_previous && !put.value().previous.has_value()) ||
+                  put.value().previous == user_.store().Find(key_, put.value().revision.Previous()),
               kExactlyOnce, "a put has returned the wrong previous value of " + key_);
+    }
+  }
+
+  void Delete() {
+    const net::Outcome<net::DeleteReply> deleted = client_.Delete(key_, options_);
+    if (CheckOutcome(deleted.error())) {
+      const auto& [revision, previous] = deleted.value();
+      Require(
+          user_,
+          revision >= starts_.front().revision && revision <= user_.store().revision() &&
+              !user_.store().Find(key_, revision).has_value() &&
+              (!previous.has_value() || previous == user_.store().Find(key_, revision.Previous())),
+          kExactlyOnce,
+          absl::StrCat("a delete of ", key_, " was reported as done at revision ", revision.value));
     }
   }
 
@@ -126,11 +146,16 @@ class Write {
   }
 
   void Transact() {
-    const net::Outcome<kv::TransactionResult> done = client_.Transact(
-        {.conditions = {},
-         .then = {kv::Delete{key_ == "c-0" ? "c-1" : "c-0"}, kv::Put{.key = key_, .value = value_}},
-         .otherwise = {}},
-        options_);
+    const kv::Condition condition =
+        user_.OneIn(2)
+            ? kv::Condition{.key = key_, .comparison = kv::Comparison::kLess, .value = value_}
+            : kv::Condition{.key = key_, .target = kv::Target::kVersion, .number = 1};
+    const kv::Put put{.key = key_, .value = value_, .without_previous = user_.OneIn(2)};
+    const net::Outcome<kv::TransactionResult> done =
+        client_.Transact({.conditions = {condition},
+                          .then = {kv::Delete{key_ == "c-0" ? "c-1" : "c-0"}, put},
+                          .otherwise = {kv::Get{key_}, put}},
+                         options_);
     if (CheckOutcome(done.error())) {
       CheckPut(true, done.value().revision);
     }
@@ -175,6 +200,52 @@ class Write {
   const std::uint64_t losses_;
   net::CallOptions options_;
 };
+
+void GetNatively(User& user, net::Client& client) {
+  net::ReadOptions read{.consistency = static_cast<Consistency>(user.random.Between(1, 4))};
+  if (read.consistency == Consistency::kBoundedStaleness) {
+    read.max_age = user.election_timeout();
+  }
+  const Revision oldest =
+      read.consistency == Consistency::kLinearizable ? user.store().revision() : Revision();
+  const std::vector<std::string> keys = {"c-0", "c-1"};
+  const net::Outcome<net::GetReply> got = client.Get(keys, {}, read);
+  if (got.done()) {
+    const Revision revision = got.value().revision;
+    Require(user,
+            revision >= oldest && revision <= user.store().revision() &&
+                got.value().keys == std::vector{user.store().Find(keys[0], revision),
+                                                user.store().Find(keys[1], revision)},
+            kNative,
+            absl::StrCat("a get shows other data than that of revision ", revision.value,
+                         ", or is stale"));
+  }
+}
+
+// The native methods that write no key.
+void AskNatively(User& user, net::Client& client) {
+  const std::uint64_t choice = user.random.Below(6);
+  if (choice == 0) {
+    const Revision wanted = user.store().revision().Next();
+    const net::Outcome<Revision> reached = client.AdvanceRevision(wanted);
+    Require(user,
+            !reached.done() ||
+                (reached.value() >= wanted && reached.value() <= user.store().revision()),
+            kNative, "the revision was not advanced");
+  } else if (choice == 1) {
+    const net::Outcome<v1::MembersResponse> members = client.Members();
+    Require(user, !members.done() || members.value().cluster_id() != 0, kNative,
+            "the member list names no cluster");
+  } else if (choice == 2) {
+    const net::Outcome<v1::SessionsResponse> sessions = client.Sessions();
+    Require(
+        user,
+        !sessions.done() || sessions.value().header().revision() <= user.store().revision().value,
+        kNative, "the sessions are listed at a revision that is not committed");
+  } else {
+    GetNatively(user, client);
+  }
+}
 
 // The events that a watch of one range is still owed.
 class ExpectedEvents {
@@ -320,6 +391,9 @@ void WriteWithLibrary(User& user) {
         }
       }));
     }
+  }
+  if (user.OneIn(2)) {
+    AskNatively(user, library.client());
   }
   library.Shutdown();
 }

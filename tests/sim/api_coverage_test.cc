@@ -5,7 +5,6 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -14,6 +13,7 @@
 
 #include "sim/machine/rpc_port.h"
 #include "sim/planner/draw.h"
+#include "sim/workloads/actions.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {
@@ -22,12 +22,6 @@ namespace {
 using google::protobuf::Descriptor;
 using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
-
-// Methods and fields that no simulated user sends, and why.
-const std::map<std::string, std::string>& NotDrawn() {
-  static const std::map<std::string, std::string> reasons = {};
-  return reasons;
-}
 
 // `path` is "/package.Service/Method".
 const Descriptor* RequestOf(std::string_view path) {
@@ -74,7 +68,7 @@ std::set<std::string> MethodsAndFields() {
     const Descriptor* const request = RequestOf(path);
     EXPECT_NE(request, nullptr) << path;
     all.insert(path);
-    if (request != nullptr && !NotDrawn().contains(path)) {
+    if (request != nullptr) {
       AddFields(*request, &all);
     }
   }
@@ -84,11 +78,10 @@ std::set<std::string> MethodsAndFields() {
 TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
   std::set<std::string> missing = MethodsAndFields();
   ASSERT_GT(missing.size(), 100U);
-  for (const auto& [name, reason] : NotDrawn()) {
-    EXPECT_EQ(missing.erase(name), 1U) << name << " does not exist";
-  }
   for (std::uint64_t seed = 1; seed <= 300 && !missing.empty(); ++seed) {
-    const Plan plan = DrawPlan(seed);
+    Plan plan = DrawPlan(seed);
+    std::erase_if(plan.operations,
+                  [](const PlannedOperation& each) { return !RowOf(each.action).is_script; });
     Trace trace;
     World world(plan, trace);
     world.calls().Observe([&missing](std::string_view path, std::string_view bytes) {
@@ -103,8 +96,7 @@ TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
     world.Start();
     world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));
   }
-  EXPECT_EQ(missing, std::set<std::string>())
-      << "draw these in sim/users or sim/clients, or list them in NotDrawn()";
+  EXPECT_EQ(missing, std::set<std::string>()) << "draw these in sim/users or sim/clients";
 }
 
 }  // namespace
