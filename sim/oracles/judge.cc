@@ -7,6 +7,7 @@
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
+#include "sim/machine/node_services.h"
 #include "sim/oracles/acknowledgements.h"
 #include "sim/oracles/fresh_reads.h"
 #include "sim/oracles/leader_completeness.h"
@@ -353,7 +354,10 @@ void Judge::Replied(NodeId id, const Reply& reply) {
   const auto asked = At(id).asked_reads.find(reply.id);
   if (const auto* result = std::get_if<ReadResult>(&reply.result)) {
     CORE_ASSERT(asked != At(id).asked_reads.end());
-    CheckRead(id, asked->second, *result);
+    // Unlike the clients, the services read the key that alter-memory adds: HashKV walks all keys.
+    if (!HasSeenAlteredData() || reply.id.value < NodeServices::kIdBase) {
+      CheckRead(id, asked->second, *result);
+    }
   }
   if (const auto* result = std::get_if<kv::CommandResult>(&reply.result);
       result != nullptr && asked != At(id).asked_reads.end()) {
