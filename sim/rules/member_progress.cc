@@ -70,10 +70,14 @@ class MemberProgressRule : public NodeListener {
   void Look(const SimNode& leader, const SimNode& member, const raft::Progress& progress) {
     const raft::Node& raft = RaftOf(leader);
     const Network& network = context_.network;
+    // Where no log is kept for a snapshot, each checkpoint replaces it, perhaps before its first part.
+    const bool may_starve = progress.state() == raft::Progress::State::kSnapshot &&
+                            raft.config().snapshot_log_bytes_max == 0;
     const bool can_get_on =
-        leader.IsWellOrSlow() && member.IsWellOrSlow() && !raft.IsOutdated(member.id()) &&
-        network.IsWhole(leader.id(), member.id()) && network.IsWhole(member.id(), leader.id()) &&
-        !network.IsHeldUp(leader.id(), member.id()) && !network.IsHeldUp(member.id(), leader.id());
+        !may_starve && leader.IsWellOrSlow() && member.IsWellOrSlow() &&
+        !raft.IsOutdated(member.id()) && network.IsWhole(leader.id(), member.id()) &&
+        network.IsWhole(member.id(), leader.id()) && !network.IsHeldUp(leader.id(), member.id()) &&
+        !network.IsHeldUp(member.id(), leader.id());
     const Standstill state{
         raft.current_term(),
         leader.disturbances() + member.disturbances() + network.changes(leader.id(), member.id()) +

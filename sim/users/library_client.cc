@@ -176,7 +176,10 @@ bool LibraryClient::IsHealthy(const std::vector<CallStart>& starts) const {
 
 void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
                                   const std::optional<net::Error>& error, const char* what) const {
-  if (error.has_value() && error->kind == net::ErrorKind::kDeadline) {
+  // The shortest attempts need many retries, and a member without a route adds a pause to each.
+  const bool retries_slowly = connections_->reaches_only_endpoints &&
+                              client_->options().attempt_timeout < user_.election_timeout() / 10;
+  if (error.has_value() && error->kind == net::ErrorKind::kDeadline && !retries_slowly) {
     Require(user_, !IsHealthy(starts), "the library makes progress",
             absl::StrCat(what, " has failed in a healthy cluster: ", error->text));
   }
