@@ -129,6 +129,13 @@ void SimNode::AllowRejoin() {
 }
 
 std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& server) {
+  if (repairs_ && server.node_id == id_ && disk_.may_have_forgotten()) {
+    stop_reason_ = "its disk has lost the record of its repair";
+    refusals_ = kRefusalsMax;
+    stops_by_itself_ = true;
+    crash_is_due_ = true;
+    return server::StartFailure{.text = stop_reason_};
+  }
   if (!disk_is_gone_) {
     Tell(&NodeListener::Identified, server);
   }
