@@ -8,14 +8,14 @@
 namespace lockstep {
 
 struct Sizes {
-  // Of raft::Node.
+  // Containers of raft::Node.
   std::size_t held_messages = 0;
   std::size_t round_times = 0;
   std::size_t configurations = 0;
   std::size_t uncommitted_entries = 0;  // of a leader
   std::size_t unconfirmed_reads = 0;
 
-  // Of the other parts.
+  // Containers of the rest of the replica.
   std::size_t request_indexes = 0;  // deadlines and waiters
   std::size_t confirmed_reads = 0;
   std::size_t held_commands = 0;

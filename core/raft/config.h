@@ -46,7 +46,7 @@ struct Config {
   // message takes than of what a link carries.
   std::uint64_t window_bytes_min = 64 << 10;
 
-  // Of the messages that wait until a term or a vote is durable.
+  // The maximum number of messages that wait until a term or a vote is durable.
   std::uint64_t held_messages_max = 1024;
   // The leader refuses proposals while this many bytes are appended but not committed.
   std::uint64_t uncommitted_bytes_max = 64 << 20;

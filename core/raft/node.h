@@ -254,7 +254,7 @@ class Node {
   // All that decides the node's future (core/raft/state_sink.h). REQUIRES: the effects are taken.
   void TellState(StateSink& sink) const;
 
-  // Of its own containers.
+  // Fills in the fields for this node's containers.
   Sizes GetSizes() const;
 
  private:

@@ -61,7 +61,7 @@ class Reads {
 
   void TellState(StateSink& sink) const;
 
-  // Of this node's own requests.
+  // Counts only this node's own requests.
   std::size_t size() const { return waiting_.requests.size() + confirming_.requests.size(); }
 
  private:

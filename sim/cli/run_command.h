@@ -27,7 +27,7 @@ struct RunCommand {
 // The plan in a file; what is wrong with it goes to the standard error.
 std::optional<Plan> LoadPlan(const std::string& path);
 
-// Prints what the run was and what it did. Returns an ExitCode (sim/hunt.h).
+// Prints what the run was and what it did. Returns an ExitCode (sim/search/hunt.h).
 int Run(const RunCommand& command, const std::string& program);
 
 struct BenchmarkCommand {

@@ -23,7 +23,7 @@ struct ShrinkCommand {
   bool json = false;                    // prints the result as one JSON object instead
 };
 
-// Progress goes to the standard error. Returns an ExitCode (sim/hunt.h): clean if a plan was found
+// Progress goes to the standard error. Returns an ExitCode (sim/search/hunt.h): clean if a plan was found
 // that fails, usage if the plan given does not.
 int ShrinkAndTell(const ShrinkCommand& command, const std::string& program);
 
