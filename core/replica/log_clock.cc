@@ -12,8 +12,10 @@ namespace {
 // Compacted history is forgotten entry by entry: when a silent cluster writes one for that.
 constexpr Duration kSweepPause = Milliseconds(20);
 
-// The most cluster time that a change of leader loses, beside what is not committed.
-constexpr Duration kTickInterval = Seconds(1);
+// The most cluster time that a change of leader loses, beside what is not committed. Followers
+// apply a tick up to a heartbeat later than the leader. With a whole second, a script that writes,
+// sleeps for whole seconds and compares the members would always look at that moment.
+constexpr Duration kTickInterval = Milliseconds(700);
 
 }  // namespace
 

@@ -1,7 +1,7 @@
 // Sessions and leases end by the cluster's time, which is that of the log's entries: it stands still
 // while nothing is written, and so does what is done a little with each entry. So the leader of a silent
 // cluster has to write an entry when something is due. The time since the last entry is lost with
-// the leader, so it also writes one every second while anything can expire. This tells it when.
+// the leader, so it also writes one every 0.7 s while anything can expire. This tells it when.
 
 #ifndef LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_
 #define LOCKSTEP_CORE_REPLICA_LOG_CLOCK_H_

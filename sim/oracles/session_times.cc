@@ -113,7 +113,7 @@ void SessionTimes::LookAtEntries(const Replica& replica) {
     const raft::Entry& entry = log.At(index);
     const std::uint64_t passed = entry.time.value - replica.machine().time().value;
     if (OnlyTellsTime(entry) &&
-        std::min(UntilFirstEnd(replica.machine()), SilenceMax(replica.machine())).ns >
+        std::min(UntilFirstEnd(replica.machine()), SilenceMax(replica.machine()) / 2).ns >
             static_cast<std::int64_t>(passed)) {
       throw Violation("sessions live as long as promised",
                       "node " + std::to_string(replica.node().config().id.value) +

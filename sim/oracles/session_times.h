@@ -1,7 +1,7 @@
 // Sessions live for as long as they were promised, in true time: the cluster's time, which ends
 // them, runs no faster than clocks do, also from one leader to the next; and while nothing is
-// written, a leader writes an entry every second as long as a session or lease exists, one when it is
-// due to expire, and no others. Judged as long as all clocks keep the bound.
+// written, a leader writes one or two entries a second as long as a session or lease exists, one
+// when it is due to expire, and no others. Judged as long as all clocks keep the bound.
 
 #ifndef LOCKSTEP_SIM_ORACLES_SESSION_TIMES_H_
 #define LOCKSTEP_SIM_ORACLES_SESSION_TIMES_H_
