@@ -195,8 +195,10 @@
   let ownHash = '', hashTimer = 0;
   function rememberPlace() {
     clearTimeout(hashTimer);
+    const before = location.hash;
     hashTimer = setTimeout(() => {
-      if (view.cursor < 0) return;
+      // An address that the user has entered meanwhile stays: its hashchange event may still be queued.
+      if (view.cursor < 0 || location.hash !== before) return;
       ownHash = `#t=${formatTime(story.time[view.cursor])}&span=${((view.t1 - view.t0) / 1e6).toFixed(6)}&e=${view.cursor}`;
       history.replaceState(null, '', ownHash);
     }, 150);

@@ -289,10 +289,11 @@ def check_place(driver, path):
     assert again.js('lockstep.cursor') == cursor
     view = again.js('lockstep.view')
     assert view[0] < time_ < view[1] and abs(view[1] - view[0] - 0.25) < 1e-3, view
-    only_time = Page(driver, path, '#t=1.100000')
-    assert abs(only_time.js('lockstep.time') - 1.1) < 0.1
-    only_time.driver.execute_script('location.hash = "#t=2.000000"')
-    only_time.wait('Math.abs(lockstep.time - 2) < 0.1')
+    only_time = Page(driver, path, f'#t={time_ + 1e-6:.6f}')
+    assert abs(only_time.js('lockstep.time') - time_) < 1e-3
+    later = only_time.js('lockstep.story.time.find((t) => t > 2e6)') / 1e6
+    only_time.driver.execute_script(f'location.hash = "#t={later + 1e-6:.6f}"')
+    only_time.wait(f'Math.abs(lockstep.time - {later}) < 1e-3')
     assert Page(driver, path, '#t=nonsense').js('lockstep.events') > 0
 
 

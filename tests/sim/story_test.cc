@@ -102,9 +102,16 @@ TEST_P(StoryTest, EachNodesLogCanBeToldFromItsEvents) {
         break;
     }
   }
-  ASSERT_NE(world_.Leader(), NodeId());
-  const raft::Membership members =
-      world_.node(world_.Leader()).replica().node().membership().membership;
+  // A run may end during an election.
+  raft::Membership members;
+  Index commit;
+  for (std::uint64_t id = 1; id <= world_.node_count(); ++id) {
+    const SimNode& node = world_.node(NodeId{id});
+    if (node.running() && node.replica().node().commit_index() > commit) {
+      commit = node.replica().node().commit_index();
+      members = node.replica().node().membership().membership;
+    }
+  }
   std::size_t voters = 0;
   std::size_t compared = 0;
   for (std::uint64_t id = 1; id <= world_.node_count(); ++id) {
