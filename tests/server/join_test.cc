@@ -16,6 +16,7 @@
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
+#include "server/node/datadir/node_files.h"
 #include "server/node/datadir/sealed_text.h"
 #include "server/node/membership/repair.h"
 #include "server/shell/daemon/launcher.h"
@@ -211,6 +212,18 @@ TEST_F(JoinTest, TheListOfANewClusterCountsUntilThereAreFiles) {
   EXPECT_EQ(raft::ToText(store->TakeStored().image.membership.membership), "voters 1 2 3");
   settings.etcd->initial_cluster = {{"x", {"h", 9}}};
   EXPECT_EQ(std::get<NodeId>(JoinOnce(settings)), NodeId{2}) << "the files count";
+}
+
+TEST_F(JoinTest, AnErrorWhileLookingForTheDivergenceNoteStopsTheStart) {
+  const Settings settings = UnansweredSettings();
+  ASSERT_EQ(MakeDirectories(SystemFileSystem(), settings.data_dir), absl::OkStatus());
+  std::filesystem::create_symlink("diverged", settings.data_dir + "/diverged");  // ELOOP
+  SystemLauncher launcher(&log_, {}, [] { return true; });
+  const auto opened = OpenNodeFiles(launcher.host(), settings, &log_);
+  const auto* failure = std::get_if<StartFailure>(&opened);
+  ASSERT_NE(failure, nullptr);
+  EXPECT_NE(failure->text.find("/diverged: "), std::string::npos) << failure->text;
+  EXPECT_FALSE(failure->damaged);
 }
 
 TEST_F(JoinTest, AMemberWithOtherFlagsGoesOnWithThoseOfEtcd) {

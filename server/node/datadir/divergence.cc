@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/node/datadir/directory.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 
@@ -11,10 +12,11 @@ absl::Status MarkDiverged(FileSystem& files, const std::filesystem::path& data_d
   return ReplaceFile(files, data_dir / kDivergedName, reason);
 }
 
-std::optional<std::string> ReadDivergence(FileSystem& files,
-                                          const std::filesystem::path& data_dir) {
+absl::StatusOr<std::optional<std::string>> ReadDivergence(FileSystem& files,
+                                                          const std::filesystem::path& data_dir) {
   const std::filesystem::path path = data_dir / kDivergedName;
-  if (!files.Stat(path).ok()) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, path));
+  if (!exists) {
     return std::nullopt;
   }
   // The file counts even if the reason in it cannot be read.

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "server/node/base/file_system.h"
 
 namespace lockstep::server {
@@ -20,7 +21,8 @@ absl::Status MarkDiverged(FileSystem& files, const std::filesystem::path& data_d
                           const std::string& reason);
 
 // The reason, in one line. Nullopt if there is no note.
-std::optional<std::string> ReadDivergence(FileSystem& files, const std::filesystem::path& data_dir);
+absl::StatusOr<std::optional<std::string>> ReadDivergence(FileSystem& files,
+                                                          const std::filesystem::path& data_dir);
 
 }  // namespace lockstep::server
 

@@ -80,7 +80,7 @@ std::optional<MemberFile> ParseMemberFile(std::string_view text) {
 std::optional<MemberFile> ReadMemberFile(FileSystem& files, const std::filesystem::path& directory,
                                          EventLog* log) {
   const std::filesystem::path path = directory / kMemberFileName;
-  if (!files.Stat(path).ok()) {
+  if (!MayExist(files, path)) {
     return std::nullopt;
   }
   const absl::StatusOr<std::string> text = ReadFile(files, path);

@@ -22,7 +22,12 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
   if (const absl::Status made = MakeDirectories(host.files, directory); !made.ok()) {
     return StartFailure{ExitCode::kDataFolder, absl::StrCat("data-dir: ", made.message())};
   }
-  if (const std::optional<std::string> diverged = ReadDivergence(host.files, directory)) {
+  const absl::StatusOr<std::optional<std::string>> divergence =
+      ReadDivergence(host.files, directory);
+  if (!divergence.ok()) {
+    return StartFailure{ExitCode::kDataFolder, std::string(divergence.status().message())};
+  }
+  if (const std::optional<std::string>& diverged = *divergence) {
     return StartFailure{
         ExitCode::kDataFolder,
         absl::StrCat(directory, ": node ", settings.node_id.value, " has ", *diverged), true};

@@ -76,7 +76,11 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
   if (lock == nullptr) {
     return DataFailure(absl::StrCat(folder.string(), ": another process repairs this folder"));
   }
-  const bool diverged = ReadDivergence(host.files, settings.data_dir).has_value();
+  const absl::StatusOr<std::optional<std::string>> divergence = ReadDivergence(host.files, folder);
+  if (!divergence.ok()) {
+    return DataFailure(absl::StrCat(damage, "; and ", std::string(divergence.status().message())));
+  }
+  const bool diverged = divergence->has_value();
   // A read may have gone wrong once, or another process may have repaired the folder meanwhile.
   const absl::Status again = ReadAgain(host, settings);
   if (again.ok() && !diverged) {
