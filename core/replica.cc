@@ -281,12 +281,12 @@ class Replica::Impl {
     } else if (AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) {
       held_.Hold(std::move(request), requests_);
     } else if (auto* open = std::get_if<kv::OpenSession>(&request.body)) {
-      if (machine_.rules() < 2) {
+      if (machine_.rules() < raft::kRulesWithOwners) {
         open->owner.clear();  // not all members could read it
       }
       Propose(request, std::move(*open), now);
     } else if (auto* transact = std::get_if<kv::Transact>(&request.body)) {
-      if (machine_.rules() < 2) {
+      if (machine_.rules() < raft::kRulesWithOwners) {
         kv::FitFirstRelease(transact->transaction);
       }
       Propose(request, std::move(*transact), now);

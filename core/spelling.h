@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_SPELLING_H_
 #define LOCKSTEP_CORE_SPELLING_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -28,6 +29,13 @@ std::optional<bool> ParseSwitch(std::string_view text);
 
 // `text` with A to Z as a to z.
 std::string LowerCase(std::string_view text);
+
+// The length of the well-formed UTF-8 sequence at the front of `bytes` (RFC 3629, section 4);
+// 0 if there is none.
+std::size_t Utf8Length(std::string_view bytes);
+
+// Whether `bytes` are well-formed UTF-8: shortest forms, no surrogates, at most U+10FFFF.
+bool IsUtf8(std::string_view bytes);
 
 // A text file's bytes as UTF-8 without a byte-order mark, which tells UTF-16 from the rest. What is
 // not valid UTF-16 becomes U+FFFD; what has no mark stays as it is. Where no line ends with LF, CR

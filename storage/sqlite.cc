@@ -337,10 +337,6 @@ bool Connection::read_only() const { return sqlite3_db_readonly(database_, "main
 
 bool Connection::in_transaction() const { return sqlite3_get_autocommit(database_) == 0; }
 
-std::uint64_t Connection::rows_changed() const {
-  return static_cast<std::uint64_t>(sqlite3_changes64(database_));
-}
-
 absl::Status Connection::Error(int code, std::string_view doing) const {
   return MakeError(database_, code, path_, doing);
 }

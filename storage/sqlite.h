@@ -129,8 +129,6 @@ class Connection {
   bool read_only() const;
 
   bool in_transaction() const;
-  // Rows that the last INSERT, UPDATE or DELETE changed.
-  std::uint64_t rows_changed() const;
 
   // The error that the last call on this connection returned as `code`, in our terms.
   absl::Status Error(int code, std::string_view doing) const;

@@ -201,14 +201,14 @@ CommandResult Machine::Execute(const CloseSession& command) {
 
 CommandResult Machine::Execute(const TransactView& command, bool is_awaited) {
   // What writes nothing may be executed again: nobody needs to remember what it has read.
-  const bool remembered =
-      command.session != SessionId() && (rules() < 2 || CanWrite(command.transaction));
+  const bool remembered = command.session != SessionId() &&
+                          (rules() < raft::kRulesWithOwners || CanWrite(command.transaction));
   if (command.session != SessionId()) {
     std::optional<CommandResult> answer =
         sessions_.Admit(command.session, command.sequence, command.acknowledged, remembered, time_);
     if (answer.has_value()) return *std::move(answer);
   }
-  if (rules() >= 2) {
+  if (rules() >= raft::kRulesWithOwners) {
     if (const auto error = store_.Refuses(command.transaction)) return *error;
   }
   TransactionResult result = store_.Execute(command.transaction, is_awaited || remembered);

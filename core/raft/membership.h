@@ -46,6 +46,9 @@ inline constexpr std::uint32_t kRulesKnown = 5;
 inline constexpr std::uint32_t kRulesOfRelease02 = 4;
 // Whoever knows these reads configurations that have an origin, or other rules than the first.
 inline constexpr std::uint32_t kRulesWithOrigin = 2;
+// From this version on, sessions have owners and keep no reply to a read, and a transaction that the
+// store refuses has no effect.
+inline constexpr std::uint32_t kRulesWithOwners = 2;
 // Whoever knows these reads snapshots whose rows have no kinds (core/kv/rows.h).
 inline constexpr std::uint32_t kRulesWithRows = 3;
 // Whoever knows these keeps the history of keys (core/kv/history.h), and knows leases.

@@ -62,9 +62,8 @@ class Watches {
       kBehind,    // has more to read, from `next` on
       kForgotten  // the history it needs is compacted
     } state = State::kLive;
-    bool is_queued = false;  // in behind_
-    Revision next;           // no change before this one is told
-    Instant told_at;         // something of it was said
+    Revision next;    // no change before this one is told
+    Instant told_at;  // something of it was said
   };
   struct Stream {
     WatchStreamId id;

@@ -1,6 +1,7 @@
 #include "sim/history/file.h"
 
 #include <cerrno>
+#include <charconv>
 #include <cmath>
 #include <cstring>
 #include <fstream>
@@ -24,40 +25,6 @@ constexpr char kFormat[] = "op-history/1";
 constexpr char kPercent[] = "percent";
 constexpr char kNoClaim[] = "?";
 
-bool IsUtf8(std::string_view bytes) {
-  std::size_t i = 0;
-  while (i < bytes.size()) {
-    const auto byte = [&](std::size_t at) {
-      return at < bytes.size() ? static_cast<unsigned char>(bytes[at]) : 0U;
-    };
-    const unsigned first = byte(i);
-    std::size_t length = 1;
-    unsigned low = 0x80;  // the range of the second byte excludes overlong forms and surrogates
-    unsigned high = 0xbf;
-    if (first >= 0x80) {
-      if (first >= 0xc2 && first <= 0xdf) {
-        length = 2;
-      } else if (first >= 0xe0 && first <= 0xef) {
-        length = 3;
-        if (first == 0xe0) low = 0xa0;
-        if (first == 0xed) high = 0x9f;
-      } else if (first >= 0xf0 && first <= 0xf4) {
-        length = 4;
-        if (first == 0xf0) low = 0x90;
-        if (first == 0xf4) high = 0x8f;
-      } else {
-        return false;
-      }
-      if (byte(i + 1) < low || byte(i + 1) > high) return false;
-      for (std::size_t k = 2; k < length; ++k) {
-        if ((byte(i + k) & 0xc0) != 0x80) return false;
-      }
-    }
-    i += length;
-  }
-  return true;
-}
-
 std::string Escape(std::string_view bytes) {
   std::string out;
   for (const char c : bytes) {
@@ -71,13 +38,6 @@ std::string Escape(std::string_view bytes) {
   return out;
 }
 
-std::optional<unsigned> HexDigit(char c) {
-  if (c >= '0' && c <= '9') return static_cast<unsigned>(c - '0');
-  if (c >= 'A' && c <= 'F') return static_cast<unsigned>(c - 'A' + 10);
-  if (c >= 'a' && c <= 'f') return static_cast<unsigned>(c - 'a' + 10);
-  return std::nullopt;
-}
-
 std::optional<std::string> Unescape(std::string_view text) {
   std::string out;
   for (std::size_t i = 0; i < text.size(); ++i) {
@@ -86,10 +46,10 @@ std::optional<std::string> Unescape(std::string_view text) {
       continue;
     }
     if (i + 2 >= text.size()) return std::nullopt;
-    const std::optional<unsigned> high = HexDigit(text[i + 1]);
-    const std::optional<unsigned> low = HexDigit(text[i + 2]);
-    if (!high || !low) return std::nullopt;
-    out += static_cast<char>(*high * 16 + *low);
+    unsigned char byte = 0;
+    const char* const end = text.data() + i + 3;
+    if (std::from_chars(end - 2, end, byte, 16).ptr != end) return std::nullopt;
+    out += static_cast<char>(byte);
     i += 2;
   }
   return out;

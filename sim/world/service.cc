@@ -92,9 +92,6 @@ void Service::Look(const World& world) {
             std::to_string(idle_looks_) + " of " + std::to_string(looks_) +
             " moments at which a majority worked and was linked:\n" + PostMortem(world));
   }
-  if (CanGetOn(world, std::min(stretch, max))) {
-    longest_ = std::max(longest_, stretch);
-  }
 }
 
 void Service::LookAtNodes(const World& world) {

@@ -35,9 +35,6 @@ class Service {
   // at more than half of the looks since a fault last began or ended, though it could.
   void Look(const World& world);
 
-  // How long the longest stretch without getting on was.
-  Duration longest_stretch() const { return longest_; }
-
  private:
   struct Seen {
     std::uint64_t changes = 0;  // as counted then
@@ -66,7 +63,6 @@ class Service {
   // How far each member has got with each snapshot: a later leader may send an earlier one.
   std::map<std::pair<NodeId, Index>, std::uint64_t> received_;
   SimTime got_on_at_;
-  Duration longest_;
   std::uint64_t looks_ = 0;       // at which it could get on, since something last changed
   std::uint64_t idle_looks_ = 0;  // and did not
 };

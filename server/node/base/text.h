@@ -9,9 +9,6 @@
 
 namespace lockstep::server {
 
-// Whether `bytes` are well-formed UTF-8: shortest forms, no surrogates, at most U+10FFFF.
-bool IsUtf8(std::string_view bytes);
-
 // A JSON string with its quotes. Bytes that are not UTF-8 become U+FFFD each.
 std::string JsonString(std::string_view bytes);
 
