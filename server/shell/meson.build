@@ -32,6 +32,7 @@ rpc_src = files(
   'os/listener.cc',
   'rpc/certificate.cc',
   'rpc/client_connection.cc',
+  'rpc/encodings.cc',
   'rpc/frame_filter.cc',
   'rpc/http2_connection.cc',
   'rpc/http2_response.cc',
@@ -70,10 +71,12 @@ settings_dep = declare_dependency(dependencies : settings_deps,
 
 cli11_dep = dependency('CLI11')
 server_src = files(
+  'config/check.cc',
   'config/etcd/command_line.cc',
   'config/etcd/config_file.cc',
   'config/etcd/flags.cc',
   'config/etcd/values.cc',
+  'config/exit_code_help.cc',
   'config/file.cc',
   'config/flags.cc',
   'daemon/client_endpoint.cc',

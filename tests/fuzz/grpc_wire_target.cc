@@ -5,6 +5,7 @@
 
 #include "core/assert.h"
 #include "server/node/rpc/wire.h"
+#include "server/shell/rpc/encodings.h"
 #include "tests/fuzz/target.h"
 
 namespace lockstep::fuzz {

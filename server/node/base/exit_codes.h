@@ -3,8 +3,6 @@
 #ifndef LOCKSTEP_SERVER_NODE_BASE_EXIT_CODES_H_
 #define LOCKSTEP_SERVER_NODE_BASE_EXIT_CODES_H_
 
-#include <string>
-
 namespace lockstep::server {
 
 enum class ExitCode : int {
@@ -18,9 +16,6 @@ enum class ExitCode : int {
   kExpelled = 7,      // this node is no member of its cluster any more, and never will be
   kNotJoined = 8,     // the cluster that it asked to take it in has refused, or formed without it
 };
-
-// The table above for --help: one line per code.
-std::string DescribeExitCodes();
 
 }  // namespace lockstep::server
 

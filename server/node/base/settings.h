@@ -140,9 +140,6 @@ struct Settings {
   raft::Membership beginning() const;  // the cluster's, as it begins
 };
 
-// What only holds or fails for the settings together. InvalidArgument names the settings at fault.
-absl::Status Check(const Settings& settings);
-
 // Whether others can reach it: it has a port, and its host is not that of all interfaces.
 bool IsDialable(const Address& address);
 

@@ -5,9 +5,10 @@
 #include <sstream>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/base/exit_codes.h"
 #include "server/node/base/version.h"
+#include "server/shell/config/check.h"
 #include "server/shell/config/command_line.h"
+#include "server/shell/config/exit_code_help.h"
 #include "server/shell/config/table.h"
 
 namespace lockstep::server {

@@ -9,6 +9,7 @@
 
 #include "core/assert.h"
 #include "server/node/rpc/wire.h"
+#include "server/shell/rpc/encodings.h"
 #include "server/shell/rpc/http2_callbacks.h"
 #include "server/shell/rpc/http2_connection.h"
 #include "server/shell/rpc/http2_stream.h"

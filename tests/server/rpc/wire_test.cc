@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 #include <zlib.h>
 
+#include "server/shell/rpc/encodings.h"
+
 namespace lockstep::server::rpc {
 namespace {
 

@@ -17,6 +17,7 @@
 #include "server/node/base/contact.h"
 #include "server/node/base/etcd_version.h"
 #include "server/node/base/version.h"
+#include "server/shell/config/check.h"
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/config/table.h"
 

@@ -6,7 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "core/spelling.h"
-#include "server/node/base/exit_codes.h"
+#include "server/shell/config/exit_code_help.h"
 
 namespace lockstep::server::etcd {
 namespace {

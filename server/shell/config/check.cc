@@ -1,4 +1,4 @@
-// What the settings contradict each other in.
+#include "server/shell/config/check.h"
 
 #include <map>
 #include <set>
@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/base/settings.h"
 
 namespace lockstep::server {
 namespace {

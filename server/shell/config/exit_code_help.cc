@@ -1,4 +1,4 @@
-#include "server/node/base/exit_codes.h"
+#include "server/shell/config/exit_code_help.h"
 
 namespace lockstep::server {
 
