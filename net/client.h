@@ -239,9 +239,9 @@ class Client {
 
   Outcome<etcdserverpb::RangeResponse> Range(const etcdserverpb::RangeRequest& request,
                                              CallOptions options = {});
-  // Reads a range of any size in bounded memory: `take` gets it page by page, all at one revision. If
-  // it returns false, the outcome is kClosed. `options` apply to each page. A range that is not sorted
-  // by key is one page.
+  // Reads a range of any size: `take` gets it page by page, all at one revision. If it returns false,
+  // the outcome is kClosed. `options` apply to each page. A range that is not sorted by key is one page.
+  // Where large values follow small ones, one page may be as large as a response can be (256 MiB).
   Outcome<PagesRead> RangePages(
       etcdserverpb::RangeRequest request,
       const std::function<bool(const etcdserverpb::RangeResponse& page)>& take,

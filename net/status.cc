@@ -105,6 +105,7 @@ constexpr WireText kEtcdTexts[] = {
     {"request is too large", ErrorKind::kInvalid, ErrorCause::kRequestTooLarge},
     {"too many operations in txn request", ErrorKind::kInvalid, ErrorCause::kRequestTooLarge},
     {"the answer is too large", ErrorKind::kInvalid, ErrorCause::kResponseTooLarge},
+    {"the answer would have", ErrorKind::kInvalid, ErrorCause::kResponseTooLarge},  // of a read
     {"mvcc: database space exceeded", ErrorKind::kNoSpace},
     {"too many requests", ErrorKind::kOverloaded},
     {"server stopped", ErrorKind::kUnknown},
@@ -185,7 +186,7 @@ Error ErrorOf(const CallStatus& status) {
               .certain = true,
               .text =
                   "nobody serves this request there: it is not the port for clients, or the node "
-                  "runs an earlier release",
+                  "runs an earlier release, or it is an etcd member",
               .cause = ErrorCause::kUnimplemented};
     }
     return error;

@@ -30,7 +30,8 @@ void ContinueAfter(const std::string& last, pb::RangeRequest* request) {
 std::int64_t NextSize(std::int64_t size, const pb::RangeResponse& page, std::uint64_t page_bytes) {
   const std::size_t bytes = page.ByteSizeLong();
   if (bytes > page_bytes) {
-    return std::max<std::int64_t>(size / 2, 1);
+    return std::max<std::int64_t>(
+        size / static_cast<std::int64_t>(bytes / std::max<std::uint64_t>(page_bytes, 1) + 1), 1);
   }
   return bytes < page_bytes / 4 ? std::min(size * 2, kPageKeysMax) : size;
 }
