@@ -144,6 +144,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   }
 
   const Revision next = request.start == Revision() ? machine.revision().Next() : request.start;
+  made.resumes = next;
   if (next > machine.revision() && keeps_history_) {
     made.next = next;
     AddToIndex(made);
@@ -257,6 +258,10 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
   if (!behind_.empty() && keeps_history_) {
     ReadOn(machine, now);
   }
+  if (const Revision compacted = machine.store().history().compacted();
+      std::exchange(compacted_, compacted) != compacted && next_progress_ != Instant::Never()) {
+    next_progress_ = std::min(next_progress_, std::max(progress_not_before_, now));
+  }
   if (now >= next_progress_) {
     TellOfSilence(now);
   }
@@ -296,6 +301,7 @@ void Watches::TellLive(const kv::Machine& machine, Instant now) {
       continue;
     }
     watch.told_at = now;
+    watch.resumes = found.events.back()->key_value.mod_revision.Next();
     Say(*watch.stream, WatchEvents{watch.id, machine.revision(), std::move(found.events)},
         found.payload);
   }
@@ -365,6 +371,7 @@ std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant no
   watch.next = left == nullptr ? std::max(watch.next, machine.revision().Next()) : left->revision();
   if (!news.events.empty()) {
     watch.told_at = now;
+    watch.resumes = news.events.back()->key_value.mod_revision.Next();
     // There may be more to tell of later revisions.
     const Revision told = std::min(watch.next.Previous(), machine.revision());
     Say(*watch.stream, WatchEvents{watch.id, told, std::move(news.events)}, news.payload);
@@ -381,16 +388,20 @@ void Watches::TellOfSilence(Instant now) {
     if (!watch->asked.tells_progress) {
       continue;
     }
-    if (now >= watch->told_at + progress_interval_) {
+    if (now >= watch->told_at + progress_interval_ || watch->resumes < compacted_) {
       if (watch->state == Watch::State::kLive && watch->next <= told_.Next()) {
         Say(*watch->stream, WatchProgress{watch->id, told_});
+        watch->resumes = told_.Next();
+      } else if (watch->state == Watch::State::kBehind && watch->resumes < compacted_) {
+        next_progress_ = now;  // it may have caught up by the next time
       }
       watch->told_at = now;
     }
     next_progress_ = std::min(next_progress_, watch->told_at + progress_interval_);
   }
   // With many watches there would always be one whose time has come.
-  next_progress_ = std::max(next_progress_, now + Seconds(1));
+  progress_not_before_ = now + Seconds(1);
+  next_progress_ = std::max(next_progress_, progress_not_before_);
 }
 
 Instant Watches::next_deadline() const {

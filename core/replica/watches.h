@@ -25,7 +25,8 @@ namespace lockstep {
 
 class Watches {
  public:
-  // Watches that want to know of progress are told after so long without a change.
+  // Watches that want to know of progress are told after so long without a change. They are also told
+  // within a second when compaction passes the revision that they would resume from.
   explicit Watches(Duration progress_interval, const WatchLimits& limits = {})
       : progress_interval_(progress_interval), limits_(limits) {}
 
@@ -62,8 +63,9 @@ class Watches {
       kBehind,    // has more to read, from `next` on
       kForgotten  // the history it needs is compacted
     } state = State::kLive;
-    Revision next;    // no change before this one is told
-    Instant told_at;  // something of it was said
+    Revision next;     // no change before this one is told
+    Revision resumes;  // after the last event or progress that its client was told
+    Instant told_at;   // something of it was said
   };
   struct Stream {
     WatchStreamId id;
@@ -108,6 +110,8 @@ class Watches {
   bool keeps_history_ = false;
   std::deque<std::uint64_t> behind_;  // that can read on, in turn
   Instant next_progress_ = Instant::Never();
+  Instant progress_not_before_;
+  Revision compacted_;
   std::vector<WatchAnswer> answers_;
 };
 

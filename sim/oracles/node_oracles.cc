@@ -125,6 +125,7 @@ void NodeOracles::Stops(const SimNode&, bool) {
   overdue_requests_.Stopped();
   leftovers_.Stopped();
   watch_answers_.Stopped();
+  compacted_ = {};
 }
 
 void NodeOracles::ClockChanged(const SimNode& node) {
@@ -445,6 +446,16 @@ void NodeOracles::Rested(const SimNode& node) {
   overdue_requests_.Rested(id_, node.replica().machine().applied_index());
   judge_.Rested(id_, node.replica(), node.config(), stores_state);
   leftovers_.Rested(raft.role(), raft.commit_index(), node.reads_parts(), stores_state);
+  if (constexpr Duration kWithin = Milliseconds(1500); node.now() >= compacted_at_ + kWithin) {
+    const bool may_await_clients =
+        node.config().watch_limits.unread_bytes_max < WatchLimits().unread_bytes_max;
+    if (!may_await_clients && quiet_.HasLasted(node.now() - compacted_at_, node.now()) &&
+        !node.is_another() && !judge_.HasSeenAlteredData()) {
+      watch_answers_.CheckResumable(id_, compacted_);
+    }
+    compacted_ = node.replica().machine().store().history().compacted();
+    compacted_at_ = node.now();
+  }
 }
 
 void NodeOracles::Diverged(const SimNode& node, const std::string& why) {

@@ -117,6 +117,8 @@ class NodeOracles : public NodeListener {
   Promotions promotions_;
   Leftovers leftovers_;
   WatchAnswers watch_answers_;
+  Revision compacted_;  // as of compacted_at_
+  SimTime compacted_at_;
   Restarts restarts_;
   Bootstrap bootstrap_;
 

@@ -100,6 +100,20 @@ void WatchAnswers::Answered(NodeId node, const WatchAnswer& answer, Revision com
       answer.said);
 }
 
+void WatchAnswers::CheckResumable(NodeId node, Revision compacted) const {
+  for (const auto& [number, stream] : streams_) {
+    for (const auto& [id, watch] : stream.watches) {
+      if (watch.asked.tells_progress && !watch.is_forgotten && watch.heard.Next() < compacted) {
+        throw Violation("quiet watches can resume",
+                        "node " + std::to_string(node.value) + " has compacted its history to " +
+                            At(compacted) + ", and has told a watch nothing after " +
+                            At(watch.heard),
+                        {{.kind = Evidence::Kind::kApplied, .node = node}});
+      }
+    }
+  }
+}
+
 void WatchAnswers::Check(Stream& stream, const WatchCreated& said, const Answer& answer) {
   if (stream.creating.empty() || stream.watches.contains(said.id) ||
       (stream.creating.front().id != 0 && stream.creating.front().id != said.id)) {
@@ -109,7 +123,7 @@ void WatchAnswers::Check(Stream& stream, const WatchCreated& said, const Answer&
   const CreateWatch asked = stream.creating.front();
   stream.creating.pop_front();
   const Revision told = asked.start == Revision() ? said.revision : asked.start.Previous();
-  stream.watches.emplace(said.id, Watch{.asked = asked, .told = told});
+  stream.watches.emplace(said.id, Watch{.asked = asked, .told = told, .heard = told});
 }
 
 void WatchAnswers::Check(Stream& stream, const WatchRefused& said, const Answer& answer) {
@@ -166,6 +180,7 @@ void WatchAnswers::Check(Stream& stream, const WatchEvents& said, const Answer& 
     }
   }
   watch.told = std::max(watch.told, said.revision);
+  watch.heard = said.events.back()->key_value.mod_revision;
 }
 
 void WatchAnswers::Check(Stream& stream, const WatchCanceled& said, const Answer& answer) {
@@ -205,6 +220,7 @@ void WatchAnswers::Check(Stream& stream, const WatchProgress& said, const Answer
     }
     answer.CheckToldAll(watch, said.revision);
     watch.told = std::max(watch.told, said.revision);
+    watch.heard = watch.told;
   }
 }
 

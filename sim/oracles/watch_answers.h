@@ -32,10 +32,14 @@ class WatchAnswers {
   void Answered(NodeId node, const WatchAnswer& answer, Revision compacted,
                 const PlainStore& store);
 
+  // Throws Violation if a watch that wants progress notifications would have to resume before `compacted`.
+  void CheckResumable(NodeId node, Revision compacted) const;
+
  private:
   struct Watch {
     CreateWatch asked;
     Revision told;              // all changes up to this one
+    Revision heard;             // of its last event or progress notification
     bool is_forgotten = false;  // nothing more is said of it
   };
   struct Stream {

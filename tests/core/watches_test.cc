@@ -216,6 +216,22 @@ TEST(WatchesTest, TellsOfSilenceWhoWantsToKnow) {
   EXPECT_EQ(w.Told(), (Words{"0 told at 2"}));
 }
 
+TEST(WatchesTest, ReportsProgressWhenCompactionPassesAQuietWatch) {
+  Watched w;
+  w.Ask(CreateWatch{.keys = {"a"}, .tells_progress = true});
+  w.Ask(CreateWatch{.keys = {"c"}});
+  for (int i = 0; i < 3; ++i) w.Put("b");
+  w.Told();
+  w.Apply(kv::Compact{{2}});
+  EXPECT_EQ(w.Told(), Words()) << "it can still resume from revision 2";
+  w.Apply(kv::Compact{{3}});
+  EXPECT_EQ(w.Told(), Words()) << "the watches are checked once a second at most";
+  EXPECT_EQ(w.watches.next_deadline(), w.now + Seconds(1));
+  w.now = w.now + Seconds(1);
+  EXPECT_EQ(w.Told(), (Words{"0 told at 4"}));
+  EXPECT_EQ(w.watches.next_deadline(), w.now + Seconds(600));
+}
+
 TEST(WatchesTest, GoesOnAcrossASnapshot) {
   Watched w;
   w.Ask(CreateWatch{.keys = {"a"}});
