@@ -31,6 +31,8 @@ constexpr ErrorText kErrorTexts[] = {
     {EtcdError::kTooManyRequests, StatusCode::kResourceExhausted, "too many requests"},
     {EtcdError::kNotCapable, StatusCode::kFailedPrecondition, "not capable"},
     {EtcdError::kNoSpace, StatusCode::kResourceExhausted, "mvcc: database space exceeded"},
+    {EtcdError::kResponseTooLarge, StatusCode::kResourceExhausted,
+     "the answer is too large: ask for less"},
     {EtcdError::kEmptyKey, StatusCode::kInvalidArgument, "key is not provided"},
     {EtcdError::kInvalidSort, StatusCode::kInvalidArgument, "invalid sort option"},
     {EtcdError::kValueProvided, StatusCode::kInvalidArgument, "value is provided"},
@@ -351,6 +353,9 @@ EtcdError Classify(const net::CallStatus& status, bool has_code) {
           status.code == known.code || (!has_code && status.code == StatusCode::kUnknown);
       return has_right_code ? known.error : EtcdError::kOther;
     }
+  }
+  if (is_prefixed && text.starts_with("the answer would have ")) {  // of a read
+    return EtcdError::kResponseTooLarge;
   }
   const bool is_of_transport = status.code == StatusCode::kUnavailable ||
                                status.code == StatusCode::kDeadlineExceeded ||

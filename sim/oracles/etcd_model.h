@@ -31,6 +31,7 @@ enum class EtcdError : std::uint8_t {
   kTooManyRequests,
   kNotCapable,
   kNoSpace,
+  kResponseTooLarge,
   kEmptyKey,
   kInvalidSort,
   kValueProvided,

@@ -38,6 +38,7 @@ class PlainStore {
   void SetRules(std::uint32_t rules) { rules_ = rules; }
   // Without this no reply is too large.
   void SetReplyBytesMax(std::uint64_t bytes) { reply_bytes_max_ = bytes; }
+  std::uint64_t reply_bytes_max() const { return reply_bytes_max_; }
   bool bounds_replies() const { return reply_bytes_max_ < kv::kReplyBytesMax; }
 
   // What an entry with this command is answered; its number is `index`, and its time `now`.

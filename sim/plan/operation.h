@@ -49,6 +49,8 @@ enum class ClientAction : std::uint8_t {
   kLibraryWatch,
   kLibraryLock,
   kImport,
+  kLibraryAdmin,
+  kInvalidRequest,
 };
 
 // A client that is busy starts it when it is free.

@@ -179,6 +179,11 @@ bool HasOwnBounds(const Settings& settings);
 // agree on stays as it is, and no timeout grows.
 void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config);
 
+// A bound on a key of a script together with its value.
+inline std::uint64_t ScriptKeyBytes(const Settings& settings) {
+  return static_cast<std::uint64_t>(settings.value_bytes) + 24;
+}
+
 // The number of first members.
 inline std::uint64_t Founders(const Settings& settings) {
   return static_cast<std::uint64_t>(settings.nodes - settings.spares);

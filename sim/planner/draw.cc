@@ -446,6 +446,8 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   TrySomeAlone(plan.settings, parent.Child(kTrials), plan.faults);
   if (!measured.has_value()) {
     AddRequests(plan.settings, parent.Child(kOperators).Child(1), plan.faults);
+    FillDisksOfPreferred(plan.settings, parent.Child(kOperators).Child(2), plan.faults);
+    RemoveOneDuringItsSnapshot(parent.Child(kAbsence).Child(0), plan);
     DrawMembership(parent.Child(kMembership), victims, plan);
   }
   DuelForLeases(parent.Child(kLeaseDuels), plan);

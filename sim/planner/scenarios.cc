@@ -57,6 +57,24 @@ void NarrowLinks(Random random, Plan& plan) {
   settings.snapshot_bytes_per_second = 32 << 20;
 }
 
+// A drill applies the log with the bounds of a server.
+void RemoveDrills(Plan& plan) {
+  std::erase_if(plan.faults, [](const Fault& fault) { return RowOf(fault.kind).is_drill; });
+}
+
+// A response holds one key of a script, and not many. Only scripts that can read in pages stay.
+void ShrinkResponses(Random random, Plan& plan) {
+  if (plan.settings.upgrade != 0 || !random.Chance(1, 10)) {
+    return;
+  }
+  plan.settings.reply_bytes_max = static_cast<std::int64_t>(ScriptKeyBytes(plan.settings));
+  std::erase_if(plan.operations, [](const PlannedOperation& each) {
+    return RowOf(each.action).is_script && each.action != ClientAction::kEtcdKv &&
+           each.action != ClientAction::kLibraryWrite && each.action != ClientAction::kLibraryPages;
+  });
+  RemoveDrills(plan);
+}
+
 }  // namespace
 
 void StallSomeIsolatedLeaders(Random random, std::vector<Fault>& faults) {
@@ -141,6 +159,37 @@ void KeepOneAway(const Settings& settings, Random random, std::vector<Fault>& fa
                     .kind = FaultKind::kIsolate,
                     .node = 1 + random.Below(static_cast<std::uint64_t>(settings.nodes)),
                     .lasts = Microseconds(settings.fault_phase_us)});
+}
+
+void RemoveOneDuringItsSnapshot(Random random, Plan& plan) {
+  Settings& settings = plan.settings;
+  if (Founders(settings) < 3 || !random.Chance(1, 15)) {
+    return;
+  }
+  settings.entries_retained = 0;
+  settings.checkpoint_entries = std::min<std::int64_t>(settings.checkpoint_entries, 20);
+  settings.snapshot_part_bytes = 1;
+  const std::uint64_t node = 1 + random.Below(Founders(settings));
+  const SimTime leaves = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us / 3));
+  const Duration away = Microseconds(settings.fault_phase_us / 4);
+  plan.faults.push_back({.at = leaves, .kind = FaultKind::kIsolate, .node = node, .lasts = away});
+  Fault removal{.at = leaves + away, .kind = FaultKind::kLeave, .node = node};
+  removal.trigger = Probe::kSnapshotPartSent;
+  plan.faults.push_back(removal);
+}
+
+void FillDisksOfPreferred(const Settings& settings, Random random, std::vector<Fault>& faults) {
+  std::vector<Fault> shortages;
+  for (const Fault& fault : faults) {
+    if (fault.kind == FaultKind::kPrefer && !fault.trigger.has_value() && random.Chance(1, 3)) {
+      shortages.push_back({.at = fault.at,
+                           .kind = FaultKind::kDiskShort,
+                           .node = fault.node,
+                           .lasts = Microseconds(10 * settings.election_timeout_us),
+                           .amount = settings.disk_reserve_bytes / 1024 * 3 / 4});
+    }
+  }
+  faults.insert(faults.end(), shortages.begin(), shortages.end());
 }
 
 void KeepOneFromTheFounding(const Settings& settings, Random random, std::vector<Fault>& faults) {
@@ -335,9 +384,9 @@ void CorrelateFaults(const Settings& settings, Random random, std::vector<Fault>
 
 void ShrinkBounds(Random random, Plan& plan) {
   Settings& settings = plan.settings;
-  // Scripts expect the limits of a server.
   if (std::any_of(plan.operations.begin(), plan.operations.end(),
                   [](const PlannedOperation& each) { return RowOf(each.action).is_script; })) {
+    ShrinkResponses(random.Child(0), plan);  // scripts expect the other limits of a server
     return;
   }
   if (settings.own_limits == 2) {
@@ -356,8 +405,7 @@ void ShrinkBounds(Random random, Plan& plan) {
   settings.kept_reply_bytes_max = Pick(random, {1, 300 + value, 17 << 20});
   settings.kept_replies_bytes_max = Pick(random, {1, 4 * (300 + value), 64 << 20});
   settings.reply_bytes_max = Pick(random, {value, 3 * value, 256 << 20});
-  // A drill applies the log with the bounds of a server.
-  std::erase_if(plan.faults, [](const Fault& fault) { return RowOf(fault.kind).is_drill; });
+  RemoveDrills(plan);
 }
 
 }  // namespace lockstep::sim

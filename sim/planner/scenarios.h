@@ -37,6 +37,12 @@ void TrySomeAlone(const Settings& settings, Random random, std::vector<Fault>& f
 // Isolates one node for so long that it has much to catch up on when the faults end.
 void KeepOneAway(const Settings& settings, Random random, std::vector<Fault>& faults);
 
+// In some runs a member is away until it needs a snapshot, and is removed while it receives one.
+void RemoveOneDuringItsSnapshot(Random random, Plan& plan);
+
+// Some members run short of space just when they become the preferred leader.
+void FillDisksOfPreferred(const Settings& settings, Random random, std::vector<Fault>& faults);
+
 // Keeps a node of the first release away while the cluster is founded, so that it can tell nobody
 // which commands it can read.
 void KeepOneFromTheFounding(const Settings& settings, Random random, std::vector<Fault>& faults);

@@ -1,6 +1,7 @@
 // Writes, paginated reads and watches through the client library.
 
 #include <algorithm>
+#include <compare>
 #include <deque>
 #include <optional>
 #include <utility>
@@ -29,8 +30,40 @@ EtcdError EtcdErrorOf(net::ErrorCause cause) {
       return EtcdError::kLeaseNotFound;
     case net::ErrorCause::kKeyNotFound:
       return EtcdError::kKeyNotFound;
+    case net::ErrorCause::kResponseTooLarge:
+      return EtcdError::kResponseTooLarge;
     default:
       return EtcdError::kTransport;  // which needs no explanation
+  }
+}
+
+std::uint64_t NumberOf(kv::Target target, const std::optional<kv::KeyValue>& key) {
+  if (!key.has_value()) {
+    return 0;
+  }
+  if (target == kv::Target::kVersion) {
+    return key->version;
+  }
+  return (target == kv::Target::kCreateRevision ? key->create_revision : key->mod_revision).value;
+}
+
+bool Holds(const kv::Condition& condition, const std::optional<kv::KeyValue>& key) {
+  const bool is_of_value = condition.target == kv::Target::kValue;
+  if (is_of_value && !key.has_value()) {
+    return false;
+  }
+  const std::strong_ordering order = is_of_value
+                                         ? key->value.view() <=> std::string_view(condition.value)
+                                         : NumberOf(condition.target, key) <=> condition.number;
+  switch (condition.comparison) {
+    case kv::Comparison::kEqual:
+      return std::is_eq(order);
+    case kv::Comparison::kNotEqual:
+      return std::is_neq(order);
+    case kv::Comparison::kLess:
+      return std::is_lt(order);
+    default:
+      return std::is_gt(order);
   }
 }
 
@@ -146,10 +179,20 @@ class Write {
   }
 
   void Transact() {
-    const kv::Condition condition =
-        user_.OneIn(2)
-            ? kv::Condition{.key = key_, .comparison = kv::Comparison::kLess, .value = value_}
-            : kv::Condition{.key = key_, .target = kv::Target::kVersion, .number = 1};
+    constexpr kv::Target kTargets[] = {kv::Target::kValue, kv::Target::kVersion,
+                                       kv::Target::kCreateRevision, kv::Target::kModRevision};
+    constexpr kv::Comparison kComparisons[] = {kv::Comparison::kEqual, kv::Comparison::kNotEqual,
+                                               kv::Comparison::kLess, kv::Comparison::kGreater};
+    kv::Condition condition{
+        .key = key_,
+        .target = kTargets[user_.random.Below(std::size(kTargets))],
+        .comparison = kComparisons[user_.random.Below(std::size(kComparisons))]};
+    const std::optional<kv::KeyValue> now = user_.store().Find(key_, user_.store().revision());
+    if (condition.target == kv::Target::kValue) {
+      condition.value = now.has_value() && user_.OneIn(2) ? std::string(now->value.view()) : value_;
+    } else {
+      condition.number = NumberOf(condition.target, now) + user_.random.Below(2);
+    }
     const kv::Put put{.key = key_, .value = value_, .without_previous = user_.OneIn(2)};
     const net::Outcome<kv::TransactionResult> done =
         client_.Transact({.conditions = {condition},
@@ -158,6 +201,10 @@ class Write {
                          options_);
     if (CheckOutcome(done.error())) {
       CheckPut(true, done.value().revision);
+      Require(user_,
+              done.value().succeeded ==
+                  Holds(condition, user_.store().Find(key_, done.value().revision.Previous())),
+              kNative, "a transaction on " + key_ + " has taken the wrong branch");
     }
   }
 
@@ -401,7 +448,8 @@ void WriteWithLibrary(User& user) {
 void ReadPagesWithLibrary(User& user) {
   LibraryClient library(user);
   pb::RangeRequest request = DrawRange(user);
-  if (!user.OneIn(4)) {
+  const bool is_paged = !user.OneIn(4);
+  if (is_paged) {
     request.set_key("u");
     request.set_range_end("v");
     request.set_sort_target(pb::RangeRequest::KEY);
@@ -443,6 +491,12 @@ void ReadPagesWithLibrary(User& user) {
     return;
   } else {
     called.status = {.code = absl::StatusCode::kInvalidArgument, .text = read.not_done()->reason};
+    Require(
+        user,
+        !is_paged || user.store().reply_bytes_max() < ScriptKeyBytes(user.settings()) ||
+            Classify({.code = absl::StatusCode::kInvalidArgument,
+                      .text = "etcdserver: " + called.status.text}) != EtcdError::kResponseTooLarge,
+        kPages, "a page was too large, and no smaller one was requested");
     called.error = EtcdErrorOf(read.not_done()->cause);
   }
   pb::TxnRequest txn;

@@ -1,7 +1,9 @@
 sim_src += files(
   'import_script.cc',
+  'invalid_requests.cc',
   'kv_scripts.cc',
   'lease_scripts.cc',
+  'library_admin_scripts.cc',
   'library_client.cc',
   'library_kv_scripts.cc',
   'library_lock_scripts.cc',

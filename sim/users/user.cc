@@ -143,8 +143,16 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
     case EtcdError::kTransport:
     case EtcdError::kNoSpace:  // judged by SpaceRule
       return;
-    case EtcdError::kStopped:
+    case EtcdError::kResponseTooLarge:
+      has_reason = store().bounds_replies();
+      break;
     case EtcdError::kNoLeader:
+      // Followers forward from cluster version 4 on.
+      if (settings().upgrade != 0 && !start.has_latest_version) {
+        return;
+      }
+      [[fallthrough]];
+    case EtcdError::kStopped:
     case EtcdError::kStateUnconfirmed:
     case EtcdError::kTooManyRequests:  // also during a leadership transfer
       has_reason = has_short_deadline_ || MayBeOverloaded() || !IsCalm(start, start.time);

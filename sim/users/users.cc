@@ -44,6 +44,10 @@ Script ScriptOf(ClientAction action) {
       return LockWithLibrary;
     case ClientAction::kImport:
       return Import;
+    case ClientAction::kLibraryAdmin:
+      return AdministerWithLibrary;
+    case ClientAction::kInvalidRequest:
+      return SendInvalidRequest;
     default:
       break;
   }

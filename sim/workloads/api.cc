@@ -21,6 +21,8 @@ std::vector<ActionRow> ApiActions() {
       {.action = ClientAction::kLibraryWatch, .name = "library-watch", .is_script = true},
       {.action = ClientAction::kLibraryLock, .name = "library-lock", .is_script = true},
       {.action = ClientAction::kImport, .name = "import", .is_script = true},
+      {.action = ClientAction::kLibraryAdmin, .name = "library-admin", .is_script = true},
+      {.action = ClientAction::kInvalidRequest, .name = "invalid-request", .is_script = true},
   };
 }
 

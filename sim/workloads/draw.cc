@@ -164,7 +164,8 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random rando
     const std::int64_t gap_us =
         (is_kv                                    ? 1
          : row.action == ClientAction::kEtcdLease ? 2
-         : row.action == ClientAction::kLibraryWrite || row.action == ClientAction::kLibraryPages
+         : row.action == ClientAction::kLibraryWrite || row.action == ClientAction::kLibraryPages ||
+                 row.action == ClientAction::kInvalidRequest
              ? 6
              : 20) *
         Pick(times, {150'000, 500'000});

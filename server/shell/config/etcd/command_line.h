@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "server/shell/config/check.h"
 #include "server/shell/config/command_line.h"
 #include "server/shell/config/etcd/values.h"
 
