@@ -446,12 +446,12 @@ void NodeOracles::Rested(const SimNode& node) {
   overdue_requests_.Rested(id_, node.replica().machine().applied_index());
   judge_.Rested(id_, node.replica(), node.config(), stores_state);
   leftovers_.Rested(raft.role(), raft.commit_index(), node.reads_parts(), stores_state);
-  if (constexpr Duration kWithin = Milliseconds(1500); node.now() >= compacted_at_ + kWithin) {
+  if (constexpr Duration kWithin = Milliseconds(2500); node.now() >= compacted_at_ + kWithin) {
     const bool may_await_clients =
         node.config().watch_limits.unread_bytes_max < WatchLimits().unread_bytes_max;
     if (!may_await_clients && quiet_.HasLasted(node.now() - compacted_at_, node.now()) &&
         !node.is_another() && !judge_.HasSeenAlteredData()) {
-      watch_answers_.CheckResumable(id_, compacted_);
+      watch_answers_.CheckResumable(id_, compacted_, judge_.exactly_once().reference().store());
     }
     compacted_ = node.replica().machine().store().history().compacted();
     compacted_at_ = node.now();

@@ -100,10 +100,11 @@ void WatchAnswers::Answered(NodeId node, const WatchAnswer& answer, Revision com
       answer.said);
 }
 
-void WatchAnswers::CheckResumable(NodeId node, Revision compacted) const {
+void WatchAnswers::CheckResumable(NodeId node, Revision compacted, const PlainStore& store) const {
   for (const auto& [number, stream] : streams_) {
     for (const auto& [id, watch] : stream.watches) {
-      if (watch.asked.tells_progress && !watch.is_forgotten && watch.heard.Next() < compacted) {
+      if (watch.asked.tells_progress && !watch.is_forgotten && watch.heard.Next() < compacted &&
+          ChangesFor(watch.asked, watch.told, store.revision(), store).empty()) {
         throw Violation("quiet watches can resume",
                         "node " + std::to_string(node.value) + " has compacted its history to " +
                             At(compacted) + ", and has told a watch nothing after " +

@@ -32,8 +32,9 @@ class WatchAnswers {
   void Answered(NodeId node, const WatchAnswer& answer, Revision compacted,
                 const PlainStore& store);
 
-  // Throws Violation if a watch that wants progress notifications would have to resume before `compacted`.
-  void CheckResumable(NodeId node, Revision compacted) const;
+  // Throws Violation if a watch that wants progress notifications would have to resume before `compacted`,
+  // unless events are still to be sent to it.
+  void CheckResumable(NodeId node, Revision compacted, const PlainStore& store) const;
 
  private:
   struct Watch {
