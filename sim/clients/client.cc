@@ -606,8 +606,14 @@ void Clients::End(std::size_t index, Task& task) {
   StartNext(index);
 }
 
-history::History Clients::ResolvedHistory(const ExactlyOnce& committed, SimTime end) const {
+history::History Clients::ResolvedHistory(const ExactlyOnce& committed, SimTime end,
+                                          Writes writes) const {
   history::History resolved = history_;
+  const auto pin = [writes](history::Operation& record) {
+    if (writes == Writes::kAtCommit) {
+      record.called_at = std::max(record.called_at, record.returned_at);
+    }
+  };
   for (const Unknown& unknown : unknown_) {
     if (!IsUnique(unknown.command)) {
       continue;
@@ -617,6 +623,7 @@ history::History Clients::ResolvedHistory(const ExactlyOnce& committed, SimTime 
     if (done != nullptr) {
       record.outcome = history::Outcome::kOk;
       record.returned_at = committed.TimeOf(unknown.command).ns;
+      pin(record);
       Beliefs nobodys;
       RowOf(unknown.operation->action)
           .learn({.operation = *unknown.operation,
@@ -629,9 +636,12 @@ history::History Clients::ResolvedHistory(const ExactlyOnce& committed, SimTime 
     }
   }
   for (const auto& [position, transact] : answered_) {
-    std::int64_t& returned_at = resolved.operations[position].returned_at;
-    returned_at = std::min(returned_at, committed.TimeOf(transact).ns);
+    history::Operation& record = resolved.operations[position];
+    record.returned_at = std::min(record.returned_at, committed.TimeOf(transact).ns);
+    pin(record);
   }
+  std::stable_sort(resolved.operations.begin(), resolved.operations.end(),
+                   [](const auto& a, const auto& b) { return a.called_at < b.called_at; });
   return resolved;
 }
 

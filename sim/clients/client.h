@@ -88,11 +88,13 @@ class Clients {
   // Operations in the order of their calls; those under way are unknown.
   const history::History& history() const { return history_; }
   // The same, with what the committed log tells (etcd's robustness tests read it for that too).
+  // With kAtCommit, writes also begin when they were committed, and the operations change their positions.
+  enum class Writes : std::uint8_t { kAsCalled, kAtCommit };
   // Operations that no client knows the outcome of have the result that they had, or have failed if
   // they were not executed. Writes return when they were committed: from then on all must see them.
   // Without that it would be hard to check what many writes at once have done. REQUIRES: the run
   // has settled: nothing of a client is under way.
-  history::History ResolvedHistory(const ExactlyOnce& committed, SimTime end) const;
+  history::History ResolvedHistory(const ExactlyOnce& committed, SimTime end, Writes writes) const;
   // The operations under way, as evidence.
   std::vector<Evidence> Waiting() const;
   // What the waiting clients wait for, for people.

@@ -52,9 +52,9 @@ Violation Differs(NodeId node, Index index, Index applied, const std::string& he
 }  // namespace
 
 void ExactlyOnce::Committed(const CanonicalLog& canonical, SimTime now) {
-  for (std::int64_t i = 0; executed_ < canonical.last_index(); ++i) {
+  while (executed_ < canonical.last_index()) {
     executed_ = executed_.Next();
-    committed_at_.push_back(now + Duration{i});
+    committed_at_.push_back(std::max(now, committed_at_.back() + Duration{1}));
     reference_.Apply(canonical.At(executed_).entry);
   }
 }

@@ -154,7 +154,20 @@ void World::Run(std::optional<std::uint64_t> events_max) {
   }
   judge_.CheckEnd();
   users_.CheckEnd();
-  const history::History resolved = clients_.ResolvedHistory(judge_.exactly_once(), now());
+  CheckHistory();
+}
+
+void World::CheckHistory() {
+  const auto resolve = [this](Clients::Writes writes) {
+    return clients_.ResolvedHistory(judge_.exactly_once(), now(), writes);
+  };
+  // The order of the log almost always fits, and leaves little to search.
+  if (const auto quick =
+          history::CheckLinearizability(resolve(Clients::Writes::kAtCommit), {.explain = false});
+      quick.ok() && quick->verdict == history::Verdict::kLinearizable) {
+    return;
+  }
+  const history::History resolved = resolve(Clients::Writes::kAsCalled);
   const absl::StatusOr<history::CheckReport> report = history::CheckLinearizability(resolved);
   if (!report.ok()) {
     throw Violation("histories are well-formed", report.status().ToString());

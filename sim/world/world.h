@@ -116,6 +116,7 @@ class World {
   void CheckLeadership(SimNode& node);
   void CheckAllLeadership();
   void CheckServicesAtRest();
+  void CheckHistory();
   bool IsStranded(const SimNode& node) const;
   bool HasNothingToDo(const SimNode& node) const;
   bool HasSettled(const SimNode& node, const raft::Node& leader) const;
