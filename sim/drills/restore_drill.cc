@@ -391,9 +391,15 @@ std::optional<std::string> RehearseBackup(const storage::Identity& identity, con
     return std::nullopt;  // the node's own starts are judged
   }
   const auto step_bytes = static_cast<std::size_t>(Pick(machine.random(), {1, 10'000, 1 << 20}));
-  machine.disk().Arm({.kinds = {OperationKind::kRead, OperationKind::kWrite, OperationKind::kSync},
-                      .nth = 1 + machine.random().Below(40),
-                      .evicts = true});
+  if (machine.random().Chance(1, 2)) {
+    machine.disk().Arm(
+        {.kinds = {OperationKind::kSync}, .nth = 1 + machine.random().Below(3), .evicts = true});
+  } else {
+    machine.disk().Arm(
+        {.kinds = {OperationKind::kRead, OperationKind::kWrite, OperationKind::kSync},
+         .nth = 1 + machine.random().Below(40),
+         .evicts = true});
+  }
   absl::StatusOr<std::string> database = Export(machine.files(), step_bytes);
   machine.disk().DisarmFaults();
   if (!database.ok() && machine.disk().has_failed()) {

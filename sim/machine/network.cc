@@ -157,7 +157,7 @@ void Network::CopyLate(Link& link, const raft::Message& message) {
 }
 
 // An address was given to another machine: what was meant for one node comes to another; or to one
-// of another cluster, whose nodes have the same ids.
+// of another cluster, whose nodes have the same ids, or of a twin.
 void Network::Stray(Link& link, raft::Message message) {
   const SimTime arrival = scheduler_.now() + DrawDelay(link.random);
   const NodeId target{1 + link.random.Below(nodes_)};
@@ -166,7 +166,11 @@ void Network::Stray(Link& link, raft::Message message) {
     message.from = NodeId{1 + link.random.Below(nodes_)};
     message.to = target;
   } else if (target == message.to) {
-    return;
+    if (message.origin == Origin() || !std::holds_alternative<raft::AppendEntries>(message.body)) {
+      return;
+    }
+    message.origin = kTwinOrigin;
+    message.incarnation = kTwinIncarnation;
   }
   ++sent_;
   if (listener_ != nullptr) {

@@ -22,6 +22,10 @@
 
 namespace lockstep::sim {
 
+// Of stray messages from a twin: a cluster with the same name and IDs that was bootstrapped or restored separately.
+inline constexpr Origin kTwinOrigin = {2};
+inline constexpr Incarnation kTwinIncarnation = {2};
+
 struct NetworkSettings {
   // A message takes at least `delay_min`, and up to `delay_spread` more, uniformly.
   Duration delay_min = Microseconds(200);

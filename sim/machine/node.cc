@@ -264,6 +264,10 @@ void SimNode::Receive(const raft::Message& message) {
     waiting_.push_back([this, message] { Receive(message); });
     return;
   }
+  if (message.origin == kTwinOrigin &&
+      replica_->node().committed_membership().membership.origin == Origin()) {
+    return;  // nobody could tell that it is of a twin
+  }
   if (IsOfFirstRelease() && message.rules_known != 0) {
     if (message.cluster == kCluster && message.to == id_) {
       CheckFirstReleaseReads(message);  // it looks at no more than the address of others' messages

@@ -12,12 +12,6 @@
 #include "sim/machine/node.h"
 
 namespace lockstep::sim {
-namespace {
-
-// From a port's thread to the core thread, or back.
-constexpr Duration kThreadSwitch = Microseconds(5);
-
-}  // namespace
 
 ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   ServiceLimits limits;
@@ -29,6 +23,9 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   thresholds.compaction_interval = election * 4;
   if (settings.tiny_thresholds == 0) {
     return limits;
+  }
+  if (random.Child(0).Chance(1, 2)) {
+    limits.thread_switch = election / 100;
   }
   // Half of them keep their default.
   const auto draw = [&random](auto* limit, std::initializer_list<std::int64_t> tiny) {
@@ -57,6 +54,7 @@ NodeServices::NodeServices(SimNode& node, server::Settings settings, const Servi
     : Dispatcher(limits.admission, &node.process(), kIdBase),
       node_(node),
       process_(node.process()),
+      thread_switch_(limits.thread_switch),
       network_(network),
       calls_(calls),
       settings_(std::move(settings)),
@@ -75,7 +73,7 @@ NodeServices::NodeServices(SimNode& node, server::Settings settings, const Servi
                .links = [this] { return Stats(); },
                .started = process_.Now()},
       services_(&context_, [this](std::function<void()> task) {
-        process_.Post(kThreadSwitch, [this, task = std::move(task)] {
+        process_.Post(thread_switch_, [this, task = std::move(task)] {
           task();
           services_.AfterTurn();
         });
@@ -120,7 +118,7 @@ void NodeServices::Stop(Duration timeout, std::function<void()> exit) {
     services_.StopTasks();
     server::HandOverLeadership(context_, log_, timeout / 2);
     StopAdmitting();
-    process_.Post(kThreadSwitch, [this, timeout, exit] {
+    process_.Post(thread_switch_, [this, timeout, exit] {
       DrainStep(server::Drain(process_.Now(), timeout), node_.replica().machine().applied_index(),
                 exit);
     });
@@ -162,7 +160,7 @@ void NodeServices::Update() {
 }
 
 void NodeServices::LookAtDisk() {
-  process_.Post(kThreadSwitch, [this] { node_.LookAtDisk(); });
+  process_.Post(thread_switch_, [this] { node_.LookAtDisk(); });
 }
 
 std::string NodeServices::Leftovers() const {
@@ -196,7 +194,7 @@ void NodeServices::Queue(Input input) {
     return;
   }
   inbox_.push_back(std::move(input));
-  process_.Post(kThreadSwitch, [this] { HandleNext(); });
+  process_.Post(thread_switch_, [this] { HandleNext(); });
 }
 
 void NodeServices::HandleNext() {

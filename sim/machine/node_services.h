@@ -44,6 +44,7 @@ struct ServiceLimits {
   server::AdmissionLimits admission;
   server::ServiceThresholds thresholds;
   std::size_t window_bytes = server::rpc::Client::kRoomBytes;
+  Duration thread_switch = Microseconds(5);  // from a port's thread to the core thread, or back
 };
 // Times follow the plan's election timeout. With Settings::tiny_thresholds, sizes are drawn tiny.
 ServiceLimits DrawServiceLimits(const Settings& settings, Random random);
@@ -103,6 +104,7 @@ class NodeServices final : public server::Dispatcher,
 
   SimNode& node_;
   Process& process_;
+  const Duration thread_switch_;
   const Network& network_;
   const RpcNetwork& calls_;
   const server::Settings settings_;

@@ -210,6 +210,7 @@ void Judge::Stepped(NodeId id, const Replica& replica) {
     return;
   }
   Node& node = At(id);
+  node.highest_applied = std::max(node.highest_applied, replica.machine().applied_index());
   const raft::View view(replica.node());
   raft::CheckState(view);
   if (node.view.has_value()) {

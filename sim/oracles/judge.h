@@ -72,6 +72,7 @@ class Judge {
   }
   // It is the node after all, which has never started before.
   void Found(NodeId node) { At(node).is_lost = false; }
+  Index HighestApplied(NodeId node) const { return nodes_[node.value - 1].highest_applied; }
   // Whether somebody ever used the id of a node without being it.
   bool WasAnother() const { return was_another_; }
   // Whether what `node` durably holds tells it which files are those of `other`, a member; or it
@@ -173,6 +174,7 @@ class Judge {
     bool was_altered = false;
     std::optional<raft::View> view;  // after the last input; empty if there was none
     Index applied;
+    Index highest_applied;  // of all its processes
     std::map<RequestId, AskedRead> asked_reads;
     ReadStates read_states;
     raft::Membership membership;  // that it goes by

@@ -29,7 +29,8 @@ std::string NodeText(NodeId node) { return "node " + std::to_string(node.value);
 
 // Whether the message reaches the node that it is meant for.
 bool IsOurs(const SimNode& node, const raft::Message& message) {
-  return message.cluster == node.config().raft.cluster && message.to == node.id();
+  return message.cluster == node.config().raft.cluster && message.to == node.id() &&
+         message.origin != kTwinOrigin;
 }
 
 // Committed or not, joint or not: the last one counts (Raft §4.1).
@@ -190,6 +191,9 @@ void NodeOracles::BeforeInput(const SimNode& node, Instant local) {
 void NodeOracles::MessageArrives(const SimNode& node, const raft::Message& message) {
   led_ = node.replica().node().role() == Role::kLeader;
   stale_replies_.emplace(node.replica().node(), message);
+  if (message.origin == kTwinOrigin) {
+    twins_.insert(message.from);
+  }
   if (!IsOurs(node, message)) {
     return;
   }
@@ -368,7 +372,8 @@ void NodeOracles::Notice(const SimNode& node, const raft::Event& event) {
       return preference_.SaysShort(false);
     case raft::Event::Kind::kOtherCluster:
       // Who was removed before it had anything cannot tell that from another cluster's word.
-      if (judge_.WasAnother() || judge_.committed_membership().Find(id_) == nullptr) {
+      if (twins_.erase(event.peer) > 0 || judge_.WasAnother() ||
+          judge_.committed_membership().Find(id_) == nullptr) {
         return;
       }
       throw Violation(

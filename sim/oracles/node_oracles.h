@@ -5,6 +5,7 @@
 #define LOCKSTEP_SIM_ORACLES_NODE_ORACLES_H_
 
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 
@@ -116,6 +117,7 @@ class NodeOracles : public NodeListener {
   Reign reign_;
   Promotions promotions_;
   Leftovers leftovers_;
+  std::set<NodeId> twins_;  // whose messages it has not reported yet
   WatchAnswers watch_answers_;
   Revision compacted_;  // as of compacted_at_
   SimTime compacted_at_;

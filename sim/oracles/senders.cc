@@ -6,8 +6,8 @@
 namespace lockstep::sim {
 
 bool IsStranger(const SimNode& node, const raft::Message& message) {
-  return node.was_tried_alone() || !node.replica().node().WhyItWaits().empty() ||
-         IsRemovedOrAnother(node, message);
+  return message.origin == kTwinOrigin || node.was_tried_alone() ||
+         !node.replica().node().WhyItWaits().empty() || IsRemovedOrAnother(node, message);
 }
 
 bool IsRemovedOrAnother(const SimNode& node, const raft::Message& message) {

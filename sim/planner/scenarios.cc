@@ -64,7 +64,7 @@ void RemoveDrills(Plan& plan) {
 
 // A response holds one key of a script, and not many. Only scripts that can read in pages stay.
 void ShrinkResponses(Random random, Plan& plan) {
-  if (plan.settings.upgrade != 0 || !random.Chance(1, 10)) {
+  if (plan.settings.upgrade != 0 || !random.Chance(1, 6)) {
     return;
   }
   plan.settings.reply_bytes_max = static_cast<std::int64_t>(ScriptKeyBytes(plan.settings));
@@ -132,7 +132,8 @@ void CutSomeFirstStarts(const Settings& settings, Random random, std::vector<Fau
 
 void TrySomeAlone(const Settings& settings, Random random, std::vector<Fault>& faults) {
   const auto members = static_cast<std::uint64_t>(settings.nodes - settings.spares);
-  if (members == 1 || !random.Chance(1, 10)) {
+  // Where members of the first release keep a cluster without an origin, others are harder to tell.
+  if (members == 1 || !random.Chance(1, settings.upgrade == 0 ? 10 : 4)) {
     return;
   }
   const std::uint64_t first = random.Below(members);
@@ -147,6 +148,10 @@ void TrySomeAlone(const Settings& settings, Random random, std::vector<Fault>& f
          .node = node,
          .lasts = Microseconds(settings.election_timeout_us * Pick(random, {1, 4, 10, 20})),
          .amount = Pick(random, {0, 1, 5, 50})});
+    if (const Duration trial = faults.back().lasts; random.Chance(1, 2)) {
+      // The others bootstrap before they meet it.
+      faults.push_back({.kind = FaultKind::kIsolate, .node = node, .lasts = trial * 3 / 4});
+    }
   }
 }
 
@@ -169,13 +174,18 @@ void RemoveOneDuringItsSnapshot(Random random, Plan& plan) {
   settings.entries_retained = 0;
   settings.checkpoint_entries = std::min<std::int64_t>(settings.checkpoint_entries, 20);
   settings.snapshot_part_bytes = 1;
+  settings.snapshot_kept_us = settings.snapshot_timeout_us;
+  settings.snapshot_log_bytes_max = 512 << 20;
   const std::uint64_t node = 1 + random.Below(Founders(settings));
   const SimTime leaves = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us / 3));
   const Duration away = Microseconds(settings.fault_phase_us / 4);
   plan.faults.push_back({.at = leaves, .kind = FaultKind::kIsolate, .node = node, .lasts = away});
-  Fault removal{.at = leaves + away, .kind = FaultKind::kLeave, .node = node};
-  removal.trigger = Probe::kSnapshotPartSent;
-  plan.faults.push_back(removal);
+  for (const FaultKind kind : {FaultKind::kPause, FaultKind::kLeave}) {
+    Fault fault{.at = leaves + away, .kind = kind, .node = node};
+    fault.lasts = RowOf(kind).lasts ? Microseconds(settings.snapshot_timeout_us) : Duration();
+    fault.trigger = Probe::kSnapshotPartSent;
+    plan.faults.push_back(fault);
+  }
 }
 
 void FillDisksOfPreferred(const Settings& settings, Random random, std::vector<Fault>& faults) {

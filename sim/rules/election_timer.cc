@@ -18,12 +18,25 @@ bool MayWait(const raft::Node& raft) {
   return !may_vote || raft.installing() || !raft.WhyItWaits().empty();
 }
 
+bool HoldsData(const raft::Log& log) {
+  for (Index index = log.first_index(); index <= log.last_index(); index = index.Next()) {
+    if (log.At(index).kind == raft::EntryKind::kCommand) {
+      return true;
+    }
+  }
+  return log.base().index != Index();
+}
+
 class ElectionTimerRule : public NodeListener {
  public:
   void Started(const SimNode&) override { state_ = {}; }
 
   void BeforeInput(const SimNode& node, Instant) override {
     const raft::Node& raft = RaftOf(node);
+    if (!raft.WhyItWaits().empty() && HoldsData(raft.log())) {
+      Break("voters campaign in time", node,
+            "holds data, and waits for a member of another cluster");
+    }
     state_.restarts |=
         raft.role() == Role::kLeader || state_.written != state_.stored || MayWait(raft);
   }

@@ -1,4 +1,5 @@
 sim_src += files(
+  'bootstrap_decision.cc',
   'compaction.cc',
   'configurations.cc',
   'digest_reports.cc',

@@ -32,6 +32,7 @@ using Rule = std::unique_ptr<NodeListener>;
 
 // For all nodes together.
 Rule MakeTermRule();
+Rule MakeBootstrapDecisionRule(const RuleContext& context);
 
 // For one node. Each is described in its file.
 Rule MakeVoteRule(const RuleContext& context);

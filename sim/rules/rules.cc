@@ -5,7 +5,11 @@
 namespace lockstep::sim {
 
 void Rules::Watch(SimNode& node, const RuleContext& context) {
+  if (bootstrap_ == nullptr) {
+    bootstrap_ = MakeBootstrapDecisionRule(context);
+  }
   node.AddListener(terms_.get());
+  node.AddListener(bootstrap_.get());
   const auto add = [&](Rule rule) {
     node.AddListener(rule.get());
     rules_.push_back(std::move(rule));

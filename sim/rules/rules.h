@@ -24,6 +24,7 @@ class Rules {
 
  private:
   Rule terms_ = MakeTermRule();
+  Rule bootstrap_;
   std::vector<Rule> rules_;
 };
 

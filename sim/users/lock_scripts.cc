@@ -129,9 +129,12 @@ class Waiter {
     }
     user_.world.probes.Count(Probe::kLockWaitAbandoned);
     const SimTime left = user_.world.scheduler.now();
+    user_.process.Sleep(user_.election_timeout() / 4);
+    if (!HasPredecessor()) {
+      return;  // its turn may have come before the cancellation did
+    }
     user_.process.Sleep(user_.election_timeout() * 3);
-    user_.Require(!OwnKey().has_value() || !HasPredecessor() || user_.MayBeOverloaded() ||
-                      !user_.IsCalm(start_, left),
+    user_.Require(!OwnKey().has_value() || user_.MayBeOverloaded() || !user_.IsCalm(start_, left),
                   "no waiter is forgotten", start_,
                   "the key is still in the queue after the cancellation of", request);
   }

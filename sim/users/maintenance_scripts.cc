@@ -183,7 +183,11 @@ void SaveSnapshot(User& user) {
   const CallStart start = user.Begin(user.DrawMember());
   const SimNode& member = user.node(start.member);
   const bool was_another = member.is_another();
-  const Revision applied = member.running() ? member.replica().machine().revision() : Revision();
+  const Judge& judge = user.world.judge;
+  const Index highest = judge.HighestApplied(start.member);
+  const bool replays = member.running() && member.replica().machine().applied_index() < highest;
+  const Revision applied =
+      judge.promises_are_void() ? Revision() : judge.exactly_once().reference().RevisionAt(highest);
   const std::unique_ptr<net::CallStream> stream =
       user.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
   stream->Write(request.SerializeAsString());
@@ -219,9 +223,9 @@ void SaveSnapshot(User& user) {
   user.Require(hash.Finish() == last, "snapshots can be saved", start,
                "the last message is not the hash of the response to", request);
   user.world.probes.Count(Probe::kSnapshotSaved);
-  if (!was_another && !member.is_another() && user.OneIn(6) &&
-      RehearseRestore(file + last, applied, user.settings(), user.world.judge,
-                      Random(user.random.Next()))) {
+  if (!was_another && !member.is_another() && (replays || user.OneIn(6)) &&
+      RehearseRestore(file + last, member.disk().may_have_forgotten() ? Revision() : applied,
+                      user.settings(), judge, Random(user.random.Next()))) {
     user.world.probes.Count(Probe::kRestored);
   }
 }

@@ -38,6 +38,14 @@ std::string ToText(const google::protobuf::Message& message) {
 }
 
 NodeId User::DrawMember() {
+  // A replay is over too soon to be met by chance.
+  for (const std::unique_ptr<SimNode>& each : world.nodes) {
+    if (each->running() &&
+        each->replica().machine().applied_index() < world.judge.HighestApplied(each->id()) &&
+        OneIn(2)) {
+      return each->id();
+    }
+  }
   NodeId member{1 + random.Below(world.nodes.size())};
   while (node(member).successor() != NodeId()) {
     member = node(member).successor();  // it has repaired itself

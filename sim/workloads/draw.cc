@@ -180,8 +180,7 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random rando
                        0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
     }
     // Progress is demanded only once all has been calm for some time.
-    const bool retries =
-        row.action == ClientAction::kLibraryWrite || row.action == ClientAction::kLibraryLock;
+    const bool retries = row.action == ClientAction::kLibraryWrite || queues;
     for (int i = 0; retries && i < 4; ++i) {
       const std::int64_t at_us = end_us + 10 * settings.election_timeout_us +
                                  times.Between(0, settings.election_timeout_us);

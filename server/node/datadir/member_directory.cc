@@ -119,7 +119,7 @@ std::vector<std::string> NodeFileNames() {
       names.push_back(absl::StrCat(database, suffix));
     }
   }
-  names.insert(names.end(), {kDivergedName, "forming", kMemberFileName, kJoinRecordName});
+  names.insert(names.end(), {kDivergedName, kBootstrapFileName, kMemberFileName, kJoinRecordName});
   return names;
 }
 

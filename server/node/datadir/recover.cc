@@ -29,7 +29,7 @@ constexpr char kNewDirectory[] = "recovered.new";
 constexpr char kCopyPrefix[] = "before-recovery-";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};
 // Of the old cluster, and of no use to the new one.
-constexpr const char* kNotes[] = {kJoinRecordName, "members", "forming", kDivergedName,
+constexpr const char* kNotes[] = {kJoinRecordName, "members", kBootstrapFileName, kDivergedName,
                                   kMemberLinkName};
 
 // Whoever runs this need not be who runs the node.

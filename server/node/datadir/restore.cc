@@ -431,7 +431,8 @@ absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
 }
 
 absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
-  std::vector<const char*> names = {kLog, "forming", kJoinRecordName, kRecoveryName, kDivergedName};
+  std::vector<const char*> names = {kLog, kBootstrapFileName, kJoinRecordName, kRecoveryName,
+                                    kDivergedName};
   LOCKSTEP_ASSIGN_OR_RETURN(const bool is_cut_off, IsRestoreCutOff(files, directory));
   if (!is_cut_off) {
     names.insert(names.end(), {kState, kMemberFileName});

@@ -17,6 +17,7 @@
 #include "server/node/base/address.h"
 #include "server/node/base/exit_codes.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/membership/bootstrap_service.h"
 #include "server/node/rpc/call.h"
@@ -24,8 +25,6 @@
 
 namespace lockstep::server {
 namespace {
-
-constexpr char kFileName[] = "forming";
 
 constexpr Duration kPollInterval = Milliseconds(100);
 constexpr Duration kPollTimeout = Seconds(2);  // includes the TCP and TLS handshakes
@@ -210,9 +209,9 @@ class Bootstrapper {
 
   std::optional<StartFailure> Advance() {
     while (const std::optional<BootstrapState> next = protocol_.Next()) {
-      const absl::Status stored =
-          ReplaceFile(launcher_.host().files, std::filesystem::path(settings_.data_dir) / kFileName,
-                      ToText(*next));
+      const absl::Status stored = ReplaceFile(
+          launcher_.host().files, std::filesystem::path(settings_.data_dir) / kBootstrapFileName,
+          ToText(*next));
       if (!stored.ok()) {
         return StartFailure{ExitCode::kDataFolder, std::string(stored.message())};
       }
@@ -246,7 +245,7 @@ class Bootstrapper {
 
 std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
     FileSystem& files, const std::filesystem::path& directory) {
-  const std::filesystem::path path = directory / kFileName;
+  const std::filesystem::path path = directory / kBootstrapFileName;
   if (!MayExist(files, path)) {
     return std::monostate();
   }
@@ -263,7 +262,7 @@ std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
 }
 
 absl::Status BeginBootstrap(FileSystem& files, const std::filesystem::path& directory) {
-  return ReplaceFile(files, directory / kFileName, ToText(BootstrapState()));
+  return ReplaceFile(files, directory / kBootstrapFileName, ToText(BootstrapState()));
 }
 
 std::variant<std::monostate, Proposal, StartFailure> Bootstrap(Launcher& launcher,
