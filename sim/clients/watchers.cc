@@ -191,6 +191,12 @@ void Watchers::ArriveAtClient(const InTransit& arrived) {
     return;
   }
   const auto& answer = std::get<WatchAnswer>(arrived.what);
+  if (std::holds_alternative<WatchEvents>(answer.said) &&
+      watcher.untaken >= nodes_[watcher.node.value - 1]->config().watch_limits.unread_bytes_max) {
+    throw Violation("resource bounds", "node " + std::to_string(watcher.node.value) +
+                                           " sends events to a watcher that has not read " +
+                                           std::to_string(watcher.untaken) + " bytes");
+  }
   std::visit(
       [&](const auto& said) {
         latest_ = std::max(latest_, said.revision);

@@ -372,7 +372,7 @@ void NodeOracles::Notice(const SimNode& node, const raft::Event& event) {
       return preference_.SaysShort(false);
     case raft::Event::Kind::kOtherCluster:
       // Who was removed before it had anything cannot tell that from another cluster's word.
-      if (twins_.erase(event.peer) > 0 || judge_.WasAnother() ||
+      if (twins_.contains(event.peer) || judge_.WasAnother() ||
           judge_.committed_membership().Find(id_) == nullptr) {
         return;
       }

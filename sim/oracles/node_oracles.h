@@ -117,7 +117,7 @@ class NodeOracles : public NodeListener {
   Reign reign_;
   Promotions promotions_;
   Leftovers leftovers_;
-  std::set<NodeId> twins_;  // whose messages it has not reported yet
+  std::set<NodeId> twins_;  // the members whose twins it has heard from
   WatchAnswers watch_answers_;
   Revision compacted_;  // as of compacted_at_
   SimTime compacted_at_;

@@ -137,9 +137,10 @@ void SendInvalidRequest(User& user) {
   const bool has_response = stream->Read(user.Deadline()).has_value();
   const net::CallStatus status =
       stream->status().value_or(net::CallStatus{.code = absl::StatusCode::kDeadlineExceeded});
-  // etcd's API uses Internal for what it cannot parse.
+  // For what it cannot parse, etcd's API uses Internal, and its lock and election services use Unknown.
   const bool is_refused = status.code == absl::StatusCode::kInvalidArgument ||
-                          (request == kUnparsable && status.code == absl::StatusCode::kInternal);
+                          (request == kUnparsable && (status.code == absl::StatusCode::kInternal ||
+                                                      status.code == absl::StatusCode::kUnknown));
   if (has_response || status.ok() ||
       (!is_refused && user.IsCalm(start, start.time) && !user.MayBeOverloaded())) {
     throw Violation(kRefusedProperty,

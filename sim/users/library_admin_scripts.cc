@@ -67,7 +67,13 @@ class Administrator {
           return !gives_up;
         },
         {.cancelled = [this, end] { return user_.process.Now() >= end; }});
-    if (saved.done()) {
+    // Two snapshots may be in progress already, and a tiny window makes one slow.
+    const bool may_fail =
+        gives_up || user_.settings().tiny_thresholds != 0 || !library_.IsHealthy(starts_) ||
+        (saved.not_done() != nullptr && saved.not_done()->kind == net::ErrorKind::kOverloaded);
+    if (!saved.done()) {
+      Expect(may_fail, "a snapshot has failed in a healthy cluster: " + saved.error()->text);
+    } else {
       server::Sha256 hash;
       hash.Add(file);
       Expect(!gives_up && hash.Finish() == last && saved.value() == file.size() + last.size(),
@@ -135,6 +141,9 @@ class Administrator {
         : kind == 3 ? client().UpdateMember(update).error()
                     : client().TransferLeadership(kMissing).error();
     Expect(error.has_value(), "a member that does not exist was changed");
+    if (library_.ReachesLeader()) {
+      library_.CheckProgress(starts_, error, "a change of a missing member");
+    }
   }
 
   User& user_;

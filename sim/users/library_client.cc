@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "net/client/caller.h"
 #include "sim/base/pick.h"
 #include "sim/base/violation.h"
 
@@ -176,6 +177,8 @@ bool LibraryClient::IsHealthy(const std::vector<CallStart>& starts) const {
 
 void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
                                   const std::optional<net::Error>& error, const char* what) const {
+  Require(user_, !error.has_value() || error->text != net::MalformedResponseError().text,
+          "responses are well-formed", absl::StrCat(what, " has failed on a malformed response"));
   // The shortest attempts need many retries, and a member without a route adds a pause to each.
   const bool retries_slowly = connections_->reaches_only_endpoints &&
                               client_->options().attempt_timeout < user_.election_timeout() / 10;
@@ -184,6 +187,8 @@ void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
             absl::StrCat(what, " has failed in a healthy cluster: ", error->text));
   }
 }
+
+bool LibraryClient::ReachesLeader() const { return !connections_->reaches_only_endpoints; }
 
 std::uint64_t LibraryClient::losses() const { return connections_->losses; }
 

@@ -36,9 +36,12 @@ class LibraryClient {
   std::vector<CallStart> Begin() const;
   // Whether nothing since long before `starts` explains a failure.
   bool IsHealthy(const std::vector<CallStart>& starts) const;
-  // Throws Violation if a call has run out of time in a healthy cluster.
+  // Throws Violation if a call has run out of time in a healthy cluster, or rejects a response.
   void CheckProgress(const std::vector<CallStart>& starts, const std::optional<net::Error>& error,
                      const char* what) const;
+  // Whether it can reach members that are not its endpoints.
+  bool ReachesLeader() const;
+
   // How many responses the connections have lost on purpose.
   std::uint64_t losses() const;
 

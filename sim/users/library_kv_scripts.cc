@@ -175,6 +175,13 @@ class Write {
             : client_.PutIfAbsent(key_, value_, options_);
     if (CheckOutcome(put.error())) {
       CheckPut(put.value().succeeded, put.value().revision);
+      const Revision before =
+          put.value().succeeded ? put.value().revision.Previous() : put.value().revision;
+      const std::optional<kv::KeyValue> found = user_.store().Find(key_, before);
+      const bool holds =
+          found.has_value() ? now.has_value() && found->value == now->value : !now.has_value();
+      Require(user_, put.value().succeeded == holds && (holds || put.value().current == found),
+              kNative, "a conditional put of " + key_ + " has the wrong result");
     }
   }
 
@@ -201,10 +208,14 @@ class Write {
                          options_);
     if (CheckOutcome(done.error())) {
       CheckPut(true, done.value().revision);
-      Require(user_,
-              done.value().succeeded ==
-                  Holds(condition, user_.store().Find(key_, done.value().revision.Previous())),
-              kNative, "a transaction on " + key_ + " has taken the wrong branch");
+      const kv::TransactionResult& result = done.value();
+      const std::optional<kv::KeyValue> found =
+          user_.store().Find(key_, result.revision.Previous());
+      Require(
+          user_,
+          result.succeeded == Holds(condition, found) &&
+              (result.succeeded || std::get<kv::GetResult>(result.results.front()).found == found),
+          kNative, "a transaction on " + key_ + " has the wrong result");
     }
   }
 

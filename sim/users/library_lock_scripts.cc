@@ -36,12 +36,19 @@ class Contender {
     options.wait = user_.OneIn(4) ? user_.DrawTime(election) : election * 30;
     options.value = value_;
     options.cancelled = [this] { return IsForgotten(); };
+    const Instant gives_up = user_.process.Now() + *options.wait;
     const net::Outcome<std::unique_ptr<net::Lock>> acquired =
         campaigns_ ? election_.Campaign(value_, options)
                    : net::Lock::Acquire(&library_.client(), name_, options);
     if (!acquired.done()) {
       Require(user_, !is_forgotten_, kNotForgotten,
               "it is first in the queue of " + name_ + " and still waits");
+      const net::Error error = *acquired.error();
+      Require(user_,
+              user_.process.Now() >= gives_up || error.kind == net::ErrorKind::kNoSpace ||
+                  error.kind == net::ErrorKind::kDeadline || !library_.IsHealthy(starts),
+              "the library makes progress",
+              "a wait for " + name_ + " has failed early: " + error.text);
       const std::vector<kv::KeyValue> queue =
           KeysAt(user_.store(), {name_ + "/", name_ + "0"}, user_.store().revision());
       const bool is_queued =

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
+#include "sim/base/pick.h"
 #include "sim/users/scripts.h"
 
 namespace lockstep::sim {
@@ -43,7 +44,8 @@ class Waiter {
     stream->CloseWrites();
     const Instant end =
         user_.process.Now() +
-        (user_.OneIn(4) ? user_.DrawTime(user_.election_timeout()) : user_.election_timeout() * 30);
+        (user_.OneIn(4) ? user_.DrawTime(user_.election_timeout() / Pick(user_.random, {1, 1, 100}))
+                        : user_.election_timeout() * 30);
     while (!stream->status().has_value() && user_.process.Now() < end) {
       if (User::Read(*stream, std::min(end, user_.process.Now() + user_.election_timeout()),
                      response)) {
@@ -124,15 +126,15 @@ class Waiter {
 
   // The key of a caller who has left would block the queue for as long as its lease is renewed.
   void CheckLeavesQueue(const google::protobuf::Message& request) {
-    if (created_ == Revision() || !HasPredecessor()) {
-      return;
-    }
-    user_.world.probes.Count(Probe::kLockWaitAbandoned);
     const SimTime left = user_.world.scheduler.now();
     user_.process.Sleep(user_.election_timeout() / 4);
-    if (!HasPredecessor()) {
+    if (const std::optional<kv::KeyValue> own = OwnKey()) {
+      created_ = own->create_revision;  // the entry may have been in flight
+    }
+    if (created_ == Revision() || !HasPredecessor()) {
       return;  // its turn may have come before the cancellation did
     }
+    user_.world.probes.Count(Probe::kLockWaitAbandoned);
     user_.process.Sleep(user_.election_timeout() * 3);
     user_.Require(!OwnKey().has_value() || user_.MayBeOverloaded() || !user_.IsCalm(start_, left),
                   "no waiter is forgotten", start_,

@@ -12,6 +12,11 @@
 namespace lockstep::sim {
 namespace {
 
+bool PrefersLeader(const raft::Membership& membership) {
+  return std::any_of(membership.members.begin(), membership.members.end(),
+                     [](const auto& each) { return each.second.priority > 0; });
+}
+
 // With tiny messages a member may lag for longer than any timeout, although nothing has failed.
 bool IsInStep(const SimNode& node, Index committed) {
   constexpr std::uint64_t kLagMax = 16;
@@ -149,6 +154,10 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
   bool has_reason = false;
   switch (error) {
     case EtcdError::kTransport:
+      // Every call gets a response.
+      has_reason = status.code != absl::StatusCode::kDeadlineExceeded || has_short_deadline_ ||
+                   MayBeOverloaded() || !IsCalm(start, start.time);
+      break;
     case EtcdError::kNoSpace:  // judged by SpaceRule
       return;
     case EtcdError::kResponseTooLarge:
@@ -162,8 +171,11 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
       [[fallthrough]];
     case EtcdError::kStopped:
     case EtcdError::kStateUnconfirmed:
-    case EtcdError::kTooManyRequests:  // also during a leadership transfer
       has_reason = has_short_deadline_ || MayBeOverloaded() || !IsCalm(start, start.time);
+      break;
+    case EtcdError::kTooManyRequests:  // also during a leadership transfer
+      has_reason = has_short_deadline_ || MayBeOverloaded() || !IsCalm(start, start.time) ||
+                   PrefersLeader(world.judge.committed_membership());
       break;
     case EtcdError::kTimedOut:
       // The result of a forwarded command is lost if its entry overtakes the leader's response.
