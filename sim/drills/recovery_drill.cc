@@ -389,8 +389,8 @@ class RecoveryDrill {
     const Reference& reference = judge_.exactly_once().reference();
     for (const auto& [key, key_value] : KeysOf(old)) {
       const kv::KeyValue found = *machine.Find(key);
-      if (found.mod_revision > reference.revision() && found.mod_revision <= old.revision &&
-          !IsBeyondBelief()) {
+      if (found.mod_revision > reference.revision() &&
+          found.mod_revision <= old.image.summary.revision && !IsBeyondBelief()) {
         Fail("key \"" + key + "\" keeps a revision that the old cluster has not committed");
       }
       if (found.mod_revision <= reference.revision() && !IsBeyondBelief() &&

@@ -453,6 +453,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   DuelForLeases(parent.Child(kLeaseDuels), plan);
   if (!measured.has_value()) {
     OvertakeLeaders(parent.Child(kOvertaken), plan);
+    LetLeadersStutter(parent.Child(kOvertaken).Child(0), plan);
     LetFaultsLast(parent.Child(kLastingFaults), plan);
     SlowDownAllDisks(parent.Child(kLastingFaults).Child(2), plan);
     ShrinkBounds(parent.Child(kBounds), plan);

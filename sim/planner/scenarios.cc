@@ -132,8 +132,7 @@ void CutSomeFirstStarts(const Settings& settings, Random random, std::vector<Fau
 
 void TrySomeAlone(const Settings& settings, Random random, std::vector<Fault>& faults) {
   const auto members = static_cast<std::uint64_t>(settings.nodes - settings.spares);
-  // Where members of the first release keep a cluster without an origin, others are harder to tell.
-  if (members == 1 || !random.Chance(1, settings.upgrade == 0 ? 10 : 4)) {
+  if (members == 1 || !random.Chance(1, members < 5 ? 10 : 5)) {
     return;
   }
   const std::uint64_t first = random.Below(members);
@@ -151,6 +150,11 @@ void TrySomeAlone(const Settings& settings, Random random, std::vector<Fault>& f
     if (const Duration trial = faults.back().lasts; random.Chance(1, 2)) {
       // The others bootstrap before they meet it.
       faults.push_back({.kind = FaultKind::kIsolate, .node = node, .lasts = trial * 3 / 4});
+      if (members >= 5) {
+        // And they get no origin before they have heard from all.
+        faults.push_back(
+            {.kind = FaultKind::kIsolate, .node = 1 + node % members, .lasts = trial * 2});
+      }
     }
   }
 }
@@ -176,6 +180,9 @@ void RemoveOneDuringItsSnapshot(Random random, Plan& plan) {
   settings.snapshot_part_bytes = 1;
   settings.snapshot_kept_us = settings.snapshot_timeout_us;
   settings.snapshot_log_bytes_max = 512 << 20;
+  if (random.Chance(1, 2)) {
+    plan.faults.clear();  // so that its leader stays
+  }
   const std::uint64_t node = 1 + random.Below(Founders(settings));
   const SimTime leaves = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us / 3));
   const Duration away = Microseconds(settings.fault_phase_us / 4);
@@ -185,6 +192,24 @@ void RemoveOneDuringItsSnapshot(Random random, Plan& plan) {
     fault.lasts = RowOf(kind).lasts ? Microseconds(settings.snapshot_timeout_us) : Duration();
     fault.trigger = Probe::kSnapshotPartSent;
     plan.faults.push_back(fault);
+  }
+}
+
+void LetLeadersStutter(Random random, Plan& plan) {
+  Settings& settings = plan.settings;
+  if (Founders(settings) < 3 || !random.Chance(1, 12)) {
+    return;
+  }
+  const std::int64_t timeout = settings.election_timeout_us;
+  settings.in_order = 0;
+  settings.duplicate_permille = 200;
+  settings.tail_permille = 200;
+  settings.delay_tail_us = timeout / 2;
+  for (std::int64_t at_us = 3 * timeout; at_us < settings.fault_phase_us; at_us += 4 * timeout) {
+    plan.faults.push_back({.at = SimTime{} + Microseconds(at_us),
+                           .kind = FaultKind::kPause,
+                           .node = kWhoeverLeads,
+                           .lasts = Microseconds(timeout + random.Between(0, timeout))});
   }
 }
 
