@@ -18,4 +18,5 @@ sim_src += files(
   'snapshots.cc',
   'terms.cc',
   'votes.cc',
+  'waiters.cc',
 )

@@ -47,6 +47,7 @@ Rule MakeDigestRule(const RuleContext& context);
 Rule MakeRefusalRule();
 Rule MakeMemberChangeRule();
 Rule MakeReadResultRule(const RuleContext& context);
+Rule MakeWaiterRule(const RuleContext& context);
 Rule MakeSizeRule(const RuleContext& context);
 Rule MakeMemberProgressRule(const RuleContext& context);
 Rule MakeRequestProgressRule(const RuleContext& context);

@@ -26,6 +26,7 @@ void Rules::Watch(SimNode& node, const RuleContext& context) {
   add(MakeRefusalRule());
   add(MakeMemberChangeRule());
   add(MakeReadResultRule(context));
+  add(MakeWaiterRule(context));
   add(MakeSizeRule(context));
   add(MakeMemberProgressRule(context));
   add(MakeRequestProgressRule(context));
