@@ -423,6 +423,9 @@ void Clients::Receive(std::size_t index, Task& task, NodeId from, const Refusal&
     case RefusalKind::kOverloaded:
       probes_.Count(Probe::kRequestRefusedOverloaded);
       --task.unresolved;
+      if (task.attempts > 500) {
+        TryNextNode(client);  // a node outside the cluster may stay overloaded for ever
+      }
       return RetryOrEnd(index, task, pause);
     case RefusalKind::kNoSpace: {
       if (!NeedsSpace(task.body)) {

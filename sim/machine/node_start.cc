@@ -129,7 +129,8 @@ void SimNode::AllowRejoin() {
 }
 
 std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& server) {
-  if (repairs_ && server.node_id == id_ && disk_.may_have_forgotten()) {
+  const bool has_old_id = repairs_ ? server.node_id == id_ : server.node_id != id_;
+  if (has_old_id && disk_.may_have_forgotten()) {
     stop_reason_ = "its disk has lost the record of its repair";
     refusals_ = kRefusalsMax;
     stops_by_itself_ = true;

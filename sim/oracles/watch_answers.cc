@@ -103,7 +103,10 @@ void WatchAnswers::Answered(NodeId node, const WatchAnswer& answer, Revision com
 void WatchAnswers::CheckResumable(NodeId node, Revision compacted, const PlainStore& store) const {
   for (const auto& [number, stream] : streams_) {
     for (const auto& [id, watch] : stream.watches) {
-      if (watch.asked.tells_progress && !watch.is_forgotten && watch.heard.Next() < compacted &&
+      // One that has just asked for compacted history is about to be canceled.
+      const bool may_be_new = watch.heard.Next() == watch.asked.start;
+      if (watch.asked.tells_progress && !watch.is_forgotten && !may_be_new &&
+          watch.heard.Next() < compacted &&
           ChangesFor(watch.asked, watch.told, store.revision(), store).empty()) {
         throw Violation("quiet watches can resume",
                         "node " + std::to_string(node.value) + " has compacted its history to " +

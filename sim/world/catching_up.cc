@@ -28,6 +28,11 @@ Duration UntilCalm(const Settings& settings) {
 // Whether it lags because it is sent nothing: its disk, which may be in a stall that began before,
 // has nothing to do.
 bool NeedsEntries(const raft::Node& leader, const raft::Progress& progress, const SimNode& node) {
+  // An entry that exceeds the window counts as lost only after the time that its size would take.
+  const auto& appends = progress.window().appends();
+  if (!appends.empty() && appends.front().bytes > leader.config().window_bytes_min) {
+    return false;
+  }
   return node.running() && !node.stores_log() && !node.replica().node().installing() &&
          progress.state() != raft::Progress::State::kSnapshot &&
          progress.match_index() < leader.log().last_index();
