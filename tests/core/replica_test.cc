@@ -312,7 +312,7 @@ TEST(ReplicaTest, AFollowerFarBehindInstallsASnapshotWithItsSessions) {
     replicas.Put(leader, "k", std::to_string(i));
   }
   replicas.Heal();
-  replicas.Run(Milliseconds(3'500));  // between two of the entries that the session causes
+  replicas.Run(Milliseconds(3'850));  // between two of the entries that the session causes
   EXPECT_EQ(replicas.installations(), 1u);
   EXPECT_EQ(replicas.replica(behind).machine().summary().digest,
             replicas.replica(leader).machine().summary().digest);
@@ -378,14 +378,14 @@ TEST(SilentClusterTest, EndsItsSessionsAndIsSilentWithoutAny) {
   replicas.Run(Seconds(19));
   EXPECT_EQ(replicas.replica(leader).machine().session_count(), 2u);
   const Index before = replicas.replica(leader).node().log().last_index();
-  EXPECT_EQ(before, Index{3 + 19}) << "one entry a second";
+  EXPECT_EQ(before, Index{3 + 27}) << "one entry every 0.7 s";
   replicas.Run(Seconds(3));
   for (std::uint64_t id = 1; id <= 3; ++id) {
     EXPECT_EQ(replicas.replica(id).machine().session_count(), 0u);
   }
   replicas.Run(Seconds(100));
-  EXPECT_EQ(replicas.replica(leader).node().log().last_index(), before.Next())
-      << "one entry for both, and none later";
+  EXPECT_EQ(replicas.replica(leader).node().log().last_index(), before.Next().Next())
+      << "one more tick, one entry for both, and none later";
 }
 
 // Nothing can be written while leadership is being handed over.

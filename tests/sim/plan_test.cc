@@ -135,6 +135,20 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
         expected.*field = plan.settings.*field;
       }
     }
+    expected.reply_bytes_max = plan.settings.reply_bytes_max;          // ShrinkResponses
+    if (expected.delay_tail_us == expected.election_timeout_us / 2) {  // LetLeadersStutter
+      for (const auto field : {&Settings::in_order, &Settings::duplicate_permille,
+                               &Settings::tail_permille, &Settings::delay_tail_us}) {
+        expected.*field = plan.settings.*field;
+      }
+    }
+    if (expected.entries_retained == 0) {  // perhaps RemoveOneDuringItsSnapshot
+      for (const auto field : {&Settings::entries_retained, &Settings::checkpoint_entries,
+                               &Settings::snapshot_part_bytes, &Settings::snapshot_kept_us,
+                               &Settings::snapshot_log_bytes_max}) {
+        expected.*field = plan.settings.*field;
+      }
+    }
     if (expected.attempt_timeout_us == 20 * expected.election_timeout_us) {
       // It may be about overtaken leaders, which nobody measures with (OvertakeLeaders).
       expected.entries_retained = plan.settings.entries_retained;
