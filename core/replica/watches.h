@@ -25,8 +25,8 @@ namespace lockstep {
 
 class Watches {
  public:
-  // Watches that want to know of progress are told after so long without a change. They are also told
-  // within a second when compaction passes the revision that they would resume from.
+  // A watch that asks for progress notifications gets one after `progress_interval` without an event,
+  // and within a second when compaction passes the revision that it would resume from.
   explicit Watches(Duration progress_interval, const WatchLimits& limits = {})
       : progress_interval_(progress_interval), limits_(limits) {}
 
@@ -64,7 +64,7 @@ class Watches {
       kForgotten  // the history it needs is compacted
     } state = State::kLive;
     Revision next;     // no change before this one is told
-    Revision resumes;  // after the last event or progress that its client was told
+    Revision resumes;  // the revision that its client would resume from
     Instant told_at;   // something of it was said
   };
   struct Stream {

@@ -22,7 +22,7 @@
 
 namespace lockstep::sim {
 
-// Of stray messages from a twin: a cluster with the same name and IDs that was bootstrapped or restored separately.
+// These mark a stray message from a twin: a separately bootstrapped or restored cluster with the same name and IDs.
 inline constexpr Origin kTwinOrigin = {2};
 inline constexpr Incarnation kTwinIncarnation = {2};
 

@@ -40,7 +40,7 @@ void KeepOneAway(const Settings& settings, Random random, std::vector<Fault>& fa
 // In some runs a member is away until it needs a snapshot, and is removed while it receives one.
 void RemoveOneDuringItsSnapshot(Random random, Plan& plan);
 
-// In some runs leaders pause for just so long that they resume during an election, among late and
+// In some runs leaders pause for one to two election timeouts and resume during an election, among late and
 // duplicated messages.
 void LetLeadersStutter(Random random, Plan& plan);
 

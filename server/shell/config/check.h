@@ -1,4 +1,4 @@
-// What the settings contradict each other in.
+// Checks that the settings do not contradict each other.
 
 #ifndef LOCKSTEP_SERVER_SHELL_CONFIG_CHECK_H_
 #define LOCKSTEP_SERVER_SHELL_CONFIG_CHECK_H_
