@@ -18,12 +18,10 @@ enum class RowKind : std::uint64_t {
   kBase = 3,
   kEntry = 4,
   kSummary = 5,
-  kKey = 6,          // of state.db's format 3
-  kSession = 7,      // the same
-  kTextFile = 8,     // of a small file beside the databases
-  kRow = 9,          // of state.db's format 4
-  kBlock = 10,       // the beginning of one of log.db's format 3
-  kStateBlock = 11,  // of state.db's format 5
+  kKey = 6,       // of state.db's format 3
+  kSession = 7,   // the same
+  kTextFile = 8,  // of a small file beside the databases
+  // 9 to 11 were used by development versions.
   kGoneRows = 12,
   kLogBatch = 13,     // a block of storage/batch_file.h
   kPlacedBlock = 14,  // of storage/state_blocks.h

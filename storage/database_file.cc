@@ -209,6 +209,12 @@ absl::StatusOr<const Format*> FindFormat(const Connection& connection, const For
     while (oldest->older != nullptr) {
       oldest = oldest->older;
     }
+    if (version > oldest->version) {
+      return absl::FailedPreconditionError(
+          absl::StrFormat("%s: format %d is that of a development version: start release 0.2 on "
+                          "this directory once, which upgrades it",
+                          connection.path(), version));
+    }
     return absl::FailedPreconditionError(
         absl::StrFormat("%s: format %d is older than %d, the oldest this program reads",
                         connection.path(), version, oldest->version));

@@ -11,7 +11,6 @@
 #include "storage/database_file.h"
 #include "storage/log_batch.h"
 #include "storage/log_format_2.h"
-#include "storage/log_format_3.h"
 #include "storage/log_tables.h"
 #include "storage/sqlite.h"
 #include "storage/status.h"
@@ -153,9 +152,7 @@ absl::StatusOr<raft::DurableState> LogStore::Impl::Load() {
 }
 
 absl::StatusOr<raft::DurableState> LogStore::Impl::TryLoad() {
-  return format_ == &LogFormat2()   ? ReadLog2(*connection_)
-         : format_ == &LogFormat3() ? ReadLog3(*connection_)
-                                    : ReadEntries();
+  return format_ == &LogFormat2() ? ReadLog2(*connection_) : ReadEntries();
 }
 
 absl::StatusOr<raft::DurableState> LogStore::Impl::ReadEntries() {

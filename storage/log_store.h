@@ -36,7 +36,7 @@ inline constexpr std::uint64_t kLogFormatVersion = 4;
 
 // The steps of a start, in this order: Open(); Create() if is_new(), else Load(); StartWriting();
 // then any number of Save(). Nothing before StartWriting() changes what an existing log holds; that
-// lifts a file of an older format (storage/log_format_3.h and log_format_2.h), all or nothing.
+// lifts a file of an older format (storage/log_format_2.h), all or nothing.
 // (NodeStore does all of this for both files of a node.)
 //
 // One thread at a time. Errors are those of storage/sqlite.h.

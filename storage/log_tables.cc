@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_format.h"
 #include "storage/checksum.h"
-#include "storage/log_format_3.h"
+#include "storage/log_format_2.h"
 #include "storage/log_store.h"
 #include "storage/status.h"
 
@@ -24,7 +24,7 @@ const Format& LogFormat() {
                                 .application_id = kLogApplicationId,
                                 .version = kLogFormatVersion,
                                 .tables = {},
-                                .older = &LogFormat3()};
+                                .older = &LogFormat2()};
   return format;
 }
 

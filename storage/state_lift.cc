@@ -6,19 +6,14 @@
 
 #include "core/assert.h"
 #include "storage/state_format_3.h"
-#include "storage/state_format_4.h"
-#include "storage/state_format_5.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
 namespace {
 
 absl::StatusOr<OlderState> OpenOlderState(const Connection& connection, const Format& format) {
-  if (&format == &StateFormat3()) {
-    return OpenState3(connection);
-  }
-  CORE_ASSERT(&format == &StateFormat4() || &format == &StateFormat5());
-  return &format == &StateFormat4() ? OpenState4(connection) : OpenState5(connection);
+  CORE_ASSERT(&format == &StateFormat3());
+  return OpenState3(connection);
 }
 
 }  // namespace

@@ -8,7 +8,6 @@
 #include "absl/strings/str_format.h"
 #include "storage/checksum.h"
 #include "storage/state_format_3.h"
-#include "storage/state_format_5.h"
 #include "storage/state_store.h"
 #include "storage/status.h"
 
@@ -68,7 +67,7 @@ const Format& StateFormat() {
                  {"placed_b", absl::StrCat("CREATE TABLE placed_b", kBlockColumns)},
                  {"removed_b", absl::StrCat("CREATE TABLE removed_b", kGoneRowsColumns)},
                  {"summary", kSummaryTable}},
-      .older = &StateFormat5()};
+      .older = &StateFormat3()};
   return format;
 }
 

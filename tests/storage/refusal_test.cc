@@ -156,6 +156,9 @@ TEST_P(RefusalTest, NamesANewerAndAnOlderFormat) {
     Execute(folder_ / name, "UPDATE identity SET checksum = 1");
     ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
                   "format 1 is older than " + std::to_string(oldest));
+    Execute(folder_ / name, "PRAGMA user_version = " + std::to_string(known - 1));
+    ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
+                  "is that of a development version: start release 0.2");
     folder_.Restore(contents);
   }
   ExpectStillUsable();
