@@ -12,7 +12,7 @@
 #include <thread>
 #include <vector>
 
-#include "core/spelling.h"
+#include "core/tools/spelling.h"
 #include "sim/cli/explore_command.h"
 #include "sim/cli/run_command.h"
 #include "sim/cli/shrink_command.h"

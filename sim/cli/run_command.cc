@@ -10,7 +10,7 @@
 #include <sstream>
 #include <utility>
 
-#include "core/spelling.h"
+#include "core/tools/spelling.h"
 #include "sim/faults/faults.h"
 #include "sim/history/file.h"
 #include "sim/planner/draw.h"

@@ -1,6 +1,6 @@
 // Times, sizes, switches and encodings as people write them.
 
-#include "core/spelling.h"
+#include "core/tools/spelling.h"
 
 #include <gtest/gtest.h>
 

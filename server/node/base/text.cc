@@ -3,7 +3,7 @@
 #include <cstddef>
 
 #include "absl/strings/str_cat.h"
-#include "core/spelling.h"
+#include "core/utf8.h"
 
 namespace lockstep::server {
 namespace {

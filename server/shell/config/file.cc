@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "core/spelling.h"
+#include "core/tools/spelling.h"
 #include "server/shell/config/command_line.h"
 #include "server/shell/config/table.h"
 #include "server/shell/os/read_file.h"

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string_view>
 
-#include "core/spelling.h"
+#include "core/tools/spelling.h"
 
 namespace lockstep::server {
 namespace {

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/spelling.h"
+#include "core/tools/spelling.h"
 
 namespace lockstep::server::ctl {
 namespace {

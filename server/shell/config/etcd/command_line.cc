@@ -13,7 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "core/raft/membership.h"
-#include "core/spelling.h"
+#include "core/tools/spelling.h"
 #include "server/node/base/contact.h"
 #include "server/node/base/etcd_version.h"
 #include "server/node/base/version.h"

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "core/spelling.h"
+#include "core/tools/spelling.h"
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/config/etcd/values.h"
 #include "server/shell/os/read_file.h"

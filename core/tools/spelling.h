@@ -1,8 +1,8 @@
 // How people write times, sizes and yes or no, and how their editors save text: one way of reading
 // them for all programs and files.
 
-#ifndef LOCKSTEP_CORE_SPELLING_H_
-#define LOCKSTEP_CORE_SPELLING_H_
+#ifndef LOCKSTEP_CORE_TOOLS_SPELLING_H_
+#define LOCKSTEP_CORE_TOOLS_SPELLING_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -30,13 +30,6 @@ std::optional<bool> ParseSwitch(std::string_view text);
 // `text` with A to Z as a to z.
 std::string LowerCase(std::string_view text);
 
-// The length of the well-formed UTF-8 sequence at the front of `bytes` (RFC 3629, section 4);
-// 0 if there is none.
-std::size_t Utf8Length(std::string_view bytes);
-
-// Whether `bytes` are well-formed UTF-8: shortest forms, no surrogates, at most U+10FFFF.
-bool IsUtf8(std::string_view bytes);
-
 // A text file's bytes as UTF-8 without a byte-order mark, which tells UTF-16 from the rest. What is
 // not valid UTF-16 becomes U+FFFD; what has no mark stays as it is. Where no line ends with LF, CR
 // does, and becomes LF.
@@ -44,4 +37,4 @@ std::string DecodeText(std::string_view bytes);
 
 }  // namespace lockstep
 
-#endif  // LOCKSTEP_CORE_SPELLING_H_
+#endif  // LOCKSTEP_CORE_TOOLS_SPELLING_H_
