@@ -196,7 +196,11 @@ class Replica::Impl {
                std::to_string(space.state_free_bytes) + " in state.db; the data takes " +
                std::to_string(machine_.store().history().live_bytes()));
     }
-    node_.SetShortOfSpace(reserve_.is_short(), now);
+    using Shortage = raft::Node::Shortage;
+    node_.SetShortage(reserve_.disk_is_short() ? Shortage::kDisk
+                      : reserve_.is_short()    ? Shortage::kQuota
+                                               : Shortage::kNone,
+                      now);
     if (reserve_.log_is_short() || log_was_short) {
       node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
     }
@@ -243,6 +247,7 @@ class Replica::Impl {
     sizes.forwards_seen = forwarding_.seen();
     sizes.digests = digests_.size();
     sizes.retention_marks = retention_.size();
+    sizes.watch_streams = watches_.stream_count();
     return sizes;
   }
 

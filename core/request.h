@@ -86,6 +86,8 @@ struct Refusal {
   std::string text;  // for people
   // Of kNotLeader: the request usually needs no leader, but this member cannot vouch for its state.
   bool is_state_unconfirmed = false;
+  // Of kInvalid: the response to the read would exceed the size limit.
+  bool is_response_too_large = false;
 };
 
 struct Reply {

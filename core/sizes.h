@@ -24,6 +24,7 @@ struct Sizes {
   std::size_t forwards_seen = 0;  // by a leader
   std::size_t digests = 0;
   std::size_t retention_marks = 0;
+  std::size_t watch_streams = 0;
 };
 
 }  // namespace lockstep

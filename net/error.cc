@@ -62,7 +62,9 @@ Error FromRefusal(const Refusal& refusal, std::string_view leader_address) {
     case RefusalKind::kOverloaded:
       return Certain(ErrorKind::kOverloaded, refusal.text);
     case RefusalKind::kInvalid:
-      return Certain(ErrorKind::kInvalid, refusal.text);
+      return InvalidError(refusal.text, refusal.is_response_too_large
+                                            ? ErrorCause::kResponseTooLarge
+                                            : ErrorCause::kUnspecified);
     case RefusalKind::kDropped:
       return Certain(ErrorKind::kDropped, refusal.text);
     case RefusalKind::kUnknown:

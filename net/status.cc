@@ -105,7 +105,7 @@ constexpr WireText kEtcdTexts[] = {
     {"request is too large", ErrorKind::kInvalid, ErrorCause::kRequestTooLarge},
     {"too many operations in txn request", ErrorKind::kInvalid, ErrorCause::kRequestTooLarge},
     {"the answer is too large", ErrorKind::kInvalid, ErrorCause::kResponseTooLarge},
-    {"the answer would have", ErrorKind::kInvalid, ErrorCause::kResponseTooLarge},  // of a read
+    {"the answer would have", ErrorKind::kInvalid, ErrorCause::kResponseTooLarge},  // release 0.2
     {"mvcc: database space exceeded", ErrorKind::kNoSpace},
     {"too many requests", ErrorKind::kOverloaded},
     {"server stopped", ErrorKind::kUnknown},

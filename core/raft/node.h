@@ -185,9 +185,11 @@ class Node {
   // only what a live follower of this leader lacks. REQUIRES: index <= appliable_index().
   void CheckpointCovers(Index index, bool save_space = false);
 
-  // Whether this node's disk has no room for more data. It tells its leader; if it leads, it hands
-  // leadership to a voter that has room, as long as a quorum has.
-  void SetShortOfSpace(bool is_short, Instant now);
+  // Why this node has no room for more data. It tells its leader. A leader with a full disk hands
+  // leadership to a voter that has room, as long as a quorum has. A leader at the quota stays: the
+  // others reach the quota as soon as they have applied the same entries.
+  enum class Shortage : std::uint8_t { kNone, kQuota, kDisk };
+  void SetShortage(Shortage shortage, Instant now);
 
   // Whether this leader must refuse what adds data: its own disk has no room for more, or so many
   // voters' have none that the others are no quorum. Not said while leadership is handed over.
@@ -465,6 +467,7 @@ class Node {
   std::variant<Follower, PreCandidate, Candidate, Leader> role_;
   Instant election_deadline_ = Instant::Never();
   bool short_of_space_ = false;
+  bool disk_is_short_ = false;
 
   // ---- Who is preferred and cannot lead (node_transfer.cc)
   struct Unfit {

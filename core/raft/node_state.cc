@@ -34,7 +34,7 @@ void Node::TellState(StateSink& sink) const {
   sink.Number(expelled_ ? 1 : 0);
   sink.Number(origin_since_.value);
   sink.Number(DiskStalls() ? 1 : 0);
-  sink.Number(short_of_space_ ? 1 : 0);
+  sink.Number((short_of_space_ ? 1U : 0U) | (disk_is_short_ ? 2U : 0U));
   durability_.TellState(sink);
   sink.Number(commit_index_.value);
   receiver_.TellState(current_term(), sink);

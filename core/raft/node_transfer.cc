@@ -130,7 +130,7 @@ void Node::PreferAnother() {
       membership().index > commit_index_ || membership().membership.IsJoint()) {
     return;
   }
-  const bool any = short_of_space_ && QuorumHasSpace();
+  const bool any = disk_is_short_ && QuorumHasSpace();
   NodeId preferred;
   std::uint32_t priority = self->priority;
   for (const auto& [id, progress] : leader.peers) {
@@ -250,10 +250,11 @@ bool Node::IsUnfit(NodeId member) const {
 
 // ---- Space on disks
 
-void Node::SetShortOfSpace(bool is_short, Instant now) {
+void Node::SetShortage(Shortage shortage, Instant now) {
   TimeIs(now);
-  const bool begins = is_short && !short_of_space_;
-  short_of_space_ = is_short;
+  const bool begins = shortage == Shortage::kDisk && !disk_is_short_;
+  short_of_space_ = shortage != Shortage::kNone;
+  disk_is_short_ = shortage == Shortage::kDisk;
   if (begins && std::holds_alternative<Leader>(role_)) {
     PreferAnother();
   }

@@ -126,10 +126,12 @@ void WaitingReads::Answer(const kv::Machine& machine, ClusterTime now, Requests&
       requests.Answer(id, kv::CommandResult(*error));
     } else if (const std::uint64_t bytes = BytesOf(result);
                bytes > machine.store().reply_bytes_max()) {
-      requests.Refuse(id, RefusalKind::kInvalid,
-                      "the answer would have " + std::to_string(bytes) +
-                          " bytes; one has at most " +
-                          std::to_string(machine.store().reply_bytes_max()));
+      requests.Answer(id, Refusal{.kind = RefusalKind::kInvalid,
+                                  .leader = {},
+                                  .text = "the answer would have " + std::to_string(bytes) +
+                                          " bytes; one has at most " +
+                                          std::to_string(machine.store().reply_bytes_max()),
+                                  .is_response_too_large = true});
     } else {
       requests.Answer(id, std::move(result));
     }

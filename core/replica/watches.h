@@ -50,6 +50,7 @@ class Watches {
 
   std::vector<WatchAnswer> TakeAnswers() { return std::exchange(answers_, {}); }
   std::size_t size() const { return watches_.size(); }
+  std::size_t stream_count() const { return streams_.size() + held_.size(); }
 
  private:
   struct Stream;

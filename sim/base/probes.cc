@@ -350,6 +350,10 @@ const char* Name(Probe probe) {
       return "library acquired a lock";
     case Probe::kImportCompleted:
       return "import completed";
+    case Probe::kCopyCorrupted:
+      return "corrupt copies of a disk opened";
+    case Probe::kDiskReverted:
+      return "disk reverted to an earlier copy";
     case Probe::kImportResumed:
       return "import completed after an interruption";
     case Probe::kCount:

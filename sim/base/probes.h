@@ -185,6 +185,8 @@ enum class Probe : std::uint8_t {
   kLibraryLockAcquired,
   kImportCompleted,
   kImportResumed,
+  kDiskReverted,
+  kCopyCorrupted,
   kCount,
 };
 

@@ -342,11 +342,17 @@ void Disk::CopyFilesOf(const Disk& other) {
   next_file_number_ = other.next_file_number_;
   has_lied_ = other.has_lied_;
   forgot_ = other.forgot_;
+  reverts_ = other.reverts_;
   wal_corrupted_ = other.wal_corrupted_;
   recent_writes_ = other.recent_writes_;
   rotten_ = other.rotten_;
   tree_ = other.tree_.Clone();
   last_modified_ = other.last_modified_;
+}
+
+void Disk::RevertTo(const Disk& earlier) {
+  CopyFilesOf(earlier);
+  ++reverts_;
 }
 
 FaultSwitches::Decision Disk::Admit(OperationKind kind, std::uint64_t bytes) {

@@ -162,8 +162,10 @@ class Disk {
   // How the operation ended that failed last; kOk if none has.
   IoResult last_error() const { return last_error_; }
 
-  // Whether a power cut may have taken what a sync had reported as safe.
-  bool may_have_forgotten() const { return forgot_; }
+  // Whether what a sync had reported as safe may be gone.
+  bool may_have_forgotten() const { return forgot_ || reverts_ > 0; }
+  // Whether a power cut after a lying sync is the reason.
+  bool forgot_by_lying() const { return forgot_; }
 
   // Turns over the bit at so many millionths of the length of all named files together, in the
   // order of their names. Of write-ahead logs it spares what the last syncs covered and what
@@ -222,6 +224,9 @@ class Disk {
   // Takes the files of `other` in place of its own, with what is at risk and what is corrupt.
   // REQUIRES: no handle is open.
   void CopyFilesOf(const Disk& other);
+  // The same for an earlier Clone() of this disk: it has forgotten what was synced since.
+  void RevertTo(const Disk& earlier);
+  std::uint64_t reverts() const { return reverts_; }
 
  private:
   friend class FileHandle;
@@ -263,6 +268,7 @@ class Disk {
   bool syncs_lie_ = false;
   bool has_lied_ = false;  // since the last power cut
   bool forgot_ = false;
+  std::uint64_t reverts_ = 0;
   bool wal_corrupted_ = false;
   std::uint64_t capacity_ = kPlenty;  // of all named files together; kPlenty: without a bound
   IoResult last_error_ = IoResult::kOk;

@@ -1,5 +1,6 @@
 sim_src += files(
   'clean_stop_drill.cc',
+  'corruption_drill.cc',
   'drill_machine.cc',
   'etcd_restore.cc',
   'member_directory_drill.cc',

@@ -81,6 +81,8 @@ class RestoreDrill {
     }
     DrawOptions();
     OfferCorruptFile();
+    OfferUncheckedFile();
+    OfferWrongOptions();
     const bool has_hash = options_.checks_hash || random_.Chance(1, 2);
     machine_.disk().Replace(
         kSnapshotFile,
@@ -173,6 +175,48 @@ class RestoreDrill {
     if ((!absl::IsDataLoss(status) && !absl::IsFailedPrecondition(status)) ||
         disk.List() != before) {
       machine_.Fail("a corrupt or truncated snapshot is not refused before anything is written: " +
+                    status.ToString());
+    }
+  }
+
+  // Without the hash, not all corruption can be found. What is restored must start.
+  void OfferUncheckedFile() {
+    constexpr std::size_t kPageBytes = server::bolt::Writer::kPageBytes;
+    std::string file = snapshot_.substr(0, snapshot_.size() - server::Sha256::kBytes);
+    for (std::int64_t flips = Pick(random_, {1, 1, 4}); flips > 0; --flips) {
+      // The structure of a page is at its beginning.
+      const std::size_t page = random_.Below(file.size() / kPageBytes);
+      char& byte = file[page * kPageBytes +
+                        random_.Below(static_cast<std::uint64_t>(Pick(random_, {16, 48, 400})))];
+      byte = static_cast<char>(byte ^ 1 << random_.Below(8));
+    }
+    const std::unique_ptr<DrillMachine> fork = machine_.Fork();
+    fork->disk().Replace(kSnapshotFile, std::move(file));
+    server::RestoreOptions options = options_;
+    options.checks_hash = false;
+    const absl::Status status = Restore(*fork, options);
+    if (status.ok() != server::MayExist(fork->files(), options.data_dir / "log.db") ||
+        (status.ok() && !fork->Start(flags_))) {
+      machine_.Fail(
+          absl::StrCat("the restore of a corrupt file leaves a directory that does not start: ",
+                       status.ToString(), "; ", fork->refusal()));
+    }
+  }
+
+  void OfferWrongOptions() {
+    server::RestoreOptions options = options_;
+    if (const std::uint64_t kind = random_.Below(3); kind == 0) {
+      options.identity.node = NodeId{9};
+    } else {
+      options.bump_revision = kind == 1 ? 1 : kv::kRevisionMax;
+      options.mark_compacted = kind != 1;
+    }
+    Disk& disk = machine_.disk();
+    disk.Replace(kSnapshotFile, snapshot_);
+    const std::vector<std::string> before = disk.List();
+    if (const absl::Status status = Restore(machine_, options);
+        !absl::IsInvalidArgument(status) || disk.List() != before) {
+      machine_.Fail("invalid options are not refused before anything is written: " +
                     status.ToString());
     }
   }

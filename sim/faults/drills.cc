@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "sim/drills/clean_stop_drill.h"
+#include "sim/drills/corruption_drill.h"
 #include "sim/drills/member_directory_drill.h"
 #include "sim/drills/recovery_drill.h"
 #include "sim/drills/restore_drill.h"
@@ -58,6 +59,14 @@ void StopCopyCleanly(Strike& strike) {
   }
 }
 
+void CorruptCopy(Strike& strike) {
+  const SimNode& node = strike.node();
+  if (node.running() && !node.is_another() &&
+      RehearseCorruption(node, strike.at.judge, DrawsOf(strike))) {
+    strike.at.probes.Count(Probe::kCopyCorrupted);
+  }
+}
+
 FaultRow DrillRow(FaultKind kind, const char* name, bool of_node, const char* amount,
                   void (*begin)(Strike&)) {
   return {
@@ -82,6 +91,7 @@ std::vector<FaultRow> DrillFaults() {
       DrillRow(FaultKind::kReplaceMember, "replace-member-directory", false, "variant",
                ReplaceMemberDirectory),
       DrillRow(FaultKind::kCleanStop, "clean-stop", true, "variant", StopCopyCleanly),
+      DrillRow(FaultKind::kCorruptCopy, "corrupt-copy", true, "variant", CorruptCopy),
   };
 }
 

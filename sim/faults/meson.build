@@ -8,5 +8,6 @@ sim_src += files(
   'network.cc',
   'operators.cc',
   'processes.cc',
+  'reverts.cc',
   'triggers.cc',
 )

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <memory>
 #include <utility>
 #include <vector>
 
@@ -17,6 +18,7 @@
 #include "sim/base/scheduler.h"
 #include "sim/clients/client.h"
 #include "sim/clients/operator.h"
+#include "sim/disk/disk.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node.h"
 #include "sim/oracles/judge.h"
@@ -72,6 +74,13 @@ struct Strike {
   NodeId id{};               // of the node that it strikes, 0 if none
   bool ended = false;
   std::vector<std::pair<NodeId, NodeId>> cuts{};  // that it has made in the network
+  struct DiskCopy {
+    std::unique_ptr<Disk> disk;
+    std::uint32_t life = 0;  // of the node
+    raft::HardState hard_state;
+    Index last_index;
+  };
+  DiskCopy copy{};  // that it has taken of the node's disk
 };
 
 class Nemesis {

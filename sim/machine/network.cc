@@ -140,6 +140,9 @@ void Network::Send(raft::Message message) {
   if (settings_.late_copy_permille > 0 && link.random.Chance(settings_.late_copy_permille, 1000)) {
     CopyLate(link, message);
   }
+  if (settings_.late_copy_permille > 0) {
+    RejectLate(link, message);
+  }
   if (settings_.stray_permille > 0 && link.random.Chance(settings_.stray_permille, 1000)) {
     Stray(link, std::move(message));
   }
@@ -154,6 +157,23 @@ void Network::CopyLate(Link& link, const raft::Message& message) {
   const Duration late{link.random.Between(0, settings_.late_copy.ns)};
   quiet_.Disturbed(scheduler_.now() + late);
   Deliver({message, sent_}, message.to, scheduler_.now() + late);
+}
+
+// A candidate rejects a very late pre-vote, and that overtakes its vote request: the voter has the new
+// term already when it is asked.
+void Network::RejectLate(Link& link, const raft::Message& vote) {
+  const auto* request = std::get_if<raft::RequestVote>(&vote.body);
+  if (request == nullptr || request->pre_vote || link.clogs > 0 || !link.random.Chance(1, 2)) {
+    return;
+  }
+  raft::Message message = vote;
+  message.body = raft::RequestVoteReply{.pre_vote = true, .granted = false};
+  const NodeId target = message.to;
+  const std::uint64_t number = ++sent_;
+  if (listener_ != nullptr) {
+    listener_->Straying(message, number, target);
+  }
+  Deliver({std::move(message), number}, target, scheduler_.now());
 }
 
 // An address was given to another machine: what was meant for one node comes to another; or to one

@@ -192,6 +192,7 @@ class Network {
   void Transmit(Link& link, const raft::Message& message, std::uint64_t number);
   void Lose(const raft::Message& message, std::uint64_t number, Probe probe, const char* why);
   void CopyLate(Link& link, const raft::Message& message);
+  void RejectLate(Link& link, const raft::Message& vote);
   void Stray(Link& link, raft::Message message);
   void Deliver(InTransit in_transit, NodeId target, SimTime arrival);
 

@@ -8,6 +8,7 @@
 #include "core/kv/requests.h"
 #include "core/kv/tables.h"
 #include "core/raft/node.h"
+#include "core/raft/state_sink.h"
 #include "server/node/datadir/divergence.h"
 #include "server/node/datadir/member_file.h"
 #include "sim/base/process.h"
@@ -17,6 +18,7 @@
 #include "sim/machine/lone_node.h"
 #include "sim/machine/node_services.h"
 #include "sim/trace/describe.h"
+#include "sim/trace/trace_sink.h"
 
 namespace lockstep::sim {
 namespace {
@@ -149,7 +151,8 @@ void SimNode::WipeAndForget() {
 
 void SimNode::TryAlone(std::uint64_t writes) {
   if (has_started_ || life_ > 0 || running() || disk_.room() < Disk::kPlenty ||
-      settings_.upgrade != 0 || settings_.bootstrap != kMembersGiven || IsSpare(settings_, id_)) {
+      BeganWithFirstRelease() || settings_.upgrade == 3 || settings_.bootstrap != kMembersGiven ||
+      IsSpare(settings_, id_)) {
     return;
   }
   const auto failure = [this](const std::string& why) {
@@ -511,7 +514,8 @@ void SimNode::CarryOut(Effects&& effects) {
       message.rules_known = raft::kRulesOfRelease02;
     }
     Tell(&NodeListener::Sends, message, world_.network.sent() + 1);
-    AddTo(world_.trace, message);
+    TraceSink sink(world_.trace);
+    raft::Tell(message, sink);
     world_.network.Send(std::move(message));
   }
   for (Reply& reply : effects.replies) {
@@ -574,6 +578,11 @@ void SimNode::TraceState() {
   trace.Add(node.log().last_index().value);
   trace.Add(summary.applied_index.value);
   trace.Add(summary.digest);
+  // All of the state now and then: a difference shows before it has changed a message.
+  if (constexpr std::uint64_t kEvery = 1024; ++traced_states_ % kEvery == 0) {
+    TraceSink sink(trace);
+    node.TellState(sink);
+  }
 }
 
 Instant SimNode::LocalTime() const { return clock_.Read(now()); }

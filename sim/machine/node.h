@@ -372,6 +372,7 @@ class SimNode {
   std::vector<std::function<void()>> waiting_;
   bool handles_what_waited_ = false;  // several inputs between two looks at the effects
   bool effects_wait_ = false;         // of inputs that were handled
+  std::uint64_t traced_states_ = 0;
 
   Role role_before_ = Role::kFollower;
   Index commit_before_;

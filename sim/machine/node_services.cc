@@ -98,13 +98,17 @@ NodeServices::NodeServices(SimNode& node, server::Settings settings, const Servi
                                         .window_bytes = limits.window_bytes});
 }
 
-// Nothing here reaches a client. It frees the calls that the callbacks own.
-NodeServices::~NodeServices() {
+void NodeServices::ClosePorts() {
   for (std::optional<RpcPort>* const port : {&client_port_, &peer_port_}) {
     if (port->has_value()) {
       (*port)->Close();
     }
   }
+}
+
+// Nothing here reaches a client. It frees the calls that the callbacks own.
+NodeServices::~NodeServices() {
+  ClosePorts();
   services_.AfterTurn();
   for (Input& input : std::exchange(inbox_, {})) {
     std::visit([this](auto& one) { this->Reject(one); }, input);
@@ -147,9 +151,17 @@ void NodeServices::DrainStep(server::Drain drain, Index applied,
                         std::to_string(stored.value),
                     {{.kind = Evidence::Kind::kStored, .node = node_.id()}});
   }
-  // Without the record, the next start is as after a crash.
-  server::RecordCleanStop(*context_.files, settings_.data_dir, node_.replica()).IgnoreError();
-  exit();
+  process_.Start([this, exit] {
+    services_.ReplicaStopped();
+    ClosePorts();
+    services_.PortStopped();
+    if (node_.crash_is_due()) {
+      return;
+    }
+    // Without the record, the next start is as after a crash.
+    server::RecordCleanStop(*context_.files, settings_.data_dir, node_.replica()).IgnoreError();
+    exit();
+  });
 }
 
 void NodeServices::Update() {

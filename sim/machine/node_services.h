@@ -90,6 +90,7 @@ class NodeServices final : public server::Dispatcher,
   void Enqueue(Control control) override;
   void Queue(Input input);
   void DrainStep(server::Drain drain, Index applied, const std::function<void()>& exit);
+  void ClosePorts();
   void HandleNext();
   void Handle(Control control);
 

@@ -354,9 +354,6 @@ EtcdError Classify(const net::CallStatus& status, bool has_code) {
       return has_right_code ? known.error : EtcdError::kOther;
     }
   }
-  if (is_prefixed && text.starts_with("the answer would have ")) {  // of a read
-    return EtcdError::kResponseTooLarge;
-  }
   const bool is_of_transport = status.code == StatusCode::kUnavailable ||
                                status.code == StatusCode::kDeadlineExceeded ||
                                status.code == StatusCode::kCancelled;

@@ -56,6 +56,8 @@ void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotte
   }
   Node& node = At(id);
   if (may_have_forgotten) {
+    promises_are_void_ = promises_are_void_ || !node.durable.DifferenceFrom(stored.log).empty() ||
+                         stored.image.summary != node.state;
     Believe(node, stored);
   } else {
     CheckLogLoaded(id, stored.log);
@@ -71,6 +73,11 @@ void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotte
   node.view.reset();
 }
 
+void Judge::Reverted(NodeId id, const StoredState& found) {
+  Believe(At(id), found);
+  At(id).reverted_in = found.log.hard_state.current_term;
+}
+
 void Judge::MayHaveLostCheckpoints(NodeId id, const kv::Summary& found) {
   if (found.applied_index < At(id).state.applied_index) {
     At(id).state = found;
@@ -78,8 +85,6 @@ void Judge::MayHaveLostCheckpoints(NodeId id, const kv::Summary& found) {
 }
 
 void Judge::Believe(Node& node, const StoredState& stored) {
-  promises_are_void_ = promises_are_void_ || !node.durable.DifferenceFrom(stored.log).empty() ||
-                       stored.image.summary != node.state;
   node.storing_log.clear();
   node.storing_state.reset();
   node.durable = LogShadow(stored.log);
@@ -334,8 +339,10 @@ void Judge::Heard(NodeId id, NodeId from, const Replica& replica) {
   const Term term = held ? *held : canonical_.TermAt(match);  // compacted, so it was committed
   const Node& follower = At(from);
   follower.heard_rounds.CheckCounted(id, raft.current_term(), from, progress->acknowledged_round());
-  CheckAcknowledged(id, raft.current_term(), from, {match, term}, follower.durable,
-                    follower.state.applied_index);
+  if (raft.current_term() != follower.reverted_in) {
+    CheckAcknowledged(id, raft.current_term(), from, {match, term}, follower.durable,
+                      follower.state.applied_index);
+  }
 }
 
 void Judge::ReadAsked(NodeId id, RequestId request, const Read& read) {

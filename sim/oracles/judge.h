@@ -48,6 +48,8 @@ class Judge {
   // `node` starts, and has read this from its files. If its disk may have forgotten what its syncs
   // had promised, anything that a node can hold is believed.
   void Started(NodeId node, const StoredState& stored, bool may_have_forgotten = false);
+  // Its disk was reverted at a moment at which the cluster survives that: Started() expects `found`.
+  void Reverted(NodeId node, const StoredState& found);
   // Corruption may have taken the last transactions of state.db: Started() accepts `found` if it is
   // an earlier state. The log gets no such allowance.
   void MayHaveLostCheckpoints(NodeId node, const kv::Summary& found);
@@ -116,6 +118,11 @@ class Judge {
   bool Holds(NodeId node, Index index) const {
     return At(node).durable.last().index >= index || At(node).state.applied_index >= index;
   }
+  // The same for an entry that is committed, and not one of another term in its place.
+  bool Holds(NodeId node, raft::LogPosition position) const {
+    return Holds(node, position.index) && (At(node).durable.last().term == position.term ||
+                                           At(node).state.applied_index >= position.index);
+  }
 
   // The bounds that all members apply.
   void SetBounds(const kv::Bounds& bounds) { exactly_once_.SetBounds(bounds); }
@@ -169,6 +176,7 @@ class Judge {
     kv::Summary state;                     // what its state.db has
     std::optional<kv::Summary> storing_state;
     bool is_lost = false;
+    Term reverted_in;             // its leader counts what it has forgotten
     bool has_been_voter = false;  // in a configuration that somebody has written
     bool is_altered = false;
     bool was_altered = false;
@@ -185,7 +193,7 @@ class Judge {
   Node& At(NodeId node) { return nodes_[node.value - 1]; }
   const Node& At(NodeId node) const { return nodes_[node.value - 1]; }
 
-  void Believe(Node& node, const StoredState& stored);
+  static void Believe(Node& node, const StoredState& stored);
   void CheckLogLoaded(NodeId id, const raft::DurableState& log);
   void CheckStateLoaded(NodeId id, const kv::Summary& summary);
   void NoteVoters(const raft::Membership& membership);

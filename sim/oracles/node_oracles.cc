@@ -1,6 +1,7 @@
 #include "sim/oracles/node_oracles.h"
 
 #include <algorithm>
+#include <utility>
 #include <variant>
 
 #include "core/kv/codec.h"
@@ -81,7 +82,10 @@ void NodeOracles::Loaded(const SimNode& node, const StoredState& stored) {
     judge_.MayHaveLostCheckpoints(id_, stored.image.summary);
     leftovers_.PartsForgotten();
   }
-  judge_.Started(id_, stored, node.disk().may_have_forgotten());
+  if (std::exchange(reverts_, node.disk().reverts()) != node.disk().reverts()) {
+    judge_.Reverted(id_, stored);
+  }
+  judge_.Started(id_, stored, node.disk().forgot_by_lying());
   stored_membership_ = LastMembership(stored);
   if (node.disk().may_have_forgotten()) {
     restarts_.Forget();
@@ -174,6 +178,7 @@ void NodeOracles::DiskEmptied(const SimNode&) {
 void NodeOracles::BeforeInput(const SimNode& node, Instant local) {
   if (!node.effects_wait()) {
     space_rule_.StepBegins();
+    preference_.StepBegins();
     if (node.role_before() == Role::kLeader) {
       promotions_.Leads(node.replica().node().now(), node.replica().node().log().last_index());
     } else {
@@ -305,7 +310,10 @@ void NodeOracles::DidWhatWasDue(const SimNode& node) {
   }
 }
 
-void NodeOracles::SawSpace(const SimNode&, const DiskSpace& space) { space_rule_.Told(space); }
+void NodeOracles::SawSpace(const SimNode&, const DiskSpace& space) {
+  space_rule_.Told(space);
+  preference_.SeesPlenty(space.free_bytes == Disk::kPlenty);
+}
 
 void NodeOracles::MeasuredSpace(const SimNode& node, const DiskSpace& space) {
   if (settings_.data_bytes_max != 0 && space.free_bytes == Disk::kPlenty) {
@@ -388,9 +396,12 @@ void NodeOracles::Notice(const SimNode& node, const raft::Event& event) {
                       NodeText(id_) + " has rejected a part of a snapshot: " + event.text);
     case raft::Event::Kind::kTransferBegan:
       reign_.HandsOver();
-      preference_.Began(event.term, {.node = event.peer,
-                                     .has_all = judge_.Holds(event.peer, node.commit_before()),
-                                     .is_short = space_rule_.IsShort(event.term, event.peer)});
+      preference_.Began(event.term,
+                        {.node = event.peer,
+                         .has_all = judge_.Holds(event.peer, node.commit_before()),
+                         .is_short = space_rule_.IsShort(event.term, event.peer),
+                         .is_preferred = Prefers(node.replica().node().membership().membership,
+                                                 event.peer, id_)});
       return transfer_rule_.Began();
     case raft::Event::Kind::kTransferEnded:
       return transfer_rule_.Ended();

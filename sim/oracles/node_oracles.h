@@ -126,6 +126,7 @@ class NodeOracles : public NodeListener {
 
   std::uint64_t write_errors_ = 0;  // of the disk, when the last save began
   bool must_not_start_ = false;     // on the files that were loaded last
+  std::uint64_t reverts_ = 0;       // of its disk, at the last start
 
   raft::MembershipAt stored_membership_;  // in the files on which it last started
   raft::MembershipAt membership_before_;  // the last change

@@ -24,6 +24,10 @@ std::string NodeText(NodeId node) { return "node " + std::to_string(node.value);
 
 }  // namespace
 
+bool Prefers(const raft::Membership& membership, NodeId node, NodeId other) {
+  return PriorityOf(node, membership) > PriorityOf(other, membership);
+}
+
 void Preference::Now(Instant now) { latest_ = std::max(latest_, now); }
 
 void Preference::Follows(NodeId leader, const raft::MembershipAt& membership) {
@@ -34,7 +38,7 @@ void Preference::Follows(NodeId leader, const raft::MembershipAt& membership) {
   if (leader == NodeId() || leader == leader_) {
     return;
   }
-  if (PriorityOf(leader_, membership.membership) > PriorityOf(leader, membership.membership)) {
+  if (Prefers(membership.membership, leader_, leader)) {
     lost_[leader_] = latest_;
   }
   leader_ = leader;
@@ -56,11 +60,14 @@ void Preference::Began(Term term, const Successor& successor) {
   if (successor.is_short) {
     fail("which has said that its disk is short of space");
   }
+  if (!successor.is_preferred && had_plenty_) {
+    fail("which is not preferred, although its own disk has room");
+  }
   if (term == term_ && latest_ < gave_way_ + election_timeout_ * kPause) {
     fail("and has tried the same just before");
   }
   const auto lost = lost_.find(successor.node);
-  if (!says_short_ && lost != lost_.end() &&
+  if (!said_short_ && lost != lost_.end() &&
       latest_ < lost->second + election_timeout_ * kLongPause) {
     fail("which led, and lost leadership to a less preferred one not long ago");
   }

@@ -12,6 +12,8 @@
 
 namespace lockstep::sim {
 
+bool Prefers(const raft::Membership& membership, NodeId node, NodeId other);
+
 // Checks one node. Times are readings of its clock; one that steps back shows the node nothing new.
 class Preference {
  public:
@@ -25,7 +27,23 @@ class Preference {
   void Follows(NodeId leader, const raft::MembershipAt& membership);
 
   // The node says that it is short of space, or is so no more: then anybody else may lead.
-  void SaysShort(bool is_short) { says_short_ = is_short; }
+  void SaysShort(bool is_short) {
+    says_short_ = is_short;
+    said_short_ = said_short_ || is_short;
+  }
+
+  // The node is told whether its disk has unlimited room.
+  void SeesPlenty(bool has_plenty) {
+    has_plenty_ = has_plenty;
+    had_plenty_ = had_plenty_ && has_plenty;
+  }
+
+  // A step begins: one input, or several that a paused process handles at once. The order of its
+  // events is not known.
+  void StepBegins() {
+    said_short_ = says_short_;
+    had_plenty_ = has_plenty_;
+  }
 
   // An operator asks for what the node may begin next.
   void Asked() { is_asked_ = true; }
@@ -33,8 +51,9 @@ class Preference {
   // What the node knows of whom it gives way to.
   struct Successor {
     NodeId node;
-    bool has_all = false;   // that is committed
-    bool is_short = false;  // of space, as it has said
+    bool has_all = false;      // that is committed
+    bool is_short = false;     // of space, as it has said
+    bool is_preferred = true;  // to the node
   };
   // The node, which leads `term`, begins to hand leadership over. Throws Violation if it does so by
   // itself, and should not.
@@ -56,6 +75,9 @@ class Preference {
   Instant asked_at_;                    // when it last asked for a sign of life
   std::map<NodeId, Instant> answered_;  // when each last gave one
   bool says_short_ = false;
+  bool said_short_ = false;  // at some moment of this step
+  bool has_plenty_ = true;
+  bool had_plenty_ = true;  // all through this step
   bool is_asked_ = false;
   Term term_;  // in which it last gave way by itself
   Instant gave_way_;

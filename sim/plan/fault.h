@@ -80,6 +80,8 @@ enum class FaultKind : std::uint8_t {
   kMove,
   kForeignLog,
   kStop,
+  kRevertDisk,
+  kCorruptCopy,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

@@ -132,7 +132,7 @@ void CutSomeFirstStarts(const Settings& settings, Random random, std::vector<Fau
 
 void TrySomeAlone(const Settings& settings, Random random, std::vector<Fault>& faults) {
   const auto members = static_cast<std::uint64_t>(settings.nodes - settings.spares);
-  if (members == 1 || !random.Chance(1, members < 5 ? 10 : 5)) {
+  if (members == 1 || !random.Chance(1, settings.upgrade == 2 ? 2 : members < 5 ? 10 : 5)) {
     return;
   }
   const std::uint64_t first = random.Below(members);

@@ -113,6 +113,22 @@ std::optional<kv::Command> CommandOf(const Request& request) {
       request.body);
 }
 
+// Without the fields that only save work, and that a member omits in an older cluster.
+std::uint32_t VersionNeededBy(kv::Command command) {
+  if (auto* open = std::get_if<kv::OpenSession>(&command)) {
+    open->owner.clear();
+  } else if (auto* transact = std::get_if<kv::Transact>(&command)) {
+    for (auto* branch : {&transact->transaction.then, &transact->transaction.otherwise}) {
+      for (kv::Operation& operation : *branch) {
+        if (auto* put = std::get_if<kv::Put>(&operation)) {
+          put->without_previous = false;
+        }
+      }
+    }
+  }
+  return kv::VersionOf(command);
+}
+
 bool NeedsRoom(const kv::Command& command) {
   const auto* transact = std::get_if<kv::Transact>(&command);
   return std::holds_alternative<kv::GrantLease>(command) ||
@@ -193,13 +209,17 @@ class RefusalRule : public NodeListener {
       return;
     }
     // A new field of Refusal must be judged here.
-    const auto& [kind, leader, text, is_state_unconfirmed] = *refusal;
+    const auto& [kind, leader, text, is_state_unconfirmed, is_response_too_large] = *refusal;
     const auto* read = std::get_if<Read>(&pending.request.body);
     const bool needs_no_leader = read != nullptr && read->consistency == Consistency::kSerializable;
     const bool names_another = kind == RefusalKind::kNotLeader &&
                                state_.leader_changed < pending.step &&
                                leader != RaftOf(node).leader();
-    if (!HasReason(node, pending, kind) || names_another || text.empty() ||
+    const bool is_true = is_response_too_large
+                             ? kind == RefusalKind::kInvalid && read != nullptr &&
+                                   node.config().bounds.reply_bytes_max < kv::kReplyBytesMax
+                             : HasReason(node, pending, kind);
+    if (!is_true || names_another || text.empty() ||
         is_state_unconfirmed != (kind == RefusalKind::kNotLeader && needs_no_leader)) {
       Break("refusals have true reasons", node,
             "refuses a request with \"" + text + "\", which is not so");
@@ -264,16 +284,15 @@ class RefusalRule : public NodeListener {
                (command.has_value() && (held(state_.followed) || held(state_.transferred) ||
                                         HasTooMuchUncommitted(node, *command)));
       case RefusalKind::kInvalid:
-        return pending.is_invalid || administers ||
-               (is_read && node.config().bounds.reply_bytes_max < kv::kReplyBytesMax);
+        return pending.is_invalid || administers;
       case RefusalKind::kDropped:
         return !is_read && (is_forwarded || held(state_.leader_changed));
       case RefusalKind::kUnknown:
         return raft.now() >= pending.request.deadline || is_forwarded ||
                (!is_read && held(state_.installed)) || (administers && held(state_.transferred));
       case RefusalKind::kNotReady:
-        return administers ||
-               (command.has_value() && (is_forwarded || kv::VersionOf(*command) > pending.version));
+        return administers || (command.has_value() &&
+                               (is_forwarded || VersionNeededBy(*command) > pending.version));
       case RefusalKind::kNoSpace:
         return command.has_value() && NeedsRoom(*command) &&
                (is_forwarded || held(state_.lacked_space));

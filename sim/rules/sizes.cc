@@ -7,9 +7,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
+#include <utility>
 
+#include "core/kv/history.h"
 #include "core/kv/machine.h"
+#include "core/kv/versions.h"
+#include "core/watch.h"
 #include "sim/rules/rule.h"
 #include "sim/rules/rules.h"
 
@@ -36,6 +41,14 @@ class SizeRule : public NodeListener {
   void RequestHandled(const SimNode& node, RequestId) override {
     state_.requests_max = std::max(state_.requests_max, node.replica().pending_requests());
     state_.busy = node.now();
+  }
+
+  void WatchArrives(const SimNode&, WatchStreamId stream, const WatchRequest&) override {
+    state_.watch_streams.insert(stream);
+  }
+
+  void WatchEnds(const SimNode&, WatchStreamId stream) override {
+    state_.watch_streams.erase(stream);
   }
 
   void MeasuredSpace(const SimNode& node, const DiskSpace& space) override {
@@ -79,7 +92,7 @@ class SizeRule : public NodeListener {
     // A new field of Sizes must get a bound here.
     const auto [held_messages, round_times, configurations, uncommitted_entries, unconfirmed_reads,
                 request_indexes, confirmed_reads, held_commands, proposed_commands,
-                forwarded_commands, forwards_seen, digests, retention_marks] =
+                forwarded_commands, forwards_seen, digests, retention_marks, watch_streams] =
         node.replica().GetSizes();
     Bound(node, "held messages", held_messages,
           rests && !node.stores_log() ? 0 : raft.config().held_messages_max);
@@ -93,6 +106,8 @@ class SizeRule : public NodeListener {
           rests && raft.role() != Role::kLeader ? 0 : 65'536);
     Bound(node, "digests", digests, 3 * 16);
     Bound(node, "marks of history", retention_marks, 102);
+    Bound(node, "watch streams", watch_streams, state_.watch_streams.size());
+    CheckHistory(node);
     if (rests) {
       Bound(node, "reads and proposals at rest",
             unconfirmed_reads + confirmed_reads + proposed_commands, 0);
@@ -110,6 +125,24 @@ class SizeRule : public NodeListener {
     return !node.is_another() && !context_.judge.promises_are_void();
   }
 
+  // A finished compaction leaves, of earlier revisions, only values that were current at its own.
+  void CheckHistory(const SimNode& node) {
+    const kv::History& history = node.replica().machine().store().history();
+    const Revision compacted = history.compacted();
+    if (history.is_sweeping() || std::exchange(state_.compacted, compacted) == compacted ||
+        node.has_altered_data()) {
+      return;
+    }
+    std::uint64_t unneeded = 0;
+    for (const kv::Version* version = history.ChangeFrom({Revision{1}, 0});
+         version != nullptr && version->revision() < compacted;
+         version = kv::Versions::Next(version)) {
+      const bool is_replaced = version->newer != nullptr && version->newer->revision() <= compacted;
+      unneeded += version->is_delete() || is_replaced ? 1U : 0U;
+    }
+    Bound(node, "compacted versions", unneeded, 0);
+  }
+
   std::uint64_t Backlog(const SimNode& node) const {
     return context_.judge.canonical().BytesBetween(state_.checkpoint,
                                                    node.replica().machine().applied_index());
@@ -121,6 +154,8 @@ class SizeRule : public NodeListener {
     Index checkpoint;
     Index highest = {};            // in its log
     std::size_t requests_max = 0;  // that waited at a time
+    std::set<WatchStreamId> watch_streams = {};
+    Revision compacted = {};  // that was checked last
   };
 
   const RuleContext context_;

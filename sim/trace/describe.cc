@@ -155,75 +155,6 @@ const char* NameOf(const raft::Refused&) { return "Refused"; }
 const char* NameOf(const raft::Forward&) { return "Forward"; }
 const char* NameOf(const raft::ForwardReply&) { return "ForwardReply"; }
 
-void Add(Trace& trace, raft::LogPosition position) {
-  trace.Add(position.index.value);
-  trace.Add(position.term.value);
-}
-
-void Add(Trace& trace, const raft::RequestVote& body) {
-  trace.Add(body.pre_vote ? 1 : 0);
-  Add(trace, body.last_log);
-}
-
-void Add(Trace& trace, const raft::RequestVoteReply& body) {
-  trace.Add((body.pre_vote ? 2U : 0U) | (body.granted ? 1U : 0U));
-}
-
-void Add(Trace& trace, const raft::AppendEntries& body) {
-  Add(trace, body.previous);
-  trace.Add(body.entries.size());
-  if (!body.entries.empty()) {
-    Add(trace, raft::LogPosition{body.entries.back().index, body.entries.back().term});
-    trace.Add(body.entries.back().time.value);
-  }
-  trace.Add(body.leader_commit.value);
-  trace.Add(body.round);
-}
-
-void Add(Trace& trace, const raft::AppendEntriesReply& body) {
-  trace.Add((body.success ? 1U : 0U) | (body.short_of_space ? 2U : 0U) |
-            (body.awaits_commit ? 4U : 0U));
-  trace.Add(body.match.value);
-  Add(trace, body.hint);
-  trace.Add(body.round);
-  trace.Add(static_cast<std::uint64_t>(body.promise.ns));
-}
-
-void Add(Trace& trace, const raft::InstallSnapshot& body) {
-  Add(trace, body.part.last_included);
-  trace.Add(body.part.offset);
-  trace.Add(body.part.next);
-  trace.Add(body.part.data.size());
-  trace.Add(body.round);
-}
-
-void Add(Trace& trace, const raft::InstallSnapshotReply& body) {
-  trace.Add(body.match.value);
-  Add(trace, body.last_included);
-  trace.Add(body.offset);
-  trace.Add(body.next);
-}
-void Add(Trace&, const raft::TimeoutNow&) {}
-void Add(Trace&, const raft::Knock&) {}
-void Add(Trace& trace, const raft::ReadIndex& body) { trace.Add(body.number); }
-void Add(Trace& trace, const raft::Forward& body) {
-  trace.Add(body.number);
-  trace.Add(body.command.size());
-}
-void Add(Trace& trace, const raft::ForwardReply& body) {
-  trace.Add(body.number);
-  Add(trace, body.position);
-  trace.Add(body.refusal);
-}
-void Add(Trace& trace, const raft::ReadIndexReply& body) {
-  trace.Add(body.number);
-  trace.Add(body.read_index.value);
-}
-void Add(Trace& trace, const raft::Refused& body) {
-  trace.Add(static_cast<std::uint64_t>(body.reason));
-  trace.Add(body.incarnation.value);
-}
-
 }  // namespace
 
 std::string NodeName(NodeId node) { return "n" + Number(node.value); }
@@ -482,12 +413,6 @@ std::string Describe(const Reply& reply) {
     return "lease renewed";
   }
   return "error " + Number(static_cast<std::uint64_t>(std::get<kv::CommandError>(result)));
-}
-
-void AddTo(Trace& trace, const raft::Message& message) {
-  trace.Add(message.from.value << 32 | message.to.value << 8 | message.body.index());
-  trace.Add(message.term.value);
-  std::visit([&](const auto& body) { Add(trace, body); }, message.body);
 }
 
 }  // namespace lockstep::sim

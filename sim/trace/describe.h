@@ -35,9 +35,6 @@ const char* Name(raft::Event::Kind kind);
 // "AppendEntries"; without entries "Heartbeat".
 const char* NameOf(const raft::Message& message);
 
-// Adds every field but the payloads, which are fixed by index and term (Log Matching is checked).
-void AddTo(Trace& trace, const raft::Message& message);
-
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_TRACE_DESCRIBE_H_

@@ -101,15 +101,27 @@ void Import(User& user) {
   const Revision start = user.store().revision();
   const bool resumes = user.store().keys().contains(InTarget(ctl::kCopyMarkKey));
   ctl::CopyOptions options{.prefix = "u"};
-  options.overwrite = !resumes || user.OneIn(2);
+  options.overwrite = !user.OneIn(resumes ? 2 : 4);
   options.once = user.OneIn(2);
   options.keep_history = user.OneIn(2);
   options.keys_per_request = static_cast<std::size_t>(Pick(user.random, {1, 2, 64}));
   options.pages.first_page_keys = Pick(user.random, {1, 100});
+  const std::vector<kv::KeyValue> present =
+      KeysAt(user.store(), {InTarget("u"), InTarget("v")}, start);
+  const bool must_refuse = !resumes && !options.overwrite &&
+                           std::any_of(present.begin(), present.end(), [](const kv::KeyValue& key) {
+                             return key.lease == LeaseId();
+                           });
+  const CallStart call = user.Begin(user.DrawMember());
   ScriptedConsole console(user);
 
   const ctl::CopyResult result =
       ctl::CopyCluster(options, source.client(), target.client(), console);
+  // Outside a calm cluster, the mark of an earlier run may still be in flight.
+  Require(user,
+          !must_refuse || (result.error.has_value() && !result.has_changed_keys) ||
+              !user.IsCalm(call, call.time),
+          kImportProperty, "it has changed a target that has keys, without --overwrite");
   if (!result.error.has_value()) {
     const Revision end = EndOfImport(user.store(), start);
     Require(user,

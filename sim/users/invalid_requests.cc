@@ -86,8 +86,12 @@ constexpr const char* kParsingMethods[] = {
     "/etcdserverpb.Lease/LeaseKeepAlive",
     "/etcdserverpb.Cluster/MemberRemove",
     "/etcdserverpb.Maintenance/Status",
+    "/etcdserverpb.Maintenance/HashKV",
+    "/grpc.health.v1.Health/Check",
+    "/grpc.health.v1.Health/Watch",
     "/etcdserverpb.Maintenance/Snapshot",
     "/v3lockpb.Lock/Lock",
+    "/v3lockpb.Lock/Unlock",
     "/v3electionpb.Election/Campaign",
     "/v3electionpb.Election/Observe",
 };

@@ -23,10 +23,15 @@ class Administrator {
   explicit Administrator(User& user) : user_(user), library_(user), starts_(library_.Begin()) {}
 
   void Run() {
-    constexpr void (Administrator::*kCalls[])() = {
-        &Administrator::AskStatus,          &Administrator::Save,      &Administrator::Compact,
-        &Administrator::DeleteRange,        &Administrator::AskLeases, &Administrator::CloseSession,
-        &Administrator::ChangeMissingMember};
+    constexpr void (Administrator::*kCalls[])() = {&Administrator::AskStatus,
+                                                   &Administrator::Save,
+                                                   &Administrator::Compact,
+                                                   &Administrator::DeleteRange,
+                                                   &Administrator::AskLeases,
+                                                   &Administrator::CloseSession,
+                                                   &Administrator::ChangeMissingMember,
+                                                   &Administrator::ChangeMissingMember,
+                                                   &Administrator::Misuse};
     (this->*kCalls[user_.random.Below(std::size(kCalls))])();
     library_.Shutdown();
   }
@@ -127,18 +132,48 @@ class Administrator {
     Expect(!closed.done() || !closed.value(), "a session that nobody has opened was closed");
   }
 
+  // The library refuses these itself.
+  void Misuse() {
+    const auto is_refused = [](const auto& outcome, net::ErrorKind kind) {
+      return outcome.not_done() != nullptr && outcome.not_done()->kind == kind;
+    };
+    const kv::Operation unsupported[] = {kv::Range{.keys = {"c-", "c."}},
+                                         kv::DeleteRange{.keys = {"c-", "c."}},
+                                         kv::Nested{{kv::Transaction()}}};
+    kv::Transaction transaction;
+    (user_.OneIn(2) ? transaction.then : transaction.otherwise)
+        .push_back(unsupported[user_.random.Below(std::size(unsupported))]);
+    Expect(is_refused(client().Transact(transaction), net::ErrorKind::kInvalid),
+           "a transaction that lockstep.v1 cannot express is not refused");
+    Expect(is_refused(client().Get("c-0", {},
+                                   {.consistency = Consistency::kBoundedStaleness,
+                                    .max_age = Microseconds(1)}),
+                      net::ErrorKind::kInvalid),
+           "a maximum age that cannot be sent is not refused");
+    client().Close();
+    Expect(is_refused(client().Get("c-0"), net::ErrorKind::kClosed),
+           "a closed client makes a call");
+  }
+
   // Operators make the changes that can succeed (sim/clients/operator.h).
   void ChangeMissingMember() {
     constexpr NodeId kMissing{99};
     v1::UpdateMemberRequest update;
     update.set_node_id(kMissing.value);
     update.set_priority(1);
-    const std::uint64_t kind = user_.random.Below(5);
+    v1::JoinClusterRequest join;
+    join.set_cluster_id(user_.node(NodeId{1}).config().raft.cluster.value);
+    join.set_incarnation(kMissing.value);
+    join.set_peer_address("missing:1");
+    join.set_replaces(kMissing.value);
+    const std::uint64_t kind = user_.random.Below(7);
     const std::optional<net::Error> error =
         kind == 0   ? client().Promote(kMissing).error()
         : kind == 1 ? client().Demote(kMissing).error()
         : kind == 2 ? client().Replace(NodeId{1}, kMissing).error()
         : kind == 3 ? client().UpdateMember(update).error()
+        : kind == 4 ? client().LeaveCluster(kMissing).error()
+        : kind == 5 ? client().JoinCluster(join).error()
                     : client().TransferLeadership(kMissing).error();
     Expect(error.has_value(), "a member that does not exist was changed");
     if (library_.ReachesLeader()) {

@@ -502,12 +502,10 @@ void ReadPagesWithLibrary(User& user) {
     return;
   } else {
     called.status = {.code = absl::StatusCode::kInvalidArgument, .text = read.not_done()->reason};
-    Require(
-        user,
-        !is_paged || user.store().reply_bytes_max() < ScriptKeyBytes(user.settings()) ||
-            Classify({.code = absl::StatusCode::kInvalidArgument,
-                      .text = "etcdserver: " + called.status.text}) != EtcdError::kResponseTooLarge,
-        kPages, "a page was too large, and no smaller one was requested");
+    Require(user,
+            !is_paged || user.store().reply_bytes_max() < ScriptKeyBytes(user.settings()) ||
+                !read.Is(net::ErrorCause::kResponseTooLarge),
+            kPages, "a page was too large, and no smaller one was requested");
     called.error = EtcdErrorOf(read.not_done()->cause);
   }
   pb::TxnRequest txn;

@@ -44,6 +44,11 @@ class Contender {
       Require(user_, !is_forgotten_, kNotForgotten,
               "it is first in the queue of " + name_ + " and still waits");
       const net::Error error = *acquired.error();
+      Require(user_, error.kind != net::ErrorKind::kInvalid, "valid requests are accepted",
+              "a wait for " + name_ + " has failed: " + error.text);
+      if (error.kind != net::ErrorKind::kDeadline) {
+        library_.CheckProgress(starts, error, "a wait for a lock");
+      }
       Require(user_,
               user_.process.Now() >= gives_up || error.kind == net::ErrorKind::kNoSpace ||
                   error.kind == net::ErrorKind::kDeadline || !library_.IsHealthy(starts),

@@ -71,10 +71,11 @@ void CallWithoutEffect(User& user) {
   const std::uint64_t kind = user.random.Below(5);
   if (kind == 0) {
     const pb::DefragmentRequest request;
-    IsAnswered(
-        user,
-        user.Call<pb::DefragmentResponse>(member, "/etcdserverpb.Maintenance/Defragment", request),
-        request);
+    const auto called =
+        user.Call<pb::DefragmentResponse>(member, "/etcdserverpb.Maintenance/Defragment", request);
+    user.Require(!IsAnswered(user, called, request) || !called.response.has_header(),
+                 "responses are well-formed", called.start, "etcd's response has no header",
+                 called.response);
   } else if (kind == 1) {
     const pb::HashRequest request;
     if (const auto called =

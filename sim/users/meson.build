@@ -1,4 +1,5 @@
 sim_src += files(
+  'calm.cc',
   'import_script.cc',
   'invalid_requests.cc',
   'kv_scripts.cc',

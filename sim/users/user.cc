@@ -5,32 +5,10 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "core/raft/node.h"
 #include "sim/base/violation.h"
 #include "sim/machine/node_services.h"
 
 namespace lockstep::sim {
-namespace {
-
-bool PrefersLeader(const raft::Membership& membership) {
-  return std::any_of(membership.members.begin(), membership.members.end(),
-                     [](const auto& each) { return each.second.priority > 0; });
-}
-
-// With tiny messages a member may lag for longer than any timeout, although nothing has failed.
-bool IsInStep(const SimNode& node, Index committed) {
-  constexpr std::uint64_t kLagMax = 16;
-  const raft::Node& raft = node.replica().node();
-  const auto& members = raft.membership().membership.members;
-  return raft.leader() != NodeId() &&
-         node.replica().machine().applied_index().value + kLagMax >= committed.value &&
-         std::none_of(members.begin(), members.end(), [&raft](const auto& member) {
-           const raft::Progress* const progress = raft.progress(member.first);
-           return progress != nullptr && progress->state() == raft::Progress::State::kSnapshot;
-         });
-}
-
-}  // namespace
 
 // ShortDebugString() differs from run to run in newer releases of protobuf.
 std::string ToText(const google::protobuf::Message& message) {
@@ -171,11 +149,8 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
       [[fallthrough]];
     case EtcdError::kStopped:
     case EtcdError::kStateUnconfirmed:
+    case EtcdError::kTooManyRequests:
       has_reason = has_short_deadline_ || MayBeOverloaded() || !IsCalm(start, start.time);
-      break;
-    case EtcdError::kTooManyRequests:  // also during a leadership transfer
-      has_reason = has_short_deadline_ || MayBeOverloaded() || !IsCalm(start, start.time) ||
-                   PrefersLeader(world.judge.committed_membership());
       break;
     case EtcdError::kTimedOut:
       // The result of a forwarded command is lost if its entry overtakes the leader's response.
@@ -199,9 +174,10 @@ bool User::IsCalm(const CallStart& start, SimTime since) const {
   const auto keeps_up = [&](const std::unique_ptr<SimNode>& each) {
     return members.Find(each->id()) == nullptr ||
            (each->IsWell() && each->replica().machine().revision() >= start.revision &&
-            IsInStep(*each, world.judge.canonical().last_index()));
+            world.calm.IsInStep(*each));
   };
   return world.quiet.HasLasted(now - since + election_timeout() * 10, now) &&
+         world.calm.since() + election_timeout() < since &&
          node(start.member).life() == start.life && members.Find(start.member) != nullptr &&
          settings().link_bytes_per_second == 0 &&
          std::all_of(world.nodes.begin(), world.nodes.end(), keeps_up);
@@ -217,11 +193,6 @@ void User::RunTask(const std::function<void()>& body) const {
   }
 }
 
-bool User::MayBeOverloaded() const {
-  const Settings defaults;
-  return settings().tiny_thresholds == 2 || settings().own_limits != 0 ||
-         settings().pending_requests_max < defaults.pending_requests_max ||
-         settings().uncommitted_bytes_max < defaults.uncommitted_bytes_max;
-}
+bool User::MayBeOverloaded() const { return settings().tiny_thresholds == 2; }
 
 }  // namespace lockstep::sim

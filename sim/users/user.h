@@ -26,6 +26,7 @@
 #include "sim/oracles/etcd_model.h"
 #include "sim/oracles/judge.h"
 #include "sim/plan/plan.h"
+#include "sim/users/calm.h"
 
 namespace lockstep::sim {
 
@@ -35,6 +36,7 @@ struct UserWorld {
   const std::vector<std::unique_ptr<SimNode>>& nodes;
   const Scheduler& scheduler;
   const Quiet& quiet;
+  const Calm& calm;
   const Judge& judge;
   ProbeCounts& probes;
 
@@ -144,7 +146,7 @@ class User {
   }
   // Whether the member is part of a working cluster, and nothing has gone wrong since long before `since`.
   bool IsCalm(const CallStart& start, SimTime since) const;
-  // Whether the plan's limits are so low that this load may exceed them.
+  // Whether the plan's admission limits are so low that this load may exceed them.
   bool MayBeOverloaded() const;
   // Runs the body of one of its tasks. Once a member's data was altered, a violation only ends the
   // task: that member contradicts the model until its digest is compared.

@@ -180,7 +180,11 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random rando
                        0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
     }
     // Progress is demanded only once all has been calm for some time.
-    for (int i = 0; i < (queues ? 8 : 4); ++i) {
+    for (int i = 0; i < (queues || row.action == ClientAction::kLibraryAdmin ||
+                                 row.action == ClientAction::kEtcdInspect
+                             ? 8
+                             : 4);
+         ++i) {
       const std::int64_t at_us = end_us + 10 * settings.election_timeout_us +
                                  times.Between(0, settings.election_timeout_us);
       scripts.push_back({.at = SimTime{} + Microseconds(at_us), .action = row.action, .keys = {0}});

@@ -70,7 +70,7 @@ World::World(const Plan& plan, Trace& trace)
                }),
       watchers_(plan, Random(plan.seed).Child(kWatchers), scheduler_, network_, nodes_, trace_,
                 probes_),
-      users_({plan, nodes_, scheduler_, quiet_, judge_, probes_}, scheduler_, calls_,
+      users_({plan, nodes_, scheduler_, quiet_, calm_, judge_, probes_}, scheduler_, calls_,
              Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
       operators_(plan.settings, nodes_, judge_, identities_, Random(plan.seed).Child(kOperators),
@@ -106,6 +106,7 @@ World::World(const Plan& plan, Trace& trace)
         }));
     rules_.Watch(*nodes_.back(), {plan.settings, judge_, quiet_, network_, nodes_});
     nodes_.back()->AddListener(&triggers_);
+    nodes_.back()->AddListener(&calm_);
     nodes_.back()->TellWatchers(
         [this](NodeId node, WatchAnswer answer) { watchers_.Answer(node, std::move(answer)); });
   }

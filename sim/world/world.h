@@ -35,6 +35,7 @@
 #include "sim/rules/rules.h"
 #include "sim/story/teller.h"
 #include "sim/trace/trace.h"
+#include "sim/users/calm.h"
 #include "sim/users/users.h"
 #include "sim/world/catching_up.h"
 #include "sim/world/pace.h"
@@ -141,6 +142,7 @@ class World {
   Nodes nodes_;
   Clients clients_;
   Watchers watchers_;
+  Calm calm_{judge_, nodes_};
   Users users_;
   Identities identities_;
   Operator operators_;

@@ -168,6 +168,18 @@ TEST_F(ShortOfSpaceTest, ALeaderHandsOverAndOnlyAQuorumWithRoomTakesData) {
   replicas.Put(second, "k", "y");
 }
 
+TEST_F(ShortOfSpaceTest, ALeaderThatReachesTheQuotaStays) {
+  Replicas replicas(3, [](ReplicaConfig& config) { config.data_bytes_max = 1000; });
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Run(Seconds(5));
+  const Term term = replicas.replica(leader).node().current_term();
+  replicas.Put(leader, "k", std::string(2000, 'v'));
+  replicas.SetRoom(leader, 1 << 30);  // it measures before the followers do
+  replicas.Run(Seconds(5));
+  EXPECT_EQ(replicas.replica(leader).node().current_term(), term);
+  EXPECT_EQ(replicas.AskForRefusal(leader, PutCommand("l", "v")).kind, RefusalKind::kNoSpace);
+}
+
 // One value of one replica is another one, in a way that all checks of files pass by.
 void Alter(kv::Image& closed) {
   kv::OpenImage image = kv::Opened(closed);

@@ -465,6 +465,7 @@ TEST(LimitsTest, WhatTheyAllowWorks) {
   const Refusal refusal = replicas.AskForRefusal(leader, Read{std::vector<std::string>(18, "k")});
   EXPECT_EQ(refusal.kind, RefusalKind::kInvalid);
   EXPECT_EQ(refusal.text, "the answer would have 283115520 bytes; one has at most 268435456");
+  EXPECT_TRUE(refusal.is_response_too_large);
 }
 
 TEST(SessionsTest, CanBeListedAndClosed) {

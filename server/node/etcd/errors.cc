@@ -55,7 +55,8 @@ absl::Status ErrorOf(const Refusal& refusal) {
     case RefusalKind::kOverloaded:
       return Error(StatusCode::kResourceExhausted, "too many requests");
     case RefusalKind::kInvalid:
-      return Invalid(refusal.text);
+      return refusal.is_response_too_large ? ErrorOf(kv::CommandError::kReplyTooLarge)
+                                           : Invalid(refusal.text);
     case RefusalKind::kUnknown:
       return Error(StatusCode::kUnavailable, "request timed out");
     case RefusalKind::kNotReady:
