@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -18,9 +19,12 @@
 #include "core/replica.h"
 #include "core/stored_state.h"
 #include "server/node/base/settings.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/node_files.h"
 #include "sim/base/violation.h"
 #include "sim/disk/disk.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/machine/node_services.h"
 #include "storage/node_store.h"
 
 namespace lockstep::sim {
@@ -60,6 +64,7 @@ class CorruptionDrill {
     for (int round = 0; round < kRounds / 2; ++round) {
       StartWithWrongFlags();
     }
+    StartAfterDivergence();
     if (absl::StatusOr<storage::NodeFiles> files = Lock(machine_);
         files.ok() && random_.Chance(1, 2)) {
       storage::LowerNodeFiles(*std::move(files)).IgnoreError();  // it refuses most clusters
@@ -213,6 +218,21 @@ class CorruptionDrill {
             : ContentsOf(fork->disk()) != before) {
       machine_.Fail("with wrong flags it starts as another node, or changes its databases: " +
                     fork->refusal());
+    }
+  }
+
+  // Its files are intact, so only a marker keeps it from starting.
+  void StartAfterDivergence() {
+    const std::unique_ptr<DrillMachine> fork = machine_.Fork();
+    fork->Check(server::MarkDiverged(fork->files(), "/", "other data"));
+    server::Settings flags = FlagsOf("/", "", identity_.node);
+    flags.etcd.emplace().cluster = identity_.cluster;
+    fork->disk().Arm(
+        {.kinds = {OperationKind::kStat, OperationKind::kRead}, .nth = 1 + random_.Below(4)});
+    NullLog log;
+    if (std::holds_alternative<server::OpenedFiles>(
+            server::OpenNodeFiles(fork->host(), flags, &log))) {
+      machine_.Fail("it starts although it has diverged");
     }
   }
 
