@@ -3,7 +3,8 @@ foreach layer : ['base', 'rpc', 'etcd_files', 'datadir', 'runtime', 'native', 'e
   subdir(layer)
 endforeach
 
-node_deps = [core_dep, storage_dep, net_api_dep, etcd_proto_dep, absl_dep, dependency('libcrypto')]
+node_deps = [core_dep, storage_dep, net_api_dep, etcd_proto_dep, absl_dep, dependency('libcrypto'),
+  dependency('nlohmann_json')]
 
 # What the tools share with a node.
 node_base_lib_src = node_base_src + node_rpc_src

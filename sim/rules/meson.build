@@ -5,6 +5,7 @@ sim_src += files(
   'digest_reports.cc',
   'election_timer.cc',
   'flow_control.cc',
+  'log_file.cc',
   'member_changes.cc',
   'member_progress.cc',
   'read_order.cc',

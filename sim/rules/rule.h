@@ -41,6 +41,7 @@ Rule MakeReplicationRule(const RuleContext& context);
 Rule MakeFlowControlRule(const RuleContext& context);
 Rule MakeReadOrderRule(const RuleContext& context);
 Rule MakeCompactionRule();
+Rule MakeLogFileRule();
 Rule MakeSnapshotRule();
 Rule MakeConfigurationRule(const RuleContext& context);
 Rule MakeDigestRule(const RuleContext& context);

@@ -20,6 +20,7 @@ void Rules::Watch(SimNode& node, const RuleContext& context) {
   add(MakeFlowControlRule(context));
   add(MakeReadOrderRule(context));
   add(MakeCompactionRule());
+  add(MakeLogFileRule());
   add(MakeSnapshotRule());
   add(MakeConfigurationRule(context));
   add(MakeDigestRule(context));

@@ -1,6 +1,7 @@
 #include "server/node/base/text.h"
 
 #include <cstddef>
+#include <nlohmann/json.hpp>
 
 #include "absl/strings/str_cat.h"
 #include "core/utf8.h"
@@ -8,7 +9,7 @@
 namespace lockstep::server {
 namespace {
 
-// The escape of a character that both notations write alike; null if there is none.
+// Null if the character has no escape of its own.
 const char* ShortEscape(char c) {
   switch (c) {
     case '"':
@@ -28,29 +29,11 @@ const char* ShortEscape(char c) {
 
 bool IsControl(char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7F; }
 
-void AppendHex(char c, std::string* text) {
-  absl::StrAppend(text, absl::Hex(static_cast<unsigned char>(c), absl::kZeroPad2));
-}
-
 }  // namespace
 
 std::string JsonString(std::string_view bytes) {
-  std::string text = "\"";
-  while (!bytes.empty()) {
-    const std::size_t length = Utf8Length(bytes);
-    if (length == 0) {
-      text += "\xEF\xBF\xBD";
-    } else if (const char* escape = ShortEscape(bytes.front()); escape != nullptr) {
-      text += escape;
-    } else if (IsControl(bytes.front())) {
-      text += "\\u00";
-      AppendHex(bytes.front(), &text);
-    } else {
-      text += bytes.substr(0, length);
-    }
-    bytes.remove_prefix(length == 0 ? 1 : length);
-  }
-  return text + "\"";
+  return nlohmann::json(bytes).dump(-1, ' ', /*ensure_ascii=*/false,
+                                    nlohmann::json::error_handler_t::replace);
 }
 
 std::string Quoted(std::string_view bytes) {
@@ -62,8 +45,8 @@ std::string Quoted(std::string_view bytes) {
       text += escape;
       plain = false;
     } else if (length == 0 || IsControl(bytes.front())) {
-      text += "\\x";
-      AppendHex(bytes.front(), &text);
+      absl::StrAppend(&text, "\\x",
+                      absl::Hex(static_cast<unsigned char>(bytes.front()), absl::kZeroPad2));
       plain = false;
     } else {
       plain = plain && bytes.front() != ' ' && bytes.front() != '=';

@@ -9,7 +9,7 @@
 
 namespace lockstep::server {
 
-// A JSON string with its quotes. Bytes that are not UTF-8 become U+FFFD each.
+// A JSON string with its quotes. Bytes that are not UTF-8 become U+FFFD.
 std::string JsonString(std::string_view bytes);
 
 // `bytes` as one printable word: itself, if that is plain, else in double quotes with \" \\ \n \r
