@@ -15,10 +15,10 @@ namespace {
 using Subjects = std::map<std::string, std::set<std::string>>;
 
 Subjects InTheCode() {
-  const std::map<std::string, std::vector<FaultRow>> rows = {
+  const std::pair<std::string, std::vector<FaultRow>> rows[] = {
       {"processes", ProcessFaults()}, {"network", NetworkFaults()}, {"clocks", ClockFaults()},
       {"disks", DiskFaults()},        {"clients", ClientFaults()},  {"operators", OperatorFaults()},
-      {"drills", DrillFaults()},
+      {"disks", RevertFaults()},      {"drills", DrillFaults()},
   };
   Subjects subjects;
   for (const auto& [subject, kinds] : rows) {

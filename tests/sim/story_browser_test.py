@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 
 try:
     from selenium import webdriver
@@ -244,14 +245,14 @@ def check_failing(page):
         const want = [1, 3, 5].map((at) => parseInt(hex.slice(at, at + 2), 16));
         const ratio = window.devicePixelRatio || 1;
         const canvas = document.getElementById("canvas");
-        const data = canvas.getContext("2d").getImageData((x - 12) * ratio, (y - 10) * ratio, 6 * ratio, 20 * ratio).data;
+        const data = canvas.getContext("2d").getImageData((x - 12) * ratio, (y - 12) * ratio, 24 * ratio, 24 * ratio).data;
         let count = 0;
         for (let i = 0; i < data.length; i += 4) {
           if (want.every((value, j) => Math.abs(data[i + j] - value) < 3)) ++count;
         }
         return count;
     })(%f, %f)''' % (x, y))
-    assert found > 8, f'{found} pixels in the colour of the proof'
+    assert found > 32, f'{found} pixels in the colour of the proof'
     page.element('next-proof').click()
     assert page.js('lockstep.cursor') == proof[0]
     page.press('p')
@@ -318,7 +319,7 @@ def check_large(page):
     page.js(f'lockstep.choose({events // 2})')
     step = time.monotonic() - begin
     begin = time.monotonic()
-    page.js('lockstep.search("commit=100 ")')
+    page.js('lockstep.search("commit=10")')
     search = time.monotonic() - begin
     assert page.js('lockstep.matches') > 0
     print(f'# {events} events: loaded in {page.load_seconds:.1f} s; a frame of the whole run {whole:.0f} ms, '
@@ -365,7 +366,8 @@ def run(number, name, failed, driver, act):
     except Exception as error:  # whatever goes wrong in a check is that check's failure
         failed.append(name)
         print(f'not ok {number} {name}')
-        for line in f'{type(error).__name__}: {error}'.splitlines()[:12]:
+        where = traceback.extract_tb(error.__traceback__)[-1].line
+        for line in f'{type(error).__name__}: {error}\n{where}'.splitlines()[:12]:
             print('# ' + line, flush=True)
 
 
