@@ -14,6 +14,7 @@
 #include "core/raft/node.h"
 #include "core/replica/administration.h"
 #include "core/replica/checkpoints.h"
+#include "core/replica/commit_notice.h"
 #include "core/replica/digest_exchange.h"
 #include "core/replica/envelope.h"
 #include "core/replica/forwarding.h"
@@ -81,6 +82,7 @@ class Replica::Impl {
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
         retention_(config.history_age, config.history_bytes),
         forwarding_(random.Next()),
+        commit_notice_(config.commit_notice_delay),
         watches_(config.watch_progress_interval, config.watch_limits),
         replay_(replay) {
     machine_.Configure(config.bounds, config.segment_bytes);
@@ -97,11 +99,11 @@ class Replica::Impl {
   void Receive(const raft::Message& message, Instant now) {
     node_.Receive(message, now);
     digests_.Receive(message, node_);
-    if (IsOfThisTerm(message, node_)) {
+    if (IsOfThisCluster(message, node_)) {
       if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
-        ProposeFor(message.from, *forward, now);
+        ProposeFor(message.from, message.term, *forward, now);
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
-        forwarding_.Learned(*reply, node_.leader(), applied(), requests_);
+        forwarding_.Learned(*reply, node_, applied(), requests_);
       }
     }
     Proceed();
@@ -109,7 +111,7 @@ class Replica::Impl {
 
   void MessagesLost(NodeId peer, Instant now) {
     node_.MessagesLost(peer, now);
-    forwarding_.MessagesLost(peer, requests_);
+    forwarding_.MessagesLost(peer, node_, requests_);
     Proceed();
   }
 
@@ -283,7 +285,8 @@ class Replica::Impl {
       administration_.Change(request, now, node_, requests_);
     } else if (std::holds_alternative<TransferLeadership>(request.body)) {
       administration_.Transfer(request, now, node_, requests_);
-    } else if (AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) {
+    } else if ((AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) ||
+               (request.waits_for_leader && node_.is_transferring())) {
       held_.Hold(std::move(request), requests_);
     } else if (auto* open = std::get_if<kv::OpenSession>(&request.body)) {
       if (machine_.rules() < raft::kRulesWithOwners) {
@@ -380,9 +383,8 @@ class Replica::Impl {
   }
 
   // A command that has come to another member.
-  void ProposeFor(NodeId from, const raft::Forward& forward, Instant now) {
-    if (node_.role() != raft::Role::kLeader ||
-        !forwarding_.IsNew(from, forward, node_.current_term())) {
+  void ProposeFor(NodeId from, Term term, const raft::Forward& forward, Instant now) {
+    if (!forwarding_.IsNew(from, forward, term)) {
       return;
     }
     raft::ForwardReply reply{.number = forward.number, .position = {}};
@@ -391,7 +393,8 @@ class Replica::Impl {
         command ? Propose(*command, now)
                 : Refusal{.kind = RefusalKind::kInvalid, .leader = {}, .text = "it is no command"};
     if (const auto* refusal = std::get_if<Refusal>(&proposed)) {
-      reply.refusal = static_cast<std::uint8_t>(refusal->kind);
+      reply.refusal = static_cast<std::uint8_t>(node_.is_transferring() ? RefusalKind::kNotLeader
+                                                                        : refusal->kind);
       reply.text = refusal->text;
     } else {
       reply.position = std::get<raft::LogPosition>(proposed);
@@ -416,7 +419,9 @@ class Replica::Impl {
     Apply();
     watches_.Proceed(machine_, node_.now());
     ReleaseHeld();
+    reads_.AskAgain(node_, requests_);
     reads_.Answer(machine_, clock_.Now(node_), requests_);
+    commit_notice_.Proceed(node_);
     const std::uint64_t room = node_.LacksSpace() ? 0 : reserve_.left();
     const std::optional<Revision> old = retention_.Due(machine_, room, node_.now());
     if (old && node_.role() == raft::Role::kLeader) {
@@ -433,7 +438,7 @@ class Replica::Impl {
     if (MayServeLocalState()) {
       watches_.Release(machine_, node_.now());
     }
-    if (!held_.empty() && !AwaitsVersion()) {
+    if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring()) {
       for (Request& request : held_.Release(requests_)) {
         Begin(std::move(request), node_.now());
       }
@@ -531,6 +536,7 @@ class Replica::Impl {
   Checkpoints checkpoints_;
   Retention retention_;
   Forwarding forwarding_;
+  CommitNotice commit_notice_;
   Watches watches_;
   Replay replay_;
   HeldCommands held_;
@@ -575,10 +581,11 @@ Effects Replica::Impl::TakeEffects() {
   effects.membership = std::move(from_node.membership);
   effects.expelled = std::move(from_node.expelled);
   effects.deadline =
-      std::min({from_node.deadline, requests_.next_deadline(), clock_.NextTick(node_, machine_)});
+      std::min({from_node.deadline, requests_.next_deadline(), clock_.NextTick(node_, machine_),
+                forwarding_.next_deadline(), commit_notice_.next_deadline()});
   effects.deadline =
       std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
-  if (administration_.must_proceed()) {
+  if (administration_.must_proceed() || reads_.MustAskAgain(node_)) {
     effects.deadline = node_.now() + Duration{1};  // at once
   }
   return effects;
@@ -607,6 +614,7 @@ std::optional<Replica> Replica::Start(const ReplicaConfig& config, StoredState s
   // The crash may have come between a checkpoint and the compaction that follows it: a node that
   // crashes there again and again must not have a log that grows for ever.
   node->CheckpointCovers(summary.applied_index);
+  node->CampaignIfAlone();
   raft::LogPosition may_have_applied = node->log().last();
   if (stored.applied_at_stop && node->log().Holds(*stored.applied_at_stop)) {
     may_have_applied = *stored.applied_at_stop;

@@ -65,6 +65,9 @@ struct ReplicaConfig {
   kv::Bounds bounds = {};  // the same on all members
   WatchLimits watch_limits = {};
   std::uint64_t segment_bytes = kv::kSegmentBytes;
+  // A leader that has been idle for so long after a commit tells its followers of it. Under load the next
+  // append does that. 0: the next heartbeat does.
+  Duration commit_notice_delay = Milliseconds(1);
 };
 
 using raft::Event;

@@ -31,6 +31,9 @@ struct Request {
       body;
   // A member that does not lead passes a command on to the leader. Else the client is told who leads.
   bool forwards = false;
+  // Within its deadline, it waits out an election or a leadership transfer instead of being refused. A
+  // command needs `forwards` for that.
+  bool waits_for_leader = false;
 };
 
 // What vouches for the answer to a read.

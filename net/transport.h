@@ -19,6 +19,9 @@
 
 namespace lockstep::net {
 
+// With the value "true", a call of etcd's API is not held during an election: its client tries another member.
+inline constexpr char kNoWaitHeader[] = "lockstep-no-wait";
+
 // How a call ended.
 struct CallStatus {
   absl::StatusCode code = absl::StatusCode::kOk;  // has gRPC's numbers

@@ -191,6 +191,15 @@ class Node {
   enum class Shortage : std::uint8_t { kNone, kQuota, kDisk };
   void SetShortage(Shortage shortage, Instant now);
 
+  // Lets the only voter of a cluster campaign with the next Advance(): nobody else can lead.
+  void CampaignIfAlone();
+
+  // Lets a leader tell its commit index to each follower that it has not told yet.
+  void TellCommitIndex();
+
+  // Whether this leader is handing leadership over, and so takes no proposal.
+  bool is_transferring() const;
+
   // Whether this leader must refuse what adds data: its own disk has no room for more, or so many
   // voters' have none that the others are no quorum. Not said while leadership is handed over.
   bool LacksSpace() const;

@@ -407,6 +407,12 @@ bool Node::MayCampaign() const {
   return history_.MayVote(config_.id) && WhyNotFounded(history_, log_).empty();
 }
 
+void Node::CampaignIfAlone() {
+  if (!expelled_ && history_.IsOnlyVoter(config_.id)) {
+    election_deadline_ = now_;
+  }
+}
+
 void Node::KnockAtMembers() {
   for (const auto& [id, member] : membership().membership.members) {
     if (id != config_.id) {

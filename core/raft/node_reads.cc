@@ -29,6 +29,12 @@ void Node::Handle(NodeId from, const ReadIndex& request, Term) {
   }
 }
 
+void Node::TellCommitIndex() {
+  for (auto& [peer, progress] : std::get<Leader>(role_).peers) {
+    progress.AwaitsCommit(commit_index_);
+  }
+}
+
 void Node::ConfirmReads() {
   auto& leader = std::get<Leader>(role_);
   const std::uint64_t round = ReachedByQuorum(membership().membership, [&](NodeId id) {

@@ -49,6 +49,11 @@ std::string Node::TransferLeadership(NodeId target, Instant now) {
   return {};
 }
 
+bool Node::is_transferring() const {
+  const auto* leader = std::get_if<Leader>(&role_);
+  return leader != nullptr && leader->transfer.has_value();
+}
+
 // The voter whose log goes furthest of those that can be heard; of equal ones one with room on its
 // disk, and of these the one with the highest priority. 0 if there is none.
 NodeId Node::BestSuccessor() const {

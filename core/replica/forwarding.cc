@@ -3,6 +3,7 @@
 #include <iterator>
 #include <string>
 #include <utility>
+#include <variant>
 
 namespace lockstep {
 namespace {
@@ -14,56 +15,105 @@ constexpr std::size_t kSeenMax = 65'536;
 
 void Forwarding::Add(const Request& request, Bytes command, Requests& requests) {
   requests.Accept(request.id, request.deadline, AwaitsLeader{});
-  unsent_.push_back({request.id, request.deadline, std::move(command)});
+  unsent_.push_back({.request = request.id,
+                     .deadline = request.deadline,
+                     .command = std::move(command),
+                     .waits_for_leader = request.waits_for_leader,
+                     .is_repeatable = request.waits_for_leader &&
+                                      std::holds_alternative<kv::RenewLease>(request.body)});
 }
 
 void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
-  if (!asked_.empty() && (node.leader() != asked_of_ || node.current_term() != asked_in_)) {
-    GiveUp("the leader has changed", requests);
+  Remember(node);
+  if (size() == 0) {
+    return;
+  }
+  const NodeId leader = node.leader();
+  const bool has_changed = leader != asked_of_ || node.current_term() != asked_in_;
+  if (has_changed && !asked_.empty()) {
+    for (auto each = asked_.begin(); each != asked_.end();) {
+      const auto next = std::next(each);
+      if (each->second.waits_for_leader && !each->second.is_repeatable) {
+        late_.insert(asked_.extract(each));
+      }
+      each = next;
+    }
+    late_until_ = node.now() + node.config().election_timeout / 2;
+    GiveUp(std::exchange(asked_, {}), "the leader has changed", node, requests);
+  }
+  if (node.now() >= late_until_) {
+    GiveUp(std::exchange(late_, {}), "the leader has changed", node, requests);
+  }
+  if (has_changed || node.now() >= deferred_until_) {
+    unsent_.insert(unsent_.begin(), deferred_.begin(), deferred_.end());
+    deferred_.clear();
   }
   // Frees expired commands once they are more than half of all: no leader may come for long.
   if (size() > 2 * requests.size()) {
-    std::erase_if(unsent_, [&](const Command& each) { return !requests.Holds(each.request); });
-    std::erase_if(asked_, [&](const auto& each) { return !requests.Holds(each.second.request); });
+    const auto has_expired = [&](const Command& each) { return !requests.Holds(each.request); };
+    std::erase_if(unsent_, has_expired);
+    std::erase_if(deferred_, has_expired);
+    for (Asked* const asked : {&asked_, &late_}) {
+      std::erase_if(*asked, [&](const auto& each) { return has_expired(each.second); });
+    }
   }
-  if (!seen_.empty() && node.role() != raft::Role::kLeader) {
+  if (!unsent_.empty() && leader != NodeId() && leader != node.config().id) {
+    Send(std::exchange(unsent_, {}), node, requests);
+  }
+}
+
+void Forwarding::Remember(const raft::Node& node) {
+  const bool leads = node.role() == raft::Role::kLeader;
+  led_at_ = leads ? node.now() : led_at_;
+  const Term term = leads                                                   ? node.current_term()
+                    : node.now() < led_at_ + node.config().election_timeout ? seen_in_
+                                                                            : Term();
+  if (std::exchange(seen_in_, term) != term) {
     seen_.clear();
     seen_in_order_.clear();
   }
-  const NodeId leader = node.leader();
-  if (unsent_.empty() || leader == NodeId() || leader == node.config().id) {
-    return;
-  }
-  asked_of_ = leader;
+}
+
+void Forwarding::Send(std::deque<Command> commands, const raft::Node& node,
+                      const Requests& requests) {
+  asked_of_ = node.leader();
   asked_in_ = node.current_term();
-  for (Command& command : std::exchange(unsent_, {})) {
-    if (!requests.Holds(command.request)) {
-      continue;  // its deadline has passed
+  for (Command& command : commands) {
+    if (requests.Holds(command.request)) {  // else its deadline has passed
+      ++number_;
+      messages_.push_back(
+          node.MakeMessage(asked_of_, asked_in_, raft::Forward{number_, command.command}));
+      asked_.emplace(number_, std::move(command));
     }
-    ++number_;
-    asked_.emplace(number_, Asked{command.request, command.deadline});
-    messages_.push_back(
-        node.MakeMessage(leader, asked_in_, raft::Forward{number_, std::move(command.command)}));
   }
 }
 
-void Forwarding::MessagesLost(NodeId peer, Requests& requests) {
+void Forwarding::Defer(Command command, const raft::Node& node) {
+  if (deferred_.empty()) {
+    deferred_until_ = node.now() + node.config().heartbeat_interval;
+  }
+  deferred_.push_back(std::move(command));
+}
+
+void Forwarding::MessagesLost(NodeId peer, const raft::Node& node, Requests& requests) {
   if (peer == asked_of_) {
-    GiveUp("the connection to the leader was lost", requests);
+    GiveUp(std::exchange(asked_, {}), "the connection to the leader was lost", node, requests);
   }
 }
 
-void Forwarding::GiveUp(const char* why, Requests& requests) {
-  for (const auto& [number, asked] : std::exchange(asked_, {})) {
-    if (requests.Withdraw(asked.request)) {
-      requests.Refuse(asked.request, RefusalKind::kUnknown, why);
+void Forwarding::GiveUp(Asked asked, const char* why, const raft::Node& node, Requests& requests) {
+  for (auto& [number, command] : asked) {
+    if (command.is_repeatable) {
+      Defer(std::move(command), node);
+    } else if (requests.Withdraw(command.request)) {
+      requests.Refuse(command.request, RefusalKind::kUnknown, why);
     }
   }
 }
 
 std::vector<Forwarding::Command> Forwarding::TakeOwn(const raft::Node& node, Requests& requests) {
   std::vector<Command> own;
-  if (unsent_.empty() || node.role() != raft::Role::kLeader) {
+  if (unsent_.empty() || node.role() != raft::Role::kLeader || node.is_transferring()) {
     return own;
   }
   for (Command& command : std::exchange(unsent_, {})) {
@@ -74,22 +124,28 @@ std::vector<Forwarding::Command> Forwarding::TakeOwn(const raft::Node& node, Req
   return own;
 }
 
-void Forwarding::Learned(const raft::ForwardReply& reply, NodeId leader, Index applied,
+void Forwarding::Learned(const raft::ForwardReply& reply, const raft::Node& node, Index applied,
                          Requests& requests) {
-  const auto found = asked_.find(reply.number);
-  if (found == asked_.end()) {
+  auto found = (asked_.contains(reply.number) ? asked_ : late_).extract(reply.number);
+  if (found.empty()) {
     return;
   }
-  const Asked asked = found->second;
-  asked_.erase(found);
+  Command& asked = found.mapped();
+  const bool was_overtaken = reply.refusal == 0 && reply.position.index <= applied;
+  if ((asked.waits_for_leader &&
+       static_cast<RefusalKind>(reply.refusal) == RefusalKind::kNotLeader) ||
+      (asked.is_repeatable && was_overtaken)) {
+    Defer(std::move(asked), node);
+    return;
+  }
   if (!requests.Withdraw(asked.request)) {
     return;  // its deadline has passed
   }
   if (reply.refusal != 0) {
     requests.Answer(asked.request, Refusal{.kind = static_cast<RefusalKind>(reply.refusal),
-                                           .leader = leader,
+                                           .leader = node.leader(),
                                            .text = reply.text});
-  } else if (reply.position.index <= applied) {
+  } else if (was_overtaken) {
     requests.Refuse(asked.request, RefusalKind::kUnknown,
                     "the command was applied before word of it came");
   } else {
@@ -99,9 +155,7 @@ void Forwarding::Learned(const raft::ForwardReply& reply, NodeId leader, Index a
 
 bool Forwarding::IsNew(NodeId from, const raft::Forward& command, Term term) {
   if (seen_in_ != term) {
-    seen_in_ = term;
-    seen_.clear();
-    seen_in_order_.clear();
+    return false;
   }
   const std::pair key(from, command.number);
   if (!seen_.insert(key).second) {
@@ -116,7 +170,7 @@ bool Forwarding::IsNew(NodeId from, const raft::Forward& command, Term term) {
 }
 
 void Forwarding::Answer(NodeId from, const raft::ForwardReply& reply, const raft::Node& node) {
-  messages_.push_back(node.MakeMessage(from, node.current_term(), reply));
+  messages_.push_back(node.MakeMessage(from, seen_in_, reply));
 }
 
 void Forwarding::AddTo(std::vector<raft::Message>& messages) {

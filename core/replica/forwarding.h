@@ -3,6 +3,10 @@
 //
 // A command is passed on once. If the leader changes before it has told where the command is, or the
 // connection ends, nobody here knows whether it is in the log: the client is told so.
+//
+// With Request::waits_for_leader, a command is passed on again if that is safe: the leader has refused it
+// because it leads no more, or it renews a lease. A leader that has stepped down still refuses the commands of
+// its term for a while, and their senders wait for that. So a leadership transfer leaves no outcome unknown.
 
 #ifndef LOCKSTEP_CORE_REPLICA_FORWARDING_H_
 #define LOCKSTEP_CORE_REPLICA_FORWARDING_H_
@@ -37,47 +41,63 @@ class Forwarding {
   // To be called after each input. What was asked of a leader that leads no more is given up.
   void Proceed(const raft::Node& node, Requests& requests);
   // Messages to `peer` were lost, or may have been.
-  void MessagesLost(NodeId peer, Requests& requests);
+  void MessagesLost(NodeId peer, const raft::Node& node, Requests& requests);
   // Those that waited for a leader, which is this node now: it is to propose them itself.
   struct Command {
     RequestId request;
     Instant deadline;
     Bytes command;
+    bool waits_for_leader = false;
+    bool is_repeatable = false;  // executing it twice does no harm
   };
   std::vector<Command> TakeOwn(const raft::Node& node, Requests& requests);
 
   // The leader's answer. `applied` is the index of the last entry that was applied here.
-  void Learned(const raft::ForwardReply& reply, NodeId leader, Index applied, Requests& requests);
+  void Learned(const raft::ForwardReply& reply, const raft::Node& node, Index applied,
+               Requests& requests);
+
+  // When Proceed() next has something to do without another input.
+  Instant next_deadline() const { return late_.empty() ? Instant::Never() : late_until_; }
 
   // ---- At the leader
 
-  // Whether a command has come for the first time: networks may deliver twice.
+  // Whether a command of `term` is to be answered: this node leads that term or has just led it, and the
+  // command has come for the first time. Networks may deliver twice.
   bool IsNew(NodeId from, const raft::Forward& command, Term term);
   void Answer(NodeId from, const raft::ForwardReply& reply, const raft::Node& node);
 
   // Puts what there is to say before what `messages` hold: entries come after word of where they are.
   void AddTo(std::vector<raft::Message>& messages);
 
-  std::size_t size() const { return unsent_.size() + asked_.size(); }
+  std::size_t size() const {
+    return unsent_.size() + deferred_.size() + asked_.size() + late_.size();
+  }
   std::size_t seen() const { return seen_.size(); }
 
  private:
-  struct Asked {
-    RequestId request;
-    Instant deadline;
-  };
-  void GiveUp(const char* why, Requests& requests);
+  using Asked = std::map<std::uint64_t, Command>;  // by the commands' numbers
+
+  void Remember(const raft::Node& node);
+  void Send(std::deque<Command> commands, const raft::Node& node, const Requests& requests);
+  // Passes it on again after a pause, or to the next leader.
+  void Defer(Command command, const raft::Node& node);
+  void GiveUp(Asked asked, const char* why, const raft::Node& node, Requests& requests);
 
   std::uint64_t number_;
   std::deque<Command> unsent_;
-  std::map<std::uint64_t, Asked> asked_;  // by the commands' numbers
+  std::deque<Command> deferred_;
+  Instant deferred_until_;
+  Asked asked_;
+  Asked late_;  // asked of an earlier leader, which may still answer
+  Instant late_until_;
   NodeId asked_of_;
   Term asked_in_;
 
-  // Of this term, by their senders; and in the order in which they came.
+  // Of the term that this node leads or has just led, by their senders; and in the order in which they came.
   std::set<std::pair<NodeId, std::uint64_t>> seen_;
   std::deque<std::pair<NodeId, std::uint64_t>> seen_in_order_;
   Term seen_in_;
+  Instant led_at_;  // last
 
   std::vector<raft::Message> messages_;
 };

@@ -42,6 +42,7 @@ struct AwaitsMembership {
 struct AwaitsRead {
   Read read;
   ReadPath path = ReadPath::kQuorum;  // once the index is known
+  bool waits_for_leader = false;
 };
 
 // A command that is on its way to the leader (core/replica/forwarding.h).

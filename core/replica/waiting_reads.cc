@@ -70,7 +70,8 @@ std::optional<kv::CommandError> Carry(const Read& read, const kv::Machine& machi
 
 void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index> applied,
                           Instant now, Requests& requests) {
-  AwaitsRead awaited{.read = std::get<Read>(std::move(request.body))};
+  AwaitsRead awaited{.read = std::get<Read>(std::move(request.body)),
+                     .waits_for_leader = request.waits_for_leader};
   std::optional<Index> from;  // on which the state may answer, if that is known already
   switch (awaited.read.consistency) {
     case Consistency::kLinearizable:
@@ -92,14 +93,35 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
   if (from) {
     confirmed_.emplace(*from, request.id);
   } else if (!node.Read(request.id, now)) {
-    RefuseWithoutLeader(request.id, node.leader(), requests);
+    LostLeader(request.id, node.leader(), requests);
   }
+}
+
+void WaitingReads::LostLeader(RequestId id, NodeId leader, Requests& requests) {
+  const AwaitsRead& awaited = *requests.FindRead(id);
+  // Who asks for a serializable read wants an answer without a leader, and is told why there is none.
+  if (awaited.waits_for_leader && awaited.read.consistency != Consistency::kSerializable) {
+    leaderless_.push_back(id);
+  } else {
+    RefuseWithoutLeader(id, leader, requests);
+  }
+}
+
+void WaitingReads::AskAgain(raft::Node& node, const Requests& requests) {
+  if (MustAskAgain(node) || leaderless_.size() > 2 * requests.size()) {
+    std::erase_if(leaderless_,
+                  [&](RequestId id) { return !requests.Holds(id) || node.Read(id, node.now()); });
+  }
+}
+
+bool WaitingReads::MustAskAgain(const raft::Node& node) const {
+  return !leaderless_.empty() && node.leader() != NodeId() && !node.expelled();
 }
 
 void WaitingReads::Learned(const raft::NodeEffects& from_node, NodeId leader, Requests& requests) {
   for (const RequestId request : from_node.refused_reads) {
     if (requests.Holds(request)) {
-      RefuseWithoutLeader(request, leader, requests);
+      LostLeader(request, leader, requests);
     }
   }
   for (const raft::ReadyReads& ready : from_node.ready_reads) {

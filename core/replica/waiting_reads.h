@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <map>
 #include <optional>
+#include <vector>
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
@@ -27,12 +28,19 @@ class WaitingReads {
   // Takes what the node has found out about the reads that asked it.
   void Learned(const raft::NodeEffects& from_node, NodeId leader, Requests& requests);
 
+  // Begins anew the reads that wait for a leader, if there is one.
+  void AskAgain(raft::Node& node, const Requests& requests);
+  bool MustAskAgain(const raft::Node& node) const;
+
   // Answers the reads whose index is applied. `now` is about the cluster's time.
   void Answer(const kv::Machine& machine, ClusterTime now, Requests& requests);
 
-  std::size_t size() const { return confirmed_.size(); }
+  std::size_t size() const { return confirmed_.size() + leaderless_.size(); }
 
  private:
+  void LostLeader(RequestId id, NodeId leader, Requests& requests);
+
+  std::vector<RequestId> leaderless_;
   std::multimap<Index, RequestId> confirmed_;  // by the index that must be applied first
 };
 

@@ -400,7 +400,7 @@ void Watches::TellOfSilence(Instant now) {
     next_progress_ = std::min(next_progress_, watch->told_at + progress_interval_);
   }
   // With many watches there would always be one whose time has come.
-  progress_not_before_ = now + Seconds(1);
+  progress_not_before_ = now + std::min(progress_interval_, Seconds(1));
   next_progress_ = std::max(next_progress_, progress_not_before_);
 }
 

@@ -163,11 +163,15 @@ std::optional<Error> Caller::InvokeAt(Call& call, const std::string& address, st
 
 std::optional<Error> Caller::Send(const std::string& address, std::string_view path,
                                   const MessageLite& request, MessageLite* response,
-                                  const CallParameters& parameters) {
+                                  CallParameters parameters) {
+  const bool is_native = path.starts_with("/lockstep.");
+  if (!is_native) {
+    parameters.headers.emplace_back(kNoWaitHeader, "true");
+  }
   const CallResult result =
       transport_->Call(address, path, request.SerializeAsString(), parameters);
   if (!result.status.ok()) {
-    return path.starts_with("/lockstep.") ? ErrorOf(result.status) : ErrorOfEtcd(result.status);
+    return is_native ? ErrorOf(result.status) : ErrorOfEtcd(result.status);
   }
   return ParseResponse(result.response, response) ? std::nullopt
                                                   : std::optional(MalformedResponseError());

@@ -112,8 +112,7 @@ class Caller {
   // One attempt, which also works after Close().
   std::optional<Error> Send(const std::string& address, std::string_view path,
                             const google::protobuf::MessageLite& request,
-                            google::protobuf::MessageLite* response,
-                            const CallParameters& parameters);
+                            google::protobuf::MessageLite* response, CallParameters parameters);
 
   // A stream of etcd's API. With `needs_leader`, a member without a leader ends it.
   std::unique_ptr<CallStream> Open(const std::string& address, std::string_view path,

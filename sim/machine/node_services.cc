@@ -35,6 +35,7 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   };
   draw(&thresholds.encoded_piece_bytes, {1, 100});
   draw(&thresholds.watch_fragment_bytes, {1, 100});
+  draw(&thresholds.watch_response_bytes, {1, 100});
   draw(&thresholds.scan_first_keys, {1, 2});
   draw(&thresholds.scan_keys, {1, 3});
   draw(&thresholds.scan_bytes, {1, 100});
@@ -166,7 +167,7 @@ void NodeServices::DrainStep(server::Drain drain, Index applied,
 
 void NodeServices::Update() {
   const Replica& replica = node_.replica();
-  SetTerm(replica.node().current_term());
+  SetTerm(replica.node().current_term(), replica.node().leader());
   SetRevision(replica.machine().revision());
   CompleteStores(replica, node_.LocalTime());
 }

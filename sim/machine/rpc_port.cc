@@ -156,6 +156,9 @@ void RpcPort::Receive(std::uint64_t id, std::string message) {
     std::unique_ptr<rpc::Call> unary = method.make();
     unary->request = std::move(message);
     unary->peer = std::make_shared<const std::string>(call->peer());
+    for (const char* const name : {"hasleader", net::kNoWaitHeader}) {
+      unary->metadata.Take(name, call->Header(name));
+    }
     unary->began = process_.Now();
     unary->deadline = call->deadline;
     unary->origin = {.to = this, .connection = id};

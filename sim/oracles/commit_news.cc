@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "sim/base/violation.h"
@@ -49,12 +50,17 @@ void CommitNews::Sends(const Replica& replica, const raft::Message& message) {
   }
 }
 
-void CommitNews::Rested(const raft::Node& node) const {
+void CommitNews::Rested(const raft::Node& node, Duration notice_delay) {
+  if (std::exchange(committed_, node.commit_index()) != node.commit_index()) {
+    committed_at_ = node.now();
+  }
   if (node.current_term() != term_) {
     return;
   }
+  const bool is_idle = notice_delay != Duration() && committed_ == node.log().last_index() &&
+                       node.now() >= committed_at_ + notice_delay * 2;
   for (const auto& [id, follower] : followers_) {
-    const Index owed = std::min(follower.awaited, node.commit_index());
+    const Index owed = is_idle ? committed_ : std::min(follower.awaited, committed_);
     if (follower.told < owed && node.progress(id) != nullptr) {
       throw CommitUntold(node.config().id, "has committed entry " + std::to_string(owed.value) +
                                                ", and does not tell node " +

@@ -1,5 +1,5 @@
 // No client of a follower waits for a heartbeat: a follower that holds requests asks for word of
-// commits, and its leader tells it in the step in which it commits.
+// commits, and its leader tells it in the step in which it commits. An idle leader tells all followers.
 
 #ifndef LOCKSTEP_SIM_ORACLES_COMMIT_NEWS_H_
 #define LOCKSTEP_SIM_ORACLES_COMMIT_NEWS_H_
@@ -21,7 +21,7 @@ class CommitNews {
   // Throws Violation if the message should ask for word of commits, and does not.
   void Sends(const Replica& replica, const raft::Message& message);
   // `node` has sent all that a step has brought. Throws Violation if a follower waits in vain.
-  void Rested(const raft::Node& node) const;
+  void Rested(const raft::Node& node, Duration notice_delay);
 
  private:
   struct Follower {
@@ -31,6 +31,8 @@ class CommitNews {
   Follower& FollowerIn(Term term, NodeId id);
 
   Term term_;  // the last one that the node has led
+  Index committed_;
+  Instant committed_at_;
   std::map<NodeId, Follower> followers_;
 };
 

@@ -119,7 +119,10 @@ void NodeOracles::Started(const SimNode& node) {
   traffic_.Started();
   commit_news_ = {};
   bootstrap_ = {};
-  if (node.config().raft.lease_reads && raft.current_term() != Term()) {
+  if (node.config().raft.lease_reads && raft.current_term() != Term() &&
+      !LacksMajority(raft.committed_membership().membership, [this](NodeId id) {
+         return id == id_;
+       }).empty()) {
     campaign_rule_.Now(node.LocalTime());
     campaign_rule_.Heard();  // it keeps what it may have promised before
   }
@@ -458,7 +461,7 @@ void NodeOracles::Answers(const SimNode& node, const Reply& reply) {
 void NodeOracles::Rested(const SimNode& node) {
   const raft::Node& raft = node.replica().node();
   const bool stores_state = node.storing_state() != nullptr;
-  commit_news_.Rested(raft);
+  commit_news_.Rested(raft, node.config().commit_notice_delay);
   overdue_requests_.Rested(id_, node.replica().machine().applied_index());
   judge_.Rested(id_, node.replica(), node.config(), stores_state);
   leftovers_.Rested(raft.role(), raft.commit_index(), node.reads_parts(), stores_state);

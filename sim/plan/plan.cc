@@ -136,7 +136,8 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
   }
   config.raft.lease_reads =
       settings.lease_reads == 1 || (settings.lease_reads == 2 && id.value % 2 == 1);
-  config.digest_interval = 8;  // runs are short
+  config.digest_interval = 8;       // runs are short
+  config.commit_notice_delay = {};  // only DrawLimits() spends the messages
   return config;
 }
 
@@ -187,6 +188,10 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   draw(&config->watch_limits.unread_bytes_max, {1'000, 10'000});
   draw(&config->watch_limits.versions_at_once, {4, 64});
   draw(&config->watch_limits.event_bytes_max, {200, 2'000});
+
+  if (random.Child(0).Chance(1, 3)) {
+    config->commit_notice_delay = raft.heartbeat_interval / 8;
+  }
 
   // Few nodes refuse requests for their size, or clients would get little done.
   if (Limits& limits = config->limits; settings.own_limits == 3 && random.Chance(1, 3)) {

@@ -273,22 +273,33 @@ class RefusalRule : public NodeListener {
     // The leader of a forwarded command decides as for its own, which are judged there.
     const bool is_forwarded =
         command.has_value() && pending.request.forwards && held(state_.followed);
+    // Followers forward from cluster version 4 on.
+    const bool waits =
+        pending.request.waits_for_leader && !administers &&
+        (is_read ? std::get<Read>(pending.request.body).consistency != Consistency::kSerializable
+                 : pending.version >= raft::kRulesWithHistory);
     switch (kind) {
       case RefusalKind::kNotLeader:
+        if (waits) {
+          return false;
+        }
         return is_read ? held(state_.leader_changed) || raft.expelled() ||
                              (held(state_.followed) &&
                               raft.now() >= pending.arrived + raft.config().election_timeout)
                        : held(state_.followed);
       case RefusalKind::kOverloaded:
         return pending.finds_no_room ||
-               (command.has_value() && (held(state_.followed) || held(state_.transferred) ||
-                                        HasTooMuchUncommitted(node, *command)));
+               (command.has_value() &&
+                (held(state_.followed) ||
+                 (held(state_.transferred) && !pending.request.waits_for_leader) ||
+                 HasTooMuchUncommitted(node, *command)));
       case RefusalKind::kInvalid:
         return pending.is_invalid || administers;
       case RefusalKind::kDropped:
         return !is_read && (is_forwarded || held(state_.leader_changed));
       case RefusalKind::kUnknown:
-        return raft.now() >= pending.request.deadline || is_forwarded ||
+        return raft.now() >= pending.request.deadline ||
+               (is_forwarded && !(waits && std::holds_alternative<kv::RenewLease>(*command))) ||
                (!is_read && held(state_.installed)) || (administers && held(state_.transferred));
       case RefusalKind::kNotReady:
         return administers || (command.has_value() &&

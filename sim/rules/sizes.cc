@@ -75,6 +75,7 @@ class SizeRule : public NodeListener {
     const raft::Node& raft = RaftOf(node);
     const Index applied = node.replica().machine().applied_index();
     state_.highest = std::max(state_.highest, raft.log().last_index());
+    state_.led = raft.role() == Role::kLeader ? raft.now() : state_.led;
     if (node.replica().pending_requests() > 0) {
       state_.busy = node.now();
     }
@@ -103,7 +104,7 @@ class SizeRule : public NodeListener {
     Bound(node, "held commands", held_commands, 2 * state_.requests_max + 1);
     Bound(node, "forwarded commands", forwarded_commands, requests);
     Bound(node, "numbers of forwarded commands", forwards_seen,
-          rests && raft.role() != Role::kLeader ? 0 : 65'536);
+          rests && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
     Bound(node, "digests", digests, 3 * 16);
     Bound(node, "marks of history", retention_marks, 102);
     Bound(node, "watch streams", watch_streams, state_.watch_streams.size());
@@ -152,6 +153,7 @@ class SizeRule : public NodeListener {
     SimTime started;
     SimTime busy;  // with a request, last
     Index checkpoint;
+    Instant led = {};              // last
     Index highest = {};            // in its log
     std::size_t requests_max = 0;  // that waited at a time
     std::set<WatchStreamId> watch_streams = {};

@@ -164,11 +164,11 @@ void CheckReadiness(User& user) {
   read.set_key("u");
   read.set_serializable(true);
   const auto called = user.Call<pb::RangeResponse>(start.member, "/etcdserverpb.KV/Range", read);
-  user.Require(
-      (called.error != EtcdError::kStateUnconfirmed && called.error != EtcdError::kNoLeader) ||
-          user.node(start.member).life() != start.life,
-      "a ready node can serve", start,
-      "it is ready, and responds \"" + called.status.text + "\" to", read);
+  user.Require((called.error != EtcdError::kStateUnconfirmed &&
+                (called.error != EtcdError::kNoLeader || user.required_leader())) ||
+                   user.node(start.member).life() != start.life,
+               "a ready node can serve", start,
+               "it is ready, and responds \"" + called.status.text + "\" to", read);
 }
 
 }  // namespace

@@ -75,9 +75,13 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   const Instant deadline =
       OneIn(20) ? process.Now() + DrawTime(election_timeout() / 50) : Deadline();
   has_short_deadline_ = deadline < Deadline();
-  const net::CallResult result =
-      transport.Call(node(member).addresses().client.ToString(), method,
-                     request.SerializeAsString(), {.deadline = deadline});
+  net::CallParameters parameters{.deadline = deadline};
+  required_leader_ = method.starts_with("/etcdserverpb.KV/") && OneIn(5);
+  if (required_leader_) {
+    parameters.headers.emplace_back("hasleader", "true");
+  }
+  const net::CallResult result = transport.Call(node(member).addresses().client.ToString(), method,
+                                                request.SerializeAsString(), parameters);
   if (result.status.ok() && !response->ParseFromString(result.response)) {
     throw Violation("responses are well-formed",
                     absl::StrCat(std::string(method), ": the response cannot be parsed"));

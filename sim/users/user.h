@@ -122,6 +122,8 @@ class User {
   }
   // Sometimes with the header that requires a leader.
   std::unique_ptr<net::CallStream> Open(NodeId member, std::string_view method);
+  // Whether the last Call() had that header.
+  bool required_leader() const { return required_leader_; }
   // False if the stream has ended, or `until` has passed.
   static bool Read(net::CallStream& stream, Instant until, google::protobuf::Message* response);
   // When a call that begins now is given up.
@@ -160,6 +162,7 @@ class User {
   const std::uint64_t number_;
   std::int64_t uniques_ = 0;
   bool has_short_deadline_ = false;  // the last call
+  bool required_leader_ = false;
 };
 
 }  // namespace lockstep::sim

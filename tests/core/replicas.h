@@ -101,12 +101,13 @@ class Replicas {
 
   // Submits without waiting for the answer.
   RequestId Submit(std::uint64_t node, decltype(Request::body) body, Duration patience = Seconds(1),
-                   bool forwards = false) {
+                   bool forwards = false, bool waits_for_leader = false) {
     last_request_ = last_request_.Next();
     replica(node).Submit({.id = last_request_,
                           .deadline = now_ + patience,
                           .body = std::move(body),
-                          .forwards = forwards},
+                          .forwards = forwards,
+                          .waits_for_leader = waits_for_leader},
                          now_);
     Collect(node);
     return last_request_;

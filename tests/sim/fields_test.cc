@@ -110,7 +110,7 @@ FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_repl
 FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max)
 FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, digest_interval,
        history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
-       bounds, watch_limits, segment_bytes)
+       bounds, watch_limits, segment_bytes, commit_notice_delay)
 
 void Note(Values& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)
@@ -137,7 +137,7 @@ FIELDS(raft::StandingChange, id, standing)
 FIELDS(raft::MemberUpdate, id, peer_address, client_address, priority, promote_replacing)
 FIELDS(raft::MembershipChange, add, standings, updates)
 FIELDS(TransferLeadership, target)
-FIELDS(Request, id, deadline, body, forwards)
+FIELDS(Request, id, deadline, body, forwards, waits_for_leader)
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;

@@ -23,7 +23,8 @@ Services::Services(const ServiceContext* context, const etcd::RunOnPort& run)
       watches_(context, run),
       calls_(context, run),
       snapshots_(context, run),
-      member_changes_(context) {}
+      member_changes_(context),
+      leader_guard_(context->dispatcher) {}
 
 rpc::Methods Services::EtcdMethods() {
   rpc::Methods methods;
@@ -72,10 +73,7 @@ void Services::StartTasks(EventLog* log) {
               [this](bool serving) {
                 run_([this, serving] { health_.Set(kKvServiceName, serving); });
               },
-          .set_has_leader =
-              [this](bool has_leader) {
-                run_([this, has_leader] { leader_guard_.SetHasLeader(has_leader); });
-              }});
+          .lost_leader = [this] { run_([this] { leader_guard_.EndStreams(); }); }});
   if (context_.settings->history_revisions_max != 0) {
     auto_compaction_ = std::make_unique<etcd::AutoCompaction>(&context_);
   }

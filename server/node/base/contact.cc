@@ -13,6 +13,9 @@ constexpr char kEncrypted[] = "https://";
 }  // namespace
 
 std::string Url::ToString() const {
+  if (!socket_path.empty()) {
+    return absl::StrCat(is_encrypted ? "unixs://" : "unix://", socket_path);
+  }
   return absl::StrCat(is_encrypted ? kEncrypted : kPlain, address.ToString());
 }
 
@@ -23,7 +26,7 @@ absl::StatusOr<Url> ParseUrl(std::string_view text) {
     const bool is_socket = text.starts_with("unix://") || text.starts_with("unixs://");
     return absl::InvalidArgumentError(
         absl::StrCat("'", std::string(text), "' ",
-                     is_socket ? "is a Unix socket, and only TCP is served"
+                     is_socket ? "is a Unix socket, and members speak only TCP"
                                : "does not begin with http:// or https://"));
   }
   const std::string_view rest =
@@ -35,6 +38,17 @@ absl::StatusOr<Url> ParseUrl(std::string_view text) {
   }
   url.address = *address;
   return url;
+}
+
+absl::StatusOr<Url> ParseClientUrl(std::string_view text) {
+  for (const std::string_view scheme : {"unix://", "unixs://"}) {
+    if (text.starts_with(scheme) && text.size() > scheme.size()) {
+      return Url{.is_encrypted = scheme == "unixs://",
+                 .address = {},
+                 .socket_path = std::string(text.substr(scheme.size()))};
+    }
+  }
+  return ParseUrl(text);
 }
 
 std::string ToText(const Contact& contact) {

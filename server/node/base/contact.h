@@ -26,12 +26,15 @@ struct Contact {
 struct Url {
   bool is_encrypted = false;
   Address address;
+  std::string socket_path = {};  // of unix://PATH or unixs://PATH, in place of the address
 
   std::string ToString() const;
   friend bool operator==(const Url&, const Url&) = default;
 };
 // InvalidArgument quotes `text` and says what is wrong with it.
 absl::StatusOr<Url> ParseUrl(std::string_view text);
+// The same, or a Unix socket.
+absl::StatusOr<Url> ParseClientUrl(std::string_view text);
 
 // What the list is to hold. REQUIRES: the name is not empty, and has no '=' and no ','.
 std::string ToText(const Contact& contact);

@@ -18,6 +18,7 @@
 #include "core/replica.h"
 #include "core/types.h"
 #include "server/node/base/address.h"
+#include "server/node/base/contact.h"
 #include "server/node/base/tls_version.h"
 
 namespace lockstep::server {
@@ -52,6 +53,13 @@ struct StartedAsEtcd {
   // For the log, which begins with them: all flags with their values, and what is to be known of them.
   std::vector<std::pair<std::string, std::string>> flags;
   std::vector<std::string> notes;
+};
+
+// What a certificate must meet beyond a trusted signature. Empty: nothing.
+struct CertificateLimits {
+  std::string crl_file;
+  std::vector<std::string> common_names;
+  std::vector<std::string> hosts;
 };
 
 struct Settings {
@@ -119,10 +127,20 @@ struct Settings {
 
   // What only etcd's flags set.
   std::optional<StartedAsEtcd> etcd;
-  // Further addresses of the ports above. Each needs the first one.
-  std::vector<Address> also_listen_peer;
-  std::vector<Address> also_listen_client;
-  std::vector<Address> also_listen_metrics;
+  // All that the ports above listen on, their own addresses included. Empty: only those.
+  std::vector<Url> peer_urls;
+  std::vector<Url> client_urls;
+  std::vector<Url> metrics_urls;
+  CertificateLimits client_certificates;
+  CertificateLimits peer_certificates;
+  // Shown to the peers that this node connects to, in place of peer_cert_file.
+  std::string peer_client_cert_file;
+  std::string peer_client_key_file;
+  // A silent client is pinged after so long, and has so long to respond. 0: it is never pinged.
+  Duration client_keepalive_interval = Seconds(10);
+  Duration client_keepalive_timeout = Seconds(5);
+  bool serves_json = true;
+  std::vector<std::string> cors_origins;  // whose pages may call this node; "*": all
   // History is compacted to so many revisions now and then. 0: it is not.
   std::uint64_t history_revisions_max = 0;
 

@@ -69,19 +69,22 @@ absl::Status MalformedRequest() {
 }
 
 absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
-  constexpr std::size_t kOverhead = 512 << 10;
   const std::size_t max = node.settings->core.limits.request_bytes_max;
-  if (bytes > max + kOverhead) {
+  if (bytes > max + kRequestOverheadBytes) {
     return {absl::StatusCode::kResourceExhausted,
             absl::StrCat("grpc: received message larger than max (", bytes, " vs. ",
-                         max + kOverhead, ")")};
+                         max + kRequestOverheadBytes, ")")};
   }
   return bytes > max ? Invalid("request is too large") : absl::OkStatus();
 }
 
-void Batcher::Submit(RequestBody body, Instant deadline, ReplyCallback done) {
-  gathered_.push_back(
-      {.body = std::move(body), .deadline = deadline, .done = std::move(done), .forwards = true});
+void Batcher::Submit(RequestBody body, Instant deadline, bool waits_for_leader,
+                     ReplyCallback done) {
+  gathered_.push_back({.body = std::move(body),
+                       .deadline = deadline,
+                       .done = std::move(done),
+                       .forwards = true,
+                       .waits_for_leader = waits_for_leader});
 }
 
 void Batcher::HandOn() {

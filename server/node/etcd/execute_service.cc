@@ -121,7 +121,7 @@ void AddExecute(Batcher* batcher, rpc::Methods* methods) {
         }
         const Instant deadline = DeadlineOf(*call);
         // The callback is called exactly once, and owns the call until then.
-        batcher->Submit(*std::move(command), deadline,
+        batcher->Submit(*std::move(command), deadline, /*waits_for_leader=*/false,
                         [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
                           std::unique_ptr<ExecuteCall> served(waiting);
                           served->reply = std::move(reply);

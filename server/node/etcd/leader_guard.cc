@@ -8,6 +8,18 @@
 
 namespace lockstep::server::etcd {
 
+namespace {
+
+// With a plain call in its place, since the method's own kind expects to have been served.
+void Refuse(std::unique_ptr<rpc::Call> call) {
+  auto refused = std::make_unique<rpc::Call>();
+  refused->origin = call->origin;
+  call->status = refused->status = ToStatus(NoLeader());
+  rpc::Call::Return(std::move(refused));
+}
+
+}  // namespace
+
 // Stands before the exchange that serves the call, until the leader is gone.
 class LeaderGuard::Guarded final : public rpc::Exchange {
  public:
@@ -53,6 +65,13 @@ class LeaderGuard::Guarded final : public rpc::Exchange {
 void LeaderGuard::Guard(rpc::Methods* methods) {
   for (auto& [path, method] : *methods) {
     if (method.open == nullptr) {
+      method.serve = [this, serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
+        if (call->metadata.requires_leader && !dispatcher_.has_leader()) {
+          Refuse(std::move(call));
+        } else {
+          serve(std::move(call));
+        }
+      };
       continue;
     }
     method.open = [this, open = std::move(method.open)](
@@ -60,7 +79,7 @@ void LeaderGuard::Guard(rpc::Methods* methods) {
       if (client->Header("hasleader") != "true") {
         return open(client);
       }
-      if (!has_leader_) {
+      if (!dispatcher_.has_leader()) {
         client->Finish(ToStatus(NoLeader()));
         return nullptr;
       }
@@ -71,12 +90,9 @@ void LeaderGuard::Guard(rpc::Methods* methods) {
   }
 }
 
-void LeaderGuard::SetHasLeader(bool has_leader) {
-  has_leader_ = has_leader;
-  if (!has_leader) {
-    for (const auto& [number, each] : std::map(open_)) {  // which changes if one ends at once
-      each->End();
-    }
+void LeaderGuard::EndStreams() {
+  for (const auto& [number, each] : std::map(open_)) {  // which changes if one ends at once
+    each->End();
   }
 }
 

@@ -8,23 +8,27 @@
 #include <map>
 
 #include "server/node/rpc/call.h"
+#include "server/node/runtime/dispatcher.h"
 
 namespace lockstep::server::etcd {
 
 // Belongs to the thread of the port that has the methods.
 class LeaderGuard {
  public:
-  // From now on these methods look for the header, if streams of messages are what they take or give. The
-  // guard must outlive them.
+  // `dispatcher` must outlive the guard.
+  explicit LeaderGuard(const Dispatcher* dispatcher) : dispatcher_(*dispatcher) {}
+
+  // From now on these methods refuse a call with the header while the member knows no leader. The guard must
+  // outlive them.
   void Guard(rpc::Methods* methods);
 
-  // Without a leader, calls with the header end, and new ones are refused. There is one at first.
-  void SetHasLeader(bool has_leader);
+  // Ends the streams that have the header: the member has been without a leader for long.
+  void EndStreams();
 
  private:
   class Guarded;
 
-  bool has_leader_ = true;
+  const Dispatcher& dispatcher_;
   std::map<std::uint64_t, Guarded*> open_;  // in the order of their opening
   std::uint64_t last_opened_ = 0;
 };

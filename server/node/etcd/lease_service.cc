@@ -84,18 +84,10 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
       End(Error(absl::StatusCode::kResourceExhausted, "too many requests"));
       return;
     }
-    under_way_.push_back({request.id(), std::nullopt});
     const ServiceContext& node = service_.batcher_.context();
-    service_.batcher_.Submit(
-        kv::RenewLease{IdOf(request.id())}, node.Now() + node.thresholds.request_timeout,
-        [service = &service_, stream = number_, turn = first_ + under_way_.size() - 1](
-            ReplyResult reply, const AnswerBytes::Hold&) {
-          service->run_([service, stream, turn, reply = std::move(reply)] {
-            if (KeepAlive* const open = service->streams_.Find(stream)) {
-              open->Learn(turn, reply);
-            }
-          });
-        });
+    under_way_.push_back(
+        {request.id(), node.Now() + node.thresholds.request_timeout, std::nullopt});
+    Renew(first_ + under_way_.size() - 1);
   }
 
   void OnHalfClosed() override {
@@ -108,11 +100,34 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
   struct Renewal {
     std::int64_t id = 0;
+    Instant deadline;
     std::optional<ReplyResult> reply;
   };
 
+  void Renew(std::uint64_t turn) {
+    const Renewal& renewal = under_way_.at(turn - first_);
+    service_.batcher_.Submit(
+        kv::RenewLease{IdOf(renewal.id)}, renewal.deadline, /*waits_for_leader=*/true,
+        [service = &service_, stream = number_, turn](ReplyResult reply, const AnswerBytes::Hold&) {
+          service->run_([service, stream, turn, reply = std::move(reply)] {
+            if (KeepAlive* const open = service->streams_.Find(stream)) {
+              open->Learn(turn, reply);
+            }
+          });
+        });
+  }
+
   void Learn(std::uint64_t turn, const ReplyResult& reply) {
-    under_way_.at(turn - first_).reply = reply;
+    Renewal& renewal = under_way_.at(turn - first_);
+    // Its entry was lost with a leader, or is hidden in a snapshot.
+    if (const auto* refusal = std::get_if<Refusal>(&reply);
+        refusal != nullptr &&
+        (refusal->kind == RefusalKind::kDropped || refusal->kind == RefusalKind::kUnknown) &&
+        !has_ended_ && service_.batcher_.context().Now() < renewal.deadline) {
+      Renew(turn);
+      return;
+    }
+    renewal.reply = reply;
     TellWhatIsReady();
   }
 

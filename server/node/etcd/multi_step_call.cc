@@ -28,7 +28,8 @@ void MultiStepCalls::Submit(RequestBody body, ReplyCallback done) {
   one.push_back({.body = std::move(body),
                  .deadline = context_.Now() + context_.thresholds.request_timeout,
                  .done = std::move(done),
-                 .forwards = true});
+                 .forwards = true,
+                 .waits_for_leader = true});
   context_.dispatcher->Submit(std::move(one));
 }
 

@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -172,12 +173,38 @@ class WatchService::Stream final : public rpc::Exchange {
   void Say(const WatchProgress& progress, EventBytes*) {
     client_.Send(Response(progress.id.value_or(-1), progress.revision));
   }
+  // Many revisions are split over several responses, since clients limit the size of one.
   void Say(const WatchEvents& news, EventBytes* bytes) {
-    pb::WatchResponse head = Response(news.id, news.revision);
+    const std::size_t bytes_max = service_.context_.thresholds.watch_response_bytes;
+    const auto revision_of = [&news](std::size_t i) {
+      return news.events[i]->key_value.mod_revision;
+    };
+    std::size_t begin = 0;
+    std::size_t size = 0;  // of the events from `begin` on
+    for (std::size_t next = 0; next < news.events.size();) {
+      const std::size_t first = next;
+      std::size_t added = 0;
+      for (; next < news.events.size() && revision_of(next) == revision_of(first); ++next) {
+        added += bytes->Of(news.events[next]).size();
+      }
+      if (first > begin && size + added > bytes_max) {
+        Send(news.id, revision_of(first - 1), std::span(news.events).subspan(begin, first - begin),
+             bytes);
+        begin = first;
+        size = 0;
+      }
+      size += added;
+    }
+    Send(news.id, news.revision, std::span(news.events).subspan(begin), bytes);
+  }
+
+  void Send(WatchId id, Revision revision, std::span<const std::shared_ptr<const WatchEvent>> all,
+            EventBytes* bytes) {
+    pb::WatchResponse head = Response(id, revision);
     const std::string whole = head.SerializeAsString();
-    const bool in_parts = in_parts_.count(news.id) != 0;
+    const bool in_parts = in_parts_.count(id) != 0;
     std::string events;
-    for (const std::shared_ptr<const WatchEvent>& event : news.events) {
+    for (const std::shared_ptr<const WatchEvent>& event : all) {
       const std::string& next = bytes->Of(event);
       if (in_parts && !events.empty() &&
           events.size() + next.size() > service_.context_.thresholds.watch_fragment_bytes) {

@@ -22,6 +22,7 @@
 
 #include "absl/status/status.h"
 #include "core/types.h"
+#include "net/transport.h"
 
 namespace lockstep::server::rpc {
 
@@ -60,6 +61,20 @@ class CountedCall {
 
  private:
   const std::shared_ptr<CallCounts> counts_;
+};
+
+// The metadata of a unary call that services look at.
+struct CallMetadata {
+  // Takes one header, by its name in lower case. Ignores unknown ones.
+  void Take(std::string_view name, std::string_view value) {
+    requires_leader = requires_leader || (name == "hasleader" && value == "true");
+    retries_elsewhere = retries_elsewhere || (name == net::kNoWaitHeader && value == "true");
+  }
+  // Whether the call is held during an election.
+  bool waits_for_leader() const { return !requires_leader && !retries_elsewhere; }
+
+  bool requires_leader = false;  // Go's WithRequireLeader()
+  bool retries_elsewhere = false;
 };
 
 class Call;
@@ -101,6 +116,7 @@ class Call {
   std::string request;
   // Where the client is: "ipv4:10.0.0.1:40000" or "ipv6:%5B::1%5D:40000".
   std::shared_ptr<const std::string> peer;
+  CallMetadata metadata;
   Instant began;
   Instant deadline = Instant::Never();
   // From when it is served.

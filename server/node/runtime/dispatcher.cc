@@ -143,6 +143,19 @@ std::optional<Status> Dispatcher::GetStatusNow(Duration timeout) {
   return result.Take(environment_.Now() + timeout).value_or(std::nullopt);
 }
 
+bool Dispatcher::CanRead(Duration timeout) {
+  const Promise<bool> result(environment_);
+  const Instant deadline = environment_.Now() + timeout;
+  Submit(
+      Read{.keys = {"k"}}, deadline, [result](const ReplyResult& reply, const AnswerBytes::Hold&) {
+        const auto* refusal = std::get_if<Refusal>(&reply);
+        const auto* unserved = std::get_if<Unserved>(&reply);
+        result.Set(refusal != nullptr ? refusal->kind == RefusalKind::kOverloaded
+                                      : unserved == nullptr || *unserved == Unserved::kQueueFull);
+      });
+  return result.Take(deadline).value_or(false);
+}
+
 void Dispatcher::StoreApplied(std::function<void(bool stored)> done) {
   Enqueue(StoreQuery{std::move(done)});
 }
@@ -162,7 +175,8 @@ Request Dispatcher::Accept(ClientRequest request) {
   Dequeued(request);
   last_request_ = last_request_.Next();
   in_flight_.emplace_hint(in_flight_.end(), last_request_, std::move(request.done));
-  return {last_request_, request.deadline, std::move(request.body), request.forwards};
+  return {last_request_, request.deadline, std::move(request.body), request.forwards,
+          request.waits_for_leader};
 }
 
 void Dispatcher::Accept(StoreQuery query, const Replica& replica) {

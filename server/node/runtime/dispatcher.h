@@ -75,8 +75,9 @@ class Dispatcher {
     RequestBody body;
     Instant deadline;
     ReplyCallback done;
-    bool forwards = false;  // Request::forwards
-    std::size_t bytes = 0;  // set on admission
+    bool forwards = false;          // Request::forwards
+    bool waits_for_leader = false;  // Request::waits_for_leader
+    std::size_t bytes = 0;          // set on admission
   };
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
@@ -106,6 +107,9 @@ class Dispatcher {
   // Nullopt if the core thread has stopped, or has not responded within `timeout`. Not on that thread.
   std::optional<Status> GetStatusNow(Duration timeout);
 
+  // Whether a linearizable read succeeds within `timeout`, or fails only for overload. Not on the core thread.
+  bool CanRead(Duration timeout);
+
   // Requests a checkpoint, and calls `done` exactly once: with true on the core thread, when state.db
   // durably holds all that is applied now, or with false if the node stops first. `done` must not block.
   void StoreApplied(std::function<void(bool stored)> done);
@@ -116,6 +120,8 @@ class Dispatcher {
   AdmissionCounts admission() const;
   // The replica's current term, at most some 50 ms late.
   Term term() const { return {term_.load()}; }
+  // Whether the replica knows a leader.
+  bool has_leader() const { return has_leader_; }
   // Of the data that the replica has applied.
   Revision revision() const { return {revision_.load()}; }
 
@@ -165,7 +171,10 @@ class Dispatcher {
 
   void Respond(Reply reply);
   void Notify(std::vector<WatchAnswer> answers);
-  void SetTerm(Term term) { term_ = term.value; }
+  void SetTerm(Term term, NodeId leader) {
+    term_ = term.value;
+    has_leader_ = leader != NodeId();
+  }
   void SetRevision(Revision revision) { revision_ = revision.value; }
 
   bool has_requests_in_flight() const { return !in_flight_.empty(); }
@@ -189,6 +198,7 @@ class Dispatcher {
   std::atomic<std::uint64_t> last_watch_stream_;
   std::atomic<std::uint64_t> term_ = 0;
   std::atomic<std::uint64_t> revision_ = 0;
+  std::atomic<bool> has_leader_ = false;
   std::atomic<bool> admitting_ = true;
   std::atomic<std::size_t> queued_requests_ = 0;
   std::atomic<std::size_t> queued_request_bytes_ = 0;

@@ -91,10 +91,8 @@ void HealthMonitor::LookForTroubles(const Status& status) {
   } else if (!leaderless_since_) {
     leaderless_since_ = now;
   }
-  const bool has_leader =
-      !leaderless_since_ || now < *leaderless_since_ + election_timeout_ * kEndsWatchesAfter;
-  if (std::exchange(has_leader_, has_leader) != has_leader) {
-    callbacks_.set_has_leader(has_leader);
+  if (leaderless_since_ && now >= *leaderless_since_ + election_timeout_ * kEndsWatchesAfter) {
+    callbacks_.lost_leader();
   }
   const std::vector<Trouble> troubles = TroublesOf(*node_.settings, status, node_.links());
   std::erase_if(troubles_, [&troubles](const auto& told) {

@@ -25,8 +25,8 @@ class HealthMonitor {
   // Called by the monitor's task when the value changes.
   struct Callbacks {
     std::function<void(bool)> set_serving;  // IsReady(); false at first
-    // False after three election timeouts without a leader; true at first.
-    std::function<void(bool)> set_has_leader;
+    // Called at each look after three election timeouts without a leader.
+    std::function<void()> lost_leader;
   };
 
   // `node` and `log` must outlive the monitor.
@@ -56,7 +56,6 @@ class HealthMonitor {
   std::map<std::string, Instant> troubles_;  // when each was logged, by event
   std::optional<Instant> leaderless_since_;
   bool serving_ = false;
-  bool has_leader_ = true;
   bool many_sessions_ = false;
 
   PeriodicTask task_;

@@ -22,7 +22,10 @@
 
 namespace lockstep::server {
 
-// Sizes and times that no setting changes. The simulator draws tiny ones.
+// What etcd allows for gRPC beyond the size of a request.
+inline constexpr std::size_t kRequestOverheadBytes = 512 << 10;
+
+// Sizes and times that no setting of their own changes. The simulator draws tiny ones.
 struct ServiceThresholds {
   // An etcd request gets a response after so long, whatever became of it.
   Duration request_timeout = Seconds(7);
@@ -32,6 +35,8 @@ struct ServiceThresholds {
   std::size_t encoded_piece_bytes = 64 << 10;
   // Of a watch response, for a client that accepts fragments.
   std::size_t watch_fragment_bytes = 2 << 20;
+  // Of one with several revisions. gRPC clients accept 4 MiB by default.
+  std::size_t watch_response_bytes = 2 << 20;
   // Keys and bytes that a scan reads in one step. More would delay other requests, and many clients
   // accept no message of more than 4 MiB.
   std::uint64_t scan_first_keys = 10;

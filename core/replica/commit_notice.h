@@ -1,0 +1,43 @@
+// Followers learn of a commit from the next append. An idle leader sends none, so it tells them: else their
+// serializable reads would be a heartbeat interval behind.
+
+#ifndef LOCKSTEP_CORE_REPLICA_COMMIT_NOTICE_H_
+#define LOCKSTEP_CORE_REPLICA_COMMIT_NOTICE_H_
+
+#include "core/raft/node.h"
+#include "core/types.h"
+
+namespace lockstep {
+
+class CommitNotice {
+ public:
+  // ReplicaConfig::commit_notice_delay.
+  explicit CommitNotice(Duration delay) : delay_(delay) {}
+
+  // To be called after each input.
+  void Proceed(raft::Node& node) {
+    if (delay_ == Duration() || node.role() != raft::Role::kLeader) {
+      due_ = Instant::Never();
+    } else if (committed_ != node.commit_index()) {
+      committed_ = node.commit_index();
+      const bool has_peers = node.membership().membership.members.size() > 1;
+      due_ = has_peers ? node.now() + delay_ : Instant::Never();
+    } else if (node.now() >= due_) {
+      due_ = Instant::Never();
+      if (committed_ == node.log().last_index()) {  // else another commit follows
+        node.TellCommitIndex();
+      }
+    }
+  }
+
+  Instant next_deadline() const { return due_; }
+
+ private:
+  Duration delay_;
+  Index committed_;
+  Instant due_ = Instant::Never();
+};
+
+}  // namespace lockstep
+
+#endif  // LOCKSTEP_CORE_REPLICA_COMMIT_NOTICE_H_
