@@ -31,11 +31,15 @@ endif
 rpc_src = files(
   'os/listener.cc',
   'rpc/certificate.cc',
+  'rpc/chain_verifier.cc',
   'rpc/client_connection.cc',
   'rpc/encodings.cc',
   'rpc/frame_filter.cc',
+  'rpc/http2_api.cc',
   'rpc/http2_connection.cc',
   'rpc/http2_response.cc',
+  'rpc/http_api.cc',
+  'rpc/pem_files.cc',
   'rpc/port.cc',
   'rpc/reflection.cc',
   'rpc/relay.cc',
@@ -87,6 +91,7 @@ server_src = files(
   'daemon/replica_runtime.cc',
   'http/gateway.cc',
   'http/http_server.cc',
+  'http/open_response.cc',
   'observe/etcd_metrics.cc',
   'observe/health_pages.cc',
   'observe/log.cc',
@@ -105,7 +110,7 @@ if grouped
 endif
 server_deps = [node_services_dep, server_driver_dep, node_files_dep, peers_dep, settings_dep,
   dependency('prometheus-cpp-core'),
-  dependency('libmicrohttpd')]
+  dependency('libmicrohttpd'), cpp.find_library('wslay')]
 server_lib = static_library('server', server_src, include_directories : root_inc,
   dependencies : server_deps + [cli11_dep, dependency('tomlplusplus'), dependency('yaml-0.1')])
 server_dep = declare_dependency(link_with : server_lib, dependencies : server_deps)

@@ -286,7 +286,7 @@ def unenforceable_settings_stop_the_start(site):
             ('first YAML document', f'{OPEN}---\nlisten-peer-urls: {secure_url}'),
             ('allowed-cn: not supported', f'{GROUP}: {{{KEYS}, allowed-cn: [alice]}}'),
             ('ca-file: not supported', f'{GROUP}: {{{KEYS}, ca-file: clients.pem}}'),
-            ('allowed-cn: this is not served', OPEN + 'peer-transport-security: {<<: {Allowed-CN: [alice]}}'),
+            ('allowed-cn: cannot be enforced', OPEN + 'peer-transport-security: {<<: {Allowed-CN: [alice]}}'),
             ('set twice', f'{GROUP}: {{{KEYS}, {CA}, trusted-ca-file: ""}}'),
             ('set twice', f'{CA}\n{GROUP}: {{{KEYS}, trusted-ca-file: ""}}'),
             ('set twice', f'{GROUP}: {{{CA}}}\n{OPEN}'),

@@ -167,7 +167,7 @@ class Tests:
                                     lambda: client.put(b'key', b'x' * 30_000_000))
                 assert 'larger than max' in error.details(), error
             expect_code(grpc.StatusCode.RESOURCE_EXHAUSTED,
-                        lambda: client.get(b'key', metadata=[('many', 'x' * 20_000)]))
+                        lambda: client.get(b'key', metadata=[('many', 'x' * 40_000), ('more', 'x' * 40_000)]))
             client.get(b'key')
             assert running.is_active()
             running.cancel()

@@ -64,7 +64,7 @@ class Tests:
         connection.request('POST', '/version', body=iter([b'some', b'body']), encode_chunked=True,
                            headers={'Transfer-Encoding': 'chunked'})
         answer = connection.getresponse()
-        assert (answer.status, answer.headers['allow']) == (405, 'GET, HEAD')
+        assert (answer.status, answer.headers['allow']) == (405, 'GET, HEAD, OPTIONS')
         answer.read()
         assert connection.sock is kept
         connection.close()

@@ -60,9 +60,11 @@ script_tests = {
   'ctl import' : bin,
   'ctl lock' : bin,
   'disk faults' : bin,
+  'etcd flags' : bin,
   'etcd program' : [meson.project_source_root(), bin],
   'etcd restore' : bin,
   'etcd snapshots' : [bin, files('../formats/etcd-3.4.snapshot.xz')],
+  'etcd wire' : bin,
   'floods' : bin,
   'formats' : [bin, files('../formats/log-2-state-3.tar.xz', '../formats/log-4-state-6.tar.xz')],
   'grpc clients' : [meson.project_source_root(), bin],
@@ -71,9 +73,10 @@ script_tests = {
   'kv limits' : bin,
   'recovered history' : bin,
   'restarts' : bin,
+  'tls layouts' : bin,
   'two clusters' : bin,
 }
-under_asan = ['access', 'etcd snapshots', 'formats', 'http clients', 'json clients']
+under_asan = ['access', 'etcd snapshots', 'formats', 'http clients', 'json clients', 'tls layouts']
 foreach name, arguments : script_tests
   test(name, debian_python, args : [files(name.underscorify() + '_test.py'), arguments], protocol : 'tap',
     suite : name in under_asan ? ['asan'] : [], timeout : 600, priority : 1, depends : [lockstepd, lockstepctl])

@@ -77,7 +77,7 @@ TEST(EtcdFlagsTest, KubeadmsCommandLineIsUnderstood) {
               "--snapshot-count=20000",
               "--trusted-ca-file=/pki/ca.crt"});
   EXPECT_EQ(settings.client_address(), (Address{"127.0.0.1", 2379}));
-  EXPECT_EQ(settings.also_listen_client, (std::vector<Address>{{"10.0.0.1", 2379}}));
+  EXPECT_EQ(settings.client_urls.back().address, (Address{"10.0.0.1", 2379}));
   EXPECT_EQ(settings.listen_metrics, (Address{"127.0.0.1", 2381}));
   EXPECT_EQ(settings.advertised_peer_address(), (Address{"10.0.0.1", 2380}));
   EXPECT_EQ(settings.cert_file, "/pki/server.crt");
@@ -174,7 +174,7 @@ TEST(EtcdFlagsTest, EachMistakeIsNamed) {
       {{"--advertise-client-urls=http://127.0.0.1"},
        "--advertise-client-urls: 'http://127.0.0.1' is not of the form http://HOST:PORT"},
       {{"--listen-client-urls=unix://a:1", "--advertise-client-urls=http://a:1"},
-       "--listen-client-urls: 'unix://a:1' is a Unix socket, and only TCP is served"},
+       "--listen-client-urls: an http or https URL is required"},
       {{"--listen-client-urls=http://a:1,https://a:2", "--advertise-client-urls=http://a:1"},
        "--listen-client-urls: http and https together are not served"},
       {{"--listen-client-urls=https://a:1", "--advertise-client-urls=https://a:1"},

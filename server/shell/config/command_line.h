@@ -17,9 +17,10 @@ namespace lockstep::server {
 
 // What a command line asks for.
 struct Invocation {
-  // Set: print it to standard output and end with success (--help, --version, --check-config).
+  // Set: print it to standard output and end with success (--help, --version).
   std::optional<std::string> print;
-  Settings settings;  // checked; meaningful unless `print` is set
+  bool checks_only = false;  // --check-config
+  Settings settings;         // checked; meaningful unless `print` is set
 };
 
 // `arguments` without the program's name. InvalidArgument is one line for standard error.

@@ -95,7 +95,8 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
       ->allow_extra_args(false)
       ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll)
       ->group("Program");
-  app.add_flag("--check-config", check_config, "Check flags and file, touch nothing, and end.")
+  app.add_flag("--check-config", check_config,
+               "Check flags, file and TLS files, touch nothing, and end.")
       ->group("Program");
   app.add_flag("--version", version, "Print the versions of program and formats, and end.")
       ->group("Program");
@@ -149,9 +150,7 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
   if (const absl::Status status = Check(invocation.settings); !status.ok()) {
     return status;
   }
-  if (check_config) {
-    invocation.print = "The configuration is valid.\n";
-  }
+  invocation.checks_only = check_config;
   return invocation;
 }
 

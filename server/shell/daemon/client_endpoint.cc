@@ -14,6 +14,8 @@ namespace {
 // One host gets so many of the clients' descriptors for each that it must leave to the others.
 constexpr int kGreedyToOthers = 7;
 
+constexpr std::size_t kDescriptorsOfHttpClient = 3;  // its connection, and the relay
+
 // Room for all that our clients send, and for what is a little too large: what is beyond a limit
 // gets an answer that names the limit. What is far too large is not read.
 std::size_t RequestRoom(const Settings& settings) {
@@ -25,13 +27,20 @@ std::size_t RequestRoom(const Settings& settings) {
 std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
                                                   rpc::PortOptions options, Services* services,
                                                   Metrics* metrics, const Pages& find_page) {
+  rpc::PortOptions monitors = options;
   options.name = "clients";
+  options.silence = settings.client_keepalive_interval;
+  options.answer_time = settings.client_keepalive_timeout;
   options.methods = services->EtcdMethods();
   gateway_ = std::make_unique<etcd::Gateway>(
-      options.methods, [this](std::function<void()> task) { port_->Run(std::move(task)); });
-  // The bytes of a request take more room as JSON.
-  absl::StatusOr<std::unique_ptr<HttpServer>> pages =
-      HttpServer::Start(find_page, gateway_->Api(RequestRoom(settings) * 3 / 2));
+      options.methods, [this](std::function<void()> task) { port_->Run(std::move(task)); },
+      RaiseOpenFilesLimit(settings.open_files_max) / kDescriptorsOfHttpClient / 2);
+  if (settings.serves_json) {
+    // The bytes of a request take more room as JSON.
+    options.api = gateway_->Api(RequestRoom(settings) * 3 / 2);
+  }
+  options.api.cors_origins = settings.cors_origins;
+  absl::StatusOr<std::unique_ptr<HttpServer>> pages = HttpServer::Start(find_page, options.api);
   if (!pages.ok()) {
     return client_listeners_.CannotListen(pages.status());
   }
@@ -44,7 +53,10 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
       &options.methods);
   metrics->AddMethods(options.methods);
   options.message_bytes_max = RequestRoom(settings);
-  options.after_turn = [services] { services->AfterTurn(); };
+  options.after_turn = [this, services] {
+    gateway_->ExpireStreams();
+    services->AfterTurn();
+  };
   options.admits_greedy = [this](int connection) {
     const bool admits =
         LeavesDescriptors(connection + connection / kGreedyToOthers, kKeptFromClients);
@@ -60,10 +72,9 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     }
   };
   options.pages = find_page;
-  options.needs_http1 = &etcd::Gateway::Serves;
   port_ = std::make_unique<rpc::Port>(std::move(options));
-  if (std::optional<StartFailure> failure =
-          client_listeners_.Start([this](int connection) { port_->Serve(connection); })) {
+  if (std::optional<StartFailure> failure = client_listeners_.Start(
+          [this](int connection, bool is_plaintext) { port_->Serve(connection, is_plaintext); })) {
     return failure;
   }
   if (!settings.listen_metrics) {
@@ -75,7 +86,20 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     return metrics_listeners_.CannotListen(pages.status());
   }
   metrics_pages_ = *std::move(pages);
-  return metrics_listeners_.Start([this](int connection) { metrics_pages_->Serve(connection); });
+  if (std::any_of(settings.metrics_urls.begin(), settings.metrics_urls.end(),
+                  [](const Url& url) { return url.is_encrypted; })) {
+    monitors.name = "monitors";
+    monitors.pages = find_page;
+    monitors.serve_http = [this](int connection) { metrics_pages_->Serve(connection); };
+    metrics_port_ = std::make_unique<rpc::Port>(std::move(monitors));
+  }
+  return metrics_listeners_.Start([this](int connection, bool is_plaintext) {
+    if (metrics_port_ == nullptr || is_plaintext) {
+      metrics_pages_->Serve(connection);
+    } else {
+      metrics_port_->Serve(connection);
+    }
+  });
 }
 
 void ClientEndpoint::Drain(Duration timeout) {
@@ -95,6 +119,7 @@ void ClientEndpoint::Stop(Duration grace) {
 void ClientEndpoint::StopHttp() {
   pages_.reset();
   metrics_listeners_.Stop();
+  metrics_port_.reset();
   metrics_pages_.reset();
   gateway_.reset();
 }

@@ -49,7 +49,8 @@ class ClientEndpoint {
   std::unique_ptr<rpc::Port> port_;
   std::unique_ptr<etcd::Gateway> gateway_;
   std::unique_ptr<HttpServer> metrics_pages_;
-  std::unique_ptr<HttpServer> pages_;  // with the gateway
+  std::unique_ptr<rpc::Port> metrics_port_;  // for https; null without
+  std::unique_ptr<HttpServer> pages_;        // with the gateway
 };
 
 }  // namespace lockstep::server

@@ -7,23 +7,31 @@
 
 namespace lockstep::server {
 
-std::optional<StartFailure> Listeners::Bind(Address* first, const std::vector<Address>& more) {
-  std::vector<Address> addresses = {*first};
-  addresses.insert(addresses.end(), more.begin(), more.end());
-  for (const Address& address : addresses) {
-    absl::StatusOr<std::unique_ptr<Listener>> bound = Listener::Bind(address);
+std::optional<StartFailure> Listeners::Bind(Address* first, const std::vector<Url>& urls) {
+  const Address wanted = *first;
+  // Without URLs, the port's TLS settings decide.
+  for (const Url& url :
+       urls.empty() ? std::vector<Url>{{.is_encrypted = true, .address = wanted}} : urls) {
+    absl::StatusOr<std::unique_ptr<Listener>> bound =
+        url.socket_path.empty() ? Listener::Bind(url.address) : Listener::BindUnix(url.socket_path);
     if (!bound.ok()) {
       return CannotListen(bound.status());
     }
-    listeners_.push_back(*std::move(bound));
+    if (url.address == wanted) {
+      *first = (*bound)->address();
+    }
+    listeners_.push_back({*std::move(bound), !url.is_encrypted});
   }
-  *first = listeners_.front()->address();
   return std::nullopt;
 }
 
-std::optional<StartFailure> Listeners::Start(const std::function<void(int)>& serve) {
-  for (const std::unique_ptr<Listener>& listener : listeners_) {
-    if (const absl::Status started = listener->Start(kept_descriptors_, serve); !started.ok()) {
+std::optional<StartFailure> Listeners::Start(const std::function<void(int, bool)>& serve) {
+  for (const Bound& each : listeners_) {
+    const absl::Status started = each.listener->Start(
+        kept_descriptors_, [serve, is_plaintext = each.is_plaintext](int connection) {
+          serve(connection, is_plaintext);
+        });
+    if (!started.ok()) {
       return CannotListen(started);
     }
   }
@@ -31,15 +39,15 @@ std::optional<StartFailure> Listeners::Start(const std::function<void(int)>& ser
 }
 
 void Listeners::Stop() {
-  for (const std::unique_ptr<Listener>& listener : listeners_) {
-    listener->Stop();
+  for (const Bound& each : listeners_) {
+    each.listener->Stop();
   }
 }
 
 std::uint64_t Listeners::refused() const {
   std::uint64_t refused = 0;
-  for (const std::unique_ptr<Listener>& listener : listeners_) {
-    refused += listener->refused();
+  for (const Bound& each : listeners_) {
+    refused += each.listener->refused();
   }
   return refused;
 }

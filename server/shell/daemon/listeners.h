@@ -11,6 +11,7 @@
 
 #include "absl/status/status.h"
 #include "server/node/base/address.h"
+#include "server/node/base/contact.h"
 #include "server/node/base/start_failure.h"
 #include "server/shell/os/listener.h"
 
@@ -28,10 +29,12 @@ class Listeners {
   Listeners(const char* setting, std::uint64_t kept_descriptors)
       : setting_(setting), kept_descriptors_(kept_descriptors) {}
 
-  // Sets `first` to the address that was bound.
-  std::optional<StartFailure> Bind(Address* first, const std::vector<Address>& more);
-  // Passes each connection to `serve`, until Stop().
-  std::optional<StartFailure> Start(const std::function<void(int)>& serve);
+  // Binds `first`, and the others of `urls`. Sets `first` to the address that was bound.
+  std::optional<StartFailure> Bind(Address* first, const std::vector<Url>& urls);
+  // Passes each connection to `serve`, until Stop(). `is_plaintext`: its URL says so, whatever the port's TLS
+  // settings are.
+  std::optional<StartFailure> Start(
+      const std::function<void(int connection, bool is_plaintext)>& serve);
   void Stop();
 
   // Connections that were refused for want of descriptors, also after Stop().
@@ -41,7 +44,11 @@ class Listeners {
  private:
   const char* const setting_;
   const std::uint64_t kept_descriptors_;
-  std::vector<std::unique_ptr<Listener>> listeners_;
+  struct Bound {
+    std::unique_ptr<Listener> listener;
+    bool is_plaintext = false;
+  };
+  std::vector<Bound> listeners_;
 };
 
 }  // namespace lockstep::server

@@ -39,6 +39,7 @@
 #include "server/shell/os/mailbox.h"
 #include "server/shell/os/notify.h"
 #include "server/shell/os/system_host.h"
+#include "server/shell/rpc/certificates.h"
 #include "storage/standard_files.h"
 
 namespace lockstep::server {
@@ -302,7 +303,13 @@ absl::StatusOr<Invocation> ReadCommandLine(const std::string& program,
 }
 
 int Main(const std::string& program, const std::vector<std::string>& arguments) {
-  const absl::StatusOr<Invocation> invocation = ReadCommandLine(program, arguments);
+  absl::StatusOr<Invocation> invocation = ReadCommandLine(program, arguments);
+  if (invocation.ok() && invocation->checks_only) {
+    invocation->print = "The configuration is valid.\n";
+    if (const absl::Status tls = Certificates::Check(invocation->settings); !tls.ok()) {
+      invocation = tls;
+    }
+  }
   if (!invocation.ok()) {
     std::cerr << "lockstepd: " << std::string(invocation.status().message()) << "\n";
     return Code(ExitCode::kUsage);

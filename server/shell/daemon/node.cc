@@ -120,15 +120,14 @@ class Node::Impl {
   // Before anything else is touched: of two nodes that were started by mistake, the second ends
   // here.
   Failure BindAll() {
-    if (Failure failure = peer_listeners_.Bind(&addresses_.peer, settings_.also_listen_peer)) {
+    if (Failure failure = peer_listeners_.Bind(&addresses_.peer, settings_.peer_urls)) {
       return failure;
     }
-    if (Failure failure =
-            client_listeners_.Bind(&addresses_.client, settings_.also_listen_client)) {
+    if (Failure failure = client_listeners_.Bind(&addresses_.client, settings_.client_urls)) {
       return failure;
     }
     return addresses_.metrics
-               ? metrics_listeners_.Bind(&*addresses_.metrics, settings_.also_listen_metrics)
+               ? metrics_listeners_.Bind(&*addresses_.metrics, settings_.metrics_urls)
                : std::nullopt;
   }
 
@@ -158,7 +157,10 @@ class Node::Impl {
     if (target.substr(0, target.find('?')) == "/metrics") {
       return Page{"text/plain; version=0.0.4; charset=utf-8", metrics_.Describe(sample)};
     }
-    std::optional<Page> page = HealthPage(target, sample.status, !sample.other_cluster);
+    std::optional<Page> page =
+        HealthPage(target, sample.status, !sample.other_cluster,
+                   {.can_read = [this] { return runtime_->driver().CanRead(Seconds(1)); },
+                    .must_vote = settings_.etcd ? settings_.node_id : NodeId()});
     if (page && target.substr(0, target.find('?')) == "/health") {
       metrics_.CountHealth(page->code == 200);
     }

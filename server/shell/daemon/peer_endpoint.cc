@@ -25,7 +25,7 @@ rpc::PortOptions PeerEndpoint::WithRaft(rpc::PortOptions options) {
 }
 
 std::optional<StartFailure> PeerEndpoint::Listen() {
-  return listeners_.Start([this](int connection) { port_.Serve(connection); });
+  return listeners_.Start([this](int connection, bool) { port_.Serve(connection); });
 }
 
 void PeerEndpoint::Refuse() {

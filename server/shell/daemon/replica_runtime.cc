@@ -78,7 +78,8 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings, storage::NodeSt
       std::make_unique<Driver>(std::move(replica), limits, &disk_, sender, &surroundings.observer);
   started_driver_ = driver_.get();
   context_ = {.settings = &settings_,
-              .thresholds = {},
+              .thresholds = {.watch_fragment_bytes =
+                                 settings_.core.limits.request_bytes_max + kRequestOverheadBytes},
               .environment = &net::SystemEnvironment(),
               .files = &SystemFileSystem(),
               .dispatcher = driver_.get(),

@@ -278,7 +278,7 @@ void Driver::Observe(const std::vector<Event>& events) {
     return;
   }
   const Status status = replica_.GetStatus(now);
-  SetTerm(status.term);
+  SetTerm(status.term, status.leader);
   if (!events.empty()) {
     observer_->OnEvents(events, status);
   }

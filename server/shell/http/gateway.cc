@@ -27,12 +27,10 @@ using google::protobuf::util::TypeResolver;
 
 constexpr char kTypes[] = "type.googleapis.com";
 
-// Answers in parts that are open at the same time. They leave connections to others.
-constexpr std::size_t kOpenStreamsMax = 2'000;
 // Messages that a client may send to a stream in one body.
 constexpr std::size_t kMessagesMax = 1'000;
 // What is so large takes long to translate. No small one should wait for it.
-constexpr std::size_t kLarge = 64 << 10;
+constexpr std::size_t kLarge = HttpAnswer::kSmallBodyBytes;
 
 struct PathOfMethod {
   std::string_view path;    // after "/v3"
@@ -167,13 +165,13 @@ class ErrorAnswer final : public HttpAnswer {
   const rpc::Status error_;
 };
 
-// The JSON values that stand in `body` one after the other. What has no end is the last one.
-std::vector<std::string_view> SplitValues(std::string_view body) {
+// The first `max` of the JSON values that stand in `body` one after the other. What has no end is the last one.
+std::vector<std::string_view> SplitValues(std::string_view body, std::size_t max) {
   std::vector<std::string_view> values;
   std::size_t begin = std::string_view::npos;
   std::size_t depth = 0;
   bool in_text = false;
-  for (std::size_t i = 0; i < body.size(); ++i) {
+  for (std::size_t i = 0; i < body.size() && values.size() < max; ++i) {
     const char next = body[i];
     if (begin == std::string_view::npos) {
       if (next == ' ' || next == '\t' || next == '\r' || next == '\n') {
@@ -347,12 +345,14 @@ class Gateway::Outbox {
 // A unary call.
 class Gateway::UnaryAnswer final : public HttpAnswer {
  public:
-  UnaryAnswer(Gateway* gateway, const Route* route, std::string body, std::function<void()> wake)
+  UnaryAnswer(Gateway* gateway, const Route* route, HttpRequest request, std::function<void()> wake)
       : gateway_(*gateway), route_(*route), outbox_(std::make_shared<Outbox>(std::move(wake))) {
+    std::string body = std::exchange(request.body, {});
     gateway_.Read(route_, std::move(body), outbox_,
-                  [gateway, method = route_.method, outbox = outbox_](Messages requests) {
-                    gateway->run_([method, outbox, request = std::move(requests.front())] {
-                      Begin(*method, request, outbox);
+                  [gateway, method = route_.method, outbox = outbox_,
+                   head = std::move(request)](Messages requests) {
+                    gateway->run_([method, outbox, head, message = std::move(requests.front())] {
+                      Begin(*method, head, message, outbox);
                     });
                   });
   }
@@ -388,13 +388,17 @@ class Gateway::UnaryAnswer final : public HttpAnswer {
   };
 
   // On the port's thread.
-  static void Begin(const rpc::Method& method, const std::string& request,
+  static void Begin(const rpc::Method& method, const HttpRequest& head, const std::string& request,
                     const std::shared_ptr<Outbox>& outbox) {
     static const auto peer = std::make_shared<const std::string>("http");
     std::unique_ptr<rpc::Call> call = method.make();
     call->request = request;
     call->peer = peer;
     call->began = Driver::Now();
+    call->deadline = head.timeout ? call->began + *head.timeout : Instant::Never();
+    for (const auto& [name, value] : head.metadata) {
+      call->metadata.Take(name, value);
+    }
     call->origin.to = new Taker(outbox);
     call->counted.emplace(method.counts);
     method.serve(std::move(call));
@@ -429,18 +433,27 @@ class Gateway::Stream final : public rpc::Client {
         outbox_(std::move(outbox)),
         metadata_(std::move(metadata)) {}
 
-  void Open(const rpc::Method& method, const Messages& messages) {
+  void Open(const rpc::Method& method) {
     counted_.emplace(method.counts);
     exchange_ = method.open(this);
+  }
+
+  void Receive(const Messages& messages, bool has_more) {
     for (const std::string& message : messages) {
       if (exchange_ != nullptr && !has_ended_) {
         exchange_->OnMessage(message);
       }
     }
-    if (exchange_ != nullptr && !has_ended_) {
+    if (exchange_ != nullptr && !has_ended_ && !has_more) {
       exchange_->OnHalfClosed();
     }
   }
+
+  void Expire() {
+    exchange_.reset();
+    Finish({.code = StatusCode::kDeadlineExceeded, .text = "context deadline exceeded"});
+  }
+
   void OnRoom() {
     if (exchange_ != nullptr && !has_ended_) {
       exchange_->OnRoom();
@@ -476,6 +489,8 @@ class Gateway::Stream final : public rpc::Client {
   }
   std::size_t waiting_bytes() const override { return outbox_->bytes(); }
 
+  Instant deadline = Instant::Never();
+
  private:
   Gateway& gateway_;
   const std::uint64_t number_;
@@ -495,20 +510,39 @@ class Gateway::StreamAnswer final : public HttpAnswer {
         route_(*route),
         number_(++gateway->last_stream_),
         outbox_(std::make_shared<Outbox>(std::move(wake))) {
-    ++gateway_.open_streams_;
-    gateway_.Read(route_, std::move(request.body), outbox_,
-                  [gateway, method = route_.method, number = number_, outbox = outbox_,
-                   metadata = std::move(request.metadata)](Messages requests) {
-                    gateway->run_([gateway, method, number, outbox, metadata,
-                                   requests = std::move(requests)] {
-                      gateway->Begin(*method, number, outbox, metadata, requests);
-                    });
-                  });
+    gateway_.open_watches_ += route_.is_endless ? 1 : 0;
+    request.has_more = request.has_more && route_.takes_many;
+    std::string body = std::exchange(request.body, {});
+    gateway_.Read(
+        route_, std::move(body), outbox_,
+        [gateway, method = route_.method, number = number_, outbox = outbox_,
+         head = std::move(request)](Messages requests) {
+          gateway->run_([gateway, method, number, outbox, head, requests = std::move(requests)] {
+            gateway->Begin(*method, number, outbox, head, requests);
+          });
+        });
   }
+
   ~StreamAnswer() override {
-    --gateway_.open_streams_;
+    gateway_.open_watches_ -= route_.is_endless ? 1 : 0;
     outbox_->Close();
     gateway_.run_([gateway = &gateway_, number = number_] { gateway->streams_.erase(number); });
+  }
+
+  // Small bodies are translated at once, and so stay in order.
+  void Send(std::string body) override {
+    if (!route_.takes_many) {
+      return;
+    }
+    gateway_.Read(route_, std::move(body), outbox_,
+                  [gateway = &gateway_, number = number_](Messages requests) {
+                    gateway->run_([gateway, number, requests = std::move(requests)] {
+                      if (const auto found = gateway->streams_.find(number);
+                          found != gateway->streams_.end()) {
+                        found->second->Receive(requests, /*has_more=*/true);
+                      }
+                    });
+                  });
   }
 
   std::optional<Part> Next() override {
@@ -545,6 +579,7 @@ class Gateway::StreamAnswer final : public HttpAnswer {
     return route_.gives_many ? ErrorLine(*taken.end) : ErrorPart(*taken.end);
   }
   bool ends_with_client() const override { return true; }
+  bool is_endless() const override { return route_.is_endless; }
 
  private:
   static Part Translate(TypeResolver* types, const Route& route, const std::string& message) {
@@ -563,11 +598,12 @@ class Gateway::StreamAnswer final : public HttpAnswer {
   bool is_translating_ = false;  // a message, whose line comes as a part
 };
 
-Gateway::Gateway(const rpc::Methods& methods, RunOnPort run)
+Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max)
     : methods_(methods),
       run_(std::move(run)),
       types_(google::protobuf::util::NewTypeResolverForDescriptorPool(
-          kTypes, google::protobuf::DescriptorPool::generated_pool())) {
+          kTypes, google::protobuf::DescriptorPool::generated_pool())),
+      watches_max_(watches_max) {
   const auto type = [](const google::protobuf::Descriptor* message) {
     return absl::StrCat(kTypes, "/", message->full_name());
   };
@@ -585,6 +621,7 @@ Gateway::Gateway(const rpc::Methods& methods, RunOnPort run)
       route.response = type(described->output_type());
       route.takes_many = described->client_streaming();
       route.gives_many = described->server_streaming();
+      route.is_endless = path == "/watch" || path == "/election/observe";
     }
   }
   long_thread_ = std::thread([this] {
@@ -637,11 +674,12 @@ std::unique_ptr<HttpAnswer> Gateway::Serve(HttpRequest request, std::function<vo
     return std::make_unique<ErrorAnswer>(request.received);
   }
   if (route.method->open == nullptr) {
-    return std::make_unique<UnaryAnswer>(this, &route, std::move(request.body), std::move(wake));
+    return std::make_unique<UnaryAnswer>(this, &route, std::move(request), std::move(wake));
   }
-  if (open_streams_ >= kOpenStreamsMax) {
+  if (route.is_endless && open_watches_ >= watches_max_) {
     return std::make_unique<ErrorAnswer>(
-        Error(StatusCode::kResourceExhausted, "too many requests"));
+        Error(StatusCode::kResourceExhausted,
+              "too many watches over HTTP: raise open-files-max, or use gRPC"));
   }
   return std::make_unique<StreamAnswer>(this, &route, std::move(request), std::move(wake));
 }
@@ -651,7 +689,8 @@ void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox>
   const bool is_large = body.size() >= kLarge;
   auto read = [types = types_.get(), &route, body = std::move(body), outbox = std::move(outbox),
                done = std::move(done)] {
-    std::vector<std::string_view> values = SplitValues(body);
+    std::vector<std::string_view> values =
+        SplitValues(body, route.takes_many ? kMessagesMax + 1 : 1);
     if (!route.takes_many) {
       // No body is a message without fields, and what follows the first one is nobody's.
       values.resize(1, "{}");
@@ -680,13 +719,35 @@ void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox>
 }
 
 void Gateway::Begin(const rpc::Method& method, std::uint64_t stream,
-                    const std::shared_ptr<Outbox>& outbox, const HttpMetadata& metadata,
+                    const std::shared_ptr<Outbox>& outbox, const HttpRequest& head,
                     const Messages& requests) {
   if (outbox->is_closed()) {
     return;  // what ends the stream may have come before
   }
-  streams_.emplace(stream, std::make_unique<Stream>(this, stream, outbox, metadata))
-      .first->second->Open(method, requests);
+  Stream& opened =
+      *streams_.emplace(stream, std::make_unique<Stream>(this, stream, outbox, head.metadata))
+           .first->second;
+  if (head.timeout) {
+    opened.deadline = Driver::Now() + *head.timeout;
+    next_expiry_ = std::min(next_expiry_, opened.deadline);
+  }
+  opened.Open(method);
+  opened.Receive(requests, head.has_more);
+}
+
+void Gateway::ExpireStreams() {
+  if (next_expiry_ == Instant::Never() || Driver::Now() < next_expiry_) {
+    return;
+  }
+  const Instant now = Driver::Now();
+  next_expiry_ = Instant::Never();
+  for (const auto& [number, stream] : streams_) {
+    if (stream->deadline <= now) {
+      stream->Expire();
+    } else {
+      next_expiry_ = std::min(next_expiry_, stream->deadline);
+    }
+  }
 }
 
 void Gateway::TellRoom(std::uint64_t stream) {

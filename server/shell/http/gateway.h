@@ -1,4 +1,4 @@
-// etcd's API as JSON over HTTP/1.1: POST /v3/kv/range with {"key":"Zm9v"}. Each path stands for a method
+// etcd's API as JSON over HTTP: POST /v3/kv/range with {"key":"Zm9v"}. Each path stands for a method
 // that is also served over gRPC, and calls it. Numbers of 64 bits are texts in JSON, and bytes are in
 // base64.
 
@@ -7,6 +7,7 @@
 
 #include <google/protobuf/util/type_resolver.h>
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -19,8 +20,8 @@
 
 #include "server/node/etcd/streams.h"
 #include "server/node/rpc/call.h"
-#include "server/shell/http/http_api.h"
 #include "server/shell/os/mailbox.h"
+#include "server/shell/rpc/http_api.h"
 
 namespace lockstep::server::etcd {
 
@@ -28,7 +29,8 @@ class Gateway {
  public:
   // Calls those of `methods` that are etcd's. They belong to the thread on which `run` calls tasks, and
   // what they refer to must outlive the gateway.
-  Gateway(const rpc::Methods& methods, RunOnPort run);
+  // At most `watches_max` watches and observers are open at a time: they must leave connections to others.
+  Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max);
   // REQUIRES: the HTTP server that had Api() is gone, and `run` calls no more tasks.
   ~Gateway();
 
@@ -39,6 +41,9 @@ class Gateway {
   static bool Serves(const std::string& path);
   // These paths, with bodies of at most so many bytes. Refers to the gateway.
   HttpApi Api(std::size_t body_bytes_max);
+
+  // Ends the streams whose Grpc-Timeout has passed. To be called on the port's thread, at least each second.
+  void ExpireStreams();
 
  private:
   class Outbox;
@@ -54,6 +59,7 @@ class Gateway {
     // How many messages there may be, whatever the method is made of.
     bool takes_many = false;
     bool gives_many = false;
+    bool is_endless = false;  // HttpAnswer::is_endless()
   };
 
   std::unique_ptr<HttpAnswer> Serve(HttpRequest request, std::function<void()> wake);
@@ -63,15 +69,17 @@ class Gateway {
             std::function<void(Messages)> done);
   // On the port's thread: begins a stream, and tells it that its client has taken enough.
   void Begin(const rpc::Method& method, std::uint64_t stream, const std::shared_ptr<Outbox>& outbox,
-             const HttpMetadata& metadata, const Messages& requests);
+             const HttpRequest& head, const Messages& requests);
   void TellRoom(std::uint64_t stream);
 
   const rpc::Methods methods_;
   const RunOnPort run_;
   const std::unique_ptr<google::protobuf::util::TypeResolver> types_;
   std::map<std::string, Route, std::less<>> routes_;  // by their paths without "/v3"
-  std::uint64_t last_stream_ = 0;                     // the HTTP server's thread only
-  std::size_t open_streams_ = 0;                      // the same
+  const std::size_t watches_max_;
+  std::atomic<std::uint64_t> last_stream_ = 0;
+  std::atomic<std::size_t> open_watches_ = 0;
+  Instant next_expiry_ = Instant::Never();                              // the port's thread only
   std::unordered_map<std::uint64_t, std::unique_ptr<Stream>> streams_;  // the port's thread only
   Mailbox<std::function<void()>> long_work_;                            // translates what is large
   std::thread long_thread_;

@@ -35,41 +35,62 @@ constexpr std::chrono::seconds kBodyTime{60};
 // Bodies that are being received, all together.
 constexpr std::size_t kReceivingBytesMax = 256 << 20;
 
-constexpr unsigned int kConnectionsMax = 4096;
-constexpr std::size_t kConnectionBytes = 8 << 10;
+// The limit of open files comes first.
+constexpr unsigned int kConnectionsMax = 1'000'000;
+// For the headers of a request, and the buffers.
+constexpr std::size_t kConnectionBytes = 64 << 10;
 constexpr std::size_t kBlockBytes = 16 << 10;
 
 constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kDaemonId = ~std::uint64_t{0};
 
-HttpMetadata MetadataOf(MHD_Connection* connection) {
-  const auto add = [](void* all, MHD_ValueKind, const char* name, const char* value) {
-    constexpr char kPrefix[] = "grpc-metadata-";
-    if (value != nullptr && absl::StartsWithIgnoreCase(name, kPrefix)) {
-      static_cast<HttpMetadata*>(all)->emplace(absl::AsciiStrToLower(name + std::strlen(kPrefix)),
-                                               value);
-    }
+// Without its body.
+HttpRequest RequestOf(MHD_Connection* connection, const char* method, const char* path) {
+  const auto add = [](void* request, MHD_ValueKind, const char* name, const char* value) {
+    static_cast<HttpRequest*>(request)->TakeHeader(absl::AsciiStrToLower(name),
+                                                   value == nullptr ? "" : value);
     return MHD_YES;
   };
-  HttpMetadata metadata;
-  MHD_get_connection_values(connection, MHD_HEADER_KIND, add, &metadata);
-  return metadata;
+  HttpRequest request;
+  request.method = method;
+  request.path = path;
+  MHD_get_connection_values(connection, MHD_HEADER_KIND, add, &request);
+  return request;
 }
 
-MHD_Result Answer(MHD_Connection* connection, const Page& page) {
-  MHD_Response* const response = MHD_create_response_from_buffer(
-      page.text.size(), const_cast<char*>(page.text.data()), MHD_RESPMEM_MUST_COPY);
+// Empty if the request has none.
+std::string HeaderOf(MHD_Connection* connection, const char* name) {
+  const char* const value = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
+  return value == nullptr ? "" : value;
+}
+
+int DescriptorOf(MHD_Connection* connection) {
+  return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+}
+
+// Takes `response`, which may be null.
+MHD_Result Queue(const HttpApi& api, MHD_Connection* connection, int code, const char* type,
+                 MHD_Response* response) {
   if (response == nullptr) {
     return MHD_NO;
   }
-  MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, page.content_type.c_str());
-  if (page.code == MHD_HTTP_METHOD_NOT_ALLOWED) {
-    MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");
+  MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
+  if (code == MHD_HTTP_METHOD_NOT_ALLOWED) {
+    MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD, OPTIONS");
+  }
+  for (const auto& [name, value] : api.CorsHeaders(HeaderOf(connection, MHD_HTTP_HEADER_ORIGIN))) {
+    MHD_add_response_header(response, name.c_str(), value.c_str());
   }
   const MHD_Result queued =
-      MHD_queue_response(connection, static_cast<unsigned int>(page.code), response);
+      MHD_queue_response(connection, static_cast<unsigned int>(code), response);
   MHD_destroy_response(response);
   return queued;
+}
+
+MHD_Result Answer(const HttpApi& api, MHD_Connection* connection, const Page& page) {
+  return Queue(api, connection, page.code, page.content_type.c_str(),
+               MHD_create_response_from_buffer(
+                   page.text.size(), const_cast<char*>(page.text.data()), MHD_RESPMEM_MUST_COPY));
 }
 
 }  // namespace
@@ -87,6 +108,8 @@ struct HttpServer::Request {
   std::string body;
   absl::Status received;
   std::unique_ptr<HttpAnswer> answer;
+  std::unique_ptr<OpenResponse> open;  // has the connection
+  bool was_handed_over = false;
 
   // The part that is being sent.
   std::string out;
@@ -120,12 +143,12 @@ struct HttpServer::Callbacks {
   }
 
   static MHD_Result Handle(void* server, MHD_Connection* connection, const char* path,
-                           const char* method, const char*, const char* upload,
+                           const char* method, const char* version, const char* upload,
                            std::size_t* upload_size, void** seen) {
     HttpServer& self = *static_cast<HttpServer*>(server);
     Request& request = *static_cast<Request*>(*seen);
     if (!std::exchange(request.has_headers, true)) {
-      request.is_for_api = self.api_.serves != nullptr && self.api_.serves(path);
+      request.is_for_api = self.api_.Serves(path);
       if (request.is_for_api) {
         MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, kApiIdleSeconds);
       }
@@ -136,28 +159,65 @@ struct HttpServer::Callbacks {
       const std::string_view bytes(upload, std::exchange(*upload_size, 0));
       return !request.is_for_api || self.TakeBody(request, bytes) ? MHD_YES : MHD_NO;
     }
-    if (request.is_for_api) {
-      return AnswerApi(request, path, method);
+    if (request.was_handed_over) {
+      return MHD_NO;  // it has had its response
     }
     const std::string_view name = method;
+    if (name == MHD_HTTP_METHOD_OPTIONS) {
+      return Answer(self.api_, connection, {"text/plain", ""});
+    }
+    if (request.is_for_api) {
+      return absl::EqualsIgnoreCase(HeaderOf(connection, MHD_HTTP_HEADER_UPGRADE), "websocket")
+                 ? AcceptWebSocket(request, path)
+                 : AnswerApi(request, path, method,
+                             /*takes_chunks=*/std::strcmp(version, MHD_HTTP_VERSION_1_0) != 0);
+    }
     if (name != MHD_HTTP_METHOD_GET && name != MHD_HTTP_METHOD_HEAD) {
-      return Answer(connection, {"text/plain", "only GET and HEAD\n", MHD_HTTP_METHOD_NOT_ALLOWED});
+      return Answer(self.api_, connection,
+                    {"text/plain", "only GET and HEAD\n", MHD_HTTP_METHOD_NOT_ALLOWED});
     }
     if (const std::optional<Page> page = self.pages_(path + request.query)) {
-      return Answer(connection, *page);
+      return Answer(self.api_, connection, *page);
     }
-    return Answer(connection, {"text/plain", "there is no such page\n", MHD_HTTP_NOT_FOUND});
+    return Answer(self.api_, connection,
+                  {"text/plain", "there is no such page\n", MHD_HTTP_NOT_FOUND});
+  }
+
+  static MHD_Result AcceptWebSocket(Request& request, const char* path) {
+    HttpServer& self = *request.server;
+    const std::string key = HeaderOf(request.connection, "Sec-WebSocket-Key");
+    if (key.empty() || HeaderOf(request.connection, "Sec-WebSocket-Version") != "13") {
+      return Answer(self.api_, request.connection,
+                    {"text/plain", "only version 13 of WebSocket\n", MHD_HTTP_BAD_REQUEST});
+    }
+    // Browsers let any page open one, and leave the decision to the server.
+    if (const std::string origin = HeaderOf(request.connection, MHD_HTTP_HEADER_ORIGIN);
+        !origin.empty() && !self.api_.Allows(origin)) {
+      return Answer(self.api_, request.connection,
+                    {"text/plain", "this origin is not allowed: see --cors\n", MHD_HTTP_FORBIDDEN});
+    }
+    const auto serve = [&self, id = request.id,
+                        head = RequestOf(request.connection, "POST", path)](std::string body) {
+      HttpRequest whole = head;
+      whole.body = std::move(body);
+      whole.has_more = true;
+      return self.api_.serve(std::move(whole), [&self, id] { self.Wake(id); });
+    };
+    self.HandOver(request, RespondByWebSocket(DescriptorOf(request.connection), key, serve));
+    return MHD_YES;
   }
 
   // Called until there is a first part.
-  static MHD_Result AnswerApi(Request& request, const char* path, const char* method) {
+  static MHD_Result AnswerApi(Request& request, const char* path, const char* method,
+                              bool takes_chunks) {
     HttpServer& self = *request.server;
     if (request.answer == nullptr) {
       self.receiving_bytes_ -= request.body.size();
+      HttpRequest whole = RequestOf(request.connection, method, path);
+      whole.body = std::exchange(request.body, {});
+      whole.received.Update(request.received);
       request.answer =
-          self.api_.serve({method, path, std::exchange(request.body, {}),
-                           std::exchange(request.received, {}), MetadataOf(request.connection)},
-                          [&self, id = request.id] { self.Wake(id); });
+          self.api_.serve(std::move(whole), [&self, id = request.id] { self.Wake(id); });
       if (request.answer->ends_with_client()) {
         self.WatchForEnd(request);
       }
@@ -170,23 +230,22 @@ struct HttpServer::Callbacks {
       self.Suspend(request);
       return MHD_YES;
     }
+    if (!first->is_last && takes_chunks && request.answer->is_endless()) {
+      const auto cors = self.api_.CorsHeaders(HeaderOf(request.connection, MHD_HTTP_HEADER_ORIGIN));
+      self.HandOver(request, RespondInChunks(DescriptorOf(request.connection), cors, *first,
+                                             std::move(request.answer)));
+      return MHD_YES;
+    }
     const char* const type = "application/json";
     if (first->is_last && first->text.size() <= kBlockBytes) {
-      return Answer(request.connection, {type, std::move(first->text), first->code});
+      return Answer(self.api_, request.connection, {type, std::move(first->text), first->code});
     }
     request.out = std::move(first->text);
     request.is_last = first->is_last;
-    MHD_Response* const response =
+    return Queue(
+        self.api_, request.connection, first->code, type,
         MHD_create_response_from_callback(request.is_last ? request.out.size() : MHD_SIZE_UNKNOWN,
-                                          kBlockBytes, &Fill, &request, nullptr);
-    if (response == nullptr) {
-      return MHD_NO;
-    }
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
-    const MHD_Result queued =
-        MHD_queue_response(request.connection, static_cast<unsigned int>(first->code), response);
-    MHD_destroy_response(response);
-    return queued;
+                                          kBlockBytes, &Fill, &request, nullptr));
   }
 
   // Writes at most `room` bytes of an answer in parts.
@@ -290,8 +349,9 @@ void HttpServer::Loop() {
       const std::uint64_t id = events[static_cast<std::size_t>(i)].data.u64;
       const auto found = requests_.find(id);
       if (found != requests_.end()) {
-        found->second->has_left = true;
-        Resume(*found->second);
+        found->second->has_left |=
+            (events[static_cast<std::size_t>(i)].events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
+        Continue(*found->second);
       }
     }
   }
@@ -319,7 +379,7 @@ bool HttpServer::TakeArrivals() {
   }
   for (const std::uint64_t id : woken) {
     if (const auto found = requests_.find(id); found != requests_.end()) {
-      Resume(*found->second);
+      Continue(*found->second);
     }
   }
   return true;
@@ -351,6 +411,27 @@ bool HttpServer::TakeBody(Request& request, std::string_view bytes) {
   return true;
 }
 
+void HttpServer::HandOver(Request& request, std::unique_ptr<OpenResponse> response) {
+  request.open = std::move(response);
+  request.was_handed_over = true;
+  Suspend(request);
+  if (request.watched < 0) {
+    WatchForEnd(request);
+  }
+  Wake(request.id);
+}
+
+void HttpServer::Continue(Request& request) {
+  if (request.open != nullptr && request.open->Pump(request.has_left)) {
+    epoll_event next{.events = request.open->events() | EPOLLONESHOT, .data = {.u64 = request.id}};
+    if (epoll_ctl(epoll_, EPOLL_CTL_MOD, request.watched, &next) == 0) {
+      return;
+    }
+  }
+  request.open.reset();
+  Resume(request);
+}
+
 void HttpServer::Suspend(Request& request) {
   request.is_suspended = true;
   MHD_suspend_connection(request.connection);
@@ -363,11 +444,10 @@ void HttpServer::Resume(Request& request) {
 }
 
 void HttpServer::WatchForEnd(Request& request) {
-  const MHD_ConnectionInfo* const info =
-      MHD_get_connection_info(request.connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+  const int descriptor = DescriptorOf(request.connection);
   epoll_event end{.events = EPOLLRDHUP | EPOLLONESHOT, .data = {.u64 = request.id}};
-  if (info != nullptr && epoll_ctl(epoll_, EPOLL_CTL_ADD, info->connect_fd, &end) == 0) {
-    request.watched = info->connect_fd;
+  if (epoll_ctl(epoll_, EPOLL_CTL_ADD, descriptor, &end) == 0) {
+    request.watched = descriptor;
   }
 }
 

@@ -14,7 +14,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "server/shell/http/http_api.h"
+#include "server/shell/http/open_response.h"
+#include "server/shell/rpc/http_api.h"
 #include "server/shell/rpc/page.h"
 
 struct MHD_Connection;
@@ -24,7 +25,7 @@ namespace lockstep::server {
 
 class HttpServer {
  public:
-  // Serves GET and HEAD requests with `pages`, and all requests for the paths of `api` with it, until
+  // Serves GET and HEAD requests with `pages`, OPTIONS with 200, and all other requests for the paths of `api` with it, until
   // the server is destroyed.
   static absl::StatusOr<std::unique_ptr<HttpServer>> Start(Pages pages, HttpApi api = {});
   // Ends the answers that are under way.
@@ -54,6 +55,10 @@ class HttpServer {
   void Add(int connection);
   // False if the client has taken too long.
   bool TakeBody(Request& request, std::string_view bytes);
+  // Lets `response` have the connection, until it ends.
+  void HandOver(Request& request, std::unique_ptr<OpenResponse> response);
+  // After an event of its connection, or a wake.
+  void Continue(Request& request);
   void Suspend(Request& request);
   static void Resume(Request& request);
   // Learns it if the client leaves while there is nothing to send to it.

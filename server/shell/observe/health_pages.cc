@@ -39,24 +39,28 @@ class Target {
 
 struct Check {
   std::string name;
-  std::string failure;  // empty: all is well
+  std::function<std::string()> failure;  // empty text: all is well
 };
 
-// What a node must be able to do, `no_leader` being the words for a missing one.
+// What a node must be able to do, `no_leader` being the words for a missing one; empty if it needs none.
 std::string WhyNoLinearizableRead(const std::optional<Status>& status, bool belongs,
-                                  const char* no_leader) {
+                                  const char* no_leader, const HealthChecks& checks) {
   if (!status) {
     return "the node does not answer";
   }
   if (!belongs) {
     return "the data is of another cluster";
   }
-  return status->leader == NodeId() ? no_leader : "";
+  if (*no_leader == '\0' || status->leader == NodeId()) {
+    return no_leader;
+  }
+  return checks.can_read() ? "" : "a linearizable read has failed";
 }
 
-Page Health(const Target& target, const std::optional<Status>& status, bool belongs) {
+Page Health(const Target& target, const std::optional<Status>& status, bool belongs,
+            const HealthChecks& checks) {
   std::string failure = WhyNoLinearizableRead(
-      status, belongs, target.Has("serializable=true") ? "" : "RAFT NO LEADER");
+      status, belongs, target.Has("serializable=true") ? "" : "RAFT NO LEADER", checks);
   if (status && !status->inconsistency.empty() && !target.Has("exclude=CORRUPT")) {
     failure = "ALARM CORRUPT";
   }
@@ -80,11 +84,12 @@ std::optional<Page> ChecksPage(const Target& target, const std::string& path,
   bool is_known = is_for_all;
   bool is_well = true;
   std::string lines;
-  for (const auto& [name, failure] : checks) {
+  for (const auto& [name, check] : checks) {
     if (is_for_all ? target.Has("exclude=" + name)
                    : target.path() != absl::StrCat(path, "/", name)) {
       continue;
     }
+    const std::string failure = check();
     is_known = true;
     is_well = is_well && failure.empty();
     lines += failure.empty() ? absl::StrCat("[+]", name, " ok\n")
@@ -102,10 +107,10 @@ std::optional<Page> ChecksPage(const Target& target, const std::string& path,
 }  // namespace
 
 std::optional<Page> HealthPage(const std::string& target, const std::optional<Status>& status,
-                               bool belongs) {
+                               bool belongs, const HealthChecks& checks) {
   const Target asked(target);
   if (asked.path() == "/health") {
-    return Health(asked, status, belongs);
+    return Health(asked, status, belongs, checks);
   }
   if (asked.path() == "/version") {
     return Page{"application/json",
@@ -114,15 +119,23 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
                              R"(","storage":")", etcd::kEtcdClusterVersion, "\"}\n"),
                 kOk};
   }
-  const Check alive{"serializable_read", status ? "" : "the node does not answer"};
+  const Check alive{"serializable_read", [&] { return status ? "" : "the node does not answer"; }};
   if (std::optional<Page> page = ChecksPage(asked, "/livez", {alive})) {
     return page;
   }
-  return ChecksPage(
-      asked, "/readyz",
-      {{"data_corruption", status ? status->inconsistency : ""},
-       {alive.name, status && status->is_replaying ? kReplaying : alive.failure},
-       {"linearizable_read", WhyNoLinearizableRead(status, belongs, "there is no leader")}});
+  std::vector<Check> ready = {
+      {"data_corruption", [&] { return status ? status->inconsistency : ""; }},
+      {alive.name, [&] { return status && status->is_replaying ? kReplaying : alive.failure(); }},
+      {"linearizable_read",
+       [&] { return WhyNoLinearizableRead(status, belongs, "there is no leader", checks); }}};
+  if (checks.must_vote != NodeId()) {
+    ready.push_back({"non_learner", [&] {
+                       return status && status->membership.membership.IsVoter(checks.must_vote)
+                                  ? ""
+                                  : "the member is a learner";
+                     }});
+  }
+  return ChecksPage(asked, "/readyz", ready);
 }
 
 }  // namespace lockstep::server

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_HEALTH_PAGES_H_
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_HEALTH_PAGES_H_
 
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -11,6 +12,13 @@
 #include "server/shell/rpc/page.h"
 
 namespace lockstep::server {
+
+struct HealthChecks {
+  // Makes a linearizable read. Called only if a page needs it, and the node knows a leader.
+  std::function<bool()> can_read = [] { return true; };
+  // If not 0, /readyz has etcd's check non_learner, for this member.
+  NodeId must_vote = {};
+};
 
 //   /health    whether the node can serve writes and linearizable reads, as JSON
 //   /readyz    the same as a line for each check
@@ -26,7 +34,7 @@ namespace lockstep::server {
 // Whoever fails gets 503 and the reason. Nullopt for any other path. `status` is empty if the node
 // did not answer in time; `belongs` is false if its data is of another cluster than its peers'.
 std::optional<Page> HealthPage(const std::string& target, const std::optional<Status>& status,
-                               bool belongs);
+                               bool belongs, const HealthChecks& checks = {});
 
 }  // namespace lockstep::server
 

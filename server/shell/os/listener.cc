@@ -7,6 +7,8 @@
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -95,6 +97,12 @@ int BindTo(SocketAddress address, bool both_kinds) {
   // Connections of a process that has just ended do not keep the port.
   setsockopt(created, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
   setsockopt(created, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));  // accepted ones inherit it
+  // A client whose machine has vanished is noticed after 90 s. One that is only paused keeps its connection.
+  setsockopt(created, SOL_SOCKET, SO_KEEPALIVE, &yes, sizeof(yes));
+  for (const auto& [option, value] :
+       {std::pair(TCP_KEEPIDLE, 30), {TCP_KEEPINTVL, 10}, {TCP_KEEPCNT, 6}}) {
+    setsockopt(created, IPPROTO_TCP, option, &value, sizeof(value));
+  }
   if (family == AF_INET6) {
     setsockopt(created, IPPROTO_IPV6, IPV6_V6ONLY, &v6_only, sizeof(v6_only));
   }
@@ -175,8 +183,41 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::Bind(const Address& address)
   return listener;
 }
 
+absl::StatusOr<std::unique_ptr<Listener>> Listener::BindUnix(const std::string& path) {
+  const auto fail = [&path](const char* reason) {
+    return absl::FailedPreconditionError(absl::StrCat("cannot listen on ", path, ": ", reason));
+  };
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  if (path.copy(address.sun_path, sizeof(address.sun_path) - 1) != path.size()) {
+    return fail("the path is too long for a socket");
+  }
+  auto* const name = reinterpret_cast<sockaddr*>(&address);
+  const auto open = [] { return socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0); };
+  if (struct stat file{}; lstat(path.c_str(), &file) == 0 && S_ISSOCK(file.st_mode)) {
+    const int probe = open();
+    if (connect(probe, name, sizeof(address)) != 0 && errno == ECONNREFUSED) {
+      unlink(path.c_str());
+    }
+    close(probe);
+  }
+  std::unique_ptr<Listener> listener(new Listener());
+  listener->wake_ = eventfd(0, EFD_CLOEXEC);
+  listener->sockets_ = {open()};
+  // It listens at once, or a second process would take it for stale.
+  if (listener->wake_ < 0 || bind(listener->sockets_.front(), name, sizeof(address)) != 0 ||
+      listen(listener->sockets_.front(), SOMAXCONN) != 0) {
+    return fail(std::strerror(errno));
+  }
+  listener->path_ = path;
+  return listener;
+}
+
 Listener::~Listener() {
   Stop();
+  if (!path_.empty()) {
+    unlink(path_.c_str());
+  }
   for (const int socket : sockets_) {
     close(socket);
   }

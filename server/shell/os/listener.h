@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
 #include <thread>
 #include <vector>
 
@@ -33,6 +34,9 @@ class Listener {
   // of both kinds. FailedPrecondition names the address and the system's reason. Nobody can connect
   // before Start().
   static absl::StatusOr<std::unique_ptr<Listener>> Bind(const Address& address);
+  // The same for a Unix socket. It replaces one on which nobody listens, and removes its own in the end.
+  static absl::StatusOr<std::unique_ptr<Listener>> BindUnix(const std::string& path);
+
   // As Stop().
   ~Listener();
 
@@ -60,6 +64,7 @@ class Listener {
   bool Take(int socket, std::uint64_t kept, const std::function<void(int)>& serve);
 
   Address address_;
+  std::string path_;  // of a Unix socket
   std::vector<int> sockets_;
   int wake_ = -1;  // an eventfd that ends the thread
   std::atomic<std::uint64_t> refused_ = 0;

@@ -29,11 +29,20 @@ rpc::TlsPolicy PolicyOf(const Settings& settings) {
           .cipher_suites = settings.cipher_suites};
 }
 
+rpc::TlsPolicy PolicyOf(const Settings& settings, const CertificateLimits& limits) {
+  rpc::TlsPolicy policy = PolicyOf(settings);
+  policy.crl_file = limits.crl_file;
+  policy.common_names = limits.common_names;
+  policy.hosts = limits.hosts;
+  return policy;
+}
+
 net::TlsFiles FilesToPeers(const Settings& settings) {
+  const bool has_own = !settings.peer_client_cert_file.empty();
   return {.enabled = settings.peers_use_tls(),
           .ca_file = settings.peer_trusted_ca_file,
-          .cert_file = settings.peer_cert_file,
-          .key_file = settings.peer_key_file,
+          .cert_file = has_own ? settings.peer_client_cert_file : settings.peer_cert_file,
+          .key_file = has_own ? settings.peer_client_key_file : settings.peer_key_file,
           .takes_any_certificate = settings.peer_auto_tls};
 }
 
@@ -49,7 +58,8 @@ net::TlsFiles FilesToClientPorts(const Settings& settings) {
 }  // namespace
 
 absl::StatusOr<OutgoingTls> OutgoingTls::Load(const Settings& settings) {
-  const auto to_peers = rpc::TlsClient::Load(FilesToPeers(settings), PolicyOf(settings));
+  const auto to_peers =
+      rpc::TlsClient::Load(FilesToPeers(settings), PolicyOf(settings, settings.peer_certificates));
   if (!to_peers.ok()) {
     return to_peers.status();
   }
@@ -64,8 +74,8 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
                                                                  EventLog* log) {
   std::unique_ptr<Certificates> certificates(new Certificates(log));
   rpc::TlsServerSettings tls;
-  tls.policy = PolicyOf(settings);
   if (settings.clients_use_tls()) {
+    tls.policy = PolicyOf(settings, settings.client_certificates);
     tls.cert_file = settings.cert_file;
     tls.key_file = settings.key_file;
     tls.client_ca_file = settings.trusted_ca_file;
@@ -78,6 +88,7 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     certificates->clients_.tls = *std::move(loaded);
   }
   if (settings.peers_use_tls()) {
+    tls.policy = PolicyOf(settings, settings.peer_certificates);
     tls.cert_file = settings.peer_cert_file;
     tls.key_file = settings.peer_key_file;
     tls.client_ca_file = settings.peer_trusted_ca_file;
@@ -111,8 +122,8 @@ void Certificates::Secure(Port& port, rpc::PortOptions* options) {
   options->start_tls = [tls = port.tls.get()](int connection) { return tls->Start(connection); };
   options->on_tls_error = [this, setting = port.setting](const std::string& peer,
                                                          const std::string& why) {
-    log_.WriteLimited(LogLevel::kWarning, absl::StrCat("tls ", setting), kRepeatInterval,
-                      "tls-refused", {Field("peer", peer), Field("reason", why)});
+    log_->WriteLimited(LogLevel::kWarning, absl::StrCat("tls ", setting), kRepeatInterval,
+                       "tls-refused", {Field("peer", peer), Field("reason", why)});
   };
 }
 
@@ -128,20 +139,21 @@ void Certificates::Look() {
     }
     const absl::StatusOr<bool> renewed = port->tls->Renew();
     if (!renewed.ok()) {
-      log_.Write(LogLevel::kError, "certificate-refused",
-                 {Field("setting", port->setting),
-                  Field("reason", std::string(renewed.status().message()))});
+      log_->Write(LogLevel::kError, "certificate-refused",
+                  {Field("setting", port->setting),
+                   Field("reason", std::string(renewed.status().message()))});
     } else if (*renewed) {
-      log_.Write(LogLevel::kInfo, "certificate-renewed", {Field("setting", port->setting)});
+      log_->Write(LogLevel::kInfo, "certificate-renewed", {Field("setting", port->setting)});
       port->told = {};
     }
     const auto wall = std::chrono::system_clock::now();
     const auto left = port->tls->expires() - wall;
     if (left < kWarnBefore && wall - port->told > kWarnEvery) {
       port->told = wall;
-      log_.Write(LogLevel::kWarning, "certificate-expires",
-                 {Field("setting", port->setting),
-                  Field("in_hours", std::chrono::duration_cast<std::chrono::hours>(left).count())});
+      log_->Write(
+          LogLevel::kWarning, "certificate-expires",
+          {Field("setting", port->setting),
+           Field("in_hours", std::chrono::duration_cast<std::chrono::hours>(left).count())});
     }
   }
 }

@@ -35,6 +35,9 @@ class Certificates {
   static absl::StatusOr<std::unique_ptr<Certificates>> Load(const Settings& settings,
                                                             EventLog* log);
 
+  // As Load(), without keeping anything.
+  static absl::Status Check(const Settings& settings) { return Load(settings, nullptr).status(); }
+
   // Makes the ports speak TLS, if the settings say so. The certificates must outlive them.
   void Secure(rpc::PortOptions* clients, rpc::PortOptions* peers);
 
@@ -50,10 +53,10 @@ class Certificates {
     std::chrono::system_clock::time_point told = {};  // that it expires
   };
 
-  explicit Certificates(EventLog* log) : log_(*log) {}
+  explicit Certificates(EventLog* log) : log_(log) {}
   void Secure(Port& port, rpc::PortOptions* options);
 
-  EventLog& log_;
+  EventLog* const log_;
   Port clients_{.setting = "cert-file", .tls = nullptr};
   Port peers_{.setting = "peer-cert-file", .tls = nullptr};
   bool verifies_peer_san_ = false;

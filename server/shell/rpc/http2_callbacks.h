@@ -35,8 +35,6 @@ class Http2Connection::Callbacks {
     nghttp2_session_callbacks_new(&callbacks_);
     nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks_, &OnBeginHeaders);
     nghttp2_session_callbacks_set_on_header_callback(callbacks_, &OnHeader);
-    // gRPC's metadata may have values that are no valid headers. They are passed over.
-    nghttp2_session_callbacks_set_on_invalid_header_callback(callbacks_, &OnInvalidHeader);
     nghttp2_session_callbacks_set_on_begin_frame_callback(callbacks_, &OnFrameBegins);
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks_, &OnFrame);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks_, &OnData);
@@ -54,6 +52,9 @@ class Http2Connection::Callbacks {
     nghttp2_option_new(&options_);
     nghttp2_option_set_no_auto_window_update(options_, 1);
     nghttp2_option_set_no_closed_streams(options_, 1);
+    // etcd's clients send what HTTP forbids, such as a URL or "#initially=[...]" as :authority. No header is
+    // passed on to another server, and a body ends with its stream.
+    nghttp2_option_set_no_http_messaging(options_, 1);
 #ifdef LOCKSTEP_NGHTTP2_LIMITS_RESETS
     nghttp2_option_set_stream_reset_rate_limit(options_, kResetsAtOnce, kResetsEachSecond);
 #endif
@@ -96,14 +97,6 @@ class Http2Connection::Callbacks {
                ? 0
                : Refuse(session, frame->hd.stream_id, NGHTTP2_REFUSED_STREAM);
   }
-  static int OnInvalidHeader(nghttp2_session* session, const nghttp2_frame* frame,
-                             const std::uint8_t*, std::size_t name_size, const std::uint8_t*,
-                             std::size_t value_size, std::uint8_t, void* self) {
-    return Of(self).CountHeader(frame->hd.stream_id, name_size + value_size)
-               ? 0
-               : Refuse(session, frame->hd.stream_id, NGHTTP2_ENHANCE_YOUR_CALM);
-  }
-
   static int OnHeader(nghttp2_session* session, const nghttp2_frame* frame,
                       const std::uint8_t* name, std::size_t name_size, const std::uint8_t* value,
                       std::size_t value_size, std::uint8_t, void* self) {

@@ -18,7 +18,7 @@ namespace {
 // long ones take all of them: memory is bounded by other means.
 constexpr std::uint32_t kStreamsMax = 100'000;
 constexpr std::int32_t kConnectionWindow = 64 << 20;
-constexpr std::size_t kHeaderBytesMax = 16 << 10;
+constexpr std::size_t kHeaderBytesMax = 64 << 10;
 constexpr std::size_t kHeaderOverhead = 32;  // RFC 9113, 6.5.2
 constexpr std::size_t kPathMax = 256;        // of a page
 
@@ -122,6 +122,10 @@ void Http2Connection::Tick(Instant now) {
     forgave_ = now;
   }
   for (auto& [id, stream] : streams_) {
+    if (now >= stream->deadline && !stream->answered) {
+      RespondError(*stream,
+                   Failure(absl::StatusCode::kDeadlineExceeded, "context deadline exceeded"));
+    }
     if (now - stream->moved <= kPauseMax) {
       continue;
     }
@@ -129,6 +133,8 @@ void Http2Connection::Tick(Instant now) {
                                (stream->exchange == nullptr || stream->prefix_size != 0);
     if (stream->refusal != 0) {
       RespondHttpError(*stream, stream->refusal);
+    } else if (stream->api_request && !stream->answered) {
+      RespondHttpError(*stream, 408);
     } else if (!stream->answered && is_unfinished) {
       RespondError(*stream, Failure(absl::StatusCode::kDeadlineExceeded,
                                     "the rest of the request did not come"));
@@ -144,6 +150,10 @@ void Http2Connection::Drain() {
   for (auto& [id, stream] : streams_) {
     if (stream->exchange != nullptr && !stream->answered) {
       RespondError(*stream, Failure(absl::StatusCode::kUnavailable, "the node is shutting down"));
+    } else if (stream->api_answer != nullptr && stream->api_answer->ends_with_client()) {
+      stream->api_answer.reset();
+      stream->finished = true;
+      stream->has_responded ? stream->Resume() : RespondHttpError(*stream, 503);
     }
   }
 }
@@ -175,18 +185,29 @@ bool Http2Connection::CountHeader(std::int32_t id, std::size_t bytes) {
 }
 
 void Http2Connection::TakeHeader(Stream& stream, std::string_view name, std::string_view value) {
+  if (stream.api_request) {
+    stream.api_request->TakeHeader(name, value);
+  }
   if (name == ":path") {
+    if (stream.method != nullptr || !stream.path.empty()) {
+      return;  // the first one counts
+    }
     const auto found = surroundings_.methods.find(value);
     if (found != surroundings_.methods.end()) {
       stream.method = &found->second;
     } else if (value.size() <= kPathMax) {
       stream.path = std::string(value);
+      if (std::string path = stream.path.substr(0, stream.path.find('?'));
+          surroundings_.api.Serves(path)) {
+        stream.api_request.emplace().path = std::move(path);
+      }
     }
   } else if (name == ":method") {
-    stream.verb = value == "POST"   ? Stream::Verb::kPost
-                  : value == "GET"  ? Stream::Verb::kGet
-                  : value == "HEAD" ? Stream::Verb::kHead
-                                    : Stream::Verb::kOther;
+    stream.verb = value == "POST"      ? Stream::Verb::kPost
+                  : value == "GET"     ? Stream::Verb::kGet
+                  : value == "HEAD"    ? Stream::Verb::kHead
+                  : value == "OPTIONS" ? Stream::Verb::kOptions
+                                       : Stream::Verb::kOther;
   } else if (name == "content-type") {
     stream.is_grpc = IsGrpc(value);
   } else if (name == "grpc-timeout") {
@@ -197,14 +218,24 @@ void Http2Connection::TakeHeader(Stream& stream, std::string_view name, std::str
                                                             : Stream::Encoding::kUnknown;
   } else if (stream.is_exchange()) {
     stream.headers.emplace_back(name, value);
+  } else if (name == "origin") {
+    stream.origin = value;
+  } else {
+    stream.metadata.Take(name, value);
   }
 }
 
 void Http2Connection::EndHeaders(Stream& stream) {
   if (!stream.is_grpc) {
-    RespondPage(stream);
+    if (stream.verb == Stream::Verb::kOptions) {
+      stream.answered = true;
+      stream.refusal = 200;
+    } else if (!stream.api_request) {
+      RespondPage(stream);
+    }
     return;
   }
+  stream.api_request.reset();
   if (stream.verb != Stream::Verb::kPost) {
     RespondHttpError(stream, 405);
     return;
@@ -218,6 +249,7 @@ void Http2Connection::EndHeaders(Stream& stream) {
     return;
   }
   if (stream.method->open != nullptr) {
+    stream.deadline = stream.timeout ? now_ + *stream.timeout : Instant::Never();
     stream.in_counts.emplace(stream.method->counts);
     stream.exchange = stream.method->open(&stream);
     stream.headers = {};
@@ -230,6 +262,7 @@ void Http2Connection::EndHeaders(Stream& stream) {
   }
   stream.call = stream.method->make();
   stream.call->peer = peer_;
+  stream.call->metadata = stream.metadata;
   stream.call->began = now_;
   if (stream.timeout) {
     stream.call->deadline = now_ + *stream.timeout;
@@ -240,6 +273,9 @@ void Http2Connection::EndHeaders(Stream& stream) {
 void Http2Connection::TakeData(Stream& stream, std::string_view data) {
   const std::size_t length = data.size();
   stream.moved = now_;
+  if (stream.api_request && !stream.answered) {
+    TakeApiBody(stream, std::exchange(data, {}));
+  }
   while (!data.empty() && !stream.answered) {
     if (stream.exchange != nullptr && stream.must_wait()) {
       if (!Receiving(stream, data.size())) {
@@ -347,7 +383,9 @@ void Http2Connection::EndRequest(Stream& stream) {
   if (stream.answered || !stream.untaken.empty()) {
     return;
   }
-  if (stream.prefix_size != 0) {
+  if (stream.api_request) {
+    ServeApi(stream);
+  } else if (stream.prefix_size != 0) {
     RespondError(stream, Failure(absl::StatusCode::kInternal, "the request ends in a message"));
   } else if (stream.exchange != nullptr) {
     stream.exchange->OnHalfClosed();

@@ -21,6 +21,7 @@
 #include "core/types.h"
 #include "server/node/rpc/call.h"
 #include "server/shell/rpc/frame_filter.h"
+#include "server/shell/rpc/http_api.h"
 #include "server/shell/rpc/page.h"
 
 namespace lockstep::server::rpc {
@@ -30,8 +31,9 @@ struct Surroundings {
   Methods methods;
   // Pages for browsers and monitors, which may also ask over HTTP/2. Called on other threads.
   Pages pages = nullptr;
-  // Whether a path is served over HTTP/1.1 only, where clients are then sent.
-  std::function<bool(const std::string& path)> needs_http1 = nullptr;
+  HttpApi api = {};
+  // Lets Http2Connection::Wake() be called. Any thread.
+  std::function<void(std::uint64_t connection, std::int32_t stream)> wake = nullptr;
   CallReturn* returns = nullptr;
 
   // A request's message may have so many bytes.
@@ -67,6 +69,9 @@ class Http2Connection {
 
   // Takes back a call that was begun here. The client may have gone away from it.
   void Answer(std::unique_ptr<Call> call);
+
+  // The API has more for this stream.
+  void Wake(std::int32_t id);
 
   // Appends to `out` what is to be sent, until `out` has `max` bytes or a few more.
   void TakeOutput(std::string* out, std::size_t max);
@@ -115,7 +120,15 @@ class Http2Connection {
   bool Receiving(Stream& stream, std::size_t bytes);
   void ReleaseReceived(Stream& stream, std::size_t bytes);
 
+  void TakeApiBody(Stream& stream, std::string_view data);
+  void ServeApi(Stream& stream);
+  // False if the API has none yet.
+  bool TakeApiPart(Stream& stream, int* status);
+
   void RespondPage(Stream& stream);
+  // `length` is empty for a body in parts.
+  void RespondHttp(Stream& stream, int status, std::string_view type,
+                   std::optional<std::size_t> length);
   void RespondError(Stream& stream, Status status);
   void RespondHttpError(Stream& stream, int status);
   void StartResponse(Stream& stream);

@@ -81,15 +81,7 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
         stream->out = std::move(asked.page->text);
         stream->finished = true;
         stream->CountUntaken();
-        const std::string length = std::to_string(stream->out.size());
-        const std::string code = std::to_string(asked.page->code);
-        const std::array<nghttp2_nv, 3> headers = {
-            {Copied(":status", code), Copied("content-type", asked.page->content_type),
-             Copied("content-length", length)}};
-        const nghttp2_data_provider body{.source = {.ptr = stream},
-                                         .read_callback = &Callbacks::ReadData};
-        nghttp2_submit_response(session_, stream->id, headers.data(), headers.size(),
-                                stream->verb == Stream::Verb::kHead ? nullptr : &body);
+        RespondHttp(*stream, asked.page->code, asked.page->content_type, stream->out.size());
       }
     } else if (!call->status.ok()) {
       RespondError(*stream, std::move(call->status));
@@ -106,11 +98,6 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
 }
 
 void Http2Connection::RespondPage(Stream& stream) {
-  if (surroundings_.needs_http1 != nullptr && surroundings_.needs_http1(stream.path)) {
-    stream.answered = true;
-    nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, stream.id, NGHTTP2_HTTP_1_1_REQUIRED);
-    return;
-  }
   if (stream.verb != Stream::Verb::kGet && stream.verb != Stream::Verb::kHead) {
     // Once all is here: curl takes an earlier answer for an error of the connection.
     stream.answered = true;
@@ -128,13 +115,33 @@ void Http2Connection::RespondPage(Stream& stream) {
   waiting_pages_.push_back(stream.id);  // a page is large, and takes long to make: one at a time
 }
 
+void Http2Connection::RespondHttp(Stream& stream, int status, std::string_view type,
+                                  std::optional<std::size_t> length) {
+  stream.has_responded = true;
+  const std::string code = std::to_string(status);
+  const std::string bytes = std::to_string(length.value_or(0));
+  const auto cors = surroundings_.api.CorsHeaders(stream.origin);
+  std::vector<nghttp2_nv> headers = {Copied(":status", code)};
+  if (!type.empty()) {
+    headers.push_back(Copied("content-type", type));
+  }
+  if (length) {
+    headers.push_back(Copied("content-length", bytes));
+  }
+  for (const auto& [name, value] : cors) {
+    headers.push_back(Copied(name, value));
+  }
+  const nghttp2_data_provider body{.source = {.ptr = &stream},
+                                   .read_callback = &Callbacks::ReadData};
+  const bool has_body = !type.empty() && stream.verb != Stream::Verb::kHead;
+  nghttp2_submit_response(session_, stream.id, headers.data(), headers.size(),
+                          has_body ? &body : nullptr);
+}
+
 void Http2Connection::RespondHttpError(Stream& stream, int status) {
   stream.answered = true;
   stream.refusal = 0;
-  const std::string code = std::to_string(status);
-  const std::array<nghttp2_nv, 2> headers = {
-      {Copied(":status", code), Fixed("content-length", "0")}};
-  nghttp2_submit_response(session_, stream.id, headers.data(), headers.size(), nullptr);
+  RespondHttp(stream, status, "", 0);
 }
 
 // Without a message, all that is to be said goes into one frame.
@@ -178,6 +185,10 @@ void Http2Connection::StartResponse(Stream& stream) {
 
 std::size_t Http2Connection::FillData(Stream& stream, char* to, std::size_t length,
                                       std::uint32_t* flags) {
+  if (int status = 0;
+      stream.api_answer != nullptr && !stream.finished && stream.waiting_bytes() == 0) {
+    TakeApiPart(stream, &status);
+  }
   const std::size_t filled = std::min(length, stream.out.size() - stream.sent);
   std::memcpy(to, stream.out.data() + stream.sent, filled);
   stream.sent += filled;

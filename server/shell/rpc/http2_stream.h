@@ -124,13 +124,16 @@ struct Http2Connection::Stream final : public Client {
 
   // The request's headers.
   std::size_t header_bytes = 0;
-  enum class Verb { kOther, kGet, kHead, kPost } verb = Verb::kOther;
+  enum class Verb { kOther, kGet, kHead, kPost, kOptions } verb = Verb::kOther;
   std::string path;  // of what may be a page
   const Method* method = nullptr;
   bool is_grpc = false;
   enum class Encoding { kNone, kKnown, kUnknown } encoding = Encoding::kNone;
   bool wrong_timeout = false;
   std::optional<Duration> timeout;
+  CallMetadata metadata;
+  std::string origin;
+  std::optional<HttpRequest> api_request;                    // if the path is one of the API
   std::vector<std::pair<std::string, std::string>> headers;  // all others, of an exchange
 
   // The request's messages.
@@ -145,8 +148,10 @@ struct Http2Connection::Stream final : public Client {
   bool answered = false;  // what still comes is of no use
   int refusal = 0;        // HTTP's status for it, to be sent when the client has sent all
 
-  std::unique_ptr<Call> call;            // until it is served, and again with its answer
-  std::unique_ptr<Exchange> exchange;    // if messages go in both directions
+  std::unique_ptr<Call> call;          // until it is served, and again with its answer
+  std::unique_ptr<Exchange> exchange;  // if messages go in both directions
+  std::unique_ptr<HttpAnswer> api_answer;
+  Instant deadline = Instant::Never();   // of an exchange
   std::optional<CountedCall> in_counts;  // of an exchange
   std::string untaken;                   // the exchange's input while its client does not read
   bool held = false;                     // is in held_
@@ -159,7 +164,8 @@ struct Http2Connection::Stream final : public Client {
   std::size_t counted = 0;  // in untaken_total()
   bool finished = false;    // nothing follows `out` and the call's tail but `status`
   bool deferred = false;
-  bool is_page = false;
+  bool is_page = false;        // or an answer of the API: it has no trailer
+  bool has_responded = false;  // over plain HTTP
   Status status;
 };
 

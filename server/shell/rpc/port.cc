@@ -34,6 +34,7 @@ constexpr int kReadsAtTheEnd = 16;
 constexpr Duration kPrefaceTime = Seconds(10);
 // Of a client that does not take what is sent to it.
 constexpr Duration kPauseMax = Seconds(60);
+constexpr Duration kPauseWithoutPings = Seconds(2 * 3600);
 // Of a client of the server for HTTP/1.1 that does not end after its last answer.
 constexpr Duration kRelaySilence = Seconds(10);
 // Of a client that was told the last thing and does not end; and what it may still have sent.
@@ -57,6 +58,9 @@ std::string PeerOf(int connection) {
   socklen_t length = sizeof(address);
   if (getpeername(connection, reinterpret_cast<sockaddr*>(&address), &length) != 0) {
     return "unknown";
+  }
+  if (address.ss_family == AF_UNIX) {
+    return "unix:";
   }
   std::array<char, INET6_ADDRSTRLEN> text{};
   if (address.ss_family == AF_INET6) {
@@ -111,14 +115,25 @@ struct Port::Connection {
 Port::Port(PortOptions options)
     : options_(std::move(options)),
       input_(kReadBytes),
-      tick_(std::clamp(options_.silence / 4, Milliseconds(50), Seconds(1))) {
+      tick_(options_.silence == Duration()
+                ? Seconds(1)
+                : std::clamp(options_.silence / 4, Milliseconds(50), Seconds(1))) {
   surroundings_.methods = std::move(options_.methods);
   surroundings_.returns = this;
   surroundings_.message_bytes_max = options_.message_bytes_max;
   surroundings_.receiving_bytes_max = options_.receiving_bytes_max;
   surroundings_.stream_window = options_.stream_window;
   surroundings_.pages = std::move(options_.pages);
-  surroundings_.needs_http1 = std::move(options_.needs_http1);
+  surroundings_.api = std::move(options_.api);
+  surroundings_.wake = [this](std::uint64_t id, std::int32_t stream) {
+    Run([this, id, stream] {
+      const auto found = connections_.find(id);
+      if (found != connections_.end() && found->second->http2 != nullptr) {
+        found->second->http2->Wake(stream);
+        Touch(*found->second);
+      }
+    });
+  };
   epoll_ = epoll_create1(EPOLL_CLOEXEC);
   wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   CORE_ASSERT(epoll_ >= 0 && wake_ >= 0);
@@ -132,7 +147,7 @@ Port::~Port() {
   Stop(Duration{0});
   close(epoll_);
   close(wake_);
-  for (const int descriptor : accepted_) {
+  for (const auto& [descriptor, is_plaintext] : accepted_) {
     close(descriptor);
   }
 }
@@ -145,9 +160,9 @@ void Port::WakeLocked() {
   }
 }
 
-void Port::Serve(int connection) {
+void Port::Serve(int connection, bool is_plaintext) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  accepted_.push_back(connection);
+  accepted_.emplace_back(connection, is_plaintext);
   WakeLocked();
 }
 
@@ -267,7 +282,7 @@ void Port::Loop() {
 void Port::TakeArrivals() {
   std::vector<std::unique_ptr<Call>> returned;
   std::vector<std::unique_ptr<Call>> completed;
-  std::vector<int> accepted;
+  std::vector<std::pair<int, bool>> accepted;
   std::vector<std::function<void()>> tasks;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
@@ -277,8 +292,8 @@ void Port::TakeArrivals() {
     tasks.swap(tasks_);
     asleep_ = false;
   }
-  for (const int descriptor : accepted) {
-    Open(descriptor);
+  for (const auto& [descriptor, is_plaintext] : accepted) {
+    Open(descriptor, is_plaintext);
   }
   for (const std::function<void()>& task : tasks) {
     task();
@@ -303,13 +318,13 @@ bool Port::MaySleep() {
   return asleep_;
 }
 
-void Port::Open(int descriptor) {
+void Port::Open(int descriptor, bool is_plaintext) {
   if (draining_) {
     close(descriptor);
     return;
   }
   Socket::Tls tls;
-  if (options_.start_tls != nullptr) {
+  if (options_.start_tls != nullptr && !is_plaintext) {
     tls = options_.start_tls(descriptor);
     if (tls == nullptr) {
       close(descriptor);
@@ -556,6 +571,9 @@ void Port::Close(Connection& connection) {
 }
 
 void Port::Tick() {
+  // A client that may be silent for longer may also take nothing for so long.
+  const Duration pause_max =
+      std::max(kPauseMax, options_.silence == Duration() ? kPauseWithoutPings : options_.silence);
   std::vector<std::uint64_t> gone;
   for (auto& [id, connection] : connections_) {
     if (connection->parted != Instant::Never()) {
@@ -568,7 +586,7 @@ void Port::Tick() {
       const bool has_ended = connection->relay->server_ended();
       if (!has_ended && !connection->relay->holds_answer()) {
         connection->heard = now_;  // the server has limits of its own, and may have nothing to say
-      } else if (now_ - connection->heard > (has_ended ? kRelaySilence : kPauseMax)) {
+      } else if (now_ - connection->heard > (has_ended ? kRelaySilence : pause_max)) {
         gone.push_back(id);
       }
       continue;
@@ -579,7 +597,7 @@ void Port::Tick() {
       }
       continue;
     }
-    if (!connection->unsent.empty() && now_ - connection->moved > kPauseMax) {
+    if (!connection->unsent.empty() && now_ - connection->moved > pause_max) {
       gone.push_back(id);  // it may go on asking
       continue;
     }
@@ -589,7 +607,7 @@ void Port::Tick() {
         gone.push_back(id);
         continue;
       }
-    } else if (now_ - connection->heard > options_.silence) {
+    } else if (options_.silence != Duration() && now_ - connection->heard > options_.silence) {
       connection->asked = now_;
       connection->http2->Ping();
     }

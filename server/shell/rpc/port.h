@@ -17,6 +17,7 @@
 #include <mutex>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
@@ -37,7 +38,8 @@ struct PortOptions {
   std::size_t receiving_bytes_max = 256 << 20;
   // Bytes of a request that a client may send before any were taken in.
   std::uint32_t stream_window = 1 << 20;
-  // A client that is silent for so long is asked whether it is there, and has so long to answer.
+  // A client that is silent for so long is asked whether it is there, and has so long to answer. 0: it is
+  // never asked.
   Duration silence = Seconds(10);
   Duration answer_time = Seconds(5);
   // Called on the port's thread after each turn in which methods were called: they may gather what
@@ -50,9 +52,8 @@ struct PortOptions {
   std::function<void(int connection)> serve_http = nullptr;
   // The same pages for clients that ask over HTTP/2.
   Pages pages = nullptr;
-  // Whether only the server for HTTP/1.1 has this path. Clients that ask for it over HTTP/2 are told so,
-  // and some, like curl, come back with HTTP/1.1. Null: it has none.
-  std::function<bool(const std::string& path)> needs_http1 = nullptr;
+  // And the same API.
+  HttpApi api = {};
   // Encrypts a new connection; null: clients speak in the clear. Called on the port's thread.
   std::function<Socket::Tls(int descriptor)> start_tls = nullptr;
   // A client's certificate must name the address that it connects from.
@@ -74,8 +75,9 @@ class Port final : public CallReturn {
   // As Stop(0).
   ~Port() override;
 
-  // Serves a connection, which does not block and is the port's from now on. Any thread.
-  void Serve(int connection);
+  // Serves a connection, which does not block and is the port's from now on. `is_plaintext` overrides
+  // PortOptions::start_tls. Any thread.
+  void Serve(int connection, bool is_plaintext = false);
 
   // Any thread.
   void Return(std::unique_ptr<Call> call) override;
@@ -107,7 +109,7 @@ class Port final : public CallReturn {
   void TakeArrivals();
   // False if there is more by now. Otherwise whoever leaves something wakes this thread.
   bool MaySleep();
-  void Open(int descriptor);
+  void Open(int descriptor, bool is_plaintext);
   void OnReady(std::uint64_t id, std::uint32_t events);
   void Read(Connection& connection);
   // Calls Begin() if the client passes SAN verification. Nothing is read while that is pending.
@@ -142,7 +144,7 @@ class Port final : public CallReturn {
   bool asleep_ = false;  // guarded by mutex_, as all below
   std::vector<std::unique_ptr<Call>> returned_;
   std::vector<std::unique_ptr<Call>> completed_;  // by the thread for long ones
-  std::vector<int> accepted_;
+  std::vector<std::pair<int, bool>> accepted_;    // the arguments of Serve()
   std::vector<std::function<void()>> tasks_;
   bool stopping_ = false;
   Instant stop_at_;

@@ -61,7 +61,7 @@ bool Relay::Pump(Socket& client) {
       // If the socket were closed while the client still sends, its last answer would be lost.
       server_ended_ = true;
       owes_answer_ = false;
-      shutdown(client.descriptor(), SHUT_WR);
+      client.EndWriting();
     }
   }
   return !client_ended_ || !server_ended_;

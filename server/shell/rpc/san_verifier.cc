@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "absl/strings/match.h"
+#include "server/shell/rpc/chain_verifier.h"
 
 namespace lockstep::server::rpc {
 namespace {
@@ -20,29 +21,6 @@ constexpr std::size_t kLookupsMax = 256;
 constexpr std::chrono::seconds kMatchLifetime(30);
 // Short, because a new member's DNS record may appear after its first connection.
 constexpr std::chrono::seconds kMismatchLifetime(1);
-
-struct AltNames {
-  std::vector<std::string> ips;  // as IpBytes() returns them
-  std::vector<std::string> dns;
-};
-
-AltNames AltNamesOf(const X509* certificate) {
-  const std::unique_ptr<GENERAL_NAMES, decltype(&GENERAL_NAMES_free)> all(
-      static_cast<GENERAL_NAMES*>(
-          X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)),
-      &GENERAL_NAMES_free);
-  AltNames names;
-  for (int i = 0; i < sk_GENERAL_NAME_num(all.get()); ++i) {
-    const GENERAL_NAME* const name = sk_GENERAL_NAME_value(all.get(), i);
-    if (name->type == GEN_IPADD || name->type == GEN_DNS) {
-      const ASN1_STRING* const value = name->type == GEN_DNS ? name->d.dNSName : name->d.iPAddress;
-      (name->type == GEN_DNS ? names.dns : names.ips)
-          .emplace_back(reinterpret_cast<const char*>(ASN1_STRING_get0_data(value)),
-                        static_cast<std::size_t>(ASN1_STRING_length(value)));
-    }
-  }
-  return names;
-}
 
 // In network order: 4 bytes for IPv4, also if it is mapped to IPv6, else 16.
 std::string IpBytes(const sockaddr* address) {

@@ -40,6 +40,14 @@ ssize_t Socket::Write(std::string_view bytes) {
   return errno == EAGAIN || errno == EINTR ? kLater : kClosed;
 }
 
+void Socket::EndWriting() {
+  if (is_tls() && is_established() && tls_error_.empty()) {
+    SSL_shutdown(tls_.get());  // sends close_notify, if there is room
+    ERR_clear_error();
+  }
+  shutdown(descriptor_, SHUT_WR);
+}
+
 ssize_t Socket::Judge(int result) {
   waits_to_write_ = false;
   if (result > 0) {
@@ -55,8 +63,11 @@ ssize_t Socket::Judge(int result) {
       const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
       tls_error_ = reason != nullptr ? reason : "a broken TLS connection";
       if (ERR_GET_REASON(ERR_peek_last_error()) == SSL_R_CERTIFICATE_VERIFY_FAILED) {
+        const long verdict = SSL_get_verify_result(tls_.get());
         tls_error_.append(": ").append(
-            X509_verify_cert_error_string(SSL_get_verify_result(tls_.get())));
+            verdict == X509_V_ERR_APPLICATION_VERIFICATION
+                ? "its common name or host name is not among the allowed ones"
+                : X509_verify_cert_error_string(verdict));
       }
       return kClosed;
     }

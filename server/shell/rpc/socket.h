@@ -45,6 +45,9 @@ class Socket {
   // How many bytes were taken, above 0, or kLater or kClosed. REQUIRES: `bytes` is not empty.
   ssize_t Write(std::string_view bytes);
 
+  // Tells the other end that nothing more comes.
+  void EndWriting();
+
   // Bytes are here that the system will not tell of.
   bool holds_bytes() const { return tls_ != nullptr && SSL_pending(tls_.get()) > 0; }
   // TLS waits for room to write, although it was asked to read.

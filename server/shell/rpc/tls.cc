@@ -4,16 +4,20 @@
 #include <openssl/x509v3.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <array>
 #include <ctime>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "server/shell/rpc/certificate.h"
+#include "server/shell/rpc/chain_verifier.h"
+#include "server/shell/rpc/pem_files.h"
 
 namespace lockstep::server::rpc {
 namespace {
@@ -32,15 +36,22 @@ int NumberOf(TlsVersion version) {
   return version == TlsVersion::kTls12 ? TLS1_2_VERSION : TLS1_3_VERSION;
 }
 
-// OpenSSL has names of its own.
+// OpenSSL has names of its own. Empty if none of the suites is one of TLS 1.2 that it has.
 absl::StatusOr<std::string> TranslateCiphers(const std::string& suites) {
   std::vector<std::string> translated;
-  for (const std::string& suite : std::vector<std::string>(absl::StrSplit(suites, ','))) {
+  for (std::string suite :
+       std::vector<std::string>(absl::StrSplit(suites, ',', absl::SkipEmpty()))) {
+    suite += suite.ends_with("_CHACHA20_POLY1305") ? "_SHA256" : "";  // Go has both names
     const std::string_view name = OPENSSL_cipher_name(suite.c_str());
-    if (name == "(NONE)") {
+    const bool is_broken =
+        suite.ends_with("_WITH_RC4_128_SHA") || suite.ends_with("_WITH_3DES_EDE_CBC_SHA");
+    if (name == "(NONE)" && !is_broken) {
       return absl::InvalidArgumentError(absl::StrCat("cipher-suites: there is no '", suite, "'"));
     }
-    translated.emplace_back(name);
+    if (!is_broken &&
+        absl::StrContains(suite, "_WITH_")) {  // those of TLS 1.3 are always on, as in Go
+      translated.emplace_back(name);
+    }
   }
   return absl::StrJoin(translated, ":");
 }
@@ -55,6 +66,12 @@ absl::Status Enforce(SSL_CTX* tls, const TlsPolicy& policy) {
                                                   : TranslateCiphers(policy.cipher_suites);
   if (!ciphers.ok()) {
     return ciphers.status();
+  }
+  if (ciphers->empty()) {
+    return policy.version_max == TlsVersion::kTls13 &&
+                   SSL_CTX_set_min_proto_version(tls, TLS1_3_VERSION) == 1
+               ? absl::OkStatus()
+               : absl::InvalidArgumentError("cipher-suites: none of them can be used with TLS 1.2");
   }
   return SSL_CTX_set_cipher_list(tls, ciphers->c_str()) == 1 ? absl::OkStatus()
                                                              : Invalid("cipher-suites");
@@ -74,34 +91,56 @@ int ChooseProtocol(SSL*, const unsigned char** chosen, unsigned char* chosen_len
   return SSL_TLSEXT_ERR_OK;
 }
 
-// A text that changes when one of the files does.
+// A text that changes when one of the files does, or its owner or mode.
 std::string StampOf(const std::vector<std::string>& paths) {
   std::string stamp;
   for (const std::string& path : paths) {
     struct stat file {};
     stat(path.c_str(), &file);
-    absl::StrAppend(&stamp, file.st_ino, " ", file.st_size, " ", file.st_mtim.tv_sec, ".",
-                    file.st_mtim.tv_nsec, ";");
+    absl::StrAppend(&stamp, file.st_ino, " ", file.st_size, " ", file.st_ctim.tv_sec, ".",
+                    file.st_ctim.tv_nsec, ";");
   }
   return stamp;
 }
 
 // Makes this certificate the one that the other end is shown.
 absl::Status Show(SSL_CTX* tls, const std::string& cert_file, const std::string& key_file) {
-  if (SSL_CTX_use_certificate_chain_file(tls, cert_file.c_str()) != 1) {
+  const absl::StatusOr<std::vector<SharedCertificate>> chain = ReadCertificates(cert_file);
+  if (!chain.ok()) {
+    return chain.status();
+  }
+  const absl::StatusOr<std::shared_ptr<EVP_PKEY>> key = ReadPrivateKey(key_file);
+  if (!key.ok()) {
+    return key.status();
+  }
+  const auto own =
+      std::find_if(chain->begin(), chain->end(), [&key](const SharedCertificate& each) {
+        return X509_check_private_key(each.get(), key->get()) == 1;
+      });
+  if (own != chain->begin()) {
+    return absl::InvalidArgumentError(
+        own == chain->end()
+            ? absl::StrCat(key_file, ": the key does not match the certificate in ", cert_file)
+            : absl::StrCat(cert_file, ": the certificate of ", key_file,
+                           " must come first, before those of its CAs"));
+  }
+  if (SSL_CTX_use_certificate(tls, own->get()) != 1 ||
+      !std::all_of(own + 1, chain->end(), [tls](const SharedCertificate& each) {
+        return SSL_CTX_ctrl(tls, SSL_CTRL_CHAIN_CERT, 1, each.get()) ==
+               1;  // SSL_CTX_add1_chain_cert()
+      })) {
     return Invalid(cert_file);
   }
-  if (SSL_CTX_use_PrivateKey_file(tls, key_file.c_str(), SSL_FILETYPE_PEM) != 1 ||
-      SSL_CTX_check_private_key(tls) != 1) {
-    return Invalid(key_file);
-  }
-  return absl::OkStatus();
+  return SSL_CTX_use_PrivateKey(tls, key->get()) == 1 ? absl::OkStatus() : Invalid(key_file);
 }
 
-// Without a file, those are trusted whom the system trusts.
-bool Trust(SSL_CTX* tls, const std::string& ca_file) {
-  return (ca_file.empty() ? SSL_CTX_set_default_verify_paths(tls)
-                          : SSL_CTX_load_verify_locations(tls, ca_file.c_str(), nullptr)) == 1;
+absl::Status Trust(SSL_CTX* tls, const std::string& ca_file, const TlsPolicy& policy) {
+  if (!ca_file.empty()) {
+    // OpenSSL completes this end's own chain from these.
+    SSL_CTX_load_verify_locations(tls, ca_file.c_str(), nullptr);
+    ERR_clear_error();
+  }
+  return RequireCertificate(tls, {ca_file, policy.crl_file, policy.common_names, policy.hosts});
 }
 
 // Certificates have neither the zone of an IPv6 address nor the dot that may end a name.
@@ -130,10 +169,10 @@ absl::StatusOr<TlsContext> TlsServer::Read() const {
   }
   SSL_CTX* const tls = context.get();
   SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF |
-                               SSL_OP_CIPHER_SERVER_PREFERENCE);
+                               SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
   SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                             SSL_MODE_RELEASE_BUFFERS);
-  // Clients keep their connections, and do not resume them.
+  // A client that offers to resume a session gets a full handshake, so its certificate is verified anew.
   SSL_CTX_set_num_tickets(tls, 0);
   SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_alpn_select_cb(tls, &ChooseProtocol, nullptr);
@@ -153,20 +192,17 @@ absl::StatusOr<TlsContext> TlsServer::Read() const {
     return shown;
   }
   if (settings_.demands_client_cert) {
-    SSL_CTX_set_verify(tls, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
-    const std::string& ca = settings_.client_ca_file;
-    if (!Trust(tls, ca)) {
-      return Invalid(ca);
-    }
-    if (!ca.empty()) {
-      SSL_CTX_set_client_CA_list(tls, SSL_load_client_CA_file(ca.c_str()));
+    if (absl::Status trusted = Trust(tls, settings_.client_ca_file, settings_.policy);
+        !trusted.ok()) {
+      return trusted;
     }
   }
   return context;
 }
 
 std::string TlsServer::Stamp() const {
-  return StampOf({settings_.cert_file, settings_.key_file, settings_.client_ca_file});
+  return StampOf({settings_.cert_file, settings_.key_file, settings_.client_ca_file,
+                  settings_.policy.crl_file});
 }
 
 Socket::Tls TlsServer::Start(int descriptor) {
@@ -237,9 +273,8 @@ absl::StatusOr<TlsContext> TlsClient::Read() const {
   static constexpr std::array<unsigned char, 3> kHttp2 = {2, 'h', '2'};
   SSL_CTX_set_alpn_protos(tls, kHttp2.data(), kHttp2.size());
   if (!files_.takes_any_certificate) {
-    SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, nullptr);
-    if (!Trust(tls, files_.ca_file)) {
-      return Invalid(files_.ca_file);
+    if (absl::Status trusted = Trust(tls, files_.ca_file, policy_); !trusted.ok()) {
+      return trusted;
     }
   }
   if (!files_.cert_file.empty()) {
@@ -251,7 +286,8 @@ absl::StatusOr<TlsContext> TlsClient::Read() const {
 }
 
 absl::Status TlsClient::Renew() const {
-  const std::string stamp = StampOf({files_.cert_file, files_.key_file, files_.ca_file});
+  const std::string stamp =
+      StampOf({files_.cert_file, files_.key_file, files_.ca_file, policy_.crl_file});
   if (stamp == stamp_) {
     return absl::OkStatus();
   }
@@ -279,8 +315,6 @@ Socket::Tls TlsClient::Start(int descriptor, const std::string& host) const {
     return nullptr;  // OpenSSL would check no name at all
   }
   if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(tls.get()), name.c_str()) != 1) {
-    SSL_set_hostflags(tls.get(),
-                      X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
     if (SSL_set1_host(tls.get(), name.c_str()) != 1) {
       return nullptr;
     }

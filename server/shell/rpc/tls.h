@@ -8,6 +8,7 @@
 #include <mutex>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -22,13 +23,17 @@ struct FreeTlsContext {
 };
 using TlsContext = std::unique_ptr<SSL_CTX, FreeTlsContext>;
 
-// What a connection may negotiate, at either end.
+// What a connection may negotiate and accept, at either end.
 struct TlsPolicy {
   TlsVersion version_min = TlsVersion::kTls12;
   TlsVersion version_max = TlsVersion::kTls13;
   // For TLS 1.2, by their names in RFC 5246 and its successors, separated by commas. Empty: those
   // that HTTP/2 allows and nobody has broken. TLS 1.3 has no others.
   std::string cipher_suites;
+  // What the other end's certificate must also meet, if it is verified: see TrustSettings.
+  std::string crl_file = {};
+  std::vector<std::string> common_names = {};
+  std::vector<std::string> hosts = {};
 };
 
 struct TlsServerSettings {

@@ -258,18 +258,9 @@ TEST_F(Http2ConnectionTest, PagesAreServedToo) {
   EXPECT_EQ(get(kUnary, "GET", "application/grpc").headers.at(":status"), "405");
 }
 
-TEST_F(Http2ConnectionTest, SomePathsAreForHttp1) {
-  surroundings_.needs_http1 = [](const std::string& path) { return path == "/old"; };
-  const std::int32_t stream = client_.Open("/old", {}, "POST", "application/json");
-  client_.Write(stream, "{}", true);
-  EXPECT_TRUE(Talk());
-  EXPECT_TRUE(client_.response(stream).closed);
-  EXPECT_EQ(client_.response(stream).error, std::uint32_t{NGHTTP2_HTTP_1_1_REQUIRED});
-}
-
 TEST_F(Http2ConnectionTest, TooManyHeadersEndTheirCallAlone) {
   Http2Client::Headers headers;
-  for (int i = 0; i < 100; ++i) {
+  for (int i = 0; i < 400; ++i) {
     headers.emplace_back("header-" + std::to_string(i), std::string(200, 'x'));
   }
   const std::int32_t stream = client_.Call(kUnary, "", headers);

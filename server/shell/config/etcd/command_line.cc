@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <initializer_list>
 #include <optional>
 #include <set>
 #include <utility>
@@ -12,7 +13,9 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "core/kv/codec.h"
 #include "core/raft/membership.h"
+#include "core/request_limits.h"
 #include "core/tools/spelling.h"
 #include "server/node/base/contact.h"
 #include "server/node/base/etcd_version.h"
@@ -51,6 +54,16 @@ bool IsActive(const Values& values, std::string_view flag) {
   return !value.empty() && value != FindFlag(flag)->initial;
 }
 
+bool HasTls(const std::vector<Url>& urls) {
+  return std::any_of(urls.begin(), urls.end(), [](const Url& url) { return url.is_encrypted; });
+}
+
+std::optional<Address> FirstTcpAddress(const std::vector<Url>& urls) {
+  const auto found = std::find_if(urls.begin(), urls.end(),
+                                  [](const Url& url) { return url.socket_path.empty(); });
+  return found == urls.end() ? std::nullopt : std::optional(found->address);
+}
+
 // A member dials its peers with the scheme on which it listens.
 absl::Status PlaintextPeer(std::string_view flag, const Url& url) {
   return Wrong(flag, absl::StrCat(url.ToString(),
@@ -86,9 +99,10 @@ class Translation {
   absl::StatusOr<Settings> Run() {
     for (absl::Status (Translation::*const step)() :
          {&Translation::RefuseOthers, &Translation::TakeSame, &Translation::TakeName,
-          &Translation::TakeClients, &Translation::TakePeers, &Translation::TakeMetrics,
+          &Translation::TakeClients, &Translation::TakeMetrics, &Translation::TakeClientTls,
+          &Translation::TakeClientProtocols, &Translation::TakePeers,
           &Translation::TakeInitialCluster, &Translation::TakeTiming, &Translation::TakeLimits,
-          &Translation::TakeHistory, &Translation::TakeLog}) {
+          &Translation::TakeHistory, &Translation::TakeLog, &Translation::TakeOwnSettings}) {
       if (absl::Status status = (this->*step)(); !status.ok()) {
         return status;
       }
@@ -147,51 +161,75 @@ class Translation {
     return Hand("data-dir", "data-dir", folder.empty() ? name + ".etcd" : folder);
   }
 
-  // All of them have one scheme, since they lead to one port.
-  absl::StatusOr<std::vector<Url>> UrlsOf(std::string_view flag) {
+  // Without duplicates.
+  absl::StatusOr<std::vector<Url>> UrlsOf(std::string_view flag,
+                                          absl::StatusOr<Url> (*parse)(std::string_view)) {
     std::vector<Url> urls;
     for (const std::string& part : PartsOf(values_.Get(flag))) {
-      const absl::StatusOr<Url> url = ParseUrl(part);
+      const absl::StatusOr<Url> url = parse(part);
       if (!url.ok()) {
         return Wrong(flag, url.status());
       }
-      if (!urls.empty() && urls.front().is_encrypted != url->is_encrypted) {
-        return Wrong(flag, "http and https together are not served");
+      if (std::find(urls.begin(), urls.end(), *url) == urls.end()) {
+        urls.push_back(*url);
       }
-      urls.push_back(*url);
-    }
-    if (urls.empty()) {
-      return Wrong(flag, "a URL is required");
     }
     return urls;
   }
 
-  static void Listen(const std::vector<Url>& urls, std::optional<Address>* first,
-                     std::vector<Address>* more) {
-    *first = urls.front().address;
-    for (const Url& url : urls) {
-      // What all interfaces have is bound once.
-      if (!(url.address == **first) &&
-          std::find(more->begin(), more->end(), url.address) == more->end()) {
-        more->push_back(url.address);
-      }
+  // All of them have one scheme.
+  absl::StatusOr<std::vector<Url>> PeerUrlsOf(std::string_view flag) {
+    absl::StatusOr<std::vector<Url>> urls = UrlsOf(flag, &ParseUrl);
+    if (urls.ok() && urls->empty()) {
+      return Wrong(flag, "a URL is required");
     }
+    if (urls.ok() && std::any_of(urls->begin(), urls->end(), [&urls](const Url& url) {
+          return url.is_encrypted != urls->front().is_encrypted;
+        })) {
+      return Wrong(flag, "http and https together are not served");
+    }
+    return urls;
+  }
+
+  // Adds the URLs of `flag` to `all`, and sets `first` to the first TCP address of these.
+  absl::Status Listen(std::string_view flag, std::optional<Address>* first, std::vector<Url>* all) {
+    const absl::StatusOr<std::vector<Url>> urls = UrlsOf(flag, &ParseClientUrl);
+    if (!urls.ok()) {
+      return urls.status();
+    }
+    for (const Url& url : *urls) {
+      if (std::any_of(all->begin(), all->end(), [&url](const Url& other) {
+            return other.address == url.address && other.socket_path == url.socket_path;
+          })) {
+        return Wrong(flag, absl::StrCat(url.ToString(),
+                                        " has the address of another URL: give each its own port"));
+      }
+      all->push_back(url);
+    }
+    *first = FirstTcpAddress(*all);
+    return first->has_value() ? absl::OkStatus() : Wrong(flag, "an http or https URL is required");
   }
 
   absl::Status TakeClients() {
-    const absl::StatusOr<std::vector<Url>> listen = UrlsOf("listen-client-urls");
-    if (!listen.ok()) {
-      return listen.status();
+    for (const char* const flag : {"listen-client-urls", "listen-client-http-urls"}) {
+      if (absl::Status status = Listen(flag, &settings_.listen_client, &settings_.client_urls);
+          !status.ok()) {
+        return status;
+      }
     }
-    if (values_.IsGiven("listen-client-urls") && !values_.IsGiven("advertise-client-urls")) {
+    if (values_.IsGiven("listen-client-urls") && !values_.IsGiven("advertise-client-urls") &&
+        !values_.from_file) {
       return Wrong("advertise-client-urls", "is required with --listen-client-urls");
     }
-    const absl::StatusOr<std::vector<Url>> advertised = UrlsOf("advertise-client-urls");
+    const absl::StatusOr<std::vector<Url>> advertised =
+        UrlsOf("advertise-client-urls", &ParseClientUrl);
     if (!advertised.ok()) {
       return advertised.status();
     }
-    Listen(*listen, &settings_.listen_client, &settings_.also_listen_client);
-    settings_.advertise_client = advertised->front().address;
+    if (advertised->empty()) {
+      return Wrong("advertise-client-urls", "a URL is required");
+    }
+    settings_.advertise_client = FirstTcpAddress(*advertised).value_or(*settings_.listen_client);
     for (const Url& url : *advertised) {
       etcd().client_urls.push_back(url.ToString());
     }
@@ -201,25 +239,87 @@ class Translation {
                    absl::StrCat("with the name it takes ", text.size(), " bytes, and at most ",
                                 raft::kAddressBytesMax, " are kept"));
     }
-    if (!listen->front().is_encrypted) {
-      return TakePlaintext("", "listen-client-urls");
+    return absl::OkStatus();
+  }
+
+  absl::Status TakeMetrics() {
+    constexpr char kFlag[] = "listen-metrics-urls";
+    return values_.Get(kFlag).empty()
+               ? absl::OkStatus()
+               : Listen(kFlag, &settings_.listen_metrics, &settings_.metrics_urls);
+  }
+
+  absl::Status TakeClientTls() {
+    const bool metrics_use_tls = HasTls(settings_.metrics_urls);
+    if (!HasTls(settings_.client_urls)) {
+      if (!metrics_use_tls) {
+        return TakePlaintext("", "listen-client-urls");
+      }
+      if (absl::Status status = RefuseClientAuth("", "--listen-client-urls has http; use https");
+          !status.ok()) {
+        return status;
+      }
     }
     if (values_.Get("cert-file").empty()) {
       settings_.auto_tls = values_.IsOn("auto-tls");
       return settings_.auto_tls
                  ? RefuseClientAuth("", "--auto-tls verifies no certificates; set --cert-file")
-                 : Wrong("cert-file", "is required where --listen-client-urls has https");
+                 : Wrong("cert-file",
+                         absl::StrCat("is required where --listen-",
+                                      HasTls(settings_.client_urls) ? "client" : "metrics",
+                                      "-urls has https"));
     }
     settings_.cert_file = values_.Get("cert-file");
     settings_.key_file = values_.Get("key-file");
     settings_.trusted_ca_file = values_.Get("trusted-ca-file");
     settings_.client_cert_auth = values_.IsOn("client-cert-auth");
+    if (settings_.trusted_ca_file.empty() && !settings_.client_cert_auth) {
+      return RefuseClientAuth("", "clients show no certificates; set --trusted-ca-file");
+    }
+    for (const Url& url : settings_.client_urls) {
+      if (!url.is_encrypted) {
+        etcd().notes.push_back(absl::StrCat("clients at ", url.ToString(), " need no certificate"));
+      }
+    }
+    settings_.client_certificates = {.crl_file = values_.Get("client-crl-file"),
+                                     .common_names = {},
+                                     .hosts = PartsOf(values_.Get("client-cert-allowed-hostname"))};
+    return CheckLists({"client-cert-allowed-hostname"});
+  }
+
+  // A list of commas alone would allow everybody.
+  absl::Status CheckLists(std::initializer_list<const char*> flags) const {
+    for (const char* const flag : flags) {
+      if (IsActive(values_, flag) && PartsOf(values_.Get(flag)).empty()) {
+        return Wrong(flag, "the list has no name");
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status TakeClientProtocols() {
+    const absl::StatusOr<Duration> interval = TimeOf("grpc-keepalive-interval", Duration{1});
+    const absl::StatusOr<Duration> timeout = TimeOf("grpc-keepalive-timeout", Duration{1});
+    if (!interval.ok() || !timeout.ok()) {
+      return interval.ok() ? timeout.status() : interval.status();
+    }
+    // gRPC pings at most once a second.
+    const bool pings = *interval != Duration() && *timeout != Duration();
+    settings_.client_keepalive_interval = pings ? std::max(*interval, Seconds(1)) : Duration();
+    settings_.client_keepalive_timeout = *timeout;
+    settings_.serves_json = values_.IsOn("enable-grpc-gateway");
+    settings_.cors_origins = PartsOf(values_.Get("cors"));
     return absl::OkStatus();
   }
 
   // For a port that cannot verify certificates. `prefix` is that of its flags.
   absl::Status RefuseClientAuth(const std::string& prefix, const std::string& why) {
-    for (const std::string& flag : {prefix + "client-cert-auth", prefix + "trusted-ca-file"}) {
+    std::vector<std::string> flags = {"client-crl-file", "client-cert-allowed-hostname"};
+    if (!prefix.empty()) {
+      flags = {"peer-crl-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"};
+    }
+    flags.insert(flags.begin(), {prefix + "client-cert-auth", prefix + "trusted-ca-file"});
+    for (const std::string& flag : flags) {
       if (IsActive(values_, flag)) {
         return Wrong(flag, absl::StrCat("cannot be enforced: ", why, ", or remove this setting"));
       }
@@ -238,18 +338,19 @@ class Translation {
   }
 
   absl::Status TakePeers() {
-    const absl::StatusOr<std::vector<Url>> listen = UrlsOf("listen-peer-urls");
+    const absl::StatusOr<std::vector<Url>> listen = PeerUrlsOf("listen-peer-urls");
     if (!listen.ok()) {
       return listen.status();
     }
-    const absl::StatusOr<std::vector<Url>> advertised = UrlsOf("initial-advertise-peer-urls");
+    const absl::StatusOr<std::vector<Url>> advertised = PeerUrlsOf("initial-advertise-peer-urls");
     if (!advertised.ok()) {
       return advertised.status();
     }
     if (advertised->size() > 1) {
       return Wrong("initial-advertise-peer-urls", "a member has one peer URL here");
     }
-    Listen(*listen, &settings_.listen_peer, &settings_.also_listen_peer);
+    settings_.listen_peer = listen->front().address;
+    settings_.peer_urls = *listen;
     settings_.advertise_peer = advertised->front().address;
     if (!listen->front().is_encrypted) {
       if (advertised->front().is_encrypted) {
@@ -272,22 +373,15 @@ class Translation {
     settings_.peer_key_file = values_.Get("peer-key-file");
     settings_.peer_trusted_ca_file = values_.Get("peer-trusted-ca-file");
     settings_.peer_skip_client_san_verification = values_.IsOn("peer-skip-client-san-verification");
-    return absl::OkStatus();
-  }
-
-  absl::Status TakeMetrics() {
-    if (values_.Get("listen-metrics-urls").empty()) {
-      return absl::OkStatus();
+    settings_.peer_client_cert_file = values_.Get("peer-client-cert-file");
+    settings_.peer_client_key_file = values_.Get("peer-client-key-file");
+    if (settings_.peer_client_cert_file.empty() != settings_.peer_client_key_file.empty()) {
+      return Wrong("peer-client-cert-file", "goes with --peer-client-key-file");
     }
-    const absl::StatusOr<std::vector<Url>> urls = UrlsOf("listen-metrics-urls");
-    if (!urls.ok()) {
-      return urls.status();
-    }
-    if (urls->front().is_encrypted) {
-      return Wrong("listen-metrics-urls", "only http is served there");
-    }
-    Listen(*urls, &settings_.listen_metrics, &settings_.also_listen_metrics);
-    return absl::OkStatus();
+    settings_.peer_certificates = {.crl_file = values_.Get("peer-crl-file"),
+                                   .common_names = PartsOf(values_.Get("peer-cert-allowed-cn")),
+                                   .hosts = PartsOf(values_.Get("peer-cert-allowed-hostname"))};
+    return CheckLists({"peer-cert-allowed-cn", "peer-cert-allowed-hostname"});
   }
 
   absl::Status TakeInitialCluster() {
@@ -324,7 +418,9 @@ class Translation {
                    absl::StrCat("'", state, "' is neither new nor existing"));
     }
     etcd().joins = state == "existing";
-    return Hand("initial-cluster-token", "cluster-name", values_.Get("initial-cluster-token"));
+    const std::string token = values_.Get("initial-cluster-token");
+    return Hand("initial-cluster-token", "cluster-name",
+                token.empty() ? FindFlag("initial-cluster-token")->initial : token);
   }
 
   absl::Status TakeTiming() {
@@ -338,7 +434,11 @@ class Translation {
       return Wrong("election-timeout", absl::StrCat(election, " is less than ", kHeartbeatsMin,
                                                     " times --heartbeat-interval, ", heartbeat));
     }
-    return absl::OkStatus();
+    const auto stall =
+        static_cast<std::uint64_t>(settings_.core.raft.disk_stall_timeout.ns / 1'000'000);
+    return election <= stall
+               ? absl::OkStatus()
+               : Hand("election-timeout", "disk-stall-timeout-ms", absl::StrCat(election));
   }
 
   // As TakeSame() has handed it on.
@@ -349,29 +449,48 @@ class Translation {
                                                                                              : 0;
   }
 
-  absl::Status TakeLimits() {
-    const std::string entries = values_.Get("snapshot-count");
-    if (entries != "0") {
-      if (absl::Status status = Hand("snapshot-count", "checkpoint-entries", entries);
-          !status.ok()) {
-        return status;
-      }
+  // A number beyond what works here counts as the nearest one that does.
+  absl::Status HandCount(std::string_view flag, std::string_view setting, std::uint64_t max) {
+    std::uint64_t count = 0;
+    if (!absl::SimpleAtoi(values_.Get(flag), &count)) {
+      return Hand(flag, setting, values_.Get(flag));  // it may have a unit
     }
-    // A value may be as large as the request that has it.
-    for (const char* const setting : {"request-bytes-max", "value-bytes-max"}) {
-      if (absl::Status status =
-              Hand("max-request-bytes", setting, values_.Get("max-request-bytes"));
-          !status.ok()) {
-        return status;
-      }
+    const std::string note =
+        absl::StrCat("--", std::string(flag), " counts as ", max, ", the most that works");
+    if (count > max &&
+        std::find(etcd().notes.begin(), etcd().notes.end(), note) == etcd().notes.end()) {
+      etcd().notes.push_back(note);
+    }
+    return Hand(flag, setting, absl::StrCat(std::clamp<std::uint64_t>(count, 1, max)));
+  }
+
+  absl::Status TakeLimits() {
+    absl::Status status = values_.Get("snapshot-count") == "0"
+                              ? absl::OkStatus()
+                              : HandCount("snapshot-count", "checkpoint-entries", 1'000'000'000);
+    status.Update(
+        HandCount("max-txn-ops", "transaction-operations-max", kv::kCommandOperationsMax));
+    // A key or a value may be as large as the request that has it.
+    for (const char* const setting : {"request-bytes-max", "key-bytes-max", "value-bytes-max"}) {
+      status.Update(HandCount("max-request-bytes", setting, kRequestBytesMaxMax));
+    }
+    if (!status.ok()) {
+      return status;
+    }
+    if (IsActive(values_, "wal-dir")) {
+      etcd().notes.emplace_back("--wal-dir has no effect: the log is in --data-dir");
+    }
+    if (IsActive(values_, "enable-v2")) {
+      etcd().notes.emplace_back("--enable-v2 has no effect: only the v3 API is served");
     }
     std::int64_t quota = 0;
     if (!absl::SimpleAtoi(values_.Get("quota-backend-bytes"), &quota)) {
       return Wrong("quota-backend-bytes", "expected a whole number of bytes");
     }
-    if (absl::Status status = Hand("quota-backend-bytes", "data-bytes-max",
-                                   absl::StrCat(std::max<std::int64_t>(quota, 0)));
-        !status.ok()) {
+    constexpr std::int64_t kQuotaMax = std::int64_t{1} << 40;
+    status = Hand("quota-backend-bytes", "data-bytes-max",
+                  absl::StrCat(std::clamp<std::int64_t>(quota, 0, kQuotaMax)));
+    if (!status.ok()) {
       return status;
     }
     if (!absl::SimpleAtoi(values_.Get("max-learners"), &etcd().learners_max)) {
@@ -381,47 +500,78 @@ class Translation {
   }
 
   // Of a flag that has times such as "10m".
-  absl::StatusOr<std::string> MillisecondsOf(std::string_view flag, Duration unit) {
+  absl::StatusOr<Duration> TimeOf(std::string_view flag, Duration unit) const {
     const std::string text = values_.Get(flag);
-    const std::optional<Duration> time = ParseDuration(text, unit);
+    const std::optional<Duration> time = text.empty() ? Duration() : ParseDuration(text, unit);
     if (!time) {
       return Wrong(flag, absl::StrCat("'", text, "' is not a time such as 30m"));
     }
-    return absl::StrCat(time->ns / 1'000'000);
+    return *time;
   }
 
   absl::Status TakeHistory() {
     constexpr char kProgress[] = "watch-progress-notify-interval";
+    constexpr char kRetention[] = "auto-compaction-retention";
+    constexpr Duration kYear = Seconds(365 * 24 * 3600);  // the longest time of a setting
+    const auto milliseconds = [](Duration time) { return absl::StrCat(time.ns / 1'000'000); };
     std::uint64_t number = 0;
-    if (!values_.from_file && absl::SimpleAtoi(values_.Get(kProgress), &number)) {
+    if (!values_.from_file && absl::SimpleAtoi(values_.Get(kProgress), &number) && number != 0) {
       return Wrong(kProgress, "a unit is missing, as in 10m");
     }
-    const absl::StatusOr<std::string> progress = MillisecondsOf(kProgress, Duration{1});
+    const absl::StatusOr<Duration> progress = TimeOf(kProgress, Duration{1});
     if (!progress.ok()) {
       return progress.status();
     }
-    if (absl::Status status = Hand(kProgress, "watch-progress-ms", *progress); !status.ok()) {
-      return status;
-    }
-    const std::string kept = values_.Get("auto-compaction-retention");
-    const std::string mode = values_.Get("auto-compaction-mode");
-    if (mode == "revision") {
-      if (!absl::SimpleAtoi(kept, &settings_.history_revisions_max)) {
-        return Wrong("auto-compaction-retention", "expected a number of revisions");
+    if (*progress != Duration()) {
+      if (absl::Status status = Hand(kProgress, "watch-progress-ms",
+                                     milliseconds(std::clamp(*progress, Milliseconds(100), kYear)));
+          !status.ok()) {
+        return status;
       }
-      return absl::OkStatus();
     }
-    if (mode != "periodic") {
+    const std::string mode = values_.Get("auto-compaction-mode");
+    if (mode != "periodic" && mode != "revision") {
       return Wrong("auto-compaction-mode",
                    absl::StrCat("'", mode, "' is neither periodic nor revision"));
     }
-    const absl::StatusOr<std::string> age =
-        MillisecondsOf("auto-compaction-retention", Seconds(3600));
-    if (!age.ok()) {
-      return age.status();
+    // In mode revision, etcd takes the nanoseconds of a time for a number of revisions.
+    const absl::StatusOr<Duration> kept =
+        TimeOf(kRetention, mode == "revision" ? Duration{1} : Seconds(3600));
+    if (!kept.ok()) {
+      return kept.status();
     }
-    return *age == "0" ? absl::OkStatus()
-                       : Hand("auto-compaction-retention", "history-age-ms", *age);
+    if (mode == "revision") {
+      settings_.history_revisions_max = static_cast<std::uint64_t>(kept->ns);
+      return absl::OkStatus();
+    }
+    return *kept == Duration()
+               ? absl::OkStatus()
+               : Hand(kRetention, "history-age-ms",
+                      *kept > kYear ? "0" : milliseconds(std::max(*kept, Milliseconds(1))));
+  }
+
+  // Who the member is, where it listens and whom it trusts follows from etcd's flags alone.
+  absl::Status TakeOwnSettings() {
+    constexpr char kFlag[] = "lockstep-settings";
+    for (const std::string& part : PartsOf(values_.Get(kFlag))) {
+      const std::size_t equals = part.find('=');
+      const std::string name = part.substr(0, equals);
+      const Setting* const setting = FindSetting(name);
+      if (setting == nullptr || equals == std::string::npos) {
+        return Wrong(
+            kFlag,
+            absl::StrCat("'", part, "' is not NAME=VALUE with a setting of 'lockstepd --help'"));
+      }
+      const std::set<std::string> of_etcd = {"Node", "Joining", "Addresses", "Encryption", "Log"};
+      if (of_etcd.contains(setting->group) && name != "repair") {
+        return Wrong(kFlag, absl::StrCat(name, " follows from etcd's flags: use those"));
+      }
+      if (const absl::Status status = Give(*setting, {part.substr(equals + 1)}, &settings_);
+          !status.ok()) {
+        return Wrong(kFlag, absl::StrCat(name, ": ", std::string(status.message())));
+      }
+    }
+    return absl::OkStatus();
   }
 
   absl::Status TakeLog() {
@@ -483,6 +633,7 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     invocation.print = DescribeEtcdVersion();
     return invocation;
   }
+  invocation.checks_only = values->IsOn("check-config");
   if (const absl::Status status = AddVariables(environment, &*values); !status.ok()) {
     return status;
   }

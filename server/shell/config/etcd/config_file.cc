@@ -3,6 +3,8 @@
 #include <yaml.h>
 
 #include <array>
+#include <cmath>
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
@@ -12,7 +14,9 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "core/tools/spelling.h"
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/config/etcd/values.h"
@@ -67,6 +71,16 @@ std::span<const yaml_node_item_t> ItemsOf(const yaml_node_t& node) {
     return {};
   }
   return {node.data.sequence.items.start, node.data.sequence.items.top};
+}
+
+// YAML writes 8589934592 also as 8_589_934_592, 0x200000000 or 8.589934592e+09. Other texts stay as they are.
+std::string AsInteger(const std::string& text) {
+  constexpr double kExactMax = 9e15;
+  const std::string digits = absl::StrReplaceAll(text, {{"_", ""}});
+  double number = 0;
+  const bool is_whole = absl::SimpleAtod(digits, &number) && std::abs(number) < kExactMax &&
+                        number == std::trunc(number);
+  return is_whole ? absl::StrCat(static_cast<std::int64_t>(number)) : text;
 }
 
 struct Document {
@@ -323,9 +337,16 @@ class Reader {
       return absl::OkStatus();
     }
     used_.insert(&value);
-    const std::optional<std::string> text = ValueOf(value);
+    std::optional<std::string> text = ValueOf(value);
     if (!text) {
       return AtKey(pair, "expected a text or a list of texts");
+    }
+    const Flag& known = *FindFlag(flag);
+    if (text->empty() && !known.is_security()) {
+      return absl::OkStatus();  // the default stays
+    }
+    if (std::int64_t initial = 0; absl::SimpleAtoi(known.initial, &initial)) {
+      text = AsInteger(*text);
     }
     if (values_.Contradicts(flag, *text)) {
       return AtKey(pair, kDuplicate);

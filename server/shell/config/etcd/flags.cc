@@ -37,8 +37,7 @@ std::vector<Flag> MakeFlags() {
        "ignored; a security setting among them must agree with the file."},
 
       {"listen-client-urls", "http://localhost:2379", Use::kServed,
-       "Where to listen for clients; several with commas between. Goes with "
-       "advertise-client-urls."},
+       "Where to listen for clients: http, https, unix or unixs URLs, separated by commas."},
       {"advertise-client-urls", "http://localhost:2379", Use::kServed,
        "Where clients reach this member, as the list of members says it."},
       {"listen-peer-urls", "http://localhost:2380", Use::kServed,
@@ -46,8 +45,9 @@ std::vector<Flag> MakeFlags() {
       {"initial-advertise-peer-urls", "http://localhost:2380", Use::kServed,
        "Where other members reach this one: one URL."},
       {"listen-metrics-urls", "", Use::kServed,
-       "Where to serve metrics and health without certificates, beside the ports for clients."},
-      {"listen-client-http-urls", "", Use::kRefused, "HTTP is served by listen-client-urls"},
+       "Where else to serve metrics and health. https uses the TLS settings for clients."},
+      {"listen-client-http-urls", "", Use::kServed,
+       "Further URLs for clients. All of them serve both gRPC and HTTP."},
       {"metrics", "basic", Use::kNothing, "basic or extensive: all metrics are always there"},
 
       {"initial-cluster", "", Use::kServed,
@@ -102,13 +102,17 @@ std::vector<Flag> MakeFlags() {
        "certificates that are made here are renewed in time"},
       {"client-cert-file", "", Use::kNothing, "this program asks no client port of its own"},
       {"client-key-file", "", Use::kNothing, "this program asks no client port of its own"},
-      {"peer-client-cert-file", "", Use::kRefused, "members show --peer-cert-file to each other"},
-      {"peer-client-key-file", "", Use::kRefused, "members show --peer-cert-file to each other"},
-      {"client-crl-file", "", Use::kRefused, "lists of revoked certificates are not read"},
-      {"peer-crl-file", "", Use::kRefused, "lists of revoked certificates are not read"},
-      {"client-cert-allowed-hostname", "", Use::kRefused, "give clients a CA of their own"},
-      {"peer-cert-allowed-cn", "", Use::kRefused, "give members a CA of their own"},
-      {"peer-cert-allowed-hostname", "", Use::kRefused, "give members a CA of their own"},
+      {"peer-client-cert-file", "", Use::kServed,
+       "Certificate for connections to other members, in place of --peer-cert-file."},
+      {"peer-client-key-file", "", Use::kServed, "Its key."},
+      {"client-crl-file", "", Use::kServed, "Revoked certificates of clients, as DER or PEM."},
+      {"peer-crl-file", "", Use::kServed, "Revoked certificates of members."},
+      {"client-cert-allowed-hostname", "", Use::kServed,
+       "A client's certificate must be valid for one of these hosts."},
+      {"peer-cert-allowed-cn", "", Use::kServed,
+       "A member's certificate must have one of these common names."},
+      {"peer-cert-allowed-hostname", "", Use::kServed,
+       "A member's certificate must be valid for one of these hosts."},
       {"peer-skip-client-san-verification", "false", Use::kServed,
        "Accept a peer from an address that is not in its certificate's subjectAltName."},
 
@@ -123,17 +127,19 @@ std::vector<Flag> MakeFlags() {
       {"auto-compaction-retention", "0", Use::kServed,
        "History that is kept: a time such as 30m, a number for hours, or with 'revision' so many "
        "revisions. 0: a day, and no more than 256 MiB."},
-      {"max-txn-ops", "128", Use::kServed, "Operations in a transaction.",
-       "transaction-operations-max"},
-      {"max-request-bytes", "1572864", Use::kServed, "Size of a request; at most 15 MiB."},
+      {"max-txn-ops", "128", Use::kServed, "Operations in a transaction; at most 65536."},
+      {"max-request-bytes", "1572864", Use::kServed,
+       "Size of a request, and of a key or value in it; at most 15 MiB."},
       {"max-learners", "1", Use::kServed, "Learners that may be added."},
       {"watch-progress-notify-interval", "10m", Use::kServed,
        "How often watches that ask for it are told that nothing has changed."},
       {"max-concurrent-streams", "4294967295", Use::kNothing,
        "what clients ask for is bounded by its bytes"},
       {"grpc-keepalive-min-time", "5s", Use::kNothing, "pings are always answered"},
-      {"grpc-keepalive-interval", "2h", Use::kNothing, "a silent client is asked after 10 s"},
-      {"grpc-keepalive-timeout", "20s", Use::kNothing, "and has 5 s to answer"},
+      {"grpc-keepalive-interval", "2h", Use::kServed,
+       "A silent client is pinged after so long. 0: never."},
+      {"grpc-keepalive-timeout", "20s", Use::kServed,
+       "Its connection is closed if it does not respond within this time. 0: never."},
       {"strict-reconfig-check", "true", Use::kNothing,
        "no change of members takes the majority away"},
       {"pre-vote", "true", Use::kNothing, "it is always on"},
@@ -155,11 +161,12 @@ std::vector<Flag> MakeFlags() {
       {"auth-token", "simple", Use::kRefused, "tokens are simple ones"},
       {"auth-token-ttl", "300", Use::kNothing, "it is for users' tokens"},
       {"bcrypt-cost", "10", Use::kNothing, "it is for users' passwords"},
-      {"enable-grpc-gateway", "true", Use::kRefused, "JSON is always served"},
-      {"cors", "*", Use::kRefused, "put a proxy in front of it"},
+      {"enable-grpc-gateway", "true", Use::kServed, "Serve the API as JSON over HTTP."},
+      {"cors", "*", Use::kServed,
+       "Origins whose web pages may call this member, separated by commas."},
       {"host-whitelist", "*", Use::kRefused, "put a proxy in front of it"},
       {"enable-pprof", "false", Use::kNothing, "there are no profiles of Go"},
-      {"enable-v2", "false", Use::kRefused, "only the v3 API is served"},
+      {"enable-v2", "false", Use::kNothing, "only the v3 API is served, as by etcd 3.6"},
       {"enable-v2v3", "", Use::kRefused, "only the v3 API is served"},
       {"v2-deprecation", "", Use::kNothing, "only the v3 API is served"},
       {"proxy", "off", Use::kRefused, kNoProxy},
@@ -202,6 +209,10 @@ std::vector<Flag> MakeFlags() {
       {"socket-reuse-port", "false", Use::kNothing, "each port belongs to one process"},
       {"socket-reuse-address", "false", Use::kNothing, "it is always on"},
 
+      {"lockstep-settings", "", Use::kServed,
+       "Limits and tuning of 'lockstepd --help', as NAME=VALUE,NAME=VALUE. They override other "
+       "flags."},
+      {"check-config", "false", Use::kServed, "Check the settings and the TLS files, and end."},
       {"version", "false", Use::kServed, "Print the version of etcd that this is like, and end."},
       {"help", "false", Use::kServed, "Print this, and end."},
   };
@@ -263,7 +274,8 @@ bool SuggestsSecurity(std::string_view name) {
 }
 
 bool ListensWithTls(std::string_view name, std::string_view value) {
-  return name.starts_with("listen-") && LowerCase(value).find("https://") != std::string::npos;
+  return name.starts_with("listen-") && (LowerCase(value).find("https://") != std::string::npos ||
+                                         LowerCase(value).find("unixs://") != std::string::npos);
 }
 
 std::string DescribeFlags() {

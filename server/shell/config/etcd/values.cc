@@ -24,7 +24,10 @@ absl::Status Values::Set(std::string_view name, const std::string& text) {
   }
   std::string value = text;
   if (flag->is_switch()) {
-    const std::optional<bool> on = ParseSwitch(text);
+    // Go also takes the first letter.
+    const std::string word = LowerCase(text);
+    const std::optional<bool> on =
+        word == "t" || word == "f" ? std::optional(word == "t") : ParseSwitch(text);
     if (!on) {
       return Invalid(absl::StrCat("'", text, "' is neither true nor false"));
     }
@@ -119,7 +122,8 @@ absl::Status AddVariables(const std::vector<std::string>& environment, Values* v
     }
     const Flag* const known = FindFlag(flag);
     if (known == nullptr || std::string_view(known->name) == "version" ||
-        std::string_view(known->name) == "help") {
+        std::string_view(known->name) == "help" ||
+        std::string_view(known->name) == "check-config") {
       values->notes.push_back(absl::StrCat("unrecognized environment variable ", name));
     } else if (values->Contradicts(flag, variable.substr(equals + 1))) {
       return Invalid(absl::StrCat(name, " contradicts --", known->name, ": remove one of them"));

@@ -1,0 +1,265 @@
+#include "server/shell/rpc/chain_verifier.h"
+
+#include <openssl/err.h>
+#include <openssl/x509_vfy.h>
+#include <openssl/x509v3.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <set>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/match.h"
+#include "absl/strings/string_view.h"
+#include "server/shell/rpc/pem_files.h"
+
+namespace lockstep::server::rpc {
+namespace {
+
+using Store = std::shared_ptr<X509_STORE>;
+
+Store StoreOf(const std::vector<SharedCertificate>& anchors) {
+  Store store(X509_STORE_new(), &X509_STORE_free);
+  for (const SharedCertificate& anchor : anchors) {
+    X509_STORE_add_cert(store.get(), anchor.get());
+  }
+  return store;
+}
+
+bool MatchesName(absl::string_view pattern, absl::string_view host) {
+  if (pattern.size() > 2 && absl::StartsWith(pattern, "*.")) {
+    const std::size_t dot = host.find('.');
+    return dot != 0 && dot != absl::string_view::npos &&
+           absl::EqualsIgnoreCase(pattern.substr(1), host.substr(dot));
+  }
+  return absl::EqualsIgnoreCase(pattern, host);
+}
+
+bool IsFor(X509* certificate, const std::string& host) {
+  constexpr int kNoAddress = -2;
+  if (const int matches = X509_check_ip_asc(certificate, host.c_str(), 0); matches != kNoAddress) {
+    return matches == 1;
+  }
+  const AltNames names = AltNamesOf(certificate);
+  return std::any_of(names.dns.begin(), names.dns.end(),
+                     [&host](const std::string& name) { return MatchesName(name, host); });
+}
+
+// Empty for a client that was given no host.
+std::string HostOf(SSL* connection) {
+  X509_VERIFY_PARAM* const parameters = SSL_get0_param(connection);
+  if (const char* const name = X509_VERIFY_PARAM_get0_host(parameters, 0)) {
+    return name;
+  }
+  char* const address = X509_VERIFY_PARAM_get1_ip_asc(parameters);
+  std::string text = address == nullptr ? "" : address;
+  OPENSSL_free(address);
+  return text;
+}
+
+// Empty unless it has exactly one.
+std::string CommonNameOf(const X509* certificate) {
+  const X509_NAME* const subject = X509_get_subject_name(certificate);
+  const int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+  if (at < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0) {
+    return "";
+  }
+  unsigned char* bytes = nullptr;
+  const int length =
+      ASN1_STRING_to_UTF8(&bytes, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
+  std::string name =
+      length <= 0 ? ""
+                  : std::string(reinterpret_cast<char*>(bytes), static_cast<std::size_t>(length));
+  OPENSSL_free(bytes);
+  return name;
+}
+
+// All functions return one of OpenSSL's X509_V_ codes.
+class ChainVerifier {
+ public:
+  ChainVerifier(TrustSettings settings, std::vector<SharedCertificate> anchors,
+                std::set<std::string> revoked)
+      : settings_(std::move(settings)),
+        anchors_(std::move(anchors)),
+        revoked_(std::move(revoked)),
+        store_(StoreOf(anchors_)) {
+    if (anchors_.empty()) {
+      X509_STORE_set_default_paths(store_.get());
+    }
+  }
+
+  int Verify(SSL* connection, X509* leaf, STACK_OF(X509) * presented) const {
+    const bool is_of_client = SSL_is_server(connection) == 1;
+    const Purpose purpose{
+        .usage = static_cast<std::uint32_t>(is_of_client ? XKU_SSL_CLIENT : XKU_SSL_SERVER),
+        .level = SSL_get_security_level(connection)};
+    int result = VerifyChain(store_, leaf, presented, purpose);
+    // OpenSSL tries only the first anchor of a name, and takes a certificate with its CA's subject for self-signed.
+    for (auto anchor = anchors_.begin(); result != X509_V_OK && anchor != anchors_.end();
+         ++anchor) {
+      if ((anchors_.size() > 1 &&
+           VerifyChain(StoreOf({*anchor}), leaf, presented, purpose) == X509_V_OK) ||
+          IsIssuedUnderOwnName(leaf, *anchor, purpose)) {
+        result = X509_V_OK;
+      }
+    }
+    if (result != X509_V_OK) {
+      return result;
+    }
+    if (!is_of_client && !IsFor(leaf, HostOf(connection))) {
+      return X509_V_ERR_HOSTNAME_MISMATCH;
+    }
+    return IsRevoked(leaf, presented) ? X509_V_ERR_CERT_REVOKED
+           : IsAllowed(leaf)          ? X509_V_OK
+                                      : X509_V_ERR_APPLICATION_VERIFICATION;
+  }
+
+ private:
+  struct Purpose {
+    std::uint32_t usage = 0;
+    int level = 0;  // OpenSSL's security level: it refuses short keys and broken digests
+  };
+
+  static int VerifyChain(const Store& store, X509* leaf, STACK_OF(X509) * presented,
+                         const Purpose& purpose) {
+    const std::unique_ptr<X509_STORE_CTX, decltype(&X509_STORE_CTX_free)> context(
+        X509_STORE_CTX_new(), &X509_STORE_CTX_free);
+    if (context == nullptr ||
+        X509_STORE_CTX_init(context.get(), store.get(), leaf, presented) != 1) {
+      return X509_V_ERR_OUT_OF_MEM;
+    }
+    X509_STORE_CTX_set_flags(context.get(), X509_V_FLAG_PARTIAL_CHAIN);
+    X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(context.get()), purpose.level);
+    if (X509_verify_cert(context.get()) != 1) {
+      const int error = X509_STORE_CTX_get_error(context.get());
+      return error == X509_V_OK ? X509_V_ERR_UNSPECIFIED : error;
+    }
+    const STACK_OF(X509)* const chain = X509_STORE_CTX_get0_chain(context.get());
+    for (int i = 0; i < sk_X509_num(chain); ++i) {
+      X509* const link = sk_X509_value(chain, i);
+      // Without the extension, all bits are set.
+      if ((X509_get_extended_key_usage(link) & (purpose.usage | XKU_ANYEKU)) == 0) {
+        return X509_V_ERR_INVALID_PURPOSE;
+      }
+      // OpenSSL lets any anchor sign that has keyCertSign. Only a root may lack basicConstraints.
+      if (i > 0 && X509_check_ca(link) != 1 && X509_self_signed(link, 1) != 1) {
+        return X509_V_ERR_INVALID_CA;
+      }
+    }
+    return X509_V_OK;
+  }
+
+  static bool IsIssuedUnderOwnName(X509* leaf, const SharedCertificate& anchor,
+                                   const Purpose& purpose) {
+    constexpr int kSignatureBitsMin = 112;  // SHA-1 and MD5 have fewer
+    int bits = 0;
+    const X509_NAME* const name = X509_get_subject_name(anchor.get());
+    if (X509_NAME_cmp(X509_get_subject_name(leaf), name) != 0 ||
+        X509_NAME_cmp(X509_get_issuer_name(leaf), name) != 0 || X509_check_ca(anchor.get()) != 1 ||
+        X509_get_ext_by_NID(anchor.get(), NID_name_constraints, -1) >= 0 ||
+        X509_verify(leaf, X509_get0_pubkey(anchor.get())) != 1 ||
+        X509_get_signature_info(leaf, nullptr, nullptr, &bits, nullptr) != 1 ||
+        bits < kSignatureBitsMin) {
+      return false;
+    }
+    // Each of the two by itself: its dates, key, usage and critical extensions.
+    X509_up_ref(leaf);
+    const SharedCertificate own(leaf, &X509_free);
+    return VerifyChain(StoreOf({anchor}), anchor.get(), nullptr, purpose) == X509_V_OK &&
+           VerifyChain(StoreOf({own}), leaf, nullptr, purpose) == X509_V_OK;
+  }
+
+  bool IsRevoked(const X509* leaf, const STACK_OF(X509) * presented) const {
+    bool is_revoked = revoked_.contains(SerialOf(leaf));
+    for (int i = 0; i < sk_X509_num(presented); ++i) {
+      is_revoked = is_revoked || revoked_.contains(SerialOf(sk_X509_value(presented, i)));
+    }
+    return is_revoked;
+  }
+
+  bool IsAllowed(X509* leaf) const {
+    const std::vector<std::string>& names = settings_.common_names;
+    const std::vector<std::string>& hosts = settings_.hosts;
+    return (names.empty() ||
+            std::find(names.begin(), names.end(), CommonNameOf(leaf)) != names.end()) &&
+           (hosts.empty() ||
+            std::any_of(hosts.begin(), hosts.end(),
+                        [leaf](const std::string& host) { return IsFor(leaf, host); }));
+  }
+
+  const TrustSettings settings_;
+  const std::vector<SharedCertificate> anchors_;
+  const std::set<std::string> revoked_;
+  const Store store_;
+};
+
+int VerifyForTls(X509_STORE_CTX* context, void* verifier) {
+  auto* const connection =
+      static_cast<SSL*>(X509_STORE_CTX_get_ex_data(context, SSL_get_ex_data_X509_STORE_CTX_idx()));
+  ERR_set_mark();
+  const int result = static_cast<const ChainVerifier*>(verifier)->Verify(
+      connection, X509_STORE_CTX_get0_cert(context), X509_STORE_CTX_get0_untrusted(context));
+  ERR_pop_to_mark();
+  X509_STORE_CTX_set_error(context, result);
+  return result == X509_V_OK ? 1 : 0;
+}
+
+// The slot by which a context owns its verifier.
+int VerifierSlot() {
+  static const int slot = SSL_CTX_get_ex_new_index(
+      0, nullptr, nullptr, nullptr, [](void*, void* verifier, CRYPTO_EX_DATA*, int, long, void*) {
+        delete static_cast<ChainVerifier*>(verifier);
+      });
+  return slot;
+}
+
+}  // namespace
+
+AltNames AltNamesOf(const X509* certificate) {
+  const std::unique_ptr<GENERAL_NAMES, decltype(&GENERAL_NAMES_free)> all(
+      static_cast<GENERAL_NAMES*>(
+          X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)),
+      &GENERAL_NAMES_free);
+  AltNames names;
+  for (int i = 0; i < sk_GENERAL_NAME_num(all.get()); ++i) {
+    const GENERAL_NAME* const name = sk_GENERAL_NAME_value(all.get(), i);
+    if (name->type == GEN_IPADD || name->type == GEN_DNS) {
+      const ASN1_STRING* const value = name->type == GEN_DNS ? name->d.dNSName : name->d.iPAddress;
+      (name->type == GEN_DNS ? names.dns : names.ips)
+          .emplace_back(reinterpret_cast<const char*>(ASN1_STRING_get0_data(value)),
+                        static_cast<std::size_t>(ASN1_STRING_length(value)));
+    }
+  }
+  return names;
+}
+
+absl::Status RequireCertificate(SSL_CTX* context, const TrustSettings& settings) {
+  absl::StatusOr<std::vector<SharedCertificate>> anchors = std::vector<SharedCertificate>();
+  if (!settings.ca_file.empty()) {
+    anchors = ReadCertificates(settings.ca_file);
+  }
+  if (!anchors.ok()) {
+    return anchors.status();
+  }
+  absl::StatusOr<std::set<std::string>> revoked = std::set<std::string>();
+  if (!settings.crl_file.empty()) {
+    revoked = ReadRevokedSerials(settings.crl_file);
+  }
+  if (!revoked.ok()) {
+    return revoked.status();
+  }
+  for (const SharedCertificate& anchor : *anchors) {
+    SSL_CTX_add_client_CA(context, anchor.get());  // clients choose their certificate by these
+  }
+  auto verifier =
+      std::make_unique<ChainVerifier>(settings, *std::move(anchors), *std::move(revoked));
+  SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
+  SSL_CTX_set_cert_verify_callback(context, &VerifyForTls, verifier.get());
+  SSL_CTX_set_ex_data(context, VerifierSlot(), verifier.release());
+  return absl::OkStatus();
+}
+
+}  // namespace lockstep::server::rpc

@@ -1,0 +1,45 @@
+// Verifies the other end's certificate by the rules of Go's crypto/x509, for which etcd's users have made theirs.
+//
+// OpenSSL checks signatures, validity, path lengths, name constraints and key sizes. Unlike its defaults:
+//   - any certificate of the CA file is a trust anchor, also an intermediate one, and several may have one name;
+//   - a certificate may have the same subject as its CA;
+//   - only the extended key usage restricts the purpose, and anyExtendedKeyUsage allows all;
+//   - a wildcard stands for any one label, under a domain of any depth.
+
+#ifndef LOCKSTEP_SERVER_SHELL_RPC_CHAIN_VERIFIER_H_
+#define LOCKSTEP_SERVER_SHELL_RPC_CHAIN_VERIFIER_H_
+
+#include <openssl/ssl.h>
+#include <openssl/x509.h>
+
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+
+namespace lockstep::server::rpc {
+
+// Which certificates are accepted.
+struct TrustSettings {
+  std::string ca_file = {};  // empty: those that the system trusts
+  std::string crl_file =
+      {};  // serial numbers that are refused; its signature and dates do not count, as in etcd
+  // Unless empty, the certificate must have one of these.
+  std::vector<std::string> common_names = {};
+  std::vector<std::string> hosts = {};  // as subjectAltName
+};
+
+// Makes the connections of `context` require a certificate. A client's connection also requires the name that
+// SSL_set1_host() or X509_VERIFY_PARAM_set1_ip_asc() gives it. InvalidArgument names a file and the cause.
+absl::Status RequireCertificate(SSL_CTX* context, const TrustSettings& settings);
+
+// The subjectAltNames of a certificate.
+struct AltNames {
+  std::vector<std::string> ips;  // in network order: 4 or 16 bytes
+  std::vector<std::string> dns;
+};
+AltNames AltNamesOf(const X509* certificate);
+
+}  // namespace lockstep::server::rpc
+
+#endif  // LOCKSTEP_SERVER_SHELL_RPC_CHAIN_VERIFIER_H_

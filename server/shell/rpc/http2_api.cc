@@ -1,0 +1,77 @@
+// Http2Connection: requests for the HTTP API.
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/strings/str_cat.h"
+#include "server/shell/rpc/http2_connection.h"
+#include "server/shell/rpc/http2_stream.h"
+
+namespace lockstep::server::rpc {
+
+void Http2Connection::TakeApiBody(Stream& stream, std::string_view data) {
+  HttpRequest& request = *stream.api_request;
+  const std::size_t body_max = surroundings_.api.body_bytes_max;
+  if (!request.received.ok()) {
+    return;
+  }
+  if (request.body.size() + data.size() > body_max) {
+    request.received =
+        absl::ResourceExhaustedError(absl::StrCat("a request may have ", body_max, " bytes"));
+  } else if (surroundings_.receiving_bytes + data.size() > surroundings_.receiving_bytes_max) {
+    request.received = absl::ResourceExhaustedError("too many requests");
+  } else {
+    request.body.append(data);
+    surroundings_.receiving_bytes += data.size();
+    stream.receiving += data.size();
+    return;
+  }
+  ReleaseReceived(stream, stream.receiving);
+  std::string().swap(request.body);
+}
+
+void Http2Connection::ServeApi(Stream& stream) {
+  ReleaseReceived(stream, stream.receiving);
+  stream.answered = true;
+  stream.is_page = true;
+  HttpRequest request = *std::exchange(stream.api_request, std::nullopt);
+  request.method = stream.verb == Stream::Verb::kPost ? "POST" : "GET";
+  stream.api_answer = surroundings_.api.serve(
+      std::move(request),
+      [wake = &surroundings_.wake, connection = id_, id = stream.id] { (*wake)(connection, id); });
+  Wake(stream.id);
+}
+
+void Http2Connection::Wake(std::int32_t id) {
+  Stream* const stream = Find(id);
+  if (stream == nullptr || stream->api_answer == nullptr) {
+    return;
+  }
+  if (stream->has_responded) {
+    stream->Resume();  // FillData() takes the next part
+  } else if (int status = 0; TakeApiPart(*stream, &status)) {
+    RespondHttp(*stream, status, "application/json",
+                stream->finished ? std::optional(stream->out.size()) : std::nullopt);
+  }
+}
+
+bool Http2Connection::TakeApiPart(Stream& stream, int* status) {
+  std::optional<HttpAnswer::Part> part = stream.api_answer->Next();
+  if (!part) {
+    return false;
+  }
+  *status = part->code;
+  stream.out = std::move(part->text);
+  stream.sent = 0;
+  stream.finished = part->is_last;
+  stream.moved = now_;
+  stream.CountUntaken();
+  return true;
+}
+
+}  // namespace lockstep::server::rpc

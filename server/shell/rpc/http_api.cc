@@ -1,0 +1,37 @@
+#include "server/shell/rpc/http_api.h"
+
+#include <algorithm>
+
+#include "server/shell/rpc/encodings.h"
+
+namespace lockstep::server {
+
+void HttpRequest::TakeHeader(std::string_view name, std::string_view value) {
+  constexpr std::string_view kPrefix = "grpc-metadata-";
+  if (name.starts_with(kPrefix)) {
+    metadata.emplace(name.substr(kPrefix.size()), value);
+  } else if (name == "grpc-timeout") {
+    timeout = rpc::ParseTimeout(value);
+    if (!timeout) {
+      received = absl::InvalidArgumentError("Grpc-Timeout is not a time such as 5S");
+    }
+  }
+}
+
+bool HttpApi::Allows(std::string_view origin) const {
+  return std::any_of(
+      cors_origins.begin(), cors_origins.end(),
+      [origin](const std::string& allowed) { return allowed == "*" || allowed == origin; });
+}
+
+std::vector<std::pair<std::string, std::string>> HttpApi::CorsHeaders(
+    std::string_view origin) const {
+  if (!Allows(origin)) {
+    return {};
+  }
+  return {{"access-control-allow-origin", Allows("*") ? "*" : std::string(origin)},
+          {"access-control-allow-methods", "POST, GET, OPTIONS, PUT, DELETE"},
+          {"access-control-allow-headers", "accept, content-type, authorization"}};
+}
+
+}  // namespace lockstep::server

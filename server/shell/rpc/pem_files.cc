@@ -1,0 +1,159 @@
+#include "server/shell/rpc/pem_files.h"
+
+#include <openssl/bio.h>
+#include <openssl/bn.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+
+#include <cstddef>
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "server/shell/os/read_file.h"
+
+namespace lockstep::server::rpc {
+namespace {
+
+using Bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
+
+absl::Status Invalid(const std::string& path, const std::string& cause) {
+  ERR_clear_error();
+  return absl::InvalidArgumentError(absl::StrCat(path, ": ", cause));
+}
+
+absl::StatusOr<std::string> ReadBytes(const std::string& path) {
+  absl::StatusOr<std::string> bytes = ReadFile(path);
+  if (!bytes.ok()) {
+    return absl::InvalidArgumentError(bytes.status().message());
+  }
+  return bytes;
+}
+
+// Without empty lines and indentation, which OpenSSL does not accept.
+Bio OpenPem(const std::string& bytes) {
+  Bio bio(BIO_new(BIO_s_mem()), &BIO_free);
+  for (const absl::string_view line : absl::StrSplit(bytes, '\n')) {
+    if (const std::string text(absl::StripAsciiWhitespace(line)); !text.empty()) {
+      BIO_write(bio.get(), (text + "\n").data(), static_cast<int>(text.size() + 1));
+    }
+  }
+  return bio;
+}
+
+// Why `bytes` have no PEM block with a `thing`.
+std::string WhyNone(const std::string& bytes, const std::string& thing) {
+  const auto has = [&bytes](const char* text) { return absl::StrContains(bytes, text); };
+  if (bytes.empty()) {
+    return "the file is empty";
+  }
+  if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF")) {
+    return "the file is UTF-16: save it as ASCII";
+  }
+  if (bytes.starts_with("LS0tLS1")) {
+    return "the file is PEM in base64: decode it with 'base64 -d'";
+  }
+  if (!has("-----BEGIN ")) {
+    return bytes.front() == '\x30' ? "the file is DER or PKCS #12: convert it to PEM"
+                                   : "the file is not PEM";
+  }
+  const bool wants_key = thing == "private key";
+  if (wants_key && has("ENCRYPTED")) {
+    return "the key has a passphrase: remove that with 'openssl pkey'";
+  }
+  if (has("PRIVATE KEY-----") != has("CERTIFICATE-----") && has("PRIVATE KEY-----") != wants_key) {
+    return absl::StrCat("the file has no ", thing, ", but a ",
+                        wants_key ? "certificate" : "private key", ": the two may be swapped");
+  }
+  return absl::StrCat("the file has no readable ", thing);
+}
+
+// In place of a prompt on the terminal.
+int NoPassphrase(char*, int, int, void*) { return -1; }
+
+std::string ToHex(const ASN1_INTEGER* serial) {
+  const std::unique_ptr<BIGNUM, decltype(&BN_free)> number(ASN1_INTEGER_to_BN(serial, nullptr),
+                                                           &BN_free);
+  char* const digits = BN_bn2hex(number.get());
+  std::string text = digits;
+  OPENSSL_free(digits);
+  return text;
+}
+
+// Whether reading has stopped for want of a further block, and not at a broken one.
+bool IsAtEnd() {
+  const bool is_at_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+  ERR_clear_error();
+  return is_at_end;
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<SharedCertificate>> ReadCertificates(const std::string& path) {
+  const absl::StatusOr<std::string> bytes = ReadBytes(path);
+  if (!bytes.ok()) {
+    return bytes.status();
+  }
+  const Bio bio = OpenPem(*bytes);
+  std::vector<SharedCertificate> certificates;
+  while (X509* const next = PEM_read_bio_X509_AUX(bio.get(), nullptr, &NoPassphrase, nullptr)) {
+    certificates.emplace_back(next, &X509_free);
+  }
+  if (!IsAtEnd()) {
+    return Invalid(
+        path, absl::StrCat("certificate ", certificates.size() + 1, " is corrupt or truncated"));
+  }
+  if (certificates.empty()) {
+    return Invalid(path, WhyNone(*bytes, "certificate"));
+  }
+  return certificates;
+}
+
+absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPrivateKey(const std::string& path) {
+  const absl::StatusOr<std::string> bytes = ReadBytes(path);
+  if (!bytes.ok()) {
+    return bytes.status();
+  }
+  EVP_PKEY* const key =
+      PEM_read_bio_PrivateKey(OpenPem(*bytes).get(), nullptr, &NoPassphrase, nullptr);
+  if (key == nullptr) {
+    return Invalid(path, WhyNone(*bytes, "private key"));
+  }
+  return std::shared_ptr<EVP_PKEY>(key, &EVP_PKEY_free);
+}
+
+absl::StatusOr<std::set<std::string>> ReadRevokedSerials(const std::string& path) {
+  const absl::StatusOr<std::string> bytes = ReadBytes(path);
+  if (!bytes.ok()) {
+    return bytes.status();
+  }
+  std::vector<std::unique_ptr<X509_CRL, decltype(&X509_CRL_free)>> lists;
+  const auto* der = reinterpret_cast<const unsigned char*>(bytes->data());
+  if (X509_CRL* const list = d2i_X509_CRL(nullptr, &der, static_cast<long>(bytes->size()))) {
+    lists.emplace_back(list, &X509_CRL_free);
+  } else {
+    const Bio bio = OpenPem(*bytes);
+    while (X509_CRL* const next =
+               PEM_read_bio_X509_CRL(bio.get(), nullptr, &NoPassphrase, nullptr)) {
+      lists.emplace_back(next, &X509_CRL_free);
+    }
+    if (!IsAtEnd() || lists.empty()) {
+      return Invalid(path, "the file is no certificate revocation list, as DER or as PEM");
+    }
+  }
+  std::set<std::string> serials;
+  for (const auto& list : lists) {
+    const STACK_OF(X509_REVOKED)* const revoked = X509_CRL_get_REVOKED(list.get());
+    for (int i = 0; i < sk_X509_REVOKED_num(revoked); ++i) {
+      serials.insert(ToHex(X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(revoked, i))));
+    }
+  }
+  return serials;
+}
+
+std::string SerialOf(const X509* certificate) { return ToHex(X509_get0_serialNumber(certificate)); }
+
+}  // namespace lockstep::server::rpc

@@ -1,0 +1,176 @@
+#!/usr/bin/env python3
+"""etcd's flags far from their defaults, and configurations like those that installers write: what a client sees.
+
+usage: etcd_flags_test.py BIN
+
+BIN holds lockstepd. Speaks TAP.
+"""
+
+import json
+import os
+import socket
+import sys
+
+from etcd_members import AUTHORITY, Certificates, Members, b64, wait
+from nodes import run_tests
+
+TLS = ['--cert-file=server.pem', '--key-file=server.key', '--trusted-ca-file=ca.pem', '--client-cert-auth']
+
+
+def outcome(response):
+    return response.get('message', 'ok').removeprefix('etcdserver: ')
+
+
+def puts(key_bytes, value_bytes):
+    return lambda member: outcome(member.put('k' * key_bytes, 'v' * value_bytes))
+
+
+def transacts(count):
+    operations = [{'request_put': {'key': b64(f'k{i}')}} for i in range(count)]
+    return lambda member: outcome(member.call('kv/txn', {'success': operations}))
+
+
+def reads_history(member):
+    for _ in range(3):
+        member.put('k')
+    return outcome(member.call('kv/range', {'key': b64('k'), 'revision': 2}))
+
+
+def notifications_in_2_s(member):
+    connection = member.connect()
+    connection.request('POST', '/v3/watch', json.dumps({'create_request': {'key': 'aw==', 'progress_notify': True}}),
+                       {'Grpc-Timeout': '2S'})
+    count = connection.getresponse().read().count(b'"result"') - 1
+    return 'many' if count > 5 else count
+
+
+def is_pinged(member):
+    """Whether a silent HTTP/2 client is disconnected within 6 s."""
+    with socket.create_connection(('127.0.0.1', member.client), 6) as connection:
+        connection.sendall(b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0')
+        try:
+            while connection.recv(4096):
+                pass
+        except TimeoutError:
+            return False
+        return True
+
+
+def allowed_origin(origin):
+    return lambda member: member.request('GET', '/version', headers={'Origin': origin})[2].get(
+        'Access-Control-Allow-Origin')
+
+
+RANGES = [
+    ('--max-request-bytes=100', puts(1, 50), 'ok'),
+    ('--max-request-bytes=100', puts(1, 200), 'request is too large'),
+    ('--max-request-bytes=104857600', puts(1, 12_000_000), 'ok'),
+    ('--max-request-bytes=1572864', puts(1_000_000, 1), 'ok'),
+    ('--max-txn-ops=2', transacts(3), 'too many operations in txn request'),
+    ('--max-txn-ops=100000', transacts(20_000), 'ok'),
+    ('--snapshot-count=1', reads_history, 'ok'),
+    ('--snapshot-count=100000000000', reads_history, 'ok'),
+    ('--quota-backend-bytes=9000000000000', puts(1, 1), 'ok'),
+    ('--auto-compaction-retention=10000', reads_history, 'ok'),
+    ('--auto-compaction-retention= --initial-cluster-token= --pre-vote=t --enable-v2', reads_history, 'ok'),
+    ('--auto-compaction-mode=revision --auto-compaction-retention=5m', reads_history, 'ok'),
+    ('--watch-progress-notify-interval=1ms', notifications_in_2_s, 'many'),
+    ('--watch-progress-notify-interval=0s', notifications_in_2_s, 0),
+    ('--grpc-keepalive-interval=1s --grpc-keepalive-timeout=1s', is_pinged, True),
+    ('--grpc-keepalive-interval=0 --grpc-keepalive-timeout=1s', is_pinged, False),
+    ('--enable-grpc-gateway=false', lambda member: member.request('POST', '/v3/kv/range', '{}')[0], 405),
+    ('--cors=https://a.test,https://b.test', allowed_origin('https://b.test'), 'https://b.test'),
+    ('--cors=https://a.test', allowed_origin('https://b.test'), None),
+    ('--lockstep-settings=key-bytes-max=8,open-files-max=2000', lambda member: puts(9, 1)(member) == 'ok', False),
+]
+
+
+def a_flag_counts(program, flags, observe, expected):
+    with Members(program) as members:
+        seen = observe(members.start(*flags.split()))
+        assert seen == expected, seen
+
+
+def own_settings_cannot_change_who_a_member_is(program):
+    with Members(program) as members:
+        for setting in ('node-id=2', 'trusted-ca-file=', 'nothing=1', 'open-files-max', 'open-files-max=many'):
+            code, text = members.check(f'--lockstep-settings={setting}')
+            assert code == 2 and setting.split('=')[0] in text, text
+
+
+def certify(members):
+    files = Certificates(members.directory)
+    files.make('ca', extensions=AUTHORITY)
+    files.make('server', 'ca')
+    members.all[0].tls = files.context('server')
+    return files
+
+
+def https_and_a_local_http_port(program):
+    """As kubeasz has it."""
+    with Members(program) as members:
+        files = certify(members)
+        member = members.start(*TLS, '--listen-client-urls=https://127.0.0.1:{client},http://127.0.0.1:{spare}',
+                               '--wal-dir=wal', client='https')
+        assert 'header' in member.put('k') and 'header' in member.put('k', port=member.spare)
+        assert member.request('GET', '/version', tls=files.context())[0] == 0
+        assert member.request('GET', '/version', port=member.client)[0] == 0
+        assert 'need no certificate' in member.log() and '--wal-dir has no effect' in member.log()
+
+
+def a_unix_socket_and_https_metrics(program):
+    """As OpenShift has it."""
+    with Members(program) as members:
+        files = certify(members)
+        path = os.path.join(members.directory, '127.0.0.1:0')
+        for _ in range(2):  # the second start finds the socket of a killed process
+            member = members.start(*TLS, '--listen-client-urls=https://127.0.0.1:{client},unixs://127.0.0.1:0',
+                                   '--listen-metrics-urls=https://127.0.0.1:{spare}', client='https')
+            wait('metrics', lambda: member.request('GET', '/metrics', port=member.spare, tls=member.tls)[0] == 200)
+            assert member.request('GET', '/metrics', port=member.spare, tls=files.context())[0] == 0
+            assert member.request('POST', '/v3/kv/range', '{}', port=member.spare, tls=member.tls)[0] == 405
+            with socket.socket(socket.AF_UNIX) as plain:
+                plain.settimeout(20)
+                plain.connect(path)
+                with member.tls.wrap_socket(plain) as tls:
+                    tls.sendall(b'GET /version HTTP/1.0\r\n\r\n')
+                    assert b' 200 ' in tls.recv(4096)
+            member.kill()
+
+
+def a_file_with_a_port_for_http(program):
+    """As k3s and RKE2 write it, with spellings from other installers."""
+    with Members(program) as members:
+        files = certify(members)
+        member = members.all[0]
+        files.write('config', f'''
+name: m0
+listen-client-urls: https://127.0.0.1:{member.client}
+listen-client-http-urls: https://127.0.0.1:{member.spare}
+listen-peer-urls: http://127.0.0.1:{member.peer}
+initial-advertise-peer-urls: http://127.0.0.1:{member.peer}
+client-transport-security: {{cert-file: server.pem, key-file: server.key, trusted-ca-file: ca.pem}}
+heartbeat-interval: 500
+election-timeout: 5_000
+quota-backend-bytes: 8.589934592e+09
+log-format: ""
+enable-v2: true
+'''.encode())
+        members.spawn(member, [*program, '--config-file=config'])
+        wait('it listens', member.is_listening)
+        wait('its second port', lambda: member.request('GET', '/version', port=member.spare, tls=member.tls)[0])
+        assert 'header' in member.put('k', port=member.spare, tls=member.tls)
+        assert member.call('maintenance/status')['dbSizeQuota'] == '8589934592'
+
+
+def main():
+    program = [os.path.abspath(os.path.join(sys.argv[1], 'lockstepd')), 'etcd']
+    tests = {f'{row[0]}: {row[2]}': lambda row=row: a_flag_counts(program, *row) for row in RANGES}
+    for test in (own_settings_cannot_change_who_a_member_is, https_and_a_local_http_port,
+                 a_unix_socket_and_https_metrics, a_file_with_a_port_for_http):
+        tests[test.__name__.replace('_', ' ')] = lambda test=test: test(program)
+    return run_tests(tests)
+
+
+if __name__ == '__main__':
+    sys.exit(main())
