@@ -32,24 +32,6 @@
 namespace lockstep {
 namespace {
 
-// Whether applying the command can leave more data than before. What sessions keep is bounded
-// (core/kv/sessions.h), and deletes need them.
-bool AddsData(const kv::Transaction& transaction) {
-  const auto adds = [](const kv::Operation& operation) {
-    const auto* nested = std::get_if<kv::Nested>(&operation);
-    return std::holds_alternative<kv::Put>(operation) ||
-           (nested != nullptr && AddsData(nested->transaction.front()));
-  };
-  return std::any_of(transaction.then.begin(), transaction.then.end(), adds) ||
-         std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), adds);
-}
-
-bool AddsData(const kv::Command& command) {
-  const auto* transact = std::get_if<kv::Transact>(&command);
-  return std::holds_alternative<kv::GrantLease>(command) ||
-         (transact != nullptr && AddsData(transact->transaction));
-}
-
 // What is wrong with the request itself, in words; empty if nothing is.
 std::string Problem(const Request& request, const Limits& limits) {
   return std::visit(
@@ -60,6 +42,19 @@ std::string Problem(const Request& request, const Limits& limits) {
           return std::string();  // the leader looks at it
         } else {
           return Check(body, limits);
+        }
+      },
+      request.body);
+}
+
+// Leaves the body's kind. REQUIRES: it is a command.
+kv::Command TakeCommand(Request& request) {
+  return std::visit(
+      [](auto& body) -> kv::Command {
+        if constexpr (std::is_constructible_v<kv::Command, decltype(body)>) {
+          return std::move(body);
+        } else {
+          CORE_ASSERT(false);
         }
       },
       request.body);
@@ -228,6 +223,7 @@ class Replica::Impl {
     status.short_of_space = reserve_.is_short();
     status.disk = disk_;
     status.room_left = reserve_.left();
+    status.alarms = machine_.auth().alarms();
     status.is_replaying = !replay_.is_done();
     if (node_.ConflictsWithLeader()) {
       status.inconsistency = "this member has committed entries that its leader does not have";
@@ -277,47 +273,83 @@ class Replica::Impl {
 
   // ---- Requests
 
-  void Begin(Request request, Instant now) {
-    if (std::holds_alternative<Read>(request.body)) {
+  // `is_confirmed`: the applied state was current at some moment since the request came.
+  void Begin(Request request, Instant now, bool is_confirmed = false) {
+    if (const auto* read = std::get_if<Read>(&request.body)) {
+      // A token that is not applied here yet must not be taken for an invalid one.
+      const bool is_behind =
+          machine_.auth().IsNewer(request.credentials, applied()) &&
+          (!machine_.auth().is_enabled() || machine_.Authorize(request.credentials).Check(*read));
+      if (is_behind && !is_confirmed && read->consistency != Consistency::kLinearizable) {
+        reads_.Confirm(std::move(request), node_, requests_);
+        return;
+      }
       reads_.Submit(std::move(request), node_,
                     MayServeLocalState() ? std::optional(applied()) : std::nullopt, now, requests_);
-    } else if (std::holds_alternative<raft::MembershipChange>(request.body)) {
-      administration_.Change(request, now, node_, requests_);
-    } else if (std::holds_alternative<TransferLeadership>(request.body)) {
-      administration_.Transfer(request, now, node_, requests_);
+    } else if (std::holds_alternative<raft::MembershipChange>(request.body) ||
+               std::holds_alternative<TransferLeadership>(request.body)) {
+      Administer(std::move(request), now, is_confirmed);
     } else if ((AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) ||
                (request.waits_for_leader && node_.is_transferring())) {
       held_.Hold(std::move(request), requests_);
-    } else if (auto* open = std::get_if<kv::OpenSession>(&request.body)) {
-      if (machine_.rules() < raft::kRulesWithOwners) {
-        open->owner.clear();  // not all members could read it
-      }
-      Propose(request, std::move(*open), now);
-    } else if (auto* transact = std::get_if<kv::Transact>(&request.body)) {
-      if (machine_.rules() < raft::kRulesWithOwners) {
+    } else {
+      BeginCommand(std::move(request), now, is_confirmed);
+    }
+  }
+
+  // These have no entry at which a permission could be checked.
+  void Administer(Request request, Instant now, bool is_confirmed) {
+    if (machine_.auth().is_enabled() && request.credentials != kv::Credentials::Member() &&
+        !is_confirmed) {
+      reads_.Confirm(std::move(request), node_, requests_);
+    } else if (const auto denial = machine_.Authorize(request.credentials).RequireRoot()) {
+      requests_.Answer(request.id, kv::CommandResult(*denial));
+    } else if (std::holds_alternative<TransferLeadership>(request.body)) {
+      administration_.Transfer(request, now, node_, requests_);
+    } else {
+      administration_.Change(request, now, node_, requests_);
+    }
+  }
+
+  // Its entry decides whether it is permitted. What would be denied there stays out of the log, so that
+  // strangers cannot fill the disks.
+  void BeginCommand(Request request, Instant now, bool is_confirmed) {
+    kv::Command command = TakeCommand(request);
+    const std::optional<kv::CommandError> denial =
+        machine_.auth().is_enabled()
+            ? machine_.Authorize(request.credentials).Check(kv::ViewOf(command))
+            : std::nullopt;
+    if (denial && is_confirmed) {
+      requests_.Answer(request.id, kv::CommandResult(*denial));
+      return;
+    }
+    if (denial) {
+      std::visit([&request](auto& body) { request.body = std::move(body); }, command);
+      reads_.Confirm(std::move(request), node_, requests_);
+      return;
+    }
+    // Not all members could read these.
+    if (machine_.rules() < raft::kRulesWithAuth) {
+      request.credentials = {};
+    }
+    if (machine_.rules() < raft::kRulesWithOwners) {
+      if (auto* open = std::get_if<kv::OpenSession>(&command)) {
+        open->owner.clear();
+      } else if (auto* transact = std::get_if<kv::Transact>(&command)) {
         kv::FitFirstRelease(transact->transaction);
       }
-      Propose(request, std::move(*transact), now);
-    } else if (const auto* close = std::get_if<kv::CloseSession>(&request.body)) {
-      Propose(request, *close, now);
-    } else if (const auto* compact = std::get_if<kv::Compact>(&request.body)) {
-      Propose(request, *compact, now);
-    } else if (const auto* grant = std::get_if<kv::GrantLease>(&request.body)) {
-      Propose(request, *grant, now);
-    } else if (const auto* revoke = std::get_if<kv::RevokeLease>(&request.body)) {
-      Propose(request, *revoke, now);
-    } else {
-      Propose(request, std::get<kv::RenewLease>(request.body), now);
     }
+    Propose(request, command, now);
   }
 
   void Propose(const Request& request, const kv::Command& command, Instant now) {
     if (request.forwards && node_.role() != raft::Role::kLeader &&
         machine_.rules() >= raft::kRulesWithHistory) {
-      forwarding_.Add(request, kv::EncodeCommand(command), requests_);
+      forwarding_.Add(request, kv::EncodeCommand(command, request.credentials), requests_);
       return;
     }
-    const std::variant<raft::LogPosition, Refusal> proposed = Propose(command, now);
+    const std::variant<raft::LogPosition, Refusal> proposed =
+        Propose(command, request.credentials, now);
     if (const auto* refusal = std::get_if<Refusal>(&proposed)) {
       requests_.Answer(request.id, *refusal);
     } else {
@@ -327,7 +359,9 @@ class Replica::Impl {
   }
 
   // Where in the log the command is now, or why it certainly is not there.
-  std::variant<raft::LogPosition, Refusal> Propose(const kv::Command& command, Instant now) {
+  std::variant<raft::LogPosition, Refusal> Propose(const kv::Command& command,
+                                                   const kv::Credentials& credentials,
+                                                   Instant now) {
     const auto refuse = [](RefusalKind kind, std::string text) {
       return Refusal{.kind = kind, .leader = {}, .text = std::move(text)};
     };
@@ -335,12 +369,12 @@ class Replica::Impl {
       return NotLeader();
     }
     const auto* transact = std::get_if<kv::Transact>(&command);
-    if (const auto position = transact == nullptr
-                                  ? std::nullopt
-                                  : proposed_.Find(*transact, node_.log(), applied())) {
+    if (const auto position =
+            transact == nullptr ? std::nullopt
+                                : proposed_.Find(*transact, credentials, node_.log(), applied())) {
       return *position;
     }
-    if (AddsData(command) && node_.LacksSpace()) {
+    if (node_.LacksSpace() && kv::AddsData(kv::ViewOf(command))) {
       return refuse(RefusalKind::kNoSpace,
                     "no space for more data: only deletes and reads are served");
     }
@@ -350,7 +384,7 @@ class Replica::Impl {
       return refuse(RefusalKind::kNotReady,
                     "not all members can read this command: some run an earlier release");
     }
-    Bytes payload = kv::EncodeCommand(command);
+    Bytes payload = kv::EncodeCommand(command, credentials);
     if (payload.size() > kv::kCommandBytesMax) {
       return refuse(RefusalKind::kInvalid, "the request takes " + std::to_string(payload.size()) +
                                                " bytes in the log, where one has at most " +
@@ -371,7 +405,7 @@ class Replica::Impl {
     }
     const auto position = std::get<raft::LogPosition>(proposed);
     if (transact != nullptr) {
-      proposed_.Add(*transact, position);
+      proposed_.Add(*transact, credentials, position);
     }
     return position;
   }
@@ -388,9 +422,11 @@ class Replica::Impl {
       return;
     }
     raft::ForwardReply reply{.number = forward.number, .position = {}};
-    const std::optional<kv::Command> command = kv::DecodeCommand(forward.command.view());
+    kv::Credentials credentials;
+    const std::optional<kv::Command> command =
+        kv::DecodeCommand(forward.command.view(), &credentials);
     const std::variant<raft::LogPosition, Refusal> proposed =
-        command ? Propose(*command, now)
+        command ? Propose(*command, credentials, now)
                 : Refusal{.kind = RefusalKind::kInvalid, .leader = {}, .text = "it is no command"};
     if (const auto* refusal = std::get_if<Refusal>(&proposed)) {
       reply.refusal = static_cast<std::uint8_t>(node_.is_transferring() ? RefusalKind::kNotLeader
@@ -405,8 +441,9 @@ class Replica::Impl {
   // What was to be passed on, and is this node's to propose now that it leads.
   void ProposeOwn() {
     for (const Forwarding::Command& own : forwarding_.TakeOwn(node_, requests_)) {
-      Propose({.id = own.request, .deadline = own.deadline, .body = {}},
-              *kv::DecodeCommand(own.command.view()), node_.now());
+      Request request{.id = own.request, .deadline = own.deadline, .body = {}};
+      const kv::Command command = *kv::DecodeCommand(own.command.view(), &request.credentials);
+      Propose(request, command, node_.now());
     }
   }
 
@@ -421,16 +458,29 @@ class Replica::Impl {
     ReleaseHeld();
     reads_.AskAgain(node_, requests_);
     reads_.Answer(machine_, clock_.Now(node_), requests_);
+    Resume();
     commit_notice_.Proceed(node_);
     const std::uint64_t room = node_.LacksSpace() ? 0 : reserve_.left();
     const std::optional<Revision> old = retention_.Due(machine_, room, node_.now());
     if (old && node_.role() == raft::Role::kLeader) {
       // If it is refused, it is asked for again.
-      (void)node_.Propose(kv::EncodeCommand(kv::Compact{*old}), node_.now());
+      (void)node_.Propose(kv::EncodeCommand(kv::Compact{*old}, machine_.auth().is_enabled()
+                                                                   ? kv::Credentials::Member()
+                                                                   : kv::Credentials()),
+                          node_.now());
     }
     if (std::optional<Checkpoint> checkpoint =
             checkpoints_.Begin(machine_, reserve_.disk_is_short())) {
       effects_.state_writes.emplace_back(*std::move(checkpoint));
+    }
+  }
+
+  void Resume() {
+    if (reads_.has_resumed()) {
+      for (Request& request : reads_.TakeResumed(requests_)) {
+        Begin(std::move(request), node_.now(), /*is_confirmed=*/true);
+      }
+      forwarding_.Proceed(node_, requests_);
     }
   }
 
@@ -456,9 +506,12 @@ class Replica::Impl {
       }
       const raft::Entry& entry = node_.log().At(applied().Next());
       const Revision compacted = machine_.store().history().compacted();
-      std::optional<kv::CommandResult> result = machine_.Apply(entry, requests_.Await(entry.index));
-      if (machine_.store().history().compacted() != compacted) {
-        watches_.Proceed(machine_, node_.now());  // the next entries forget what is compacted
+      const kv::AuthRow auth = machine_.auth().state();
+      std::optional<kv::CommandResult> result = machine_.Apply(
+          entry, requests_.Await(entry.index), config_.audits ? &effects_.audit : nullptr);
+      // The next entries forget what is compacted, or change keys that a watch may not see any more.
+      if (machine_.store().history().compacted() != compacted || machine_.auth().state() != auth) {
+        watches_.Proceed(machine_, node_.now());
       }
       checkpoints_.EntryApplied(entry.payload.size());
       digests_.EntryApplied(entry, machine_);
@@ -585,7 +638,7 @@ Effects Replica::Impl::TakeEffects() {
                 forwarding_.next_deadline(), commit_notice_.next_deadline()});
   effects.deadline =
       std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
-  if (administration_.must_proceed() || reads_.MustAskAgain(node_)) {
+  if (administration_.must_proceed() || reads_.MustAskAgain(node_) || reads_.has_resumed()) {
     effects.deadline = node_.now() + Duration{1};  // at once
   }
   return effects;

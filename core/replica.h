@@ -60,6 +60,7 @@ struct ReplicaConfig {
   // versions of keys take so much memory; 0 sets no such bound (core/disk_space.h).
   std::uint64_t disk_reserve_bytes = 0;
   std::uint64_t data_bytes_max = 0;
+  bool audits = false;  // fills Effects::audit
 
   // Thresholds that no operator sets. The simulator makes them tiny, so that short runs reach them.
   kv::Bounds bounds = {};  // the same on all members
@@ -100,6 +101,8 @@ struct Effects {
   std::vector<Reply> replies;              // each accepted request gets exactly one
   std::vector<WatchAnswer> watch_answers;  // to be told to clients in this order
   std::vector<Event> events;
+  // What the applied entries have changed. After a restart, those since the checkpoint come again.
+  std::vector<kv::AuditRecord> audit;
   // Call Advance() no later than this local time, even if nothing else happens.
   Instant deadline = Instant::Never();
 };
@@ -148,6 +151,7 @@ struct Status {
   std::string inconsistency;
   // What data may still take before this node is short of space (DiskReserve::left()).
   std::uint64_t room_left = 0;
+  std::vector<kv::Alarm> alarms;  // that operators have raised
 };
 
 class Replica {

@@ -27,13 +27,16 @@ struct Request {
   // The reply comes by then, if only to say that it is not known what happened.
   Instant deadline = Instant::Never();
   std::variant<kv::OpenSession, kv::Transact, Read, raft::MembershipChange, TransferLeadership,
-               kv::CloseSession, kv::Compact, kv::GrantLease, kv::RevokeLease, kv::RenewLease>
+               kv::CloseSession, kv::Compact, kv::GrantLease, kv::RevokeLease, kv::RenewLease,
+               kv::AuthChange, kv::LogIn, kv::RenewToken, kv::SetAlarm>
       body;
   // A member that does not lead passes a command on to the leader. Else the client is told who leads.
   bool forwards = false;
   // Within its deadline, it waits out an election or a leadership transfer instead of being refused. A
   // command needs `forwards` for that.
   bool waits_for_leader = false;
+  // A request of any kind that they do not permit gets a kv::CommandError.
+  kv::Credentials credentials = {};
 };
 
 // What vouches for the answer to a read.
@@ -54,6 +57,7 @@ struct ReadResult {
   kv::TransactionResult transaction = {};
   std::vector<kv::LeaseInfo> leases = {};  // the one that ends first comes first
   ClusterTime now = {};                    // about, for whoever compares it with when leases end
+  kv::AuthInfo auth = {};
 };
 
 // The change is committed, and no joint configuration is in force any more.

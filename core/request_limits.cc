@@ -191,6 +191,16 @@ std::string Check(const kv::RevokeLease&, const Limits&) { return {}; }
 
 std::string Check(const kv::RenewLease&, const Limits&) { return {}; }
 
+std::string Check(const kv::AuthChange&, const Limits&) { return {}; }
+
+std::string Check(const kv::LogIn& request, const Limits&) {
+  return request.time_to_live <= Duration() ? "the token's time to live must be positive" : "";
+}
+
+std::string Check(const kv::RenewToken&, const Limits&) { return {}; }
+
+std::string Check(const kv::SetAlarm&, const Limits&) { return {}; }
+
 std::string Check(const kv::Transact& request, const Limits& limits) {
   if ((request.session == SessionId()) != (request.sequence == 0)) {
     return "a sequence number goes with a session and starts at 1";
@@ -206,7 +216,7 @@ std::string Check(const kv::Transact& request, const Limits& limits) {
 std::string Check(const Read& request, const Limits& limits) {
   const int kinds = (request.keys.empty() ? 0 : 1) + (request.sessions ? 1 : 0) +
                     (request.range ? 1 : 0) + (request.transaction ? 1 : 0) +
-                    (request.leases ? 1 : 0) + (request.lease ? 1 : 0);
+                    (request.leases ? 1 : 0) + (request.lease ? 1 : 0) + (request.auth ? 1 : 0);
   if (kinds != 1) {
     return kinds == 0 ? "a read names at least one key" : "a read is of one kind of things";
   }

@@ -47,6 +47,8 @@ struct Read {
   std::optional<kv::Transaction> transaction = {};  // without puts and deletes
   bool leases = false;
   std::optional<LeaseId> lease = {};  // with its keys
+  std::optional<kv::AuthQuery> auth = {};
+  bool without_keys = false;  // of `lease`
 };
 
 // Checked before a command enters the log, so that nodes whose limits differ still apply the same
@@ -81,6 +83,10 @@ std::string Check(const kv::Compact& request, const Limits& limits);
 std::string Check(const kv::GrantLease& request, const Limits& limits);
 std::string Check(const kv::RevokeLease& request, const Limits& limits);
 std::string Check(const kv::RenewLease& request, const Limits& limits);
+std::string Check(const kv::AuthChange& request, const Limits& limits);
+std::string Check(const kv::LogIn& request, const Limits& limits);
+std::string Check(const kv::RenewToken& request, const Limits& limits);
+std::string Check(const kv::SetAlarm& request, const Limits& limits);
 std::string Check(const Read& request, const Limits& limits);
 
 }  // namespace lockstep

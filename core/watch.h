@@ -26,6 +26,7 @@ struct CreateWatch {
   bool without_deletes = false;
   bool with_previous = false;
   bool tells_progress = false;  // now and then, while there are no changes
+  kv::Credentials credentials = {};
 };
 struct CancelWatch {
   WatchId id = 0;
@@ -46,9 +47,11 @@ struct WatchRefused {
     kEmptyRange,
     kNoSuchRevision,  // to start at: it can never come
     kTooMany,         // watches on the stream
+    kDenied,
   };
   Reason reason = Reason::kIdTaken;
-  Revision revision;  // of the data
+  Revision revision;             // of the data
+  kv::CommandError denial = {};  // of kDenied
 };
 
 struct WatchEvent {
@@ -70,6 +73,8 @@ struct WatchCanceled {
   // If nobody asked for that: the history that the watch still had to tell is forgotten up to here. It
   // stays among those of the stream until the client cancels it too.
   Revision compacted;
+  // Or its user may not read the keys any more.
+  std::optional<kv::CommandError> denial = {};
 };
 
 // All changes up to `revision` were told.

@@ -83,7 +83,7 @@ struct ClientOptions {
   // within the timeout. etcd closes connections that ping more often than every five seconds.
   Duration keepalive_interval = Seconds(6);
   Duration keepalive_timeout = Seconds(4);
-  // For an etcd cluster with authentication; an empty user sends no credentials.
+  // The client logs in whenever it needs a token. An empty user sends none: a certificate may name the user.
   std::string user = {};
   std::string password = {};
 };
@@ -272,6 +272,42 @@ class Client {
   // not count towards calls_in_flight_max.
   Outcome<std::vector<std::int64_t>> LeaseKeepAlive(const std::vector<std::int64_t>& leases,
                                                     CallOptions options = {});
+
+  // ---- Users and roles (docs/auth.md)
+  //
+  // A change that may have been made is not sent again, unless a second one changes nothing.
+
+  Outcome<etcdserverpb::AuthEnableResponse> AuthEnable(CallOptions options = {});
+  Outcome<etcdserverpb::AuthDisableResponse> AuthDisable(CallOptions options = {});
+  Outcome<etcdserverpb::AuthStatusResponse> AuthStatus(CallOptions options = {});
+  // Without a password, the user can only show a certificate.
+  Outcome<etcdserverpb::AuthUserAddResponse> UserAdd(const std::string& user,
+                                                     const std::optional<std::string>& password,
+                                                     CallOptions options = {});
+  Outcome<etcdserverpb::AuthUserDeleteResponse> UserDelete(const std::string& user,
+                                                           CallOptions options = {});
+  Outcome<etcdserverpb::AuthUserChangePasswordResponse> UserChangePassword(
+      const std::string& user, const std::string& password, CallOptions options = {});
+  Outcome<etcdserverpb::AuthUserGrantRoleResponse> UserGrantRole(const std::string& user,
+                                                                 const std::string& role,
+                                                                 CallOptions options = {});
+  Outcome<etcdserverpb::AuthUserRevokeRoleResponse> UserRevokeRole(const std::string& user,
+                                                                   const std::string& role,
+                                                                   CallOptions options = {});
+  Outcome<etcdserverpb::AuthUserGetResponse> UserGet(const std::string& user,
+                                                     CallOptions options = {});
+  Outcome<etcdserverpb::AuthUserListResponse> UserList(CallOptions options = {});
+  Outcome<etcdserverpb::AuthRoleAddResponse> RoleAdd(const std::string& role,
+                                                     CallOptions options = {});
+  Outcome<etcdserverpb::AuthRoleDeleteResponse> RoleDelete(const std::string& role,
+                                                           CallOptions options = {});
+  Outcome<etcdserverpb::AuthRoleGrantPermissionResponse> RoleGrantPermission(
+      const std::string& role, const authpb::Permission& permission, CallOptions options = {});
+  Outcome<etcdserverpb::AuthRoleRevokePermissionResponse> RoleRevokePermission(
+      const std::string& role, const kv::KeyRange& keys, CallOptions options = {});
+  Outcome<etcdserverpb::AuthRoleGetResponse> RoleGet(const std::string& role,
+                                                     CallOptions options = {});
+  Outcome<etcdserverpb::AuthRoleListResponse> RoleList(CallOptions options = {});
 
   // ---- Administration
 

@@ -1,5 +1,7 @@
 #include "net/error.h"
 
+#include <utility>
+
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "core/kv/sessions.h"
@@ -114,8 +116,61 @@ Error FromCommandError(kv::CommandError error) {
       return InvalidError("there is a lease with this id", ErrorCause::kLeaseExists);
     case kv::CommandError::kKeyNotFound:
       return InvalidError("there is no such key", ErrorCause::kKeyNotFound);
+    case kv::CommandError::kNoSpaceAlarm:
+      return Certain(ErrorKind::kNoSpace,
+                     "a NOSPACE alarm is active: only deletes and reads are served");
+    case kv::CommandError::kCorruptAlarm:
+      return InvalidError("a CORRUPT alarm is active: only reads are served");
+    case kv::CommandError::kNoCredentials:
+      return InvalidError(
+          "user name is empty: authentication is enabled, and the request has no user",
+          ErrorCause::kUnauthenticated);
+    case kv::CommandError::kInvalidToken:
+    case kv::CommandError::kOldAuthRevision:
+      return {.kind = ErrorKind::kNotReady,
+              .certain = true,
+              .text = std::string(AuthErrorText(error)),
+              .cause = ErrorCause::kUnauthenticated};
+    case kv::CommandError::kAuthFailed:
+      return InvalidError(AuthErrorText(error), ErrorCause::kUnauthenticated);
+    case kv::CommandError::kPermissionDenied:
+      return InvalidError(AuthErrorText(error), ErrorCause::kPermissionDenied);
+    case kv::CommandError::kAuthNotEnabled:
+      return InvalidError(AuthErrorText(error), ErrorCause::kAuthNotEnabled);
+    default:
+      return InvalidError(AuthErrorText(error));
   }
-  CORE_ASSERT(false);
+}
+
+std::string_view AuthErrorText(kv::CommandError error) {
+  using enum kv::CommandError;
+  static constexpr std::pair<kv::CommandError, std::string_view> kTexts[] = {
+      {kNoSpaceAlarm, "mvcc: database space exceeded"},
+      {kCorruptAlarm, "corrupt cluster"},
+      {kNoCredentials, "user name is empty"},
+      {kInvalidToken, "invalid auth token"},
+      {kOldAuthRevision, "revision of auth store is old"},
+      {kPermissionDenied, "permission denied"},
+      {kAuthNotEnabled, "authentication is not enabled"},
+      {kAuthFailed, "authentication failed, invalid user ID or password"},
+      {kUserNameEmpty, "user name is empty"},
+      {kUserExists, "user name already exists"},
+      {kUserNotFound, "user name not found"},
+      {kRoleNameEmpty, "role name is empty"},
+      {kRoleExists, "role name already exists"},
+      {kRoleNotFound, "role name not found"},
+      {kRoleNotGranted, "role is not granted to the user"},
+      {kPermissionNotGranted, "permission is not granted to the role"},
+      {kRootUserMissing, "root user does not exist"},
+      {kRootRoleMissing, "root user does not have root role"},
+      {kInvalidAuthChange, "invalid auth management"},
+  };
+  for (const auto& [known, text] : kTexts) {
+    if (known == error) {
+      return text;
+    }
+  }
+  return {};
 }
 
 Error InvalidError(std::string_view text, ErrorCause cause) {

@@ -52,7 +52,8 @@ enum class ErrorCause : std::uint8_t {
   kResponseTooLarge = 7,
   kPermissionDenied = 8,
   kUnauthenticated = 9,
-  kUnimplemented = 10,  // the server does not have the method
+  kUnimplemented = 10,   // the server does not have the method
+  kAuthNotEnabled = 11,  // of a login; never on the wire
 };
 
 struct Error {
@@ -71,6 +72,8 @@ struct Error {
 // `leader_address` is where clients reach refusal.leader, empty if not known.
 Error FromRefusal(const Refusal& refusal, std::string_view leader_address);
 Error FromCommandError(kv::CommandError error);
+// etcd's words for the errors of alarms, of permissions and of the Auth service. Empty for all others.
+std::string_view AuthErrorText(kv::CommandError error);
 
 // What is wrong with a request's form, found before it reached the replica.
 Error InvalidError(std::string_view text, ErrorCause cause = ErrorCause::kUnspecified);

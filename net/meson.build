@@ -46,7 +46,7 @@ net_api_dep = declare_dependency(link_with : [net_api_lib, net_proto_lib], sourc
 
 # The client's logic, which the simulator runs too.
 net_client_src = files(
-  'client/caller.cc',
+  'client/auth_api.cc', 'client/caller.cc',
   'client/client.cc',
   'client/election.cc',
   'client/endpoints.cc',

@@ -97,11 +97,13 @@ constexpr WireText kEtcdTexts[] = {
     {"leader changed", ErrorKind::kNotLeader},
     {"not capable", ErrorKind::kNotReady},
     {"rpc not supported for learner", ErrorKind::kNotReady},
-    {"invalid auth token", ErrorKind::kNotReady, ErrorCause::kUnauthenticated},
-    {"revision of auth store is old", ErrorKind::kNotReady, ErrorCause::kUnauthenticated},
-    {"authentication failed", ErrorKind::kInvalid, ErrorCause::kUnauthenticated},
-    {"user name is empty", ErrorKind::kInvalid, ErrorCause::kUnauthenticated},
-    {"permission denied", ErrorKind::kInvalid, ErrorCause::kPermissionDenied},
+    {"invalid auth token", {}, {}, kv::CommandError::kInvalidToken},
+    {"revision of auth store is old", {}, {}, kv::CommandError::kOldAuthRevision},
+    {"authentication failed", {}, {}, kv::CommandError::kAuthFailed},
+    {"authentication is not enabled", {}, {}, kv::CommandError::kAuthNotEnabled},
+    {"user name is empty", {}, {}, kv::CommandError::kNoCredentials},
+    {"permission denied", {}, {}, kv::CommandError::kPermissionDenied},
+    {"corrupt cluster", {}, {}, kv::CommandError::kCorruptAlarm},
     {"request is too large", ErrorKind::kInvalid, ErrorCause::kRequestTooLarge},
     {"too many operations in txn request", ErrorKind::kInvalid, ErrorCause::kRequestTooLarge},
     {"the answer is too large", ErrorKind::kInvalid, ErrorCause::kResponseTooLarge},
@@ -162,7 +164,7 @@ std::string EncodeDetail(const Error& error) {
   detail.set_certain(error.certain);
   detail.set_leader_id(error.leader.value);
   detail.set_leader_address(error.leader_address);
-  static_assert(static_cast<int>(ErrorCause::kResponseTooLarge) == v1::ErrorDetail::Cause_MAX);
+  static_assert(static_cast<int>(ErrorCause::kUnauthenticated) == v1::ErrorDetail::Cause_MAX);
   detail.set_cause(static_cast<v1::ErrorDetail::Cause>(error.cause));
   return detail.SerializeAsString();
 }
@@ -226,6 +228,9 @@ Error ErrorOfEtcd(const CallStatus& status) {
               .text = text,
               .cause = known.cause};
     }
+  }
+  if (absl::StartsWith(text, "auth: authentication failed")) {  // of a user without a password
+    return InvalidError(text, ErrorCause::kUnauthenticated);
   }
   switch (status.code) {
     case absl::StatusCode::kUnimplemented:

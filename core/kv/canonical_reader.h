@@ -26,6 +26,21 @@ class CanonicalReader {
 
   // A number without presence: 0 if it is not there.
   std::uint64_t Number(unsigned field) { return TakeTag(field << 3) ? TakeNumber() : 0; }
+  // A flag that is there is 1. False for another number.
+  bool Flag(unsigned field, bool& flag) {
+    const std::uint64_t number = Number(field);
+    flag = number == 1;
+    return number <= 1;
+  }
+  // False for a number outside [first, last].
+  template <class Enum>
+  bool OneOf(unsigned field, Enum first, Enum last, Enum& value) {
+    const std::uint64_t number = Number(field);
+    if (number < static_cast<std::uint64_t>(first) || number > static_cast<std::uint64_t>(last))
+      return false;
+    value = static_cast<Enum>(number);
+    return true;
+  }
   // A string without presence: empty if it is not there.
   std::string_view Bytes(unsigned field) {
     return TakeTag(field << 3 | kLengthDelimited) ? TakeBytes(1) : std::string_view();

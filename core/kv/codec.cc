@@ -132,6 +132,7 @@ bool IsNew(const OperationResult& result) {
 }
 
 std::uint32_t VersionOf(const SessionRow& row) {
+  if (!row.user.empty()) return raft::kRulesWithAuth;
   const bool is_new = std::any_of(row.replies.begin(), row.replies.end(), [](const auto& reply) {
     return std::any_of(reply.second.results.begin(), reply.second.results.end(), IsNew);
   });
@@ -151,6 +152,7 @@ void Fill(format::SessionRow& out, const SessionRow& row) {
   }
   for (const std::uint64_t sequence : row.forgotten) out.add_forgotten(sequence);
   out.set_owner(row.owner);
+  out.set_user(row.user);
 }
 
 void Fill(format::Reply& out, const TransactionResult& reply) {
@@ -183,6 +185,7 @@ bool Take(format::SessionRow& in, SessionRow& row) {
   }
   row.forgotten.insert(in.forgotten().begin(), in.forgotten().end());
   row.owner = std::move(*in.mutable_owner());
+  row.user = std::move(*in.mutable_user());
   return in.version() == VersionOf(row);
 }
 

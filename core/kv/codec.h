@@ -32,11 +32,11 @@ inline constexpr int kCommandNestingMax = 128;                // transactions ar
 // rules of the same number (raft::Membership); to others they are undecodable.
 std::uint32_t VersionOf(const Command& command);
 
-// Equal commands give equal bytes.
-Bytes EncodeCommand(const Command& command);
+// Equal commands give equal bytes. With credentials they are of version raft::kRulesWithAuth at least.
+Bytes EncodeCommand(const Command& command, const Credentials& credentials = {});
 // Nullopt for anything that EncodeCommand() of this version cannot have made, and for what is
 // beyond the bounds above.
-std::optional<Command> DecodeCommand(std::string_view bytes);
+std::optional<Command> DecodeCommand(std::string_view bytes, Credentials* credentials = nullptr);
 
 // The rows of a state, or some of them, in one piece with a checksum over everything. Equal rows
 // give equal bytes. The members of `image` decide the version: all of them can read it.

@@ -43,6 +43,10 @@ std::uint32_t VersionOfBody(const Compact& compact) {
 std::uint32_t VersionOfBody(const GrantLease&) { return raft::kRulesWithHistory; }
 std::uint32_t VersionOfBody(const RevokeLease&) { return raft::kRulesWithHistory; }
 std::uint32_t VersionOfBody(const RenewLease&) { return raft::kRulesWithHistory; }
+std::uint32_t VersionOfBody(const AuthChange&) { return raft::kRulesWithAuth; }
+std::uint32_t VersionOfBody(const LogIn&) { return raft::kRulesWithAuth; }
+std::uint32_t VersionOfBody(const RenewToken&) { return raft::kRulesWithAuth; }
+std::uint32_t VersionOfBody(const SetAlarm&) { return raft::kRulesWithAuth; }
 
 std::uint32_t VersionOf(const OperationView& operation) {
   const bool is_new = operation.kind > OperationView::Kind::kDelete || operation.keeps_value ||
@@ -79,15 +83,21 @@ std::uint32_t VersionOfAny(const AnyCommand& command) {
   return std::visit([](const auto& body) { return VersionOfBody(body); }, command);
 }
 
+template <class AnyCommand>
+std::uint32_t VersionOfEntry(const AnyCommand& command, bool has_credentials) {
+  return std::max(VersionOfAny(command), has_credentials ? raft::kRulesWithAuth : 1);
+}
+
 // Writes the parts of a command, each after its size, which is counted first.
 template <class Out>
 class CommandWriter {
  public:
   explicit CommandWriter(Out* out) : out_(out) {}
 
-  void Write(const Command& command) {
+  void Write(const Command& command, const Credentials& credentials) {
     using Fields = format::Command;
-    out_.Number(Fields::kVersionFieldNumber, VersionOf(command));
+    const bool has_credentials = credentials.proof != Credentials::Proof::kNone;
+    out_.Number(Fields::kVersionFieldNumber, VersionOfEntry(command, has_credentials));
     if (const auto* open = std::get_if<OpenSession>(&command)) {
       WriteMessage(Fields::kOpenSessionFieldNumber, *open);
     } else if (const auto* transact = std::get_if<Transact>(&command)) {
@@ -100,9 +110,54 @@ class CommandWriter {
       WriteMessage(Fields::kGrantLeaseFieldNumber, *grant);
     } else if (const auto* revoke = std::get_if<RevokeLease>(&command)) {
       WriteMessage(Fields::kRevokeLeaseFieldNumber, *revoke);
+    } else if (const auto* renew = std::get_if<RenewLease>(&command)) {
+      WriteMessage(Fields::kRenewLeaseFieldNumber, *renew);
+    } else if (const auto* change = std::get_if<AuthChange>(&command)) {
+      WriteMessage(Fields::kAuthChangeFieldNumber, *change);
+    } else if (const auto* log_in = std::get_if<LogIn>(&command)) {
+      WriteMessage(Fields::kLogInFieldNumber, *log_in);
+    } else if (std::holds_alternative<RenewToken>(command)) {
+      out_.Message(Fields::kRenewTokenFieldNumber, 0);
     } else {
-      WriteMessage(Fields::kRenewLeaseFieldNumber, std::get<RenewLease>(command));
+      WriteMessage(Fields::kSetAlarmFieldNumber, std::get<SetAlarm>(command));
     }
+    if (has_credentials) WriteMessage(Fields::kCredentialsFieldNumber, credentials);
+  }
+
+  void Write(const Credentials& credentials) {
+    using Fields = format::Credentials;
+    out_.Number(Fields::kProofFieldNumber, static_cast<std::uint64_t>(credentials.proof))
+        .Bytes(Fields::kNameFieldNumber, credentials.name)
+        .Number(Fields::kNumberFieldNumber, credentials.number);
+  }
+
+  void Write(const AuthChange& change) {
+    using Fields = format::AuthChange;
+    out_.Number(Fields::kActionFieldNumber, static_cast<std::uint64_t>(change.action))
+        .Bytes(Fields::kUserFieldNumber, change.user)
+        .Bytes(Fields::kRoleFieldNumber, change.role)
+        .Bytes(Fields::kPasswordHashFieldNumber, change.password_hash)
+        .Number(Fields::kNoPasswordFieldNumber, change.no_password ? 1 : 0)
+        .Bytes(Fields::kKeyFieldNumber, change.permission.key)
+        .Bytes(Fields::kEndFieldNumber, change.permission.end)
+        .Number(Fields::kPermissionTypeFieldNumber,
+                static_cast<std::uint64_t>(change.permission.type));
+  }
+
+  void Write(const LogIn& log_in) {
+    using Fields = format::LogIn;
+    out_.Bytes(Fields::kUserFieldNumber, log_in.user)
+        .Bytes(Fields::kPasswordHashFieldNumber, log_in.password_hash)
+        .Bytes(Fields::kTokenDigestFieldNumber, log_in.token_digest)
+        .Number(Fields::kTimeToLiveNsFieldNumber,
+                static_cast<std::uint64_t>(log_in.time_to_live.ns));
+  }
+
+  void Write(const SetAlarm& set) {
+    using Fields = format::SetAlarm;
+    out_.Number(Fields::kMemberFieldNumber, set.alarm.member.value)
+        .Number(Fields::kTypeFieldNumber, static_cast<std::uint64_t>(set.alarm.type))
+        .Number(Fields::kIsActiveFieldNumber, set.is_active ? 1 : 0);
   }
 
   void Write(const OpenSession& open) {
@@ -260,22 +315,15 @@ bool Read(CanonicalReader in, ConditionView& condition) {
   return in.Done();
 }
 
-// A flag that is there is 1.
-bool ReadFlag(CanonicalReader& in, unsigned field, bool& flag) {
-  const std::uint64_t number = in.Number(field);
-  flag = number == 1;
-  return number <= 1;
-}
-
 bool ReadPut(CanonicalReader in, OperationView& put) {
   using Fields = format::Put;
   put.key = in.Bytes(Fields::kKeyFieldNumber);
   put.value = in.Bytes(Fields::kValueFieldNumber);
-  if (!ReadFlag(in, Fields::kWithoutPreviousFieldNumber, put.without_previous)) return false;
+  if (!in.Flag(Fields::kWithoutPreviousFieldNumber, put.without_previous)) return false;
   if (in.Done()) return true;  // as nearly always
   put.lease = {in.Number(Fields::kLeaseFieldNumber)};
-  return ReadFlag(in, Fields::kKeepsValueFieldNumber, put.keeps_value) &&
-         ReadFlag(in, Fields::kKeepsLeaseFieldNumber, put.keeps_lease) && in.Done();
+  return in.Flag(Fields::kKeepsValueFieldNumber, put.keeps_value) &&
+         in.Flag(Fields::kKeepsLeaseFieldNumber, put.keeps_lease) && in.Done();
 }
 
 bool Read(CanonicalReader in, Range& range) {
@@ -296,15 +344,15 @@ bool Read(CanonicalReader in, Range& range) {
   }
   range.order = static_cast<SortOrder>(order);
   range.target = static_cast<SortTarget>(target);
-  return ReadFlag(in, Fields::kKeysOnlyFieldNumber, range.keys_only) &&
-         ReadFlag(in, Fields::kCountOnlyFieldNumber, range.count_only) && in.Done();
+  return in.Flag(Fields::kKeysOnlyFieldNumber, range.keys_only) &&
+         in.Flag(Fields::kCountOnlyFieldNumber, range.count_only) && in.Done();
 }
 
 bool ReadDeleteRange(CanonicalReader in, OperationView& removal) {
   using Fields = format::DeleteRange;
   removal.key = in.Bytes(Fields::kKeyFieldNumber);
   removal.end = in.Bytes(Fields::kEndFieldNumber);
-  return ReadFlag(in, Fields::kWithoutPreviousFieldNumber, removal.without_previous) && in.Done();
+  return in.Flag(Fields::kWithoutPreviousFieldNumber, removal.without_previous) && in.Done();
 }
 
 bool ReadNested(CanonicalReader in, TransactionView& transaction, int depth);
@@ -385,7 +433,7 @@ bool Read(CanonicalReader in, TransactView& transact) {
 
 bool Read(CanonicalReader in, Compact& compact) {
   compact.revision = {in.Number(format::Compact::kRevisionFieldNumber)};
-  return ReadFlag(in, format::Compact::kAdvancesFieldNumber, compact.advances) && in.Done();
+  return in.Flag(format::Compact::kAdvancesFieldNumber, compact.advances) && in.Done();
 }
 
 bool Read(CanonicalReader in, GrantLease& grant) {
@@ -417,7 +465,51 @@ bool Read(CanonicalReader in, CloseSession& close_session) {
   return in.Done();
 }
 
-bool Read(CanonicalReader in, CommandView& command) {
+bool Read(CanonicalReader in, AuthChange& change) {
+  using Fields = format::AuthChange;
+  using Action = AuthChange::Action;
+  if (!in.OneOf(Fields::kActionFieldNumber, Action::kEnable, Action::kRevokePermission,
+                change.action))
+    return false;
+  change.user = in.Bytes(Fields::kUserFieldNumber);
+  change.role = in.Bytes(Fields::kRoleFieldNumber);
+  change.password_hash = in.Bytes(Fields::kPasswordHashFieldNumber);
+  if (!in.Flag(Fields::kNoPasswordFieldNumber, change.no_password)) return false;
+  change.permission.key = in.Bytes(Fields::kKeyFieldNumber);
+  change.permission.end = in.Bytes(Fields::kEndFieldNumber);
+  return in.OneOf(Fields::kPermissionTypeFieldNumber, Permission::Type::kRead,
+                  Permission::Type::kReadWrite, change.permission.type) &&
+         in.Done();
+}
+
+bool Read(CanonicalReader in, LogIn& log_in) {
+  using Fields = format::LogIn;
+  log_in.user = in.Bytes(Fields::kUserFieldNumber);
+  log_in.password_hash = in.Bytes(Fields::kPasswordHashFieldNumber);
+  log_in.token_digest = in.Bytes(Fields::kTokenDigestFieldNumber);
+  log_in.time_to_live = {static_cast<std::int64_t>(in.Number(Fields::kTimeToLiveNsFieldNumber))};
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, SetAlarm& set) {
+  using Fields = format::SetAlarm;
+  set.alarm.member = {in.Number(Fields::kMemberFieldNumber)};
+  return in.OneOf(Fields::kTypeFieldNumber, Alarm::Type::kNoSpace, Alarm::Type::kCorrupt,
+                  set.alarm.type) &&
+         in.Flag(Fields::kIsActiveFieldNumber, set.is_active) && in.Done();
+}
+
+bool Read(CanonicalReader in, Credentials& credentials) {
+  using Fields = format::Credentials;
+  using Proof = Credentials::Proof;
+  if (!in.OneOf(Fields::kProofFieldNumber, Proof::kMember, Proof::kInvalid, credentials.proof))
+    return false;
+  credentials.name = in.Bytes(Fields::kNameFieldNumber);
+  credentials.number = in.Number(Fields::kNumberFieldNumber);
+  return in.Done();
+}
+
+bool Read(CanonicalReader in, CommandView& command, Credentials& credentials) {
   using Fields = format::Command;
   const std::uint64_t version = in.Number(Fields::kVersionFieldNumber);
   bool read = false;
@@ -435,8 +527,23 @@ bool Read(CanonicalReader in, CommandView& command) {
     read = Read(CanonicalReader(*revoke), command.emplace<RevokeLease>());
   } else if (const auto renew = in.Present(Fields::kRenewLeaseFieldNumber)) {
     read = Read(CanonicalReader(*renew), command.emplace<RenewLease>());
+  } else if (const auto change = in.Present(Fields::kAuthChangeFieldNumber)) {
+    read = Read(CanonicalReader(*change), command.emplace<AuthChange>());
+  } else if (const auto log_in = in.Present(Fields::kLogInFieldNumber)) {
+    read = Read(CanonicalReader(*log_in), command.emplace<LogIn>());
+  } else if (const auto renew_token = in.Present(Fields::kRenewTokenFieldNumber)) {
+    command.emplace<RenewToken>();
+    read = renew_token->empty();
+  } else if (const auto alarm = in.Present(Fields::kSetAlarmFieldNumber)) {
+    read = Read(CanonicalReader(*alarm), command.emplace<SetAlarm>());
   }
-  return read && in.Done() && version == VersionOf(command);
+  const auto shown = in.Present(Fields::kCredentialsFieldNumber);
+  if (shown) {
+    read = read && Read(CanonicalReader(*shown), credentials);
+  } else if (credentials.proof != Credentials::Proof::kNone) {
+    credentials = {};
+  }
+  return read && in.Done() && version == VersionOfEntry(command, shown.has_value());
 }
 
 // ---- Views and what they show
@@ -491,7 +598,7 @@ Command ToCommand(const CommandView& view) {
 }
 
 // Adds what the view cannot hold itself to `whole`.
-OperationView ViewOf(const Operation& operation, TransactionView& whole) {
+OperationView OperationViewOf(const Operation& operation, TransactionView& whole) {
   using Kind = OperationView::Kind;
   if (const auto* get = std::get_if<Get>(&operation)) return {.kind = Kind::kGet, .key = get->key};
   if (const auto* removal = std::get_if<Delete>(&operation)) {
@@ -522,28 +629,39 @@ OperationView ViewOf(const Operation& operation, TransactionView& whole) {
   return {.kind = Kind::kNested, .more = whole.nested.size() - 1};
 }
 
+bool Puts(const TransactionView& transaction) {
+  const auto is_put = [](const OperationView& each) {
+    return each.kind == OperationView::Kind::kPut;
+  };
+  return std::any_of(transaction.then.begin(), transaction.then.end(), is_put) ||
+         std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), is_put) ||
+         std::any_of(transaction.nested.begin(), transaction.nested.end(), Puts);
+}
+
 }  // namespace
 
 std::uint32_t VersionOf(const Command& command) { return VersionOfAny(command); }
 std::uint32_t VersionOf(const CommandView& command) { return VersionOfAny(command); }
 
-Bytes EncodeCommand(const Command& command) {
+Bytes EncodeCommand(const Command& command, const Credentials& credentials) {
   ByteCount size;
-  CommandWriter<ByteCount>(&size).Write(command);
+  CommandWriter<ByteCount>(&size).Write(command, credentials);
   return Bytes::Make(size.size(), [&](char* to) {
     Cursor cursor(to);
-    CommandWriter<Cursor>(&cursor).Write(command);
+    CommandWriter<Cursor>(&cursor).Write(command, credentials);
     CORE_ASSERT(cursor.next() == to + size.size());
   });
 }
 
-bool ReadCommand(std::string_view bytes, CommandView& view) {
-  return bytes.size() <= kCommandBytesMax && Read(CanonicalReader(bytes), view);
+bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credentials) {
+  Credentials ignored;
+  return bytes.size() <= kCommandBytesMax &&
+         Read(CanonicalReader(bytes), view, credentials == nullptr ? ignored : *credentials);
 }
 
-std::optional<Command> DecodeCommand(std::string_view bytes) {
+std::optional<Command> DecodeCommand(std::string_view bytes, Credentials* credentials) {
   CommandView view;
-  return ReadCommand(bytes, view) ? std::optional(ToCommand(view)) : std::nullopt;
+  return ReadCommand(bytes, view, credentials) ? std::optional(ToCommand(view)) : std::nullopt;
 }
 
 TransactionView::TransactionView(const Transaction& transaction) {
@@ -551,8 +669,9 @@ TransactionView::TransactionView(const Transaction& transaction) {
     conditions.push_back(
         {each.key, each.target, each.comparison, each.value, each.number, each.end});
   }
-  for (const Operation& each : transaction.then) then.push_back(ViewOf(each, *this));
-  for (const Operation& each : transaction.otherwise) otherwise.push_back(ViewOf(each, *this));
+  for (const Operation& each : transaction.then) then.push_back(OperationViewOf(each, *this));
+  for (const Operation& each : transaction.otherwise)
+    otherwise.push_back(OperationViewOf(each, *this));
 }
 
 bool CanWrite(const TransactionView& transaction) {
@@ -564,6 +683,24 @@ bool CanWrite(const TransactionView& transaction) {
   };
   return std::any_of(transaction.then.begin(), transaction.then.end(), writes) ||
          std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), writes);
+}
+
+CommandView ViewOf(const Command& command) {
+  return std::visit(
+      [](const auto& body) -> CommandView {
+        if constexpr (std::is_same_v<std::decay_t<decltype(body)>, Transact>) {
+          return TransactView{body.session, body.sequence, body.acknowledged, body.transaction};
+        } else {
+          return body;
+        }
+      },
+      command);
+}
+
+bool AddsData(const CommandView& command) {
+  const auto* transact = std::get_if<TransactView>(&command);
+  return std::holds_alternative<GrantLease>(command) ||
+         (transact != nullptr && Puts(transact->transaction));
 }
 
 }  // namespace lockstep::kv

@@ -65,16 +65,23 @@ struct TransactView {
 };
 
 using CommandView = std::variant<OpenSession, TransactView, CloseSession, Compact, GrantLease,
-                                 RevokeLease, RenewLease>;
+                                 RevokeLease, RenewLease, AuthChange, LogIn, RenewToken, SetAlarm>;
 
 // What DecodeCommand() (core/kv/codec.h) makes of the same bytes, which must outlive the view. False
 // for what that refuses: the view is then worth nothing.
-bool ReadCommand(std::string_view bytes, CommandView& view);
+bool ReadCommand(std::string_view bytes, CommandView& view, Credentials* credentials = nullptr);
 std::uint32_t VersionOf(const CommandView& command);
 
 // Whether executing it can change a key, whatever its conditions say. What cannot may be executed
 // again without harm.
 bool CanWrite(const TransactionView& transaction);
+
+// The same command, which must outlive the view.
+CommandView ViewOf(const Command& command);
+
+// Whether executing it can leave more data than before. What sessions keep is bounded
+// (core/kv/sessions.h), and deletes need them.
+bool AddsData(const CommandView& command);
 
 }  // namespace lockstep::kv
 

@@ -18,7 +18,9 @@ enum Domain : std::uint64_t {
   kForgotten,
   kOwner,
   kHistory,
-  kLease
+  kLease,
+  kOtherRow,
+  kSessionUser
 };
 
 // The first `size` of eight bytes as a little-endian number, on every machine.
@@ -133,6 +135,10 @@ std::uint64_t DigestOf(const LeaseRow& row) {
       .Finish();
 }
 
+std::uint64_t DigestOf(const Row& row) {
+  return Hasher(kOtherRow).Number(row.id).Text(row.content).Finish();
+}
+
 std::uint64_t DigestOfSession(SessionId id, Duration time_to_live, ClusterTime last_used,
                               std::uint64_t acknowledged) {
   return Hasher(kSession)
@@ -154,14 +160,15 @@ std::uint64_t DigestOfForgotten(SessionId id, std::uint64_t sequence) {
   return Hasher(kForgotten).Number(id.value).Number(sequence).Finish();
 }
 
-std::uint64_t DigestOfOwner(SessionId id, std::string_view owner) {
-  return owner.empty() ? 0 : Hasher(kOwner).Number(id.value).Text(owner).Finish();
+std::uint64_t DigestOfOwner(SessionId id, std::string_view owner, std::string_view user) {
+  return (owner.empty() ? 0 : Hasher(kOwner).Number(id.value).Text(owner).Finish()) +
+         (user.empty() ? 0 : Hasher(kSessionUser).Number(id.value).Text(user).Finish());
 }
 
 std::uint64_t DigestOf(const SessionRow& row) {
   std::uint64_t digest =
       DigestOfSession(row.id, row.time_to_live, row.last_used, row.acknowledged) +
-      DigestOfOwner(row.id, row.owner);
+      DigestOfOwner(row.id, row.owner, row.user);
   for (const std::uint64_t sequence : row.forgotten) digest += DigestOfForgotten(row.id, sequence);
   for (const auto& [sequence, reply] : row.replies) {
     digest += DigestOfReply(row.id, sequence, reply);
@@ -194,6 +201,7 @@ std::uint64_t DigestOf(const Summary& summary, const raft::MembershipAt& members
   for (const SessionRow& row : contents.sessions) digest += DigestOf(row);
   if (contents.history.has_value()) digest += DigestOf(*contents.history);
   for (const LeaseRow& row : contents.leases) digest += DigestOf(row);
+  for (const Row& row : ToRows(contents.auth)) digest += DigestOf(row);
   return digest;
 }
 

@@ -39,6 +39,8 @@ std::uint64_t DigestOf(const KeyRowView& row);
 inline std::uint64_t DigestOf(const KeyRow& row) { return DigestOf(ViewOf(row)); }
 std::uint64_t DigestOf(const HistoryRow& row);
 std::uint64_t DigestOf(const LeaseRow& row);
+// Of a row of core/kv/auth_rows.h, by its bytes.
+std::uint64_t DigestOf(const Row& row);
 
 // A session's digest is that of its own numbers plus one for its owner and one for each of its
 // replies, kept or forgotten, so that saving a reply does not cost a walk over the others.
@@ -46,7 +48,8 @@ std::uint64_t DigestOfSession(SessionId id, Duration time_to_live, ClusterTime l
                               std::uint64_t acknowledged);
 std::uint64_t DigestOfReply(SessionId id, std::uint64_t sequence, const TransactionResult& reply);
 std::uint64_t DigestOfForgotten(SessionId id, std::uint64_t sequence);
-std::uint64_t DigestOfOwner(SessionId id, std::string_view owner);  // 0 if it is not known
+// 0 if neither is known.
+std::uint64_t DigestOfOwner(SessionId id, std::string_view owner, std::string_view user);
 std::uint64_t DigestOf(const SessionRow& row);
 
 // The share of everything in `summary` but the digest itself. 0 before the first entry, so that

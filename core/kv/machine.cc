@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "core/assert.h"
+#include "core/kv/audit.h"
 #include "core/kv/command_view.h"
 #include "core/kv/digest.h"
 #include "core/kv/tables.h"
@@ -67,6 +68,8 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
   std::optional<Sessions> sessions = Sessions::FromRows(summary, membership.membership.rules,
                                                         std::move(contents->sessions), error);
   if (!sessions.has_value()) return std::nullopt;
+  std::optional<Auth> auth = Auth::FromRows(summary, contents->auth, error);
+  if (!auth.has_value()) return std::nullopt;
 
   Machine machine;
   machine.applied_index_ = summary.applied_index;
@@ -77,6 +80,7 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
   machine.store_ = *std::move(store);
   machine.store_.SetRules(machine.rules());
   machine.sessions_ = *std::move(sessions);
+  machine.auth_ = *std::move(auth);
   if (machine.summary() != summary) {
     *error = "the rows do not have the digest that the summary tells";
     return std::nullopt;
@@ -88,7 +92,7 @@ void Machine::Expect(const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kCommand) return;
   Expected& expected = ExpectedAt(entry.index);
   expected.entry = &entry;
-  expected.is_read = ReadCommand(entry.payload.view(), expected.command);
+  expected.is_read = ReadCommand(entry.payload.view(), expected.command, &expected.credentials);
   if (!expected.is_read) return;
   if (auto* transact = std::get_if<TransactView>(&expected.command)) {
     transact->transaction.source = &entry.payload;
@@ -103,7 +107,8 @@ const TransactionView* Machine::TransactionAhead(std::size_t entries) {
                                                                         : nullptr;
 }
 
-std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_awaited) {
+std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_awaited,
+                                            std::vector<AuditRecord>* audit) {
   CORE_ASSERT(entry.index == applied_index_.Next());
   CORE_ASSERT(entry.term >= applied_term_);
   CORE_ASSERT(entry.time >= time_);
@@ -113,7 +118,10 @@ std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_aw
 
   // Before the command: whether its session has ended is a matter of the log alone.
   sessions_.EndExpired(time_);
+  auth_.ExpireTokens(time_);
+  const Revision before_expiry = store_.revision();
   store_.EndLeases(time_);
+  if (audit != nullptr) AuditKeys(store_, before_expiry, entry.index, {}, /*expires=*/true, audit);
   store_.Sweep(SweptBy(entry));
   if (entry.kind == raft::EntryKind::kNoOp) return std::nullopt;
   if (entry.kind == raft::EntryKind::kMembership) {
@@ -134,15 +142,54 @@ std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_aw
   if (const auto* later = TransactionAhead(kExpectedMax / 2)) store_.ExpectKeys(*later);
   if (const auto* sooner = TransactionAhead(kExpectedMax / 4)) store_.ExpectVersions(*sooner);
   const CommandView& command = expected.command;
-  if (!expected.is_read || VersionOf(command) > rules()) return CommandError::kUndecodable;
-  return Execute(command, is_awaited);
+  const Credentials& credentials = expected.credentials;
+  if (!expected.is_read || VersionOf(command) > rules() ||
+      (credentials.proof != Credentials::Proof::kNone && rules() < raft::kRulesWithAuth)) {
+    return CommandError::kUndecodable;
+  }
+  const Authorizer authorizer = Authorize(credentials);
+  if (const std::optional<CommandError> error = Refuses(command, authorizer)) return *error;
+  if (audit == nullptr) return Execute(command, credentials, authorizer.sender().name, is_awaited);
+
+  const std::string user(authorizer.sender().name);  // the command may delete its token
+  const Revision before = store_.revision();
+  CommandResult result = Execute(command, credentials, user, is_awaited);
+  AuditKeys(store_, before, entry.index, user, /*expires=*/false, audit);
+  if (!std::holds_alternative<CommandError>(result))
+    AuditCommand(command, store_.revision(), entry.index, user, audit);
+  return result;
+}
+
+std::optional<CommandError> Machine::Refuses(const CommandView& command,
+                                             const Authorizer& authorizer) const {
+  // Before a session's saved reply is looked for: that may hold keys too.
+  if (const std::optional<CommandError> denial = authorizer.Check(command)) return denial;
+  const auto* transact = std::get_if<TransactView>(&command);
+  if (const Principal& sender = authorizer.sender(); !sender.is_root) {
+    const auto* close = std::get_if<CloseSession>(&command);
+    if (close != nullptr && sessions_.IsOfOtherUser(close->session, sender.name))
+      return CommandError::kPermissionDenied;
+    if (transact != nullptr && sessions_.IsOfOtherUser(transact->session, sender.name))
+      return CommandError::kUnknownSession;
+  }
+  if (auth_.HasAlarm(Alarm::Type::kCorrupt) &&
+      ((transact != nullptr && CanWrite(transact->transaction)) ||
+       std::holds_alternative<Compact>(command) || std::holds_alternative<GrantLease>(command) ||
+       std::holds_alternative<RevokeLease>(command))) {
+    return CommandError::kCorruptAlarm;
+  }
+  if (auth_.HasAlarm(Alarm::Type::kNoSpace) && AddsData(command))
+    return CommandError::kNoSpaceAlarm;
+  return std::nullopt;
 }
 
 std::optional<ClusterTime> Machine::NextExpiry() {
-  const std::optional<ClusterTime> session = sessions_.NextExpiry();
-  const std::optional<ClusterTime> lease = store_.leases().NextExpiry();
-  if (!session.has_value() || !lease.has_value()) return session.has_value() ? session : lease;
-  return std::min(*session, *lease);
+  std::optional<ClusterTime> first;
+  for (const std::optional<ClusterTime> next :
+       {sessions_.NextExpiry(), store_.leases().NextExpiry(), auth_.NextExpiry()}) {
+    if (next.has_value() && (!first.has_value() || *next < *first)) first = next;
+  }
+  return first;
 }
 
 Summary Machine::summary() const {
@@ -151,7 +198,8 @@ Summary Machine::summary() const {
   summary.applied_term = applied_term_;
   summary.time = time_;
   summary.revision = store_.revision();
-  summary.digest = store_.digest() + sessions_.digest() + membership_digest_ + DigestOf(summary);
+  summary.digest = store_.digest() + sessions_.digest() + auth_.rows().digest() +
+                   membership_digest_ + DigestOf(summary);
   return summary;
 }
 
@@ -162,6 +210,7 @@ Delta Machine::TakeDelta() {
   store_.TakeKeysDelta(delta);
   sessions_.TakeDelta(SessionId{applied_index_.value}, delta);
   store_.TakeOthersDelta(applied_index_, delta);
+  auth_.TakeDelta(delta);
   return delta;
 }
 
@@ -172,26 +221,49 @@ Image Machine::ToImage() const {
                         .history = store_.history().Kept(),
                         .leases = store_.leases().Rows()};
   for (Row& row : ToRows(others)) image.rows.push_back(std::move(row));
+  auth_.rows().AddTo(image.rows);
   return image;
 }
 
-CommandResult Machine::Execute(const CommandView& command, bool is_awaited) {
+CommandResult Machine::Execute(const CommandView& command, const Credentials& credentials,
+                               std::string_view user, bool is_awaited) {
   if (const auto* transact = std::get_if<TransactView>(&command)) {
     return Execute(*transact, is_awaited);
   }
-  if (const auto* open = std::get_if<OpenSession>(&command)) return Execute(*open);
+  if (const auto* open = std::get_if<OpenSession>(&command)) return Execute(*open, user);
   if (const auto* close = std::get_if<CloseSession>(&command)) return Execute(*close);
   if (const auto* compact = std::get_if<Compact>(&command)) return store_.Execute(*compact);
   if (const auto* grant = std::get_if<GrantLease>(&command)) {
     return store_.Execute(*grant, applied_index_, time_);
   }
   if (const auto* revoke = std::get_if<RevokeLease>(&command)) return store_.Execute(*revoke);
-  return store_.Execute(std::get<RenewLease>(command), time_);
+  if (const auto* renew = std::get_if<RenewLease>(&command)) return store_.Execute(*renew, time_);
+  return Administer(command, credentials);
 }
 
-CommandResult Machine::Execute(const OpenSession& command) {
+CommandResult Machine::Administer(const CommandView& command, const Credentials& credentials) {
+  std::optional<CommandError> error;
+  CommandResult done = AuthChanged{revision()};
+  if (const auto* change = std::get_if<AuthChange>(&command)) {
+    error = auth_.Execute(*change, applied_index_);
+    // A later user of that name must not get their replies.
+    if (!error && change->action == AuthChange::Action::kDeleteUser)
+      sessions_.CloseAllOf(change->user);
+  } else if (const auto* log_in = std::get_if<LogIn>(&command)) {
+    error = auth_.Execute(*log_in, applied_index_, time_);
+    done = TokenIssued{applied_index_, revision()};
+  } else if (const auto* set = std::get_if<SetAlarm>(&command)) {
+    done = AlarmSet{auth_.HasAlarm(set->alarm), revision()};
+    error = auth_.Execute(*set, applied_index_);
+  } else {
+    error = auth_.Renew(credentials, time_);
+  }
+  return error ? *error : done;
+}
+
+CommandResult Machine::Execute(const OpenSession& command, std::string_view user) {
   const SessionId id = {applied_index_.value};
-  if (!sessions_.Open(id, command, time_)) return CommandError::kTooManySessions;
+  if (!sessions_.Open(id, command, time_, user)) return CommandError::kTooManySessions;
   return SessionOpened{id};
 }
 

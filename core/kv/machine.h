@@ -13,6 +13,8 @@
 #include <variant>
 #include <vector>
 
+#include "core/kv/auth.h"
+#include "core/kv/authorize.h"
 #include "core/kv/bounds.h"
 #include "core/kv/command_view.h"
 #include "core/kv/rows.h"
@@ -49,10 +51,11 @@ class Machine {
   // Ends the sessions and leases whose time has come, applies one entry, and returns what its proposer is to
   // be told (nullopt for a no-op). A command that cannot be decoded passes like a no-op and is
   // answered with kUndecodable: identically on every replica. Nobody may look at the results of a
-  // transaction unless `is_awaited`: they cost time.
+  // transaction unless `is_awaited`: they cost time. What it changes is appended to `audit`, if given.
   // REQUIRES: entry.index follows summary().applied_index; term and time do not decrease; the
   // payload of a membership entry can be decoded.
-  std::optional<CommandResult> Apply(const raft::Entry& entry, bool is_awaited = true);
+  std::optional<CommandResult> Apply(const raft::Entry& entry, bool is_awaited = true,
+                                     std::vector<AuditRecord>* audit = nullptr);
 
   // `entry` will be applied soon, after those that were told here before: its command is read, and
   // what that needs is fetched from memory while others are applied. The entry must stay where it
@@ -69,6 +72,11 @@ class Machine {
     return store_.Read(transaction);
   }
   const Store& store() const { return store_; }
+  const Auth& auth() const { return auth_; }
+  // Valid until the next entry. `credentials` must outlive it.
+  Authorizer Authorize(const Credentials& credentials) const {
+    return {auth_, store_.leases(), credentials};
+  }
 
   // Hashes the replies that sessions have saved since the last call: most go before that is needed.
   Summary summary() const;
@@ -81,7 +89,7 @@ class Machine {
   // As in the configuration in force.
   std::uint32_t rules() const { return membership_.membership.rules; }
 
-  // The cluster time at which the next session or lease ends, unless it is used: the first entry that
+  // The cluster time at which the next session, lease or token ends, unless it is used: the first entry that
   // is stamped with it, or later, ends it. Nullopt without any.
   std::optional<ClusterTime> NextExpiry();
 
@@ -105,15 +113,21 @@ class Machine {
   std::size_t session_count() const { return sessions_.size(); }
 
  private:
-  CommandResult Execute(const OpenSession& command);
+  // Why the command must not be executed.
+  std::optional<CommandError> Refuses(const CommandView& command,
+                                      const Authorizer& authorizer) const;
+  CommandResult Execute(const OpenSession& command, std::string_view user);
   CommandResult Execute(const CloseSession& command);
   CommandResult Execute(const TransactView& command, bool is_awaited);
-  CommandResult Execute(const CommandView& command, bool is_awaited);
+  CommandResult Execute(const CommandView& command, const Credentials& credentials,
+                        std::string_view user, bool is_awaited);
+  CommandResult Administer(const CommandView& command, const Credentials& credentials);
 
   struct Expected {
     const raft::Entry* entry = nullptr;  // a command; null once it is applied
     bool is_read = false;                // else it is none of this version
     CommandView command;
+    Credentials credentials;
   };
   Expected& ExpectedAt(Index index) { return expected_[index.value % kExpectedMax]; }
   // The transaction of the entry so far after the applied one; null if none is expected there.
@@ -128,6 +142,7 @@ class Machine {
   std::uint64_t membership_digest_ = 0;
   Store store_;
   Sessions sessions_;
+  Auth auth_;
 };
 
 }  // namespace lockstep::kv

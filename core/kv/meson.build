@@ -1,4 +1,5 @@
-core_src += files('codec.cc', 'command_codec.cc', 'digest.cc', 'history.cc', 'leases.cc', 'machine.cc', 'part.cc', 'payload.cc', 'requests.cc', 'sessions.cc',
+core_src += files('audit.cc', 'auth.cc', 'auth_rows.cc', 'authorize.cc', 'key_set.cc', 'small_rows.cc',
+  'codec.cc', 'command_codec.cc', 'digest.cc', 'history.cc', 'leases.cc', 'machine.cc', 'part.cc', 'payload.cc', 'requests.cc', 'sessions.cc',
   'store.cc', 'successor.cc', 'tables.cc', 'versions.cc')
 
 foreach base : ['command', 'snapshot']

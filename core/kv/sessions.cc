@@ -85,6 +85,7 @@ std::optional<Sessions> Sessions::FromRows(const Summary& summary, std::uint32_t
     session.last_used = row.last_used;
     session.acknowledged = row.acknowledged;
     session.owner = std::move(row.owner);
+    session.user = std::move(row.user);
     for (auto& [sequence, reply] : row.replies) {
       sessions.AddReply(row.id, session, sequence, std::move(reply));
     }
@@ -92,7 +93,8 @@ std::optional<Sessions> Sessions::FromRows(const Summary& summary, std::uint32_t
       sessions.digest_ += DigestOfForgotten(row.id, sequence);
     }
     session.forgotten = std::move(row.forgotten);
-    sessions.digest_ += OwnDigest(row.id, session) + DigestOfOwner(row.id, session.owner);
+    sessions.digest_ +=
+        OwnDigest(row.id, session) + DigestOfOwner(row.id, session.owner, session.user);
     session.expiry = EndOf(session);
     sessions.expiries_.insert(Expiry{session.expiry, row.id});
   }
@@ -127,7 +129,8 @@ std::optional<ClusterTime> Sessions::NextExpiry() {
   return std::nullopt;
 }
 
-bool Sessions::Open(SessionId id, const OpenSession& command, ClusterTime now) {
+bool Sessions::Open(SessionId id, const OpenSession& command, ClusterTime now,
+                    std::string_view user) {
   CORE_ASSERT(sessions_.empty() || sessions_.rbegin()->first < id);
   CORE_ASSERT(delta_id_ < id);
   if (rules_ >= 2 && sessions_.size() >= bounds_.sessions_max && now >= no_room_before_)
@@ -136,9 +139,10 @@ bool Sessions::Open(SessionId id, const OpenSession& command, ClusterTime now) {
   Session& session = sessions_.emplace_hint(sessions_.end(), id, Session())->second;
   session.time_to_live = command.time_to_live;
   session.owner = command.owner;
+  session.user = user;
   session.last_used = now;
   session.expiry = EndOf(session);
-  digest_ += OwnDigest(id, session) + DigestOfOwner(id, session.owner);
+  digest_ += OwnDigest(id, session) + DigestOfOwner(id, session.owner, session.user);
   expiries_.insert(Expiry{session.expiry, id});
   MarkChanged(id, session);
   // It may make room before all others. Who has started since the last search does not know when
@@ -154,6 +158,19 @@ bool Sessions::Close(SessionId id) {
   if (found == sessions_.end()) return false;
   End(found);
   return true;
+}
+
+bool Sessions::IsOfOtherUser(SessionId id, std::string_view user) const {
+  const auto found = sessions_.find(id);
+  return found != sessions_.end() && found->second.user != user;
+}
+
+void Sessions::CloseAllOf(std::string_view user) {
+  for (auto session = sessions_.begin(); session != sessions_.end();) {
+    const auto next = std::next(session);
+    if (session->second.user == user) End(session);
+    session = next;
+  }
 }
 
 std::optional<CommandResult> Sessions::Admit(SessionId id, std::uint64_t sequence,
@@ -274,6 +291,7 @@ SessionRow Sessions::RowOf(SessionId id, const Session& session) {
   row.acknowledged = session.acknowledged;
   row.forgotten = session.forgotten;
   row.owner = session.owner;
+  row.user = session.user;
   for (const auto& [sequence, reply] : session.replies) {
     row.replies.emplace_hint(row.replies.end(), sequence, reply.result);
   }
@@ -378,7 +396,7 @@ void Sessions::MarkChanged(SessionId id, Session& session) {
 
 void Sessions::End(std::map<SessionId, Session>::iterator session) {
   const auto& [id, ended] = *session;
-  digest_ -= OwnDigest(id, ended) + DigestOfOwner(id, ended.owner);
+  digest_ -= OwnDigest(id, ended) + DigestOfOwner(id, ended.owner, ended.user);
   for (const auto& [sequence, reply] : ended.replies) digest_ -= reply.digest;
   for (const std::uint64_t sequence : ended.forgotten) digest_ -= DigestOfForgotten(id, sequence);
   reply_bytes_ -= ended.reply_bytes;

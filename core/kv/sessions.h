@@ -16,6 +16,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -56,10 +57,14 @@ class Sessions {
 
   // False if there are too many, and none makes room. REQUIRES: id is greater than that of any
   // session before it.
-  bool Open(SessionId id, const OpenSession& command, ClusterTime now);
+  bool Open(SessionId id, const OpenSession& command, ClusterTime now, std::string_view user = {});
 
   // False if there is no such session.
   bool Close(SessionId id);
+
+  // By SessionRow::user.
+  bool IsOfOtherUser(SessionId id, std::string_view user) const;
+  void CloseAllOf(std::string_view user);
 
   // What a command of a session is answered without being executed: its saved reply or an error.
   // Nullopt: it is to be executed, and its reply to be saved if `remembered`. Drops the replies
@@ -95,6 +100,7 @@ class Sessions {
   struct Session {
     Duration time_to_live;
     std::string owner;
+    std::string user;
     ClusterTime last_used;
     std::uint64_t acknowledged = 0;
     std::map<std::uint64_t, SavedReply> replies;  // by sequence, all above `acknowledged`

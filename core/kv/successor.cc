@@ -16,6 +16,8 @@ Image SuccessorOf(const Image& old, Succession next) {
   std::optional<Contents> contents = ReadRows(old.rows, &error);
   CORE_ASSERT(contents.has_value());
   contents->sessions.clear();
+  contents->auth.tokens.clear();
+  contents->auth.alarms.clear();
   const std::uint64_t skipped = next.revision.value - old.summary.revision.value;
   const auto move = [&](Revision& revision) {
     revision.value += revision > next.certain ? skipped : 0;

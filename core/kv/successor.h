@@ -16,7 +16,7 @@ struct Succession {
   raft::Membership membership;  // of the new cluster
 };
 
-// `old` without its sessions, and with rows after `certain` moved up as far as the revision of the
+// `old` without its sessions, tokens and alarms, and with rows after `certain` moved up as far as the revision of the
 // whole: what was not certain may have come out differently elsewhere. All history is compacted,
 // and each lease has its full TTL. REQUIRES: `old` can be read, and next.revision is not below its own.
 Image SuccessorOf(const Image& old, Succession next);

@@ -24,9 +24,6 @@ constexpr int kTableShift = 56;
 constexpr std::uint64_t kHistoryRowId =
     kKeyRowsEnd | std::uint64_t{static_cast<std::uint8_t>(Table::kHistory)} << kTableShift | 1;
 
-// REQUIRES: the row is no key's.
-Table TableOf(std::uint64_t id) { return static_cast<Table>(id >> kTableShift & 0x7f); }
-
 std::optional<HistoryRow> ReadHistory(const Row& row) {
   CanonicalReader in(row.content);
   HistoryRow history;
@@ -63,8 +60,9 @@ bool ReadOther(const Row& row, Contents& contents) {
       if (lease.has_value()) contents.leases.push_back(*lease);
       return lease.has_value();
     }
+    default:
+      return ReadAuthRow(row, contents.auth);
   }
-  return false;
 }
 
 }  // namespace
@@ -91,6 +89,8 @@ std::uint64_t RowIdOf(Table table, std::uint64_t number) {
   CORE_ASSERT(number <= kRowNumberMax);
   return kKeyRowsEnd | std::uint64_t{static_cast<std::uint8_t>(table)} << kTableShift | number;
 }
+
+Table TableOf(std::uint64_t id) { return static_cast<Table>(id >> kTableShift & 0x7f); }
 
 KeyRowView ViewOf(const KeyRow& row) {
   const KeyValue& key_value = row.key_value;
@@ -206,6 +206,7 @@ std::vector<Row> ToRows(const Contents& contents) {
   for (const SessionRow& row : contents.sessions) rows.push_back(ToRow(row));
   if (contents.history.has_value()) rows.push_back(ToRow(*contents.history));
   for (const LeaseRow& row : contents.leases) rows.push_back(ToRow(row));
+  for (Row& row : ToRows(contents.auth)) rows.push_back(std::move(row));
   return rows;
 }
 

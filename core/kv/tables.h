@@ -10,7 +10,8 @@
 // much. The revisions that follow start at the first `sub` whose ID is free (FirstFreeId), so IDs stay
 // in the order of changes. From raft::kRulesWithLargeRevisions on.
 //
-// CONTENTS  snapshot.proto: KeyContent, SessionRow, HistoryContent (one row, 1), LeaseContent.
+// CONTENTS  snapshot.proto: KeyContent, SessionRow, HistoryContent (one row, 1), LeaseContent, and
+// those of core/kv/auth_rows.h.
 
 #ifndef LOCKSTEP_CORE_KV_TABLES_H_
 #define LOCKSTEP_CORE_KV_TABLES_H_
@@ -23,6 +24,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/kv/auth_rows.h"
 #include "core/kv/rows.h"
 #include "core/kv/types.h"
 
@@ -34,7 +36,16 @@ inline constexpr std::uint32_t kRowSubMax =
     (std::uint32_t{1} << kRowSubBits) - 1;  // without a carry
 
 // Of rows that are no key's. Numbers are part of the format.
-enum class Table : std::uint8_t { kSessions = 0, kHistory, kLeases };
+enum class Table : std::uint8_t {
+  kSessions = 0,
+  kHistory,
+  kLeases,
+  kAuth,
+  kUsers,
+  kRoles,
+  kTokens,
+  kAlarms
+};
 inline constexpr std::uint64_t kRowNumberMax = (std::uint64_t{1} << 56) - 1;
 
 inline std::uint32_t CarryOf(const RowId& id) { return id.sub >> kRowSubBits; }
@@ -46,6 +57,8 @@ RowId KeyRowIdOf(std::uint64_t row_id, std::uint32_t carry = 0);
 RowId FirstFreeId(Revision revision, std::uint64_t last_row_id);
 // REQUIRES: number <= kRowNumberMax.
 std::uint64_t RowIdOf(Table table, std::uint64_t number);
+// REQUIRES: the row is no key's.
+Table TableOf(std::uint64_t id);
 
 // What the row of a key says, as its bytes hold it: what a put has made of the key or, with version 0,
 // that it was deleted.
@@ -74,6 +87,7 @@ struct Contents {
   std::vector<SessionRow> sessions;  // by id, rising
   std::optional<HistoryRow> history = {};
   std::vector<LeaseRow> leases = {};  // by number, rising
+  AuthRows auth = {};
 
   friend bool operator==(const Contents&, const Contents&) = default;
 };

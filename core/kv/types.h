@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "core/bytes.h"
+#include "core/kv/auth_types.h"
 #include "core/raft/membership.h"
 #include "core/types.h"
 
@@ -219,8 +220,8 @@ struct RenewLease {
   friend bool operator==(const RenewLease&, const RenewLease&) = default;
 };
 
-using Command =
-    std::variant<OpenSession, Transact, CloseSession, Compact, GrantLease, RevokeLease, RenewLease>;
+using Command = std::variant<OpenSession, Transact, CloseSession, Compact, GrantLease, RevokeLease,
+                             RenewLease, AuthChange, LogIn, RenewToken, SetAlarm>;
 
 // Answers to commands. Both sides of a retry get the same one.
 struct SessionOpened {
@@ -247,6 +248,27 @@ enum class CommandError : std::uint8_t {
   kLeaseNotFound,
   kLeaseExists,
   kKeyNotFound,  // a put was to keep the value or the lease of a key that is not there
+  kNoSpaceAlarm,
+  kCorruptAlarm,
+  // The sender is not who may do that.
+  kNoCredentials,
+  kInvalidToken,
+  kOldAuthRevision,  // users or roles have changed since the JWT was issued
+  kPermissionDenied,
+  // Of the Auth service.
+  kAuthNotEnabled,
+  kAuthFailed,
+  kUserNameEmpty,
+  kUserExists,
+  kUserNotFound,
+  kRoleNameEmpty,
+  kRoleExists,
+  kRoleNotFound,
+  kRoleNotGranted,
+  kPermissionNotGranted,
+  kRootUserMissing,
+  kRootRoleMissing,
+  kInvalidAuthChange,
 };
 
 // Of the keys and values in one reply, to a transaction or a read, at most.
@@ -272,8 +294,9 @@ struct LeaseRenewed {
   friend bool operator==(const LeaseRenewed&, const LeaseRenewed&) = default;
 };
 
-using CommandResult = std::variant<TransactionResult, SessionOpened, CommandError, SessionClosed,
-                                   Compacted, LeaseGranted, LeaseRevoked, LeaseRenewed>;
+using CommandResult =
+    std::variant<TransactionResult, SessionOpened, CommandError, SessionClosed, Compacted,
+                 LeaseGranted, LeaseRevoked, LeaseRenewed, AuthChanged, TokenIssued, AlarmSet>;
 
 // The rows of the state (core/kv/tables.h), opened.
 
@@ -286,6 +309,7 @@ struct SessionRow {
   // Sequences that were executed and whose replies are kept no more; all above `acknowledged`.
   std::set<std::uint64_t> forgotten = {};
   std::string owner = {};
+  std::string user = {};  // who opened it; with authentication nobody else but root can use it
   friend bool operator==(const SessionRow&, const SessionRow&) = default;
 };
 

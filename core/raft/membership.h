@@ -61,6 +61,8 @@ inline constexpr std::uint32_t kRulesWithLargeRevisions = 5;
 inline constexpr std::uint32_t kRulesWithSignedLeases = 5;
 // Only the keys that a sorted or filtered range returns count towards kv::kReplyBytesMax.
 inline constexpr std::uint32_t kRulesWithSelectedSize = 5;
+// Commands carry credentials, and the state has users, roles, tokens and alarms.
+inline constexpr std::uint32_t kRulesWithAuth = 5;
 
 // Bounds of what a membership may hold; larger ones are refused where they enter.
 inline constexpr std::size_t kMembersMax = 64;

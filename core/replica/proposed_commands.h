@@ -21,10 +21,12 @@ namespace lockstep {
 class ProposedCommands {
  public:
   // `command` was proposed at `position`. One that belongs to no session is not noted.
-  void Add(const kv::Transact& command, raft::LogPosition position);
+  void Add(const kv::Transact& command, const kv::Credentials& credentials,
+           raft::LogPosition position);
 
-  // Where the same command waits in `log` to be applied; nullopt if it does not.
-  std::optional<raft::LogPosition> Find(const kv::Transact& command, const raft::Log& log,
+  // Where the same command of the same sender waits in `log` to be applied; nullopt if it does not.
+  std::optional<raft::LogPosition> Find(const kv::Transact& command,
+                                        const kv::Credentials& credentials, const raft::Log& log,
                                         Index applied) const;
 
   void ForgetUpTo(Index applied);
@@ -34,7 +36,12 @@ class ProposedCommands {
  private:
   using Key = std::pair<SessionId, std::uint64_t>;  // the session, and the command's number in it
 
-  std::map<Key, raft::LogPosition> positions_;
+  struct Proposed {
+    raft::LogPosition position;
+    kv::Credentials credentials;
+  };
+
+  std::map<Key, Proposed> positions_;
   // In the order of the log. An entry that another leader's has replaced stays until its index is
   // applied.
   std::deque<std::pair<Index, Key>> keys_;

@@ -11,6 +11,7 @@
 #include <cstddef>
 #include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -43,6 +44,9 @@ struct AwaitsRead {
   Read read;
   ReadPath path = ReadPath::kQuorum;  // once the index is known
   bool waits_for_leader = false;
+  kv::Credentials credentials = {};
+  // Instead of an answer: this request goes on, now that the state is known to be current.
+  std::unique_ptr<Request> resumes = nullptr;
 };
 
 // A command that is on its way to the leader (core/replica/forwarding.h).

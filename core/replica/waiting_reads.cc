@@ -1,6 +1,7 @@
 #include "core/replica/waiting_reads.h"
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -38,6 +39,9 @@ std::uint64_t BytesOf(const ReadResult& result) {
 // Takes what `read` asks for from the state, or says why it cannot be had.
 std::optional<kv::CommandError> Carry(const Read& read, const kv::Machine& machine,
                                       ReadResult* result) {
+  if (read.auth) {
+    return machine.auth().Read(*read.auth, &result->auth);
+  }
   if (read.range) {
     auto range = machine.Read(*read.range);
     if (const auto* error = std::get_if<kv::CommandError>(&range)) {
@@ -56,6 +60,9 @@ std::optional<kv::CommandError> Carry(const Read& read, const kv::Machine& machi
     result->leases = machine.ListLeases();
   } else if (read.lease) {
     if (std::optional<kv::LeaseInfo> lease = machine.FindLease(*read.lease)) {
+      if (read.without_keys) {
+        lease->keys.clear();
+      }
       result->leases.push_back(*std::move(lease));
     }
   }
@@ -71,7 +78,8 @@ std::optional<kv::CommandError> Carry(const Read& read, const kv::Machine& machi
 void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index> applied,
                           Instant now, Requests& requests) {
   AwaitsRead awaited{.read = std::get<Read>(std::move(request.body)),
-                     .waits_for_leader = request.waits_for_leader};
+                     .waits_for_leader = request.waits_for_leader,
+                     .credentials = std::move(request.credentials)};
   std::optional<Index> from;  // on which the state may answer, if that is known already
   switch (awaited.read.consistency) {
     case Consistency::kLinearizable:
@@ -95,6 +103,28 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
   } else if (!node.Read(request.id, now)) {
     LostLeader(request.id, node.leader(), requests);
   }
+}
+
+void WaitingReads::Confirm(Request request, raft::Node& node, Requests& requests) {
+  const RequestId id = request.id;
+  const Instant deadline = request.deadline;
+  AwaitsRead awaited{.read = {}, .waits_for_leader = request.waits_for_leader};
+  awaited.resumes = std::make_unique<Request>(std::move(request));
+  requests.Accept(id, deadline, std::move(awaited));
+  if (!node.Read(id, node.now())) {
+    LostLeader(id, node.leader(), requests);
+  }
+}
+
+std::vector<Request> WaitingReads::TakeResumed(Requests& requests) {
+  std::vector<Request> resumed;
+  for (const RequestId id : std::exchange(resumed_, {})) {
+    if (AwaitsRead* const awaited = requests.FindRead(id)) {
+      resumed.push_back(std::move(*awaited->resumes));
+      requests.Withdraw(id);
+    }
+  }
+  return resumed;
 }
 
 void WaitingReads::LostLeader(RequestId id, NodeId leader, Requests& requests) {
@@ -140,6 +170,14 @@ void WaitingReads::Answer(const kv::Machine& machine, ClusterTime now, Requests&
     confirmed_.erase(confirmed_.begin());
     const AwaitsRead* const awaited = requests.FindRead(id);
     if (awaited == nullptr) {
+      continue;
+    }
+    if (awaited->resumes != nullptr) {
+      resumed_.push_back(id);
+      continue;
+    }
+    if (const auto denial = machine.Authorize(awaited->credentials).Check(awaited->read)) {
+      requests.Answer(id, kv::CommandResult(*denial));
       continue;
     }
     ReadResult result{.revision = machine.revision(), .keys = {}, .path = awaited->path};

@@ -25,6 +25,11 @@ class WaitingReads {
   void Submit(Request request, raft::Node& node, std::optional<Index> applied, Instant now,
               Requests& requests);
 
+  // Holds a request of another kind until a linearizable read could be answered. TakeResumed() returns it then.
+  void Confirm(Request request, raft::Node& node, Requests& requests);
+  std::vector<Request> TakeResumed(Requests& requests);
+  bool has_resumed() const { return !resumed_.empty(); }
+
   // Takes what the node has found out about the reads that asked it.
   void Learned(const raft::NodeEffects& from_node, NodeId leader, Requests& requests);
 
@@ -35,12 +40,13 @@ class WaitingReads {
   // Answers the reads whose index is applied. `now` is about the cluster's time.
   void Answer(const kv::Machine& machine, ClusterTime now, Requests& requests);
 
-  std::size_t size() const { return confirmed_.size() + leaderless_.size(); }
+  std::size_t size() const { return confirmed_.size() + leaderless_.size() + resumed_.size(); }
 
  private:
   void LostLeader(RequestId id, NodeId leader, Requests& requests);
 
   std::vector<RequestId> leaderless_;
+  std::vector<RequestId> resumed_;
   std::multimap<Index, RequestId> confirmed_;  // by the index that must be applied first
 };
 

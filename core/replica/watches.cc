@@ -111,6 +111,10 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
     Say(stream, WatchRefused{reason, machine.revision()});
   };
   const kv::KeyRange& keys = request.keys;
+  const kv::Authorizer authorizer = machine.Authorize(request.credentials);
+  if (const std::optional<kv::CommandError> denial = authorizer.CheckRead(keys.key, keys.end)) {
+    return Say(stream, WatchRefused{WatchRefused::Reason::kDenied, machine.revision(), *denial});
+  }
   if (request.id != 0 && stream.watches.count(request.id) != 0) {
     return refuse(WatchRefused::Reason::kIdTaken);
   }
@@ -127,6 +131,10 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   watch->number = ++last_number_;
   watch->stream = &stream;
   watch->asked = request;
+  // It outlives a token, for as long as its user has the permission.
+  if (const std::string_view user = authorizer.sender().name; !user.empty()) {
+    watch->asked.credentials = {kv::Credentials::Proof::kCertificate, std::string(user)};
+  }
   watch->id = request.id;
   if (request.id == 0) {
     while (stream.watches.count(stream.next_id) != 0) {
@@ -158,6 +166,18 @@ void Watches::Cancel(Stream& stream, WatchId id) {
   if (found != stream.watches.end()) {
     Say(stream, WatchCanceled{id, told_, {}});
     Erase(*found->second);
+  }
+}
+
+void Watches::CancelDenied(const kv::Machine& machine) {
+  for (auto each = watches_.begin(); each != watches_.end();) {
+    Watch& watch = *(each++)->second;
+    const auto& [key, end] = watch.asked.keys;
+    const auto denial = machine.Authorize(watch.asked.credentials).CheckRead(key, end);
+    if (denial && watch.state != Watch::State::kForgotten) {
+      Say(*watch.stream, WatchCanceled{watch.id, told_, {}, denial});
+      Erase(watch);
+    }
   }
 }
 
@@ -254,6 +274,9 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
       TellLive(machine, now);
     }
     told_ = machine.revision();
+  }
+  if (std::exchange(auth_, machine.auth().state()) != machine.auth().state()) {
+    CancelDenied(machine);
   }
   if (!behind_.empty() && keeps_history_) {
     ReadOn(machine, now);

@@ -40,7 +40,7 @@ class Watches {
   void Taken(WatchStreamId stream, std::uint64_t bytes);
   void End(WatchStreamId stream);
 
-  // Tells what has happened. To be called after each input.
+  // Tells what has happened. To be called after each input, and after each entry that changes permissions.
   void Proceed(const kv::Machine& machine, Instant now);
   // `machine` took the place of another: a snapshot was installed.
   void Installed(const kv::Machine& machine);
@@ -79,6 +79,7 @@ class Watches {
 
   void Create(Stream& stream, const CreateWatch& request, const kv::Machine& machine, Instant now);
   void Cancel(Stream& stream, WatchId id);
+  void CancelDenied(const kv::Machine& machine);
   void Erase(Watch& watch);
   void TellProgress(Stream& stream, Revision revision);
 
@@ -113,6 +114,7 @@ class Watches {
   Instant next_progress_ = Instant::Never();
   Instant progress_not_before_;
   Revision compacted_;
+  kv::AuthRow auth_;  // by which all watches were judged
   std::vector<WatchAnswer> answers_;
 };
 

@@ -112,9 +112,6 @@ std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attem
     }
     call.last_error_ =
         absl::StrCat(*address, ": ", std::string(Name(error->kind)), ": ", error->text);
-    if (error->cause == ErrorCause::kUnauthenticated) {
-      token_.clear();
-    }
     const Next next = AfterError(method.repeated, *error, maybe_done);
     if (next == Next::kEnd ||
         (!maybe_done && method.is_final != nullptr && method.is_final(*error))) {
@@ -152,8 +149,17 @@ std::optional<Error> Caller::InvokeAt(Call& call, const std::string& address, st
     const Duration connect_timeout = std::max(options_.connect_timeout, call.attempt_timeout_);
     const Instant deadline =
         environment_.Now() + std::min(connect_timeout, kTimeoutMax / 2) + call.attempt_timeout_;
-    error = Send(address, path, request, response,
-                 ParametersOf(call, std::min(deadline, call.deadline_), connect_timeout));
+    const CallParameters parameters =
+        ParametersOf(call, std::min(deadline, call.deadline_), connect_timeout);
+    // Twice if the token has expired.
+    for (int i = 0; i < 2 && (i == 0 || (error && error->kind == ErrorKind::kNotReady &&
+                                         error->cause == ErrorCause::kUnauthenticated));
+         ++i) {
+      error = Authenticate(call, address, parameters);
+      if (!error && (error = Send(address, path, request, response, parameters))) {
+        NoteAuthError(&*error);
+      }
+    }
   }
   if (error) {
     error->certain = true;
@@ -164,6 +170,13 @@ std::optional<Error> Caller::InvokeAt(Call& call, const std::string& address, st
 std::optional<Error> Caller::Send(const std::string& address, std::string_view path,
                                   const MessageLite& request, MessageLite* response,
                                   CallParameters parameters) {
+  AddToken(&parameters);
+  return SendAsIs(address, path, request, response, std::move(parameters));
+}
+
+std::optional<Error> Caller::SendAsIs(const std::string& address, std::string_view path,
+                                      const MessageLite& request, MessageLite* response,
+                                      CallParameters parameters) {
   const bool is_native = path.starts_with("/lockstep.");
   if (!is_native) {
     parameters.headers.emplace_back(kNoWaitHeader, "true");
@@ -179,17 +192,16 @@ std::optional<Error> Caller::Send(const std::string& address, std::string_view p
 
 std::unique_ptr<CallStream> Caller::Open(const std::string& address, std::string_view path,
                                          CallParameters parameters, bool needs_leader) {
+  AddToken(&parameters);
   if (needs_leader) {
     parameters.headers.emplace_back("hasleader", "true");
   }
   return transport_->Open(address, path, parameters);
 }
 
-void Caller::Abandon(const std::string& address, const Error& error) {
+void Caller::Abandon(const std::string& address, Error* error) {
+  NoteAuthError(error);
   const MonitorLock lock(*monitor_);
-  if (error.cause == ErrorCause::kUnauthenticated) {
-    token_.clear();
-  }
   endpoints_.Leave(address);
 }
 
@@ -344,9 +356,9 @@ std::optional<Error> Caller::Try(Call& call, const Method& method, const std::st
   const Duration granted = method.repeated == Repeated::kActsAgain ? left : std::min(timeout, left);
   CallParameters parameters =
       ParametersOf(call, now + granted, std::min(options_.connect_timeout, left / 2));
-  std::optional<Error> error = Authenticate(address, &parameters);
-  if (!error) {
-    error = attempt(address, std::move(parameters));
+  std::optional<Error> error = Authenticate(call, address, parameters);
+  if (!error && (error = attempt(address, std::move(parameters)))) {
+    NoteAuthError(&*error);
   }
   // The server's clock, or the transport's, may end the attempt a little early.
   if (environment_.Now() - now >= timeout - timeout / 8) {
@@ -364,30 +376,55 @@ CallParameters Caller::ParametersOf(const Call& call, Instant deadline, Duration
           }};
 }
 
-std::optional<Error> Caller::Authenticate(const std::string& address, CallParameters* parameters) {
+std::optional<Error> Caller::Authenticate(const Call& call, const std::string& address,
+                                          const CallParameters& parameters) {
   if (options_.user.empty()) {
     return std::nullopt;
   }
-  std::string token;
   {
     const MonitorLock lock(*monitor_);
-    token = token_;
-  }
-  if (token.empty()) {
-    etcdserverpb::AuthenticateRequest request;
-    request.set_name(options_.user);
-    request.set_password(options_.password);
-    etcdserverpb::AuthenticateResponse response;
-    if (std::optional<Error> error =
-            Send(address, "/etcdserverpb.Auth/Authenticate", request, &response, *parameters)) {
-      error->certain = true;  // the request itself was not sent
-      return error;
+    // A login at a member that hangs must not hold up calls to others for long.
+    const Instant now = environment_.Now();
+    AwaitUntil(call, now + (parameters.deadline - now) / 2,
+               [this] { return token_ || !is_logging_in_; });
+    if (token_) {
+      return std::nullopt;
     }
-    const MonitorLock lock(*monitor_);
-    token = token_ = response.token();
+    is_logging_in_ = true;
   }
-  parameters->headers.emplace_back("token", token);
+  etcdserverpb::AuthenticateRequest request;
+  request.set_name(options_.user);
+  request.set_password(options_.password);
+  etcdserverpb::AuthenticateResponse response;
+  std::optional<Error> error =
+      SendAsIs(address, "/etcdserverpb.Auth/Authenticate", request, &response, parameters);
+  const MonitorLock lock(*monitor_);
+  is_logging_in_ = false;
+  monitor_->NotifyAll();
+  if (error && error->cause != ErrorCause::kAuthNotEnabled) {
+    error->certain = true;  // the request itself was not sent
+    return error;
+  }
+  token_ = response.token();
   return std::nullopt;
+}
+
+void Caller::AddToken(CallParameters* parameters) {
+  if (options_.user.empty()) {
+    return;
+  }
+  const MonitorLock lock(*monitor_);
+  if (token_ && !token_->empty()) {
+    parameters->headers.emplace_back("token", *token_);
+  }
+}
+
+void Caller::NoteAuthError(Error* error) {
+  if (error->cause == ErrorCause::kUnauthenticated && !options_.user.empty()) {
+    error->kind = ErrorKind::kNotReady;
+    const MonitorLock lock(*monitor_);
+    token_.reset();
+  }
 }
 
 }  // namespace lockstep::net

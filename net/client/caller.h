@@ -117,8 +117,9 @@ class Caller {
   // A stream of etcd's API. With `needs_leader`, a member without a leader ends it.
   std::unique_ptr<CallStream> Open(const std::string& address, std::string_view path,
                                    CallParameters parameters, bool needs_leader);
-  // A stream that outlived its call has failed: the next call goes to another member.
-  void Abandon(const std::string& address, const Error& error);
+  // A stream that outlived its call has failed: the next call goes to another member. The error becomes a
+  // temporary one if a new login may help.
+  void Abandon(const std::string& address, Error* error);
   std::optional<std::string> CurrentAddress();
 
   // For state that calls wait for. Close() notifies it.
@@ -146,7 +147,15 @@ class Caller {
   std::optional<Error> Try(Call& call, const Method& method, const std::string& address,
                            const Attempt& attempt);
   CallParameters ParametersOf(const Call& call, Instant deadline, Duration connect_timeout);
-  std::optional<Error> Authenticate(const std::string& address, CallParameters* parameters);
+  // Logs in, unless the client has a token. Concurrent calls share one login.
+  std::optional<Error> Authenticate(const Call& call, const std::string& address,
+                                    const CallParameters& parameters);
+  std::optional<Error> SendAsIs(const std::string& address, std::string_view path,
+                                const google::protobuf::MessageLite& request,
+                                google::protobuf::MessageLite* response, CallParameters parameters);
+  void AddToken(CallParameters* parameters);
+  // If a new login may help with the error, drops the token and makes the error a temporary one.
+  void NoteAuthError(Error* error);
 
   const ClientOptions options_;
   Environment& environment_;
@@ -158,7 +167,9 @@ class Caller {
   bool closed_ = false;
   std::uint64_t calls_ = 0;  // in flight, or waiting for their turn
   std::uint64_t turns_ = 0;  // in flight
-  std::string token_;        // of options_.user; empty: to be requested
+  // Of options_.user. Nullopt: to be requested. Empty: authentication is not enabled.
+  std::optional<std::string> token_;
+  bool is_logging_in_ = false;
   bool is_looking_up_ = false;
   Instant looked_up_at_;
   std::uint64_t looked_up_in_round_ = 0;

@@ -208,6 +208,9 @@ Outcome<std::uint64_t> Client::Snapshot(const std::function<bool(std::string_vie
                                         CallOptions options) {
   constexpr Method kMethod = {
       "/etcdserverpb.Maintenance/Snapshot", Repeated::kHasNoEffect, [](const Error& error) {
+        if (error.kind == ErrorKind::kNotReady && error.cause == ErrorCause::kUnauthenticated) {
+          return false;  // a new login helps
+        }
         return error.kind != ErrorKind::kUnreachable || error.cause == ErrorCause::kUnimplemented;
       }};
   std::uint64_t size = 0;

@@ -110,8 +110,8 @@ void Watcher::Receive(Instant until) {
   }
 }
 
-void Watcher::Lose(const Error& error) {
-  caller_.Abandon(address_, error);
+void Watcher::Lose(Error error) {
+  caller_.Abandon(address_, &error);
   stream_ = nullptr;
   member_.clear();
   trouble_ = absl::StrCat(address_, ": ", error.text);

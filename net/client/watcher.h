@@ -71,7 +71,7 @@ class Watcher {
   void Open();
   void Receive(Instant until);
   // Resumes at another member, unless the error is permanent.
-  void Lose(const Error& error);
+  void Lose(Error error);
   void TakeCancellation(const etcdserverpb::WatchResponse& response);
   void Take(etcdserverpb::WatchResponse* response);
   void TakeEvents(Position* position, etcdserverpb::WatchResponse* response);

@@ -75,6 +75,8 @@ settings_dep = declare_dependency(dependencies : settings_deps,
 
 cli11_dep = dependency('CLI11')
 server_src = files(
+  'auth/jwt.cc',
+  'auth/system_crypto.cc',
   'config/check.cc',
   'config/etcd/command_line.cc',
   'config/etcd/config_file.cc',
@@ -92,6 +94,7 @@ server_src = files(
   'http/gateway.cc',
   'http/http_server.cc',
   'http/open_response.cc',
+  'observe/audit_log.cc',
   'observe/etcd_metrics.cc',
   'observe/health_pages.cc',
   'observe/log.cc',
@@ -110,7 +113,7 @@ if grouped
 endif
 server_deps = [node_services_dep, server_driver_dep, node_files_dep, peers_dep, settings_dep,
   dependency('prometheus-cpp-core'),
-  dependency('libmicrohttpd'), cpp.find_library('wslay')]
+  dependency('libmicrohttpd'), cpp.find_library('wslay'), dependency('libxcrypt'), dependency('librhonabwy')]
 server_lib = static_library('server', server_src, include_directories : root_inc,
   dependencies : server_deps + [cli11_dep, dependency('tomlplusplus'), dependency('yaml-0.1')])
 server_dep = declare_dependency(link_with : server_lib, dependencies : server_deps)

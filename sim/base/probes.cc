@@ -350,6 +350,16 @@ const char* Name(Probe probe) {
       return "library acquired a lock";
     case Probe::kImportCompleted:
       return "import completed";
+    case Probe::kLoggedIn:
+      return "user logged in";
+    case Probe::kRequestPermitted:
+      return "request permitted by a role";
+    case Probe::kRequestDenied:
+      return "request denied";
+    case Probe::kWatchRevoked:
+      return "watch ended by a revocation";
+    case Probe::kRefusedByAlarm:
+      return "write refused by an alarm";
     case Probe::kCopyCorrupted:
       return "corrupt copies of a disk opened";
     case Probe::kDiskReverted:

@@ -187,6 +187,11 @@ enum class Probe : std::uint8_t {
   kImportResumed,
   kDiskReverted,
   kCopyCorrupted,
+  kLoggedIn,
+  kRequestPermitted,
+  kRequestDenied,
+  kWatchRevoked,
+  kRefusedByAlarm,
   kCount,
 };
 

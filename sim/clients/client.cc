@@ -378,10 +378,9 @@ void Clients::Receive(std::size_t index, Task& task, kv::CommandError error) {
         return EndWithout(index, task);  // whether it is so, the judge has looked at
       }
       [[fallthrough]];  // nobody asked for what these are about
-    case kv::CommandError::kAcknowledged:
-    case kv::CommandError::kUndecodable:
+    default:
       throw Violation("answers fit their requests",
-                      "a client was told that its command is acknowledged or unreadable");
+                      "a client got an error that none of its commands can cause");
   }
 }
 

@@ -225,7 +225,7 @@ void MemberClient::Reshape(std::uint64_t group) {
     const Duration timeout = Microseconds(settings_.attempt_timeout_us);
     const auto reply = std::make_shared<std::optional<server::ReplyResult>>();
     machine->services().context().dispatcher->Submit(
-        change, machine->LocalTime() + timeout,
+        change, PrivilegedIn(settings_), machine->LocalTime() + timeout,
         [reply](server::ReplyResult result, const server::AnswerBytes::Hold&) {
           *reply = std::move(result);
         });

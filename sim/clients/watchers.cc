@@ -107,6 +107,7 @@ void Watchers::Create(Watcher& watcher, std::size_t position) {
   watcher.creating.push_back(position);
   CreateWatch request = watch.asked;
   request.start = watch.next;
+  request.credentials = PrivilegedIn(plan_.settings);
   Send(watcher, WatchRequest(request));
 }
 

@@ -327,6 +327,9 @@ class RestoreDrill {
     }
     CheckHistory(*data);
     CheckLeases(*data);
+    if (const std::string held = model_.auth().DifferenceFrom(data->auth(), false); !held.empty()) {
+      machine_.Fail("the restored node has " + held);
+    }
   }
 
   void CheckKeysAt(Revision revision, const kv::Machine& data) const {

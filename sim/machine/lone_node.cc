@@ -51,7 +51,10 @@ std::vector<kv::CommandResult> LoneNode::Ask(const std::vector<kv::Command>& com
   const auto submit = [&](std::size_t position) {
     const RequestId id{++requests_};
     under_way.emplace(id, position);
-    Request request{.id = id, .deadline = Instant::Never(), .body = {}};
+    Request request{.id = id,
+                    .deadline = Instant::Never(),
+                    .body = {},
+                    .credentials = kv::Credentials::Member()};
     std::visit([&](const auto& command) { request.body = command; }, commands[position]);
     replica_->Submit(std::move(request), now_);
   };
@@ -85,7 +88,8 @@ kv::CommandResult LoneNode::Ask(const kv::Command& command) {
   return Ask(std::vector{command}).front();
 }
 
-std::vector<WatchAnswer> LoneNode::Watch(const CreateWatch& request) {
+std::vector<WatchAnswer> LoneNode::Watch(CreateWatch request) {
+  request.credentials = kv::Credentials::Member();
   const WatchStreamId stream{++requests_};
   replica_->Watch(stream, request, now_);
   replica_->Advance(now_);

@@ -41,7 +41,7 @@ class LoneNode {
   kv::CommandResult Ask(const kv::Command& command);
 
   // What a new watch gets without further writes.
-  std::vector<WatchAnswer> Watch(const CreateWatch& request);
+  std::vector<WatchAnswer> Watch(CreateWatch request);
 
  private:
   storage::NodeStore store_;

@@ -21,6 +21,9 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   thresholds.default_lock_ttl = election * 8;
   thresholds.health_interval = election / 2;
   thresholds.compaction_interval = election * 4;
+  limits.hash_time = election / 20;
+  limits.uses_jwt = settings.jwt != 0;
+  limits.verifies_peers = settings.auth == 1;
   if (settings.tiny_thresholds == 0) {
     return limits;
   }
@@ -46,7 +49,10 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
     draw(&limits.admission.queued_request_bytes_max, {1, 100});
     draw(&limits.admission.answers_bytes_max, {4, 400});
     draw(&limits.admission.large_response_bytes, {1, 100});
+    draw(&thresholds.queued_passwords_max, {1, 2});
   }
+  draw(&thresholds.password_tasks, {2, 3});
+  draw(&thresholds.cached_tokens_max, {1, 2});
   return limits;
 }
 
@@ -60,6 +66,7 @@ NodeServices::NodeServices(SimNode& node, server::Settings settings, const Servi
       calls_(calls),
       settings_(std::move(settings)),
       transport_(calls, process_, {.machine = node.id()}),
+      crypto_(process_, limits.hash_time, limits.uses_jwt),
       directory_(node.id(), settings_.members, process_),
       context_{.settings = &settings_,
                .thresholds = limits.thresholds,
@@ -70,6 +77,8 @@ NodeServices::NodeServices(SimNode& node, server::Settings settings, const Servi
                .directory = &directory_,
                .peer_transport = &transport_,
                .client_transport = &transport_,
+               .crypto = &crypto_,
+               .verifies_peers = limits.verifies_peers,
                .incarnation = node.config().raft.incarnation,
                .links = [this] { return Stats(); },
                .started = process_.Now()},
@@ -168,7 +177,7 @@ void NodeServices::DrainStep(server::Drain drain, Index applied,
 void NodeServices::Update() {
   const Replica& replica = node_.replica();
   SetTerm(replica.node().current_term(), replica.node().leader());
-  SetRevision(replica.machine().revision());
+  SetApplied(replica.machine());
   CompleteStores(replica, node_.LocalTime());
 }
 

@@ -23,6 +23,7 @@
 #include "sim/base/process.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/machine/rpc_port.h"
+#include "sim/machine/sim_crypto.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim {
@@ -45,6 +46,9 @@ struct ServiceLimits {
   server::ServiceThresholds thresholds;
   std::size_t window_bytes = server::rpc::Client::kRoomBytes;
   Duration thread_switch = Microseconds(5);  // from a port's thread to the core thread, or back
+  Duration hash_time = {};
+  bool uses_jwt = false;
+  bool verifies_peers = false;
 };
 // Times follow the plan's election timeout. With Settings::tiny_thresholds, sizes are drawn tiny.
 ServiceLimits DrawServiceLimits(const Settings& settings, Random random);
@@ -111,6 +115,7 @@ class NodeServices final : public server::Dispatcher,
   const server::Settings settings_;
   NullLog log_;
   SimTransport transport_;
+  SimCrypto crypto_;
   std::vector<server::PeerTarget> peers_;
   server::PeerDirectory directory_;
   std::deque<Input> inbox_;

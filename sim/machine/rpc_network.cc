@@ -235,7 +235,8 @@ class RpcStream final : public net::CallStream {
 net::CallResult SimTransport::Call(const std::string& address, std::string_view method,
                                    std::string_view request,
                                    const net::CallParameters& parameters) {
-  RpcStream stream(network_, process_, caller_, address, method, parameters, std::string(request));
+  RpcStream stream(network_, process_, caller_, address, method, WithHeaders(parameters),
+                   std::string(request));
   net::CallResult result;
   while (std::optional<std::string> response = stream.Read(Instant::Never())) {
     result.response = *std::move(response);
@@ -247,8 +248,8 @@ net::CallResult SimTransport::Call(const std::string& address, std::string_view 
 std::unique_ptr<net::CallStream> SimTransport::Open(const std::string& address,
                                                     std::string_view method,
                                                     const net::CallParameters& parameters) {
-  return std::make_unique<RpcStream>(network_, process_, caller_, address, method, parameters,
-                                     std::nullopt);
+  return std::make_unique<RpcStream>(network_, process_, caller_, address, method,
+                                     WithHeaders(parameters), std::nullopt);
 }
 
 absl::StatusOr<std::vector<std::string>> SimTransport::LookUp(const std::string& service,

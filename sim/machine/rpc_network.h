@@ -32,6 +32,10 @@ namespace lockstep::sim {
 std::string PeerAddressOf(NodeId id);
 std::string ClientAddressOf(NodeId id);
 
+// Stands for the certificate that a client shows. Without this header, its common name is root.
+inline constexpr char kCommonNameHeader[] = "simulated-common-name";
+inline constexpr char kNoCertificate[] = "-";
+
 // Where calls come from: one of the plan's clients, a machine, or else an operator.
 struct Caller {
   std::optional<std::size_t> client = {};
@@ -118,7 +122,14 @@ class SimTransport final : public net::StreamingTransport {
                                                   const std::string& domain,
                                                   Duration timeout) override;
 
+  std::vector<std::pair<std::string, std::string>> headers;  // added to each call
+
  private:
+  net::CallParameters WithHeaders(net::CallParameters parameters) const {
+    parameters.headers.insert(parameters.headers.end(), headers.begin(), headers.end());
+    return parameters;
+  }
+
   RpcNetwork& network_;
   Process& process_;
   const Caller caller_;

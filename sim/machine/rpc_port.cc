@@ -36,6 +36,13 @@ class RpcPort::ServerCall final : public rpc::Client {
     return {};
   }
 
+  std::shared_ptr<const std::string> common_name() const override {
+    const std::string_view name = Header(kCommonNameHeader);
+    return name == kNoCertificate
+               ? nullptr
+               : std::make_shared<const std::string>(name.empty() ? kv::kRoot : name);
+  }
+
   void SetHeader(std::string_view, std::string_view) override {}  // net::CallStream shows none
 
   void Send(const google::protobuf::MessageLite& message) override {
@@ -156,9 +163,7 @@ void RpcPort::Receive(std::uint64_t id, std::string message) {
     std::unique_ptr<rpc::Call> unary = method.make();
     unary->request = std::move(message);
     unary->peer = std::make_shared<const std::string>(call->peer());
-    for (const char* const name : {"hasleader", net::kNoWaitHeader}) {
-      unary->metadata.Take(name, call->Header(name));
-    }
+    unary->metadata = call->Metadata();
     unary->began = process_.Now();
     unary->deadline = call->deadline;
     unary->origin = {.to = this, .connection = id};

@@ -21,6 +21,8 @@ server::Settings CommonSettings(const Settings& settings, NodeId id) {
   server.repair = settings.repair != 0;
   server.core = ReplicaConfigOf(settings, id);
   server.history_revisions_max = static_cast<std::uint64_t>(settings.history_revisions_max);
+  server.client_cert_auth = settings.auth != 0;
+  server.auth_token_ttl = Microseconds(4 * settings.election_timeout_us);
   server.listen_peer = AddressesOf(id).peer;
   server.listen_client = AddressesOf(id).client;
   return server;

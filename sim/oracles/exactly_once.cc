@@ -97,6 +97,10 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
                   std::to_string(machine.store().leases().size()) + " leases",
                   std::to_string(store.leases().size()));
   }
+  if (const std::string held = reference_.auth().DifferenceFrom(machine.auth(), true);
+      !held.empty()) {
+    throw Differs(node, applied, applied, held, "those of the model");
+  }
   if (machine.ListSessions() != reference_.sessions()) {
     throw Differs(node, applied, applied, std::to_string(machine.session_count()) + " sessions",
                   "others");

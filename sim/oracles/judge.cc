@@ -369,7 +369,9 @@ void Judge::Replied(NodeId id, const Reply& reply) {
   }
   if (const auto* result = std::get_if<kv::CommandResult>(&reply.result);
       result != nullptr && asked != At(id).asked_reads.end()) {
-    if (const auto* error = std::get_if<kv::CommandError>(result)) {
+    // Denials are judged by the users who get them.
+    if (const auto* error = std::get_if<kv::CommandError>(result);
+        error != nullptr && *error < kv::CommandError::kNoCredentials) {
       CheckReadRefused(id, asked->second, *error);
     }
   }

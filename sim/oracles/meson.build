@@ -27,6 +27,7 @@ sim_src += files(
   'member_responses.cc',
   'node_oracles.cc',
   'overdue_requests.cc',
+  'plain_auth.cc',
   'plain_store.cc',
   'preference.cc',
   'promises.cc',

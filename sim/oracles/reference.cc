@@ -1,5 +1,6 @@
 #include "sim/oracles/reference.h"
 
+#include <algorithm>
 #include <variant>
 
 #include "core/assert.h"
@@ -38,6 +39,7 @@ void Reference::Apply(const raft::Entry& entry) {
   for (const PlainStore::Lease& lease : store_.EndLeases(now_)) {
     expiries_.push_back({entry.index, lease});
   }
+  std::erase_if(auth_.tokens, [this](const auto& each) { return each.second.ends <= now_; });
   results_.emplace_back();
   if (entry.kind == raft::EntryKind::kMembership) {
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
@@ -51,19 +53,80 @@ void Reference::Apply(const raft::Entry& entry) {
       store_.KeepHistory();
     }
   } else if (entry.kind == raft::EntryKind::kCommand) {
-    const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view());
-    if (!command.has_value() || kv::VersionOf(*command) > rules_) {
+    const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view(), &sender_);
+    if (!command.has_value() || kv::VersionOf(*command) > rules_ ||
+        (sender_ != kv::Credentials() && rules_ < raft::kRulesWithAuth)) {
       results_.back() = kv::CommandError::kUndecodable;
     } else {
       by_command_[IdentityOf(*command)].push_back(entry.index);
-      results_.back() =
-          std::visit([&](const auto& body) { return Execute(body, entry.index); }, *command);
+      results_.back() = ExecuteIfPermitted(*command, entry.index);
     }
   }
   revisions_.push_back(store_.revision());
+  if (auth_ != auth()) {
+    auth_history_.emplace(entry.index, auth_);
+  }
+}
+
+kv::CommandResult Reference::ExecuteIfPermitted(const kv::Command& command, Index index) {
+  if (auth_.is_enabled || std::holds_alternative<kv::LogIn>(command)) {
+    if (const auto denial = auth_.Denies(sender_, NeedsOf(command, store_))) {
+      return *denial;
+    }
+  }
+  const auto is_foreign = [this](SessionId session) {
+    const std::vector<kv::SessionInfo> open =
+        auth_.IsRoot(sender_) ? std::vector<kv::SessionInfo>() : sessions();
+    return std::any_of(open.begin(), open.end(), [&](const kv::SessionInfo& each) {
+      return each.id == session && session_users_.at(session) != auth_.NameOf(sender_);
+    });
+  };
+  if (const auto* close = std::get_if<kv::CloseSession>(&command);
+      close && is_foreign(close->session)) {
+    return kv::CommandError::kPermissionDenied;
+  }
+  if (const auto* transact = std::get_if<kv::Transact>(&command);
+      transact && is_foreign(transact->session)) {
+    return kv::CommandError::kUnknownSession;
+  }
+  if (const auto refusal = auth_.AlarmRefuses(command)) {
+    return *refusal;
+  }
+  return std::visit([&](const auto& body) { return Execute(body, index); }, command);
+}
+
+kv::CommandResult Reference::Execute(const kv::AuthChange& command, Index) {
+  if (const auto error = auth_.Execute(command)) {
+    return *error;
+  }
+  for (const auto& [session, user] : session_users_) {
+    if (command.action == kv::AuthChange::Action::kDeleteUser && user == command.user) {
+      kept_replies_.Close(session);
+    }
+  }
+  return kv::AuthChanged{revision()};
+}
+
+kv::CommandResult Reference::Execute(const kv::LogIn& command, Index index) {
+  const auto error = auth_.Execute(command, index, now_);
+  return error ? kv::CommandResult(*error) : kv::TokenIssued{index, revision()};
+}
+
+kv::CommandResult Reference::Execute(const kv::RenewToken&, Index) {
+  const auto error = auth_.Renew(sender_, now_);
+  return error ? kv::CommandResult(*error) : kv::AuthChanged{revision()};
+}
+
+kv::CommandResult Reference::Execute(const kv::SetAlarm& command, Index) {
+  const bool was_active = auth_.alarms.erase(command.alarm) == 1;
+  if (command.is_active) {
+    auth_.alarms.insert(command.alarm);
+  }
+  return kv::AlarmSet{was_active, revision()};
 }
 
 kv::CommandResult Reference::Execute(const kv::OpenSession& command, Index index) {
+  session_users_[{index.value}] = auth_.NameOf(sender_);
   return kept_replies_.Open(SessionId{index.value}, command);
 }
 

@@ -17,6 +17,7 @@
 #include "core/raft/message.h"
 #include "core/types.h"
 #include "sim/oracles/kept_replies.h"
+#include "sim/oracles/plain_auth.h"
 #include "sim/oracles/plain_store.h"
 
 namespace lockstep::sim {
@@ -35,6 +36,9 @@ class Reference {
   // The data after all entries.
   const PlainStore& store() const { return store_; }
   std::vector<kv::SessionInfo> sessions() const { return kept_replies_.List(); }
+  const PlainAuth& auth() const { return auth_history_.rbegin()->second; }
+  // Each state of it, by the index that made it.
+  const std::map<Index, PlainAuth>& auth_history() const { return auth_history_; }
   Revision revision() const { return store_.revision(); }
   Index last_index() const { return {results_.size() - 1}; }
 
@@ -76,6 +80,11 @@ class Reference {
   std::uint64_t replays() const { return kept_replies_.replays(); }
 
  private:
+  kv::CommandResult ExecuteIfPermitted(const kv::Command& command, Index index);
+  kv::CommandResult Execute(const kv::AuthChange& command, Index index);
+  kv::CommandResult Execute(const kv::LogIn& command, Index index);
+  kv::CommandResult Execute(const kv::RenewToken& command, Index index);
+  kv::CommandResult Execute(const kv::SetAlarm& command, Index index);
   kv::CommandResult Execute(const kv::OpenSession& command, Index index);
   kv::CommandResult Execute(const kv::CloseSession& command, Index index);
   kv::CommandResult Execute(const kv::Transact& command, Index index);
@@ -88,6 +97,10 @@ class Reference {
   ClusterTime now_;          // of the last entry
   PlainStore store_;
   KeptReplies kept_replies_;
+  PlainAuth auth_;
+  std::map<Index, PlainAuth> auth_history_{{Index(), PlainAuth()}};
+  kv::Credentials sender_;  // of the entry that is being applied
+  std::map<SessionId, std::string> session_users_;
   std::vector<Expiry> expiries_;
 
   std::vector<Revision> revisions_{Revision{1}};                         // after it, by index

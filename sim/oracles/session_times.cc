@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -23,7 +24,7 @@ std::uint64_t MostShown(std::int64_t span_ns, std::int64_t drift_ppm) {
   return static_cast<std::uint64_t>(span_ns + (span_ns / kMillion + 1) * drift_ppm);
 }
 
-// Until the first session or lease ends, in cluster time from the last entry that was applied. While
+// Until the first session, lease or token ends, in cluster time from the last entry that was applied. While
 // compacted history is forgotten, entries are due all the time.
 Duration UntilFirstEnd(const kv::Machine& machine) {
   if (machine.store().history().is_sweeping()) {
@@ -37,13 +38,16 @@ Duration UntilFirstEnd(const kv::Machine& machine) {
     left = std::min(left, Duration{static_cast<std::int64_t>(lease.ends.value) -
                                    static_cast<std::int64_t>(machine.time().value)});
   }
+  if (const std::optional<ClusterTime> token = machine.auth().NextExpiry()) {
+    left = std::min(left, Duration{static_cast<std::int64_t>(token->value - machine.time().value)});
+  }
   return left;
 }
 
 // How long a leader may write nothing: an election loses that time (docs/etcd.md).
 Duration SilenceMax(const kv::Machine& machine) {
   const bool needs_time = machine.store().history().is_sweeping() || machine.session_count() != 0 ||
-                          !machine.ListLeases().empty();
+                          !machine.ListLeases().empty() || machine.auth().NextExpiry().has_value();
   return needs_time ? Seconds(1) : kNothingEnds;
 }
 

@@ -25,6 +25,13 @@ std::vector<const PlainStore::Change*> ChangesFor(const CreateWatch& asked, Revi
   return changes;
 }
 
+// Such denials are judged by the users who get them (sim/users/auth_scripts.cc).
+bool MayBeDenied(const CreateWatch& asked) {
+  const kv::Credentials& sender = asked.credentials;
+  return sender != kv::Credentials::Member() &&
+         sender != kv::Credentials{kv::Credentials::Proof::kCertificate, kv::kRoot};
+}
+
 // What is to be said of a change, with what was there before if that is known.
 WatchEvent EventOf(const PlainStore::Change& change, bool with_previous, const PlainStore& store) {
   WatchEvent event;
@@ -133,7 +140,8 @@ void WatchAnswers::Check(Stream& stream, const WatchCreated& said, const Answer&
 void WatchAnswers::Check(Stream& stream, const WatchRefused& said, const Answer& answer) {
   const auto has_reason = [&](const CreateWatch& asked) {
     const std::string& end = asked.keys.end;
-    return (said.reason == WatchRefused::Reason::kIdTaken && stream.watches.contains(asked.id)) ||
+    return (said.reason == WatchRefused::Reason::kDenied && MayBeDenied(asked)) ||
+           (said.reason == WatchRefused::Reason::kIdTaken && stream.watches.contains(asked.id)) ||
            (said.reason == WatchRefused::Reason::kEmptyRange && !end.empty() && end != kv::kNoEnd &&
             end <= asked.keys.key);
   };
@@ -189,6 +197,11 @@ void WatchAnswers::Check(Stream& stream, const WatchEvents& said, const Answer& 
 
 void WatchAnswers::Check(Stream& stream, const WatchCanceled& said, const Answer& answer) {
   const auto found = stream.watches.find(said.id);
+  if (said.denial.has_value() && found != stream.watches.end() &&
+      MayBeDenied(found->second.asked)) {
+    stream.watches.erase(found);
+    return;
+  }
   if (said.compacted == Revision()) {
     const auto canceling = stream.canceling.find(said.id);
     if (found == stream.watches.end() || canceling == stream.canceling.end()) {

@@ -51,6 +51,9 @@ enum class ClientAction : std::uint8_t {
   kImport,
   kLibraryAdmin,
   kInvalidRequest,
+  kAuthAdmin,
+  kAuthUser,
+  kAlarm,
 };
 
 // A client that is busy starts it when it is free.

@@ -71,6 +71,8 @@ const std::vector<SettingField>& SettingFields() {
       {"node_tasks", &Settings::node_tasks, 0, 1},
       {"tiny_thresholds", &Settings::tiny_thresholds, 0, 2},
       {"history_revisions_max", &Settings::history_revisions_max, 0, kMany},
+      {"auth", &Settings::auth, 0, 2},
+      {"jwt", &Settings::jwt, 0, 1},
       {"sessions_max", &Settings::sessions_max, 1, kCoreDefaults.bounds.sessions_max,
        &Set<&kv::Bounds::sessions_max>},
       {"unacknowledged_replies_max", &Settings::unacknowledged_replies_max, 1,
@@ -192,6 +194,8 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   if (random.Child(0).Chance(1, 3)) {
     config->commit_notice_delay = raft.heartbeat_interval / 8;
   }
+
+  config->audits = settings.auth != 0 && random.Child(1).Chance(1, 2);
 
   // Few nodes refuse requests for their size, or clients would get little done.
   if (Limits& limits = config->limits; settings.own_limits == 3 && random.Chance(1, 3)) {

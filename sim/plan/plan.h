@@ -80,6 +80,10 @@ struct Settings {
   std::int64_t tiny_thresholds =
       0;  // 1: each start draws tiny sizes; 2: also tiny admission limits
   std::int64_t history_revisions_max = 0;
+  // Above 0, all clients and operators but those of sim/users/auth_scripts.cc are root. 1: members have
+  // certificates; 2: they have none, so that nobody can join.
+  std::int64_t auth = 0;
+  std::int64_t jwt = 0;  // 0 or 1: logins get a JWT
 
   // kv::Bounds.
   std::int64_t sessions_max = kCoreDefaults.bounds.sessions_max;
@@ -182,6 +186,11 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config);
 // A bound on a key of a script together with its value.
 inline std::uint64_t ScriptKeyBytes(const Settings& settings) {
   return static_cast<std::uint64_t>(settings.value_bytes) + 24;
+}
+
+// For requests that bypass the services.
+inline kv::Credentials PrivilegedIn(const Settings& settings) {
+  return settings.auth == 0 ? kv::Credentials() : kv::Credentials::Member();
 }
 
 // The number of first members.

@@ -45,6 +45,7 @@ enum Stream : std::uint64_t {
   kBounds,
   kInspections,
   kCutsAfterFailedSyncs = 90,
+  kUsers,
   kFaults = 100,  // plus the kind
 };
 
@@ -456,6 +457,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
     LetLeadersStutter(parent.Child(kOvertaken).Child(0), plan);
     LetFaultsLast(parent.Child(kLastingFaults), plan);
     SlowDownAllDisks(parent.Child(kLastingFaults).Child(2), plan);
+    AddUsers(parent.Child(kUsers), plan);
     ShrinkBounds(parent.Child(kBounds), plan);
     ShortenQueues(parent.Child(kLastingFaults).Child(1), plan);
   }

@@ -64,7 +64,7 @@ void RemoveDrills(Plan& plan) {
 
 // A response holds one key of a script, and not many. Only scripts that can read in pages stay.
 void ShrinkResponses(Random random, Plan& plan) {
-  if (plan.settings.upgrade != 0 || !random.Chance(1, 6)) {
+  if (plan.settings.upgrade != 0 || plan.settings.auth != 0 || !random.Chance(1, 6)) {
     return;
   }
   plan.settings.reply_bytes_max = static_cast<std::int64_t>(ScriptKeyBytes(plan.settings));
@@ -415,6 +415,35 @@ void CorrelateFaults(const Settings& settings, Random random, std::vector<Fault>
     }
   }
   faults.insert(faults.end(), copies.begin(), copies.end());
+}
+
+void AddUsers(Random random, Plan& plan) {
+  Settings& settings = plan.settings;
+  if (settings.upgrade != 0 || !random.Chance(1, 5)) {
+    return;
+  }
+  settings.auth = settings.spares == 0 && settings.repair == 0 ? random.Between(1, 2) : 1;
+  settings.jwt = random.Chance(1, 4) ? 1 : 0;
+  const bool has_alarms = random.Chance(1, 5);
+  if (has_alarms) {
+    plan.operations.clear();
+  }
+  const std::int64_t end_us = settings.fault_phase_us + 16 * settings.election_timeout_us;
+  const auto add = [&](ClientAction action, std::int64_t gap_us) {
+    for (std::int64_t at_us = random.Between(0, gap_us); at_us < end_us;
+         at_us += 1 + random.Between(0, gap_us)) {
+      plan.operations.push_back(
+          {.at = SimTime{} + Microseconds(at_us),
+           .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
+           .action = action,
+           .keys = {0}});
+    }
+  };
+  add(ClientAction::kAuthAdmin, Pick(random, {300'000, 1'500'000}));
+  add(ClientAction::kAuthUser, Pick(random, {300'000, 1'000'000}));
+  if (has_alarms) {
+    add(ClientAction::kAlarm, 3'000'000);
+  }
 }
 
 void ShrinkBounds(Random random, Plan& plan) {

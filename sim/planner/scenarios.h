@@ -75,6 +75,10 @@ void ShortenQueues(Random random, Plan& plan);
 // Lets some kinds of faults strike several machines at about the same time, as a common cause does.
 void CorrelateFaults(const Settings& settings, Random random, std::vector<Fault>& faults);
 
+// Gives some runs users, roles and an administrator who changes them all the time. A few of these have no other
+// clients, and alarms.
+void AddUsers(Random random, Plan& plan);
+
 // Gives some runs limits of requests, and bounds of sessions and replies, that their clients reach.
 void ShrinkBounds(Random random, Plan& plan);
 

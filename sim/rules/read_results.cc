@@ -25,6 +25,7 @@ std::vector<kv::LeaseInfo> LeasesFor(const Read& read, const kv::Machine& machin
   } else if (const auto lease =
                  read.lease.has_value() ? machine.FindLease(*read.lease) : std::nullopt) {
     leases.push_back(*lease);
+    leases.back().keys.resize(read.without_keys ? 0 : lease->keys.size());
   }
   return leases;
 }
@@ -65,8 +66,8 @@ class ReadResultRule : public NodeListener {
 
  private:
   void Check(const SimNode& node, const Read& read, const ReadResult& result) const {
-    // A new field of ReadResult must be judged here. `keys` and `path` are the judge's.
-    const auto& [revision, keys, path, sessions, range, transaction, leases, now] = result;
+    // A new field of ReadResult must be judged here. `keys` and `path` are the judge's, `auth` is the users'.
+    const auto& [revision, keys, path, sessions, range, transaction, leases, now, auth] = result;
     const kv::Machine& machine = node.replica().machine();
     const PlainStore& store = context_.judge.exactly_once().reference().store();
     const auto by_end = [](const kv::LeaseInfo& a, const kv::LeaseInfo& b) {

@@ -145,15 +145,16 @@ bool QuorumLacksSpace(const raft::Node& leader) {
          !LacksMajority(membership, has_space).empty();
 }
 
-bool HasTooMuchUncommitted(const SimNode& node, const kv::Command& command) {
+bool HasTooMuchUncommitted(const SimNode& node, const kv::Command& command,
+                           const kv::Credentials& credentials) {
   const raft::Log& log = RaftOf(node).log();
   std::uint64_t bytes = 0;
   for (Index index = std::max(node.commit_before(), log.base().index).Next();
        index <= log.last_index(); index = index.Next()) {
     bytes += log.At(index).payload.size();
   }
-  return bytes > 0 &&
-         bytes + kv::EncodeCommand(command).size() > node.config().raft.uncommitted_bytes_max;
+  return bytes > 0 && bytes + kv::EncodeCommand(command, credentials).size() >
+                          node.config().raft.uncommitted_bytes_max;
 }
 
 class RefusalRule : public NodeListener {
@@ -292,7 +293,7 @@ class RefusalRule : public NodeListener {
                (command.has_value() &&
                 (held(state_.followed) ||
                  (held(state_.transferred) && !pending.request.waits_for_leader) ||
-                 HasTooMuchUncommitted(node, *command)));
+                 HasTooMuchUncommitted(node, *command, pending.request.credentials)));
       case RefusalKind::kInvalid:
         return pending.is_invalid || administers;
       case RefusalKind::kDropped:

@@ -5,6 +5,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/kv/audit.h"
 #include "core/kv/codec.h"
 #include "sim/history/history.h"
 
@@ -207,6 +208,21 @@ std::string Describe(const kv::Command& command) {
   }
   if (const auto* close = std::get_if<kv::CloseSession>(&command)) {
     return "close session " + Number(close->session.value);
+  }
+  // Without hashes and digests.
+  if (const auto* change = std::get_if<kv::AuthChange>(&command)) {
+    return std::string(kv::NameOf(change->action)) +
+           (change->user.empty() ? "" : " " + change->user) +
+           (change->role.empty() ? "" : " " + change->role);
+  }
+  if (const auto* log_in = std::get_if<kv::LogIn>(&command)) {
+    return "log in as " + log_in->user;
+  }
+  if (std::holds_alternative<kv::RenewToken>(command)) {
+    return "renew a token";
+  }
+  if (const auto* set = std::get_if<kv::SetAlarm>(&command)) {
+    return set->is_active ? "raise an alarm" : "disarm an alarm";
   }
   if (transact == nullptr) {
     return "open a session";
@@ -412,7 +428,8 @@ std::string Describe(const Reply& reply) {
   if (std::holds_alternative<kv::LeaseRenewed>(result)) {
     return "lease renewed";
   }
-  return "error " + Number(static_cast<std::uint64_t>(std::get<kv::CommandError>(result)));
+  const auto* error = std::get_if<kv::CommandError>(&result);
+  return error == nullptr ? "done" : "error " + Number(static_cast<std::uint64_t>(*error));
 }
 
 }  // namespace lockstep::sim

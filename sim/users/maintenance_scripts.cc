@@ -18,6 +18,10 @@ constexpr char kStatusProperty[] = "members report their state";
 template <class Response>
 bool IsAnswered(const User& user, const Called<Response>& called,
                 const google::protobuf::Message& request) {
+  if (!called.ok() && user.settings().auth != 0) {
+    user.CheckUnavailable(called, request);  // the replica is asked for a permission
+    return false;
+  }
   user.Require(called.ok() || called.error == EtcdError::kTransport, kStatusProperty, called.start,
                "\"" + called.status.text + "\" is the response to", request);
   return called.ok();
@@ -45,20 +49,15 @@ void AskStatus(User& user) {
 
 void AskAlarms(User& user) {
   pb::AlarmRequest request;
-  request.set_action(static_cast<pb::AlarmRequest::AlarmAction>(user.random.Below(3)));
   request.set_alarm(static_cast<pb::AlarmType>(user.random.Below(3)));
   request.set_memberid(user.OneIn(2) ? 0 : user.DrawMember().value);
   const auto called =
       user.Call<pb::AlarmResponse>(user.DrawMember(), "/etcdserverpb.Maintenance/Alarm", request);
-  // Alarms follow their causes, and cannot be switched.
-  if ((request.action() != pb::AlarmRequest::GET &&
-       called.status.code == absl::StatusCode::kUnimplemented) ||
-      !IsAnswered(user, called, request)) {
+  if (!IsAnswered(user, called, request)) {
     return;
   }
   for (const pb::AlarmMember& alarm : called.response.alarms()) {
-    const bool is_wanted = (request.alarm() == pb::NONE || request.alarm() == alarm.alarm()) &&
-                           (request.memberid() == 0 || request.memberid() == alarm.memberid());
+    const bool is_wanted = request.alarm() == pb::NONE || request.alarm() == alarm.alarm();
     user.Require(
         is_wanted && (alarm.alarm() == pb::NOSPACE || user.world.judge.HasSeenAlteredData()),
         kStatusProperty, called.start, "the alarm has no cause, or was not asked for", alarm);
@@ -68,7 +67,7 @@ void AskAlarms(User& user) {
 // These have nothing to do here. They must respond as etcd does, and disturb nothing.
 void CallWithoutEffect(User& user) {
   const NodeId member = user.DrawMember();
-  const std::uint64_t kind = user.random.Below(5);
+  const std::uint64_t kind = user.random.Below(3);
   if (kind == 0) {
     const pb::DefragmentRequest request;
     const auto called =
@@ -83,22 +82,6 @@ void CallWithoutEffect(User& user) {
         !called.ok()) {
       user.CheckUnavailable(called, request);
     }
-  } else if (kind == 2) {
-    const pb::AuthStatusRequest request;
-    const auto called =
-        user.Call<pb::AuthStatusResponse>(member, "/etcdserverpb.Auth/AuthStatus", request);
-    user.Require(!IsAnswered(user, called, request) || !called.response.enabled(), kStatusProperty,
-                 called.start, "nobody has enabled authentication", called.response);
-  } else if (kind == 3) {
-    pb::AuthenticateRequest request;
-    request.set_name("root");
-    request.set_password(user.UniqueValue());
-    const auto called =
-        user.Call<pb::AuthenticateResponse>(member, "/etcdserverpb.Auth/Authenticate", request);
-    user.Require(called.error == EtcdError::kTransport ||
-                     called.status.code == absl::StatusCode::kFailedPrecondition,
-                 kStatusProperty, called.start,
-                 "authentication is not enabled, and it does not refuse", request);
   } else {
     constexpr const char* kVersions[] = {"3.5", "3.5.0", "3.4", "three"};
     const std::uint64_t version = user.random.Below(std::size(kVersions));
@@ -109,8 +92,12 @@ void CallWithoutEffect(User& user) {
         user.Call<pb::DowngradeResponse>(member, "/etcdserverpb.Maintenance/Downgrade", request);
     const bool succeeds = request.action() == pb::DowngradeRequest::CANCEL ||
                           (request.action() == pb::DowngradeRequest::VALIDATE && version < 2);
-    user.Require(called.error == EtcdError::kTransport || called.ok() == succeeds, kStatusProperty,
-                 called.start, "\"" + called.status.text + "\" is the wrong result of", request);
+    user.Require(called.error == EtcdError::kTransport ||
+                     (user.settings().auth != 0 && called.error != EtcdError::kNone &&
+                      called.error != EtcdError::kOther) ||
+                     called.ok() == succeeds,
+                 kStatusProperty, called.start,
+                 "\"" + called.status.text + "\" is the wrong result of", request);
   }
 }
 

@@ -1,4 +1,7 @@
 sim_src += files(
+  'auth_admin_scripts.cc',
+  'auth_judge.cc',
+  'auth_scripts.cc',
   'calm.cc',
   'import_script.cc',
   'invalid_requests.cc',

@@ -40,6 +40,12 @@ void Import(User& user);
 void AdministerWithLibrary(User& user);
 // A request that is malformed or breaks a rule of its method.
 void SendInvalidRequest(User& user);
+// A change of users or roles. It first enables authentication, if that is not done yet.
+void AdministerUsers(User& user);
+// Some calls of any kind, with a token, a certificate or nothing.
+void ActAsUser(User& user);
+// Raises an alarm, writes, and disarms it.
+void RaiseAlarm(User& user);
 
 // ---- For scripts
 

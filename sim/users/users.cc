@@ -48,6 +48,12 @@ Script ScriptOf(ClientAction action) {
       return AdministerWithLibrary;
     case ClientAction::kInvalidRequest:
       return SendInvalidRequest;
+    case ClientAction::kAuthAdmin:
+      return AdministerUsers;
+    case ClientAction::kAuthUser:
+      return ActAsUser;
+    case ClientAction::kAlarm:
+      return RaiseAlarm;
     default:
       break;
   }

@@ -23,6 +23,9 @@ std::vector<ActionRow> ApiActions() {
       {.action = ClientAction::kImport, .name = "import", .is_script = true},
       {.action = ClientAction::kLibraryAdmin, .name = "library-admin", .is_script = true},
       {.action = ClientAction::kInvalidRequest, .name = "invalid-request", .is_script = true},
+      {.action = ClientAction::kAuthAdmin, .name = "auth-admin", .is_script = true},
+      {.action = ClientAction::kAuthUser, .name = "auth-user", .is_script = true},
+      {.action = ClientAction::kAlarm, .name = "alarm", .is_script = true},
   };
 }
 

@@ -155,7 +155,8 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random rando
     Random times = random.Child(static_cast<std::uint64_t>(row.action));
     // Most other scripts judge what the KV requests have written.
     const bool is_kv = row.action == ClientAction::kEtcdKv;
-    if (!row.is_script || (!is_kv && times.Chance(1, 2))) {
+    if (!row.is_script || row.action >= ClientAction::kAuthAdmin ||
+        (!is_kv && times.Chance(1, 2))) {
       continue;
     }
     const bool queues = row.action == ClientAction::kEtcdLock ||

@@ -64,6 +64,7 @@ World::World(const Plan& plan, Trace& trace)
                  // Clients are told where the cluster is.
                  const bool listens = target.running() && !target.was_tried_alone();
                  if (listens) {
+                   request.credentials = PrivilegedIn(plan_.settings);
                    target.Submit(std::move(request), patience);
                  }
                  return listens;

@@ -55,6 +55,8 @@ bin = meson.project_build_root() / 'server'
 # The test 'a b' is the script a_b_test.py, with these arguments.
 script_tests = {
   'access' : bin,
+  'auth' : bin,
+  'auth routes' : [meson.project_source_root(), bin],
   'backup drill' : bin,
   'ctl' : bin,
   'ctl import' : bin,
@@ -76,7 +78,7 @@ script_tests = {
   'tls layouts' : bin,
   'two clusters' : bin,
 }
-under_asan = ['access', 'etcd snapshots', 'formats', 'http clients', 'json clients', 'tls layouts']
+under_asan = ['access', 'auth routes', 'etcd snapshots', 'formats', 'http clients', 'json clients', 'tls layouts']
 foreach name, arguments : script_tests
   test(name, debian_python, args : [files(name.underscorify() + '_test.py'), arguments], protocol : 'tap',
     suite : name in under_asan ? ['asan'] : [], timeout : 600, priority : 1, depends : [lockstepd, lockstepctl])

@@ -103,7 +103,7 @@ RequestBody GetRequest(const std::string& key) { return Read{{key}}; }
 std::future<ReplyResult> Ask(Driver& driver, RequestBody body, Instant deadline) {
   const auto answer = std::make_shared<std::promise<ReplyResult>>();
   // set_value() throws if the driver answers twice.
-  driver.Submit(std::move(body), deadline, [answer](ReplyResult result, AnswerBytes::Hold) {
+  driver.Submit(std::move(body), {}, deadline, [answer](ReplyResult result, AnswerBytes::Hold) {
     answer->set_value(std::move(result));
   });
   return answer->get_future();

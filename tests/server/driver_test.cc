@@ -324,7 +324,7 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
   std::vector<AnswerBytes::Hold> held;
   const auto ask_and_hold = [&](RequestBody body) {
     auto answer = std::make_shared<std::promise<ReplyResult>>();
-    node.driver->Submit(std::move(body), Instant::Never(),
+    node.driver->Submit(std::move(body), {}, Instant::Never(),
                         [&, answer](ReplyResult result, AnswerBytes::Hold hold) {
                           const std::lock_guard<std::mutex> lock(mutex);
                           held.push_back(std::move(hold));

@@ -110,7 +110,7 @@ FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_repl
 FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max)
 FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, digest_interval,
        history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
-       bounds, watch_limits, segment_bytes, commit_notice_delay)
+       audits, bounds, watch_limits, segment_bytes, commit_notice_delay)
 
 void Note(Values& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)
@@ -130,14 +130,23 @@ FIELDS(kv::Compact, revision, advances)
 FIELDS(kv::GrantLease, lease, time_to_live)
 FIELDS(kv::RevokeLease, lease)
 FIELDS(kv::RenewLease, lease)
-FIELDS(Read, keys, consistency, max_age, sessions, range, transaction, leases, lease)
+FIELDS(kv::Credentials, proof, name, number)
+FIELDS(kv::Permission, key, end, type)
+FIELDS(kv::AuthChange, action, user, role, password_hash, no_password, permission)
+FIELDS(kv::LogIn, user, password_hash, token_digest, time_to_live)
+FIELDS(kv::Alarm, member, type)
+FIELDS(kv::SetAlarm, alarm, is_active)
+FIELDS(kv::AuthQuery, kind, name)
+void Note(Values&, const kv::RenewToken&) {}
+FIELDS(Read, keys, consistency, max_age, sessions, range, transaction, leases, lease, auth,
+       without_keys)
 FIELDS(raft::NewMember, incarnation, peer_address, client_address, priority, promote, replaces,
        keeps_standing, rules_known, origin)
 FIELDS(raft::StandingChange, id, standing)
 FIELDS(raft::MemberUpdate, id, peer_address, client_address, priority, promote_replacing)
 FIELDS(raft::MembershipChange, add, standings, updates)
 FIELDS(TransferLeadership, target)
-FIELDS(Request, id, deadline, body, forwards, waits_for_leader)
+FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials)
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;

@@ -1,5 +1,6 @@
 #include "server/node/assembly/services.h"
 
+#include "server/node/etcd/auth_service.h"
 #include "server/node/etcd/election_service.h"
 #include "server/node/etcd/execute_service.h"
 #include "server/node/etcd/key_hash.h"
@@ -24,7 +25,10 @@ Services::Services(const ServiceContext* context, const etcd::RunOnPort& run)
       calls_(context, run),
       snapshots_(context, run),
       member_changes_(context),
-      leader_guard_(context->dispatcher) {}
+      passwords_(context),
+      leader_guard_(context->dispatcher),
+      client_guard_(context),
+      peer_guard_(context) {}
 
 rpc::Methods Services::EtcdMethods() {
   rpc::Methods methods;
@@ -39,6 +43,8 @@ rpc::Methods Services::EtcdMethods() {
   etcd::AddLock(&calls_, &methods);
   etcd::AddElection(&calls_, &methods);
   snapshots_.AddTo(&methods);
+  etcd::AddAuth(&batcher_, &passwords_, &methods);
+  client_guard_.GuardClientPort(&methods, run_);
   leader_guard_.Guard(&methods);
   return methods;
 }
@@ -47,6 +53,7 @@ rpc::Methods Services::NativeMethods() {
   rpc::Methods methods = ClusterMethods(&context_);
   kv_.AddTo(&methods);
   health_.AddTo(&methods);
+  client_guard_.GuardClientPort(&methods, run_);
   return methods;
 }
 
@@ -62,6 +69,7 @@ rpc::Methods Services::PeerMethods() {
   AddBootstrapService([view = ViewOfMember(*context_.files, *context_.settings)](
                           const std::string&) { return view; },
                       &methods);
+  peer_guard_.GuardPeerPort(&methods);
   return methods;
 }
 

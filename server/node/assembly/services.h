@@ -7,6 +7,8 @@
 #include <functional>
 #include <memory>
 
+#include "server/node/assembly/access_guard.h"
+#include "server/node/auth/password_queue.h"
 #include "server/node/base/event_log.h"
 #include "server/node/etcd/auto_compaction.h"
 #include "server/node/etcd/call.h"
@@ -50,7 +52,10 @@ class Services {
   // Stops the tasks, and reports to health checks that the node does not serve.
   void StopTasks();
   // Fails the calls that wait for the replica. REQUIRES: the core thread has stopped.
-  void ReplicaStopped() { member_changes_.Stop(); }
+  void ReplicaStopped() {
+    member_changes_.Stop();
+    passwords_.Stop();
+  }
   // `run` is not called after this. REQUIRES: the client port's thread has stopped.
   void PortStopped() { snapshots_.Stop(); }
 
@@ -66,7 +71,10 @@ class Services {
   etcd::MultiStepCalls calls_;
   etcd::SnapshotService snapshots_;
   etcd::MemberChanges member_changes_;
+  PasswordQueue passwords_;
   etcd::LeaderGuard leader_guard_;
+  AccessGuard client_guard_;
+  AccessGuard peer_guard_;
 
   std::unique_ptr<HealthMonitor> health_monitor_;
   std::unique_ptr<etcd::AutoCompaction> auto_compaction_;

@@ -116,6 +116,16 @@ struct Settings {
   bool peer_auto_tls = false;
   bool clients_use_tls() const { return !cert_file.empty() || auto_tls; }
   bool peers_use_tls() const { return !peer_cert_file.empty() || peer_auto_tls; }
+  // A client's certificate names its user. In etcd a trusted CA alone does not mean that.
+  bool certificates_name_users() const {
+    return client_cert_auth || (!etcd && !trusted_ca_file.empty());
+  }
+
+  // As etcd's flags of these names.
+  std::string auth_token = "simple";
+  Duration auth_token_ttl = Seconds(300);
+  std::uint64_t bcrypt_cost = 10;
+  std::string audit_log;  // a path; empty: there is none
 
   Duration shutdown_timeout = Seconds(10);
   std::uint64_t queued_requests_max = 10'000;

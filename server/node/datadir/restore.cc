@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -23,6 +24,7 @@
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
+#include "server/node/etcd_files/auth_records.h"
 #include "server/node/etcd_files/bolt_reader.h"
 #include "server/node/etcd_files/records.h"
 #include "server/node/etcd_files/sha256.h"
@@ -53,6 +55,7 @@ struct Survey {
   bool is_swept = true;             // what is older than that is gone
   bool has_large_revision = false;  // a row ID has a carry (core/kv/tables.h)
   std::map<std::uint64_t, Duration> leases;
+  kv::AuthRows auth;
   // Changes whose keys are still there and hang on a lease that is not.
   absl::btree_set<std::uint64_t> without_lease;
 };
@@ -64,16 +67,7 @@ class EtcdDatabase {
 
   absl::StatusOr<Survey> Look() const {
     Survey survey;
-    LOCKSTEP_RETURN_IF_ERROR(
-        reader_.Walk(etcd_files::kAuthBucket, [this](std::string_view key, std::string_view value) {
-          const bool is_on = key == etcd_files::kAuthEnabled && value == std::string_view("\x01");
-          return is_on ? absl::FailedPreconditionError(absl::StrCat(
-                             name_,
-                             ": its users must log in, and there are no users here. If everybody "
-                             "who reaches the cluster may use it, disable authentication in etcd, "
-                             "and take another snapshot"))
-                       : absl::OkStatus();
-        }));
+    LOCKSTEP_ASSIGN_OR_RETURN(survey.auth, etcd_files::ReadAuth(reader_, name_));
     LOCKSTEP_RETURN_IF_ERROR(LookAtMeta(&survey));
     LOCKSTEP_RETURN_IF_ERROR(reader_.Walk(etcd_files::kLeaseBucket, [&](std::string_view key,
                                                                         std::string_view value) {
@@ -194,7 +188,11 @@ class RowWriter {
   template <class Row>
   absl::Status Add(const Row& row) {
     delta_.summary.digest += kv::DigestOf(row);
-    delta_.added.push_back(kv::ToRow(row));
+    if constexpr (std::is_same_v<Row, kv::Row>) {
+      delta_.added.push_back(row);
+    } else {
+      delta_.added.push_back(kv::ToRow(row));
+    }
     bytes_ += sizeof(kv::Row) + delta_.added.back().content.size();
     return bytes_ < batch_bytes_ ? absl::OkStatus() : Flush();
   }
@@ -286,6 +284,9 @@ absl::Status WalkRows(const EtcdDatabase& file, const Survey& survey, const kv::
     LOCKSTEP_RETURN_IF_ERROR(visit(kv::LeaseRow{
         .number = number, .lease = {lease}, .time_to_live = time_to_live, .renewed = {}}));
   }
+  for (const kv::Row& row : kv::ToRows(survey.auth)) {
+    LOCKSTEP_RETURN_IF_ERROR(visit(row));
+  }
   return absl::OkStatus();
 }
 
@@ -311,7 +312,8 @@ absl::StatusOr<raft::Membership> FirstMembership(const EtcdDatabase& file, const
   membership.origin = {*etcd_files::ReadBigEndian(hash.Finish().substr(0, 8)) >> 1 | 1};
   // The first cluster version that knows all of these rows. A leader raises it.
   membership.rules =
-      survey.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory;
+      std::max(survey.has_large_revision ? raft::kRulesWithLargeRevisions : raft::kRulesWithHistory,
+               survey.auth == kv::AuthRows() ? 0 : raft::kRulesWithAuth);
   return membership;
 }
 

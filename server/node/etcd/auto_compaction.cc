@@ -18,7 +18,7 @@ void AutoCompaction::Look() {
   const Revision wanted{status->summary.revision.value - revisions};
   if (wanted > compacted_) {
     // What is not done now is part of what is asked for the next time.
-    node_.dispatcher->Submit(kv::Compact{wanted},
+    node_.dispatcher->Submit(kv::Compact{wanted}, kv::Credentials::Member(),
                              node_.Now() + node_.thresholds.compaction_interval,
                              [](const ReplyResult&, const AnswerBytes::Hold&) {});
     compacted_ = wanted;

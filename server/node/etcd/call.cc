@@ -78,13 +78,14 @@ absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
   return bytes > max ? Invalid("request is too large") : absl::OkStatus();
 }
 
-void Batcher::Submit(RequestBody body, Instant deadline, bool waits_for_leader,
-                     ReplyCallback done) {
+void Batcher::Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
+                     bool waits_for_leader, ReplyCallback done) {
   gathered_.push_back({.body = std::move(body),
                        .deadline = deadline,
                        .done = std::move(done),
                        .forwards = true,
-                       .waits_for_leader = waits_for_leader});
+                       .waits_for_leader = waits_for_leader,
+                       .credentials = std::move(credentials)});
 }
 
 void Batcher::HandOn() {

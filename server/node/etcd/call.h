@@ -61,7 +61,8 @@ class Batcher {
   explicit Batcher(const ServiceContext* context) : context_(*context) {}
 
   const ServiceContext& context() const { return context_; }
-  void Submit(RequestBody body, Instant deadline, bool waits_for_leader, ReplyCallback done);
+  void Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
+              bool waits_for_leader, ReplyCallback done);
   void HandOn();
 
   // What the replica is to be asked for, what fills the answer, but for its header, and what says why
@@ -150,8 +151,9 @@ rpc::Method Batcher::Unary(Method method,
     call->take_tail = asked->take_tail;
     const Instant deadline = call->ReplyDeadline();
     const bool waits_for_leader = call->metadata.waits_for_leader();
+    kv::Credentials credentials = std::move(call->credentials);
     // The callback is called exactly once, and owns the call until then.
-    Submit(std::move(asked->body), deadline, waits_for_leader,
+    Submit(std::move(asked->body), std::move(credentials), deadline, waits_for_leader,
            [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
              std::unique_ptr<Kind> served(waiting);
              served->reply = std::move(reply);

@@ -8,6 +8,7 @@
 #include "core/assert.h"
 #include "core/kv/types.h"
 #include "core/request.h"
+#include "net/error.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -16,30 +17,27 @@ using absl::StatusCode;
 
 constexpr char kErrorPrefix[] = "etcdserver: ";
 
-absl::Status ErrorOf(kv::CommandError error) {
+StatusCode CodeOfAuthError(kv::CommandError error) {
+  using enum kv::CommandError;
   switch (error) {
-    case kv::CommandError::kCompacted:
-      return Compacted();
-    case kv::CommandError::kFutureRevision:
-      return Error(StatusCode::kOutOfRange, "mvcc: required revision is a future revision");
-    case kv::CommandError::kLeaseNotFound:
-      return LeaseNotFound();
-    case kv::CommandError::kLeaseExists:
-      return Error(StatusCode::kFailedPrecondition, "lease already exists");
-    case kv::CommandError::kKeyNotFound:
-      return Invalid("key not found");
-    case kv::CommandError::kReplyTooLarge:
-      return Error(StatusCode::kResourceExhausted, "the answer is too large: ask for less");
-    case kv::CommandError::kUndecodable:
-      return Error(StatusCode::kFailedPrecondition, "not capable");
-    case kv::CommandError::kUnknownSession:
-    case kv::CommandError::kAcknowledged:
-    case kv::CommandError::kTooManyUnacknowledged:
-    case kv::CommandError::kTooManySessions:
-    case kv::CommandError::kReplyForgotten:
-      break;  // this API has no sessions
+    case kNoSpaceAlarm:
+      return StatusCode::kResourceExhausted;
+    case kCorruptAlarm:
+      return StatusCode::kDataLoss;
+    case kInvalidToken:
+      return StatusCode::kUnauthenticated;
+    case kPermissionDenied:
+      return StatusCode::kPermissionDenied;
+    case kNoCredentials:
+    case kOldAuthRevision:
+    case kAuthFailed:
+    case kUserNameEmpty:
+    case kRoleNameEmpty:
+    case kInvalidAuthChange:
+      return StatusCode::kInvalidArgument;
+    default:
+      return StatusCode::kFailedPrecondition;
   }
-  CORE_ASSERT(false);
 }
 
 absl::Status ErrorOf(const Refusal& refusal) {
@@ -55,7 +53,7 @@ absl::Status ErrorOf(const Refusal& refusal) {
     case RefusalKind::kOverloaded:
       return Error(StatusCode::kResourceExhausted, "too many requests");
     case RefusalKind::kInvalid:
-      return refusal.is_response_too_large ? ErrorOf(kv::CommandError::kReplyTooLarge)
+      return refusal.is_response_too_large ? etcd::ErrorOf(kv::CommandError::kReplyTooLarge)
                                            : Invalid(refusal.text);
     case RefusalKind::kUnknown:
       return Error(StatusCode::kUnavailable, "request timed out");
@@ -94,6 +92,34 @@ bool IsServerError(const absl::Status& status) {
 
 rpc::Status ToStatus(const absl::Status& error) {
   return {.code = error.code(), .text = std::string(error.message())};
+}
+
+absl::Status ErrorOf(kv::CommandError error) {
+  switch (error) {
+    case kv::CommandError::kCompacted:
+      return Compacted();
+    case kv::CommandError::kFutureRevision:
+      return Error(StatusCode::kOutOfRange, "mvcc: required revision is a future revision");
+    case kv::CommandError::kLeaseNotFound:
+      return LeaseNotFound();
+    case kv::CommandError::kLeaseExists:
+      return Error(StatusCode::kFailedPrecondition, "lease already exists");
+    case kv::CommandError::kKeyNotFound:
+      return Invalid("key not found");
+    case kv::CommandError::kReplyTooLarge:
+      return Error(StatusCode::kResourceExhausted, "the answer is too large: ask for less");
+    case kv::CommandError::kUndecodable:
+      return Error(StatusCode::kFailedPrecondition, "not capable");
+    case kv::CommandError::kUnknownSession:
+    case kv::CommandError::kAcknowledged:
+    case kv::CommandError::kTooManyUnacknowledged:
+    case kv::CommandError::kTooManySessions:
+    case kv::CommandError::kReplyForgotten:
+      break;  // this API has no sessions
+    default:
+      return Error(CodeOfAuthError(error), net::AuthErrorText(error));
+  }
+  CORE_ASSERT(false);
 }
 
 std::optional<absl::Status> ErrorOf(const ReplyResult& reply) {

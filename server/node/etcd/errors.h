@@ -25,6 +25,7 @@ bool IsServerError(const absl::Status& status);
 
 rpc::Status ToStatus(const absl::Status& error);
 
+absl::Status ErrorOf(kv::CommandError error);
 // Why the replica has not served a request; nullopt if it has.
 std::optional<absl::Status> ErrorOf(const ReplyResult& reply);
 

@@ -49,10 +49,6 @@ class ExecuteCall final : public NodeCall {
 
  private:
   void Respond(const kv::CommandResult& command) {
-    if (const auto* error = std::get_if<kv::CommandError>(&command)) {
-      Fail(net::FromCommandError(*error));
-      return;
-    }
     const auto& result = std::get<kv::TransactionResult>(command);
     if (!IsOfEtcdApi(result)) {
       Fail(SequenceReusedError());
@@ -120,8 +116,10 @@ void AddExecute(Batcher* batcher, rpc::Methods* methods) {
           return;
         }
         const Instant deadline = DeadlineOf(*call);
+        kv::Credentials credentials = std::move(call->credentials);
         // The callback is called exactly once, and owns the call until then.
-        batcher->Submit(*std::move(command), deadline, /*waits_for_leader=*/false,
+        batcher->Submit(*std::move(command), std::move(credentials), deadline,
+                        /*waits_for_leader=*/false,
                         [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
                           std::unique_ptr<ExecuteCall> served(waiting);
                           served->reply = std::move(reply);

@@ -8,18 +8,6 @@
 
 namespace lockstep::server::etcd {
 
-namespace {
-
-// With a plain call in its place, since the method's own kind expects to have been served.
-void Refuse(std::unique_ptr<rpc::Call> call) {
-  auto refused = std::make_unique<rpc::Call>();
-  refused->origin = call->origin;
-  call->status = refused->status = ToStatus(NoLeader());
-  rpc::Call::Return(std::move(refused));
-}
-
-}  // namespace
-
 // Stands before the exchange that serves the call, until the leader is gone.
 class LeaderGuard::Guarded final : public rpc::Exchange {
  public:
@@ -67,7 +55,7 @@ void LeaderGuard::Guard(rpc::Methods* methods) {
     if (method.open == nullptr) {
       method.serve = [this, serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
         if (call->metadata.requires_leader && !dispatcher_.has_leader()) {
-          Refuse(std::move(call));
+          rpc::Refuse(std::move(call), ToStatus(NoLeader()));
         } else {
           serve(std::move(call));
         }

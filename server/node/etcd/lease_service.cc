@@ -44,9 +44,8 @@ absl::StatusOr<Batcher::Asked<pb::LeaseGrantResponse>> AskGrant(
 absl::StatusOr<Batcher::Asked<pb::LeaseTimeToLiveResponse>> AskTimeToLive(
     const pb::LeaseTimeToLiveRequest& request) {
   return Batcher::Asked<pb::LeaseTimeToLiveResponse>{
-      Read{.keys = {}, .lease = IdOf(request.id())},
-      [id = request.id(), wants_keys = request.keys()](ReplyResult& reply,
-                                                       pb::LeaseTimeToLiveResponse* response) {
+      Read{.keys = {}, .lease = IdOf(request.id()), .without_keys = !request.keys()},
+      [id = request.id()](ReplyResult& reply, pb::LeaseTimeToLiveResponse* response) {
         const auto& read = std::get<ReadResult>(reply);
         response->set_id(id);
         if (read.leases.empty()) {
@@ -57,9 +56,7 @@ absl::StatusOr<Batcher::Asked<pb::LeaseTimeToLiveResponse>> AskTimeToLive(
         const std::uint64_t left = lease.ends.value - std::min(lease.ends, read.now).value;
         response->set_ttl(static_cast<std::int64_t>(left / static_cast<std::uint64_t>(kSecond)));
         response->set_grantedttl(SecondsOf(lease.time_to_live));
-        if (wants_keys) {
-          response->mutable_keys()->Add(lease.keys.begin(), lease.keys.end());
-        }
+        response->mutable_keys()->Add(lease.keys.begin(), lease.keys.end());
       }};
 }
 
@@ -107,7 +104,8 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   void Renew(std::uint64_t turn) {
     const Renewal& renewal = under_way_.at(turn - first_);
     service_.batcher_.Submit(
-        kv::RenewLease{IdOf(renewal.id)}, renewal.deadline, /*waits_for_leader=*/true,
+        kv::RenewLease{IdOf(renewal.id)}, client_.credentials(), renewal.deadline,
+        /*waits_for_leader=*/true,
         [service = &service_, stream = number_, turn](ReplyResult reply, const AnswerBytes::Hold&) {
           service->run_([service, stream, turn, reply = std::move(reply)] {
             if (KeepAlive* const open = service->streams_.Find(stream)) {

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <variant>
@@ -21,6 +22,18 @@
 
 namespace lockstep::server::etcd {
 namespace {
+
+// Those that operators have raised, and those that follow this member's state and clear with their cause.
+std::set<kv::Alarm> AlarmsOf(const lockstep::Status& status) {
+  std::set<kv::Alarm> alarms(status.alarms.begin(), status.alarms.end());
+  if (status.short_of_space) {
+    alarms.insert({status.id, kv::Alarm::Type::kNoSpace});
+  }
+  if (!status.inconsistency.empty()) {
+    alarms.insert({status.id, kv::Alarm::Type::kCorrupt});
+  }
+  return alarms;
+}
 
 absl::Status Answer(const ServiceContext& node, const lockstep::Status& status,
                     const pb::StatusRequest&, pb::StatusResponse* response) {
@@ -45,34 +58,49 @@ absl::Status Answer(const ServiceContext& node, const lockstep::Status& status,
   if (status.is_replaying) {
     response->add_errors("etcdserver: the member has not replayed its log yet");
   }
-  if (!status.inconsistency.empty()) {
-    response->add_errors(absl::StrCat("memberID:", status.id.value, " alarm:CORRUPT "));
-  }
-  if (status.short_of_space) {
-    response->add_errors(absl::StrCat("memberID:", status.id.value, " alarm:NOSPACE "));
+  for (const auto& [member, type] : AlarmsOf(status)) {
+    response->add_errors(
+        absl::StrCat("memberID:", member.value,
+                     type == kv::Alarm::Type::kNoSpace ? " alarm:NOSPACE " : " alarm:CORRUPT "));
   }
   return absl::OkStatus();
 }
 
-// Alarms follow the member's state, and clear with their cause: nobody can switch them.
+void AddAlarm(const kv::Alarm& alarm, pb::AlarmResponse* response) {
+  pb::AlarmMember& added = *response->add_alarms();
+  added.set_memberid(alarm.member.value);
+  added.set_alarm(static_cast<pb::AlarmType>(alarm.type));
+}
+
 absl::Status Answer(const ServiceContext&, const lockstep::Status& status,
                     const pb::AlarmRequest& request, pb::AlarmResponse* response) {
-  for (const auto& [type, is_on] : {std::pair(pb::NOSPACE, status.short_of_space),
-                                    std::pair(pb::CORRUPT, !status.inconsistency.empty())}) {
-    if (is_on && (request.memberid() == 0 || request.memberid() == status.id.value) &&
+  for (const kv::Alarm& alarm : AlarmsOf(status)) {
+    const auto type = static_cast<pb::AlarmType>(alarm.type);
+    if (request.action() == pb::AlarmRequest::GET &&
         (request.alarm() == pb::NONE || request.alarm() == type)) {
-      pb::AlarmMember& alarm = *response->add_alarms();
-      alarm.set_memberid(status.id.value);
-      alarm.set_alarm(type);
+      AddAlarm(alarm, response);
     }
   }
-  if (request.action() == pb::AlarmRequest::ACTIVATE ||
-      (request.action() == pb::AlarmRequest::DEACTIVATE && !response->alarms().empty())) {
-    return Error(absl::StatusCode::kUnimplemented,
-                 "alarms are not switched: NOSPACE begins and ends with the room on the disk, "
-                 "CORRUPT with a difference between the members' data");
-  }
   return absl::OkStatus();
+}
+
+// REQUIRES: IsAlarmChange(request).
+absl::StatusOr<Batcher::Asked<pb::AlarmResponse>> AskAlarmChange(const pb::AlarmRequest& request) {
+  const kv::SetAlarm set{{{request.memberid()}, static_cast<kv::Alarm::Type>(request.alarm())},
+                         request.action() == pb::AlarmRequest::ACTIVATE};
+  return Batcher::Asked<pb::AlarmResponse>{
+      set, [set](ReplyResult& reply, pb::AlarmResponse* response) {
+        if (set.is_active ||
+            std::get<kv::AlarmSet>(std::get<kv::CommandResult>(reply)).was_active) {
+          AddAlarm(set.alarm, response);
+        }
+      }};
+}
+
+bool IsAlarmChange(const pb::AlarmRequest& request) {
+  return (request.action() == pb::AlarmRequest::ACTIVATE ||
+          request.action() == pb::AlarmRequest::DEACTIVATE) &&
+         (request.alarm() == pb::NOSPACE || request.alarm() == pb::CORRUPT);
 }
 
 // There is nothing to do: what is free in the file is used again.
@@ -133,12 +161,6 @@ absl::Status Answer(const ServiceContext&, const lockstep::Status&,
     }
   }
   response->set_version(absl::StrCat(now.major, ".", now.minor));
-  return absl::OkStatus();
-}
-
-absl::Status Answer(const ServiceContext&, const lockstep::Status&, const pb::AuthStatusRequest&,
-                    pb::AuthStatusResponse* response) {
-  response->set_authrevision(1);
   return absl::OkStatus();
 }
 
@@ -212,6 +234,22 @@ rpc::Method Look(const ServiceContext* node, Method method) {
   });
 }
 
+// A change is a command. The list needs no leader.
+rpc::Method AlarmMethod(Batcher* batcher) {
+  const rpc::Method list =
+      Look<pb::AlarmRequest, pb::AlarmResponse>(&batcher->context(), Method::kStatus);
+  const rpc::Method change =
+      batcher->Unary<pb::AlarmRequest, pb::AlarmResponse>(Method::kAlarm, AskAlarmChange);
+  return rpc::Unary<rpc::Call>([list, change](std::unique_ptr<rpc::Call> call) {
+    pb::AlarmRequest request;
+    const rpc::Method& chosen =
+        request.ParseFromString(call->request) && IsAlarmChange(request) ? change : list;
+    std::unique_ptr<rpc::Call> own = chosen.make();
+    own->TakeRequestOf(*call);
+    chosen.serve(std::move(own));
+  });
+}
+
 }  // namespace
 
 void AddMaintenance(Batcher* batcher, rpc::Methods* methods) {
@@ -219,23 +257,13 @@ void AddMaintenance(Batcher* batcher, rpc::Methods* methods) {
   rpc::Methods& all = *methods;
   all["/etcdserverpb.Maintenance/Status"] =
       Look<pb::StatusRequest, pb::StatusResponse>(node, Method::kStatus);
-  all["/etcdserverpb.Maintenance/Alarm"] =
-      Look<pb::AlarmRequest, pb::AlarmResponse>(node, Method::kStatus);
+  all["/etcdserverpb.Maintenance/Alarm"] = AlarmMethod(batcher);
   all["/etcdserverpb.Maintenance/Defragment"] =
       Look<pb::DefragmentRequest, pb::DefragmentResponse>(node, Method::kStatus);
   all["/etcdserverpb.Maintenance/Hash"] =
       Look<pb::HashRequest, pb::HashResponse>(node, Method::kStatus);
   all["/etcdserverpb.Maintenance/Downgrade"] =
       Look<pb::DowngradeRequest, pb::DowngradeResponse>(node, Method::kStatus);
-  all["/etcdserverpb.Auth/AuthStatus"] =
-      Look<pb::AuthStatusRequest, pb::AuthStatusResponse>(node, Method::kStatus);
-  all["/etcdserverpb.Auth/Authenticate"] =
-      batcher->Unary<pb::AuthenticateRequest, pb::AuthenticateResponse>(
-          Method::kStatus,
-          [](pb::AuthenticateRequest) -> absl::StatusOr<RequestBody> {
-            return Error(absl::StatusCode::kFailedPrecondition, "authentication is not enabled");
-          },
-          [](ReplyResult&, pb::AuthenticateResponse*) {});
   all["/etcdserverpb.Maintenance/MoveLeader"] =
       batcher->Unary<pb::MoveLeaderRequest, pb::MoveLeaderResponse>(
           Method::kTransferLeadership,

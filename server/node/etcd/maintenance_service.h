@@ -1,4 +1,4 @@
-// What etcd's Maintenance and Auth services say of a member, and have it do.
+// What etcd's Maintenance service says of a member, and has it do.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_MAINTENANCE_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_MAINTENANCE_SERVICE_H_

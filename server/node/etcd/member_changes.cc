@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "net/transport.h"
+#include "server/node/auth/member_token.h"
 #include "server/node/etcd/errors.h"
 
 namespace lockstep::server::etcd {
@@ -114,7 +115,8 @@ std::optional<Outcome> MemberChanges::TryAsLeader(const MemberChange& change,
   if (!*plan) {
     return members;
   }
-  const ReplyResult reply = node_.dispatcher->Execute(**std::move(plan), change.deadline);
+  const ReplyResult reply =
+      node_.dispatcher->Execute(**std::move(plan), change.credentials, change.deadline);
   if (const auto* changed = std::get_if<MembershipChanged>(&reply)) {
     return changed->membership.membership;
   }
@@ -158,8 +160,19 @@ std::optional<Outcome> MemberChanges::PassOn(const MemberChange& change, NodeId 
   if (node_.Now() >= change.deadline) {
     return *why;
   }
-  net::CallResult result = node_.peer_transport->Call(
-      address, change.method, change.request, {.deadline = change.deadline, .cancelled = stopped});
+  // The leader takes it for this member's own request.
+  const ReplyResult checked = node_.dispatcher->Execute(
+      Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}},
+      change.credentials, change.deadline);
+  if (std::holds_alternative<kv::CommandResult>(checked)) {
+    return *ErrorOf(checked);
+  }
+  net::CallParameters call{.deadline = change.deadline, .cancelled = stopped};
+  if (!std::holds_alternative<ReadResult>(checked) || !AddMemberToken(node_, &call)) {
+    *why = NoLeader();
+    return std::nullopt;
+  }
+  net::CallResult result = node_.peer_transport->Call(address, change.method, change.request, call);
   if (result.status.ok()) {
     return LeadersAnswer{std::move(result.response)};
   }

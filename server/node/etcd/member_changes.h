@@ -32,6 +32,7 @@ struct MemberChange {
       plan;
   Instant deadline;
   bool waits = true;  // until the change can be made, and not only for others that are under way
+  kv::Credentials credentials;
   // The request, for the leader.
   std::string method;
   std::string request;

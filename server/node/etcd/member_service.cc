@@ -115,7 +115,8 @@ template <class Next>
 void Submit(std::unique_ptr<MembersCall> call, RequestBody body, Next next) {
   Dispatcher* const dispatcher = call->node->dispatcher;
   const Instant deadline = call->ReplyDeadline();
-  dispatcher->Submit(std::move(body), deadline,
+  kv::Credentials credentials = call->credentials;
+  dispatcher->Submit(std::move(body), std::move(credentials), deadline,
                      [waiting = call.release(), next = std::move(next)](ReplyResult reply,
                                                                         const AnswerBytes::Hold&) {
                        next(std::unique_ptr<MembersCall>(waiting), std::move(reply));
@@ -131,7 +132,8 @@ void List(std::unique_ptr<MembersCall> call, const pb::MemberListRequest& reques
     return;
   }
   // Once this node can answer a read, it has all that was committed before.
-  Submit(std::move(call), Read{.keys = {}, .transaction = kv::Transaction()},
+  Submit(std::move(call),
+         Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
          [answer](std::unique_ptr<MembersCall> asked, const ReplyResult& reply) {
            if (const std::optional<absl::Status> error = ErrorOf(reply)) {
              Answer(std::move(asked), *error);
@@ -278,6 +280,7 @@ struct Changing {
           };
           change.deadline = call->ReplyDeadline();
           change.waits = !std::is_same_v<Request, pb::MemberPromoteRequest>;
+          change.credentials = call->credentials;
           change.method = path;
           change.request = call->request;
           change.is_passed_on = is_passed_on;

@@ -20,17 +20,17 @@ void MultiStepCalls::Take(std::vector<WatchAnswer> answers) {
 }
 
 void MultiStepCalls::Order(RequestBody body) {
-  Submit(std::move(body), [](const ReplyResult&, const AnswerBytes::Hold&) {});
+  Submit(std::move(body), kv::Credentials::Member(),
+         [](const ReplyResult&, const AnswerBytes::Hold&) {});
 }
 
-void MultiStepCalls::Submit(RequestBody body, ReplyCallback done) {
-  std::vector<Dispatcher::ClientRequest> one;
-  one.push_back({.body = std::move(body),
-                 .deadline = context_.Now() + context_.thresholds.request_timeout,
-                 .done = std::move(done),
-                 .forwards = true,
-                 .waits_for_leader = true});
-  context_.dispatcher->Submit(std::move(one));
+void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, ReplyCallback done) {
+  context_.dispatcher->Submit({.body = std::move(body),
+                               .deadline = context_.Now() + context_.thresholds.request_timeout,
+                               .done = std::move(done),
+                               .forwards = true,
+                               .waits_for_leader = true,
+                               .credentials = std::move(credentials)});
 }
 
 MultiStepCall::MultiStepCall(MultiStepCalls* all, rpc::Client* client)
@@ -115,17 +115,20 @@ void MultiStepCall::Try(RequestBody body, Next next, Next if_left) {
       if_left(reply);
     }
   };
-  all_.Submit(std::move(body), [all = &all_, learn](ReplyResult reply, AnswerBytes::Hold hold) {
-    // A std::function can be copied, and so must be what it has.
-    all->run_([learn, reply = std::move(reply),
-               held = std::make_shared<AnswerBytes::Hold>(std::move(hold))] { learn(reply); });
-  });
+  all_.Submit(
+      std::move(body), client_.credentials(),
+      [all = &all_, learn](ReplyResult reply, AnswerBytes::Hold hold) {
+        // A std::function can be copied, and so must be what it has.
+        all->run_([learn, reply = std::move(reply),
+                   held = std::make_shared<AnswerBytes::Hold>(std::move(hold))] { learn(reply); });
+      });
 }
 
 void MultiStepCall::Watch(CreateWatch create, News news) {
   has_watched_ = true;
   news_ = std::move(news);
   create.id = ++watch_;
+  create.credentials = client_.credentials();
   node().dispatcher->Watch(id_, std::move(create), &all_);
 }
 
@@ -145,8 +148,10 @@ void MultiStepCall::Hear(const WatchAnswer& answer) {
       news(events);
     } else if (canceled != nullptr && canceled->id == watch_) {
       news(nullptr);
-    } else if (std::holds_alternative<WatchRefused>(answer.said)) {
-      Fail({absl::StatusCode::kUnknown, "the keys cannot be watched"});
+    } else if (const auto* const refused = std::get_if<WatchRefused>(&answer.said)) {
+      Fail(refused->reason == WatchRefused::Reason::kDenied
+               ? ErrorOf(refused->denial)
+               : absl::UnknownError("the keys cannot be watched"));
     }
   }
   if (HasRoom()) {

@@ -32,7 +32,8 @@ class MultiStepCalls final : public WatchSink {
   MultiStepCalls(const ServiceContext* context, RunOnPort run)
       : context_(*context), run_(std::move(run)) {}
 
-  // Asks for something that is to be done whatever becomes of the call that wants it.
+  // Asks for something that is to be done whatever becomes of the call that wants it, and of its
+  // user's permissions.
   void Order(RequestBody body);
 
   void Take(std::vector<WatchAnswer> answers) override;
@@ -40,7 +41,7 @@ class MultiStepCalls final : public WatchSink {
  private:
   friend class MultiStepCall;
 
-  void Submit(RequestBody body, ReplyCallback done);
+  void Submit(RequestBody body, kv::Credentials credentials, ReplyCallback done);
 
   const ServiceContext& context_;
   RunOnPort run_;

@@ -5,6 +5,8 @@
 #include <filesystem>
 #include <optional>
 #include <string>
+#include <utility>
+#include <variant>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
@@ -42,10 +44,11 @@ constexpr char kFileName[] = "snapshot.tmp";
 // Makes and sends one snapshot, in a task of its own.
 class SnapshotService::SnapshotTask {
  public:
-  SnapshotTask(SnapshotService* service, std::uint64_t stream)
+  SnapshotTask(SnapshotService* service, std::uint64_t stream, kv::Credentials credentials)
       : service_(*service),
         node_(service->context_),
         stream_(stream),
+        credentials_(std::move(credentials)),
         monitor_(node_.environment->NewMonitor()),
         task_(node_.environment->Spawn("snapshot", [this] {
           const absl::Status status = Run();
@@ -81,31 +84,34 @@ class SnapshotService::SnapshotTask {
     return Send(*file);
   }
 
-  // Whether the member serves a read of this consistency now.
-  absl::Status TryRead(Consistency consistency) const {
-    Read read{.keys = {},
-              .consistency = consistency,
-              .range = kv::Range{.keys = {"a"}, .keys_only = true}};
-    return ErrorOf(node_.dispatcher->Execute(std::move(read), node_.Now() + kConfirmWithin))
-        .value_or(absl::OkStatus());
+  // Whether the client is root, by a read of this consistency.
+  ReplyResult RequireRoot(Consistency consistency) const {
+    return node_.dispatcher->Execute(Read{.keys = {},
+                                          .consistency = consistency,
+                                          .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}},
+                                     credentials_, node_.Now() + kConfirmWithin);
   }
 
   // A member without a majority saves its own state, but only one that it would serve to a reader.
   absl::Status AwaitReadableState() const {
     const Instant end = node_.Now() + node_.settings->core.raft.election_timeout * kReplayTimeouts;
-    while (!TryRead(Consistency::kLinearizable).ok()) {
-      const absl::Status local = TryRead(Consistency::kSerializable);
-      if (local.ok()) {
-        break;
+    while (true) {
+      ReplyResult reply;
+      for (const Consistency consistency :
+           {Consistency::kLinearizable, Consistency::kSerializable}) {
+        reply = RequireRoot(consistency);
+        if (std::holds_alternative<ReadResult>(reply) ||
+            std::holds_alternative<kv::CommandResult>(reply)) {
+          return ErrorOf(reply).value_or(absl::OkStatus());
+        }
       }
       if (node_.Now() >= end) {
         // Not Unavailable: etcdctl would retry that for minutes.
-        return absl::FailedPreconditionError(local.message());
+        return absl::FailedPreconditionError(ErrorOf(reply).value_or(absl::OkStatus()).message());
       }
       LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
       node_.environment->Sleep(kPollInterval);
     }
-    return absl::OkStatus();
   }
 
   // Sees to it that state.db has what there is now.
@@ -204,6 +210,7 @@ class SnapshotService::SnapshotTask {
   SnapshotService& service_;
   const ServiceContext& node_;
   const std::uint64_t stream_;
+  const kv::Credentials credentials_;
   const std::unique_ptr<net::Monitor> monitor_;
   bool is_canceled_ = false;  // guarded by monitor_, as the next
   bool has_room_ = false;
@@ -234,7 +241,7 @@ class SnapshotService::Stream final : public rpc::Exchange {
       End(MalformedRequest());
       return;
     }
-    snapshot_ = service_.Begin(number_);
+    snapshot_ = service_.Begin(number_, client_.credentials());
     if (snapshot_ == nullptr) {
       End(Error(absl::StatusCode::kResourceExhausted, "too many requests"));
     }
@@ -307,14 +314,15 @@ void SnapshotService::Stop() {
   tasks_.clear();
 }
 
-std::shared_ptr<SnapshotService::SnapshotTask> SnapshotService::Begin(std::uint64_t stream) {
+std::shared_ptr<SnapshotService::SnapshotTask> SnapshotService::Begin(std::uint64_t stream,
+                                                                      kv::Credentials credentials) {
   tasks_.erase(std::remove_if(tasks_.begin(), tasks_.end(),
                               [](const auto& task) { return task->has_ended(); }),
                tasks_.end());
   if (tasks_.size() >= kAtOnceMax) {
     return nullptr;
   }
-  return tasks_.emplace_back(std::make_shared<SnapshotTask>(this, stream));
+  return tasks_.emplace_back(std::make_shared<SnapshotTask>(this, stream, std::move(credentials)));
 }
 
 }  // namespace lockstep::server::etcd

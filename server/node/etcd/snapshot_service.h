@@ -36,7 +36,7 @@ class SnapshotService {
   class Stream;
 
   // Null if there are as many as there may be.
-  std::shared_ptr<SnapshotTask> Begin(std::uint64_t stream);
+  std::shared_ptr<SnapshotTask> Begin(std::uint64_t stream, kv::Credentials credentials);
 
   const ServiceContext& context_;
   const RunOnPort run_;

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/tables.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/etcd/call.h"
@@ -22,8 +23,19 @@ namespace {
 // Requests of one client that wait for an answer.
 constexpr std::size_t kUnansweredMax = 100'000;
 
-const char* ReasonOf(WatchRefused::Reason reason) {
-  switch (reason) {
+// As Go prints a status, which clients compare with.
+std::string ReasonOf(kv::CommandError denial) {
+  const absl::Status error = ErrorOf(denial);
+  const char* const code = absl::IsPermissionDenied(error)  ? "PermissionDenied"
+                           : absl::IsUnauthenticated(error) ? "Unauthenticated"
+                                                            : "InvalidArgument";
+  return absl::StrCat("rpc error: code = ", code, " desc = ", error.message());
+}
+
+std::string ReasonOf(const WatchRefused& refused) {
+  switch (refused.reason) {
+    case WatchRefused::Reason::kDenied:
+      return ReasonOf(refused.denial);
     case WatchRefused::Reason::kIdTaken:
       return "mvcc: duplicate watch ID provided on the WatchStream";
     case WatchRefused::Reason::kEmptyRange:
@@ -105,7 +117,9 @@ class WatchService::Stream final : public rpc::Exchange {
         return;
       }
       creating_.push_back(request.create_request().fragment());
-      dispatcher.Watch(id_, Decode(request.mutable_create_request()), &service_);
+      CreateWatch create = Decode(request.mutable_create_request());
+      create.credentials = client_.credentials();
+      dispatcher.Watch(id_, std::move(create), &service_);
     } else if (request.has_cancel_request()) {
       dispatcher.Watch(id_, CancelWatch{request.cancel_request().watch_id()}, &service_);
     } else if (request.has_progress_request()) {
@@ -155,7 +169,7 @@ class WatchService::Stream final : public rpc::Exchange {
     pb::WatchResponse response = Response(-1, refused.revision);
     response.set_created(true);
     response.set_canceled(true);
-    response.set_cancel_reason(ReasonOf(refused.reason));
+    response.set_cancel_reason(ReasonOf(refused));
     client_.Send(response);
   }
   void Say(const WatchCanceled& canceled, EventBytes*) {
@@ -164,6 +178,9 @@ class WatchService::Stream final : public rpc::Exchange {
         Response(canceled.id, is_compacted ? Revision() : canceled.revision);
     response.set_canceled(true);
     response.set_compact_revision(static_cast<std::int64_t>(canceled.compacted.value));
+    if (canceled.denial) {
+      response.set_cancel_reason(ReasonOf(*canceled.denial));
+    }
     if (!is_compacted) {
       CountWatches(-1);
       in_parts_.erase(canceled.id);

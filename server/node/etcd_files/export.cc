@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/tables.h"
 #include "server/node/base/etcd_version.h"
+#include "server/node/etcd_files/auth_records.h"
 #include "server/node/etcd_files/bolt_writer.h"
 #include "server/node/etcd_files/records.h"
 #include "storage/status.h"
@@ -23,17 +24,14 @@ class Export {
       : state_(*state), go_on_(go_on), step_bytes_(step_bytes), writer_(file, step_bytes) {}
 
   absl::Status Run() {
+    LOCKSTEP_RETURN_IF_ERROR(ReadOthers());
     // By name, as buckets are kept.
     LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(etcd_files::kAlarmBucket));
-    LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(etcd_files::kAuthBucket));
-    LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kAuthEnabled, std::string_view("\0", 1)));
-    LOCKSTEP_RETURN_IF_ERROR(writer_.Add(etcd_files::kAuthRevision, etcd_files::BigEndian(1)));
-    for (const char* bucket : {etcd_files::kRoleBucket, etcd_files::kUserBucket,
-                               etcd_files::kClusterBucket, etcd_files::kKeyBucket}) {
+    LOCKSTEP_RETURN_IF_ERROR(etcd_files::WriteAuth(std::move(auth_), writer_));
+    for (const char* bucket : {etcd_files::kClusterBucket, etcd_files::kKeyBucket}) {
       LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(bucket));
     }
     LOCKSTEP_RETURN_IF_ERROR(WriteKeys());
-    LOCKSTEP_RETURN_IF_ERROR(ReadOthers());
     LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(etcd_files::kLeaseBucket));
     LOCKSTEP_RETURN_IF_ERROR(WriteLeases());
     for (const char* bucket :
@@ -85,6 +83,12 @@ class Export {
         return absl::OkStatus();
       }
       const kv::Row row{state_.row().id, std::string(state_.row().content)};
+      if (kv::TableOf(row.id) > kv::Table::kLeases) {
+        if (!kv::ReadAuthRow(row, auth_)) {
+          return Unreadable(row.id);
+        }
+        continue;
+      }
       std::string error;
       const std::optional<kv::Contents> contents = kv::ReadOtherRows({&row, 1}, &error);
       if (!contents) {
@@ -139,6 +143,7 @@ class Export {
   bolt::Writer writer_;
   std::uint64_t asked_at_ = 0;  // bytes
   std::optional<kv::HistoryRow> history_;
+  kv::AuthRows auth_;
   std::vector<std::pair<LeaseId, Duration>> leases_;
 };
 

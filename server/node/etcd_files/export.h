@@ -1,5 +1,5 @@
 // Writes what state.db holds as a database that an etcd can begin with: all keys with the history that is
-// kept, and all leases. Sessions and members stay behind.
+// kept, all leases, users and roles. Sessions, tokens, alarms and members stay behind.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_FILES_EXPORT_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_FILES_EXPORT_H_

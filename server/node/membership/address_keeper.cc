@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "net/srv.h"
+#include "server/node/auth/member_token.h"
 #include "server/node/base/contact.h"
 #include "server/node/rpc/invoke.h"
 #include "server/node/runtime/promise.h"
@@ -306,9 +307,10 @@ std::string AddressKeeper::Update(const Status& status, const Correction& correc
   }
   for (const PeerLinkStats& link : node_.links()) {
     if (link.peer == status.leader && link.connected) {
-      const auto response = rpc::Invoke<v1::MembersResponse>(*node_.peer_transport, link.address,
-                                                             "/lockstep.v1.Cluster/UpdateMember",
-                                                             request, NewCall(kUpdateTimeout));
+      net::CallParameters call = NewCall(kUpdateTimeout);
+      AddMemberToken(node_, &call);
+      const auto response = rpc::Invoke<v1::MembersResponse>(
+          *node_.peer_transport, link.address, "/lockstep.v1.Cluster/UpdateMember", request, call);
       return std::string(response.status().message());
     }
   }
@@ -318,7 +320,7 @@ std::string AddressKeeper::Update(const Status& status, const Correction& correc
 std::string AddressKeeper::UpdateAsLeader(const raft::MemberUpdate& update) {
   const Promise<std::string> failure(*node_.environment);
   node_.dispatcher->Submit(raft::MembershipChange{.add = {}, .standings = {}, .updates = {update}},
-                           node_.Now() + kUpdateTimeout,
+                           kv::Credentials::Member(), node_.Now() + kUpdateTimeout,
                            [failure](const ReplyResult& reply, AnswerBytes::Hold) {
                              const auto* refusal = std::get_if<Refusal>(&reply);
                              failure.Set(std::holds_alternative<MembershipChanged>(reply) ? ""
@@ -343,6 +345,9 @@ bool AddressKeeper::IsSelf(const std::string& address, Port port) {
 }
 
 std::optional<v1::StatusResponse> AddressKeeper::GetStatus(const std::string& address, Port port) {
+  if (port == Port::kClients && node_.dispatcher->auth_is_enabled()) {
+    return std::nullopt;  // it would need a token, and whoever listens there may be anybody
+  }
   auto response = rpc::Invoke<v1::StatusResponse>(
       port == Port::kPeers ? *node_.peer_transport : *node_.client_transport, address,
       "/lockstep.v1.Cluster/Status", v1::StatusRequest(), NewCall(kStatusTimeout));

@@ -39,7 +39,20 @@ std::optional<net::Error> ErrorOf(const ServiceContext& node, const ReplyResult&
     }
     return error;
   }
-  return std::nullopt;
+  const auto* command = std::get_if<kv::CommandResult>(&reply);
+  const auto* error = command == nullptr ? nullptr : std::get_if<kv::CommandError>(command);
+  return error == nullptr ? std::nullopt : std::optional(net::FromCommandError(*error));
+}
+
+rpc::Status StatusOf(const net::Error& error) {
+  return {.code = error.cause == net::ErrorCause::kPermissionDenied
+                      ? absl::StatusCode::kPermissionDenied
+                  : error.cause == net::ErrorCause::kUnauthenticated
+                      ? absl::StatusCode::kUnauthenticated
+                      : net::CodeOf(error.kind),
+          .text = error.text,
+          .detail_name = net::kErrorMetadataKey,
+          .detail = net::EncodeDetail(error)};
 }
 
 net::Error SequenceReusedError() {
@@ -53,12 +66,11 @@ void NodeCall::Succeed(const google::protobuf::MessageLite& answer) {
 }
 
 void NodeCall::Fail(const net::Error& error) {
+  status = StatusOf(error);
   // Client and node look at the deadline at the same moment. Whoever is first, it is the reason.
-  const bool is_late = node->Now() >= deadline;
-  status = {.code = is_late ? absl::StatusCode::kDeadlineExceeded : net::CodeOf(error.kind),
-            .text = error.text,
-            .detail_name = net::kErrorMetadataKey,
-            .detail = net::EncodeDetail(error)};
+  if (node->Now() >= deadline) {
+    status.code = absl::StatusCode::kDeadlineExceeded;
+  }
   Count();
 }
 

@@ -24,6 +24,9 @@ Instant DeadlineOf(const rpc::Call& call);
 // Why a request was not served; nullopt if it was.
 std::optional<net::Error> ErrorOf(const ServiceContext& node, const ReplyResult& reply);
 
+// As the client is told.
+rpc::Status StatusOf(const net::Error& error);
+
 // For a write that was answered with the saved result of another method.
 net::Error SequenceReusedError();
 

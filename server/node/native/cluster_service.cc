@@ -168,7 +168,8 @@ rpc::Method Ask(const ServiceContext* node, Method method, Decode decode) {
       return;
     }
     const Instant deadline = DeadlineOf(*call);
-    node->dispatcher->Submit(*std::move(body), deadline,
+    kv::Credentials credentials = std::move(call->credentials);
+    node->dispatcher->Submit(*std::move(body), std::move(credentials), deadline,
                              [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold) {
                                std::unique_ptr<Kind> answered(waiting);
                                answered->reply = std::move(reply);

@@ -78,13 +78,9 @@ class KvCall final : public NodeCall {
     } else {
       const auto* command = std::get_if<kv::CommandResult>(&*reply);
       CORE_ASSERT(command != nullptr);
-      if (const auto* failed = std::get_if<kv::CommandError>(command)) {
-        Fail(net::FromCommandError(*failed));
-      } else {
-        const auto* result = std::get_if<Result>(command);
-        CORE_ASSERT(result != nullptr);
-        Encode(*result);
-      }
+      const auto* result = std::get_if<Result>(command);
+      CORE_ASSERT(result != nullptr);
+      Encode(*result);
     }
     reply.reset();  // its values may be large, and are encoded
   }
@@ -136,6 +132,7 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
           body->owner = OwnerOf(body->owner, *call->peer);
         }
         const Instant deadline = DeadlineOf(*call);
+        kv::Credentials credentials = std::move(call->credentials);
         // The callback is called exactly once, and owns the call until then.
         gathered_.push_back({*std::move(body), deadline,
                              [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
@@ -144,7 +141,7 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
                                served->hold = std::move(hold);
                                rpc::Call::Return(std::move(served));
                              },
-                             forwards});
+                             forwards, /*waits_for_leader=*/false, std::move(credentials)});
       });
 }
 

@@ -23,4 +23,25 @@ void Call::ContinueMessage(std::string* to) {
   }
 }
 
+void Call::TakeRequestOf(Call& other) {
+  request = std::move(other.request);
+  peer = other.peer;
+  metadata = other.metadata;
+  credentials = other.credentials;
+  began = other.began;
+  deadline = other.deadline;
+  origin = other.origin;
+  if (other.counted) {
+    counted.emplace(*std::move(other.counted));
+  }
+}
+
+// With a plain call in its place, since the method's own kind expects to have been served.
+void Refuse(std::unique_ptr<Call> call, const Status& status) {
+  auto refused = std::make_unique<Call>();
+  refused->TakeRequestOf(*call);
+  refused->status = status;
+  Call::Return(std::move(refused));
+}
+
 }  // namespace lockstep::server::rpc

@@ -21,6 +21,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "core/kv/auth_types.h"
 #include "core/types.h"
 #include "net/transport.h"
 
@@ -52,7 +53,12 @@ class CountedCall {
   explicit CountedCall(std::shared_ptr<CallCounts> counts) : counts_(std::move(counts)) {
     ++counts_->begun;
   }
-  ~CountedCall() { ++counts_->ended[static_cast<std::size_t>(code)]; }
+  ~CountedCall() {
+    if (counts_ != nullptr) {
+      ++counts_->ended[static_cast<std::size_t>(code)];
+    }
+  }
+  CountedCall(CountedCall&&) = default;
   CountedCall(const CountedCall&) = delete;
   CountedCall& operator=(const CountedCall&) = delete;
 
@@ -60,21 +66,28 @@ class CountedCall {
   absl::StatusCode code = absl::StatusCode::kCancelled;
 
  private:
-  const std::shared_ptr<CallCounts> counts_;
+  std::shared_ptr<CallCounts> counts_;
 };
 
-// The metadata of a unary call that services look at.
+// The metadata of a call that services look at.
 struct CallMetadata {
   // Takes one header, by its name in lower case. Ignores unknown ones.
   void Take(std::string_view name, std::string_view value) {
     requires_leader = requires_leader || (name == "hasleader" && value == "true");
     retries_elsewhere = retries_elsewhere || (name == net::kNoWaitHeader && value == "true");
+    if (name == "token" || (name == "authorization" && token.empty())) {
+      constexpr std::string_view kScheme = "Bearer ";
+      token = value.substr(value.starts_with(kScheme) ? kScheme.size() : 0);
+    }
   }
   // Whether the call is held during an election.
   bool waits_for_leader() const { return !requires_leader && !retries_elsewhere; }
 
   bool requires_leader = false;  // Go's WithRequireLeader()
   bool retries_elsewhere = false;
+  std::string token = {};
+  // Of the client's certificate, if the port has verified one. The JSON gateway sets none, as etcd's.
+  std::shared_ptr<const std::string> common_name = nullptr;
 };
 
 class Call;
@@ -117,6 +130,7 @@ class Call {
   // Where the client is: "ipv4:10.0.0.1:40000" or "ipv6:%5B::1%5D:40000".
   std::shared_ptr<const std::string> peer;
   CallMetadata metadata;
+  kv::Credentials credentials;  // what the metadata proves
   Instant began;
   Instant deadline = Instant::Never();
   // From when it is served.
@@ -126,6 +140,9 @@ class Call {
   Status status;
   std::string message;                // with its prefix, as SetMessage() makes it
   std::unique_ptr<MessageTail> tail;  // of the message; null if that is whole
+
+  // Takes the place of a call of another kind.
+  void TakeRequestOf(Call& other);
 
   void SetMessage(const google::protobuf::MessageLite& answer,
                   std::unique_ptr<MessageTail> rest = nullptr);
@@ -156,6 +173,18 @@ class Client {
   virtual const std::string& peer() const = 0;
   // Of its request; empty if there is none. REQUIRES: the exchange is being opened.
   virtual std::string_view Header(std::string_view name) const = 0;
+  // As CallMetadata::common_name.
+  virtual std::shared_ptr<const std::string> common_name() const { return nullptr; }
+  // REQUIRES: the exchange is being opened.
+  CallMetadata Metadata() const {
+    CallMetadata metadata{.common_name = common_name()};
+    for (const char* const name : {"hasleader", net::kNoWaitHeader, "authorization", "token"}) {
+      if (const std::string_view value = Header(name); !value.empty()) {
+        metadata.Take(name, value);
+      }
+    }
+    return metadata;
+  }
   // Goes out before the first message. REQUIRES: the exchange is being opened.
   virtual void SetHeader(std::string_view name, std::string_view value) = 0;
   virtual void Send(const google::protobuf::MessageLite& message) = 0;
@@ -167,6 +196,9 @@ class Client {
   // kRoomBytes. Exchange::OnRoom() follows.
   virtual std::size_t waiting_bytes() const = 0;
   static constexpr std::size_t kRoomBytes = 256 << 10;
+
+  // What its metadata proves now. A service asks for each request, which keeps a token alive.
+  std::function<kv::Credentials()> credentials = [] { return kv::Credentials(); };
 };
 
 // The server's side of it. Destroyed when the call is over, whoever ended it.
@@ -192,6 +224,9 @@ struct Method {
   // Whoever calls the method counts that here, and so do those who call a copy of it.
   std::shared_ptr<CallCounts> counts = std::make_shared<CallCounts>();
 };
+
+// Ends a call that its method has not seen.
+void Refuse(std::unique_ptr<Call> call, const Status& status);
 
 // Methods by their paths, such as "/lockstep.v1.Kv/Put".
 using Methods = std::map<std::string, Method, std::less<>>;

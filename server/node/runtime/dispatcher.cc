@@ -65,17 +65,34 @@ void Dispatcher::Submit(std::vector<ClientRequest> requests, Caller caller) {
   }
 }
 
-void Dispatcher::Submit(RequestBody body, Instant deadline, ReplyCallback done) {
+void Dispatcher::Submit(ClientRequest request) {
   std::vector<ClientRequest> one;
-  one.push_back({std::move(body), deadline, std::move(done)});
+  one.push_back(std::move(request));
   Submit(std::move(one));
 }
 
-ReplyResult Dispatcher::Execute(RequestBody body, Instant deadline) {
+void Dispatcher::Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
+                        ReplyCallback done) {
+  Submit(ClientRequest{.body = std::move(body),
+                       .deadline = deadline,
+                       .done = std::move(done),
+                       .credentials = std::move(credentials)});
+}
+
+ReplyResult Dispatcher::Execute(ClientRequest request) {
   const Promise<ReplyResult> result(environment_);
-  Submit(std::move(body), deadline,
-         [result](ReplyResult reply, const AnswerBytes::Hold&) { result.Set(std::move(reply)); });
+  request.done = [result](ReplyResult reply, const AnswerBytes::Hold&) {
+    result.Set(std::move(reply));
+  };
+  Submit(std::move(request));
   return result.Take(Instant::Never()).value_or(Unserved::kOutcomeUnknown);
+}
+
+ReplyResult Dispatcher::Execute(RequestBody body, kv::Credentials credentials, Instant deadline) {
+  return Execute({.body = std::move(body),
+                  .deadline = deadline,
+                  .done = nullptr,
+                  .credentials = std::move(credentials)});
 }
 
 bool Dispatcher::Admit(ClientRequest& request) {
@@ -146,13 +163,14 @@ std::optional<Status> Dispatcher::GetStatusNow(Duration timeout) {
 bool Dispatcher::CanRead(Duration timeout) {
   const Promise<bool> result(environment_);
   const Instant deadline = environment_.Now() + timeout;
-  Submit(
-      Read{.keys = {"k"}}, deadline, [result](const ReplyResult& reply, const AnswerBytes::Hold&) {
-        const auto* refusal = std::get_if<Refusal>(&reply);
-        const auto* unserved = std::get_if<Unserved>(&reply);
-        result.Set(refusal != nullptr ? refusal->kind == RefusalKind::kOverloaded
-                                      : unserved == nullptr || *unserved == Unserved::kQueueFull);
-      });
+  Submit(Read{.keys = {"k"}}, kv::Credentials::Member(), deadline,
+         [result](const ReplyResult& reply, const AnswerBytes::Hold&) {
+           const auto* refusal = std::get_if<Refusal>(&reply);
+           const auto* unserved = std::get_if<Unserved>(&reply);
+           result.Set(refusal != nullptr
+                          ? refusal->kind == RefusalKind::kOverloaded
+                          : unserved == nullptr || *unserved == Unserved::kQueueFull);
+         });
   return result.Take(deadline).value_or(false);
 }
 
@@ -175,8 +193,13 @@ Request Dispatcher::Accept(ClientRequest request) {
   Dequeued(request);
   last_request_ = last_request_.Next();
   in_flight_.emplace_hint(in_flight_.end(), last_request_, std::move(request.done));
-  return {last_request_, request.deadline, std::move(request.body), request.forwards,
-          request.waits_for_leader};
+  return {last_request_,    request.deadline,         std::move(request.body),
+          request.forwards, request.waits_for_leader, std::move(request.credentials)};
+}
+
+void Dispatcher::SetApplied(const kv::Machine& machine) {
+  revision_ = machine.revision().value;
+  auth_is_enabled_ = machine.auth().is_enabled();
 }
 
 void Dispatcher::Accept(StoreQuery query, const Replica& replica) {

@@ -77,7 +77,8 @@ class Dispatcher {
     ReplyCallback done;
     bool forwards = false;          // Request::forwards
     bool waits_for_leader = false;  // Request::waits_for_leader
-    std::size_t bytes = 0;          // set on admission
+    kv::Credentials credentials = {};
+    std::size_t bytes = 0;  // set on admission
   };
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
@@ -90,9 +91,11 @@ class Dispatcher {
 
   // Submits requests, all in one step.
   void Submit(std::vector<ClientRequest> requests, Caller caller = Caller::kOnlyHandsIn);
-  void Submit(RequestBody body, Instant deadline, ReplyCallback done);
-  // Blocks until the reply is there. Not on the core thread.
-  ReplyResult Execute(RequestBody body, Instant deadline);
+  void Submit(ClientRequest request);
+  void Submit(RequestBody body, kv::Credentials credentials, Instant deadline, ReplyCallback done);
+  // Block until the reply is there, in place of calling `done`. Not on the core thread.
+  ReplyResult Execute(ClientRequest request);
+  ReplyResult Execute(RequestBody body, kv::Credentials credentials, Instant deadline);
 
   // Watch streams (core/watch.h). A stream's responses go to the `sink` of its requests, which must live
   // until EndWatch() was called and the core thread has stopped.
@@ -124,6 +127,8 @@ class Dispatcher {
   bool has_leader() const { return has_leader_; }
   // Of the data that the replica has applied.
   Revision revision() const { return {revision_.load()}; }
+  // In that data. It is set before the replies to its changes leave.
+  bool auth_is_enabled() const { return auth_is_enabled_; }
 
  protected:
   struct StatusQuery {
@@ -175,7 +180,7 @@ class Dispatcher {
     term_ = term.value;
     has_leader_ = leader != NodeId();
   }
-  void SetRevision(Revision revision) { revision_ = revision.value; }
+  void SetApplied(const kv::Machine& machine);
 
   bool has_requests_in_flight() const { return !in_flight_.empty(); }
   // The replica will not reply any more.
@@ -199,6 +204,7 @@ class Dispatcher {
   std::atomic<std::uint64_t> term_ = 0;
   std::atomic<std::uint64_t> revision_ = 0;
   std::atomic<bool> has_leader_ = false;
+  std::atomic<bool> auth_is_enabled_ = true;  // until the replica has told
   std::atomic<bool> admitting_ = true;
   std::atomic<std::size_t> queued_requests_ = 0;
   std::atomic<std::size_t> queued_request_bytes_ = 0;

@@ -37,6 +37,9 @@ enum class Method : std::uint8_t {
   kLeaseRevoke,
   kLeaseTimeToLive,
   kLeases,
+  kAuthenticate,
+  kAuth,  // the other methods of that service
+  kAlarm,
 };
 
 // Thread-safe. Does not block.

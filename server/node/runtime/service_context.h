@@ -12,6 +12,7 @@
 #include "core/types.h"
 #include "net/environment.h"
 #include "net/transport.h"
+#include "server/node/base/auth_crypto.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
 #include "server/node/datadir/directory.h"
@@ -48,6 +49,11 @@ struct ServiceThresholds {
   Duration health_interval = Milliseconds(100);
   // How often history is compacted to Settings::history_revisions_max.
   Duration compaction_interval = Seconds(60);
+  // Passwords that are hashed at a time, and that may wait for it.
+  std::size_t password_tasks = 1;
+  std::size_t queued_passwords_max = 10'000;
+  // Tokens that a port remembers, so that it need not verify them for each request.
+  std::size_t cached_tokens_max = 50'000;
 };
 
 // All of it outlives the services.
@@ -62,7 +68,9 @@ struct ServiceContext {
   net::Transport* peer_transport = nullptr;  // for calls to other members
   // For Status requests to client ports, which may have other TLS settings.
   net::Transport* client_transport = nullptr;
-  Incarnation incarnation;  // of the node's files
+  AuthCrypto* crypto = nullptr;
+  bool verifies_peers = false;  // whoever reaches the peer port has shown a member's certificate
+  Incarnation incarnation;      // of the node's files
   // The connections to the other members. Thread-safe.
   std::function<std::vector<PeerLinkStats>()> links;
   Instant started;

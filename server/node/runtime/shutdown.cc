@@ -13,7 +13,7 @@ void HandOverLeadership(const ServiceContext& node, EventLog& log, Duration time
   const Promise<ReplyResult> result(*node.environment);
   const Instant deadline = node.Now() + timeout;
   node.dispatcher->Submit(
-      TransferLeadership{}, deadline,
+      TransferLeadership{}, kv::Credentials::Member(), deadline,
       [result](ReplyResult reply, const AnswerBytes::Hold&) { result.Set(std::move(reply)); });
   const ReplyResult reply = result.Take(deadline).value_or(Unserved::kOutcomeUnknown);
   if (const auto* moved = std::get_if<LeadershipTransferred>(&reply)) {

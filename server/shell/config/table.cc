@@ -253,6 +253,18 @@ std::vector<Setting> MakeSettings() {
              "Watches that ask for it are told after so long without a change how far the data has "
              "come."),
 
+      Text("auth-token", "Authentication", "KIND", &TakeAny, &S::auth_token,
+           "What a login gets: simple, or "
+           "jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m]. "
+           "The same on all members."),
+      Number("auth-token-ttl-ms", "Authentication", kMilliseconds, 1000, 365 * 24 * 3'600'000ULL,
+             &S::auth_token_ttl, "How long a simple token stays valid after its last use."),
+      Number("bcrypt-cost", "Authentication", "NUMBER", 4, 31, &S::bcrypt_cost,
+             "Of new password hashes. Each step doubles the time of a login."),
+      Text("audit-log", "Authentication", "PATH", &TakeAny, &S::audit_log,
+           "Appends a line of JSON to this file for each change of a key, user or role, with who "
+           "made it."),
+
       Number("data-bytes-max", "Disk", kBytes, 0, 1024 * kGiB, &C::data_bytes_max,
              "Quota on the memory of current values; history is compacted to fit beside them. "
              "Beyond it, writes that add data are refused. 0: unlimited."),

@@ -28,6 +28,7 @@
 #include "server/node/base/version.h"
 #include "server/node/datadir/divergence.h"
 #include "server/node/membership/start.h"
+#include "server/shell/auth/system_crypto.h"
 #include "server/shell/config/command_line.h"
 #include "server/shell/config/etcd/command_line.h"
 #include "server/shell/daemon/launcher.h"
@@ -306,8 +307,10 @@ int Main(const std::string& program, const std::vector<std::string>& arguments) 
   absl::StatusOr<Invocation> invocation = ReadCommandLine(program, arguments);
   if (invocation.ok() && invocation->checks_only) {
     invocation->print = "The configuration is valid.\n";
-    if (const absl::Status tls = Certificates::Check(invocation->settings); !tls.ok()) {
-      invocation = tls;
+    absl::Status keys = Certificates::Check(invocation->settings);
+    keys.Update(LoadAuthCrypto(invocation->settings).status());
+    if (!keys.ok()) {
+      invocation = keys;
     }
   }
   if (!invocation.ok()) {

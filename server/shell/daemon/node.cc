@@ -9,6 +9,7 @@
 #include "server/node/base/contact.h"
 #include "server/node/runtime/diagnostics.h"
 #include "server/node/runtime/shutdown.h"
+#include "server/shell/auth/system_crypto.h"
 #include "server/shell/daemon/client_endpoint.h"
 #include "server/shell/daemon/listeners.h"
 #include "server/shell/daemon/peer_endpoint.h"
@@ -19,6 +20,7 @@
 #include "server/shell/observe/observer.h"
 #include "server/shell/os/port_watch.h"
 #include "server/shell/rpc/certificates.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -50,11 +52,14 @@ class Node::Impl {
       return StartFailure{ExitCode::kUsage, std::string(certificates.status().message())};
     }
     certificates_ = *std::move(certificates);
+    if (const absl::Status status = PrepareAuth(); !status.ok()) {
+      return StartFailure{ExitCode::kUsage, std::string(status.message())};
+    }
     if (Failure failure = BindAll()) {
       return failure;
     }
-    auto started =
-        ReplicaRuntime::Start({settings_, certificates_->outgoing(), log_, metrics_, observer_});
+    auto started = ReplicaRuntime::Start(
+        {settings_, certificates_->outgoing(), *crypto_, log_, metrics_, observer_});
     if (const auto* failure = std::get_if<StartFailure>(&started)) {
       return *failure;
     }
@@ -113,10 +118,21 @@ class Node::Impl {
     peers_.reset();
     services_.reset();
     runtime_.reset();
+    observer_.AuditTo(nullptr);  // writes its last lines
     return clean;
   }
 
  private:
+  absl::Status PrepareAuth() {
+    LOCKSTEP_ASSIGN_OR_RETURN(crypto_, LoadAuthCrypto(settings_));
+    if (!settings_.audit_log.empty()) {
+      LOCKSTEP_ASSIGN_OR_RETURN(std::unique_ptr<AuditLog> audit,
+                                AuditLog::Open(settings_.audit_log, &log_));
+      observer_.AuditTo(std::move(audit));
+    }
+    return absl::OkStatus();
+  }
+
   // Before anything else is touched: of two nodes that were started by mistake, the second ends
   // here.
   Failure BindAll() {
@@ -198,6 +214,7 @@ class Node::Impl {
   Listeners client_listeners_{"listen-client", kKeptFromClients};
   Listeners metrics_listeners_{"listen-metrics", kKeptFromMonitors};
   std::unique_ptr<Certificates> certificates_;
+  std::unique_ptr<AuthCrypto> crypto_;
 
   // Each uses those before it. The first four are there together, or not at all.
   std::unique_ptr<ReplicaRuntime> runtime_;

@@ -1,6 +1,8 @@
 #include "server/shell/daemon/replica_runtime.h"
 
+#include <algorithm>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -30,6 +32,7 @@ std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Star
   std::string error;
   ReplicaConfig config = settings.replica();
   config.raft.incarnation = store.incarnation();
+  config.audits = !settings.audit_log.empty();
   std::optional<Replica> replica =
       Replica::Start(config, std::move(stored), Random(net::SystemEnvironment().RandomNumber()),
                      Driver::Now(), &error);
@@ -77,19 +80,24 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings, storage::NodeSt
   driver_ =
       std::make_unique<Driver>(std::move(replica), limits, &disk_, sender, &surroundings.observer);
   started_driver_ = driver_.get();
-  context_ = {.settings = &settings_,
-              .thresholds = {.watch_fragment_bytes =
-                                 settings_.core.limits.request_bytes_max + kRequestOverheadBytes},
-              .environment = &net::SystemEnvironment(),
-              .files = &SystemFileSystem(),
-              .dispatcher = driver_.get(),
-              .metrics = &metrics_,
-              .directory = &directory_,
-              .peer_transport = &peer_calls_,
-              .client_transport = &client_calls_,
-              .incarnation = store_.incarnation(),
-              .links = [this] { return transport_.Stats(); },
-              .started = Driver::Now()};
+  context_ = {
+      .settings = &settings_,
+      .thresholds = {.watch_fragment_bytes =
+                         settings_.core.limits.request_bytes_max + kRequestOverheadBytes,
+                     // The other processors are left to the data.
+                     .password_tasks = std::clamp(std::thread::hardware_concurrency() / 2, 1U, 8U)},
+      .environment = &net::SystemEnvironment(),
+      .files = &SystemFileSystem(),
+      .dispatcher = driver_.get(),
+      .metrics = &metrics_,
+      .directory = &directory_,
+      .peer_transport = &peer_calls_,
+      .client_transport = &client_calls_,
+      .crypto = &surroundings.crypto,
+      .verifies_peers = !settings_.peer_cert_file.empty(),
+      .incarnation = store_.incarnation(),
+      .links = [this] { return transport_.Stats(); },
+      .started = Driver::Now()};
 }
 
 // The transport's threads call the driver, so they end before it is destroyed.

@@ -30,6 +30,7 @@ class ReplicaRuntime final : private PeerSender {
   struct Surroundings {
     const Settings& settings;
     const OutgoingTls& tls;
+    AuthCrypto& crypto;
     NodeLog& log;
     Metrics& metrics;
     DriverObserver& observer;

@@ -240,7 +240,7 @@ void Driver::Handle(EndedWatch ended) {
 }
 
 void Driver::CarryOut(Effects effects) {
-  SetRevision(replica_.machine().revision());
+  SetApplied(replica_.machine());
   if (effects.write) {
     log_queue_.Put(std::move(*effects.write));
   }
@@ -263,6 +263,9 @@ void Driver::CarryOut(Effects effects) {
   }
   deadline_ = effects.deadline;
   Observe(effects.events);
+  if (!effects.audit.empty()) {
+    observer_->OnAudit(effects.audit);
+  }
   if (effects.diverged) {
     observer_->OnDiverged(*effects.diverged);
   }

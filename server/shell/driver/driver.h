@@ -55,6 +55,8 @@ class DriverObserver {
   virtual ~DriverObserver() = default;
   // On the core thread, after the effects that held the events; `status` is of then.
   virtual void OnEvents(const std::vector<Event>& events, const Status& status) = 0;
+  // On the core thread, with ReplicaConfig::audits.
+  virtual void OnAudit(const std::vector<kv::AuditRecord>& /*records*/) {}
   // On the core thread, while it is busy, some twenty times a second.
   virtual void OnSample(const Status& status) = 0;
   // On the log thread: one transaction with so many writes and entries is durable.

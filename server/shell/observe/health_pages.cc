@@ -42,6 +42,16 @@ struct Check {
   std::function<std::string()> failure;  // empty text: all is well
 };
 
+bool HasAlarm(const Status& status, kv::Alarm::Type type) {
+  return std::any_of(status.alarms.begin(), status.alarms.end(),
+                     [type](const kv::Alarm& alarm) { return alarm.type == type; });
+}
+
+std::string CorruptionOf(const Status& status) {
+  return HasAlarm(status, kv::Alarm::Type::kCorrupt) ? "alarm activated: CORRUPT"
+                                                     : status.inconsistency;
+}
+
 // What a node must be able to do, `no_leader` being the words for a missing one; empty if it needs none.
 std::string WhyNoLinearizableRead(const std::optional<Status>& status, bool belongs,
                                   const char* no_leader, const HealthChecks& checks) {
@@ -61,14 +71,15 @@ Page Health(const Target& target, const std::optional<Status>& status, bool belo
             const HealthChecks& checks) {
   std::string failure = WhyNoLinearizableRead(
       status, belongs, target.Has("serializable=true") ? "" : "RAFT NO LEADER", checks);
-  if (status && !status->inconsistency.empty() && !target.Has("exclude=CORRUPT")) {
+  if (status && !CorruptionOf(*status).empty() && !target.Has("exclude=CORRUPT")) {
     failure = "ALARM CORRUPT";
   }
   // With serializable=true this is a liveness probe, and a restart does not help a replay.
   if (failure.empty() && status->is_replaying && !target.Has("serializable=true")) {
     failure = kReplaying;
   }
-  if (failure.empty() && status->short_of_space && !target.Has("exclude=NOSPACE")) {
+  if (failure.empty() && (status->short_of_space || HasAlarm(*status, kv::Alarm::Type::kNoSpace)) &&
+      !target.Has("exclude=NOSPACE")) {
     failure = "ALARM NOSPACE";
   }
   return failure.empty()
@@ -124,7 +135,7 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
     return page;
   }
   std::vector<Check> ready = {
-      {"data_corruption", [&] { return status ? status->inconsistency : ""; }},
+      {"data_corruption", [&] { return status ? CorruptionOf(*status) : ""; }},
       {alive.name, [&] { return status && status->is_replaying ? kReplaying : alive.failure(); }},
       {"linearizable_read",
        [&] { return WhyNoLinearizableRead(status, belongs, "there is no leader", checks); }}};

@@ -27,14 +27,14 @@ using prometheus::MetricFamily;
 using prometheus::MetricType;
 using Labels = Scrape::Labels;
 
-constexpr std::array<const char*, 25> kMethods = {
-    "Put",           "Get",         "Delete",       "PutIfAbsent",
-    "CompareAndSet", "Txn",         "OpenSession",  "Status",
-    "Members",       "JoinCluster", "LeaveCluster", "Promote",
-    "Demote",        "Replace",     "UpdateMember", "TransferLeadership",
-    "CloseSession",  "Sessions",    "Range",        "DeleteRange",
-    "Compact",       "LeaseGrant",  "LeaseRevoke",  "LeaseTimeToLive",
-    "Leases"};
+constexpr std::array<const char*, 28> kMethods = {
+    "Put",           "Get",          "Delete",       "PutIfAbsent",
+    "CompareAndSet", "Txn",          "OpenSession",  "Status",
+    "Members",       "JoinCluster",  "LeaveCluster", "Promote",
+    "Demote",        "Replace",      "UpdateMember", "TransferLeadership",
+    "CloseSession",  "Sessions",     "Range",        "DeleteRange",
+    "Compact",       "LeaseGrant",   "LeaseRevoke",  "LeaseTimeToLive",
+    "Leases",        "Authenticate", "Auth",         "Alarm"};
 
 // In the order of ReadPath.
 constexpr std::array<const char*, 4> kReadPaths = {"quorum", "forwarded", "lease", "local"};

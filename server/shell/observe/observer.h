@@ -4,10 +4,13 @@
 #define LOCKSTEP_SERVER_SHELL_OBSERVE_OBSERVER_H_
 
 #include <functional>
+#include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "server/shell/driver/driver.h"
+#include "server/shell/observe/audit_log.h"
 #include "server/shell/observe/log.h"
 #include "server/shell/observe/metrics.h"
 
@@ -22,6 +25,10 @@ class NodeObserver final : public DriverObserver {
                std::function<void(std::string)> on_expelled,
                std::function<void(std::string)> on_diverged);
 
+  // While no driver runs.
+  void AuditTo(std::unique_ptr<AuditLog> audit) { audit_ = std::move(audit); }
+
+  void OnAudit(const std::vector<kv::AuditRecord>& records) override { audit_->Write(records); }
   void OnEvents(const std::vector<Event>& events, const Status& status) override;
   void OnSample(const Status& status) override;
   void OnLogSync(Duration took, std::size_t writes, std::size_t entries) override;
@@ -38,6 +45,7 @@ class NodeObserver final : public DriverObserver {
 
   NodeLog* const log_;
   Metrics* const metrics_;
+  std::unique_ptr<AuditLog> audit_;
   const std::function<void()> on_disk_failure_;
   const std::function<void(std::string)> on_expelled_;
   const std::function<void(std::string)> on_diverged_;

@@ -61,22 +61,6 @@ std::string HostOf(SSL* connection) {
 }
 
 // Empty unless it has exactly one.
-std::string CommonNameOf(const X509* certificate) {
-  const X509_NAME* const subject = X509_get_subject_name(certificate);
-  const int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
-  if (at < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0) {
-    return "";
-  }
-  unsigned char* bytes = nullptr;
-  const int length =
-      ASN1_STRING_to_UTF8(&bytes, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
-  std::string name =
-      length <= 0 ? ""
-                  : std::string(reinterpret_cast<char*>(bytes), static_cast<std::size_t>(length));
-  OPENSSL_free(bytes);
-  return name;
-}
-
 // All functions return one of OpenSSL's X509_V_ codes.
 class ChainVerifier {
  public:
@@ -217,6 +201,22 @@ int VerifierSlot() {
 }
 
 }  // namespace
+
+std::string CommonNameOf(const X509* certificate) {
+  const X509_NAME* const subject = X509_get_subject_name(certificate);
+  const int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+  if (at < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0) {
+    return "";
+  }
+  unsigned char* bytes = nullptr;
+  const int length =
+      ASN1_STRING_to_UTF8(&bytes, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
+  std::string name =
+      length <= 0 ? ""
+                  : std::string(reinterpret_cast<char*>(bytes), static_cast<std::size_t>(length));
+  OPENSSL_free(bytes);
+  return name;
+}
 
 AltNames AltNamesOf(const X509* certificate) {
   const std::unique_ptr<GENERAL_NAMES, decltype(&GENERAL_NAMES_free)> all(

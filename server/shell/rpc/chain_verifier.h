@@ -33,6 +33,9 @@ struct TrustSettings {
 // SSL_set1_host() or X509_VERIFY_PARAM_set1_ip_asc() gives it. InvalidArgument names a file and the cause.
 absl::Status RequireCertificate(SSL_CTX* context, const TrustSettings& settings);
 
+// Empty unless its subject has exactly one.
+std::string CommonNameOf(const X509* certificate);
+
 // The subjectAltNames of a certificate.
 struct AltNames {
   std::vector<std::string> ips;  // in network order: 4 or 16 bytes

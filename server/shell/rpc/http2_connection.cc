@@ -262,7 +262,8 @@ void Http2Connection::EndHeaders(Stream& stream) {
   }
   stream.call = stream.method->make();
   stream.call->peer = peer_;
-  stream.call->metadata = stream.metadata;
+  stream.call->metadata = std::move(stream.metadata);
+  stream.call->metadata.common_name = common_name_;
   stream.call->began = now_;
   if (stream.timeout) {
     stream.call->deadline = now_ + *stream.timeout;

@@ -15,6 +15,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
@@ -62,6 +63,11 @@ class Http2Connection {
 
   Http2Connection(const Http2Connection&) = delete;
   Http2Connection& operator=(const Http2Connection&) = delete;
+
+  // Of the client's verified certificate. Before the first bytes.
+  void SetCommonName(std::string name) {
+    common_name_ = std::make_shared<const std::string>(std::move(name));
+  }
 
   // Takes in what the client has sent by `now`, and begins the calls that are whole by then. False:
   // the connection is to be closed, once what TakeOutput() still has is sent.
@@ -137,6 +143,7 @@ class Http2Connection {
 
   const std::uint64_t id_;
   const std::shared_ptr<const std::string> peer_;
+  std::shared_ptr<const std::string> common_name_;
   Surroundings& surroundings_;
   nghttp2_session* session_ = nullptr;
   FrameFilter filter_;

@@ -67,6 +67,9 @@ struct Http2Connection::Stream final : public Client {
     return out.size() - sent + (has_tail() ? call->tail->bytes() : 0);
   }
   const std::string& peer() const override { return *connection.peer_; }
+  std::shared_ptr<const std::string> common_name() const override {
+    return connection.common_name_;
+  }
   std::string_view Header(std::string_view name) const override {
     const auto found = std::find_if(headers.begin(), headers.end(),
                                     [name](const auto& header) { return header.first == name; });

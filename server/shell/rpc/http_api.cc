@@ -10,6 +10,8 @@ void HttpRequest::TakeHeader(std::string_view name, std::string_view value) {
   constexpr std::string_view kPrefix = "grpc-metadata-";
   if (name.starts_with(kPrefix)) {
     metadata.emplace(name.substr(kPrefix.size()), value);
+  } else if (name == "authorization") {
+    metadata.emplace(name, value);
   } else if (name == "grpc-timeout") {
     timeout = rpc::ParseTimeout(value);
     if (!timeout) {

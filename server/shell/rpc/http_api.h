@@ -19,7 +19,7 @@
 
 namespace lockstep::server {
 
-// gRPC metadata: the headers "Grpc-Metadata-NAME", by NAME in lower case.
+// gRPC metadata: the headers "Grpc-Metadata-NAME", by NAME in lower case, and "authorization".
 using HttpMetadata = std::map<std::string, std::string, std::less<>>;
 
 struct HttpRequest {

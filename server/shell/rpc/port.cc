@@ -17,6 +17,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "server/shell/os/deferred_wakes.h"
+#include "server/shell/rpc/chain_verifier.h"
 #include "server/shell/rpc/relay.h"
 
 namespace lockstep::server::rpc {
@@ -440,6 +441,9 @@ void Port::Begin(Connection& connection, std::string first) {
     }
     connection.http2 =
         std::make_unique<Http2Connection>(connection.id, connection.peer, &surroundings_);
+    if (const X509* const certificate = connection.socket.verified_certificate()) {
+      connection.http2->SetCommonName(CommonNameOf(certificate));
+    }
     Hear(connection, first);
     return;
   }

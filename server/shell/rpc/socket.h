@@ -40,6 +40,13 @@ class Socket {
     return is_tls() ? SSL_get0_peer_certificate(tls_.get()) : nullptr;
   }
 
+  // The same if it was verified; null otherwise.
+  const X509* verified_certificate() const {
+    const bool verifies = is_tls() && (SSL_get_verify_mode(tls_.get()) & SSL_VERIFY_PEER) != 0;
+    return verifies && SSL_get_verify_result(tls_.get()) == X509_V_OK ? peer_certificate()
+                                                                      : nullptr;
+  }
+
   // How many bytes were read, above 0, or kLater or kClosed.
   ssize_t Read(char* to, std::size_t max);
   // How many bytes were taken, above 0, or kLater or kClosed. REQUIRES: `bytes` is not empty.

@@ -9,6 +9,8 @@ net::ClientOptions ClusterOf(const Invocation& invocation) {
   net::ClientOptions options;
   options.endpoints = invocation.endpoints;
   options.tls = invocation.tls;
+  options.user = invocation.user;
+  options.password = invocation.password;
   options.call_timeout = invocation.timeout;
   // A long timeout is for requests that take long.
   options.attempt_timeout = std::max(options.attempt_timeout, invocation.timeout / 5);

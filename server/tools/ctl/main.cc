@@ -54,9 +54,11 @@ class Runner {
     if (command.lease != 0) {
       return RunPutWithLease(command, invocation_, client_);
     }
-    return PrintOutcome(
-        client_.Put(command.key, command.value), json_,
-        [this, &command](const net::PutReply& reply) { return Print(command, reply, json_); });
+    return PrintOutcome(client_.Put(command.key, command.value, {},
+                                    {.without_previous = !command.with_previous && !json_}),
+                        json_, [this, &command](const net::PutReply& reply) {
+                          return Print(command, reply, json_);
+                        });
   }
   Printed operator()(const GetCommand& command) {
     return PrintOutcome(

@@ -1,10 +1,10 @@
-ctl_src = files('cluster.cc', 'copy_command.cc', 'downgrade_command.cc', 'export_command.cc',
+ctl_src = files('auth_commands.cc', 'cluster.cc', 'copy_command.cc', 'downgrade_command.cc', 'export_command.cc',
   'hold_command.cc', 'import_command.cc', 'job.cc', 'job_supervisor.cc', 'json.cc', 'key_line.cc',
   'key_variables.cc', 'lease_commands.cc', 'line_reader.cc', 'output.cc', 'process_tree.cc',
   'program.cc', 'range_commands.cc', 'recover_command.cc', 'snapshot_commands.cc',
   'transaction_text.cc', 'watch_command.cc')
 # These include CLI11, which is slow to compile: they share their groups.
-ctl_flags_src = files('cluster_subcommands.cc', 'completion.cc', 'coordination_subcommands.cc',
+ctl_flags_src = files('auth_subcommands.cc', 'cluster_subcommands.cc', 'completion.cc', 'coordination_subcommands.cc',
   'data_subcommands.cc', 'file_subcommands.cc', 'get_subcommand.cc', 'key_subcommands.cc',
   'lease_subcommands.cc', 'options.cc', 'range_flags.cc', 'snapshot_subcommands.cc')
 if grouped

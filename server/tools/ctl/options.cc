@@ -16,6 +16,7 @@
 #include "server/tools/ctl/json.h"
 #include "server/tools/ctl/key_variables.h"
 #include "server/tools/ctl/subcommands.h"
+#include "storage/status.h"
 
 namespace lockstep::server::ctl {
 namespace {
@@ -59,6 +60,7 @@ struct Arguments {
   std::string cert_file;
   std::string key_file;
   bool takes_any_certificate = false;
+  std::string user;
   std::string timeout = "10s";
   bool json = false;
   bool version = false;
@@ -127,6 +129,12 @@ void AddCommonFlags(CLI::App& app, Arguments* arguments) {
   app.add_flag("--insecure-skip-tls-verify", arguments->takes_any_certificate,
                "Speak TLS, and do not check the nodes' certificates: for those that make their own "
                "(auto-tls). Whoever answers may be anybody.");
+  app.add_option(
+         "--user", arguments->user,
+         "Log in as this user. Without a password, it is asked for or read from standard input. "
+         "Environment: LOCKSTEP_USER, which others do not see.")
+      ->type_name("NAME[:PASSWORD]")
+      ->envname("LOCKSTEP_USER");
   app.add_option("--timeout", arguments->timeout, "How long to try, such as 500ms or 10s.")
       ->type_name("TIME")
       ->default_str("10s");
@@ -160,6 +168,21 @@ absl::Status SetEndpoints(const Arguments& a, Invocation* invocation) {
     return Invalid(absl::StrCat("--discovery-srv: ", std::string(status.message())));
   }
   invocation->discovery_srv = a.discovery_srv;
+  return absl::OkStatus();
+}
+
+absl::Status SetUser(const std::string& text, Invocation* invocation) {
+  const std::size_t colon = text.find(':');
+  if (colon == 0) {
+    return Invalid("--user: the name is empty");
+  }
+  invocation->user = text.substr(0, colon);
+  if (colon != std::string::npos) {
+    invocation->password = text.substr(colon + 1);
+  } else if (!text.empty()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(invocation->password,
+                              ReadPassword("Password of " + text, /*confirms=*/false));
+  }
   return absl::OkStatus();
 }
 
@@ -283,6 +306,7 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
   AddCoordinationSubcommands(app, &subcommands);
   AddDataSubcommands(app, &subcommands);
   AddClusterSubcommands(app, &subcommands);
+  AddAuthSubcommands(app, &subcommands);
   AddFileSubcommands(app, &subcommands);
   AddSnapshotSubcommands(app, &subcommands);
   std::string shell;
@@ -357,6 +381,7 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
   if (const absl::Status status = net::Check(invocation.tls); !status.ok()) {
     return status;
   }
+  LOCKSTEP_RETURN_IF_ERROR(SetUser(parsed.user, &invocation));
   absl::StatusOr<Command> command = MakeCommand(app, subcommands);
   if (!command.ok()) {
     return command.status();

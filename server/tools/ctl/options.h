@@ -16,6 +16,7 @@
 #include "net/srv.h"
 #include "net/tls.h"
 #include "server/node/datadir/recover.h"
+#include "server/tools/ctl/auth_commands.h"
 #include "server/tools/ctl/copy_command.h"
 #include "server/tools/ctl/export_command.h"
 #include "server/tools/ctl/hold_command.h"
@@ -110,15 +111,14 @@ struct DowngradeCommand {
 
 // A command whose header has a function Run(command, invocation) needs no other mention than this one
 // and its flags (server/tools/ctl/subcommands.h).
-using Command =
-    std::variant<PutCommand, GetCommand, DeleteCommand, PutIfAbsentCommand, CompareAndSetCommand,
-                 TransactCommand, StatusCommand, MemberListCommand, MemberRemoveCommand,
-                 MemberPromoteCommand, MemberDemoteCommand, MemberReplaceCommand,
-                 MemberUpdateCommand, LeaderTransferCommand, RecoverCommand, DowngradeCommand,
-                 SessionListCommand, SessionCloseCommand, GetRangeCommand, DeleteRangeCommand,
-                 CompactCommand, WatchCommand, LeaseGrantCommand, LeaseRevokeCommand,
-                 LeaseListCommand, LeaseShowCommand, LeaseKeepAliveCommand, HoldCommand,
-                 ExportCommand, ImportCommand, CopyCommand, SnapshotCommand>;
+using Command = std::variant<
+    PutCommand, GetCommand, DeleteCommand, PutIfAbsentCommand, CompareAndSetCommand,
+    TransactCommand, StatusCommand, MemberListCommand, MemberRemoveCommand, MemberPromoteCommand,
+    MemberDemoteCommand, MemberReplaceCommand, MemberUpdateCommand, LeaderTransferCommand,
+    RecoverCommand, DowngradeCommand, SessionListCommand, SessionCloseCommand, GetRangeCommand,
+    DeleteRangeCommand, CompactCommand, WatchCommand, LeaseGrantCommand, LeaseRevokeCommand,
+    LeaseListCommand, LeaseShowCommand, LeaseKeepAliveCommand, HoldCommand, ExportCommand,
+    ImportCommand, CopyCommand, SnapshotCommand, AuthChangeCommand, AuthQueryCommand>;
 
 struct Invocation {
   // Set: print it and end with success (--help, --version, completion).
@@ -127,6 +127,8 @@ struct Invocation {
   std::string discovery_srv;           // set if endpoints is empty: the domain to look up
   net::DnsOptions dns;
   net::TlsFiles tls;
+  std::string user;  // empty: none
+  std::string password;
   Duration timeout = Seconds(10);
   bool json = false;
   Command command;

@@ -40,6 +40,8 @@ void AddCoordinationSubcommands(CLI::App& app, Subcommands* all);
 void AddDataSubcommands(CLI::App& app, Subcommands* all);
 // The running cluster: status, member, leader, session.
 void AddClusterSubcommands(CLI::App& app, Subcommands* all);
+// auth, user, role.
+void AddAuthSubcommands(CLI::App& app, Subcommands* all);
 // The files of a node that does not run: recover, downgrade.
 void AddFileSubcommands(CLI::App& app, Subcommands* all);
 // Files with all data: snapshot.

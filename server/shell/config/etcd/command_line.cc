@@ -102,7 +102,8 @@ class Translation {
           &Translation::TakeClients, &Translation::TakeMetrics, &Translation::TakeClientTls,
           &Translation::TakeClientProtocols, &Translation::TakePeers,
           &Translation::TakeInitialCluster, &Translation::TakeTiming, &Translation::TakeLimits,
-          &Translation::TakeHistory, &Translation::TakeLog, &Translation::TakeOwnSettings}) {
+          &Translation::TakeAuth, &Translation::TakeHistory, &Translation::TakeLog,
+          &Translation::TakeOwnSettings}) {
       if (absl::Status status = (this->*step)(); !status.ok()) {
         return status;
       }
@@ -507,6 +508,27 @@ class Translation {
       return Wrong(flag, absl::StrCat("'", text, "' is not a time such as 30m"));
     }
     return *time;
+  }
+
+  // As in etcd, a number out of range means the default.
+  absl::Status TakeAuth() {
+    std::int64_t ttl = 0;
+    std::int64_t cost = 0;
+    for (const auto& [flag, number] :
+         {std::pair("auth-token-ttl", &ttl), std::pair("bcrypt-cost", &cost)}) {
+      if (const std::string text = values_.Get(flag);
+          !text.empty() && !absl::SimpleAtoi(text, number)) {
+        return Wrong(flag, absl::StrCat("'", text, "' is not a whole number"));
+      }
+    }
+    if (ttl > 0) {
+      settings_.auth_token_ttl =
+          Seconds(std::min<std::int64_t>(ttl, std::int64_t{365} * 24 * 3600));
+    }
+    if (cost >= 4 && cost <= 31) {
+      settings_.bcrypt_cost = static_cast<std::uint64_t>(cost);
+    }
+    return absl::OkStatus();
   }
 
   absl::Status TakeHistory() {

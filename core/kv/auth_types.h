@@ -1,0 +1,150 @@
+// Authentication, permissions and alarms as plain data (docs/auth.md).
+
+#ifndef LOCKSTEP_CORE_KV_AUTH_TYPES_H_
+#define LOCKSTEP_CORE_KV_AUTH_TYPES_H_
+
+#include <compare>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/types.h"
+
+namespace lockstep::kv {
+
+// The user who must exist before authentication is enabled, and the role that permits everything.
+inline constexpr char kRoot[] = "root";
+
+// What a request has shown of its sender. The member that received it has verified a certificate or a
+// signature; everything else is decided by the replicated state.
+struct Credentials {
+  enum class Proof : std::uint8_t {
+    kNone = 0,
+    kMember,       // a member's own request, which needs no permission
+    kCertificate,  // `name` is its common name
+    kToken,        // a simple token: `name` is its digest, `number` the index of its LogIn
+    kJwt,          // `name` is the user, `number` the auth revision at which it was issued
+    kInvalid,      // a token that is malformed, expired or badly signed
+  };
+  Proof proof = Proof::kNone;
+  std::string name = {};
+  std::uint64_t number = 0;
+
+  static Credentials Member() { return {Proof::kMember}; }
+  friend bool operator==(const Credentials&, const Credentials&) = default;
+};
+
+// For a range of keys, written as in KeyRange. The numbers are etcd's.
+struct Permission {
+  enum class Type : std::uint8_t { kRead = 0, kWrite, kReadWrite };
+  std::string key = {};
+  std::string end = {};
+  Type type = Type::kRead;
+  friend bool operator==(const Permission&, const Permission&) = default;
+};
+
+// One change of etcd's Auth service. Fields that its action does not use are empty.
+struct AuthChange {
+  enum class Action : std::uint8_t {
+    kEnable = 1,
+    kDisable,
+    kAddUser,
+    kDeleteUser,
+    kChangePassword,
+    kGrantRole,
+    kRevokeRole,
+    kAddRole,
+    kDeleteRole,
+    kGrantPermission,
+    kRevokePermission,
+  };
+  Action action = Action::kEnable;
+  std::string user = {};
+  std::string role = {};
+  std::string password_hash = {};
+  bool no_password = false;  // of kAddUser: the user can only show a certificate
+  Permission permission = {};
+  friend bool operator==(const AuthChange&, const AuthChange&) = default;
+};
+
+// Issues a simple token. Only members propose it: once a password has matched `password_hash`, which must
+// still be the user's; or without a hash, for a request of their own.
+struct LogIn {
+  std::string user;
+  std::string password_hash;
+  std::string token_digest;
+  Duration time_to_live;  // in cluster time, from now or from its last renewal
+  friend bool operator==(const LogIn&, const LogIn&) = default;
+};
+// Renews the token of the request's credentials.
+struct RenewToken {
+  friend bool operator==(const RenewToken&, const RenewToken&) = default;
+};
+
+// An alarm that an operator has raised. While it is active, all members refuse what adds data (kNoSpace) or
+// every write (kCorrupt). The numbers are etcd's.
+struct Alarm {
+  enum class Type : std::uint8_t { kNoSpace = 1, kCorrupt };
+  NodeId member;
+  Type type = Type::kNoSpace;
+  friend auto operator<=>(const Alarm&, const Alarm&) = default;
+};
+struct SetAlarm {
+  Alarm alarm;
+  bool is_active = false;
+  friend bool operator==(const SetAlarm&, const SetAlarm&) = default;
+};
+
+// Results of these commands. Revisions are the store's.
+struct AuthChanged {
+  Revision revision;
+  friend bool operator==(const AuthChanged&, const AuthChanged&) = default;
+};
+struct TokenIssued {
+  Index token;
+  Revision revision;
+  friend bool operator==(const TokenIssued&, const TokenIssued&) = default;
+};
+struct AlarmSet {
+  bool was_active = false;
+  Revision revision;
+  friend bool operator==(const AlarmSet&, const AlarmSet&) = default;
+};
+
+struct AuthQuery {
+  enum class Kind : std::uint8_t {
+    kStatus = 1,    // anybody may ask
+    kRequireUser,   // only checks the credentials
+    kRequireRoot,   // the same
+    kUsers,         // their names
+    kRoles,         // their names
+    kUser,          // the roles of `name`
+    kRole,          // the permissions of `name`
+    kPasswordHash,  // of `name`; for members only
+  };
+  Kind kind = Kind::kStatus;
+  std::string name = {};
+};
+struct AuthInfo {
+  bool is_enabled = false;
+  std::uint64_t revision = 0;  // the auth revision
+  std::vector<std::string> names = {};
+  std::vector<Permission> permissions = {};
+  std::optional<std::string> password_hash = {};  // nullopt: the user has no password
+  friend bool operator==(const AuthInfo&, const AuthInfo&) = default;
+};
+
+// One change that an applied entry has made.
+struct AuditRecord {
+  Index index;
+  Revision revision;
+  std::string user;         // empty: anonymous, or the cluster itself
+  const char* action;       // such as "put", "expire" or "grant-role"
+  std::string subject;      // the key, user or role
+  std::string detail = {};  // the role that is granted, or the range of a permission
+};
+
+}  // namespace lockstep::kv
+
+#endif  // LOCKSTEP_CORE_KV_AUTH_TYPES_H_

@@ -1,0 +1,217 @@
+#include "server/node/assembly/access_guard.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "server/node/etcd/errors.h"
+#include "server/node/native/call.h"
+
+namespace lockstep::server {
+
+enum class AccessGuard::Need : std::uint8_t {
+  kNothing,     // anybody may call it, or the replica checks its requests
+  kKnownToken,  // the same, but the replica cannot wait for the entry of a new token
+  kUser,
+  kRoot,
+};
+
+// A method that is not listed is root's.
+AccessGuard::Need AccessGuard::NeedOf(std::string_view path) {
+  static constexpr std::pair<std::string_view, Need> kPrefixes[] = {
+      {"/etcdserverpb.KV/", Need::kNothing},
+      {"/lockstep.v1.Kv/", Need::kNothing},
+      {"/etcdserverpb.Lease/", Need::kNothing},
+      {"/etcdserverpb.Watch/", Need::kKnownToken},
+      {"/v3lockpb.Lock/", Need::kNothing},
+      {"/v3electionpb.Election/", Need::kNothing},
+      {"/grpc.health.v1.Health/", Need::kNothing},
+      // Before a password is hashed.
+      {"/etcdserverpb.Auth/UserAdd", Need::kRoot},
+      {"/etcdserverpb.Auth/UserChangePassword", Need::kRoot},
+      {"/etcdserverpb.Auth/", Need::kNothing},
+      {"/etcdserverpb.Maintenance/Status", Need::kUser},
+      {"/etcdserverpb.Maintenance/Alarm", Need::kUser},
+      {"/etcdserverpb.Cluster/MemberList", Need::kUser},
+      {"/lockstep.v1.Cluster/Status", Need::kUser},
+      {"/lockstep.v1.Cluster/Members", Need::kUser},
+  };
+  for (const auto& [prefix, need] : kPrefixes) {
+    if (path.starts_with(prefix)) {
+      return need;
+    }
+  }
+  return Need::kRoot;
+}
+
+// Keeps a stream's messages from its exchange until the replica has given its verdict.
+class AccessGuard::Held final : public rpc::Exchange {
+ public:
+  Held(AccessGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> serving)
+      : guard_(*guard),
+        client_(*client),
+        serving_(std::move(serving)),
+        number_(++guard->last_held_) {
+    guard_.held_.Add(number_, this);
+  }
+  ~Held() override { guard_.held_.Remove(number_); }
+  Held(const Held&) = delete;
+  Held& operator=(const Held&) = delete;
+
+  std::uint64_t number() const { return number_; }
+
+  void OnMessage(std::string message) override {
+    constexpr std::size_t kBytesMax = 16 << 20;
+    if (serving_ == nullptr) {
+      return;
+    }
+    if (is_released_) {
+      serving_->OnMessage(std::move(message));
+    } else if (bytes_ += sizeof message + message.size(); bytes_ <= kBytesMax) {
+      messages_.push_back(std::move(message));
+    } else {
+      Refuse(etcd::ErrorOf(Unserved::kQueueFull).value_or(absl::OkStatus()));
+    }
+  }
+  void OnHalfClosed() override {
+    is_half_closed_ = true;
+    if (is_released_ && serving_ != nullptr) {
+      serving_->OnHalfClosed();
+    }
+  }
+  void OnRoom() override {
+    if (serving_ != nullptr) {
+      serving_->OnRoom();
+    }
+  }
+
+  void Release() {
+    is_released_ = true;
+    for (std::string& message : std::exchange(messages_, {})) {
+      OnMessage(std::move(message));
+    }
+    if (is_half_closed_) {
+      OnHalfClosed();
+    }
+  }
+  void Refuse(const absl::Status& error) {
+    serving_.reset();
+    client_.Finish(etcd::ToStatus(error));
+  }
+
+ private:
+  AccessGuard& guard_;
+  rpc::Client& client_;
+  std::unique_ptr<rpc::Exchange> serving_;  // null once the stream is refused
+  const std::uint64_t number_;
+  std::vector<std::string> messages_;
+  std::size_t bytes_ = 0;
+  bool is_half_closed_ = false;
+  bool is_released_ = false;
+};
+
+// A token shows that this member may not have applied the enabling yet.
+bool AccessGuard::MustAsk(Need need, const kv::Credentials& credentials) const {
+  using Proof = kv::Credentials::Proof;
+  return need != Need::kNothing &&
+         (credentials.proof == Proof::kToken || credentials.proof == Proof::kJwt ||
+          (need != Need::kKnownToken && node_.dispatcher->auth_is_enabled()));
+}
+
+void AccessGuard::Ask(Need need, kv::Credentials credentials, Instant deadline,
+                      std::function<void(const ReplyResult&)> next) {
+  using Kind = kv::AuthQuery::Kind;
+  node_.dispatcher->Submit(
+      {.body = Read{.keys = {},
+                    .consistency = Consistency::kSerializable,
+                    .auth = kv::AuthQuery{need == Need::kRoot ? Kind::kRequireRoot
+                                                              : Kind::kRequireUser}},
+       .deadline = std::min(deadline, node_.Now() + node_.thresholds.request_timeout),
+       .done =
+           [this, next = std::move(next)](ReplyResult reply, const AnswerBytes::Hold&) {
+             run_([next, reply = std::move(reply)] { next(reply); });
+           },
+       .waits_for_leader = true,
+       .credentials = std::move(credentials)});
+}
+
+void AccessGuard::GuardUnary(const std::string& path, rpc::Method& method) {
+  method.serve = [this, need = NeedOf(path), is_native = path.starts_with("/lockstep."),
+                  serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
+    call->credentials = authenticator_.Resolve(call->metadata);
+    if (!MustAsk(need, call->credentials)) {
+      serve(std::move(call));
+      return;
+    }
+    const auto waiting = std::make_shared<std::unique_ptr<rpc::Call>>(std::move(call));
+    Ask(need, (*waiting)->credentials, (*waiting)->deadline,
+        [this, is_native, serve, waiting](const ReplyResult& reply) {
+          if (const std::optional<net::Error> error =
+                  is_native ? ErrorOf(node_, reply) : std::nullopt) {
+            rpc::Refuse(std::move(*waiting), StatusOf(*error));
+          } else if (const std::optional<absl::Status> status = etcd::ErrorOf(reply)) {
+            rpc::Refuse(std::move(*waiting), etcd::ToStatus(*status));
+          } else {
+            serve(std::move(*waiting));
+          }
+        });
+  };
+}
+
+void AccessGuard::GuardStream(const std::string& path, rpc::Method& method) {
+  method.open = [this, need = NeedOf(path), open = std::move(method.open)](
+                    rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+    client->credentials = [this, metadata = client->Metadata()] {
+      return authenticator_.Resolve(metadata);
+    };
+    std::unique_ptr<rpc::Exchange> serving = open(client);
+    kv::Credentials credentials = client->credentials();
+    if (serving == nullptr || !MustAsk(need, credentials)) {
+      return serving;
+    }
+    auto held = std::make_unique<Held>(this, client, std::move(serving));
+    Ask(need, std::move(credentials), Instant::Never(),
+        [this, need, number = held->number()](const ReplyResult& reply) {
+          Held* const open_stream = held_.Find(number);
+          if (open_stream == nullptr) {
+            return;
+          }
+          // A watch is denied in a response, as its client expects.
+          const bool has_verdict = std::holds_alternative<kv::CommandResult>(reply);
+          if (const std::optional<absl::Status> error = etcd::ErrorOf(reply);
+              error && !(need == Need::kKnownToken && has_verdict)) {
+            open_stream->Refuse(*error);
+          } else {
+            open_stream->Release();
+          }
+        });
+    return held;
+  };
+}
+
+void AccessGuard::GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run) {
+  run_ = std::move(run);
+  for (auto& [path, method] : *methods) {
+    if (method.open == nullptr) {
+      GuardUnary(path, method);
+    } else {
+      GuardStream(path, method);
+    }
+  }
+}
+
+void AccessGuard::GuardPeerPort(rpc::Methods* methods) {
+  for (auto& [path, method] : *methods) {
+    method.serve = [this, serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
+      call->metadata.common_name = nullptr;
+      call->credentials =
+          node_.verifies_peers ? kv::Credentials::Member() : authenticator_.Resolve(call->metadata);
+      serve(std::move(call));
+    };
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,65 @@
+#include "server/node/auth/authenticator.h"
+
+#include <cstddef>
+#include <optional>
+#include <utility>
+
+#include "server/node/auth/simple_token.h"
+
+namespace lockstep::server {
+namespace {
+
+using Proof = kv::Credentials::Proof;
+
+// Above what keys of 16,384 bits sign with any sensible name.
+constexpr std::size_t kTokenBytesMax = 16 << 10;
+
+}  // namespace
+
+kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
+  if (metadata.token.empty()) {
+    const bool has_name =
+        metadata.common_name != nullptr && node_.settings->certificates_name_users();
+    return has_name ? kv::Credentials{Proof::kCertificate, *metadata.common_name}
+                    : kv::Credentials();
+  }
+  const Instant now = node_.Now();
+  auto found = tokens_.find(metadata.token);
+  if (found == tokens_.end()) {
+    Known known{.credentials = {}, .due = now};
+    if (std::optional<kv::Credentials> simple = ParseSimpleToken(metadata.token)) {
+      known.credentials = *std::move(simple);
+    } else if (const std::optional<JwtClaims> claims =
+                   node_.crypto->uses_jwt() && metadata.token.size() <= kTokenBytesMax
+                       ? node_.crypto->VerifyJwt(metadata.token)
+                       : std::nullopt) {
+      known = {{Proof::kJwt, claims->user, claims->revision}, claims->expires};
+    } else {
+      return {Proof::kInvalid};
+    }
+    if (tokens_.size() >= node_.thresholds.cached_tokens_max) {
+      tokens_.clear();
+    }
+    found = tokens_.emplace(metadata.token, std::move(known)).first;
+  }
+  Known& known = found->second;
+  if (now < known.due) {
+    return known.credentials;
+  }
+  if (known.credentials.proof == Proof::kJwt) {
+    return {Proof::kInvalid};
+  }
+  if (node_.dispatcher->auth_is_enabled()) {
+    known.due = now + node_.settings->auth_token_ttl / 4;
+    // If it fails, the token may expire early, and its client logs in again.
+    node_.dispatcher->Submit({.body = kv::RenewToken{},
+                              .deadline = now + node_.thresholds.request_timeout,
+                              .done = [](const ReplyResult&, const AnswerBytes::Hold&) {},
+                              .forwards = true,
+                              .waits_for_leader = true,
+                              .credentials = known.credentials});
+  }
+  return known.credentials;
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,56 @@
+#include "server/node/auth/simple_token.h"
+
+#include <charconv>
+#include <cstddef>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/etcd_files/sha256.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr std::size_t kLetters = 16;
+// More than the 91 bits of the letters, and few enough for a std::string to hold without an allocation.
+constexpr std::size_t kDigestBytes = 15;
+
+std::string DigestOf(std::string_view letters) {
+  Sha256 hash;
+  hash.Add(letters);
+  return hash.Finish().substr(0, kDigestBytes);
+}
+
+}  // namespace
+
+std::optional<kv::Credentials> ParseSimpleToken(std::string_view token) {
+  if (token.find('.') != kLetters) {
+    return std::nullopt;
+  }
+  std::uint64_t index = 0;
+  const char* const last = token.data() + token.size();
+  const auto [end, error] = std::from_chars(token.data() + kLetters + 1, last, index);
+  if (error != std::errc() || end != last) {
+    return std::nullopt;
+  }
+  return kv::Credentials{kv::Credentials::Proof::kToken, DigestOf(token.substr(0, kLetters)),
+                         index};
+}
+
+std::variant<std::string, ReplyResult> IssueSimpleToken(const ServiceContext& node,
+                                                        kv::LogIn log_in, Instant deadline) {
+  const std::string letters = node.crypto->RandomLetters(kLetters);
+  log_in.token_digest = DigestOf(letters);
+  ReplyResult reply = node.dispatcher->Execute({.body = std::move(log_in),
+                                                .deadline = deadline,
+                                                .done = nullptr,
+                                                .forwards = true,
+                                                .waits_for_leader = true,
+                                                .credentials = kv::Credentials::Member()});
+  const auto* const result = std::get_if<kv::CommandResult>(&reply);
+  if (const auto* const issued = std::get_if<kv::TokenIssued>(result)) {
+    return absl::StrCat(letters, ".", issued->token.value);
+  }
+  return reply;
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,44 @@
+// Passwords and signed tokens. lockstepd uses bcrypt and JWT; the simulator only spends their time.
+
+#ifndef LOCKSTEP_SERVER_NODE_BASE_AUTH_CRYPTO_H_
+#define LOCKSTEP_SERVER_NODE_BASE_AUTH_CRYPTO_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "core/types.h"
+
+namespace lockstep::server {
+
+struct JwtClaims {
+  std::string user;
+  std::uint64_t revision = 0;  // the auth revision
+  Instant expires = Instant::Never();
+};
+
+// Thread-safe.
+class AuthCrypto {
+ public:
+  virtual ~AuthCrypto() = default;
+
+  // These two take long on purpose. InvalidArgument: the password cannot be hashed whole.
+  virtual absl::StatusOr<std::string> HashPassword(const std::string& password) = 0;
+  virtual bool PasswordMatches(const std::string& password, const std::string& hash) = 0;
+
+  // That nobody can guess.
+  virtual std::string RandomLetters(std::size_t count) = 0;
+
+  // Whether logins get a JWT instead of a simple token.
+  virtual bool uses_jwt() const = 0;
+  // REQUIRES: uses_jwt().
+  virtual absl::StatusOr<std::string> SignJwt(const std::string& user, std::uint64_t revision) = 0;
+  // Nullopt unless it is well-formed and has this cluster's signature. REQUIRES: uses_jwt().
+  virtual std::optional<JwtClaims> VerifyJwt(const std::string& token) = 0;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_BASE_AUTH_CRYPTO_H_

@@ -1,0 +1,68 @@
+#include "server/shell/observe/audit_log.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstddef>
+#include <cstring>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "absl/time/time.h"
+#include "core/utf8.h"
+#include "server/node/base/text.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr std::size_t kQueuedBytesMax = 64 << 20;
+
+// Bytes that are no UTF-8 are given as base64, under another name.
+std::string MemberOf(const char* name, const std::string& bytes) {
+  return IsUtf8(bytes) ? absl::StrCat(",\"", name, "\":", JsonString(bytes))
+                       : absl::StrCat(",\"", name, "_base64\":\"", absl::Base64Escape(bytes), "\"");
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<AuditLog>> AuditLog::Open(const std::string& path, EventLog* log) {
+  const int descriptor = open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+  if (descriptor < 0) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("audit-log: ", path, ": ", std::strerror(errno)));
+  }
+  return std::unique_ptr<AuditLog>(new AuditLog(descriptor, log));
+}
+
+AuditLog::AuditLog(int descriptor, EventLog* log)
+    : descriptor_(descriptor),
+      log_(*log),
+      writer_(std::make_unique<LineWriter>(descriptor, kQueuedBytesMax)) {}
+
+AuditLog::~AuditLog() {
+  writer_->Flush(Seconds(2));
+  writer_.reset();
+  close(descriptor_);
+}
+
+void AuditLog::Write(const std::vector<kv::AuditRecord>& records) {
+  const std::string time =
+      absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", absl::Now(), absl::UTCTimeZone());
+  for (const kv::AuditRecord& record : records) {
+    const bool is_written = writer_->Put(
+        absl::StrCat(R"({"time":")", time, R"(","index":)", record.index.value,
+                     ",\"revision\":", record.revision.value, MemberOf("user", record.user),
+                     MemberOf("action", record.action), MemberOf("subject", record.subject),
+                     record.detail.empty() ? "" : MemberOf("detail", record.detail),
+                     dropped_ == 0 ? "" : absl::StrCat(",\"dropped_before\":", dropped_), "}"));
+    dropped_ = is_written ? 0 : dropped_ + 1;
+  }
+  if (dropped_ > 0) {
+    log_.WriteLimited(LogLevel::kError, "audit-dropped", Seconds(10), "audit-dropped",
+                      {Field("records", dropped_)});
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,40 @@
+// The audit log: a line of JSON for each change, appended to a file by a thread of its own (docs/auth.md).
+
+#ifndef LOCKSTEP_SERVER_SHELL_OBSERVE_AUDIT_LOG_H_
+#define LOCKSTEP_SERVER_SHELL_OBSERVE_AUDIT_LOG_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "core/kv/auth_types.h"
+#include "server/node/base/event_log.h"
+#include "server/shell/os/line_writer.h"
+
+namespace lockstep::server {
+
+class AuditLog {
+ public:
+  // `log` must outlive the result. InvalidArgument names the file and the cause.
+  static absl::StatusOr<std::unique_ptr<AuditLog>> Open(const std::string& path, EventLog* log);
+  ~AuditLog();
+  AuditLog(const AuditLog&) = delete;
+  AuditLog& operator=(const AuditLog&) = delete;
+
+  // For one thread. Never waits: what the file is too slow for is dropped, and both logs say so.
+  void Write(const std::vector<kv::AuditRecord>& records);
+
+ private:
+  AuditLog(int descriptor, EventLog* log);
+
+  const int descriptor_;
+  EventLog& log_;
+  std::unique_ptr<LineWriter> writer_;
+  std::uint64_t dropped_ = 0;  // since the last line
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_SHELL_OBSERVE_AUDIT_LOG_H_
