@@ -1,0 +1,200 @@
+"""The requests that the differential test does not send, and the differences that it accepts."""
+
+import dataclasses
+from typing import Any, Callable
+
+from differential_calls import Failure, Outcome
+from differential_requests import ALARM_ACTIVATE, OPEN_END, STABLE_SORT_MAX, TTL_MAX, State, Step, messages_in
+
+Version = tuple[int, ...]
+EVERY_VERSION = (99,)
+# The default of --max-request-bytes.
+REQUEST_BYTES_MAX = 1536 * 1024
+
+
+@dataclasses.dataclass(frozen=True)
+class Rule:
+    name: str
+    reason: str
+    function: Callable[..., Any]
+    # The rule holds for versions of etcd before this one.
+    before: Version
+
+
+# function(step, state) tells whether the step is withheld.
+WITHHELD: list[Rule] = []
+# function(step, state, etcd, lockstep) returns the two outcomes without the difference, or None if it is not there.
+ACCEPTED: list[Rule] = []
+
+
+def rule(rules: list[Rule], before: Version = EVERY_VERSION) -> Callable[[Any], Any]:
+    """The name of the function is that of the rule, and its docstring is the reason."""
+    def add(function: Any) -> Any:
+        rules.append(Rule(function.__name__, ' '.join(function.__doc__.split()), function, before))
+        return function
+    return add
+
+
+def parts(step: Step, name: str) -> list[Any]:
+    """The messages of this type, at any depth."""
+    return [each for request in step.requests for each in messages_in(request) if each.DESCRIPTOR.name == name]
+
+
+def is_reversed(span: Any) -> bool:
+    return span.range_end not in (b'', OPEN_END) and span.range_end < span.key
+
+
+def fails(outcome: Outcome, text: str = '') -> bool:
+    return bool(outcome) and isinstance(outcome[-1], Failure) and text in outcome[-1].text
+
+
+# Requests that crash etcd, or that have no defined response.
+
+@rule(WITHHELD)
+def unknown_alarm_action(step: Step, _: State) -> bool:
+    """Crashes etcd."""
+    return step.method == 'Alarm' and step.request.action not in range(3)
+
+
+@rule(WITHHELD)
+def put_that_keeps_part_of_a_deleted_key(step: Step, _: State) -> bool:
+    """Crashes etcd: its check for duplicate keys overlooks a delete without an upper bound, and the put then fails
+    in the middle of the transaction."""
+    return step.method == 'Txn' and any(
+        (put.ignore_value or put.ignore_lease) and delete.range_end == OPEN_END and put.key >= delete.key
+        for delete in parts(step, 'DeleteRangeRequest') for put in parts(step, 'PutRequest'))
+
+
+@rule(WITHHELD)
+def long_list_of_permissions(step: Step, state: State) -> bool:
+    """etcd's order of permissions with the same key is not defined in a longer list."""
+    return step.method == 'RoleGrantPermission' and len(state.permissions.get(step.request.name, [])) >= STABLE_SORT_MAX
+
+
+@rule(WITHHELD)
+def permission_for_a_reversed_range(step: Step, state: State) -> bool:
+    """Whether etcd permits a range that ends before its start depends on the shape of its tree of permissions."""
+    return state.auth_enabled and step.caller.user not in (None, 'root') and any(
+        is_reversed(each) for name in ('RangeRequest', 'DeleteRangeRequest', 'Compare', 'WatchCreateRequest')
+        for each in parts(step, name))
+
+
+# Deliberate differences after which the states of the servers would differ.
+
+@rule(WITHHELD)
+def unknown_permission_type(step: Step, _: State) -> bool:
+    """etcd stores a permission that permits nothing. Lockstep refuses it."""
+    return step.method == 'RoleGrantPermission' and step.request.perm.permType not in range(3)
+
+
+@rule(WITHHELD)
+def unknown_alarm_type(step: Step, _: State) -> bool:
+    """etcd lists an alarm that has no effect. Lockstep does not raise it."""
+    return step.method == 'Alarm' and step.request.action == ALARM_ACTIVATE and step.request.alarm not in range(3)
+
+
+@rule(WITHHELD)
+def negative_revision_in_txn(step: Step, state: State) -> bool:
+    """etcd takes it for compacted in a transaction, and for the current revision elsewhere. Lockstep always takes it
+    for the current revision."""
+    return step.method == 'Txn' and any(each.revision < min(state.compacted, 0)
+                                        for each in parts(step, 'RangeRequest'))
+
+
+@rule(WITHHELD)
+def zero_byte_in_password(step: Step, _: State) -> bool:
+    """Lockstep refuses to set such a password, because the system's bcrypt would ignore the rest of it."""
+    return step.method in ('UserAdd', 'UserChangePassword') and '\0' in step.request.password
+
+
+@rule(WITHHELD)
+def second_grant_behind_same_key(step: Step, state: State) -> bool:
+    """A second grant for a range replaces the first. etcd fails to, and keeps both, if the role has an earlier
+    permission with the same key."""
+    if step.method != 'RoleGrantPermission':
+        return False
+    ends = [end for key, end in state.permissions.get(step.request.name, []) if key == step.request.perm.key]
+    return step.request.perm.range_end in ends[1:]
+
+
+# Deliberate differences in responses.
+
+Outcomes = tuple[Outcome, Outcome] | None
+
+
+def is_denied(outcome: Outcome) -> bool:
+    return any(fails(outcome, text) for text in ('permission denied', 'user name is empty', 'invalid auth token'))
+
+
+def is_alarm(outcome: Outcome) -> bool:
+    return fails(outcome, 'database space exceeded') or fails(outcome, 'corrupt cluster')
+
+
+def is_progress(response: Any) -> bool:
+    return not (isinstance(response, Failure) or response.created or response.canceled or response.events)
+
+
+@rule(ACCEPTED)
+def auth_status_is_public(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """Anybody may ask whether authentication is enabled, as from etcd 3.7 on."""
+    return ([], []) if step.method == 'AuthStatus' and is_denied(etcd) and not fails(lockstep) else None
+
+
+@rule(ACCEPTED)
+def permission_before_alarm(_: Step, state: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """Of two reasons to refuse a write, etcd names the alarm and Lockstep the missing permission."""
+    return ([], []) if state.alarms and state.auth_enabled and is_alarm(etcd) and is_denied(lockstep) else None
+
+
+@rule(ACCEPTED)
+def argument_before_caller(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """Of two reasons to refuse a request, etcd names the caller or an alarm, and Lockstep an argument that is never
+    valid."""
+    match step.method:
+        case 'LeaseGrant':
+            is_invalid = step.request.TTL > TTL_MAX and fails(lockstep, 'too large lease TTL')
+        case 'Compact':
+            is_invalid = step.request.revision < 0 and fails(lockstep, 'has been compacted')
+        case 'RoleGrantPermission':
+            is_invalid = not step.request.HasField('perm') and fails(lockstep, 'permission not given')
+        case _:
+            is_invalid = False
+    return ([], []) if is_invalid and (is_denied(etcd) or is_alarm(etcd)) else None
+
+
+@rule(ACCEPTED)
+def size_before_content(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """Of two reasons to refuse a request that is too large, Lockstep names the size and etcd the other one."""
+    is_too_large = fails(lockstep, 'request is too large') and step.request.ByteSize() > REQUEST_BYTES_MAX
+    is_invalid = fails(etcd) and etcd[-1].code in ('INVALID_ARGUMENT', 'UNAUTHENTICATED')
+    return ([], []) if is_too_large and is_invalid else None
+
+
+@rule(ACCEPTED)
+def caller_before_password(_: Step, __: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """Lockstep checks the caller before it hashes a password, so only root learns that one is too long."""
+    return ([], []) if fails(etcd, 'password length exceeds 72 bytes') and is_denied(lockstep) else None
+
+
+@rule(ACCEPTED)
+def anonymous_asks_for_itself(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """etcd lets an anonymous caller look up the user with the empty name, which never exists. Lockstep refuses."""
+    is_case = step.method == 'UserGet' and not step.request.name and fails(etcd, 'user name not found')
+    return ([], []) if is_case and fails(lockstep, 'user name is empty') else None
+
+
+@rule(ACCEPTED)
+def compaction_to_zero_again(step: Step, state: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """It removes nothing. etcd lets it succeed only once, and Lockstep until something has been compacted."""
+    is_case = step.method == 'Compact' and step.request.revision == state.compacted == 0
+    return ([], []) if is_case and fails(etcd, 'has been compacted') and not fails(lockstep) else None
+
+
+@rule(ACCEPTED)
+def progress_just_before_the_start(step: Step, state: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """For a watcher that starts at the next revision, Lockstep reports the current one, from which a client would
+    resume correctly. etcd leaves the request for progress unanswered."""
+    if any(each.start_revision == state.revision + 1 for each in parts(step, 'WatchCreateRequest')):
+        return etcd, [each for each in lockstep
+                      if each in etcd or not (is_progress(each) and each.header.revision == state.revision)]
+    return None

@@ -1,0 +1,120 @@
+#!/usr/bin/env python3
+"""Sends the same seeded random requests to etcd and to Lockstep, and compares responses and errors.
+
+The requests are divided into rounds. Each round has new servers and the next seed, so `--seed S` with the seed that
+a difference names repeats it in the first round. differential_rules.py lists what is not sent and which differences
+are accepted, and differential_old_etcd.py does so for etcd before 3.6. The data directories are in TMPDIR. Skipped
+without etcd or python3-grpcio. Speaks TAP.
+"""
+
+import argparse
+import contextlib
+import importlib.util
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from typing import Iterator
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(os.path.dirname(HERE), 'e2e'))
+
+if importlib.util.find_spec('grpc') is None:
+    print('1..0 # SKIP there is no python3-grpcio')
+    sys.exit(0)
+
+from differential_calls import Side  # noqa: E402
+from differential_compare import Round, Tally  # noqa: E402
+from differential_rules import ACCEPTED, EVERY_VERSION, WITHHELD, Version, fails  # noqa: E402
+from etcd_members import Members, wait  # noqa: E402
+from server_calls import Method, methods  # noqa: E402
+
+ROUND_REQUESTS = 2000
+PLANTED_REQUESTS = 300
+
+
+def version_of(etcd: str) -> Version:
+    text = subprocess.run([etcd, '--version'], check=True, capture_output=True, text=True).stdout
+    found = re.search(r'(\d+)\.(\d+)\.(\d+)', text)
+    assert found, f'no version in: {text}'
+    return tuple(map(int, found.groups()))
+
+
+def dotted(version: Version) -> str:
+    return '.'.join(map(str, version))
+
+
+class Runner:
+    def __init__(self, etcd: str, lockstepd: str, known: dict[str, Method]) -> None:
+        self.programs = [[etcd], [lockstepd, 'etcd']]
+        self.version = version_of(etcd)
+        self.methods = known
+
+    @contextlib.contextmanager
+    def server(self, program: list[str], *flags: str) -> Iterator[Side]:
+        with Members(program) as members:
+            member = members.start('--bcrypt-cost=4', '--auth-token-ttl=3600', *flags)
+            wait('a linearizable read', lambda: member.request('POST', '/v3/kv/range', '{"key":"YQ=="}')[0] == 200)
+            side = Side(f'127.0.0.1:{member.client}', self.methods)
+            with side.server.channel:
+                yield side
+            if member.process.poll() is not None:
+                comment(f'{program[0]} has exited:', *(line[:300] for line in member.log().splitlines()[-20:]))
+
+    def run(self, seed: int, requests: int, *lockstep_flags: str) -> Tally:
+        tally = Tally(self.methods)
+        for number, done in enumerate(range(0, requests, ROUND_REQUESTS)):
+            with self.server(self.programs[0]) as etcd, self.server(self.programs[1], *lockstep_flags) as lockstep:
+                Round(etcd, lockstep, self.version, seed + number, tally).run(min(ROUND_REQUESTS, requests - done))
+        return tally
+
+
+def comment(*lines: str) -> None:
+    for line in lines:
+        print(f'# {line}', flush=True)
+
+
+def summarize(tally: Tally, version: Version) -> None:
+    comment(f'etcd {dotted(version)}: {tally.sent.total()} requests, of which {tally.succeeded.total()} succeeded; '
+            f'{len(tally.errors)} distinct errors; {tally.events} watch events')
+    for title, rules in (('not sent', WITHHELD), ('accepted', ACCEPTED)):
+        for rule in (each for each in rules if version < each.before):
+            versions = '' if rule.before == EVERY_VERSION else f' (etcd before {dotted(rule.before)})'
+            comment(f'{title} {tally.rules[rule]} times: {rule.name}{versions}: {rule.reason}')
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('bin', help='the folder of lockstepd')
+    parser.add_argument('--etcd', default=shutil.which('etcd'), help='the reference; by default the one in PATH')
+    parser.add_argument('--requests', type=int, default=4000)
+    parser.add_argument('--seed', type=int, default=1)
+    options = parser.parse_args()
+    if options.etcd is None:
+        print('1..0 # SKIP there is no etcd')
+        return 0
+    with tempfile.TemporaryDirectory(prefix='lockstep-test-') as folder:
+        runner = Runner(os.path.abspath(options.etcd), os.path.abspath(os.path.join(options.bin, 'lockstepd')),
+                        methods(os.path.dirname(os.path.dirname(HERE)), folder))
+        tally = runner.run(options.seed, options.requests)
+        planted = runner.run(1, PLANTED_REQUESTS, '--max-txn-ops=2')
+    summarize(tally, runner.version)
+    # Each case has the lines that tell why it fails.
+    cases = {
+        'Lockstep responds as etcd does': [line for each in tally.differences for line in each.lines()],
+        'every method, field and enum value is generated': sorted(tally.coverage.missing),
+        'every method succeeds at least once': sorted(set(tally.sent) - set(tally.succeeded)),
+        'another --max-txn-ops is found': [] if any(
+            fails(each.lockstep, 'too many operations') for each in planted.differences) else ['it was not found'],
+    }
+    print(f'1..{len(cases)}')
+    for number, (name, faults) in enumerate(cases.items(), 1):
+        print(f'{"not ok" if faults else "ok"} {number} - {name}')
+        comment(*faults)
+    return 1 if any(cases.values()) else 0
+
+
+if __name__ == '__main__':
+    sys.exit(main())
