@@ -34,7 +34,7 @@ HASHED_PASSWORDS = {base64.b64encode(hashed).decode(): password for password, ha
 ODD_HASHES = ['not base64!', 'bm8gaGFzaA==', 'bm8gaGFzaA']
 INVALID_TOKENS = ['', 'garbage', 'abcdefghijklmnop.1', 'a.b.c']
 
-KV_WEIGHTS = {'Range': 18, 'Put': 18, 'DeleteRange': 4, 'Txn': 22, 'Compact': 1, 'Watch': 1.2, 'Alarm': 0.6,
+KV_WEIGHTS = {'Range': 18, 'Put': 18, 'DeleteRange': 4, 'Txn': 22, 'Compact': 0.6, 'Watch': 2.5, 'Alarm': 0.6,
               'LeaseGrant': 4, 'LeaseRevoke': 1.5, 'LeaseTimeToLive': 3, 'LeaseLeases': 1, 'LeaseKeepAlive': 1.5}
 AUTH_WEIGHTS = {'AuthEnable': 0.2, 'AuthDisable': 0.2, 'AuthStatus': 1, 'Authenticate': 2, 'UserAdd': 1.5,
                 'UserGet': 1.2, 'UserList': 0.6, 'UserDelete': 0.5, 'UserChangePassword': 0.8, 'UserGrantRole': 2.5,
@@ -82,6 +82,7 @@ class State:
     def __init__(self) -> None:
         self.revision = 1
         self.compacted = -1
+        self.put_and_delete_revisions: set[int] = set()
         self.auth_enabled = False
         self.passwords: dict[str, str] = {}
         self.logged_in: set[str] = set()
@@ -93,6 +94,9 @@ class State:
         request = step.request
         self.revision = max(self.revision, response.header.revision)
         match step.method:
+            case 'Txn' if {'PutResponse', 'DeleteRangeResponse'} <= {
+                    each.DESCRIPTOR.name for each in messages_in(response)}:
+                self.put_and_delete_revisions.add(response.header.revision)
             case 'Compact':
                 self.compacted = request.revision
             case 'AuthEnable':

@@ -198,3 +198,19 @@ def progress_just_before_the_start(step: Step, state: State, etcd: Outcome, lock
         return etcd, [each for each in lockstep
                       if each in etcd or not (is_progress(each) and each.header.revision == state.revision)]
     return None
+
+
+@rule(ACCEPTED)
+def nested_read_during_corruption(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """The alarm CORRUPT lets reads pass. etcd takes every nested transaction for a write, and Lockstep does not."""
+    is_read = not parts(step, 'PutRequest') and not parts(step, 'DeleteRangeRequest')
+    return ([], []) if len(parts(step, 'TxnRequest')) > 1 and is_read and fails(etcd, 'corrupt cluster') else None
+
+
+@rule(ACCEPTED)
+def whole_compacted_revision(step: Step, state: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """If the compacted revision changed a key twice, a watch from there gets both events. etcd has lost the first."""
+    if step.method != 'Watch' or state.compacted not in state.put_and_delete_revisions:
+        return None
+    return etcd, [each for each in lockstep if each in etcd or isinstance(each, Failure)
+                  or not any(event.kv.mod_revision == state.compacted for event in each.events)]

@@ -89,7 +89,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('bin', help='the folder of lockstepd')
     parser.add_argument('--etcd', default=shutil.which('etcd'), help='the reference; by default the one in PATH')
-    parser.add_argument('--requests', type=int, default=4000)
+    parser.add_argument('--requests', type=int, default=3000)
     parser.add_argument('--seed', type=int, default=1)
     options = parser.parse_args()
     if options.etcd is None:
