@@ -31,7 +31,8 @@ ODD_PASSWORDS = ['', 'one\0', 'one\0two', 'pässword', 'p' * 71, 'p' * 72, 'p' *
 HASHES = {'one': b'$2a$04$....................../jXsjbv6ulYU/jRrg/deC3embPWlkqW',
           'two': b'$2b$04$......................pAilkl8EPiwCHN0zo7NFO60/lDzwTNa'}
 HASHED_PASSWORDS = {base64.b64encode(hashed).decode(): password for password, hashed in HASHES.items()}
-ODD_HASHES = ['not base64!', 'bm8gaGFzaA==', 'bm8gaGFzaA']
+MALFORMED_HASHES = ['not base64!', 'bm8gaGFzaA']
+ODD_HASHES = [*MALFORMED_HASHES, base64.b64encode(b'no hash').decode()]
 INVALID_TOKENS = ['', 'garbage', 'abcdefghijklmnop.1', 'a.b.c']
 
 KV_WEIGHTS = {'Range': 18, 'Put': 18, 'DeleteRange': 4, 'Txn': 22, 'Compact': 0.6, 'Watch': 2.5, 'Alarm': 0.6,
@@ -85,6 +86,7 @@ class State:
         self.put_and_delete_revisions: set[int] = set()
         self.auth_enabled = False
         self.passwords: dict[str, str] = {}
+        self.without_password: set[str] = set()
         self.logged_in: set[str] = set()
         self.permissions: dict[str, list[tuple[bytes, bytes]]] = {}
         self.alarms: set[tuple[int, int]] = set()
@@ -107,11 +109,14 @@ class State:
             case 'Authenticate':
                 self.logged_in.add(request.name)
             case 'UserAdd' | 'UserChangePassword':
+                if step.method == 'UserAdd' and request.options.no_password:
+                    self.without_password.add(request.name)
                 hashed = request.hashedPassword if step.method == 'UserChangePassword' else ''
                 self.passwords[request.name] = request.password or HASHED_PASSWORDS.get(hashed, '')
                 self.logged_in.discard(request.name)
             case 'UserDelete':
                 self.passwords.pop(request.name, None)
+                self.without_password.discard(request.name)
                 self.logged_in.discard(request.name)
             case 'RoleGrantPermission':
                 granted = self.permissions.setdefault(request.name, [])

@@ -4,7 +4,8 @@ import dataclasses
 from typing import Any, Callable
 
 from differential_calls import Failure, Outcome
-from differential_requests import ALARM_ACTIVATE, OPEN_END, STABLE_SORT_MAX, TTL_MAX, State, Step, messages_in
+from differential_requests import (ALARM_ACTIVATE, MALFORMED_HASHES, OPEN_END, STABLE_SORT_MAX, TTL_MAX, State, Step,
+                                   messages_in)
 
 Version = tuple[int, ...]
 EVERY_VERSION = (99,)
@@ -42,6 +43,11 @@ def parts(step: Step, name: str) -> list[Any]:
 
 def is_reversed(span: Any) -> bool:
     return span.range_end not in (b'', OPEN_END) and span.range_end < span.key
+
+
+def has_malformed_hash(step: Step) -> bool:
+    return (step.method == 'UserChangePassword' and not step.request.password
+            and step.request.hashedPassword in MALFORMED_HASHES)
 
 
 def fails(outcome: Outcome, text: str = '') -> bool:
@@ -105,6 +111,12 @@ def negative_revision_in_txn(step: Step, state: State) -> bool:
 def zero_byte_in_password(step: Step, _: State) -> bool:
     """Lockstep refuses to set such a password, because the system's bcrypt would ignore the rest of it."""
     return step.method in ('UserAdd', 'UserChangePassword') and '\0' in step.request.password
+
+
+@rule(WITHHELD)
+def malformed_hash_without_use(step: Step, state: State) -> bool:
+    """Lockstep refuses a hashedPassword that is not base64. etcd ignores it for a user who has no password."""
+    return has_malformed_hash(step) and step.request.name in state.without_password
 
 
 @rule(WITHHELD)
@@ -174,6 +186,22 @@ def size_before_content(step: Step, _: State, etcd: Outcome, lockstep: Outcome) 
 def caller_before_password(_: Step, __: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
     """Lockstep checks the caller before it hashes a password, so only root learns that one is too long."""
     return ([], []) if fails(etcd, 'password length exceeds 72 bytes') and is_denied(lockstep) else None
+
+
+@rule(ACCEPTED)
+def hash_before_user(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """Of two reasons to refuse a change of password, etcd names the unknown user, and Lockstep the hashedPassword
+    that is not base64."""
+    is_case = has_malformed_hash(step) and fails(etcd, 'user name not found')
+    return ([], []) if is_case and fails(lockstep, 'no password user') else None
+
+
+@rule(ACCEPTED)
+def lease_before_key(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
+    """For a put that keeps the value of a missing key and has an unknown lease, Lockstep always names the lease. etcd
+    names the key if the put is in a transaction."""
+    is_case = step.method == 'Txn' and any(put.ignore_value and put.lease for put in parts(step, 'PutRequest'))
+    return ([], []) if is_case and fails(etcd, 'key not found') and fails(lockstep, 'lease not found') else None
 
 
 @rule(ACCEPTED)
