@@ -110,19 +110,20 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   const auto refuse = [&](WatchRefused::Reason reason) {
     Say(stream, WatchRefused{reason, machine.revision()});
   };
+  // In the order of etcd.
+  if (static_cast<std::int64_t>(request.start.value) < 0) {  // as the client sent it
+    return refuse(WatchRefused::Reason::kNoSuchRevision);
+  }
   const kv::KeyRange& keys = request.keys;
   const kv::Authorizer authorizer = machine.Authorize(request.credentials);
   if (const std::optional<kv::CommandError> denial = authorizer.CheckRead(keys.key, keys.end)) {
     return Say(stream, WatchRefused{WatchRefused::Reason::kDenied, machine.revision(), *denial});
   }
-  if (request.id != 0 && stream.watches.count(request.id) != 0) {
-    return refuse(WatchRefused::Reason::kIdTaken);
-  }
   if (!keys.end.empty() && keys.end != kv::kNoEnd && keys.end <= keys.key) {
     return refuse(WatchRefused::Reason::kEmptyRange);
   }
-  if (static_cast<std::int64_t>(request.start.value) < 0) {  // as the client sent it
-    return refuse(WatchRefused::Reason::kNoSuchRevision);
+  if (request.id != 0 && stream.watches.count(request.id) != 0) {
+    return refuse(WatchRefused::Reason::kIdTaken);
   }
   if (stream.watches.size() >= kWatchesOfStreamMax) {
     return refuse(WatchRefused::Reason::kTooMany);

@@ -283,6 +283,15 @@ class MemberChangeRule : public NodeListener {
     }
   }
 
+  // Whether the denial is right, AuthJudge decides.
+  static void Check(const SimNode& node, const Pending& pending, const kv::CommandResult& result) {
+    if (!std::holds_alternative<kv::CommandError>(result) || pending.asked.has_value() ||
+        pending.request.credentials == kv::Credentials::Member()) {
+      Break("answers fit their requests", node,
+            "denies a change of members that it has begun, or a member's own");
+    }
+  }
+
   template <class Result>
   static void Check(const SimNode& node, const Pending&, const Result&) {
     Break("answers fit their requests", node,

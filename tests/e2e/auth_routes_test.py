@@ -18,7 +18,7 @@ import grpc
 from auth_support import FAST, done, enable, log_in
 from etcd_members import Members, b64
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
-from nodes import run_tests
+from nodes import free_ports, run_tests
 
 # Who is served.
 ANYONE = 'anyone'
@@ -26,6 +26,7 @@ USER = 'any user'
 OWNER = 'a user with a permission for the key'
 ROOT = 'root'
 NOBODY = 'not on this port'
+UNCHECKED = "Raft's messages, which only peer certificates protect (tls_layouts_test.py)"
 
 # In requests: a key, and a lease to which it is attached.
 KEY = '$key'
@@ -91,7 +92,7 @@ CLIENT_PORT = {
     'lockstep.v1.Kv/PutIfAbsent': (OWNER, {'key': KEY}),
     'lockstep.v1.Kv/CompareAndSet': (OWNER, {'key': KEY}),
     'lockstep.v1.Kv/Txn': (OWNER, {'otherwise': [{'get': {'key': KEY}}]}),
-    'lockstep.v1.Kv/Execute': (OWNER, {'txn': '$txn'}),
+    'lockstep.v1.Kv/Execute': (OWNER, {'session': {'id': 1, 'sequence': 1}, 'txn': '$txn'}),
     'lockstep.v1.Kv/OpenSession': (USER, {'time_to_live_ms': 10000}),
     'lockstep.v1.Kv/CloseSession': (USER, {'session_id': 1}),
     'lockstep.v1.Kv/Sessions': (ROOT, {}),
@@ -113,20 +114,21 @@ CLIENT_PORT = {
     'grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': (ANYONE, {'list_services': ''}),
 }
 
-# Without certificates. What is not listed is not served there.
-NO_MEMBER = ['http://127.0.0.1:1']
+# Without certificates. What is not listed is not served there. These requests are validated first.
+LEARNER = '$learner'
 PEER_PORT = {
     **{name: entry for name, entry in CLIENT_PORT.items() if name.startswith('lockstep.v1.Cluster/')},
     'lockstep.v1.Cluster/Status': (ANYONE, {}),
     'lockstep.v1.Cluster/Members': (ANYONE, {}),
-    'lockstep.v1.Cluster/JoinCluster': (ROOT, {'incarnation': 7, 'peer_address': '127.0.0.1:1',
-                                               'client_address': '127.0.0.1:2', 'stay_learner': True}),
-    'etcdserverpb.Cluster/MemberAdd': (ROOT, {'peerURLs': NO_MEMBER, 'isLearner': True}),
-    'etcdserverpb.Cluster/MemberRemove': (ROOT, {'ID': STRANGER}),
-    'etcdserverpb.Cluster/MemberUpdate': (ROOT, {'ID': STRANGER, 'peerURLs': NO_MEMBER}),
-    'etcdserverpb.Cluster/MemberPromote': (ROOT, {'ID': STRANGER}),
+    'lockstep.v1.Cluster/JoinCluster': (ROOT, {
+        'cluster_id': '$cluster', 'incarnation': 7, 'rules_known': 99, 'stay_learner': True,
+        'peer_address': '127.0.0.1:$port1', 'client_address': '127.0.0.1:$port2'}),
+    'etcdserverpb.Cluster/MemberAdd': (ROOT, {'peerURLs': ['http://127.0.0.1:$port1'], 'isLearner': True}),
+    'etcdserverpb.Cluster/MemberRemove': (ROOT, {'ID': LEARNER}),
+    'etcdserverpb.Cluster/MemberUpdate': (ROOT, {'ID': LEARNER, 'peerURLs': ['http://127.0.0.1:$port1']}),
+    'etcdserverpb.Cluster/MemberPromote': (ROOT, {'ID': LEARNER}),
     'lockstep.v1.Forming/Look': (ANYONE, {}),
-    'lockstep.v1.Peer/Exchange': (ANYONE, {}),
+    'lockstep.v1.Peer/Exchange': (UNCHECKED, {}),
 }
 
 PAGES = ('/metrics', '/health', '/version', '/livez', '/readyz')
@@ -185,34 +187,48 @@ class Walk:
         self.api = api
         enable(member)
         self.logins = {}
+        self.ports = free_ports(3)
 
     def token(self, user):
         return self.logins[user]['headers']['Authorization'] if user else ''
 
     def reset(self, owner):
-        """Undoes the last request, and returns a key and a lease of `owner`."""
+        """Undoes the last request, and returns what stands for what in the next one."""
         if not self.logins or not self.member.call('auth/status').get('enabled'):
             self.member.call('auth/enable')
             self.logins = {user: log_in(self.member, user) for user in LEASES}
-        root = self.logins['root']
-        for user, lease in LEASES.items():
-            self.member.call('lease/grant', {'ID': lease, 'TTL': 600}, **root)
-            for key in (f'{user}/k', f'{user}/k/{lease:x}'):  # the second one holds a lock and leads an election
-                done(self.member.call('kv/put', {'key': b64(key), 'lease': lease}, **root))
-        return b64(f'{owner}/k'), LEASES[owner]
 
-    def fill(self, request, key, lease):
+        def call(path, request=None):
+            return self.member.call(path, request, **self.logins['root'])
+        for user, lease in LEASES.items():
+            call('lease/grant', {'ID': lease, 'TTL': 600})
+            for key in (f'{user}/k', f'{user}/k/{lease:x}'):  # the second one holds a lock and leads an election
+                done(call('kv/put', {'key': b64(key), 'lease': lease}))
+        url = f'http://127.0.0.1:{self.ports[0]}'
+        members = call('cluster/member/list')
+        learners = {each['peerURLs'][0]: each for each in members['members'] if each.get('isLearner')}
+        learner = learners.pop(url, None)
+        for other in learners.values():
+            done(call('cluster/member/remove', {'ID': other['ID']}))
+        learner = learner or done(call('cluster/member/add', {'peerURLs': [url], 'isLearner': True}))['member']
+        key = b64(f'{owner}/k')
         txn = self.api.serialize('etcdserverpb.TxnRequest', {'success': [{'request_put': {'key': key}}]})
-        text = json.dumps(request).replace(KEY, key).replace(LEASE, str(lease)).replace('$txn', b64(txn))
-        return json.loads(text)
+        return {KEY: key, LEASE: LEASES[owner], LEARNER: learner['ID'], '$txn': b64(txn), '$port1': self.ports[1],
+                '$port2': self.ports[2], '$cluster': members['header']['cluster_id']}
+
+    def fill(self, request, owner):
+        values = self.reset(owner)
+        return json.loads(re.sub(r'\$\w+', lambda found: str(values[found[0]]), json.dumps(request)))
 
     def check(self, routes, send):
         wrong = []
         for name, (served, request) in routes.items():
+            if served == UNCHECKED:
+                continue
             for user, owner, lets_in in (('', 'alice', [ANYONE]), ('alice', 'root', [ANYONE, USER]),
                                          ('alice', 'alice', [ANYONE, USER, OWNER]),
                                          ('root', 'alice', [ANYONE, USER, OWNER, ROOT])):
-                response = send(name, self.fill(request, *self.reset(owner)), self.token(user))
+                response = send(name, self.fill(request, owner), self.token(user))
                 got = ('denied' if DENIAL.search(response) else
                        'absent' if re.search('^UNIMPLEMENTED: (unknown|$)|Not Found', response) else
                        'stuck' if re.search('DEADLINE_EXCEEDED|invalid auth token', response) else 'served')
@@ -226,7 +242,7 @@ class Walk:
             self.check(routes, lambda *arguments: self.api.call(channel, *arguments))
 
     def gateway(self, root):
-        routes = dict(re.findall(r'\{"(/[^"]+)", "/([^"]+)"\}', read(root, 'server/shell/http/gateway.cc')))
+        routes = dict(re.findall(r'\{"(/[^"]+)", "/([^"]+/[^"]+)"\}', read(root, 'server/shell/http/gateway.cc')))
         assert '/kv/range' in routes, 'the table of routes has moved'
 
         def send(path, request, token):
@@ -250,7 +266,7 @@ class Walk:
 def main():
     root = sys.argv[1]
     with Members([os.path.abspath(os.path.join(sys.argv[2], 'lockstepd')), 'etcd']) as members:
-        member = members.start(FAST)
+        member = members.start(FAST, '--max-learners=2')
         api = Api(root, members.directory)
         walk = Walk(member, api)
         return run_tests({

@@ -163,11 +163,39 @@ enable-v2: true
         assert member.call('maintenance/status')['dbSizeQuota'] == '8589934592'
 
 
+def a_survivor_is_forced_into_a_new_cluster(program):
+    with Members(program, 3) as members:
+        survivor = members.start()
+        assert 'header' in members.leader().put('k')
+        old = survivor.call('kv/range', {'key': b64('k')})
+        for member in members.all:
+            member.kill()
+        stranger, lost = members.all[1:]
+        members.spawn(stranger, members.command(stranger, []))
+        clusters = set()
+        for flags in (['--force-new-cluster'], ['--force-new-cluster'], []):
+            survivor.kill()
+            members.spawn(survivor, members.command(survivor, flags))
+            wait('it listens', survivor.is_listening)
+            read = survivor.call('kv/range', {'key': b64('k')})
+            assert read['kvs'] == old['kvs'] and 'header' in survivor.put('other'), read
+            assert [each['name'] for each in survivor.call('cluster/member/list')['members']] == ['m0']
+            clusters.add(read['header']['cluster_id'])
+        assert len(clusters) == 1 and old['header']['cluster_id'] not in clusters, clusters
+
+        members.all.remove(stranger)
+        stranger.kill()
+        assert 'member' in survivor.call('cluster/member/add', {'peerURLs': [f'http://127.0.0.1:{lost.peer}']})
+        members.spawn(lost, members.command(lost, ['--initial-cluster-state=existing', '--data-dir=empty']))
+        wait('it listens', lost.is_listening)
+        wait('it has the data', lambda: lost.call('kv/range', {'key': b64('k')}).get('kvs') == old['kvs'])
+
+
 def main():
     program = [os.path.abspath(os.path.join(sys.argv[1], 'lockstepd')), 'etcd']
     tests = {f'{row[0]}: {row[2]}': lambda row=row: a_flag_counts(program, *row) for row in RANGES}
     for test in (own_settings_cannot_change_who_a_member_is, https_and_a_local_http_port,
-                 a_unix_socket_and_https_metrics, a_file_with_a_port_for_http):
+                 a_unix_socket_and_https_metrics, a_file_with_a_port_for_http, a_survivor_is_forced_into_a_new_cluster):
         tests[test.__name__.replace('_', ' ')] = lambda test=test: test(program)
     return run_tests(tests)
 

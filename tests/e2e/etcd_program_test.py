@@ -333,7 +333,7 @@ def tests(cluster: Cluster) -> dict[str, Callable[[], None]]:
         expect(cluster.stop('one'), -signal.SIGTERM)
         expect(cluster.stop('two', signal.SIGINT), -signal.SIGINT)
         assert one.says('closed etcd server')
-        run = subprocess.run([cluster.program, '--force-new-cluster'], capture_output=True, check=False, text=True)
+        run = subprocess.run([cluster.program, '--proxy=on'], capture_output=True, check=False, text=True)
         expect((run.returncode, run.stderr.count('\n')), (2, 1))
         version = subprocess.run([cluster.program, '--version'], capture_output=True, check=True, text=True).stdout
         expect(version.splitlines()[0], 'etcd Version: 3.6.14')

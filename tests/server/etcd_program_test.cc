@@ -193,9 +193,6 @@ TEST(EtcdFlagsTest, EachMistakeIsNamed) {
        "--watch-progress-notify-interval: a unit is missing, as in 10m"},
       {{"--auto-compaction-mode=never"},
        "--auto-compaction-mode: 'never' is neither periodic nor revision"},
-      {{"--force-new-cluster"},
-       "--force-new-cluster: this is not served; 'lockstepctl recover' makes a new cluster of one "
-       "member's data"},
       {{"--discovery-srv=example.org"},
        "--discovery-srv: this is not served; list the members in --initial-cluster"},
       {{"--config-file=/nowhere/etcd.yml"}, "/nowhere/etcd.yml: No such file or directory"},

@@ -47,7 +47,8 @@ struct StartedAsEtcd {
   std::vector<std::string> client_urls;  // where clients reach it
   std::vector<Peer> initial_cluster;     // of its first start; this node among them
   bool joins = false;                    // then it was added to a running cluster before
-  ClusterId cluster;                     // 0: not known yet
+  bool forces_new_cluster = false;
+  ClusterId cluster;  // 0: not known yet
   std::uint64_t learners_max = 1;
   std::vector<std::string> log_outputs;  // "stderr", "stdout" or paths of files
   // For the log, which begins with them: all flags with their values, and what is to be known of them.

@@ -9,6 +9,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "server/node/auth/authenticator.h"
 #include "server/node/auth/simple_token.h"
 #include "server/node/etcd/errors.h"
@@ -20,6 +21,9 @@ namespace {
 
 using Action = kv::AuthChange::Action;
 using Kind = kv::AuthQuery::Kind;
+
+constexpr char kNoPassword[] =
+    "auth: authentication failed, password was given for no password user";
 
 std::string PathOf(const char* name) { return absl::StrCat("/etcdserverpb.Auth/", name); }
 
@@ -95,8 +99,7 @@ absl::StatusOr<pb::AuthenticateResponse> Authenticate(const EtcdCall& call,
   }
   const kv::AuthInfo& user = std::get<ReadResult>(read).auth;
   if (!user.password_hash) {
-    return absl::UnknownError(
-        "auth: authentication failed, password was given for no password user");
+    return absl::UnknownError(kNoPassword);
   }
   if (user.password_hash->empty() ||
       !node.crypto->PasswordMatches(request.password(), *user.password_hash)) {
@@ -149,8 +152,10 @@ absl::StatusOr<pb::AuthUserChangePasswordResponse> ChangePassword(
   if (!request.password().empty()) {
     LOCKSTEP_ASSIGN_OR_RETURN(change.password_hash,
                               call.node->crypto->HashPassword(request.password()));
-  } else if (!absl::Base64Unescape(request.hashedpassword(), &change.password_hash)) {
-    return absl::InvalidArgumentError("hashedPassword is not base64");
+  } else if (!absl::Base64Unescape(request.hashedpassword(), &change.password_hash) ||
+             absl::Base64Escape(change.password_hash).size() !=
+                 absl::StrReplaceAll(request.hashedpassword(), {{"\r", ""}, {"\n", ""}}).size()) {
+    return absl::UnknownError(kNoPassword);  // as etcd has it
   }
   return Change<pb::AuthUserChangePasswordResponse>(call, std::move(change));
 }

@@ -76,16 +76,21 @@ absl::Status Answer(const ServiceContext&, const lockstep::Status& status,
                     const pb::AlarmRequest& request, pb::AlarmResponse* response) {
   for (const kv::Alarm& alarm : AlarmsOf(status)) {
     const auto type = static_cast<pb::AlarmType>(alarm.type);
-    if (request.action() == pb::AlarmRequest::GET &&
-        (request.alarm() == pb::NONE || request.alarm() == type)) {
+    if (request.alarm() == pb::NONE || request.alarm() == type) {
       AddAlarm(alarm, response);
     }
   }
   return absl::OkStatus();
 }
 
-// REQUIRES: IsAlarmChange(request).
+// As in etcd, an unknown action or type needs root too, and does nothing.
 absl::StatusOr<Batcher::Asked<pb::AlarmResponse>> AskAlarmChange(const pb::AlarmRequest& request) {
+  if (!pb::AlarmRequest::AlarmAction_IsValid(request.action()) ||
+      (request.alarm() != pb::NOSPACE && request.alarm() != pb::CORRUPT)) {
+    return Batcher::Asked<pb::AlarmResponse>{
+        Read{.keys = {}, .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireRoot}},
+        [](ReplyResult&, pb::AlarmResponse*) {}};
+  }
   const kv::SetAlarm set{{{request.memberid()}, static_cast<kv::Alarm::Type>(request.alarm())},
                          request.action() == pb::AlarmRequest::ACTIVATE};
   return Batcher::Asked<pb::AlarmResponse>{
@@ -95,12 +100,6 @@ absl::StatusOr<Batcher::Asked<pb::AlarmResponse>> AskAlarmChange(const pb::Alarm
           AddAlarm(set.alarm, response);
         }
       }};
-}
-
-bool IsAlarmChange(const pb::AlarmRequest& request) {
-  return (request.action() == pb::AlarmRequest::ACTIVATE ||
-          request.action() == pb::AlarmRequest::DEACTIVATE) &&
-         (request.alarm() == pb::NOSPACE || request.alarm() == pb::CORRUPT);
 }
 
 // There is nothing to do: what is free in the file is used again.
@@ -243,7 +242,8 @@ rpc::Method AlarmMethod(Batcher* batcher) {
   return rpc::Unary<rpc::Call>([list, change](std::unique_ptr<rpc::Call> call) {
     pb::AlarmRequest request;
     const rpc::Method& chosen =
-        request.ParseFromString(call->request) && IsAlarmChange(request) ? change : list;
+        request.ParseFromString(call->request) && request.action() != pb::AlarmRequest::GET ? change
+                                                                                            : list;
     std::unique_ptr<rpc::Call> own = chosen.make();
     own->TakeRequestOf(*call);
     chosen.serve(std::move(own));

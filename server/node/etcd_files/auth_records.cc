@@ -119,6 +119,10 @@ absl::StatusOr<kv::AuthRows> ReadAuth(const bolt::Reader& reader, const std::str
                    ? absl::OkStatus()
                    : absl::DataLossError(file + ": corrupt: a role cannot be read");
       }));
+  // The file does not tell when a password has changed: as late as possible.
+  for (kv::UserRow& user : rows.users) {
+    user.password_revision = state.revision;
+  }
   if (state != kv::AuthRow()) {
     rows.state = state;
   }

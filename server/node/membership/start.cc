@@ -8,6 +8,8 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "server/node/base/address.h"
+#include "server/node/base/contact.h"
+#include "server/node/base/host.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_directory.h"
@@ -75,6 +77,32 @@ void LearnPeerAddress(const Host& host, Settings* settings, EventLog* log) {
   }
 }
 
+// etcd's --force-new-cluster. Does nothing to the only member, so that a flag which is left in place costs no
+// copy and no revisions at each start.
+absl::Status ForceNewCluster(const Host& host, const Settings& settings, EventLog* log) {
+  const std::filesystem::path directory = settings.data_dir;
+  const bool is_unfinished = MayExist(host.files, directory / kRecoveryName);
+  if (!is_unfinished && !MayExist(host.files, directory / kMemberFileName)) {
+    return absl::OkStatus();  // without data, or recovered and not started since
+  }
+  RecoverOptions options;
+  options.data_dir = directory;
+  options.new_cluster_name = absl::StrCat("forced-", DrawIncarnation(host.environment).value);
+  options.peer_address = settings.advertised_peer_address().ToString();
+  options.client_address = ToText(Contact{settings.etcd->name, settings.etcd->client_urls});
+  LOCKSTEP_ASSIGN_OR_RETURN(const RecoverPlan plan, PlanRecovery(host.files, options));
+  if (plan.members.members.size() == 1 && plan.members.Find(plan.node) != nullptr) {
+    return absl::OkStatus();
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::filesystem::path copy, Recover(host, options));
+  log->Write(LogLevel::kWarning, "new-cluster-forced", {Field("old_files", copy.string())});
+  return absl::OkStatus();
+}
+
+bool ForcesNewCluster(const Settings& settings) {
+  return settings.etcd && settings.etcd->forces_new_cluster;
+}
+
 // Before joining or bootstrapping can create an empty node beside the data that was meant.
 absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, EventLog* log) {
   const std::filesystem::path folder = settings.data_dir;
@@ -83,9 +111,12 @@ absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, Ev
     return absl::FailedPreconditionError(absl::StrCat("data-dir: ", found.message()));
   }
   if (MayExist(host.files, folder / kRecoveryName)) {
-    return absl::FailedPreconditionError(
-        absl::StrCat(settings.data_dir,
-                     ": 'lockstepctl recover' was cut off here: run it again, it will finish"));
+    if (!ForcesNewCluster(settings)) {
+      return absl::FailedPreconditionError(
+          absl::StrCat(settings.data_dir,
+                       ": 'lockstepctl recover' was cut off here: run it again, it will finish"));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(ForceNewCluster(host, settings, log));
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(host.files, folder));
   LOCKSTEP_RETURN_IF_ERROR(FollowMemberDirectory(host, settings, log));
@@ -126,6 +157,12 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
     return StartFailure{ExitCode::kDataFolder, std::string(prepared.message())};
   }
   LearnPeerAddress(host, settings, log);
+  if (const absl::Status forced =
+          ForcesNewCluster(*settings) ? ForceNewCluster(host, *settings, log) : absl::OkStatus();
+      !forced.ok()) {
+    return StartFailure{ExitCode::kDataFolder,
+                        absl::StrCat("--force-new-cluster: ", forced.message())};
+  }
   LearnCluster(host, settings, log);
   for (int starts = 1;; ++starts) {
     const absl::StatusOr<bool> record_decides = RecordDecides(host.files, settings->data_dir);

@@ -78,6 +78,9 @@ struct CallMetadata {
     if (name == "token" || (name == "authorization" && token.empty())) {
       constexpr std::string_view kScheme = "Bearer ";
       token = value.substr(value.starts_with(kScheme) ? kScheme.size() : 0);
+      if (token.empty()) {
+        token = "-";  // invalid rather than absent, so that the client logs in
+      }
     }
   }
   // Whether the call is held during an election.

@@ -63,10 +63,10 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     refused_greedy_ += admits ? 0 : 1;
     return admits;
   };
-  options.serve_http = [this](int connection) {
+  options.serve_http = [this](int connection, const std::string& peer) {
     // It is another descriptor or two for a client that has one.
     if (LeavesDescriptors(connection, kKeptFromClients)) {
-      pages_->Serve(connection);
+      pages_->Serve(connection, peer);
     } else {
       close(connection);
     }
@@ -90,7 +90,9 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
                   [](const Url& url) { return url.is_encrypted; })) {
     monitors.name = "monitors";
     monitors.pages = find_page;
-    monitors.serve_http = [this](int connection) { metrics_pages_->Serve(connection); };
+    monitors.serve_http = [this](int connection, const std::string&) {
+      metrics_pages_->Serve(connection);
+    };
     metrics_port_ = std::make_unique<rpc::Port>(std::move(monitors));
   }
   return metrics_listeners_.Start([this](int connection, bool is_plaintext) {

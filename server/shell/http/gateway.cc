@@ -390,10 +390,9 @@ class Gateway::UnaryAnswer final : public HttpAnswer {
   // On the port's thread.
   static void Begin(const rpc::Method& method, const HttpRequest& head, const std::string& request,
                     const std::shared_ptr<Outbox>& outbox) {
-    static const auto peer = std::make_shared<const std::string>("http");
     std::unique_ptr<rpc::Call> call = method.make();
     call->request = request;
-    call->peer = peer;
+    call->peer = std::make_shared<const std::string>(head.peer);
     call->began = Driver::Now();
     call->deadline = head.timeout ? call->began + *head.timeout : Instant::Never();
     for (const auto& [name, value] : head.metadata) {

@@ -45,7 +45,8 @@ constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kDaemonId = ~std::uint64_t{0};
 
 // Without its body.
-HttpRequest RequestOf(MHD_Connection* connection, const char* method, const char* path) {
+HttpRequest RequestOf(MHD_Connection* connection, const char* method, const char* path,
+                      const std::map<int, std::string>& peers) {
   const auto add = [](void* request, MHD_ValueKind, const char* name, const char* value) {
     static_cast<HttpRequest*>(request)->TakeHeader(absl::AsciiStrToLower(name),
                                                    value == nullptr ? "" : value);
@@ -54,6 +55,8 @@ HttpRequest RequestOf(MHD_Connection* connection, const char* method, const char
   HttpRequest request;
   request.method = method;
   request.path = path;
+  request.peer =
+      peers.at(MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd);
   MHD_get_connection_values(connection, MHD_HEADER_KIND, add, &request);
   return request;
 }
@@ -196,13 +199,14 @@ struct HttpServer::Callbacks {
       return Answer(self.api_, request.connection,
                     {"text/plain", "this origin is not allowed: see --cors\n", MHD_HTTP_FORBIDDEN});
     }
-    const auto serve = [&self, id = request.id,
-                        head = RequestOf(request.connection, "POST", path)](std::string body) {
-      HttpRequest whole = head;
-      whole.body = std::move(body);
-      whole.has_more = true;
-      return self.api_.serve(std::move(whole), [&self, id] { self.Wake(id); });
-    };
+    const auto serve =
+        [&self, id = request.id,
+         head = RequestOf(request.connection, "POST", path, self.peers_)](std::string body) {
+          HttpRequest whole = head;
+          whole.body = std::move(body);
+          whole.has_more = true;
+          return self.api_.serve(std::move(whole), [&self, id] { self.Wake(id); });
+        };
     self.HandOver(request, RespondByWebSocket(DescriptorOf(request.connection), key, serve));
     return MHD_YES;
   }
@@ -213,7 +217,7 @@ struct HttpServer::Callbacks {
     HttpServer& self = *request.server;
     if (request.answer == nullptr) {
       self.receiving_bytes_ -= request.body.size();
-      HttpRequest whole = RequestOf(request.connection, method, path);
+      HttpRequest whole = RequestOf(request.connection, method, path, self.peers_);
       whole.body = std::exchange(request.body, {});
       whole.received.Update(request.received);
       request.answer =
@@ -298,9 +302,9 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(Pages pages, HttpA
   return server;
 }
 
-void HttpServer::Serve(int connection) {
+void HttpServer::Serve(int connection, std::string peer) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  accepted_.push_back(connection);
+  accepted_.emplace(connection, std::move(peer));
   WakeLocked();
 }
 
@@ -324,7 +328,7 @@ HttpServer::~HttpServer() {
   if (daemon_ != nullptr) {
     MHD_stop_daemon(daemon_);
   }
-  for (const int connection : accepted_) {
+  for (const auto& [connection, peer] : accepted_) {
     close(connection);
   }
   for (const int descriptor : {epoll_, wake_}) {
@@ -364,7 +368,7 @@ void HttpServer::Loop() {
 bool HttpServer::TakeArrivals() {
   eventfd_t count = 0;
   eventfd_read(wake_, &count);
-  std::vector<int> accepted;
+  std::map<int, std::string> accepted;
   std::vector<std::uint64_t> woken;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
@@ -374,7 +378,8 @@ bool HttpServer::TakeArrivals() {
     accepted.swap(accepted_);
     woken.swap(woken_);
   }
-  for (const int connection : accepted) {
+  for (auto& [connection, peer] : accepted) {
+    peers_[connection] = std::move(peer);
     Add(connection);
   }
   for (const std::uint64_t id : woken) {

@@ -6,8 +6,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
+#include <string>
 #include <string_view>
 #include <thread>
 #include <unordered_map>
@@ -35,7 +37,7 @@ class HttpServer {
   HttpServer& operator=(const HttpServer&) = delete;
 
   // Serves a connection, which is the server's from now on. Any thread.
-  void Serve(int connection);
+  void Serve(int connection, std::string peer = "");
 
  private:
   struct Request;
@@ -70,10 +72,11 @@ class HttpServer {
   MHD_Daemon* daemon_ = nullptr;
   int epoll_ = -1;
   int wake_ = -1;
+  std::map<int, std::string> peers_;  // by descriptor; an entry stays until that is used again
 
   std::mutex mutex_;
-  std::vector<int> accepted_;         // guarded by mutex_, as all below
-  std::vector<std::uint64_t> woken_;  // requests
+  std::map<int, std::string> accepted_;  // guarded by mutex_, as all below
+  std::vector<std::uint64_t> woken_;     // requests
   bool stopping_ = false;
 
   // The server's thread only.

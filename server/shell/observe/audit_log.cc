@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstddef>
 #include <cstring>
@@ -50,6 +51,8 @@ AuditLog::~AuditLog() {
 void AuditLog::Write(const std::vector<kv::AuditRecord>& records) {
   const std::string time =
       absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", absl::Now(), absl::UTCTimeZone());
+  dropped_ += writer_->TakeFailures();
+  std::uint64_t most_dropped = dropped_;
   for (const kv::AuditRecord& record : records) {
     const bool is_written = writer_->Put(
         absl::StrCat(R"({"time":")", time, R"(","index":)", record.index.value,
@@ -58,10 +61,11 @@ void AuditLog::Write(const std::vector<kv::AuditRecord>& records) {
                      record.detail.empty() ? "" : MemberOf("detail", record.detail),
                      dropped_ == 0 ? "" : absl::StrCat(",\"dropped_before\":", dropped_), "}"));
     dropped_ = is_written ? 0 : dropped_ + 1;
+    most_dropped = std::max(most_dropped, dropped_);
   }
-  if (dropped_ > 0) {
+  if (most_dropped > 0) {
     log_.WriteLimited(LogLevel::kError, "audit-dropped", Seconds(10), "audit-dropped",
-                      {Field("records", dropped_)});
+                      {Field("records", most_dropped)});
   }
 }
 

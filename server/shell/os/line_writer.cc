@@ -49,6 +49,11 @@ bool LineWriter::Flush(Duration timeout) {
                            [this] { return queued_bytes_ == 0; });
 }
 
+std::uint64_t LineWriter::TakeFailures() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return std::exchange(failures_, 0);
+}
+
 void LineWriter::Run() {
   std::unique_lock<std::mutex> lock(mutex_);
   while (true) {
@@ -59,8 +64,9 @@ void LineWriter::Run() {
     const std::string line = std::move(lines_.front());
     lines_.pop_front();
     lock.unlock();
-    Write(line);
+    const bool is_written = Write(line);
     lock.lock();
+    failures_ += is_written ? 0 : 1;
     queued_bytes_ -= line.size();
     if (queued_bytes_ == 0) {
       changed_.notify_all();
@@ -68,14 +74,14 @@ void LineWriter::Run() {
   }
 }
 
-void LineWriter::Write(const std::string& line) {
+bool LineWriter::Write(const std::string& line) {
   std::size_t written = 0;
   while (written < line.size()) {
     pollfd room{.fd = descriptor_, .events = POLLOUT, .revents = 0};
     if (poll(&room, 1, kLookEveryMs) == 0) {
       const std::lock_guard<std::mutex> lock(mutex_);
       if (stop_) {
-        return;
+        return false;
       }
       continue;
     }
@@ -86,9 +92,10 @@ void LineWriter::Write(const std::string& line) {
     if (count >= 0) {
       written += static_cast<std::size_t>(count);
     } else if (errno != EINTR && errno != EAGAIN) {
-      return;  // the reader has gone, or the disk is full: there is nobody to tell
+      return false;  // the reader has gone, or the disk is full
     }
   }
+  return true;
 }
 
 }  // namespace lockstep::server

@@ -6,6 +6,7 @@
 
 #include <condition_variable>
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <mutex>
 #include <string>
@@ -37,9 +38,12 @@ class LineWriter {
   // Waits until all that was put is written, for at most `timeout`. True if it is.
   bool Flush(Duration timeout);
 
+  // How many lines could not be written since the last call.
+  std::uint64_t TakeFailures();
+
  private:
   void Run();
-  void Write(const std::string& line);
+  bool Write(const std::string& line);
 
   const int descriptor_;
   const std::size_t queued_bytes_max_;
@@ -47,6 +51,7 @@ class LineWriter {
   std::condition_variable changed_;
   std::deque<std::string> lines_;  // guarded by mutex_, as are those below
   std::size_t queued_bytes_ = 0;   // with the line that is being written
+  std::uint64_t failures_ = 0;
   bool stop_ = false;
   std::thread thread_;
 };

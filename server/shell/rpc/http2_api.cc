@@ -41,6 +41,7 @@ void Http2Connection::ServeApi(Stream& stream) {
   stream.is_page = true;
   HttpRequest request = *std::exchange(stream.api_request, std::nullopt);
   request.method = stream.verb == Stream::Verb::kPost ? "POST" : "GET";
+  request.peer = *peer_;
   stream.api_answer = surroundings_.api.serve(
       std::move(request),
       [wake = &surroundings_.wake, connection = id_, id = stream.id] { (*wake)(connection, id); });

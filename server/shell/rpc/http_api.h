@@ -25,6 +25,7 @@ using HttpMetadata = std::map<std::string, std::string, std::less<>>;
 struct HttpRequest {
   std::string method;  // "POST"
   std::string path;    // without what follows a question mark
+  std::string peer;    // as rpc::Call::peer
   std::string body;
   // Why the body is not here, if it is not.
   absl::Status received;

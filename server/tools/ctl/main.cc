@@ -163,8 +163,10 @@ class Runner {
     if (outcome.done()) {
       return {endpoint, outcome.value(), ""};
     }
+    const net::NotDone* const refusal = outcome.not_done();
     return {endpoint, std::nullopt,
-            outcome.not_done() != nullptr ? outcome.not_done()->reason : outcome.unknown()->reason};
+            refusal != nullptr ? refusal->reason : outcome.unknown()->reason,
+            refusal != nullptr && refusal->cause == net::ErrorCause::kUnauthenticated};
   }
 
   const Invocation& invocation_;

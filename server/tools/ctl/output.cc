@@ -176,7 +176,8 @@ std::string DescribeHealth(const v1::StatusResponse& status) {
 
 std::vector<std::string> Row(const NodeAnswer& answer) {
   if (!answer.status) {
-    return {answer.endpoint, "-", absl::StrCat("unreachable: ", answer.reason)};
+    return {answer.endpoint, "-",
+            absl::StrCat(answer.is_denied ? "needs --user: " : "unreachable: ", answer.reason)};
   }
   const v1::StatusResponse& status = *answer.status;
   return {answer.endpoint,

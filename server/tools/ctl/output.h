@@ -32,6 +32,7 @@ struct NodeAnswer {
   std::string endpoint;
   std::optional<v1::StatusResponse> status;
   std::string reason;  // why there is none
+  bool is_denied = false;
 };
 
 Printed Print(const PutCommand& command, const net::PutReply& reply, bool json);

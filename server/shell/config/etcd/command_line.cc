@@ -419,6 +419,7 @@ class Translation {
                    absl::StrCat("'", state, "' is neither new nor existing"));
     }
     etcd().joins = state == "existing";
+    etcd().forces_new_cluster = values_.IsOn("force-new-cluster");
     const std::string token = values_.Get("initial-cluster-token");
     return Hand("initial-cluster-token", "cluster-name",
                 token.empty() ? FindFlag("initial-cluster-token")->initial : token);
