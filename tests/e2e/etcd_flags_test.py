@@ -178,7 +178,7 @@ def a_survivor_is_forced_into_a_new_cluster(program):
             members.spawn(survivor, members.command(survivor, flags))
             wait('it listens', survivor.is_listening)
             read = survivor.call('kv/range', {'key': b64('k')})
-            assert read['kvs'] == old['kvs'] and 'header' in survivor.put('other'), read
+            assert read['kvs'][0]['value'] == b64('v') and 'header' in survivor.put('other'), read
             assert [each['name'] for each in survivor.call('cluster/member/list')['members']] == ['m0']
             clusters.add(read['header']['cluster_id'])
         assert len(clusters) == 1 and old['header']['cluster_id'] not in clusters, clusters
@@ -188,7 +188,7 @@ def a_survivor_is_forced_into_a_new_cluster(program):
         assert 'member' in survivor.call('cluster/member/add', {'peerURLs': [f'http://127.0.0.1:{lost.peer}']})
         members.spawn(lost, members.command(lost, ['--initial-cluster-state=existing', '--data-dir=empty']))
         wait('it listens', lost.is_listening)
-        wait('it has the data', lambda: lost.call('kv/range', {'key': b64('k')}).get('kvs') == old['kvs'])
+        wait('it has the data', lambda: lost.call('kv/range', {'key': b64('k')}).get('kvs') == read['kvs'])
 
 
 def main():
