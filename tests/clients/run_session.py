@@ -1,7 +1,11 @@
 #!/usr/bin/env python3
 """Runs a session of a client of etcd against three nodes, and kills their leader when the session asks for it.
 
-usage: run_session.py BIN COMMAND...
+usage: run_session.py [--secure [--proxy NAME]] BIN COMMAND...
+
+  --secure      The nodes require client certificates, and authentication is enabled (secure.py has the users). The
+                variable SESSION_CERTIFICATES names the directory with members.pem, guest.pem and guest.key.
+  --proxy NAME  The session reaches the nodes through nginx, haproxy or haproxy-tcp, and gets the proxy's addresses.
 
 BIN holds lockstepd and lockstepctl. COMMAND is a program that gets one more argument: the nodes' addresses for
 clients, with commas between them. It speaks in lines:
@@ -15,6 +19,8 @@ clients, with commas between them. It speaks in lines:
 What it writes otherwise, or as errors, is shown if a step fails. Speaks TAP.
 """
 
+import argparse
+import contextlib
 import os
 import signal
 import subprocess
@@ -26,7 +32,9 @@ from typing import IO
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), 'e2e'))
 
+import proxies  # noqa: E402
 from nodes import Nodes  # noqa: E402
+from secure import SecureNodes  # noqa: E402
 
 MEMBERS = [1, 2, 3]
 
@@ -40,22 +48,27 @@ class Cluster:
     def __init__(self, nodes: Nodes) -> None:
         self.nodes = nodes
         self.killed = 0
+        self.address = nodes.client  # by which sessions reach each node
+        self.environment = {'no_proxy': '127.0.0.1', 'SESSION_CERTIFICATES': ''}  # HTTP proxies are for elsewhere
         for node in MEMBERS:
             nodes.start(node, MEMBERS)
         nodes.put('ready', '')
+        if isinstance(nodes, SecureNodes):
+            nodes.enable_authentication()
+            self.environment['SESSION_CERTIFICATES'] = nodes.folder
 
     def addresses(self) -> str:
-        return ','.join(self.nodes.client.values())
+        return ','.join(self.address.values())
 
     def kill(self) -> str:
         self.killed = self.nodes.leader()
         self.nodes.stop(self.killed, signal.SIGKILL)
-        return self.nodes.client[self.killed]
+        return self.address[self.killed]
 
     def restart(self) -> str:
         self.nodes.start(self.killed, MEMBERS)
         self.nodes.leader()
-        return self.nodes.client[self.killed]
+        return self.address[self.killed]
 
 
 class Session:
@@ -68,10 +81,10 @@ class Session:
         self.step = ''
         self.skipped = ''
         self.count = 0
-        # In a group of its own, so that what it has started ends with it. Proxies are for elsewhere.
+        # In a group of its own, so that what it has started ends with it.
         self.process = subprocess.Popen([*command, cluster.addresses()], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, stderr=errors, text=True, start_new_session=True,
-                                        env={**os.environ, 'no_proxy': '127.0.0.1'})
+                                        env={**os.environ, **cluster.environment})
 
     def end(self) -> None:
         try:
@@ -138,20 +151,33 @@ class Session:
 
 
 def main() -> int:
-    if len(sys.argv) < 3:
-        print(__doc__, file=sys.stderr)
-        return 2
+    parser = argparse.ArgumentParser(usage=__doc__.partition('usage: ')[2])
+    parser.add_argument('--secure', action='store_true')
+    parser.add_argument('--proxy', choices=proxies.NAMES)
+    parser.add_argument('bin')
+    parser.add_argument('command', nargs=argparse.REMAINDER)
+    options = parser.parse_args()
+    if not options.command:
+        parser.error('there is no COMMAND')
+    if options.proxy and not options.secure:
+        parser.error('--proxy needs --secure')
     # Whoever ends this program ends its nodes, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with Nodes(len(MEMBERS), sys.argv[1]) as nodes, tempfile.TemporaryFile() as errors:
-        session = Session(Cluster(nodes), sys.argv[2:], errors)
+    with contextlib.ExitStack() as stack:
+        nodes = stack.enter_context((SecureNodes if options.secure else Nodes)(len(MEMBERS), options.bin))
+        cluster = Cluster(nodes)
+        if options.proxy:
+            cluster.address = stack.enter_context(proxies.in_front(options.proxy, nodes))
+        session = Session(cluster, options.command, stack.enter_context(tempfile.TemporaryFile()))
         late = threading.Timer(PATIENCE, session.end)
         late.start()
-        try:
-            return session.run()
-        finally:
-            late.cancel()
-            session.end()
+        stack.callback(session.end)
+        stack.callback(late.cancel)
+        code = session.run()
+        if code and options.proxy:
+            for line in proxies.log(nodes).splitlines()[-30:]:
+                print(f'# {options.proxy}: {line}')
+    return code
 
 
 if __name__ == '__main__':

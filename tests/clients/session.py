@@ -2,6 +2,7 @@
 
 import base64
 import itertools
+import os
 import subprocess
 import sys
 import threading
@@ -10,6 +11,9 @@ from typing import Callable
 
 # Seconds in which anything must have happened, on a busy machine too.
 PATIENCE = 60
+
+# The directory with the certificates, under run_session.py --secure. Otherwise empty.
+SECURE = os.environ.get('SESSION_CERTIFICATES', '')
 
 
 def step(name: str) -> None:

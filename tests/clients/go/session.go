@@ -17,12 +17,30 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
+
+	"lockstep/tests/clients/go/secure"
 )
 
-func connect(addresses ...string) *clientv3.Client {
-	client, err := clientv3.New(clientv3.Config{Endpoints: addresses, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+// ConnectAs logs in if the cluster is secure. Without a user, the certificate names one.
+func connectAs(user string, addresses ...string) *clientv3.Client {
+	config := clientv3.Config{Endpoints: addresses, DialTimeout: patience, Logger: zap.NewNop(), TLS: secure.Config()}
+	if config.TLS != nil && user != "" {
+		config.Username, config.Password = user, user+"-secret"
+	}
+	client, err := clientv3.New(config)
 	must(err)
 	return client
+}
+
+func connect(addresses ...string) *clientv3.Client { return connectAs("app", addresses...) }
+
+func permissions(client, guest *clientv3.Client) {
+	step("users may do what their roles permit, and no more")
+	expect("what the guest reads", text(get(guest, "once")), "once=a")
+	_, err := guest.Put(context.Background(), "once", "x")
+	expect("a put of the guest", err, error(rpctypes.ErrPermissionDenied))
+	_, err = client.Put(context.Background(), "zone", "x")
+	expect("a put beyond the role", err, error(rpctypes.ErrPermissionDenied))
 }
 
 func get(client *clientv3.Client, key string, options ...clientv3.OpOption) *clientv3.GetResponse {
@@ -130,6 +148,9 @@ func main() {
 	addresses := strings.Split(os.Args[1], ",")
 	client := connect(addresses...)
 	keys(client)
+	if secure.Config() != nil {
+		permissions(client, connectAs("", addresses...))
+	}
 
 	step("the leader dies while keys are written and watched, and locks are waited for")
 	began := put(client, "began", "").Header.Revision
@@ -141,6 +162,7 @@ func main() {
 
 	long, err := client.Grant(background, 60)
 	must(err)
+	asked := time.Now() // the TTL begins before the answer arrives
 	short, err := client.Grant(background, 5)
 	must(err)
 	granted := time.Now()
@@ -150,7 +172,7 @@ func main() {
 	ends := client.Watch(background, "short", clientv3.WithFilterPut())
 	go func() {
 		soon("the end of the short lease", ends)
-		ended <- time.Since(granted)
+		ended <- time.Since(asked)
 	}()
 
 	// Short enough that it ends if the failover keeps it from being renewed.
@@ -206,7 +228,7 @@ func main() {
 	if left > 61-passed.Seconds() || left < 57-time.Since(granted).Seconds() {
 		fail("%v s are left of 60 after %v", left, passed)
 	}
-	if lived := soon("the end of the short lease", ended); lived < 4900*time.Millisecond || lived > 9*time.Second {
+	if lived := soon("the end of the short lease", ended); lived < 4990*time.Millisecond || lived > 9*time.Second {
 		fail("5 s took %v", lived)
 	}
 	expect("the short lease", remaining(client, short.ID), -1)
@@ -249,7 +271,7 @@ func main() {
 	}
 
 	step("a compaction")
-	member := connect(killed) // the others may not have heard of it yet
+	member := connectAs("root", killed) // the others may not have heard of it yet
 	_, err = member.Compact(background, newest.ModRevision)
 	must(err)
 	_, err = member.Get(background, "count", clientv3.WithRev(newest.ModRevision-1))

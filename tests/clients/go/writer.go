@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -96,15 +98,29 @@ type watcher struct {
 	err    error
 }
 
+func isElection(err error) bool {
+	return errors.Is(err, rpctypes.ErrNoLeader) || errors.Is(err, rpctypes.ErrLeaderChanged) ||
+		errors.Is(err, rpctypes.ErrTimeout)
+}
+
 func startWatcher(ctx context.Context, client *clientv3.Client, revision int64) *watcher {
 	w := &watcher{}
 	answers := client.Watch(ctx, "count", clientv3.WithRev(revision))
 	go func() {
-		for answer := range answers {
+		for answer, open := <-answers; open; answer, open = <-answers {
+			if client.Username != "" && isElection(answer.Err()) {
+				// The client logs in before it reopens a stream, and ends the watch if that fails. With etcd too.
+				time.Sleep(50 * time.Millisecond)
+				answers = client.Watch(ctx, "count", clientv3.WithRev(revision))
+				continue
+			}
 			w.mutex.Lock()
 			w.events = append(w.events, answer.Events...)
 			w.err = answer.Err()
 			w.mutex.Unlock()
+			for _, event := range answer.Events {
+				revision = event.Kv.ModRevision + 1
+			}
 		}
 	}()
 	return w

@@ -6,6 +6,7 @@ import static io.etcd.jetcd.ByteSequence.EMPTY;
 
 import io.etcd.jetcd.ByteSequence;
 import io.etcd.jetcd.Client;
+import io.etcd.jetcd.ClientBuilder;
 import io.etcd.jetcd.Election;
 import io.etcd.jetcd.KV;
 import io.etcd.jetcd.KeyValue;
@@ -22,6 +23,7 @@ import io.etcd.jetcd.options.PutOption;
 import io.etcd.jetcd.options.WatchOption;
 import io.grpc.stub.StreamObserver;
 import java.io.BufferedReader;
+import java.io.File;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
@@ -42,6 +44,9 @@ import java.util.function.Supplier;
 final class Session {
   // Seconds in which anything must have happened, on a busy machine too.
   static final int PATIENCE = 60;
+
+  // The directory with the certificates, under run_session.py --secure. Otherwise empty.
+  static final String SECURE = System.getenv().getOrDefault("SESSION_CERTIFICATES", "");
 
   static final BufferedReader ANSWERS =
       new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
@@ -88,10 +93,35 @@ final class Session {
     return String.join(" ", words);
   }
 
-  static Client connect(String... addresses) {
-    return Client.builder()
-        .endpoints(Arrays.stream(addresses).map(address -> "http://" + address).toArray(String[]::new))
-        .build();
+  /** Logs in if the cluster is secure. Without a user, the certificate names one. */
+  static Client connectAs(String user, String... addresses) throws IOException {
+    String scheme = SECURE.isEmpty() ? "http://" : "https://";
+    ClientBuilder builder =
+        Client.builder().endpoints(Arrays.stream(addresses).map(address -> scheme + address).toArray(String[]::new));
+    if (!SECURE.isEmpty()) {
+      builder.sslContext(tls -> tls.trustManager(new File(SECURE, "members.pem"))
+          .keyManager(new File(SECURE, "guest.pem"), new File(SECURE, "guest.key")));
+      if (!user.isEmpty()) {
+        builder.user(bytes(user)).password(bytes(user + "-secret"));
+      }
+    }
+    return builder.build();
+  }
+
+  static Client connect(String... addresses) throws IOException {
+    return connectAs("app", addresses);
+  }
+
+  static void expectError(String what, CompletableFuture<?> call, String text) throws Exception {
+    String error = soon(call.handle((answer, thrown) -> String.valueOf(thrown)));
+    expect(what + " ends with " + error, error.contains(text), true);
+  }
+
+  static void permissions(KV kv, KV guest) throws Exception {
+    step("users may do what their roles permit, and no more");
+    expect("what the guest reads", text(soon(guest.get(bytes("once"))).getKvs()), "once=a");
+    expectError("a put of the guest", guest.put(bytes("once"), EMPTY), "permission denied");
+    expectError("a put beyond the role", kv.put(bytes("zone"), EMPTY), "permission denied");
   }
 
   /** Puts the numbers from 0 up into one key, each once, whatever becomes of it. */
@@ -154,15 +184,17 @@ final class Session {
   /** Collects what happens to the key of the writer. */
   static final class Watcher {
     private final List<KeyValue> versions = new CopyOnWriteArrayList<>();
+    private final List<Throwable> errors = new CopyOnWriteArrayList<>();
 
     Watcher(Client client, long revision) {
       client.getWatchClient().watch(bytes("count"), WatchOption.builder().withRevision(revision).build(),
           answer -> answer.getEvents().forEach(event -> versions.add(event.getKeyValue())),
-          error -> System.out.println("watch, which goes on: " + error));
+          errors::add);
     }
 
     /** All versions, once that of the revision is there. */
     List<KeyValue> until(long revision) throws InterruptedException {
+      System.out.println("a watch has " + versions.size() + " events so far, and these errors: " + errors);
       await("revision " + revision + " is seen",
           () -> !versions.isEmpty() && versions.get(versions.size() - 1).getModRevision() >= revision);
       return versions;
@@ -214,6 +246,9 @@ final class Session {
     Client client = connect(addresses);
     KV kv = client.getKVClient();
     keys(kv);
+    if (!SECURE.isEmpty()) {
+      permissions(kv, connectAs("", addresses).getKVClient());
+    }
 
     step("the leader dies while keys are written and watched, and locks are waited for");
     long began = soon(kv.put(bytes("began"), EMPTY)).getHeader().getRevision();
@@ -306,12 +341,9 @@ final class Session {
     }
 
     step("a compaction");
-    soon(kv.compact(newest.getModRevision()));
+    soon(connectAs("root", addresses).getKVClient().compact(newest.getModRevision()));
     CompletableFuture<?> old = kv.get(bytes("count"), GetOption.builder().withRevision(began).build());
-    await("an answer", old::isDone);
-    expect("a read of what was forgotten",
-        old.handle((answer, error) -> String.valueOf(error)).get().contains("required revision has been compacted"),
-        true);
+    expectError("a read of what was forgotten", old, "required revision has been compacted");
   }
 
   public static void main(String[] arguments) {

@@ -3,6 +3,7 @@
 // usage: node session.js ADDRESS,ADDRESS,ADDRESS
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -11,6 +12,22 @@ import { Etcd3, EtcdLeaseInvalidError, EtcdLockFailedError, IOptions, Watcher } 
 
 // Milliseconds in which anything must have happened, on a busy machine too.
 const PATIENCE = 60_000;
+
+// The directory with the certificates, under run_session.py --secure.
+const SECURE = process.env.SESSION_CERTIFICATES;
+const SCHEME = SECURE ? 'https' : 'http';
+
+/** Without a user, the certificate names one. */
+function credentials(user?: string): Partial<IOptions> {
+  if (!SECURE) {
+    return {};
+  }
+  const read = (name: string) => readFileSync(`${SECURE}/${name}`);
+  return {
+    credentials: { rootCertificate: read('members.pem'), certChain: read('guest.pem'), privateKey: read('guest.key') },
+    auth: user ? { username: user, password: `${user}-secret` } : undefined,
+  };
+}
 
 const step = (name: string) => console.log('step', name);
 
@@ -115,10 +132,18 @@ async function keysAndTransactions(client: Etcd3): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  const hosts = process.argv[2].split(',').map(address => `http://${address}`);
-  const connect = (options: Partial<IOptions> = {}) => new Etcd3({ hosts, ...options });
+  const hosts = process.argv[2].split(',').map(address => `${SCHEME}://${address}`);
+  const connect = (options: Partial<IOptions> = {}) => new Etcd3({ hosts, ...credentials('app'), ...options });
   const client = connect();
   await keysAndTransactions(client);
+
+  if (SECURE) {
+    step('users may do what their roles permit, and no more');
+    const guest = connect(credentials());
+    assert.equal(await guest.get('once'), 'a');
+    await assert.rejects(async () => guest.put('once').value('x'), /permission denied/);
+    await assert.rejects(async () => client.put('zone').value('x'), /permission denied/);
+  }
 
   step('the leader dies while keys are written and watched');
   const began = (await client.put('began').value('')).header.revision;
@@ -177,7 +202,7 @@ async function main(): Promise<void> {
   await writer.goOn(20);
   await writer.stop();
   const newest = (await client.get('count').exec()).kvs[0];
-  const returned = connect({ hosts: `http://${killed}` });
+  const returned = connect({ hosts: `${SCHEME}://${killed}` });
   assert.equal(await returned.get('count'), newest.value.toString());
 
   step('watches have missed and repeated nothing');
@@ -189,7 +214,7 @@ async function main(): Promise<void> {
   }
 
   step('a compaction');
-  await client.kv.compact({ revision: newest.mod_revision });
+  await connect(credentials('root')).kv.compact({ revision: newest.mod_revision });
   await assert.rejects(async () => client.get('count').revision(began), /required revision has been compacted/);
   assert.equal(await client.get('count').revision(newest.mod_revision), newest.value.toString());
 }

@@ -11,7 +11,7 @@ from typing import Any
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
-from session import Writer, check_remaining, expect, kill_leader, restart, skip, step, wait  # noqa: E402
+from session import SECURE, Writer, check_remaining, expect, kill_leader, restart, skip, step, wait  # noqa: E402
 
 try:
     import etcd3  # type: ignore[import]
@@ -19,9 +19,29 @@ except ImportError:
     skip('there is no python3-etcd3')
 
 
-def connect(address: str) -> Any:
+def connect(address: str, user: str = 'app') -> Any:
+    """Without a user, the certificate names one."""
     host, port = address.split(':')
-    return etcd3.client(host=host, port=int(port), timeout=10)
+    options = {}
+    if SECURE:
+        options = {'ca_cert': f'{SECURE}/members.pem', 'cert_cert': f'{SECURE}/guest.pem',
+                   'cert_key': f'{SECURE}/guest.key'}
+        if user:
+            options |= {'user': user, 'password': f'{user}-secret'}
+    return etcd3.client(host=host, port=int(port), timeout=10, **options)
+
+
+def permissions(client: Any, address: str) -> None:
+    step('users may do what their roles permit, and no more')
+    guest = connect(address, user='')
+    expect(guest.get('once')[0], b'd')
+    for writer, key in ((client, 'zone'), (guest, 'once')):
+        try:
+            writer.put(key, 'x')
+        except Exception as error:  # pylint: disable=broad-except
+            assert 'etcdserver: permission denied' in str(error), error
+        else:
+            raise AssertionError(f'{key} was put')
 
 
 def pairs(found: Any) -> list[tuple[bytes, bytes]]:
@@ -86,18 +106,21 @@ def main() -> None:
     clients = {address: connect(address) for address in sys.argv[1].split(',')}
     first, *_ = clients.values()
     keys_and_txns(first)
+    if SECURE:
+        permissions(first, next(iter(clients)))
 
     step('the leader dies while keys are written and watched')
     leader = next(member for member in first.members if member.id == first.status().leader.id)
-    leader_address = leader.client_urls[0].removeprefix('http://')
+    leader_address = leader.client_urls[0].partition('://')[2]
     to_leader = clients[leader_address]
-    follower, other = (client for address, client in clients.items() if address != leader_address)
+    follower_address, other_address = (address for address in clients if address != leader_address)
+    follower, other = clients[follower_address], clients[other_address]
     began = follower.put('began', '').header.revision
     lease = follower.lease(60)
     granted = time.monotonic()
     follower.put('leased', 'x', lease=lease)
+    short_asked = time.monotonic()  # the TTL begins before the answer arrives
     short = other.lease(5)
-    short_granted = time.monotonic()
     other.put('short', 'x', lease=short)
     lock = to_leader.lock('lock', ttl=60)
     expect(lock.acquire(), True)
@@ -114,8 +137,8 @@ def main() -> None:
     check_remaining(lambda: lease.remaining_ttl, 60, granted)
     expect(lease.keys, [b'leased'])
     wait('the end of the short lease', lambda: len(ends.events) == 2)
-    lived = ends.heard - short_granted
-    assert 4.9 <= lived < 9, f'5 s took {lived:.1f}'
+    lived = ends.heard - short_asked
+    assert 4.99 <= lived < 9, f'5 s took {lived:.1f}'
     expect(other.get('short'), (None, None))
     expect([answer.TTL for answer in lease.refresh()], [60])
     lease.revoke()
@@ -146,7 +169,7 @@ def main() -> None:
         expect(watch.events, watches[0].events)
 
     step('a compaction')
-    other.compact(newest)
+    connect(other_address, 'root').compact(newest)
     refused = Watch(other, 'count', newest - 1)  # the others may not have heard of it yet
     wait('an end of the watch', lambda: refused.error)
     expect((refused.events, getattr(refused.error, 'compacted_revision', None)), ([], newest))
