@@ -48,6 +48,9 @@ if with_grpc
   test('conformance', import('python').find_installation(),
     args : [files('conformance/node_test.py'), meson.project_build_root() / 'server'], protocol : 'tap',
     suite : 'asan', priority : 2, timeout : 900, depends : [lockstepd, lockstepctl])
+  test('differential', import('python').find_installation(),
+    args : [files('conformance/differential_test.py'), meson.project_build_root() / 'server'],
+    protocol : 'tap', timeout : 600, depends : [lockstepd])
 endif
 
 # Whether the known bugs still fit the tree; scripts/mutation-score builds and hunts them.

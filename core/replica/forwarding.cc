@@ -20,7 +20,8 @@ void Forwarding::Add(const Request& request, Bytes command, Requests& requests) 
                      .command = std::move(command),
                      .waits_for_leader = request.waits_for_leader,
                      .is_repeatable = request.waits_for_leader &&
-                                      std::holds_alternative<kv::RenewLease>(request.body)});
+                                      (std::holds_alternative<kv::RenewLease>(request.body) ||
+                                       std::holds_alternative<kv::LogIn>(request.body))});
 }
 
 void Forwarding::Proceed(const raft::Node& node, Requests& requests) {

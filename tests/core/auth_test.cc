@@ -53,7 +53,9 @@ std::vector<AuthChange> Enabling() {
 
 TEST(KeySetTest, CoversARangeIfItHasEachOfItsKeys) {
   Random random(1);
-  const auto letter = [&random] { return std::string(1, static_cast<char>('a' + random.Below(6))); };
+  const auto letter = [&random] {
+    return std::string(1, static_cast<char>('a' + random.Below(6)));
+  };
   const auto draw = [&] {
     KeyRange range{letter(), letter()};
     if (range.end <= range.key) {
@@ -252,6 +254,13 @@ TEST_F(AuthReplicasTest, AFollowerThatLagsHonoursANewToken) {
   const RequestId put = Send(follower_, token, PutCommand("a/1", ""));
   EXPECT_EQ(Await(read), kDone);
   EXPECT_EQ(Await(put), kDone);
+}
+
+TEST_F(AuthReplicasTest, ALoginSurvivesTheLossOfTheLeader) {
+  replicas_.Cut(leader_);
+  EXPECT_EQ(
+      Await(Send(follower_, Credentials::Member(), LogIn{"alice", "hash", "digest", Seconds(60)})),
+      kDone);
 }
 
 TEST_F(AuthReplicasTest, OnlyRootTransfersTheLeadership) {

@@ -94,7 +94,7 @@ def each_kind_of_key_signs_jwts(programs):
                 files.openssl('pkey', '-in', f'{name}.key', '-pubout', '-out', f'{name}.pub')
             flag = f'--auth-token=jwt,sign-method={method},priv-key=own.key,pub-key='
             code, output = members.check(flag + 'other.pub')
-            assert code != 0 and 'does not match' in output, output
+            assert code != 0 and 'other.pub does not match own.key' in output, output
             member = members.start(FAST, flag + 'own.pub')
             enable(member)
             check_users(member)
@@ -156,6 +156,8 @@ def lockstepctl_manages_users_and_the_audit_log_tells(programs):
         run('', 'user', 'grant-role', 'root', 'root')
         run('', 'auth', 'enable')
         run('root', 'user', 'add', 'alice', stdin=password('alice') + '\n')
+        assert 'name alone' in run('root', 'user', 'add', 'bob:bob-secret', stdin='x\n', code=1)
+        assert '72 bytes' in run('root', 'user', 'add', 'bob', stdin='x' * 73 + '\n', code=1)
         run('root', 'role', 'add', 'app')
         run('root', 'role', 'grant-permission', 'app', 'readwrite', '--prefix', 'alice/')
         run('root', 'user', 'grant-role', 'alice', 'app')

@@ -11,6 +11,7 @@ import ssl
 import subprocess
 import tempfile
 import time
+from typing import Any
 
 from nodes import free_ports
 
@@ -32,7 +33,7 @@ class Member:
         self.name = name
         self.directory = directory
         self.client, self.peer, self.spare = free_ports(3)
-        self.process = None
+        self.process: Any = None
         self.tls = None  # the context for requests, if clients use TLS
 
     def log(self):

@@ -63,6 +63,7 @@ script_tests = {
   'ctl lock' : bin,
   'disk faults' : bin,
   'etcd flags' : bin,
+  'etcd installers' : bin,
   'etcd program' : [meson.project_source_root(), bin],
   'etcd restore' : bin,
   'etcd snapshots' : [bin, files('../formats/etcd-3.4.snapshot.xz')],

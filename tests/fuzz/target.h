@@ -25,10 +25,13 @@ extern const Target kPeerMessages;  // what members say to each other
 extern const Target kCommands;      // the log's, and what they do to the state
 extern const Target kSnapshots;     // and the rows of state.db
 extern const Target kEtcdDatabases;
+extern const Target kGateway;     // requests as JSON
+extern const Target kPeerClient;  // what a member receives on a connection that it has opened
 
 inline const std::vector<const Target*>& AllTargets() {
-  static const std::vector<const Target*> all = {
-      &kHttp2, &kGrpcWire, &kRequests, &kPeerMessages, &kCommands, &kSnapshots, &kEtcdDatabases};
+  static const std::vector<const Target*> all = {&kHttp2,         &kGrpcWire, &kRequests,
+                                                 &kPeerMessages,  &kCommands, &kSnapshots,
+                                                 &kEtcdDatabases, &kGateway,  &kPeerClient};
   return all;
 }
 

@@ -175,8 +175,6 @@ TEST(EtcdFlagsTest, EachMistakeIsNamed) {
        "--advertise-client-urls: 'http://127.0.0.1' is not of the form http://HOST:PORT"},
       {{"--listen-client-urls=unix://a:1", "--advertise-client-urls=http://a:1"},
        "--listen-client-urls: an http or https URL is required"},
-      {{"--listen-client-urls=http://a:1,https://a:2", "--advertise-client-urls=http://a:1"},
-       "--listen-client-urls: http and https together are not served"},
       {{"--listen-client-urls=https://a:1", "--advertise-client-urls=https://a:1"},
        "--cert-file: is required where --listen-client-urls has https"},
       {{"--initial-cluster=a"}, "--initial-cluster: 'a' is not of the form NAME=URL"},

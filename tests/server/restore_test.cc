@@ -271,7 +271,7 @@ TEST_F(RestoreTest, WhatCannotBeTakenIsRefused) {
     return std::string(failure.message()).find(why) != std::string::npos &&
            !fs::exists(options_.data_dir);
   };
-  EXPECT_TRUE(is_refused({{"auth", {{"authEnabled", "\x01"}}}}, "users must log in"));
+  EXPECT_TRUE(is_refused({{"auth", {{"authEnabled", "\x01"}}}}, "without a user root"));
   EXPECT_TRUE(is_refused(
       {{"key", {{ToBytes({.revision = 2, .sub = std::uint64_t{1} << 32}), PutRecord("a", 2)}}}},
       "too many changes"));

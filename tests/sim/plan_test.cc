@@ -135,7 +135,9 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
         expected.*field = plan.settings.*field;
       }
     }
-    expected.reply_bytes_max = plan.settings.reply_bytes_max;          // ShrinkResponses
+    expected.reply_bytes_max = plan.settings.reply_bytes_max;  // ShrinkResponses
+    expected.auth = plan.settings.auth;                        // AddUsers
+    expected.jwt = plan.settings.jwt;
     if (expected.delay_tail_us == expected.election_timeout_us / 2) {  // LetLeadersStutter
       for (const auto field : {&Settings::in_order, &Settings::duplicate_permille,
                                &Settings::tail_permille, &Settings::delay_tail_us}) {

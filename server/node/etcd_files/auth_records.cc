@@ -119,6 +119,13 @@ absl::StatusOr<kv::AuthRows> ReadAuth(const bolt::Reader& reader, const std::str
                    ? absl::OkStatus()
                    : absl::DataLossError(file + ": corrupt: a role cannot be read");
       }));
+  const auto is_root = [](const kv::UserRow& user) {
+    return user.name == kv::kRoot &&
+           std::binary_search(user.roles.begin(), user.roles.end(), kv::kRoot);
+  };
+  if (state.is_enabled && std::none_of(rows.users.begin(), rows.users.end(), is_root)) {
+    return absl::DataLossError(file + ": corrupt: authentication is enabled without a user root");
+  }
   // The file does not tell when a password has changed: as late as possible.
   for (kv::UserRow& user : rows.users) {
     user.password_revision = state.revision;

@@ -142,8 +142,9 @@ absl::StatusOr<std::unique_ptr<JwtKeys>> JwtKeys::Load(const std::string& text) 
     const absl::StatusOr<std::string> token = keys->Sign("trial", 1);
     keys->state_->time_to_live = ttl;
     if (!token.ok() || !keys->Verify(*token)) {
-      return absl::InvalidArgumentError(token.ok() ? "pub-key does not match priv-key"
-                                                   : "priv-key is not a key for this sign-method");
+      return absl::InvalidArgumentError(
+          token.ok() ? absl::StrCat(options["pub-key"], " does not match ", options["priv-key"])
+                     : absl::StrCat(options["priv-key"], " is not a key for this sign-method"));
     }
   }
   return keys;

@@ -1,3 +1,4 @@
+#include <cstddef>
 #include <functional>
 #include <memory>
 #include <string>
@@ -65,6 +66,9 @@ class Group {
 absl::Status AskForPassword(AuthChangeCommand& command) {
   LOCKSTEP_ASSIGN_OR_RETURN(
       command.password, ReadPassword("New password of " + command.change.user, /*confirms=*/true));
+  if (constexpr std::size_t kBytesMax = 72; command.password.value_or("").size() > kBytesMax) {
+    return Invalid("the password has more than 72 bytes, which bcrypt cannot hash");
+  }
   return command.password == "" ? Invalid("the password is empty") : absl::OkStatus();
 }
 
@@ -73,6 +77,9 @@ void AddUsers(Group user) {
   user.Change("add", "Add a user. The password is asked for, or read from standard input.",
               Action::kAddUser, {"USER"},
               [no_password](AuthChangeCommand& command) {
+                if (command.change.user.find(':') != std::string::npos) {
+                  return Invalid("user add: give the name alone; the password is asked for");
+                }
                 return *no_password ? absl::OkStatus() : AskForPassword(command);
               })
       ->add_flag("--no-password", *no_password,

@@ -419,6 +419,13 @@ class Translation {
                    absl::StrCat("'", state, "' is neither new nor existing"));
     }
     etcd().joins = state == "existing";
+    // k3s and RKE2 name a joining member's peer URL only there.
+    for (const StartedAsEtcd::Peer& peer : etcd().initial_cluster) {
+      if (etcd().joins && peer.name == etcd().name &&
+          !IsActive(values_, "initial-advertise-peer-urls")) {
+        settings_.advertise_peer = peer.address;
+      }
+    }
     etcd().forces_new_cluster = values_.IsOn("force-new-cluster");
     const std::string token = values_.Get("initial-cluster-token");
     return Hand("initial-cluster-token", "cluster-name",

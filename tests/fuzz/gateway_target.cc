@@ -1,0 +1,103 @@
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "core/assert.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "server/node/rpc/call.h"
+#include "server/shell/http/gateway.h"
+#include "tests/fuzz/target.h"
+
+namespace lockstep::fuzz {
+namespace {
+
+namespace rpc = server::rpc;
+
+template <class Request, class Response>
+rpc::Method ParsingMethod() {
+  return rpc::Unary<rpc::Call>([](std::unique_ptr<rpc::Call> call) {
+    if (Request().ParseFromString(call->request)) {
+      call->SetMessage(Response());
+    } else {
+      call->status = {.code = absl::StatusCode::kInvalidArgument, .text = call->request};
+    }
+    rpc::Call::Return(std::move(call));
+  });
+}
+
+class EndingWatch final : public rpc::Exchange {
+ public:
+  explicit EndingWatch(rpc::Client* client) : client_(*client) {}
+  void OnMessage(std::string message) override { last_ = std::move(message); }
+  // Any bytes may be part of an error's text.
+  void OnHalfClosed() override {
+    client_.Finish({.code = absl::StatusCode::kAborted, .text = last_});
+  }
+
+ private:
+  rpc::Client& client_;
+  std::string last_;
+};
+
+// The first line is the path, the second a header, and the rest the body. Each gets one response of JSON.
+void ReadGatewayRequest(std::string_view bytes) {
+  static const rpc::Methods methods = {
+      {"/etcdserverpb.KV/Txn",
+       ParsingMethod<etcdserverpb::TxnRequest, etcdserverpb::TxnResponse>()},
+      {"/etcdserverpb.Auth/RoleGrantPermission",
+       ParsingMethod<etcdserverpb::AuthRoleGrantPermissionRequest,
+                     etcdserverpb::AuthRoleGrantPermissionResponse>()},
+      {"/etcdserverpb.Watch/Watch",
+       {.open = [](rpc::Client* client) { return std::make_unique<EndingWatch>(client); }}}};
+  static std::vector<std::function<void()>> tasks;
+  static server::etcd::Gateway gateway(
+      methods, [](std::function<void()> task) { tasks.push_back(std::move(task)); }, 1);
+  const auto run_tasks = [] {
+    while (!tasks.empty()) {
+      for (const std::function<void()>& task : std::exchange(tasks, {})) {
+        task();
+      }
+    }
+  };
+  const auto take_until = [&bytes](char end) {
+    const std::string_view part = bytes.substr(0, bytes.find(end));
+    bytes.remove_prefix(part.size() + (part.size() < bytes.size() ? 1 : 0));
+    return part;
+  };
+
+  server::HttpRequest request;
+  request.method = "POST";
+  request.path = take_until('\n');
+  const std::string_view name = take_until(':');
+  request.TakeHeader(name, take_until('\n'));
+  request.body = bytes.substr(0, server::HttpAnswer::kSmallBodyBytes - 1);  // read on this thread
+  std::unique_ptr<server::HttpAnswer> response = gateway.Api(0).serve(std::move(request), [] {});
+  run_tasks();
+  const std::optional<server::HttpAnswer::Part> part = response->Next();
+  CORE_ASSERT(part.has_value() && part->is_last && nlohmann::json::accept(part->text));
+  response.reset();
+  run_tasks();
+}
+
+std::vector<std::string> GatewayRequests() {
+  return {
+      "/v3/kv/txn\ngrpc-timeout:5S\n"
+      R"({"compare":[{"key":"aw==","target":"MOD","mod_revision":"7"}],)"
+      R"("success":[{"request_txn":{"failure":[{"requestPut":{"key":"aw==","lease":1e3}}]}}]})",
+      "/v3beta/auth/role/grant\nauthorization:token.1\n"
+      R"({"name":"r\u00e9\"","perm":{"permType":2,"key":"aw"}})",
+      "/v3/watch\ngrpc-metadata-hasleader:true\n"
+      R"({"create_request":{"key":"/w==","filters":["NOPUT"]}} {"progress_request":{}})"};
+}
+
+}  // namespace
+
+const Target kGateway{"gateway", ReadGatewayRequest, GatewayRequests};
+
+}  // namespace lockstep::fuzz
