@@ -125,6 +125,7 @@ NodeServices::~NodeServices() {
   }
   AbandonInFlight();
   services_.StopTasks();
+  services_.ReplicaStopped();  // its queued calls return to the ports, which are destroyed first
 }
 
 void NodeServices::Stop(Duration timeout, std::function<void()> exit) {
