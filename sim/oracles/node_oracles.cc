@@ -10,6 +10,7 @@
 #include "sim/base/violation.h"
 #include "sim/machine/node_services.h"
 #include "sim/oracles/disputes.h"
+#include "sim/oracles/majorities.h"
 #include "sim/oracles/quota.h"
 #include "sim/oracles/senders.h"
 

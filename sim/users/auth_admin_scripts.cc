@@ -38,7 +38,7 @@ kv::AuthChange DrawChange(User& user) {
       return change;
     }
   }
-  using enum Action;
+  using enum kv::AuthChange::Action;
   constexpr Action kFrequent[] = {kGrantPermission, kGrantPermission, kGrantPermission,
                                   kGrantRole,       kGrantRole,       kRevokePermission,
                                   kRevokeRole,      kChangePassword};

@@ -14,10 +14,10 @@ import subprocess
 import sys
 import threading
 
-import grpc
+import grpc  # type: ignore[import]
 from auth_support import FAST, done, enable, log_in
 from etcd_members import Members, b64
-from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory  # type: ignore[import]
 from nodes import free_ports, run_tests
 
 # Who is served.

@@ -72,6 +72,7 @@ def json_is_served_over_http2(program):
             return int(status), json.loads(body)
 
         with subprocess.Popen(curl('watch'), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as watch:
+            assert watch.stdin and watch.stdout
             watch.stdin.write(json.dumps(WATCH))
             watch.stdin.close()
             assert json.loads(watch.stdout.readline())['result']['created']
@@ -107,7 +108,7 @@ def a_watch_response_stays_below_4_mib(program):
         with stream, ThreadPoolExecutor(12) as pool:
             read_chunk(stream)
             puts = [pool.submit(member.put, 'k', 'x' * 1_000_000) for _ in range(12)]
-            counts = []
+            counts: list[int] = []
             while sum(counts) < len(puts):
                 counts.append(len(json.loads(read_chunk(stream))['result']['events']))
             assert max(counts) == 1, counts

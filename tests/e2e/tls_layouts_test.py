@@ -7,6 +7,7 @@ BIN holds lockstepd. Speaks TAP.
 """
 
 import base64
+import functools
 import os
 import shutil
 import socket
@@ -177,7 +178,7 @@ def a_tls_12_client_may_offer_to_resume(program):
             with context.wrap_socket(socket.create_connection(('127.0.0.1', member.client), 20), session=session,
                                      suppress_ragged_eofs=False) as tls:
                 tls.sendall(b'GET /version HTTP/1.0\r\n\r\n')
-                assert b' 200 ' in b''.join(iter(lambda tls=tls: tls.recv(4096), b''))  # it ends with close_notify
+                assert b' 200 ' in b''.join(iter(functools.partial(tls.recv, 4096), b''))  # it ends with close_notify
                 session = tls.session
 
 
