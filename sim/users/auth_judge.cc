@@ -152,7 +152,12 @@ void AuthJudge::DrawIdentity() {
     return;
   }
   ShowNothing();
-  if (!user_.OneIn(10) && LogIn(DrawUserName(user_), DrawPassword(user_)) && user_.OneIn(8)) {
+  if (user_.OneIn(10)) {
+    return;
+  }
+  // Not as an argument: compilers evaluate those in different orders.
+  const std::string password = DrawPassword(user_);
+  if (LogIn(DrawUserName(user_), password) && user_.OneIn(8)) {
     SpoilToken();
   }
 }
