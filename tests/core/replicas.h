@@ -102,14 +102,14 @@ class Replicas {
   // Submits without waiting for the answer.
   RequestId Submit(std::uint64_t node, decltype(Request::body) body, Duration patience = Seconds(1),
                    bool forwards = false, bool waits_for_leader = false,
- kv::Credentials credentials = {}) {
+                   kv::Credentials credentials = {}) {
     last_request_ = last_request_.Next();
     replica(node).Submit({.id = last_request_,
                           .deadline = now_ + patience,
                           .body = std::move(body),
                           .forwards = forwards,
                           .waits_for_leader = waits_for_leader,
- .credentials = std::move(credentials)},
+                          .credentials = std::move(credentials)},
                          now_);
     Collect(node);
     return last_request_;
