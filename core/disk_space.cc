@@ -11,8 +11,8 @@ void DiskReserve::Measured(const DiskSpace& space, std::uint64_t log_entries,
     // More than log.db-entries needs for it, where each entry was saved for itself.
     constexpr std::uint64_t kEntryBytes = 600;
     const std::uint64_t log_holds = 2 * log_bytes + kEntryBytes * log_entries;
-    const std::uint64_t for_log =
-        space.free_bytes + space.log_file_bytes - std::min(space.log_file_bytes, log_holds);
+    const std::uint64_t for_log = space.log_free_bytes.value_or(space.free_bytes) +
+                                  space.log_file_bytes - std::min(space.log_file_bytes, log_holds);
     const std::uint64_t for_data = space.free_bytes + space.state_free_bytes;
     const std::uint64_t needed = disk_is_short_ ? bytes_ + bytes_ / 16 : bytes_;
     disk_is_short_ = for_data < needed || for_log < needed / 2;

@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <limits>
+#include <optional>
 
 namespace lockstep {
 
@@ -16,6 +17,8 @@ struct DiskSpace {
   std::uint64_t free_bytes = 0;        // by which the node's files may still grow
   std::uint64_t log_file_bytes = 0;    // of log.db-entries
   std::uint64_t state_free_bytes = 0;  // in state.db-blocks, which is filled before it grows
+  // By which the log may still grow, if it has a directory of its own.
+  std::optional<std::uint64_t> log_free_bytes = std::nullopt;
 
   friend bool operator==(const DiskSpace&, const DiskSpace&) = default;
 };

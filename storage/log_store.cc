@@ -11,6 +11,7 @@
 #include "storage/database_file.h"
 #include "storage/log_batch.h"
 #include "storage/log_format_2.h"
+#include "storage/log_link.h"
 #include "storage/log_tables.h"
 #include "storage/sqlite.h"
 #include "storage/status.h"
@@ -50,6 +51,8 @@ class LogStore::Impl {
   absl::Status StartWriting() { return Remember(TryStartWriting()); }
   absl::Status Lower();
   absl::Status Save(std::span<const raft::Write> writes);
+  const std::optional<std::string>& link_target() const { return link_target_; }
+  absl::Status Relocate(const std::string& path) { return Remember(TryRelocate(path)); }
 
  private:
   absl::Status TryCreate(Incarnation incarnation);
@@ -58,7 +61,11 @@ class LogStore::Impl {
   // Gives the files today's format.
   absl::Status Lift();
   absl::Status TryLower();
-  std::string entries_path() const { return connection_->path() + kEntriesSuffix; }
+  std::string entries_path() const {
+    return link_target_.value_or(connection_->path() + kEntriesSuffix);
+  }
+  absl::StatusOr<BatchFile> OpenEntries();
+  absl::Status TryRelocate(const std::string& path);
   absl::StatusOr<raft::DurableState> ReadEntries();
   // Makes log.db-entries anew.
   absl::Status WriteEntries(Incarnation incarnation, const raft::DurableState& state);
@@ -87,7 +94,8 @@ class LogStore::Impl {
   bool written_ = false;  // or tried to
   absl::Status failure_;
   std::optional<BatchFile> entries_;  // none while log.db has an older format
-  bool writing_ = false;              // StartWriting() has succeeded
+  std::optional<std::string> link_target_;
+  bool writing_ = false;  // StartWriting() has succeeded
   LogBatchWriter batch_;
 
   // The batches that hold entries after the base, with the last one's index.
@@ -155,10 +163,34 @@ absl::StatusOr<raft::DurableState> LogStore::Impl::TryLoad() {
   return format_ == &LogFormat2() ? ReadLog2(*connection_) : ReadEntries();
 }
 
+absl::StatusOr<BatchFile> LogStore::Impl::OpenEntries() {
+  absl::StatusOr<BatchFile> file = BatchFile::Open(entries_path(), vfs_, incarnation_.value);
+  if (!absl::IsDataLoss(file.status())) {
+    return file;
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(link_target_, ReadLogLink(entries_path(), vfs_));
+  if (!link_target_) {
+    return file;
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, HasContent(*link_target_, vfs_));
+  if (!exists) {
+    return absl::DataLossError(absl::StrFormat(
+        "%s: missing or empty, but %s keeps its Raft log there (wal-dir). Is that disk mounted?",
+        *link_target_, connection_->path()));
+  }
+  return BatchFile::Open(*link_target_, vfs_, incarnation_.value);
+}
+
+absl::Status LogStore::Impl::TryRelocate(const std::string& path) {
+  CORE_ASSERT(loaded_ && format_ == &LogFormat() && last_write_ == WriteId());
+  LOCKSTEP_ASSIGN_OR_RETURN(const raft::DurableState state, ReadEntries());
+  link_target_ = path;
+  return WriteEntries(incarnation_, state);
+}
+
 absl::StatusOr<raft::DurableState> LogStore::Impl::ReadEntries() {
   if (!entries_) {
-    LOCKSTEP_ASSIGN_OR_RETURN(BatchFile file,
-                              BatchFile::Open(entries_path(), vfs_, incarnation_.value));
+    LOCKSTEP_ASSIGN_OR_RETURN(BatchFile file, OpenEntries());
     entries_.emplace(std::move(file));
   }
   held_.clear();
@@ -377,6 +409,8 @@ Incarnation LogStore::incarnation() const { return impl_->incarnation(); }
 std::uint64_t LogStore::found_format() const { return impl_->found_format(); }
 absl::StatusOr<raft::DurableState> LogStore::Load() { return impl_->Load(); }
 absl::Status LogStore::MakeDurable() { return impl_->MakeDurable(); }
+const std::optional<std::string>& LogStore::link_target() const { return impl_->link_target(); }
+absl::Status LogStore::Relocate(const std::string& path) { return impl_->Relocate(path); }
 absl::Status LogStore::StartWriting() { return impl_->StartWriting(); }
 absl::Status LogStore::Lower() { return impl_->Lower(); }
 absl::Status LogStore::Save(std::span<const raft::Write> writes) { return impl_->Save(writes); }

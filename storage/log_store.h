@@ -20,6 +20,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 
@@ -85,6 +86,15 @@ class LogStore {
   // REQUIRES: StartWriting() has succeeded; the writes' ids are consecutive, in and across calls;
   // each write fits the log as the ones before it have left it.
   absl::Status Save(std::span<const raft::Write> writes);
+
+  // Where the entries are, if log.db-entries is a link (storage/log_link.h).
+  // REQUIRES: Create() or Load() has succeeded.
+  const std::optional<std::string>& link_target() const;
+
+  // Reads and checks the entries, writes them durably to a new file at `path`, and uses that from now on. Before any
+  // Save(), the caller must replace log.db-entries with that file or a link to it.
+  // REQUIRES: the log has today's format, and Save() was not called.
+  absl::Status Relocate(const std::string& path);
 
   // Of both files.
   std::uint64_t size_bytes() const;

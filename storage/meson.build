@@ -1,5 +1,5 @@
 storage_src = files('batch_file.cc', 'block_file.cc', 'checksum.cc', 'database_file.cc', 'identity.cc',
-  'joined_delta.cc', 'log_batch.cc', 'log_format_2.cc', 'log_store.cc',
+  'joined_delta.cc', 'log_batch.cc', 'log_format_2.cc', 'log_link.cc', 'log_store.cc',
   'log_tables.cc', 'node_store.cc',
   'raw_file.cc', 'recovery.cc', 'sqlite.cc', 'standard_files.cc', 'state_jobs.cc',
   'state_blocks.cc', 'state_format_3.cc',

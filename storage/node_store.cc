@@ -146,6 +146,10 @@ absl::StatusOr<NodeStore> NodeStore::Open(const std::string& folder, const std::
                                           Expect expect, std::uint64_t page_bytes, Data data) {
   LOCKSTEP_ASSIGN_OR_RETURN(NodeFiles files,
                             LockNodeFiles(folder, vfs, identity, expect, page_bytes, data));
+  return Open(std::move(files), first);
+}
+
+absl::StatusOr<NodeStore> NodeStore::Open(NodeFiles files, const FirstStart& first) {
   if (files.state.is_new()) {
     files.stored.image.membership.membership = first.membership;
   }

@@ -72,6 +72,8 @@ class NodeStore {
                                         Expect expect = Expect::kFilesOrNone,
                                         std::uint64_t page_bytes = kPageBytesDefault,
                                         Data data = Data::kRows);
+  // The same for files that are locked already.
+  static absl::StatusOr<NodeStore> Open(NodeFiles files, const FirstStart& first);
 
   // Of the files: FirstStart's, of when they were made.
   Incarnation incarnation() const { return log_.incarnation(); }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <filesystem>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <string>
@@ -33,6 +35,7 @@ constexpr char kOldRestore[] = "/old-restore";
 
 // For DrillMachine::Interrupt().
 constexpr std::uint64_t kRelinkSteps = 20;
+constexpr std::uint64_t kMoveLogSteps = 30;
 constexpr std::uint64_t kNewDataSteps = 85;
 constexpr std::uint64_t kImportSteps = 100;
 
@@ -83,6 +86,9 @@ class MemberDirectoryDrill {
       Tell("first start, on a restore");
       Start(WriteRestore(kMember), kImportSteps);
     }
+    for (std::uint64_t moves = random_.Below(4); moves > 0; --moves) {
+      ChangeWalDirectory();
+    }
     bool goes_on = true;
     for (std::uint64_t changes = 1 + random_.Below(2); goes_on && changes > 0; --changes) {
       goes_on = ChangeMember();
@@ -121,8 +127,39 @@ class MemberDirectoryDrill {
     return restore;
   }
 
+  void DrawWalDirectory() {
+    constexpr const char* kDirectories[] = {"", "/fast/a", "/fast/b"};
+    flags_.wal_dir = kDirectories[random_.Below(std::size(kDirectories))];
+    Tell(absl::StrCat("wal-dir '", flags_.wal_dir, "'").c_str());
+  }
+
+  void ChangeWalDirectory() {
+    if (!flags_.wal_dir.empty() && random_.Chance(1, 3)) {
+      const std::string elsewhere = flags_.wal_dir + "-moved";
+      Move(flags_.wal_dir, elsewhere);
+      Tell("wal-dir lost");
+      DrawWalDirectory();
+      if (machine_.Start(flags_)) {
+        machine_.Fail("the node starts without its log, or with an older one");
+      }
+      Tell("wal-dir found elsewhere");
+      flags_.wal_dir = elsewhere;
+    } else {
+      DrawWalDirectory();
+      if (random_.Chance(1, 3)) {
+        machine_.Interrupt(kMoveLogSteps);
+        TryStart(current_);
+        DrawWalDirectory();
+      }
+    }
+    Start(current_, kMoveLogSteps);
+  }
+
   // False if the node has refused to start, with a good reason.
   bool ChangeMember() {
+    if (random_.Chance(1, 4)) {
+      DrawWalDirectory();
+    }
     const std::size_t before = current_;
     Move(kMember, Saved(before));
     Expected expected;
@@ -252,6 +289,7 @@ class MemberDirectoryDrill {
         machine_.Fail("the start fails: " + machine_.refusal());
       }
       Recognize(*node, expected);
+      CheckWalDirectory(*node);
       Write(*node);
       machine_.disk().KillProcess();  // leaves write-ahead logs behind
     }
@@ -291,6 +329,26 @@ class MemberDirectoryDrill {
     }
     current_ = datasets_.size();
     datasets_.push_back(found);
+  }
+
+  void CheckWalDirectory(DrillMachine::Started& node) {
+    const std::filesystem::path entries = node.files.store.log().link_target().value_or("");
+    if (entries.parent_path() != flags_.wal_dir) {
+      machine_.Fail("the log is not where wal-dir says");
+    }
+    if (entries.empty()) {
+      return;
+    }
+    const std::string incarnation = entries.stem().stem();
+    for (const std::string& name :
+         files_.ListDirectory(flags_.wal_dir).value_or(std::vector<std::string>())) {
+      if (name.starts_with(incarnation) && name != entries.filename()) {
+        machine_.Fail("wal-dir keeps an outdated copy of the log");
+      }
+    }
+    if (files_.TryLockDirectory(flags_.wal_dir) != nullptr) {
+      machine_.Fail("another process could use the same wal-dir");
+    }
   }
 
   // What a running node does to its files.

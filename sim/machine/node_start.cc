@@ -161,7 +161,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   if (BeganWithFirstRelease() && life_ == 1) {
     world_.probes.Count(Probe::kUpgraded);
   }
-  auto& [store, stored] = std::get<server::OpenedFiles>(opened);
+  auto& [wal_lock, store, stored] = std::get<server::OpenedFiles>(opened);
   config_ = ReplicaConfigOf(settings_, id_);
   config_.raft.cluster = server.cluster_id();
   config_.raft.incarnation = store.incarnation();

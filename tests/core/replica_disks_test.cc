@@ -83,6 +83,15 @@ TEST_F(ShortOfSpaceTest, WhatIsFreeWithinAFileIsRoomForThatFile) {
   EXPECT_FALSE(none.is_short() || none.log_is_short());
 }
 
+TEST_F(ShortOfSpaceTest, ALogOnItsOwnDiskHasItsOwnRoom) {
+  DiskReserve reserve(1000);
+  reserve.Measured({.free_bytes = 9000, .log_free_bytes = 400}, 0, 0);
+  EXPECT_TRUE(reserve.is_short() && reserve.log_is_short());
+  reserve.Measured({.free_bytes = 9000, .log_free_bytes = 2000}, 0, 0);
+  EXPECT_FALSE(reserve.is_short() || reserve.log_is_short());
+  EXPECT_EQ(reserve.left(), 9000U - 1062U) << "the log's disk does not limit the data";
+}
+
 TEST_F(ShortOfSpaceTest, DataHasABoundOfItsOwn) {
   DiskReserve reserve(0, 1600);
   reserve.Measured({}, 0, 0, 1000);

@@ -1,5 +1,7 @@
 #include "server/node/base/contact.h"
 
+#include <algorithm>
+
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
@@ -49,6 +51,12 @@ absl::StatusOr<Url> ParseClientUrl(std::string_view text) {
     }
   }
   return ParseUrl(text);
+}
+
+const Url& ChoosePeerUrl(const std::vector<Url>& urls) {
+  return *std::min_element(urls.begin(), urls.end(), [](const Url& a, const Url& b) {
+    return a.address.ToString() < b.address.ToString();
+  });
 }
 
 std::string ToText(const Contact& contact) {

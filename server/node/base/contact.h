@@ -36,6 +36,10 @@ absl::StatusOr<Url> ParseUrl(std::string_view text);
 // The same, or a Unix socket.
 absl::StatusOr<Url> ParseClientUrl(std::string_view text);
 
+// A member has one peer address. Of several URLs, all members choose this one: the lowest as text.
+// REQUIRES: there is one.
+const Url& ChoosePeerUrl(const std::vector<Url>& urls);
+
 // What the list is to hold. REQUIRES: the name is not empty, and has no '=' and no ','.
 std::string ToText(const Contact& contact);
 // Nullopt for the address of a member that was started with Lockstep's flags.

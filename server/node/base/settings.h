@@ -71,6 +71,7 @@ struct Settings {
   NodeId node_id;
   std::string cluster_name = "lockstep";
   std::string data_dir;
+  std::string wal_dir;               // absolute; empty: the Raft log is in data_dir
   bool expects_data = false;         // this node was started before: its files must be there
   bool repair = true;                // it makes itself anew when its files are damaged
   std::map<NodeId, Member> members;  // this node among them
@@ -152,6 +153,8 @@ struct Settings {
   Duration client_keepalive_timeout = Seconds(5);
   bool serves_json = true;
   std::vector<std::string> cors_origins;  // whose pages may call this node; "*": all
+  // The hosts that plaintext HTTP requests may name. Empty, or with "*": all.
+  std::vector<std::string> allowed_hosts;
   // History is compacted to so many revisions now and then. 0: it is not.
   std::uint64_t history_revisions_max = 0;
 

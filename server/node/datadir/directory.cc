@@ -6,6 +6,7 @@
 #include <memory>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "storage/database_file.h"
 #include "storage/status.h"
@@ -87,6 +88,19 @@ absl::Status MoveFile(FileSystem& files, const fs::path& from, const fs::path& t
 absl::Status RemoveAll(FileSystem& files, const fs::path& path) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bool removed, files.RemoveRecursively(path));
   return removed ? files.SyncDirectory(ParentOf(path)) : absl::OkStatus();
+}
+
+absl::Status MakeLike(FileSystem& files, const fs::path& model, const fs::path& path) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo wanted, files.Stat(model));
+  LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo found, files.Stat(path));
+  if (wanted.owner != found.owner) {
+    if (const absl::Status given = files.SetOwner(path, wanted.owner); !given.ok()) {
+      return {given.code(),
+              absl::StrCat(given.message(), ": cannot give it to user ", wanted.owner.user,
+                           ", who owns ", model.string(), ": run this as root or as that user")};
+    }
+  }
+  return files.SetMode(path, wanted.mode);
 }
 
 absl::StatusOr<bool> Exists(FileSystem& files, const fs::path& path) {

@@ -31,6 +31,10 @@ absl::Status MoveFile(FileSystem& files, const std::filesystem::path& from,
 // Removes a file, or a directory with its contents, durably. Succeeds if there is none.
 absl::Status RemoveAll(FileSystem& files, const std::filesystem::path& path);
 
+// Gives `path` the owner and mode of `model`: whoever runs a command need not be who runs the node.
+absl::Status MakeLike(FileSystem& files, const std::filesystem::path& model,
+                      const std::filesystem::path& path);
+
 absl::StatusOr<bool> Exists(FileSystem& files, const std::filesystem::path& path);
 
 // False only if `path` is certainly absent. Only for callers to whom "true" is harmless: after an I/O error the caller goes on to use the file, and reports

@@ -10,4 +10,5 @@ node_datadir_src = files(
   'restore.cc',
   'sealed_text.cc',
   'take_over.cc',
+  'wal_directory.cc',
 )

@@ -12,8 +12,38 @@
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/divergence.h"
 #include "server/node/datadir/join_record.h"
+#include "server/node/datadir/wal_directory.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
+namespace {
+
+absl::StatusOr<storage::NodeStore> OpenStore(const Host& host, const Settings& settings,
+                                             std::uint64_t page_bytes, storage::Data data,
+                                             std::unique_ptr<DirectoryLock>* wal_lock) {
+  const std::string& directory = settings.data_dir;
+  const storage::FirstStart first{.incarnation = DrawIncarnation(host.environment),
+                                  .membership = settings.beginning()};
+  if (!settings.wal_dir.empty()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(*wal_lock, OpenWalDirectory(host.files, directory, settings.wal_dir));
+  }
+  const auto lock = [&] {
+    return storage::LockNodeFiles(
+        directory, host.files.vfs(), {settings.cluster_id(), settings.node_id},
+        settings.expects_data ? storage::Expect::kFiles : storage::Expect::kFilesOrNone, page_bytes,
+        data);
+  };
+  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
+                            LockAndRecallLog(host.files, directory, settings.wal_dir, lock));
+  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeStore store,
+                            storage::NodeStore::Open(std::move(files), first));
+  if (!settings.wal_dir.empty() && !store.log().link_target()) {
+    LOCKSTEP_RETURN_IF_ERROR(MoveLogOut(host, directory, settings.wal_dir, &store.log()));
+  }
+  return store;
+}
+
+}  // namespace
 
 std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Settings& settings,
                                                       EventLog* log, std::uint64_t page_bytes,
@@ -32,12 +62,8 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
         ExitCode::kDataFolder,
         absl::StrCat(directory, ": node ", settings.node_id.value, " has ", *diverged), true};
   }
-  const storage::FirstStart first{.incarnation = DrawIncarnation(host.environment),
-                                  .membership = settings.beginning()};
-  absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
-      directory, host.files.vfs(), {settings.cluster_id(), settings.node_id}, first,
-      settings.expects_data ? storage::Expect::kFiles : storage::Expect::kFilesOrNone, page_bytes,
-      data);
+  std::unique_ptr<DirectoryLock> wal_lock;
+  absl::StatusOr<storage::NodeStore> store = OpenStore(host, settings, page_bytes, data, &wal_lock);
   if (!store.ok()) {
     return StartFailure{
         ExitCode::kDataFolder,
@@ -60,7 +86,7 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
       !consumed.ok()) {
     return StartFailure{ExitCode::kDataFolder, std::string(consumed.message())};
   }
-  return OpenedFiles{*std::move(store), std::move(stored)};
+  return OpenedFiles{std::move(wal_lock), *std::move(store), std::move(stored)};
 }
 
 }  // namespace lockstep::server

@@ -4,10 +4,12 @@
 #define LOCKSTEP_SERVER_NODE_DATADIR_NODE_FILES_H_
 
 #include <cstdint>
+#include <memory>
 #include <variant>
 
 #include "core/stored_state.h"
 #include "server/node/base/event_log.h"
+#include "server/node/base/file_system.h"
 #include "server/node/base/host.h"
 #include "server/node/base/settings.h"
 #include "server/node/base/start_failure.h"
@@ -17,12 +19,13 @@
 namespace lockstep::server {
 
 struct OpenedFiles {
+  std::unique_ptr<DirectoryLock> wal_lock;  // null without wal-dir; must outlive `store`
   storage::NodeStore store;
   StoredState stored;  // for Replica::Start()
 };
 
-// Creates the directory and the databases at a first start, refuses diverged data, and consumes the clean-stop
-// record. The last two arguments are those of storage::NodeStore::Open().
+// Creates the directory and the databases at a first start, refuses diverged data, moves the log to where wal-dir
+// says, and consumes the clean-stop record. The last two arguments are those of storage::NodeStore::Open().
 std::variant<OpenedFiles, StartFailure> OpenNodeFiles(
     const Host& host, const Settings& settings, EventLog* log,
     std::uint64_t page_bytes = storage::kPageBytesDefault,

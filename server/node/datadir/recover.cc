@@ -15,6 +15,7 @@
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
+#include "server/node/datadir/wal_directory.h"
 #include "storage/database_file.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
@@ -31,20 +32,6 @@ constexpr const char* kDatabases[] = {"log.db", "state.db"};
 // Of the old cluster, and of no use to the new one.
 constexpr const char* kNotes[] = {kJoinRecordName, "members", kBootstrapFileName, kDivergedName,
                                   kMemberLinkName};
-
-// Whoever runs this need not be who runs the node.
-absl::Status MakeLike(FileSystem& files, const fs::path& model, const fs::path& path) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo wanted, files.Stat(model));
-  LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo found, files.Stat(path));
-  if (wanted.owner != found.owner) {
-    if (const absl::Status given = files.SetOwner(path, wanted.owner); !given.ok()) {
-      return {given.code(),
-              absl::StrCat(given.message(), ": cannot give it to user ", wanted.owner.user,
-                           ", who owns ", model.string(), ": run this as root or as that user")};
-    }
-  }
-  return files.SetMode(path, wanted.mode);
-}
 
 // Empty only if there is no such file, or it is empty.
 absl::StatusOr<std::string> ReadText(FileSystem& files, const fs::path& path) {
@@ -239,7 +226,10 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(files, options));
   Tell(options, "reading the old files");
-  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles databases, LockOld(files, options, identity));
+  // The copy of the old files must not depend on a wal-dir.
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      storage::NodeFiles databases,
+      LockAndRecallLog(files, directory, {}, [&] { return LockOld(files, options, identity); }));
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
                             storage::ReadLastState(&databases, directory.string()));
   const fs::path copy =

@@ -6,6 +6,7 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "server/node/base/contact.h"
@@ -36,23 +37,22 @@ absl::StatusOr<std::uint64_t> AppliedTo(FileSystem& files, const fs::path& datab
 }
 
 fs::path WalDirectory(FileSystem& files, const Settings& settings) {
-  fs::path inside = fs::path(settings.data_dir) / kEtcdMemberDirectory / "wal";
-  for (const auto& [flag, value] : settings.etcd->flags) {
-    if (flag == "wal-dir" && !value.empty() && !MayExist(files, inside)) {
-      return value;
-    }
-  }
-  return inside;
+  const fs::path inside = fs::path(settings.data_dir) / kEtcdMemberDirectory / "wal";
+  return settings.wal_dir.empty() || MayExist(files, inside) ? inside : fs::path(settings.wal_dir);
 }
 
 absl::StatusOr<std::string> PeerAddressOf(const RestoredCluster::Member& member,
                                           const Settings& settings) {
-  if (member.peer_urls.size() != 1 || member.name.empty() ||
+  if (member.peer_urls.empty() || member.name.empty() ||
       member.name.find_first_of("=,") != std::string::npos) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "the restored member '", member.name, "' must have a plain name and exactly one peer URL"));
+    return absl::FailedPreconditionError(absl::StrCat("the restored member '", member.name,
+                                                      "' must have a plain name and a peer URL"));
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const Url url, ParseUrl(member.peer_urls.front()));
+  std::vector<Url> urls;
+  for (const std::string& text : member.peer_urls) {
+    LOCKSTEP_ASSIGN_OR_RETURN(urls.emplace_back(), ParseUrl(text));
+  }
+  const Url& url = ChoosePeerUrl(urls);
   if (url.is_encrypted && !member.is_local && !settings.peers_use_tls()) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the restored peer URL ", url.ToString(), " needs TLS, but --listen-peer-urls is http"));

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -71,6 +72,7 @@ struct ServiceContext {
   AuthCrypto* crypto = nullptr;
   bool verifies_peers = false;  // whoever reaches the peer port has shown a member's certificate
   Incarnation incarnation;      // of the node's files
+  std::optional<std::string> log_link_target = std::nullopt;  // the log's entries, with wal-dir
   // The connections to the other members. Thread-safe.
   std::function<std::vector<PeerLinkStats>()> links;
   Instant started;
@@ -79,7 +81,8 @@ struct ServiceContext {
 
   // Sizes of the node's databases with their companion files.
   std::uint64_t log_db_bytes() const {
-    return DatabaseBytes(*files, settings->data_dir + "/log.db");
+    return DatabaseBytes(*files, settings->data_dir + "/log.db") +
+           (log_link_target ? files->Stat(*log_link_target).value_or(FileInfo()).size : 0);
   }
   std::uint64_t state_db_bytes() const {
     return DatabaseBytes(*files, settings->data_dir + "/state.db");

@@ -24,7 +24,7 @@ std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Star
   if (const auto* failure = std::get_if<StartFailure>(&opened)) {
     return *failure;
   }
-  auto& [store, stored] = std::get<OpenedFiles>(opened);
+  auto& [wal_lock, store, stored] = std::get<OpenedFiles>(opened);
   const std::size_t entries = stored.log.entries.size();
   const Index applied = stored.image.summary.applied_index;
   const Term term = stored.log.hard_state.current_term;
@@ -54,14 +54,16 @@ std::variant<std::unique_ptr<ReplicaRuntime>, StartFailure> ReplicaRuntime::Star
   }
 
   return std::unique_ptr<ReplicaRuntime>(
-      new ReplicaRuntime(surroundings, std::move(store), *std::move(replica)));
+      new ReplicaRuntime(surroundings, std::move(wal_lock), std::move(store), *std::move(replica)));
 }
 
-ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings, storage::NodeStore store,
+ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
+                               std::unique_ptr<DirectoryLock> wal_lock, storage::NodeStore store,
                                Replica replica)
     : settings_(surroundings.settings),
       log_(surroundings.log),
       metrics_(surroundings.metrics),
+      wal_lock_(std::move(wal_lock)),
       store_(std::move(store)),
       disk_(&store_, settings_.data_dir),
       member_file_(SystemHost(), settings_.data_dir, settings_.cluster_id(), settings_.node_id,
@@ -96,6 +98,7 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings, storage::NodeSt
       .crypto = &surroundings.crypto,
       .verifies_peers = !settings_.peer_cert_file.empty(),
       .incarnation = store_.incarnation(),
+      .log_link_target = store_.log().link_target(),
       .links = [this] { return transport_.Stats(); },
       .started = Driver::Now()};
 }

@@ -51,7 +51,8 @@ class ReplicaRuntime final : private PeerSender {
   bool Stop(Duration timeout);
 
  private:
-  ReplicaRuntime(const Surroundings& surroundings, storage::NodeStore store, Replica replica);
+  ReplicaRuntime(const Surroundings& surroundings, std::unique_ptr<DirectoryLock> wal_lock,
+                 storage::NodeStore store, Replica replica);
   PeerTransportOptions TransportOptions(const OutgoingTls& tls);
 
   void Send(std::vector<raft::Message> messages) override { transport_.Send(std::move(messages)); }
@@ -60,6 +61,7 @@ class ReplicaRuntime final : private PeerSender {
   const Settings& settings_;
   NodeLog& log_;
   Metrics& metrics_;
+  const std::unique_ptr<DirectoryLock> wal_lock_;
   storage::NodeStore store_;
   SqliteDisk disk_;
   MemberFileKeeper member_file_;

@@ -23,23 +23,28 @@ std::uint64_t SizeOf(const std::string& path) {
   return statx(AT_FDCWD, path.c_str(), 0, STATX_SIZE, &file) == 0 ? file.stx_size : 0;
 }
 
+// What cannot be asked for is taken for plenty: a disk that fails says so when it is written to.
+std::uint64_t FreeBytesAt(const std::string& path) {
+  constexpr std::uint64_t kPlenty = std::uint64_t{1} << 60;
+  std::error_code error;
+  return std::min<std::uint64_t>(std::filesystem::space(path, error).available, kPlenty);
+}
+
 }  // namespace
 
 SqliteDisk::SqliteDisk(storage::NodeStore* store, std::string folder)
-    : StoreDisk(store), folder_(std::move(folder)) {
+    : StoreDisk(store), folder_(std::move(folder)), log_link_target_(store->log().link_target()) {
   WriteBackOfThread::Enable();
   LookIntoState();
 }
 
 DiskSpace SqliteDisk::Space() const {
-  // What cannot be asked for is taken for plenty: a disk that fails says so when it is written to.
-  constexpr std::uint64_t kPlenty = std::uint64_t{1} << 60;
-  std::error_code error;
-  const std::uint64_t free =
-      std::min<std::uint64_t>(std::filesystem::space(folder_, error).available, kPlenty);
-  return {.free_bytes = free,
-          .log_file_bytes = SizeOf(folder_ + "/log.db" + storage::kEntriesSuffix),
-          .state_free_bytes = state_free_bytes_};
+  return {.free_bytes = FreeBytesAt(folder_),
+          .log_file_bytes =
+              SizeOf(log_link_target_.value_or(folder_ + "/log.db" + storage::kEntriesSuffix)),
+          .state_free_bytes = state_free_bytes_,
+          .log_free_bytes =
+              log_link_target_ ? std::optional(FreeBytesAt(*log_link_target_)) : std::nullopt};
 }
 
 }  // namespace lockstep::server

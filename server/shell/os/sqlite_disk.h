@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "storage/node_store.h"
@@ -23,6 +24,7 @@ class SqliteDisk final : public storage::StoreDisk {
   void SetStateFreeBytes(std::uint64_t bytes) override { state_free_bytes_ = bytes; }
 
   const std::string folder_;
+  const std::optional<std::string> log_link_target_;
   std::atomic<std::uint64_t> state_free_bytes_ = 0;
 };
 

@@ -11,6 +11,7 @@
 #include "core/raft/membership.h"
 #include "core/stored_state.h"
 #include "server/node/datadir/member_file.h"
+#include "server/node/datadir/wal_directory.h"
 #include "server/shell/os/system_host.h"
 #include "storage/node_store.h"
 #include "storage/status.h"
@@ -31,8 +32,7 @@ std::uint32_t RulesIn(const StoredState& stored) {
   return rules;
 }
 
-// Returns the oldest release that can open the directory now.
-absl::StatusOr<std::string> Downgrade(const DowngradeCommand& command) {
+absl::StatusOr<storage::NodeFiles> LockIfOldEnough(const DowngradeCommand& command) {
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity,
                             IdentityOfDirectory(SystemFileSystem(), command.data_dir,
                                                 command.cluster_name, command.node));
@@ -45,7 +45,16 @@ absl::StatusOr<std::string> Downgrade(const DowngradeCommand& command) {
                      ", which 0.2 and the first release cannot read. To roll back, restore a "
                      "snapshot with the older release"));
   }
-  if (rules >= raft::kRulesWithOrigin) {
+  return files;
+}
+
+// Returns the oldest release that can open the directory now.
+absl::StatusOr<std::string> Downgrade(const DowngradeCommand& command) {
+  // Older releases know no wal-dir.
+  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
+                            LockAndRecallLog(SystemFileSystem(), command.data_dir, {},
+                                             [&] { return LockIfOldEnough(command); }));
+  if (RulesIn(files.stored) >= raft::kRulesWithOrigin) {
     return "0.2";  // it has the same file formats
   }
   LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files)));

@@ -1,0 +1,43 @@
+// The setting wal-dir: the Raft log's entries lie in a directory of their own, usually on another disk, and
+// log.db-entries is a link to them (storage/log_link.h). A start moves the log to where the setting says.
+//
+// INVARIANTS
+//   (1) A move writes a complete copy, and takes effect with the rename that replaces log.db-entries.
+//   (2) Files are created in a wal-dir, and removed from it, only by a start that has it as its setting and holds its
+//       lock. So a copy of a data directory can be recovered without harm to the original.
+//   (3) Each move out gives the file a new name, so that a link never leads to an outdated file of an earlier move.
+
+#ifndef LOCKSTEP_SERVER_NODE_DATADIR_WAL_DIRECTORY_H_
+#define LOCKSTEP_SERVER_NODE_DATADIR_WAL_DIRECTORY_H_
+
+#include <filesystem>
+#include <memory>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "server/node/base/file_system.h"
+#include "server/node/base/host.h"
+#include "storage/log_store.h"
+#include "storage/node_store.h"
+
+namespace lockstep::server {
+
+// Creates and locks `wal_dir`. If it has the file that the link in `data_dir` names, the link leads there afterwards,
+// durably: the directory may have been moved, or mounted elsewhere.
+absl::StatusOr<std::unique_ptr<DirectoryLock>> OpenWalDirectory(
+    FileSystem& files, const std::filesystem::path& data_dir, const std::filesystem::path& wal_dir);
+
+// Returns what `lock` returns, after moving the log back into `data_dir` unless it is there or in `wal_dir`, which may
+// be empty. The old file stays where it is.
+absl::StatusOr<storage::NodeFiles> LockAndRecallLog(
+    FileSystem& files, const std::filesystem::path& data_dir, const std::filesystem::path& wal_dir,
+    absl::FunctionRef<absl::StatusOr<storage::NodeFiles>()> lock);
+
+// REQUIRES: OpenWalDirectory() has succeeded; `log` is in `data_dir`, and ready for its first Save().
+absl::Status MoveLogOut(const Host& host, const std::filesystem::path& data_dir,
+                        const std::filesystem::path& wal_dir, storage::LogStore* log);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_DATADIR_WAL_DIRECTORY_H_

@@ -1,0 +1,33 @@
+#include "storage/log_link.h"
+
+#include <climits>
+#include <cstddef>
+
+#include "absl/strings/str_cat.h"
+#include "storage/raw_file.h"
+#include "storage/status.h"
+
+namespace lockstep::storage {
+namespace {
+
+constexpr char kHeader[] = "lockstep log link\n";
+constexpr std::size_t kHeaderBytes = sizeof(kHeader) - 1;
+
+}  // namespace
+
+std::string LogLinkTo(const std::string& target) { return absl::StrCat(kHeader, target, "\n"); }
+
+absl::StatusOr<std::optional<std::string>> ReadLogLink(const std::string& path,
+                                                       const std::string& vfs) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto file, RawFile::Open(path, vfs, RawFile::Kind::kWal));
+  std::string text;
+  if (file) {
+    LOCKSTEP_RETURN_IF_ERROR(file->Read(0, kHeaderBytes + PATH_MAX, &text));
+  }
+  if (!text.starts_with(absl::StrCat(kHeader, "/")) || !text.ends_with('\n')) {
+    return std::optional<std::string>();
+  }
+  return std::optional(text.substr(kHeaderBytes, text.size() - kHeaderBytes - 1));
+}
+
+}  // namespace lockstep::storage
