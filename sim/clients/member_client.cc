@@ -187,10 +187,7 @@ void MemberClient::SetPeerUrl(NodeId id, const std::string& peer_address) {
 
 void MemberClient::SendBadUrls(NodeId id) {
   const std::vector<std::vector<std::string>> bad = {
-      {},
-      {"10.0.1.1:2380"},
-      {"https://10.0.1.1:2380"},
-      {"http://10.0.1.1:2380", "http://10.0.1.2:2380"}};
+      {}, {"10.0.1.1:2380"}, {"https://10.0.1.1:2380"}, {"http://10.0.1.1:2380", "10.0.1.2:2380"}};
   const std::vector<std::string>& urls = bad[random_.Below(bad.size())];
   net::CallResult result;
   if (random_.Chance(1, 2)) {

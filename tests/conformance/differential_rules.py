@@ -242,14 +242,3 @@ def whole_compacted_revision(step: Step, state: State, etcd: Outcome, lockstep: 
         return None
     return etcd, [each for each in lockstep if each in etcd or isinstance(each, Failure)
                   or not any(event.kv.mod_revision == state.compacted for event in each.events)]
-
-
-@rule(ACCEPTED)
-def empty_token_on_stream(step: Step, _: State, etcd: Outcome, lockstep: Outcome) -> Outcomes:
-    """Both refuse the request. etcd takes the token for invalid, and Lockstep for absent."""
-    if step.caller.token != '' or step.method not in ('Watch', 'LeaseKeepAlive'):
-        return None
-
-    def without(outcome: Outcome, text: str) -> Outcome:
-        return [Failure('REFUSED', '') if text in str(each) else each for each in outcome]
-    return without(etcd, 'invalid auth token'), without(lockstep, 'user name is empty')

@@ -6,6 +6,7 @@ usage: etcd_flags_test.py BIN
 BIN holds lockstepd. Speaks TAP.
 """
 
+import http.client
 import json
 import os
 import socket
@@ -61,6 +62,17 @@ def allowed_origin(origin):
         'Access-Control-Allow-Origin')
 
 
+def status_for_host(host):
+    return lambda member: member.request('POST', '/v3/kv/range', '{"key": "aw=="}', {'Host': host})[0]
+
+
+def client_urls(member):
+    wait('it is ready', lambda: 'ready to serve' in member.log())
+    return len(member.call('cluster/member/list')['members'][0]['clientURLs'])
+
+
+LONG_URLS = ','.join(f'http://{letter * 50}.{"d" * 40}.test:2379' for letter in 'abc')
+
 RANGES = [
     ('--max-request-bytes=100', puts(1, 50), 'ok'),
     ('--max-request-bytes=100', puts(1, 200), 'request is too large'),
@@ -81,6 +93,14 @@ RANGES = [
     ('--enable-grpc-gateway=false', lambda member: member.request('POST', '/v3/kv/range', '{}')[0], 405),
     ('--cors=https://a.test,https://b.test', allowed_origin('https://b.test'), 'https://b.test'),
     ('--cors=https://a.test', allowed_origin('https://b.test'), None),
+    ('--host-whitelist=a.test,::1', status_for_host('a.test'), 200),
+    ('--host-whitelist=a.test,::1', status_for_host('[::1]:2379'), 200),
+    ('--host-whitelist=a.test', status_for_host('a.test.evil.test:2379'), 421),
+    ('--host-whitelist=a.test,*', status_for_host('b.test'), 200),
+    (f'--advertise-client-urls={LONG_URLS}', client_urls, 2),
+    ('--advertise-client-urls=unix://socket:0', client_urls, 1),
+    ('--log-level=info', lambda member: member.request('GET', '/version', port=member.peer)[0], 200),
+    ('--log-level=info', lambda member: member.request('GET', '/metrics', port=member.peer)[0], 404),
     ('--lockstep-settings=key-bytes-max=8,open-files-max=2000', lambda member: puts(9, 1)(member) == 'ok', False),
 ]
 
@@ -93,7 +113,8 @@ def a_flag_counts(program, flags, observe, expected):
 
 def own_settings_cannot_change_who_a_member_is(program):
     with Members(program) as members:
-        for setting in ('node-id=2', 'trusted-ca-file=', 'nothing=1', 'open-files-max', 'open-files-max=many'):
+        for setting in ('node-id=2', 'trusted-ca-file=', 'nothing=1', 'open-files-max', 'open-files-max=many',
+                        'audit-log=no/such/file', 'audit-log=.'):
             code, text = members.check(f'--lockstep-settings={setting}')
             assert code == 2 and setting.split('=')[0] in text, text
 
@@ -111,11 +132,13 @@ def https_and_a_local_http_port(program):
     with Members(program) as members:
         files = certify(members)
         member = members.start(*TLS, '--listen-client-urls=https://127.0.0.1:{client},http://127.0.0.1:{spare}',
-                               '--wal-dir=wal', client='https')
-        assert 'header' in member.put('k') and 'header' in member.put('k', port=member.spare)
+                               '--host-whitelist=a.test', client='https')
+        assert member.request('GET', '/version', port=member.spare)[0] == 421
+        assert 'header' in member.put('k')
+        assert 'header' in member.put('k', port=member.spare, headers={'Host': 'a.test'})
         assert member.request('GET', '/version', tls=files.context())[0] == 0
         assert member.request('GET', '/version', port=member.client)[0] == 0
-        assert 'need no certificate' in member.log() and '--wal-dir has no effect' in member.log()
+        assert 'need no certificate' in member.log()
 
 
 def a_unix_socket_and_https_metrics(program):
@@ -191,11 +214,75 @@ def a_survivor_is_forced_into_a_new_cluster(program):
         wait('it has the data', lambda: lost.call('kv/range', {'key': b64('k')}).get('kvs') == read['kvs'])
 
 
+def clients_have_only_unix_sockets(program):
+    with Members(program, 2) as members:
+        for member in members.all:
+            members.spawn(member, members.command(member, [f'--{flag}-client-urls=unix://{member.name}.sock:0'
+                                                           for flag in ('listen', 'advertise')]))
+        for member in members.all:
+            wait('it is ready', lambda member=member: 'ready to serve' in member.log())
+            connection = http.client.HTTPConnection('localhost')
+            connection.sock = socket.socket(socket.AF_UNIX)
+            connection.sock.settimeout(20)
+            connection.sock.connect(os.path.join(members.directory, f'{member.name}.sock:0'))
+            for path, request in (('kv/put', {'key': b64('k')}), ('cluster/member/list', {'linearizable': True})):
+                connection.request('POST', f'/v3/{path}', json.dumps(request))
+                response = connection.getresponse()
+                assert response.status == 200, response.read()
+                response.read()
+            connection.close()
+
+
+def members_have_two_peer_urls(program):
+    with Members(program, 3) as members:
+        def urls(member):
+            return [f'http://127.0.0.{n}:{member.peer}' for n in (2, 1)]
+
+        def start(member, known, *flags):
+            cluster = ','.join(f'{each.name}={url}' for each in known for url in reversed(urls(each)))
+            own = ','.join(urls(member))
+            members.spawn(member, members.command(member, [
+                f'--listen-peer-urls={own}', f'--initial-advertise-peer-urls={own}', f'--initial-cluster={cluster}',
+                *flags]))
+            wait('it listens', member.is_listening)
+
+        first, second, third = members.all
+        for member in (first, second):
+            start(member, [first, second])
+        assert 'header' in first.put('k')
+        wait('it is added', lambda: 'member' in first.call('cluster/member/add', {'peerURLs': urls(third)}))
+        start(third, members.all, '--initial-cluster-state=existing')
+        wait('it has the data', lambda: third.call('kv/range', {'key': b64('k')}).get('kvs'))
+        assert f'peers use only http://127.0.0.1:{third.peer}' in third.log()
+
+
+def the_log_tells_a_script_whether_it_is_a_member(program):
+    """Bitnami's image starts a member and waits for the first of these lines."""
+    member_line, removed_line = 'established TCP streaming connection', 'has been permanently removed'
+    with Members(program, 3) as members:
+        members.start()
+        leader = members.leader()
+        removed = next(each for each in members.all if each is not leader)
+        wait('a member', lambda: member_line in removed.log())
+        number = removed.call('maintenance/status')['header']['member_id']
+        removed.kill()
+        wait('it is removed', lambda: 'members' in leader.call('cluster/member/remove', {'ID': number}))
+        before = len(removed.log())
+        members.spawn(removed, members.command(removed, []))
+        removed.process.wait(60)
+        assert removed_line in removed.log()[before:] and member_line not in removed.log()[before:], removed.log()
+        members.spawn(removed, members.command(removed, ['--data-dir=/dev/null/data']))
+        removed.process.wait(60)
+        assert '"level":"fatal"' in removed.log()
+
+
 def main():
     program = [os.path.abspath(os.path.join(sys.argv[1], 'lockstepd')), 'etcd']
-    tests = {f'{row[0]}: {row[2]}': lambda row=row: a_flag_counts(program, *row) for row in RANGES}
+    tests = {f'{row[0]}: {row[2]} ({n})': lambda row=row: a_flag_counts(program, *row) for n, row in enumerate(RANGES)}
     for test in (own_settings_cannot_change_who_a_member_is, https_and_a_local_http_port,
-                 a_unix_socket_and_https_metrics, a_file_with_a_port_for_http, a_survivor_is_forced_into_a_new_cluster):
+                 a_unix_socket_and_https_metrics, a_file_with_a_port_for_http, a_survivor_is_forced_into_a_new_cluster,
+                 clients_have_only_unix_sockets, members_have_two_peer_urls,
+                 the_log_tells_a_script_whether_it_is_a_member):
         tests[test.__name__.replace('_', ' ')] = lambda test=test: test(program)
     return run_tests(tests)
 

@@ -67,6 +67,7 @@ script_tests = {
   'etcd program' : [meson.project_source_root(), bin],
   'etcd restore' : bin,
   'etcd snapshots' : [bin, files('../formats/etcd-3.4.snapshot.xz')],
+  'etcd wal dir' : bin,
   'etcd wire' : bin,
   'floods' : bin,
   'formats' : [bin, files('../formats/log-2-state-3.tar.xz', '../formats/log-4-state-6.tar.xz')],

@@ -147,14 +147,12 @@ void List(std::unique_ptr<MembersCall> call, const pb::MemberListRequest& reques
 
 absl::Status Refused(std::string_view text) { return Error(StatusCode::kFailedPrecondition, text); }
 absl::Status NoMember() { return Error(StatusCode::kNotFound, "member not found"); }
-constexpr char kOnePeerUrl[] = "a member has one peer URL here";
 absl::Status WrongUrls() { return Invalid("given member URLs are invalid"); }
 
-// Addresses for a member that is not there yet (0) or that is to have no other from now on.
-absl::StatusOr<std::vector<std::string>> AddressesIn(const ServiceContext& node,
-                                                     const Membership& members, NodeId of,
-                                                     const RepeatedPtrField<std::string>& urls) {
-  std::vector<std::string> addresses;
+// The peer address for a member that is not there yet (0), or that is to have no other from now on.
+absl::StatusOr<std::string> AddressIn(const ServiceContext& node, const Membership& members,
+                                      NodeId of, const RepeatedPtrField<std::string>& urls) {
+  std::vector<Url> valid;
   for (const std::string& url : urls) {
     const absl::StatusOr<Url> parsed = ParseUrl(url);
     if (!parsed.ok() || parsed->address.ToString().size() > raft::kAddressBytesMax) {
@@ -164,15 +162,20 @@ absl::StatusOr<std::vector<std::string>> AddressesIn(const ServiceContext& node,
     if (parsed->is_encrypted && !node.settings->peers_use_tls()) {
       return Invalid("an https peer URL requires peer TLS on all members");
     }
-    addresses.push_back(parsed->address.ToString());
+    valid.push_back(*parsed);
   }
   for (const auto& [id, member] : members.members) {
     const std::string taken = node.directory->PeerAddressOf(id);
-    if (id != of && std::find(addresses.begin(), addresses.end(), taken) != addresses.end()) {
+    if (id != of && std::any_of(valid.begin(), valid.end(), [&taken](const Url& url) {
+          return url.address.ToString() == taken;
+        })) {
       return Refused("Peer URLs already exists");
     }
   }
-  return addresses.empty() ? absl::StatusOr<std::vector<std::string>>(WrongUrls()) : addresses;
+  if (valid.empty()) {
+    return WrongUrls();
+  }
+  return ChoosePeerUrl(valid).address.ToString();
 }
 
 // What a request changes; nullopt if it is so already.
@@ -186,12 +189,9 @@ Plan OneStanding(NodeId id, raft::Standing standing) {
 // not added as a learner, it becomes a voter then.
 Plan PlanOf(const ServiceContext& node, const Membership& members,
             const pb::MemberAddRequest& request) {
-  const auto addresses = AddressesIn(node, members, {}, request.peerurls());
-  if (!addresses.ok()) {
-    return addresses.status();
-  }
-  if (addresses->size() > 1) {
-    return Invalid(kOnePeerUrl);
+  const auto address = AddressIn(node, members, {}, request.peerurls());
+  if (!address.ok()) {
+    return address.status();
   }
   const auto learners =
       std::count_if(members.members.begin(), members.members.end(),
@@ -201,7 +201,7 @@ Plan PlanOf(const ServiceContext& node, const Membership& members,
     return Refused("too many learner members in cluster");
   }
   return raft::MembershipChange{.add = raft::NewMember{.incarnation = {},
-                                                       .peer_address = addresses->front(),
+                                                       .peer_address = *address,
                                                        .client_address = {},
                                                        .promote = !request.islearner()},
                                 .standings = {},
@@ -221,18 +221,15 @@ Plan PlanOf(const ServiceContext& node, const Membership& members,
   if (members.Find(id) == nullptr) {
     return NoMember();
   }
-  const auto addresses = AddressesIn(node, members, id, request.peerurls());
-  if (!addresses.ok()) {
-    return addresses.status();
+  const auto address = AddressIn(node, members, id, request.peerurls());
+  if (!address.ok()) {
+    return address.status();
   }
-  if (addresses->size() > 1) {
-    return Invalid(kOnePeerUrl);
-  }
-  if (addresses->front() == members.Find(id)->peer_address) {
+  if (*address == members.Find(id)->peer_address) {
     return std::nullopt;
   }
   return raft::MembershipChange{
-      .add = {}, .standings = {}, .updates = {{.id = id, .peer_address = addresses->front()}}};
+      .add = {}, .standings = {}, .updates = {{.id = id, .peer_address = *address}}};
 }
 
 Plan PlanOf(const ServiceContext&, const Membership& members,

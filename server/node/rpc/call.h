@@ -174,7 +174,7 @@ class Client {
   virtual ~Client() = default;
   // Where it is, as Call::peer says it.
   virtual const std::string& peer() const = 0;
-  // Of its request; empty if there is none. REQUIRES: the exchange is being opened.
+  // Of its request; its data() is null if there is none. REQUIRES: the exchange is being opened.
   virtual std::string_view Header(std::string_view name) const = 0;
   // As CallMetadata::common_name.
   virtual std::shared_ptr<const std::string> common_name() const { return nullptr; }
@@ -182,7 +182,7 @@ class Client {
   CallMetadata Metadata() const {
     CallMetadata metadata{.common_name = common_name()};
     for (const char* const name : {"hasleader", net::kNoWaitHeader, "authorization", "token"}) {
-      if (const std::string_view value = Header(name); !value.empty()) {
+      if (const std::string_view value = Header(name); value.data() != nullptr) {
         metadata.Take(name, value);
       }
     }

@@ -40,6 +40,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     options.api = gateway_->Api(RequestRoom(settings) * 3 / 2);
   }
   options.api.cors_origins = settings.cors_origins;
+  options.api.allowed_hosts = settings.allowed_hosts;
   absl::StatusOr<std::unique_ptr<HttpServer>> pages = HttpServer::Start(find_page, options.api);
   if (!pages.ok()) {
     return client_listeners_.CannotListen(pages.status());
@@ -63,10 +64,10 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     refused_greedy_ += admits ? 0 : 1;
     return admits;
   };
-  options.serve_http = [this](int connection, const std::string& peer) {
+  options.serve_http = [this](int connection, const std::string& peer, bool is_encrypted) {
     // It is another descriptor or two for a client that has one.
     if (LeavesDescriptors(connection, kKeptFromClients)) {
-      pages_->Serve(connection, peer);
+      pages_->Serve(connection, peer, is_encrypted);
     } else {
       close(connection);
     }
@@ -90,7 +91,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
                   [](const Url& url) { return url.is_encrypted; })) {
     monitors.name = "monitors";
     monitors.pages = find_page;
-    monitors.serve_http = [this](int connection, const std::string&) {
+    monitors.serve_http = [this](int connection, const std::string&, bool) {
       metrics_pages_->Serve(connection);
     };
     metrics_port_ = std::make_unique<rpc::Port>(std::move(monitors));

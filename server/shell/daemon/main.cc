@@ -34,6 +34,7 @@
 #include "server/shell/daemon/launcher.h"
 #include "server/shell/daemon/node.h"
 #include "server/shell/driver/driver.h"
+#include "server/shell/observe/audit_log.h"
 #include "server/shell/observe/log.h"
 #include "server/shell/os/line_writer.h"
 #include "server/shell/os/listener.h"
@@ -194,11 +195,13 @@ void LogFlags(const StartedAsEtcd& etcd, NodeLog* log) {
   }
 }
 
-// Who has waited for etcd to be ready finds a cluster that answers, and the member in its list.
-void AwaitPublished(const Node& node, const Mailbox<Ending>& endings) {
+// Who has waited for etcd to be ready finds a cluster that answers, and the member in its list. False if
+// the process is to end first.
+bool AwaitPublished(const Node& node, const Mailbox<Ending>& endings) {
   while (endings.size() == 0 && !node.IsPublished()) {
     std::this_thread::sleep_for(kLookEvery);
   }
+  return endings.size() == 0;
 }
 
 // `ended_by` becomes the signal that has asked for the end, if it was one.
@@ -232,7 +235,9 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
                settings.clients_use_tls() ? "serving-client-traffic-securely"
                                           : "serving-client-traffic-insecurely",
                {Field("traffic", "grpc+http"), Field("address", addresses.client.ToString())});
-    AwaitPublished(*node, *endings);
+    if (AwaitPublished(*node, *endings)) {
+      log->Write(LogLevel::kInfo, "member-confirmed", {});
+    }
   }
   log->Write(
       LogLevel::kInfo, "ready",
@@ -309,6 +314,7 @@ int Main(const std::string& program, const std::vector<std::string>& arguments) 
     invocation->print = "The configuration is valid.\n";
     absl::Status keys = Certificates::Check(invocation->settings);
     keys.Update(LoadAuthCrypto(invocation->settings).status());
+    keys.Update(AuditLog::Check(invocation->settings.audit_log));
     if (!keys.ok()) {
       invocation = keys;
     }

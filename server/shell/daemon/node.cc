@@ -70,10 +70,12 @@ class Node::Impl {
     services_->StartTasks(&log_);
     monitor_ = std::make_unique<Monitor>(&peers_->service(), &log_, certificates_.get(),
                                          [this] { return refused_connections(); });
+    std::vector<PortWatch::Port> ports = {{"listen-peer", addresses_.peer}};
+    if (addresses_.client.port != 0) {  // else clients have only Unix sockets
+      ports.push_back({"listen-client", addresses_.client});
+    }
     port_watch_ = std::make_unique<PortWatch>(
-        std::vector<PortWatch::Port>{{"listen-client", addresses_.client},
-                                     {"listen-peer", addresses_.peer}},
-        kPortsAskedEvery, [this](const PortWatch::Port& port, bool answered) {
+        ports, kPortsAskedEvery, [this](const PortWatch::Port& port, bool answered) {
           log_.Write(LogLevel::kError, "port-silent",
                      {Field("setting", port.setting), Field("address", port.address.ToString())});
           if (answered) {
@@ -90,7 +92,11 @@ class Node::Impl {
     const std::optional<Status> status = runtime_->driver().GetStatusNow(Seconds(1));
     const raft::Member* const self =
         status ? status->membership.membership.Find(settings_.node_id) : nullptr;
-    return self != nullptr && !ClientAddressIn(self->client_address).empty() &&
+    if (self == nullptr) {
+      return false;
+    }
+    const std::optional<Contact> contact = ParseContact(self->client_address);
+    return !(contact ? contact->urls.empty() : self->client_address.empty()) &&
            status->membership.index <= status->commit_index && status->leader != NodeId();
   }
 

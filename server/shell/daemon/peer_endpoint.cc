@@ -3,7 +3,17 @@
 #include <utility>
 #include <vector>
 
+#include "server/shell/observe/health_pages.h"
+
 namespace lockstep::server {
+namespace {
+
+// Health checks of load balancers ask for it.
+std::optional<Page> FindPeerPage(const std::string& target) {
+  return target == "/version" ? std::optional(VersionPage()) : std::nullopt;
+}
+
+}  // namespace
 
 PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Listeners* listeners)
     : listeners_(*listeners),
@@ -21,10 +31,19 @@ PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Li
 rpc::PortOptions PeerEndpoint::WithRaft(rpc::PortOptions options) {
   service_.AddTo(&options.methods);
   options.after_turn = [this] { service_.HandOn(); };
+  options.pages = &FindPeerPage;
+  options.serve_http = [this](int connection, const std::string&, bool) {
+    pages_->Serve(connection);
+  };
   return options;
 }
 
 std::optional<StartFailure> PeerEndpoint::Listen() {
+  absl::StatusOr<std::unique_ptr<HttpServer>> pages = HttpServer::Start(&FindPeerPage);
+  if (!pages.ok()) {
+    return listeners_.CannotListen(pages.status());
+  }
+  pages_ = *std::move(pages);
   return listeners_.Start([this](int connection, bool) { port_.Serve(connection); });
 }
 

@@ -3,11 +3,13 @@
 #ifndef LOCKSTEP_SERVER_SHELL_DAEMON_PEER_ENDPOINT_H_
 #define LOCKSTEP_SERVER_SHELL_DAEMON_PEER_ENDPOINT_H_
 
+#include <memory>
 #include <optional>
 
 #include "server/node/base/start_failure.h"
 #include "server/shell/daemon/listeners.h"
 #include "server/shell/daemon/replica_runtime.h"
+#include "server/shell/http/http_server.h"
 #include "server/shell/peers/service.h"
 #include "server/shell/rpc/port.h"
 
@@ -34,6 +36,7 @@ class PeerEndpoint {
 
   Listeners& listeners_;
   PeerService service_;
+  std::unique_ptr<HttpServer> pages_;
   rpc::Port port_;
 };
 

@@ -46,7 +46,7 @@ constexpr std::uint64_t kDaemonId = ~std::uint64_t{0};
 
 // Without its body.
 HttpRequest RequestOf(MHD_Connection* connection, const char* method, const char* path,
-                      const std::map<int, std::string>& peers) {
+                      const std::string& peer) {
   const auto add = [](void* request, MHD_ValueKind, const char* name, const char* value) {
     static_cast<HttpRequest*>(request)->TakeHeader(absl::AsciiStrToLower(name),
                                                    value == nullptr ? "" : value);
@@ -55,8 +55,7 @@ HttpRequest RequestOf(MHD_Connection* connection, const char* method, const char
   HttpRequest request;
   request.method = method;
   request.path = path;
-  request.peer =
-      peers.at(MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd);
+  request.peer = peer;
   MHD_get_connection_values(connection, MHD_HEADER_KIND, add, &request);
   return request;
 }
@@ -125,6 +124,10 @@ struct HttpServer::Request {
 };
 
 struct HttpServer::Callbacks {
+  static const Peer& PeerOf(const Request& request) {
+    return request.server->peers_.at(DescriptorOf(request.connection));
+  }
+
   static void* Begin(void* server, const char* target, MHD_Connection* connection) {
     HttpServer& self = *static_cast<HttpServer*>(server);
     auto request = std::make_unique<Request>();
@@ -165,6 +168,12 @@ struct HttpServer::Callbacks {
     if (request.was_handed_over) {
       return MHD_NO;  // it has had its response
     }
+    if (!PeerOf(request).is_encrypted &&
+        !self.api_.AllowsHost(HeaderOf(connection, MHD_HTTP_HEADER_HOST))) {
+      return Answer(self.api_, connection,
+                    {"text/plain", "this Host is not allowed: use TLS, or see --host-whitelist\n",
+                     MHD_HTTP_MISDIRECTED_REQUEST});
+    }
     const std::string_view name = method;
     if (name == MHD_HTTP_METHOD_OPTIONS) {
       return Answer(self.api_, connection, {"text/plain", ""});
@@ -199,14 +208,14 @@ struct HttpServer::Callbacks {
       return Answer(self.api_, request.connection,
                     {"text/plain", "this origin is not allowed: see --cors\n", MHD_HTTP_FORBIDDEN});
     }
-    const auto serve =
-        [&self, id = request.id,
-         head = RequestOf(request.connection, "POST", path, self.peers_)](std::string body) {
-          HttpRequest whole = head;
-          whole.body = std::move(body);
-          whole.has_more = true;
-          return self.api_.serve(std::move(whole), [&self, id] { self.Wake(id); });
-        };
+    const auto serve = [&self, id = request.id,
+                        head = RequestOf(request.connection, "POST", path,
+                                         PeerOf(request).address)](std::string body) {
+      HttpRequest whole = head;
+      whole.body = std::move(body);
+      whole.has_more = true;
+      return self.api_.serve(std::move(whole), [&self, id] { self.Wake(id); });
+    };
     self.HandOver(request, RespondByWebSocket(DescriptorOf(request.connection), key, serve));
     return MHD_YES;
   }
@@ -217,7 +226,7 @@ struct HttpServer::Callbacks {
     HttpServer& self = *request.server;
     if (request.answer == nullptr) {
       self.receiving_bytes_ -= request.body.size();
-      HttpRequest whole = RequestOf(request.connection, method, path, self.peers_);
+      HttpRequest whole = RequestOf(request.connection, method, path, PeerOf(request).address);
       whole.body = std::exchange(request.body, {});
       whole.received.Update(request.received);
       request.answer =
@@ -302,9 +311,9 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(Pages pages, HttpA
   return server;
 }
 
-void HttpServer::Serve(int connection, std::string peer) {
+void HttpServer::Serve(int connection, std::string peer, bool is_encrypted) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  accepted_.emplace(connection, std::move(peer));
+  accepted_.emplace(connection, Peer{std::move(peer), is_encrypted});
   WakeLocked();
 }
 
@@ -368,7 +377,7 @@ void HttpServer::Loop() {
 bool HttpServer::TakeArrivals() {
   eventfd_t count = 0;
   eventfd_read(wake_, &count);
-  std::map<int, std::string> accepted;
+  std::map<int, Peer> accepted;
   std::vector<std::uint64_t> woken;
   {
     const std::lock_guard<std::mutex> lock(mutex_);

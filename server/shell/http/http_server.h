@@ -37,9 +37,13 @@ class HttpServer {
   HttpServer& operator=(const HttpServer&) = delete;
 
   // Serves a connection, which is the server's from now on. Any thread.
-  void Serve(int connection, std::string peer = "");
+  void Serve(int connection, std::string peer = "", bool is_encrypted = false);
 
  private:
+  struct Peer {
+    std::string address;
+    bool is_encrypted = false;
+  };
   struct Request;
   struct Callbacks;
 
@@ -72,11 +76,11 @@ class HttpServer {
   MHD_Daemon* daemon_ = nullptr;
   int epoll_ = -1;
   int wake_ = -1;
-  std::map<int, std::string> peers_;  // by descriptor; an entry stays until that is used again
+  std::map<int, Peer> peers_;  // by descriptor; an entry stays until that is used again
 
   std::mutex mutex_;
-  std::map<int, std::string> accepted_;  // guarded by mutex_, as all below
-  std::vector<std::uint64_t> woken_;     // requests
+  std::map<int, Peer> accepted_;      // guarded by mutex_, as all below
+  std::vector<std::uint64_t> woken_;  // requests
   bool stopping_ = false;
 
   // The server's thread only.

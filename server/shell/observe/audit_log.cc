@@ -7,6 +7,8 @@
 #include <cerrno>
 #include <cstddef>
 #include <cstring>
+#include <filesystem>
+#include <system_error>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
@@ -26,13 +28,30 @@ std::string MemberOf(const char* name, const std::string& bytes) {
                        : absl::StrCat(",\"", name, "_base64\":\"", absl::Base64Escape(bytes), "\"");
 }
 
+absl::Status CannotOpen(const std::string& path, int error) {
+  return absl::InvalidArgumentError(absl::StrCat("audit-log: ", path, ": ", std::strerror(error)));
+}
+
 }  // namespace
+
+absl::Status AuditLog::Check(const std::string& path) {
+  if (std::error_code error; std::filesystem::is_directory(path, error)) {
+    return CannotOpen(path, EISDIR);
+  }
+  if (path.empty() || access(path.c_str(), W_OK) == 0) {
+    return absl::OkStatus();
+  }
+  if (errno != ENOENT) {
+    return CannotOpen(path, errno);
+  }
+  const std::filesystem::path directory = std::filesystem::path(path).parent_path() / ".";
+  return access(directory.c_str(), W_OK | X_OK) == 0 ? absl::OkStatus() : CannotOpen(path, errno);
+}
 
 absl::StatusOr<std::unique_ptr<AuditLog>> AuditLog::Open(const std::string& path, EventLog* log) {
   const int descriptor = open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
   if (descriptor < 0) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("audit-log: ", path, ": ", std::strerror(errno)));
+    return CannotOpen(path, errno);
   }
   return std::unique_ptr<AuditLog>(new AuditLog(descriptor, log));
 }

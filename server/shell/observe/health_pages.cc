@@ -117,6 +117,14 @@ std::optional<Page> ChecksPage(const Target& target, const std::string& path,
 
 }  // namespace
 
+Page VersionPage() {
+  return Page{"application/json",
+              absl::StrCat(R"({"lockstep":")", kVersion, R"(","etcdserver":")", etcd::kEtcdVersion,
+                           R"(","etcdcluster":")", etcd::kEtcdClusterVersion, R"(","storage":")",
+                           etcd::kEtcdClusterVersion, "\"}\n"),
+              kOk};
+}
+
 std::optional<Page> HealthPage(const std::string& target, const std::optional<Status>& status,
                                bool belongs, const HealthChecks& checks) {
   const Target asked(target);
@@ -124,11 +132,7 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
     return Health(asked, status, belongs, checks);
   }
   if (asked.path() == "/version") {
-    return Page{"application/json",
-                absl::StrCat(R"({"lockstep":")", kVersion, R"(","etcdserver":")",
-                             etcd::kEtcdVersion, R"(","etcdcluster":")", etcd::kEtcdClusterVersion,
-                             R"(","storage":")", etcd::kEtcdClusterVersion, "\"}\n"),
-                kOk};
+    return VersionPage();
   }
   const Check alive{"serializable_read", [&] { return status ? "" : "the node does not answer"; }};
   if (std::optional<Page> page = ChecksPage(asked, "/livez", {alive})) {

@@ -20,6 +20,9 @@ struct HealthChecks {
   NodeId must_vote = {};
 };
 
+// /version, which the peer port serves too.
+Page VersionPage();
+
 //   /health    whether the node can serve writes and linearizable reads, as JSON
 //   /readyz    the same as a line for each check
 //   /livez     whether the node answers at all: if not, a restart may help

@@ -32,6 +32,9 @@ constexpr EtcdText kEtcdTexts[] = {
     {"starting", "starting an etcd server"},
     {"ready", "ready to serve client requests"},
     {"address-updated", "published local member to cluster through raft"},
+    // Bitnami's image waits for one of these two, or for a fatal line, to learn whether it is still a member.
+    {"member-confirmed", "established TCP streaming connection with remote peer"},
+    {"expelled", "the member has been permanently removed from the cluster"},
     {"checkpoint-stored", "saved snapshot"},
     {"snapshot-sent", "sent database snapshot"},
     {"snapshot-installed", "applied snapshot"},
@@ -95,7 +98,10 @@ std::string FormatLine(LogFormat format, std::chrono::system_clock::time_point t
                        const std::vector<Field>& fields) {
   std::string line = format == LogFormat::kLogfmt ? "" : "{";
   if (format == LogFormat::kEtcd) {
-    Append(format, Field("level", level == LogLevel::kWarning ? "warn" : Name(level)), &line);
+    const std::string_view name = event == "start-failed"       ? "fatal"
+                                  : level == LogLevel::kWarning ? "warn"
+                                                                : Name(level);
+    Append(format, Field("level", name), &line);
     Append(format, Field("ts", FormatTime(time, 6)), &line);
     Append(format, Field("caller", absl::StrCat("lockstepd/", std::string(event))), &line);
     Append(format, Field("msg", EtcdTextOf(event)), &line);

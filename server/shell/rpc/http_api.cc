@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "absl/strings/match.h"
+#include "server/node/base/address.h"
 #include "server/shell/rpc/encodings.h"
 
 namespace lockstep::server {
@@ -24,6 +26,15 @@ bool HttpApi::Allows(std::string_view origin) const {
   return std::any_of(
       cors_origins.begin(), cors_origins.end(),
       [origin](const std::string& allowed) { return allowed == "*" || allowed == origin; });
+}
+
+bool HttpApi::AllowsHost(std::string_view host) const {
+  const absl::StatusOr<Address> address = ParseAddress(host);
+  const std::string name = address.ok() ? address->host : std::string(host);
+  return allowed_hosts.empty() ||
+         std::any_of(allowed_hosts.begin(), allowed_hosts.end(), [&name](const std::string& each) {
+           return each == "*" || absl::EqualsIgnoreCase(each, name);
+         });
 }
 
 std::vector<std::pair<std::string, std::string>> HttpApi::CorsHeaders(

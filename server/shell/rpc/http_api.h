@@ -73,9 +73,13 @@ struct HttpApi {
   std::size_t body_bytes_max = 0;
   // Whose web pages may call it, and read the server's other pages; "*": all.
   std::vector<std::string> cors_origins = {};
+  // The hosts that requests without TLS may name, against DNS rebinding. Empty, or with "*": all.
+  std::vector<std::string> allowed_hosts = {};
 
   bool Serves(const std::string& path) const { return serves != nullptr && serves(path); }
   bool Allows(std::string_view origin) const;
+  // `host` is the header Host, perhaps with a port.
+  bool AllowsHost(std::string_view host) const;
   // For each response to a request with this header Origin, which may be empty. Names are in lower case.
   std::vector<std::pair<std::string, std::string>> CorsHeaders(std::string_view origin) const;
 };

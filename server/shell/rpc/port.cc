@@ -453,7 +453,7 @@ void Port::Begin(Connection& connection, std::string first) {
     Close(connection);
     return;
   }
-  options_.serve_http(pair[1], connection.peer);
+  options_.serve_http(pair[1], connection.peer, connection.socket.is_tls());
   connection.relay = std::make_unique<Relay>(pair[0], std::move(first));
   PumpRelay(connection);
 }

@@ -49,7 +49,8 @@ struct PortOptions {
   // port's thread.
   std::function<bool(int connection)> admits_greedy = [](int) { return true; };
   // Takes over a connection whose client speaks HTTP/1.1. Null: there is no such server.
-  std::function<void(int connection, const std::string& peer)> serve_http = nullptr;
+  std::function<void(int connection, const std::string& peer, bool is_encrypted)> serve_http =
+      nullptr;
   // The same pages for clients that ask over HTTP/2.
   Pages pages = nullptr;
   // And the same API.

@@ -4,9 +4,12 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <filesystem>
 #include <initializer_list>
+#include <map>
 #include <optional>
 #include <set>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -99,8 +102,8 @@ class Translation {
   absl::StatusOr<Settings> Run() {
     for (absl::Status (Translation::*const step)() :
          {&Translation::RefuseOthers, &Translation::TakeSame, &Translation::TakeName,
-          &Translation::TakeClients, &Translation::TakeMetrics, &Translation::TakeClientTls,
-          &Translation::TakeClientProtocols, &Translation::TakePeers,
+          &Translation::TakeWalDirectory, &Translation::TakeClients, &Translation::TakeMetrics,
+          &Translation::TakeClientTls, &Translation::TakeClientProtocols, &Translation::TakePeers,
           &Translation::TakeInitialCluster, &Translation::TakeTiming, &Translation::TakeLimits,
           &Translation::TakeAuth, &Translation::TakeHistory, &Translation::TakeLog,
           &Translation::TakeOwnSettings}) {
@@ -162,6 +165,28 @@ class Translation {
     return Hand("data-dir", "data-dir", folder.empty() ? name + ".etcd" : folder);
   }
 
+  absl::Status TakeWalDirectory() {
+    namespace fs = std::filesystem;
+    const std::string given = values_.Get("wal-dir");
+    if (given.empty()) {
+      return absl::OkStatus();
+    }
+    std::error_code error;
+    const fs::path wal = fs::weakly_canonical(fs::absolute(given, error), error);
+    if (error) {
+      return Wrong("wal-dir", absl::StrCat(given, ": ", error.message()));
+    }
+    const fs::path member =
+        fs::weakly_canonical(fs::absolute(settings_.data_dir, error) / "member", error);
+    // etcd's default, spelled out. member/ holds no data here, and may be replaced.
+    if (!error && absl::StrCat(wal.string(), "/").starts_with(absl::StrCat(member.string(), "/"))) {
+      etcd().notes.emplace_back("--wal-dir is within member/: the log stays in --data-dir");
+    } else {
+      settings_.wal_dir = wal.string();
+    }
+    return absl::OkStatus();
+  }
+
   // Without duplicates.
   absl::StatusOr<std::vector<Url>> UrlsOf(std::string_view flag,
                                           absl::StatusOr<Url> (*parse)(std::string_view)) {
@@ -192,7 +217,8 @@ class Translation {
     return urls;
   }
 
-  // Adds the URLs of `flag` to `all`, and sets `first` to the first TCP address of these.
+  // Adds the URLs of `flag` to `all`, and sets `first` to the first TCP address of these. Without one, its
+  // port is 0, and it is never bound.
   absl::Status Listen(std::string_view flag, std::optional<Address>* first, std::vector<Url>* all) {
     const absl::StatusOr<std::vector<Url>> urls = UrlsOf(flag, &ParseClientUrl);
     if (!urls.ok()) {
@@ -207,8 +233,8 @@ class Translation {
       }
       all->push_back(url);
     }
-    *first = FirstTcpAddress(*all);
-    return first->has_value() ? absl::OkStatus() : Wrong(flag, "an http or https URL is required");
+    *first = FirstTcpAddress(*all).value_or(Address{"localhost", 0});
+    return all->empty() ? Wrong(flag, "a URL is required") : absl::OkStatus();
   }
 
   absl::Status TakeClients() {
@@ -234,11 +260,15 @@ class Translation {
     for (const Url& url : *advertised) {
       etcd().client_urls.push_back(url.ToString());
     }
-    if (const std::string text = ToText(Contact{etcd().name, etcd().client_urls});
-        text.size() > raft::kAddressBytesMax) {
-      return Wrong("advertise-client-urls",
-                   absl::StrCat("with the name it takes ", text.size(), " bytes, and at most ",
-                                raft::kAddressBytesMax, " are kept"));
+    std::vector<std::string>& urls = etcd().client_urls;
+    while (ToText(Contact{etcd().name, urls}).size() > raft::kAddressBytesMax) {
+      const std::string limit = absl::StrCat("the name and the client URLs may have ",
+                                             raft::kAddressBytesMax, " bytes together");
+      if (urls.size() == 1) {
+        return Wrong("advertise-client-urls", limit);
+      }
+      etcd().notes.push_back(absl::StrCat(urls.back(), " is not in the member list: ", limit));
+      urls.pop_back();
     }
     return absl::OkStatus();
   }
@@ -310,7 +340,8 @@ class Translation {
     settings_.client_keepalive_timeout = *timeout;
     settings_.serves_json = values_.IsOn("enable-grpc-gateway");
     settings_.cors_origins = PartsOf(values_.Get("cors"));
-    return absl::OkStatus();
+    settings_.allowed_hosts = PartsOf(values_.Get("host-whitelist"));
+    return CheckLists({"host-whitelist"});
   }
 
   // For a port that cannot verify certificates. `prefix` is that of its flags.
@@ -347,15 +378,17 @@ class Translation {
     if (!advertised.ok()) {
       return advertised.status();
     }
+    const Url& chosen = ChoosePeerUrl(*advertised);
     if (advertised->size() > 1) {
-      return Wrong("initial-advertise-peer-urls", "a member has one peer URL here");
+      etcd().notes.push_back(
+          absl::StrCat("of --initial-advertise-peer-urls, peers use only ", chosen.ToString()));
     }
     settings_.listen_peer = listen->front().address;
     settings_.peer_urls = *listen;
-    settings_.advertise_peer = advertised->front().address;
+    settings_.advertise_peer = chosen.address;
     if (!listen->front().is_encrypted) {
-      if (advertised->front().is_encrypted) {
-        return PlaintextPeer("initial-advertise-peer-urls", advertised->front());
+      if (chosen.is_encrypted) {
+        return PlaintextPeer("initial-advertise-peer-urls", chosen);
       }
       return TakePlaintext("peer-", "listen-peer-urls");
     }
@@ -387,7 +420,7 @@ class Translation {
 
   absl::Status TakeInitialCluster() {
     constexpr char kFlag[] = "initial-cluster";
-    std::set<std::string> found;
+    std::map<std::string, std::vector<Url>> urls_by_name;
     for (const std::string& part : PartsOf(values_.Get(kFlag))) {
       const std::size_t equals = part.find('=');
       if (equals == std::string::npos) {
@@ -401,11 +434,17 @@ class Translation {
         return PlaintextPeer(kFlag, *url);
       }
       const std::string name = part.substr(0, equals);
+      std::vector<Url>& urls = urls_by_name[name];
+      urls.push_back(*url);
       // 'etcdctl member add' has no names for members that were added and have yet to be started.
-      if (!name.empty() && !found.insert(name).second) {
-        return Wrong(kFlag, absl::StrCat(name, " comes twice: a member has one peer URL here"));
+      if (name.empty() || urls.size() == 1) {
+        etcd().initial_cluster.push_back({name, url->address});
       }
-      etcd().initial_cluster.push_back({name, url->address});
+    }
+    for (StartedAsEtcd::Peer& peer : etcd().initial_cluster) {
+      if (!peer.name.empty()) {
+        peer.address = ChoosePeerUrl(urls_by_name[peer.name]).address;
+      }
     }
     if (etcd().initial_cluster.empty()) {
       etcd().initial_cluster.push_back({etcd().name, *settings_.advertise_peer});
@@ -485,9 +524,6 @@ class Translation {
     }
     if (!status.ok()) {
       return status;
-    }
-    if (IsActive(values_, "wal-dir")) {
-      etcd().notes.emplace_back("--wal-dir has no effect: the log is in --data-dir");
     }
     if (IsActive(values_, "enable-v2")) {
       etcd().notes.emplace_back("--enable-v2 has no effect: only the v3 API is served");

@@ -25,13 +25,14 @@
 namespace lockstep::server::etcd {
 namespace {
 
-// Two groups of keys stand for flags that begin alike.
+// Groups of keys stand for flags that begin alike.
 struct Group {
   const char* name;
   const char* prefix;
 };
 constexpr std::array kGroups = {Group{"client-transport-security", ""},
-                                Group{"peer-transport-security", "peer-"}};
+                                Group{"peer-transport-security", "peer-"},
+                                Group{"socket-options", "socket-"}};
 
 struct GroupedKey {
   const char* key;
