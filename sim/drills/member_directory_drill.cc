@@ -61,14 +61,15 @@ using Expected = std::variant<ExpectEmpty, std::size_t, EtcdRestore>;
 
 class MemberDirectoryDrill {
  public:
-  explicit MemberDirectoryDrill(Random random)
+  MemberDirectoryDrill(Random random, bool changes_wal_dir)
       : machine_(std::make_unique<Disk>(), random,
                  [this](const std::string& why) {
                    return Violation("a node's data follows member/",
                                     absl::StrCat(why, " (", story_, ")"));
                  }),
         random_(machine_.random()),
-        files_(machine_.files()) {
+        files_(machine_.files()),
+        changes_wal_dir_(changes_wal_dir) {
     flags_.data_dir = kDataDir;
     flags_.advertise_peer = flags_.listen_peer = server::Address{"m", 2380};
     flags_.advertise_client = flags_.listen_client = server::Address{"m", 2379};
@@ -86,7 +87,7 @@ class MemberDirectoryDrill {
       Tell("first start, on a restore");
       Start(WriteRestore(kMember), kImportSteps);
     }
-    for (std::uint64_t moves = random_.Below(4); moves > 0; --moves) {
+    for (std::uint64_t moves = changes_wal_dir_ ? 1 + random_.Below(3) : 0; moves > 0; --moves) {
       ChangeWalDirectory();
     }
     bool goes_on = true;
@@ -157,7 +158,7 @@ class MemberDirectoryDrill {
 
   // False if the node has refused to start, with a good reason.
   bool ChangeMember() {
-    if (random_.Chance(1, 4)) {
+    if (changes_wal_dir_ && random_.Chance(1, 4)) {
       DrawWalDirectory();
     }
     const std::size_t before = current_;
@@ -421,6 +422,7 @@ class MemberDirectoryDrill {
   DrillMachine machine_;
   Random& random_;
   server::FileSystem& files_;
+  const bool changes_wal_dir_;
   server::Settings flags_;
   std::vector<Dataset> datasets_;
   std::size_t current_ = 0;
@@ -429,6 +431,9 @@ class MemberDirectoryDrill {
 
 }  // namespace
 
-void RehearseMemberDirectory(Random random) { MemberDirectoryDrill(random).Run(); }
+void RehearseMemberDirectory(Random random) {
+  MemberDirectoryDrill(random, /*changes_wal_dir=*/false).Run();
+  MemberDirectoryDrill(random.Child(2), /*changes_wal_dir=*/true).Run();
+}
 
 }  // namespace lockstep::sim
