@@ -58,6 +58,7 @@ script_tests = {
   'auth' : bin,
   'auth routes' : [meson.project_source_root(), bin],
   'backup drill' : bin,
+  'bench kubernetes' : bin,
   'ctl' : bin,
   'ctl import' : bin,
   'ctl lock' : bin,
@@ -83,7 +84,8 @@ script_tests = {
 under_asan = ['access', 'auth routes', 'etcd snapshots', 'formats', 'http clients', 'json clients', 'tls layouts']
 foreach name, arguments : script_tests
   test(name, debian_python, args : [files(name.underscorify() + '_test.py'), arguments], protocol : 'tap',
-    suite : name in under_asan ? ['asan'] : [], timeout : 600, priority : 1, depends : [lockstepd, lockstepctl])
+    suite : name in under_asan ? ['asan'] : [], timeout : 600, priority : 1,
+    depends : [lockstepd, lockstepctl] + (name.startswith('bench') ? [lockstep_bench] : []))
 endforeach
 
 # What docs/api.md shows to programs elsewhere.

@@ -32,14 +32,16 @@ enum class Operation : std::uint8_t {
   kWatch,            // puts, and lasts until all who watch have heard of it
   kLease,            // grants a lease, and next time revokes it
   kKeepAlive,        // renews a lease
+  kList,             // reads the next page of all keys, at the revision of the first
+  kCompact,          // the history: LoadOptions::compact_every
   kGrant,            // a lease with a number of the client's choice: prepares kKeepAlive
 };
-inline constexpr std::size_t kOperations = 12;
-// As on the command line, where the last one cannot be asked for.
+inline constexpr std::size_t kOperations = 14;
+// As on the command line, where the last two cannot be asked for.
 inline constexpr std::array<const char*, kOperations> kOperationNames = {
-    "put", "get",   "get-lease", "get-serializable", "get-bounded", "cas", "range",
-    "txn", "watch", "lease",     "keep-alive",       "grant"};
-inline constexpr std::size_t kOperationsToAskFor = kOperations - 1;
+    "put", "get",   "get-lease", "get-serializable", "get-bounded", "cas",     "range",
+    "txn", "watch", "lease",     "keep-alive",       "list",        "compact", "grant"};
+inline constexpr std::size_t kOperationsToAskFor = kOperations - 2;
 
 constexpr const char* NameOf(Operation operation) {
   return kOperationNames.at(static_cast<std::size_t>(operation));
@@ -47,7 +49,7 @@ constexpr const char* NameOf(Operation operation) {
 
 constexpr bool IsRead(Operation operation) {
   return (operation >= Operation::kGet && operation <= Operation::kGetBounded) ||
-         operation == Operation::kRange;
+         operation == Operation::kRange || operation == Operation::kList;
 }
 
 constexpr bool EtcdHas(Operation operation) {
@@ -66,9 +68,10 @@ struct Request {
   Operation operation = Operation::kPut;
   std::uint64_t number = 0;  // of the key, from 0 on
   std::string key;
-  std::string range_end;   // kRange
-  std::uint64_t keys = 0;  // kRange: that are there
-  std::string value;       // to put
+  std::string range_end;       // kRange, kList
+  std::uint64_t keys = 0;      // kRange: that are there; kList: the limit, which is reached
+  std::uint64_t revision = 0;  // kList: 0 is the current one; kCompact
+  std::string value;           // to put
   // kPut: further keys and values. All of them are put at once, in a transaction.
   std::vector<std::pair<std::string, std::string>> more;
   std::uint64_t mod_revision = 0;  // kCompareAndSet, kTxn: that the key must have; 0: it is absent
@@ -80,7 +83,8 @@ struct Answer {
   std::uint64_t found = 0;         // keys, of reads
   bool succeeded = false;          // kCompareAndSet, kTxn
   std::uint64_t mod_revision = 0;  // kCompareAndSet, kTxn: that the key has now
-  std::uint64_t lease = 0;  // kLease: that was granted; kKeepAlive: 0 if there is no such lease
+  std::uint64_t lease = 0;     // kLease: that was granted; kKeepAlive: 0 if there is no such lease
+  std::uint64_t revision = 0;  // of the store, after a write through etcd's API
 };
 
 struct NodeStatus {

@@ -37,8 +37,10 @@ std::string Client::Judge(const Request& request, const rpc::ClientCall& call, A
 }
 
 std::string Client::JudgeAnswer(const Request& request, const Answer& answer) {
+  workload_.SawRevision(answer.revision);
   switch (request.operation) {
     case Operation::kRange:
+    case Operation::kList:
       return answer.found == request.keys ? ""
                                           : "keys of the range are missing: --fill puts them all";
     case Operation::kCompareAndSet: {

@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -96,6 +97,18 @@ absl::StatusOr<std::string> Cluster::Version() {
       contender_.etcd ? MakeEtcdApi(tls_) : MakeLockstepApi(contender_.max_age, tls_);
   const absl::StatusOr<NodeStatus> status = own->Status(endpoints_.front(), Seconds(10));
   return status.ok() ? absl::StatusOr<std::string>(status->version) : status.status();
+}
+
+std::uint64_t Cluster::DiskBytes() const {
+  std::uint64_t bytes = 0;
+  std::error_code error;
+  for (std::filesystem::recursive_directory_iterator entry(folder_, error), end;
+       !error && entry != end; entry.increment(error)) {
+    if (struct stat file{}; lstat(entry->path().c_str(), &file) == 0) {
+      bytes += static_cast<std::uint64_t>(file.st_blocks) * 512;
+    }
+  }
+  return bytes;
 }
 
 std::vector<std::string> Cluster::CommandOf(std::size_t node) const {

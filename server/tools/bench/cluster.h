@@ -48,6 +48,9 @@ class Cluster {
   std::size_t size() const { return nodes_.size(); }
   std::vector<ServerProcess> servers() const;
 
+  // The space that the files of all nodes take.
+  std::uint64_t DiskBytes() const;
+
   // Waits until there is one.
   absl::StatusOr<std::size_t> Leader();
   void Kill(std::size_t node) { nodes_[node]->Kill(); }

@@ -170,7 +170,8 @@ class Comparer {
                             .mix = options.mix,
                             .concurrency = options.concurrency,
                             .rate = options.rate,
-                            .result = *std::move(result)};
+                            .result = *std::move(result),
+                            .disk_bytes = cluster.DiskBytes()};
     if (json_) {
       std::cout << ToJson(measurement) << std::flush;
     }

@@ -44,6 +44,8 @@ double MemoryMebibytes(const Measurement& m) {
   return sum / (1 << 20);
 }
 
+double DiskMebibytes(const Measurement& m) { return static_cast<double>(m.disk_bytes) / (1 << 20); }
+
 std::function<double(const Measurement&)> LatencyMilliseconds(double part) {
   return [part](const Measurement& m) {
     return static_cast<double>(m.result.AllLatencies().Quantile(part)) * 1e-6;
@@ -135,12 +137,11 @@ Spread ComparedScenario::Of(std::size_t store) const {
 }
 
 std::string Comparison::Title() const {
-  return absl::StrCat(names[0], " ", versions[0], " and ", names[1], " ", versions[1], ", ", nodes,
-                      nodes == 1 ? " node" : " nodes", " each on this machine, ",
-                      WithCommas(space.keys), " keys of ", space.key_size, " bytes, values of ",
-                      WithCommas(space.value_size), " bytes", tls ? ", over TLS" : "",
-                      speaks_etcd ? ", through etcd's API" : "",
-                      to_follower ? ", at a follower" : "");
+  return absl::StrCat(
+      names[0], " ", versions[0], " and ", names[1], " ", versions[1], ", ", nodes,
+      nodes == 1 ? " node" : " nodes", " each on this machine, ", WithCommas(space.keys),
+      " keys of ", space.key_size, " bytes, ", DescribeValues(space), tls ? ", over TLS" : "",
+      speaks_etcd ? ", through etcd's API" : "", to_follower ? ", at a follower" : "");
 }
 
 std::string Short(double number) {
@@ -169,11 +170,12 @@ std::string CostTitle(const Comparison& comparison) {
 
 Table CostTable(const Comparison& comparison) {
   Table table = {{"operation", "at once", "servers' CPU us", "client's CPU us", "bytes written",
-                  "memory held, MiB"}};
+                  "memory held, MiB", "disk, MiB"}};
   for (const ComparedLoad& load : comparison.loads) {
     table.push_back({load.first().what, std::to_string(load.first().concurrency),
                      Both(load, &ServersMicroseconds), Both(load, &ClientMicroseconds),
-                     Both(load, &WrittenBytes), Both(load, &MemoryMebibytes)});
+                     Both(load, &WrittenBytes), Both(load, &MemoryMebibytes),
+                     Both(load, &DiskMebibytes)});
   }
   return table;
 }
@@ -230,7 +232,8 @@ std::string ToJson(const Comparison& comparison) {
            {"p99_ms", ToJson(load.Of(store, LatencyMilliseconds(0.99)))},
            {"servers_cpu_us_per_op", ToJson(load.Of(store, &ServersMicroseconds))},
            {"written_bytes_per_op", ToJson(load.Of(store, &WrittenBytes))},
-           {"servers_memory_mib", ToJson(load.Of(store, &MemoryMebibytes))}});
+           {"servers_memory_mib", ToJson(load.Of(store, &MemoryMebibytes))},
+           {"disk_mib", ToJson(load.Of(store, &DiskMebibytes))}});
     }
     text += Dump(json);
   }

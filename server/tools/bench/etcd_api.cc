@@ -54,9 +54,19 @@ class EtcdApi : public Api {
       case Operation::kGrant:
       case Operation::kKeepAlive:
         return EncodeLease(request, call);
+      case Operation::kCompact: {
+        pb::CompactionRequest compaction;
+        compaction.set_revision(static_cast<std::int64_t>(request.revision));
+        call->SetRequest(compaction);
+        return "/etcdserverpb.KV/Compact";
+      }
       default:
+        const bool lists = request.operation == Operation::kList;
         range_.set_key(request.key);
-        range_.set_range_end(request.operation == Operation::kRange ? request.range_end : "");
+        range_.set_range_end(lists || request.operation == Operation::kRange ? request.range_end
+                                                                             : "");
+        range_.set_limit(lists ? static_cast<std::int64_t>(request.keys) : 0);
+        range_.set_revision(lists ? static_cast<std::int64_t>(request.revision) : 0);
         range_.set_serializable(request.operation == Operation::kGetSerializable);
         call->SetRequest(range_);
         return "/etcdserverpb.KV/Range";
@@ -74,8 +84,10 @@ class EtcdApi : public Api {
         }
         [[fallthrough]];
       case Operation::kWatch:
-        return put_done_.ParseFromArray(message.data(), size) ? std::optional(Answer())
-                                                              : std::nullopt;
+        return put_done_.ParseFromArray(message.data(), size)
+                   ? std::optional(Answer{
+                         .revision = static_cast<std::uint64_t>(put_done_.header().revision())})
+                   : std::nullopt;
       case Operation::kCompareAndSet:
       case Operation::kTxn:
         return DecodeTransaction(message);
@@ -83,6 +95,10 @@ class EtcdApi : public Api {
       case Operation::kGrant:
       case Operation::kKeepAlive:
         return DecodeLease(request, message);
+      case Operation::kCompact:
+        return pb::CompactionResponse().ParseFromArray(message.data(), size)
+                   ? std::optional(Answer())
+                   : std::nullopt;
       default:
         const std::optional<std::uint64_t> found = CountKeys(message);
         return found ? std::optional(Answer{.found = *found}) : std::nullopt;
@@ -146,7 +162,8 @@ class EtcdApi : public Api {
                              : kvs.empty()           ? 0
                                                      : kvs[0].mod_revision();
     return Answer{.succeeded = transacted_.succeeded(),
-                  .mod_revision = static_cast<std::uint64_t>(now)};
+                  .mod_revision = static_cast<std::uint64_t>(now),
+                  .revision = static_cast<std::uint64_t>(transacted_.header().revision())};
   }
 
   static std::string_view EncodeLease(const Request& request, rpc::ClientCall* call) {

@@ -29,6 +29,8 @@ constexpr Duration kHousekeeping = Milliseconds(100);
 // Reasons may quote what differs each time.
 constexpr std::size_t kReasonsMax = 20;
 
+constexpr std::size_t kApiServers = 3;  // each watches all keys
+
 struct Channel;
 
 // One of the requests that are outstanding at a time, and after its answer the next one.
@@ -99,6 +101,8 @@ class Load {
   void BeginNext(Slot* slot, Instant intended);
   void Send(Slot* slot);
   void SendDue();
+  void CompactIfDue();
+  void CancelIfLate(Slot* slot);
   void OnEnded(Slot* slot);
   void OnEvent(std::string_view value);
   // After the slot's request is over.
@@ -120,6 +124,7 @@ class Load {
   const int timer_;
   std::vector<std::unique_ptr<Channel>> channels_;
   std::deque<Slot> slots_;
+  std::optional<Slot> compaction_;
   std::vector<Slot*> idle_;  // open loop: those without a request
   std::unique_ptr<Watches> watches_;
   std::vector<std::uint64_t> revisions_;  // kTxn: of the keys, as they were last seen
@@ -130,6 +135,7 @@ class Load {
   Instant until_;
   Instant next_due_;
   Instant next_housekeeping_;
+  Instant next_compaction_;
   std::uint64_t begun_ = 0;
   std::uint64_t outstanding_ = 0;  // slots whose request was sent and is not over
   bool measuring_ = false;
@@ -168,14 +174,17 @@ absl::Status Load::Connect(const std::vector<Address>& addresses) {
   }
   epoll_event event{.events = EPOLLIN, .data = {.ptr = nullptr}};
   epoll_ctl(epoll_, EPOLL_CTL_ADD, timer_, &event);
-  return options_.mix.Has(Operation::kWatch) ? Watch(addresses) : absl::OkStatus();
+  return options_.mix.Has(Operation::kWatch) || options_.mix.is_kubernetes ? Watch(addresses)
+                                                                           : absl::OkStatus();
 }
 
 // All keys, with as many streams as there are connections for requests.
 absl::Status Load::Watch(const std::vector<Address>& addresses) {
   const std::size_t size = options_.space.key_size;
-  const std::vector<WatchedKeys> all(options_.mix.watchers,
-                                     {KeyOf(0, size), KeyOf(options_.space.keys, size)});
+  const bool is_kubernetes = options_.mix.is_kubernetes;
+  const std::vector<WatchedKeys> all(
+      is_kubernetes ? kApiServers : options_.mix.watchers,
+      {KeyOf(0, size), KeyOf(options_.space.keys, size), is_kubernetes});
   absl::StatusOr<std::unique_ptr<Watches>> watches =
       Watches::Open(addresses, api_.tls(), all, static_cast<std::size_t>(options_.connections),
                     options_.timeout, [this](std::string_view value) { OnEvent(value); });
@@ -237,12 +246,28 @@ void Load::SendDue() {
   timerfd_settime(timer_, TFD_TIMER_ABSTIME, &when, nullptr);
 }
 
+// One at a time, beside the requests that are measured.
+void Load::CompactIfDue() {
+  if (options_.compact_every == Duration() || no_more() || now_ < next_compaction_ ||
+      compaction_->outstanding) {
+    return;
+  }
+  next_compaction_ = now_ + options_.compact_every;
+  if (workload_.NextCompaction(&compaction_->request)) {
+    Send(&*compaction_);
+  }
+}
+
 void Load::Count(const std::string& reason) {
   const bool known = result_.errors.count(reason) > 0 || result_.errors.size() < kReasonsMax;
   ++result_.errors[known ? reason : "other reasons"];
 }
 
 void Load::OnEvent(std::string_view value) {
+  if (options_.mix.is_kubernetes) {
+    result_.events += measuring_ && !stopped_ ? 1 : 0;
+    return;
+  }
   PutStamp stamp;
   if (value.size() < sizeof(stamp)) {
     return;  // of another client
@@ -267,6 +292,14 @@ void Load::OnEvent(std::string_view value) {
 
 void Load::OnEnded(Slot* slot) {
   slot->outstanding = false;
+  if (slot == &*compaction_) {
+    --outstanding_;
+    if (const std::string wrong = slot->client.Judge(slot->request, *slot, api_); !wrong.empty()) {
+      return Count("compaction: " + wrong);
+    }
+    ++result_.compactions;
+    return;
+  }
   Channel& channel = *slot->channel;
   if (channel.session != nullptr && !IsRead(slot->request.operation)) {
     channel.session->Finish(slot->request.session.sequence);
@@ -320,15 +353,22 @@ absl::Status Load::Stop() {
   return absl::OkStatus();
 }
 
+void Load::CancelIfLate(Slot* slot) {
+  if (slot->outstanding && now_ - slot->sent > options_.timeout) {
+    slot->channel->connection->Cancel(
+        slot, absl::StrCat("no answer in ", ToSeconds(options_.timeout), " s"));
+    slot->sent = now_;
+  }
+}
+
 // What is not urgent: calls without an answer, signals, and people who watch.
 absl::Status Load::KeepHouse() {
   next_housekeeping_ = now_ + kHousekeeping;
+  CompactIfDue();
+  CancelIfLate(&*compaction_);
   for (Slot& slot : slots_) {
-    if (slot.outstanding && now_ - slot.sent > options_.timeout) {
-      slot.channel->connection->Cancel(
-          &slot, absl::StrCat("no answer in ", ToSeconds(options_.timeout), " s"));
-      slot.sent = now_;
-    } else if (!slot.outstanding && slot.unheard > 0 && now_ - slot.sent > options_.timeout) {
+    CancelIfLate(&slot);
+    if (!slot.outstanding && slot.unheard > 0 && now_ - slot.sent > options_.timeout) {
       slot.unheard = 0;
       Count(absl::StrCat("not all watches told of a put in ", ToSeconds(options_.timeout), " s"));
       GoOn(&slot);
@@ -412,6 +452,8 @@ absl::StatusOr<LoadResult> Load::Run() {
     now_ = Now();
   }
   next_due_ = now_;
+  next_compaction_ = now_ + options_.compact_every;
+  compaction_.emplace(0, channels_.front().get(), Client(0, &workload_, &revisions_));
   for (int i = 0; i < options_.concurrency; ++i) {
     const auto number = static_cast<std::uint64_t>(i);
     Slot& slot = slots_.emplace_back(number, channels_[number % channels_.size()].get(),
@@ -485,6 +527,7 @@ absl::Status GrantLeases(Api& api, const std::vector<Address>& addresses, LoadOp
   options.mix = Mix{{{Operation::kGrant, 100}}};
   options.concurrency = 256;
   options.rate = 0;
+  options.compact_every = {};
   options.progress = nullptr;
   const absl::StatusOr<LoadResult> granted = RunLoad(api, addresses, options, {});
   return !granted.ok() ? granted.status()

@@ -39,6 +39,7 @@ struct LoadOptions {
   std::uint64_t keys_at_once = 1;
   // That kKeepAlive renews. kGrant gives them numbers that are always the same; 0: the server does.
   std::uint64_t leases = 10'000;
+  Duration compact_every;          // through etcd's API; 0: never
   Duration timeout = Seconds(10);  // for one answer, and to connect
   bool sessions = false;           // writes belong to sessions, one for each connection
   // Called a few times a second, with how much of the time is over, in percent.
@@ -54,6 +55,8 @@ struct LoadResult {
   std::map<std::string, std::uint64_t> errors;
   // With a rate: requests that were due, but had to wait for so long that they were never sent.
   std::uint64_t unsent = 0;
+  std::uint64_t events = 0;       // that the watches of Mix::Kubernetes() got in that time
+  std::uint64_t compactions = 0;  // that were done since the warm-up began
   Usage usage;
 
   double rate() const { return seconds > 0 ? static_cast<double>(operations) / seconds : 0; }

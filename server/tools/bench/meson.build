@@ -3,7 +3,7 @@
 bench_src = files('certificates.cc', 'child.cc', 'client.cc', 'cluster.cc',
   'compare_command.cc', 'comparison.cc', 'etcd_api.cc', 'find_leader.cc', 'histogram.cc',
   'key_revisions.cc', 'load.cc', 'lockstep_api.cc', 'memory.cc', 'options.cc', 'page.cc',
-  'progress.cc', 'report.cc', 'run_command.cc', 'scenarios.cc', 'series.cc', 'series_flags.cc', 'usage.cc',
+  'pod_values.cc', 'progress.cc', 'report.cc', 'run_command.cc', 'scenarios.cc', 'series.cc', 'series_flags.cc', 'usage.cc',
   'watches.cc', 'workload.cc')
 if grouped
   bench_src = custom_target('bench_groups', input : bench_src, kwargs : few_in_groups)

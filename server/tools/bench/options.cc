@@ -89,7 +89,9 @@ absl::Status CheckHas(bool etcd, const std::vector<Mix>& mixes) {
         return Invalid(absl::StrCat("--op: etcd has no ", NameOf(part.operation)));
       }
       if (!etcd && !LockstepHas(part.operation)) {
-        return Invalid(absl::StrCat("--op: ", NameOf(part.operation), " takes --api etcd"));
+        return Invalid(
+            absl::StrCat("--op: ", mix.is_kubernetes ? "kubernetes" : NameOf(part.operation),
+                         " takes --api etcd"));
       }
     }
   }
@@ -103,7 +105,10 @@ absl::StatusOr<bool> ParseApi(const std::string& text) {
   return text == "etcd";
 }
 
-absl::Status CheckSessions(bool etcd, const Series& series) {
+absl::Status CheckApiFlags(bool etcd, const Series& series) {
+  if (!etcd && series.load.compact_every != Duration()) {
+    return Invalid("--compact-every takes --api etcd");
+  }
   return etcd && series.load.sessions ? Invalid("--sessions: etcd has none") : absl::OkStatus();
 }
 
@@ -141,7 +146,7 @@ absl::StatusOr<Command> MakeRun(const RunArguments& a) {
   status.Update(TakeServers(a.pids, &command.servers));
   status.Update(CheckHas(command.etcd, command.series.mixes));
   status.Update(CheckWrites(a.to, command.etcd, command.series));
-  status.Update(CheckSessions(command.etcd, command.series));
+  status.Update(CheckApiFlags(command.etcd, command.series));
   if (!status.ok()) {
     return status;
   }
@@ -265,7 +270,7 @@ absl::StatusOr<Command> MakeCompare(const CompareArguments& a, bool asks_for_loa
       status = Invalid(absl::StrCat("--", scenario.name, " takes at least three --nodes"));
     }
   }
-  status.Update(CheckSessions(*speaks_etcd, command.series));
+  status.Update(CheckApiFlags(*speaks_etcd, command.series));
   status.Update(CheckComparedNode(a.to, nodes, *speaks_etcd, command.series));
   for (Contender& contender : command.contenders) {
     contender.nodes = nodes;

@@ -79,6 +79,12 @@ std::string WithCommas(std::uint64_t number) {
   return text;
 }
 
+std::string DescribeValues(const KeySpace& space) {
+  const bool is_range = space.largest_value() > space.value_size;
+  return absl::StrCat(space.has_pods ? "pods" : "values", " of ", WithCommas(space.value_size),
+                      is_range ? " to " + WithCommas(space.largest_value()) : "", " bytes");
+}
+
 std::string TableHead() {
   return absl::StrFormat("%-22s %7s %10s %8s %8s %8s %8s %8s %8s\n", "operation", "at once",
                          "ops/s", "mean ms", "p50", "p90", "p99", "p99.9", "max");
@@ -141,6 +147,15 @@ std::string ToJson(const Measurement& m) {
       const auto operation = static_cast<std::size_t>(part.operation);
       json["by_op"][NameOf(part.operation)] = LatencyJson(result.latencies[operation]);
     }
+  }
+  if (m.mix.is_kubernetes) {
+    json["events"] = result.events;
+  }
+  if (result.compactions > 0) {
+    json["compactions"] = result.compactions;
+  }
+  if (m.disk_bytes > 0) {
+    json["disk_bytes"] = m.disk_bytes;
   }
   json["errors"] = result.errors;
   json["client_cpu_ms_per_op"] = 1e3 * Each(result, result.usage.client_cpu_seconds);

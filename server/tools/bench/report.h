@@ -18,6 +18,7 @@ struct Measurement {
   int concurrency = 0;
   double rate = 0;  // that was asked for; 0: none
   LoadResult result;
+  std::uint64_t disk_bytes = 0;  // that the files of all nodes take afterwards; 0: not known
 
   // Whether other programs used so much of the machine meanwhile that it says little.
   bool disturbed() const;
@@ -27,6 +28,8 @@ struct Measurement {
 
 // "12,345".
 std::string WithCommas(std::uint64_t number);
+// "values of 256 bytes", "pods of 4,000 to 20,000 bytes".
+std::string DescribeValues(const KeySpace& space);
 
 // A table: its first line, and a line for each measurement. Mixes have one more for each operation,
 // and so have the servers' costs if they are known.

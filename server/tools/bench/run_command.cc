@@ -68,8 +68,8 @@ class Runner {
       const KeySpace& space = command_.series.load.space;
       std::cout << api_->name() << " " << status->version << " at "
                 << (command_.all_endpoints ? "all endpoints" : address->ToString()) << ", "
-                << WithCommas(space.keys) << " keys of " << space.key_size << " bytes, values of "
-                << WithCommas(space.value_size) << " bytes\n"
+                << WithCommas(space.keys) << " keys of " << space.key_size << " bytes, "
+                << DescribeValues(space) << "\n"
                 << TableHead() << std::flush;
     }
     return address;

@@ -17,6 +17,7 @@ LoadOptions Series::Fill() const {
   options.space.distribution = Distribution::kSequential;
   options.requests = options.space.keys;
   options.rate = 0;
+  options.compact_every = {};
   return options;
 }
 
@@ -24,7 +25,7 @@ LoadOptions Series::FillAtOnce() const {
   constexpr std::uint64_t kBytesAtOnce = 512 << 10;
   constexpr int kConcurrency = 16;  // so that the store has no more than some megabytes to work on
   LoadOptions options = Fill();
-  const std::uint64_t pair = options.space.key_size + options.space.value_size;
+  const std::uint64_t pair = options.space.key_size + options.space.largest_value();
   options.keys_at_once = std::clamp<std::uint64_t>(kBytesAtOnce / pair, 1,
                                                    std::min(kKeysAtOnceMax, options.space.keys));
   options.concurrency = kConcurrency;

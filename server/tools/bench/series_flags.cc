@@ -24,8 +24,27 @@ constexpr char kRangeKeys[] = "1,100,10000";
 constexpr char kWatchers[] = "1,100,1000";
 constexpr char kLeases[] = "10000";
 
+constexpr char kKubernetes[] = "kubernetes";
+
+SeriesArguments WithDefaultsOfKubernetes(SeriesArguments a) {
+  // The first compaction comes after two intervals; the measurement begins 30 s later.
+  for (const auto& [flag, field, value] :
+       {std::tuple("--value-size", &a.value_size, "4000-20000"),
+        std::tuple("--values", &a.values, "pods"),
+        std::tuple("--compact-every", &a.compact_every, "5s"),
+        std::tuple("--warmup", &a.warmup, "40s"), std::tuple("--duration", &a.duration, "20s")}) {
+    if (!a.given.contains(flag)) {
+      *field = value;
+    }
+  }
+  return a;
+}
+
 // "get:80+put:20", or one operation.
 absl::StatusOr<Mix> ParseMix(const std::string& text) {
+  if (text == kKubernetes) {
+    return Mix::Kubernetes();
+  }
   Mix mix;
   int sum = 0;
   for (const absl::string_view part : absl::StrSplit(text, '+')) {
@@ -34,7 +53,8 @@ absl::StatusOr<Mix> ParseMix(const std::string& text) {
     const auto* const name = std::find(kOperationNames.begin(), end, split.first);
     if (name == end) {
       return Invalid(absl::StrCat("--op: '", split.first, "' is none of ",
-                                  absl::StrJoin(kOperationNames.begin(), end, ", ")));
+                                  absl::StrJoin(kOperationNames.begin(), end, ", "), ", ",
+                                  kKubernetes));
     }
     const bool alone = part == text && split.second.empty();
     const absl::StatusOr<int> percent =
@@ -86,6 +106,10 @@ absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
                                   " keys, and there are ", space.keys, " (--keys)"));
     }
   }
+  if (mixes.size() > 1 &&
+      std::any_of(mixes.begin(), mixes.end(), [](const Mix& mix) { return mix.is_kubernetes; })) {
+    return Invalid("--op: kubernetes has defaults of its own, and must be the only operation");
+  }
   if (has(Operation::kTxn) && space.keys > kKeysOfTxnMax) {
     return Invalid(absl::StrCat("--keys: at most ", kKeysOfTxnMax, " with --op txn"));
   }
@@ -126,8 +150,19 @@ absl::Status TakeKeySpace(const SeriesArguments& a, KeySpace* space) {
       Take(ParseNumber<std::uint64_t>("--keys", a.keys, 1, kKeysMax), &space->keys);
   status.Update(Take(ParseNumber<std::size_t>("--key-size", a.key_size, kKeySizeMin, 65536),
                      &space->key_size));
+  const std::size_t dash = a.value_size.find('-', 1);
   status.Update(
-      Take(ParseNumber<std::size_t>("--value-size", a.value_size, 1, 1 << 30), &space->value_size));
+      Take(ParseNumber<std::size_t>("--value-size", a.value_size.substr(0, dash), 1, 1 << 30),
+           &space->value_size));
+  if (dash != std::string::npos) {
+    status.Update(Take(ParseNumber<std::size_t>("--value-size", a.value_size.substr(dash + 1),
+                                                space->value_size, 1 << 30),
+                       &space->value_size_max));
+  }
+  space->has_pods = a.values == "pods";
+  if (!space->has_pods && a.values != "random") {
+    status.Update(Invalid(absl::StrCat("--values: '", a.values, "' is neither random nor pods")));
+  }
   if (a.distribution == "zipf") {
     space->distribution = Distribution::kZipf;
   } else if (a.distribution == "sequential") {
@@ -151,12 +186,18 @@ absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& t
 }
 
 void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
+  const auto note = [a](const char* flag) {
+    return [a, flag](const std::string&) { a->given.insert(flag); };
+  };
   app.add_option("--op", a->operations,
                  "What to measure, one after the other: put, get (linearizable), get-lease, "
                  "get-serializable, get-bounded, cas (a transaction that puts if the key was not "
                  "changed since), or a mix such as get:80+put:20. With --api etcd also range; txn "
                  "(cas with any key, as Kubernetes updates objects); watch (from a put to the "
-                 "event at each watcher); lease (one is granted, then revoked); keep-alive.")
+                 "event at each watcher); lease (one is granted, then revoked); keep-alive; list "
+                 "(the next page of 100 keys); kubernetes (updates of pods and node leases, gets "
+                 "and lists, with three watchers: --values pods --value-size 4000-20000 "
+                 "--compact-every 5s --warmup 40s --duration 20s, unless given).")
       ->type_name("OP,...")
       ->default_str(a->operations);
   app.add_option("--concurrency", a->concurrency,
@@ -189,18 +230,32 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
   app.add_option("--key-size", a->key_size, "Size of a key.")
       ->type_name("BYTES")
       ->default_str(a->key_size);
-  app.add_option("--value-size", a->value_size, "Size of a value. Every put has a new one.")
-      ->type_name("BYTES")
+  app.add_option("--value-size", a->value_size,
+                 "Size of a value, or a range of sizes. Every put has a new value.")
+      ->type_name("BYTES[-BYTES]")
+      ->each(note("--value-size"))
       ->default_str(a->value_size);
+  app.add_option("--values", a->values, "Random bytes, or objects that compress about 4 to 1.")
+      ->type_name("random|pods")
+      ->each(note("--values"))
+      ->default_str(a->values);
+  app.add_option("--compact-every", a->compact_every,
+                 "With --api etcd: compact the history this often, up to the revision of the time "
+                 "before. 0: never.")
+      ->type_name("TIME")
+      ->each(note("--compact-every"))
+      ->default_str(a->compact_every);
   app.add_option("--distribution", a->distribution, "Which keys are asked for.")
       ->type_name("uniform|zipf|sequential")
       ->default_str(a->distribution);
   app.add_option("--warmup", a->warmup, "Load without measuring, first.")
       ->type_name("TIME")
+      ->each(note("--warmup"))
       ->default_str(a->warmup);
   app.add_option("--duration", a->duration,
                  "How long to measure, each time; in any case until the first answer.")
       ->type_name("TIME")
+      ->each(note("--duration"))
       ->default_str(a->duration);
   app.add_option("--seed", a->seed, "Of the random keys, values and mixes.")
       ->type_name("N")
@@ -216,7 +271,9 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
                "client do. etcd has none.");
 }
 
-absl::StatusOr<Series> MakeSeries(const SeriesArguments& a) {
+absl::StatusOr<Series> MakeSeries(const SeriesArguments& arguments) {
+  const SeriesArguments a =
+      arguments.operations == kKubernetes ? WithDefaultsOfKubernetes(arguments) : arguments;
   Series series;
   LoadOptions& load = series.load;
   absl::Status status = TakeKeySpace(a, &load.space);
@@ -240,6 +297,8 @@ absl::StatusOr<Series> MakeSeries(const SeriesArguments& a) {
   status.Update(Take(ParseNumber<std::uint64_t>("--seed", a.seed, 0, UINT64_MAX), &load.seed));
   status.Update(Take(ParseTime("--timeout", a.timeout, Milliseconds(1)), &load.timeout));
   status.Update(Take(ParseTime("--max-age", a.max_age, Milliseconds(1)), &series.max_age));
+  status.Update(
+      Take(ParseTime("--compact-every", a.compact_every, Duration()), &load.compact_every));
   load.sessions = a.sessions;
   if (!status.ok()) {
     return status;

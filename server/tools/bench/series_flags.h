@@ -7,6 +7,7 @@
 #include <CLI/CLI.hpp>
 #include <charconv>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -61,6 +62,8 @@ struct SeriesArguments {
   std::string keys = "100000";
   std::string key_size = "20";
   std::string value_size = "256";
+  std::string values = "random";
+  std::string compact_every = "0";
   std::string distribution = "uniform";
   std::string warmup = "1s";
   std::string duration = "4s";
@@ -68,6 +71,7 @@ struct SeriesArguments {
   std::string timeout = "10s";
   std::string max_age = "1s";
   bool sessions = false;
+  std::set<std::string> given;  // of the flags whose default depends on --op
 };
 
 void AddSeriesFlags(CLI::App& app, SeriesArguments* arguments);

@@ -76,6 +76,7 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
     pb::WatchRequest request;
     request.mutable_create_request()->set_key(keys[i].key);
     request.mutable_create_request()->set_range_end(keys[i].range_end);
+    request.mutable_create_request()->set_prev_kv(keys[i].wants_previous);
     watches->streams_[i % watches->streams_.size()]->call.AddRequest(request);
   }
   watches->missing_ = keys.size();

@@ -23,6 +23,7 @@ namespace lockstep::server::bench {
 struct WatchedKeys {
   std::string key;
   std::string range_end;  // empty: the one key
+  bool wants_previous = false;
 };
 
 class Watches {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/tools/bench/pod_values.h"
 
 namespace lockstep::server::bench {
 namespace {
@@ -23,6 +24,8 @@ constexpr char kLetters[] = "0123456789abcdef";
 // Of leases whose numbers are the client's choice: no server draws such.
 constexpr std::uint64_t kFirstLease = std::uint64_t{0x62656e6368} << 20;
 
+constexpr std::size_t kNodeLeaseBytes = 500;
+
 // `prefix`, then `number` with leading zeros up to the size.
 void SetKey(char prefix, std::uint64_t number, std::size_t size, std::string* key) {
   key->assign(size, '0');
@@ -33,6 +36,14 @@ void SetKey(char prefix, std::uint64_t number, std::size_t size, std::string* ke
 }
 
 }  // namespace
+
+Mix Mix::Kubernetes() {
+  return {.parts = {{Operation::kTxn, 79},
+                    {Operation::kCompareAndSet, 15},
+                    {Operation::kGet, 5},
+                    {Operation::kList, 1}},
+          .is_kubernetes = true};
+}
 
 bool Mix::Has(Operation operation) const {
   return std::any_of(parts.begin(), parts.end(),
@@ -45,6 +56,9 @@ bool Mix::Writes() const {
 }
 
 std::string Mix::ToString() const {
+  if (is_kubernetes) {
+    return "kubernetes";
+  }
   std::string text;
   for (const Part& part : parts) {
     absl::StrAppend(&text, text.empty() ? "" : "+", NameOf(part.operation));
@@ -121,8 +135,14 @@ void Workload::Next(std::uint64_t keys, Request* request) {
       SetKey('k', request->number, space_.key_size, &request->key);
       SetKey('k', request->number + mix_.range_keys, space_.key_size, &request->range_end);
       return;
-    case Operation::kCompareAndSet:
-      break;  // the key is the caller's
+    case Operation::kList:
+      return NextPage(request);
+    case Operation::kCompareAndSet:  // the key is the caller's
+      if (mix_.is_kubernetes) {
+        request->more.clear();
+        return DrawPod(kNodeLeaseBytes, random_, &request->value);
+      }
+      break;
     default:
       request->number = NextKey();
       SetKey('k', request->number, space_.key_size, &request->key);
@@ -138,8 +158,32 @@ void Workload::Next(std::uint64_t keys, Request* request) {
   }
 }
 
+// All callers share one list. Its end is that of all keys, as in Kubernetes, so that the store counts the rest.
+void Workload::NextPage(Request* request) {
+  if (list_key_ == 0) {
+    list_revision_ = revision_;
+  }
+  request->revision = list_revision_;
+  request->keys = std::min(kPageKeys, space_.keys - list_key_);
+  SetKey('k', list_key_, space_.key_size, &request->key);
+  SetKey('k', space_.keys, space_.key_size, &request->range_end);
+  list_key_ = (list_key_ + request->keys) % space_.keys;
+}
+
+bool Workload::NextCompaction(Request* request) {
+  request->operation = Operation::kCompact;
+  request->revision = std::exchange(to_compact_, revision_);
+  list_revision_ = revision_;  // a list that took so long would start again
+  return request->revision > std::exchange(compacted_, request->revision);
+}
+
 void Workload::DrawValue(std::string* value) {
-  value->resize(space_.value_size);
+  const std::size_t spread = space_.largest_value() - space_.value_size;
+  const std::size_t size = space_.value_size + (spread == 0 ? 0 : random_.Below(spread + 1));
+  if (space_.has_pods) {
+    return DrawPod(size, random_, value);
+  }
+  value->resize(size);
   for (std::size_t i = 0; i < value->size(); i += sizeof(std::uint64_t)) {
     const std::uint64_t bytes = random_.Next();
     std::memcpy(&(*value)[i], &bytes, std::min(sizeof(bytes), value->size() - i));

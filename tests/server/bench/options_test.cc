@@ -135,9 +135,26 @@ TEST(BenchOptionsTest, Compare) {
   EXPECT_EQ(other.scenarios, (Arguments{"restart", "catch-up"}));
 }
 
+TEST(BenchOptionsTest, KubernetesHasDefaultsOfItsOwn) {
+  const LoadOptions load = Parsed<RunCommand>({"run", "--api", "etcd", "--op", "kubernetes",
+                                               "--values", "random", "--duration", "4s"})
+                               .series.load;
+  EXPECT_EQ(load.space.value_size, 4000u);
+  EXPECT_EQ(load.space.largest_value(), 20'000u);
+  EXPECT_GE(load.warmup, load.compact_every * 2 + Seconds(30));
+  EXPECT_EQ(load.compact_every, Seconds(5));
+  EXPECT_FALSE(load.space.has_pods);
+  EXPECT_EQ(load.duration, Seconds(4));
+}
+
 TEST(BenchOptionsTest, WhatIsWrongIsNamed) {
   const std::vector<std::pair<Arguments, std::string>> cases = {
       {{}, "expected run or compare"},
+      {{"run", "--op", "kubernetes"}, "kubernetes takes --api etcd"},
+      {{"run", "--api", "etcd", "--op", "put,kubernetes"}, "must be the only operation"},
+      {{"run", "--compact-every", "1s"}, "--compact-every takes --api etcd"},
+      {{"run", "--value-size", "9-8"}, "--value-size: '8' is not a whole number from 9"},
+      {{"run", "--values", "zeros"}, "neither random nor pods"},
       {{"compare", "--against", "/bin/true", "--lockstepd", "/nowhere/lockstepd"},
        "there is no program /nowhere/lockstepd"},
       {{"compare", "--lockstepd", "/bin/true", "--etcd", "/bin/true", "--op", "get-lease"},
