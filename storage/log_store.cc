@@ -168,17 +168,24 @@ absl::StatusOr<BatchFile> LogStore::Impl::OpenEntries() {
   if (!absl::IsDataLoss(file.status())) {
     return file;
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(link_target_, ReadLogLink(entries_path(), vfs_));
-  if (!link_target_) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> targets,
+                            ReadLogLink(entries_path(), vfs_));
+  if (targets.empty()) {
     return file;
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, HasContent(*link_target_, vfs_));
-  if (!exists) {
-    return absl::DataLossError(absl::StrFormat(
-        "%s: missing or empty, but %s keeps its Raft log there (wal-dir). Is that disk mounted?",
-        *link_target_, connection_->path()));
+  for (const std::string& target : targets) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, HasContent(target, vfs_));
+    if (exists) {
+      link_target_ = target;
+      return BatchFile::Open(target, vfs_, incarnation_.value);
+    }
   }
-  return BatchFile::Open(*link_target_, vfs_, incarnation_.value);
+  // Not DataLoss: a repair would set good data aside, on all members if all lack their disks.
+  return absl::FailedPreconditionError(
+      absl::StrFormat("%s: missing or empty, but it is this node's Raft log. Mount that disk, or "
+                      "start with the --wal-dir that has the file. If it is lost, delete %s, and "
+                      "the node repairs itself from its peers",
+                      targets.front(), entries_path()));
 }
 
 absl::Status LogStore::Impl::TryRelocate(const std::string& path) {

@@ -134,12 +134,26 @@ class MemberDirectoryDrill {
     Tell(absl::StrCat("wal-dir '", flags_.wal_dir, "'").c_str());
   }
 
+  std::string CopyWalDirectory() {
+    std::string copy = absl::StrCat("/copy-", random_.Next());
+    machine_.Check(server::MakeDirectories(files_, copy));
+    for (const std::string& name :
+         files_.ListDirectory(flags_.wal_dir).value_or(std::vector<std::string>())) {
+      machine_.disk().Replace(absl::StrCat(copy, "/", name),
+                              machine_.disk().Content(absl::StrCat(flags_.wal_dir, "/", name)));
+    }
+    return copy;
+  }
+
   void ChangeWalDirectory() {
     if (!flags_.wal_dir.empty() && random_.Chance(1, 3)) {
       const std::string elsewhere = flags_.wal_dir + "-moved";
+      const std::string outdated = CopyWalDirectory();
+      Start(current_, kMoveLogSteps);
       Move(flags_.wal_dir, elsewhere);
       Tell("wal-dir lost");
       DrawWalDirectory();
+      flags_.wal_dir = random_.Chance(1, 2) ? outdated : flags_.wal_dir;
       if (machine_.Start(flags_)) {
         machine_.Fail("the node starts without its log, or with an older one");
       }

@@ -60,8 +60,36 @@ def a_missing_log_stops_the_start(program):
         members.start('--wal-dir=a').put('k')
         members.all[0].kill()
         os.rename(os.path.join(members.directory, 'a'), os.path.join(members.directory, 'b'))
-        assert 'Is that disk mounted?' in refusal(members, '--wal-dir=a')
-        assert count(restart(members, '--wal-dir=b')) == 1
+        assert 'Mount that disk' in refusal(members, '--wal-dir=a')
+        assert count(restart(members, '--wal-dir=b')) == 1 and 'log-moved' in members.all[0].log()
+
+
+def a_missing_log_is_repaired_only_on_request(program):
+    with Members(program, 3) as members:
+        for member in members.all:
+            members.spawn(member, members.command(member, [f'--wal-dir=wal-{member.name}']))
+        member = members.all[0]
+        wait('it listens', member.is_listening)
+        assert 'header' in member.put('k')
+        member.kill()
+        shutil.rmtree(os.path.join(members.directory, 'wal-m0'))
+        assert 'delete m0.etcd/log.db-entries' in refusal(members, '--wal-dir=wal-m0')
+        os.remove(os.path.join(members.directory, 'm0.etcd/log.db-entries'))
+        members.spawn(member, members.command(member, ['--wal-dir=wal-m0']))
+        wait('it is repaired', lambda: member.is_listening() and count(member) == 1)
+
+
+def outdated_copies_are_not_mixed_with_current_files(program):
+    with Members(program) as members:
+        members.start('--wal-dir=wal').put('k')
+        members.all[0].kill()
+        for name in ('wal', 'm0.etcd'):
+            shutil.copytree(os.path.join(members.directory, name), os.path.join(members.directory, f'old-{name}'))
+        restart(members, '--wal-dir=wal').put('later')
+        members.all[0].kill()
+        assert 'Mount that disk' in refusal(members, '--data-dir=old-m0.etcd')
+        assert count(restart(members, '--data-dir=old-m0.etcd', '--wal-dir=old-wal')) == 1
+        assert count(restart(members, '--wal-dir=old-wal')) == 2
 
 
 def a_copy_does_not_disturb_the_original(program):
@@ -80,7 +108,7 @@ def downgrade_moves_the_log_back(program):
     with Members(program, 2) as members:  # without its peer, the member stays at the first cluster version
         member = members.all[0]
         members.spawn(member, members.command(member, ['--wal-dir=wal']))
-        wait('it listens', lambda: 'serving client traffic' in member.log())
+        wait('it listens', lambda: 'serving client traffic' in member.log() and bytes_in(members, '*/members'))
         member.kill()
         done = control(program, members, 'downgrade', '--data-dir', 'm0.etcd')
         assert done.returncode == 0, done
@@ -97,7 +125,8 @@ def a_forced_cluster_keeps_the_data_and_a_whole_copy(program):
         assert 'header' in survivor.put('k', VALUE)
         for member in (survivor, lost):
             member.kill()
-        members.spawn(survivor, members.command(survivor, ['--wal-dir=wal-m0', '--force-new-cluster']))
+        os.rename(os.path.join(members.directory, 'wal-m0'), os.path.join(members.directory, 'moved'))
+        members.spawn(survivor, members.command(survivor, ['--wal-dir=moved', '--force-new-cluster']))
         wait('it listens', survivor.is_listening)
         assert survivor.call('kv/range', {'key': b64('k')})['kvs'][0]['value'] == b64(VALUE)
         assert bytes_in(members, 'm0.etcd/before-recovery-*/log.db-entries') > len(VALUE)
@@ -108,6 +137,8 @@ def main():
     program = [os.path.abspath(os.path.join(sys.argv[1], 'lockstepd')), 'etcd']
     return run_tests({test.__name__.replace('_', ' '): lambda test=test: test(program)
                       for test in (the_log_follows_the_flag, a_missing_log_stops_the_start,
+                                   a_missing_log_is_repaired_only_on_request,
+                                   outdated_copies_are_not_mixed_with_current_files,
                                    a_copy_does_not_disturb_the_original, downgrade_moves_the_log_back,
                                    a_forced_cluster_keeps_the_data_and_a_whole_copy)})
 

@@ -277,7 +277,8 @@ class MemberDirectory {
     const absl::StatusOr<RestoreOptions> plan = PlanTakeOver(files_, settings_);
     if (!plan.ok()) {
       return Refuse(absl::StrCat("cannot be imported (", std::string(plan.status().message()),
-                                 "). Replace all of it with the output of 'etcdutl snapshot "
+                                 "). Give the restore's --wal-dir if it had one, or replace all of "
+                                 "it with the output of 'etcdutl snapshot "
                                  "restore', or create a new data "
                                  "directory with 'lockstepctl snapshot restore'"));
     }

@@ -19,19 +19,25 @@ namespace lockstep::server {
 namespace {
 
 absl::StatusOr<storage::NodeStore> OpenStore(const Host& host, const Settings& settings,
-                                             std::uint64_t page_bytes, storage::Data data,
+                                             EventLog* log, std::uint64_t page_bytes,
+                                             storage::Data data,
                                              std::unique_ptr<DirectoryLock>* wal_lock) {
   const std::string& directory = settings.data_dir;
   const storage::FirstStart first{.incarnation = DrawIncarnation(host.environment),
                                   .membership = settings.beginning()};
   if (!settings.wal_dir.empty()) {
-    LOCKSTEP_ASSIGN_OR_RETURN(*wal_lock, OpenWalDirectory(host.files, directory, settings.wal_dir));
+    LOCKSTEP_ASSIGN_OR_RETURN(*wal_lock, OpenWalDirectory(host, directory, settings.wal_dir));
   }
+  std::optional<std::string> found_at;  // outside the data directory
   const auto lock = [&] {
-    return storage::LockNodeFiles(
+    absl::StatusOr<storage::NodeFiles> locked = storage::LockNodeFiles(
         directory, host.files.vfs(), {settings.cluster_id(), settings.node_id},
         settings.expects_data ? storage::Expect::kFiles : storage::Expect::kFilesOrNone, page_bytes,
         data);
+    if (locked.ok() && !found_at) {
+      found_at = locked->log.link_target();
+    }
+    return locked;
   };
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
                             LockAndRecallLog(host.files, directory, settings.wal_dir, lock));
@@ -39,6 +45,11 @@ absl::StatusOr<storage::NodeStore> OpenStore(const Host& host, const Settings& s
                             storage::NodeStore::Open(std::move(files), first));
   if (!settings.wal_dir.empty() && !store.log().link_target()) {
     LOCKSTEP_RETURN_IF_ERROR(MoveLogOut(host, directory, settings.wal_dir, &store.log()));
+  }
+  if (store.log().link_target() != found_at) {
+    log->Write(LogLevel::kInfo, "log-moved",
+               {Field("to", store.log().link_target().value_or(directory)),
+                Field("unused", found_at.value_or(""))});
   }
   return store;
 }
@@ -63,7 +74,8 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
         absl::StrCat(directory, ": node ", settings.node_id.value, " has ", *diverged), true};
   }
   std::unique_ptr<DirectoryLock> wal_lock;
-  absl::StatusOr<storage::NodeStore> store = OpenStore(host, settings, page_bytes, data, &wal_lock);
+  absl::StatusOr<storage::NodeStore> store =
+      OpenStore(host, settings, log, page_bytes, data, &wal_lock);
   if (!store.ok()) {
     return StartFailure{
         ExitCode::kDataFolder,

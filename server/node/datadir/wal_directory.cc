@@ -38,30 +38,53 @@ absl::Status Recall(FileSystem& files, const fs::path& data_dir, storage::LogSto
   return MoveFile(files, data_dir / kNewEntries, data_dir / kEntries);
 }
 
+// `incarnation` is how the name begins.
+fs::path DrawName(const Host& host, const fs::path& wal_dir, const std::string& incarnation) {
+  return wal_dir /
+         absl::StrCat(incarnation, ".", absl::Hex(host.environment.RandomNumber()), kExtension);
+}
+
+// Empty if there is no link, or its target is lost.
+absl::StatusOr<fs::path> FindLinkedLog(FileSystem& files, const fs::path& data_dir,
+                                       const fs::path& wal_dir) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> targets,
+                            storage::ReadLogLink((data_dir / kEntries).string(), files.vfs()));
+  std::vector<fs::path> candidates(targets.begin(), targets.end());
+  for (const std::string& target : targets) {
+    candidates.push_back(wal_dir / fs::path(target).filename());
+  }
+  for (const fs::path& candidate : candidates) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, candidate));
+    if (exists) {
+      return candidate;
+    }
+  }
+  return fs::path();
+}
+
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<DirectoryLock>> OpenWalDirectory(FileSystem& files,
+absl::StatusOr<std::unique_ptr<DirectoryLock>> OpenWalDirectory(const Host& host,
                                                                 const fs::path& data_dir,
                                                                 const fs::path& wal_dir) {
+  FileSystem& files = host.files;
   if (const absl::Status made = MakeDirectories(files, wal_dir); !made.ok()) {
     return absl::Status(made.code(), absl::StrCat("wal-dir: ", made.message()));
   }
   LOCKSTEP_ASSIGN_OR_RETURN(std::unique_ptr<DirectoryLock> lock, Lock(files, wal_dir));
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_log, Exists(files, data_dir / kLog));
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::optional<std::string> linked,
-                            storage::ReadLogLink((data_dir / kEntries).string(), files.vfs()));
-  if (!has_log || !linked) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const fs::path from, FindLinkedLog(files, data_dir, wal_dir));
+  if (!has_log || from != wal_dir / from.filename()) {
     return lock;
   }
-  const fs::path target = wal_dir / fs::path(*linked).filename();
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_here, Exists(files, target));
-  if (is_here) {
-    LOCKSTEP_ASSIGN_OR_RETURN(const auto database,
-                              storage::LockDatabase((data_dir / kLog).string(), files.vfs()));
-    // Also if it is unchanged: the process that wrote it may have ended before it was durable.
-    LOCKSTEP_RETURN_IF_ERROR(
-        ReplaceFile(files, data_dir / kEntries, storage::LogLinkTo(target.string())));
-  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const auto database,
+                            storage::LockDatabase((data_dir / kLog).string(), files.vfs()));
+  // An interrupted start may have given it this name, and not made that durable.
+  LOCKSTEP_RETURN_IF_ERROR(files.SyncDirectory(wal_dir));
+  const fs::path to = DrawName(host, wal_dir, from.stem().stem());
+  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, data_dir / kEntries, storage::LogLinkTo({to, from})));
+  LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, from, to));
+  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, data_dir / kEntries, storage::LogLinkTo({to})));
   return lock;
 }
 
@@ -83,18 +106,17 @@ absl::Status MoveLogOut(const Host& host, const fs::path& data_dir, const fs::pa
                         storage::LogStore* log) {
   FileSystem& files = host.files;
   // Other incarnations' files may belong to data that was set aside.
-  const std::string prefix = absl::StrCat(absl::Hex(log->incarnation().value), ".");
+  const std::string incarnation = absl::StrCat(absl::Hex(log->incarnation().value));
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names, files.ListDirectory(wal_dir));
   for (const std::string& name : names) {
-    if (name.starts_with(prefix) && name.ends_with(kExtension)) {
+    if (name.starts_with(incarnation + ".") && name.ends_with(kExtension)) {
       LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, wal_dir / name));
     }
   }
-  const fs::path target =
-      wal_dir / absl::StrCat(prefix, absl::Hex(host.environment.RandomNumber()), kExtension);
+  const fs::path target = DrawName(host, wal_dir, incarnation);
   LOCKSTEP_RETURN_IF_ERROR(log->Relocate(target.string()));
   LOCKSTEP_RETURN_IF_ERROR(MakeLike(files, data_dir / kLog, target));
-  return ReplaceFile(files, data_dir / kEntries, storage::LogLinkTo(target.string()));
+  return ReplaceFile(files, data_dir / kEntries, storage::LogLinkTo({target}));
 }
 
 }  // namespace lockstep::server

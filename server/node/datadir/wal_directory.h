@@ -5,7 +5,8 @@
 //   (1) A move writes a complete copy, and takes effect with the rename that replaces log.db-entries.
 //   (2) Files are created in a wal-dir, and removed from it, only by a start that has it as its setting and holds its
 //       lock. So a copy of a data directory can be recovered without harm to the original.
-//   (3) Each move out gives the file a new name, so that a link never leads to an outdated file of an earlier move.
+//   (3) Each start gives the file a new name. So the link never leads to an outdated copy of the file, and a copy of
+//       the link never to entries that were written later.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_WAL_DIRECTORY_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_WAL_DIRECTORY_H_
@@ -23,10 +24,10 @@
 
 namespace lockstep::server {
 
-// Creates and locks `wal_dir`. If it has the file that the link in `data_dir` names, the link leads there afterwards,
-// durably: the directory may have been moved, or mounted elsewhere.
+// Creates and locks `wal_dir`. If the log is there, renames it and makes the link lead to it, durably. It also counts as
+// there if it is gone from where the link leads, and `wal_dir` has a file of that name: the directory was moved.
 absl::StatusOr<std::unique_ptr<DirectoryLock>> OpenWalDirectory(
-    FileSystem& files, const std::filesystem::path& data_dir, const std::filesystem::path& wal_dir);
+    const Host& host, const std::filesystem::path& data_dir, const std::filesystem::path& wal_dir);
 
 // Returns what `lock` returns, after moving the log back into `data_dir` unless it is there or in `wal_dir`, which may
 // be empty. The old file stays where it is.

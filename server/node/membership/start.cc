@@ -16,6 +16,7 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
 #include "server/node/datadir/restore.h"
+#include "server/node/datadir/wal_directory.h"
 #include "server/node/membership/bootstrap.h"
 #include "server/node/membership/join.h"
 #include "server/node/membership/repair.h"
@@ -84,6 +85,9 @@ absl::Status ForceNewCluster(const Host& host, const Settings& settings, EventLo
   const bool is_unfinished = MayExist(host.files, directory / kRecoveryName);
   if (!is_unfinished && !MayExist(host.files, directory / kMemberFileName)) {
     return absl::OkStatus();  // without data, or recovered and not started since
+  }
+  if (!settings.wal_dir.empty() && !is_unfinished) {  // it may have been moved
+    LOCKSTEP_RETURN_IF_ERROR(OpenWalDirectory(host, directory, settings.wal_dir).status());
   }
   RecoverOptions options;
   options.data_dir = directory;

@@ -204,6 +204,21 @@ bool AwaitPublished(const Node& node, const Mailbox<Ending>& endings) {
   return endings.size() == 0;
 }
 
+void ReportReady(const Settings& settings, const Node::Addresses& addresses, NodeLog* log,
+                 Output* output) {
+  if (settings.etcd) {
+    log->Write(LogLevel::kInfo, "member-confirmed", {});
+  }
+  log->Write(
+      LogLevel::kInfo, "ready",
+      {Field("client", addresses.client.ToString()), Field("peer", addresses.peer.ToString()),
+       Field("metrics", addresses.metrics ? addresses.metrics->ToString() : "off")});
+  if (!settings.etcd) {
+    output->standard.Put(DescribeReady(settings, addresses));
+  }
+  NotifySupervisor("READY=1");
+}
+
 // `ended_by` becomes the signal that has asked for the end, if it was one.
 int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* output, int* ended_by) {
   if (settings.etcd) {
@@ -235,18 +250,10 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
                settings.clients_use_tls() ? "serving-client-traffic-securely"
                                           : "serving-client-traffic-insecurely",
                {Field("traffic", "grpc+http"), Field("address", addresses.client.ToString())});
-    if (AwaitPublished(*node, *endings)) {
-      log->Write(LogLevel::kInfo, "member-confirmed", {});
-    }
   }
-  log->Write(
-      LogLevel::kInfo, "ready",
-      {Field("client", addresses.client.ToString()), Field("peer", addresses.peer.ToString()),
-       Field("metrics", addresses.metrics ? addresses.metrics->ToString() : "off")});
-  if (!settings.etcd) {
-    output->standard.Put(DescribeReady(settings, addresses));
+  if (!settings.etcd || AwaitPublished(*node, *endings)) {
+    ReportReady(settings, addresses, log, output);
   }
-  NotifySupervisor("READY=1");
 
   std::vector<Ending> received;
   endings->TakeAll(std::nullopt, &received);
@@ -314,7 +321,7 @@ int Main(const std::string& program, const std::vector<std::string>& arguments) 
     invocation->print = "The configuration is valid.\n";
     absl::Status keys = Certificates::Check(invocation->settings);
     keys.Update(LoadAuthCrypto(invocation->settings).status());
-    keys.Update(AuditLog::Check(invocation->settings.audit_log));
+    keys.Update(AuditLog::Check(invocation->settings.audit_log, invocation->settings.data_dir));
     if (!keys.ok()) {
       invocation = keys;
     }

@@ -34,7 +34,7 @@ absl::Status CannotOpen(const std::string& path, int error) {
 
 }  // namespace
 
-absl::Status AuditLog::Check(const std::string& path) {
+absl::Status AuditLog::Check(const std::string& path, const std::string& data_dir) {
   if (std::error_code error; std::filesystem::is_directory(path, error)) {
     return CannotOpen(path, EISDIR);
   }
@@ -45,6 +45,9 @@ absl::Status AuditLog::Check(const std::string& path) {
     return CannotOpen(path, errno);
   }
   const std::filesystem::path directory = std::filesystem::path(path).parent_path() / ".";
+  if (directory.lexically_normal() == (std::filesystem::path(data_dir) / ".").lexically_normal()) {
+    return absl::OkStatus();
+  }
   return access(directory.c_str(), W_OK | X_OK) == 0 ? absl::OkStatus() : CannotOpen(path, errno);
 }
 

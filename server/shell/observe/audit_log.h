@@ -19,8 +19,8 @@ class AuditLog {
  public:
   // `log` must outlive the result. InvalidArgument names the file and the cause.
   static absl::StatusOr<std::unique_ptr<AuditLog>> Open(const std::string& path, EventLog* log);
-  // What Open() would say, without creating the file. OK for an empty path.
-  static absl::Status Check(const std::string& path);
+  // What Open() would say, without creating the file. OK for an empty path. `data_dir` may be absent yet.
+  static absl::Status Check(const std::string& path, const std::string& data_dir);
   ~AuditLog();
   AuditLog(const AuditLog&) = delete;
   AuditLog& operator=(const AuditLog&) = delete;

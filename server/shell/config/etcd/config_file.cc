@@ -325,7 +325,8 @@ class Reader {
     const std::string flag = FlagOf(LowerCase(name), group);
     if (FindFlag(flag) == nullptr) {
       // Client ports never verify the source address, so there is nothing to skip.
-      if (group != nullptr && !IsUnset(value) && flag != "skip-client-san-verification") {
+      if (group != nullptr && SuggestsSecurity(group->name) && !IsUnset(value) &&
+          flag != "skip-client-san-verification") {
         return AtKey(
             pair, absl::StrCat("not supported in ", group->name,
                                ": correct or remove it; to restrict access, use a dedicated CA"));
