@@ -104,6 +104,11 @@ class Replica::Impl {
     Proceed();
   }
 
+  void ConnectionRefused(NodeId peer, Instant now) {
+    node_.ConnectionRefused(peer, now);
+    Proceed();
+  }
+
   void MessagesLost(NodeId peer, Instant now) {
     node_.MessagesLost(peer, now);
     forwarding_.MessagesLost(peer, node_, requests_);
@@ -189,7 +194,10 @@ class Replica::Impl {
                       node_.log().bytes(), machine_.store().history().live_bytes());
     if (reserve_.is_short() != was_short) {
       Emit(was_short ? Event::Kind::kHasSpace : Event::Kind::kShortOfSpace, applied(),
-           std::to_string(space.free_bytes) + " bytes are free, and " +
+           (space.log_free_bytes
+                ? std::to_string(*space.log_free_bytes) + " bytes are free in wal-dir; "
+                : "") +
+               std::to_string(space.free_bytes) + " bytes are free, and " +
                std::to_string(space.state_free_bytes) + " in state.db; the data takes " +
                std::to_string(machine_.store().history().live_bytes()));
     }
@@ -464,10 +472,19 @@ class Replica::Impl {
     const std::optional<Revision> old = retention_.Due(machine_, room, node_.now());
     if (old && node_.role() == raft::Role::kLeader) {
       // If it is refused, it is asked for again.
-      (void)node_.Propose(kv::EncodeCommand(kv::Compact{*old}, machine_.auth().is_enabled()
-                                                                   ? kv::Credentials::Member()
-                                                                   : kv::Credentials()),
-                          node_.now());
+      const auto proposed =
+          node_.Propose(kv::EncodeCommand(kv::Compact{*old}, machine_.auth().is_enabled()
+                                                                 ? kv::Credentials::Member()
+                                                                 : kv::Credentials()),
+                        node_.now());
+      if (const auto* position = std::get_if<raft::LogPosition>(&proposed);
+          position != nullptr && retention_.IsEarly(*old)) {
+        Emit(Event::Kind::kHistoryDropped, position->index,
+             "history before revision " + std::to_string(old->value) +
+                 " is compacted early: it takes " +
+                 std::to_string(machine_.store().history().past_bytes()) +
+                 " bytes, more than history-bytes-max, the quota or the disk allows");
+      }
     }
     if (std::optional<Checkpoint> checkpoint =
             checkpoints_.Begin(machine_, reserve_.disk_is_short())) {
@@ -507,13 +524,15 @@ class Replica::Impl {
       const raft::Entry& entry = node_.log().At(applied().Next());
       const Revision compacted = machine_.store().history().compacted();
       const kv::AuthRow auth = machine_.auth().state();
+      const std::uint64_t kept_value_bytes = machine_.store().kept_value_bytes();
       std::optional<kv::CommandResult> result = machine_.Apply(
           entry, requests_.Await(entry.index), config_.audits ? &effects_.audit : nullptr);
       // The next entries forget what is compacted, or change keys that a watch may not see any more.
       if (machine_.store().history().compacted() != compacted || machine_.auth().state() != auth) {
         watches_.Proceed(machine_, node_.now());
       }
-      checkpoints_.EntryApplied(entry.payload.size());
+      checkpoints_.EntryApplied(entry.payload.size() + machine_.store().kept_value_bytes() -
+                                kept_value_bytes);
       digests_.EntryApplied(entry, machine_);
       requests_.EntryApplied(entry, std::move(result));
       if (entry.kind == raft::EntryKind::kMembership &&
@@ -668,6 +687,7 @@ std::optional<Replica> Replica::Start(const ReplicaConfig& config, StoredState s
   // crashes there again and again must not have a log that grows for ever.
   node->CheckpointCovers(summary.applied_index);
   node->CampaignIfAlone();
+  node->CampaignEarly();
   raft::LogPosition may_have_applied = node->log().last();
   if (stored.applied_at_stop && node->log().Holds(*stored.applied_at_stop)) {
     may_have_applied = *stored.applied_at_stop;
@@ -684,6 +704,7 @@ Replica::~Replica() = default;
 
 void Replica::Advance(Instant now) { impl_->Advance(now); }
 void Replica::Receive(const raft::Message& message, Instant now) { impl_->Receive(message, now); }
+void Replica::ConnectionRefused(NodeId peer, Instant now) { impl_->ConnectionRefused(peer, now); }
 void Replica::MessagesLost(NodeId peer, Instant now) { impl_->MessagesLost(peer, now); }
 void Replica::Watch(WatchStreamId stream, const WatchRequest& request, Instant now) {
   impl_->Watch(stream, request, now);

@@ -187,6 +187,8 @@ class Replica {
 
   // Messages to `peer` were dropped on this side, or the connection that carried them has ended.
   void MessagesLost(NodeId peer, Instant now);
+  // A connection to `peer` was refused. It is only a hint: see raft::Config::fast_failover.
+  void ConnectionRefused(NodeId peer, Instant now);
 
   // The write with this id, and every one before it, survives a crash from now on.
   void Persisted(WriteId id, Instant now);

@@ -60,6 +60,9 @@ struct ReadResult {
   kv::AuthInfo auth = {};
 };
 
+// The bytes of its keys and values.
+std::uint64_t PayloadOf(const ReadResult& result);
+
 // The change is committed, and no joint configuration is in force any more.
 struct MembershipChanged {
   raft::MembershipAt membership;

@@ -70,6 +70,7 @@ bool NeedsAll(const Range& range) {
   return range.order != SortOrder::kNone || has_bounds;
 }
 
+// `versions` are in the order of their keys, which breaks ties. With a limit, only so many come first in order.
 void Sort(std::vector<const Version*>& versions, const Range& range) {
   const auto less = [target = range.target](const Version* a, const Version* b) {
     switch (target) {
@@ -86,10 +87,19 @@ void Sort(std::vector<const Version*>& versions, const Range& range) {
     }
     CORE_ASSERT(false);
   };
-  if (range.order == SortOrder::kDescending) {
+  const bool descends = range.order == SortOrder::kDescending;
+  if (range.target == SortTarget::kKey) {
+    if (descends) std::reverse(versions.begin(), versions.end());
+  } else if (range.limit != 0 && range.limit < versions.size()) {
+    std::partial_sort(versions.begin(), versions.begin() + static_cast<std::ptrdiff_t>(range.limit),
+                      versions.end(), [&less, descends](const Version* a, const Version* b) {
+                        if (less(a, b)) return !descends;
+                        return less(b, a) ? descends : a->key->key() < b->key->key();
+                      });
+  } else if (descends) {
     std::stable_sort(versions.begin(), versions.end(),
                      [&less](const Version* a, const Version* b) { return less(b, a); });
-  } else if (range.target != SortTarget::kKey) {  // else they are in this order
+  } else {
     std::stable_sort(versions.begin(), versions.end(), less);
   }
 }
@@ -388,6 +398,7 @@ void Store::Put(const OperationView& put, const Bytes* source, Changes& changes,
   const LeaseId lease = put.keeps_lease ? old_lease : put.lease;
   const bool keeps_value = put.keeps_value && before != nullptr;
 
+  if (keeps_value) kept_value_bytes_ += before->value().size();
   const Version* const now =
       history_.Put(at, changes.Next(), keeps_value ? before->value() : put.value,
                    keeps_value ? nullptr : source, lease);

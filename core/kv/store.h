@@ -88,6 +88,8 @@ class Store {
   void TakeOthersDelta(Index last, Delta& delta);
 
   Revision revision() const { return revision_; }
+  // Of values that puts have copied from the version before, since this object was made. No entry of the log has them.
+  std::uint64_t kept_value_bytes() const { return kept_value_bytes_; }
   std::uint64_t digest() const;  // sum of DigestOf() over all rows
   std::size_t size() const { return history_.size(); }
 
@@ -141,6 +143,7 @@ class Store {
 
   std::uint32_t rules_ = 1;
   Revision revision_ = {1};
+  std::uint64_t kept_value_bytes_ = 0;
   History history_;
   std::uint64_t reply_bytes_max_ = kReplyBytesMax;
   Leases leases_;

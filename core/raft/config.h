@@ -29,6 +29,11 @@ struct Config {
   Duration retransmit_timeout = Milliseconds(500);
   Duration snapshot_timeout = Milliseconds(5000);
 
+  // Elections without the full timeout (core/raft/node_failover.cc): when the leader is silent and refuses
+  // connections, and after a restart. Neither applies with lease_reads.
+  bool fast_failover = false;
+  bool early_election = false;
+
   // Whether leaders may answer reads by a lease that this node is part of. It then promises a
   // leader that it has heard from to vote for nobody else for an election timeout, and uses such
   // promises when it leads. It votes for nobody within an election timeout of its start, because it

@@ -35,6 +35,7 @@ struct Event {
     kOtherCluster,       // peer: its cluster was founded apart from this node's; text: how it shows
     kShortOfSpace,       // its disk has no room for more data; text: what is left
     kHasSpace,           // and now it has
+    kHistoryDropped,  // index: of a compaction for want of space that this leader proposes; text: why
   };
   // Why, for programs: texts are for people.
   enum class Reason : std::uint8_t {

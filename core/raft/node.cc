@@ -377,7 +377,7 @@ bool Node::ListensToLeader(NodeId candidate) const {
   }
   // Of whatever term, and in whatever role: leases rest on it. A leader that campaigns itself has
   // given up its own.
-  return heard_ && heard_->leader != candidate && now_ < heard_->at + config_.election_timeout;
+  return HearsLeader() && heard_->leader != candidate;
 }
 
 // ---- Roles ------------------------------------------------------------------------------------
@@ -386,6 +386,7 @@ void Node::SetHardState(HardState state) {
   CORE_ASSERT(state.current_term >= current_term());
   CORE_ASSERT(state.current_term > current_term() || voted_for() == NodeId());
   hard_state_ = state;
+  hurries_until_.reset();
   pending_.hard_state = state;
   has_pending_ = true;
   hard_state_write_ = last_write_.Next();
@@ -437,6 +438,7 @@ Node::Follower& Node::FollowLeader(NodeId leader) {
           .text = {}});
   }
   heard_ = Heard{.leader = leader, .at = now_};
+  hurries_until_.reset();
   RestartElectionTimer();
   return follower;
 }
@@ -454,6 +456,7 @@ void Node::BecomePreCandidate() {
   // vote given in this term stays given.
   role_ = PreCandidate{.granted = {config_.id}, .votes = std::move(votes)};
   RestartElectionTimer();
+  Hurry(now_ + config_.heartbeat_interval);
   Emit({.kind = Event::Kind::kBecamePreCandidate,
         .term = current_term(),
         .peer = {},

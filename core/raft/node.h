@@ -123,6 +123,9 @@ class Node {
   // it is told again and again, nothing leaves more than once in a heartbeat interval for that.
   void MessagesLost(NodeId peer, Instant now);
 
+  // A connection to `peer` was refused: probably no process runs there. It may be wrong or outdated.
+  void ConnectionRefused(NodeId peer, Instant now);
+
   // Appends `payload` if this node leads and has room, else changes nothing. The command takes
   // effect once the entry at the returned position is applied; it certainly does not if that index
   // is applied with another term; its fate is unknown if a snapshot passes the index first.
@@ -193,6 +196,8 @@ class Node {
 
   // Lets the only voter of a cluster campaign with the next Advance(): nobody else can lead.
   void CampaignIfAlone();
+  // With Config::early_election, lets a voter that has just restarted ask for pre-votes soon.
+  void CampaignEarly();
 
   // Lets a leader tell its commit index to each follower that it has not told yet.
   void TellCommitIndex();
@@ -367,6 +372,12 @@ class Node {
   void CommitTo(Index index);
   void AdvanceLeaderCommit();
 
+  // ---- node_failover.cc
+  // Whether the leader that was last heard from still counts as alive.
+  bool HearsLeader() const;
+  // Brings the next pre-vote forward to shortly after `from`, if this node is in a hurry.
+  void Hurry(Instant from);
+
   // ---- node_membership.cc
   void MembershipChanged();
   void TrackMembers();
@@ -460,8 +471,11 @@ class Node {
   struct Heard {
     NodeId leader;
     Instant at;
+    bool refuses = false;  // connections, since then
   };
   std::optional<Heard> heard_;
+  // Pre-votes are repeated quickly until then. A leader or a new term ends that.
+  std::optional<Instant> hurries_until_;
   ForwardedReads forwarded_;
   // At `since` nothing was committed anywhere beyond `index`. Stays true for ever.
   struct Freshness {

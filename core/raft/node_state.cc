@@ -45,10 +45,13 @@ void Node::TellState(StateSink& sink) const {
   sink.Number(told_relative(hard_state_write_));
   held_.TellState(durability_.persisted(), sink);
   sink.Number(now_ >= election_deadline_ ? 1 : 0);
-  const bool listens = heard_ && now_ < heard_->at + config_.election_timeout;
+  const bool listens = HearsLeader();
   sink.Number(listens ? 1 : 0);
   if (listens) {
     sink.Node(heard_->leader);
+  }
+  if (config_.fast_failover || config_.early_election) {
+    sink.Number((listens && heard_->refuses ? 1U : 0U) | (hurries_until_ > now_ ? 2U : 0U));
   }
   forwarded_.TellState(sink);
   const auto tell_left = [&](Instant until) {

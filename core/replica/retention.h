@@ -25,6 +25,9 @@ class Retention {
   // how old things are.
   std::optional<Revision> Due(const kv::Machine& machine, std::uint64_t room, Instant now);
 
+  // Whether a revision that Due() has returned is due for want of space, and not by age.
+  bool IsEarly(Revision due) const { return due > expired_; }
+
   std::size_t size() const { return marks_.size(); }
 
  private:

@@ -27,15 +27,6 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
                           "not answer"});
 }
 
-// How much of the answer is keys and values, which kv::kReplyBytesMax bounds.
-std::uint64_t BytesOf(const ReadResult& result) {
-  std::uint64_t bytes = kv::PayloadOf(result.range.found) + kv::PayloadOf(result.transaction);
-  for (const std::optional<kv::KeyValue>& key_value : result.keys) {
-    bytes += kv::PayloadOf(key_value);
-  }
-  return bytes;
-}
-
 // Takes what `read` asks for from the state, or says why it cannot be had.
 std::optional<kv::CommandError> Carry(const Read& read, const kv::Machine& machine,
                                       ReadResult* result) {
@@ -74,6 +65,14 @@ std::optional<kv::CommandError> Carry(const Read& read, const kv::Machine& machi
 }
 
 }  // namespace
+
+std::uint64_t PayloadOf(const ReadResult& result) {
+  std::uint64_t bytes = kv::PayloadOf(result.range.found) + kv::PayloadOf(result.transaction);
+  for (const std::optional<kv::KeyValue>& key_value : result.keys) {
+    bytes += kv::PayloadOf(key_value);
+  }
+  return bytes;
+}
 
 void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index> applied,
                           Instant now, Requests& requests) {
@@ -184,7 +183,7 @@ void WaitingReads::Answer(const kv::Machine& machine, ClusterTime now, Requests&
     result.now = now;
     if (const auto error = Carry(awaited->read, machine, &result)) {
       requests.Answer(id, kv::CommandResult(*error));
-    } else if (const std::uint64_t bytes = BytesOf(result);
+    } else if (const std::uint64_t bytes = PayloadOf(result);
                bytes > machine.store().reply_bytes_max()) {
       requests.Answer(id, Refusal{.kind = RefusalKind::kInvalid,
                                   .leader = {},

@@ -97,6 +97,21 @@ void Outbox::KeepNewest(std::uint64_t messages) {
   }
 }
 
+void Outbox::DropStale() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  std::deque<Waiting> kept;
+  while (!queue_.empty()) {
+    if (queue_.size() > 1 &&
+        !std::holds_alternative<raft::ForwardReply>(queue_.front().message.body)) {
+      DropOldest();
+    } else {
+      kept.push_back(std::move(queue_.front()));
+      queue_.pop_front();
+    }
+  }
+  queue_ = std::move(kept);
+}
+
 void Outbox::CountDropped(std::uint64_t messages) {
   const std::lock_guard<std::mutex> lock(mutex_);
   dropped_ += messages;

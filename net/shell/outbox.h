@@ -56,6 +56,10 @@ class Outbox {
   // stale, and must not flood it when it is back.
   void KeepNewest(std::uint64_t messages);
 
+  // The same for messages in sequence: only the newest is kept, and the responses to forwarded commands. Nobody sends
+  // these again, and the peer may have asked before this side had connected to it.
+  void DropStale();
+
   // Counts messages as dropped that never came in, or that were taken and not sent.
   void CountDropped(std::uint64_t messages);
 

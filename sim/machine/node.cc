@@ -367,6 +367,20 @@ void SimNode::MessagesLost(NodeId peer) {
   Step([peer](Replica& replica, Instant local) { replica.MessagesLost(peer, local); });
 }
 
+void SimNode::ConnectionRefused(NodeId peer) {
+  if (!running()) {
+    return;
+  }
+  if (paused()) {
+    waiting_.push_back([this, peer] { ConnectionRefused(peer); });
+    return;
+  }
+  Step([this, peer](Replica& replica, Instant local) {
+    replica.ConnectionRefused(peer, local);
+    Tell(&NodeListener::ConnectionRefused, peer);
+  });
+}
+
 bool SimNode::IsWell() const { return harms_ == 0 && IsWellOrSlow(); }
 
 bool SimNode::IsWellOrSlow() const {

@@ -179,6 +179,7 @@ class SimNode {
   void RequestCheckpoint();
   // What was sent to `peer` may not have arrived, as the transport says.
   void MessagesLost(NodeId peer);
+  void ConnectionRefused(NodeId peer);
 
   // ---- Faults
 

@@ -67,6 +67,8 @@ class NodeListener {
   virtual void MessageArrives(const SimNode&, const raft::Message&) {}
   virtual void MessageHandled(const SimNode&, const raft::Message&) {}
   virtual void MessageDone(const SimNode&, const raft::Message&) {}
+  // The replica has been told that a peer refuses connections.
+  virtual void ConnectionRefused(const SimNode&, NodeId /*peer*/) {}
   // A request arrives; the replica has handled it.
   virtual void RequestArrives(const SimNode&, const Request&) {}
   virtual void RequestHandled(const SimNode&, RequestId) {}

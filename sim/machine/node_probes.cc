@@ -128,6 +128,7 @@ void NodeProbes::Notice(const SimNode& node, const raft::Event& event) {
     case raft::Event::Kind::kTransferBegan:
     case raft::Event::Kind::kExpelled:
     case raft::Event::Kind::kHasSpace:
+    case raft::Event::Kind::kHistoryDropped:
       return;
   }
 }

@@ -53,6 +53,7 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   }
   draw(&thresholds.password_tasks, {2, 3});
   draw(&thresholds.cached_tokens_max, {1, 2});
+  draw(&thresholds.renewals_in_flight, {1, 2});
   return limits;
 }
 

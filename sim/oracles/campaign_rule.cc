@@ -7,12 +7,12 @@
 namespace lockstep::sim {
 
 void CampaignRule::Campaigns() const {
-  if (heard_.has_value() && latest_ < heard_->now + election_timeout_) {
+  if (heard_.has_value() && latest_ < heard_->now + heard_->patience) {
     throw Violation("nobody campaigns too early",
                     "node " + std::to_string(node_.value) + " campaigns " +
                         std::to_string((latest_ - heard_->now).ns / 1000) +
                         " us of its clock after it heard from a leader or voted, and not " +
-                        std::to_string(election_timeout_.ns / 1000));
+                        std::to_string(heard_->patience.ns / 1000));
   }
 }
 

@@ -1,5 +1,5 @@
 // A node that hears from a leader, or has just given its vote, does not campaign: an election
-// timeout passes first, on the node's own clock (Raft §3.4). A node that has heard from no leader
+// timeout passes first, on the node's own clock (Raft §3.4), unless that leader refuses connections. A node that has heard from no leader
 // for that long must take the term of a candidate.
 
 #ifndef LOCKSTEP_SIM_ORACLES_CAMPAIGN_RULE_H_
@@ -25,8 +25,15 @@ class CampaignRule {
     latest_ = std::max(latest_, now);
   }
 
-  // A message of the leader of its term has arrived, or it has voted for another.
-  void Heard() { heard_ = Moment{now_, latest_}; }
+  // A message of the leader of its term has arrived, or it has voted for another (leader 0).
+  void Heard(NodeId leader = {}) { heard_ = Moment{now_, latest_, leader, election_timeout_}; }
+
+  // If `peer` is that leader, `silence` is enough from now on.
+  void Suspects(NodeId peer, Duration silence) {
+    if (heard_.has_value() && heard_->leader == peer) {
+      heard_->patience = silence;
+    }
+  }
 
   // It begins a pre-election. Throws Violation if it should have waited.
   void Campaigns() const;
@@ -40,6 +47,8 @@ class CampaignRule {
   struct Moment {
     Instant now;
     Instant latest;
+    NodeId leader;
+    Duration patience;
   };
 
   NodeId node_;

@@ -10,6 +10,7 @@
 #include "sim/base/violation.h"
 #include "sim/machine/node_services.h"
 #include "sim/oracles/disputes.h"
+#include "sim/oracles/failover.h"
 #include "sim/oracles/majorities.h"
 #include "sim/oracles/quota.h"
 #include "sim/oracles/senders.h"
@@ -247,10 +248,14 @@ void NodeOracles::MessageDone(const SimNode& node, const raft::Message& message)
   if (append != nullptr || snapshot != nullptr) {
     // Who waits for a cluster to be founded, and votes for nobody, may follow a leader.
     if (!is_strange || (raft.leader() == message.from && !IsRemovedOrAnother(node, message))) {
-      campaign_rule_.Heard();
+      campaign_rule_.Heard(message.from);
     }
     judge_.HeardRound(id_, message.term, append != nullptr ? append->round : snapshot->round);
   }
+}
+
+void NodeOracles::ConnectionRefused(const SimNode& node, NodeId peer) {
+  campaign_rule_.Suspects(peer, PatienceAfterRefusal(node.config().raft));
 }
 
 void NodeOracles::RequestArrives(const SimNode& node, const Request& request) {
@@ -333,8 +338,9 @@ void NodeOracles::EffectsTaken(const SimNode& node, const Effects& effects) {
     judge_.Wrote(id_, *effects.write);
     stalled_disk_.HandedOut(effects.write->id);
     const std::optional<raft::HardState>& hard_state = effects.write->hard_state;
+    // A leader that is known by now was heard after the vote.
     if (hard_state.has_value() && hard_state->voted_for != NodeId() &&
-        hard_state->voted_for != id_) {
+        hard_state->voted_for != id_ && raft.leader() == NodeId()) {
       campaign_rule_.Heard();
     }
   }

@@ -57,6 +57,7 @@ class NodeOracles : public NodeListener {
   void MessageArrives(const SimNode& node, const raft::Message& message) override;
   void MessageHandled(const SimNode& node, const raft::Message& message) override;
   void MessageDone(const SimNode& node, const raft::Message& message) override;
+  void ConnectionRefused(const SimNode& node, NodeId peer) override;
   void RequestArrives(const SimNode& node, const Request& request) override;
   void RequestHandled(const SimNode& node, RequestId id) override;
   void WatchArrives(const SimNode& node, WatchStreamId stream,

@@ -65,6 +65,8 @@ const std::vector<SettingField>& SettingFields() {
       {"watch_progress_us", &Settings::watch_progress_us, 1, kHour,
        &Set<&C::watch_progress_interval>},
       {"lease_reads", &Settings::lease_reads, 0, 2},
+      {"fast_failover", &Settings::fast_failover, 0, 2},
+      {"early_election", &Settings::early_election, 0, 1},
       {"clock_drift_ppm", &Settings::clock_drift_ppm, 0, 999'999, &Set<&R::clock_drift_ppm>},
       {"own_limits", &Settings::own_limits, 0, 3},
       {"upgrade", &Settings::upgrade, 0, 3},
@@ -138,6 +140,8 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
   }
   config.raft.lease_reads =
       settings.lease_reads == 1 || (settings.lease_reads == 2 && id.value % 2 == 1);
+  config.raft.fast_failover = settings.fast_failover != 0;
+  config.raft.early_election = settings.early_election != 0;
   config.digest_interval = 8;       // runs are short
   config.commit_notice_delay = {};  // only DrawLimits() spends the messages
   return config;
@@ -196,6 +200,9 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   }
 
   config->audits = settings.auth != 0 && random.Child(1).Chance(1, 2);
+
+  raft.fast_failover &= random.Child(2).Chance(3, 4);
+  raft.early_election &= random.Child(3).Chance(3, 4);
 
   // Few nodes refuse requests for their size, or clients would get little done.
   if (Limits& limits = config->limits; settings.own_limits == 3 && random.Chance(1, 3)) {

@@ -67,6 +67,9 @@ struct Settings {
   std::int64_t data_bytes_max = 0;  // the quota; 0: none
   std::int64_t watch_progress_us = 60'000'000;
   std::int64_t lease_reads = 0;  // 0 or 1; 2: nodes with odd numbers only
+  // 1: nodes use it, and learn of refused connections; 2: also of some that nobody has refused
+  std::int64_t fast_failover = 0;
+  std::int64_t early_election = 0;  // 0 or 1
   // The bound that nodes reckon with.
   std::int64_t clock_drift_ppm = kCoreDefaults.raft.clock_drift_ppm;
   // 1: nodes have some limits of their own, and others at each start; 2: all that may differ, except

@@ -144,6 +144,8 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   Random reads = seed.Child(kReads);
   settings.lease_reads = Pick(reads, {0, 0, 1, 1, 1, 2});
   settings.clock_drift_ppm = Pick(reads, {100, 10'000, 200'000});  // see DrawClocks()
+  settings.fast_failover = Pick(reads, {0, 1, 2, 2});
+  settings.early_election = Pick(reads, {0, 1, 1});
 
   settings.own_limits = seed.Child(kOwnLimits).Chance(1, 2) ? 2 : 0;
   if (Random upgrade = seed.Child(kUpgrade); upgrade.Chance(1, 8)) {

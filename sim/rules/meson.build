@@ -4,6 +4,7 @@ sim_src += files(
   'configurations.cc',
   'digest_reports.cc',
   'election_timer.cc',
+  'fast_elections.cc',
   'flow_control.cc',
   'log_file.cc',
   'member_changes.cc',

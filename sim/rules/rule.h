@@ -37,6 +37,7 @@ Rule MakeBootstrapDecisionRule(const RuleContext& context);
 // For one node. Each is described in its file.
 Rule MakeVoteRule(const RuleContext& context);
 Rule MakeElectionTimerRule();
+Rule MakeFastElectionRule(const RuleContext& context);
 Rule MakeReplicationRule(const RuleContext& context);
 Rule MakeFlowControlRule(const RuleContext& context);
 Rule MakeReadOrderRule(const RuleContext& context);

@@ -16,6 +16,7 @@ void Rules::Watch(SimNode& node, const RuleContext& context) {
   };
   add(MakeVoteRule(context));
   add(MakeElectionTimerRule());
+  add(MakeFastElectionRule(context));
   add(MakeReplicationRule(context));
   add(MakeFlowControlRule(context));
   add(MakeReadOrderRule(context));

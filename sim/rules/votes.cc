@@ -1,5 +1,5 @@
 // A vote goes only to a log that is as up-to-date (§3.6.1), and not within an election timeout of
-// hearing from another leader (§4.2.3), on which leases rest. It is refused for no other reason than
+// hearing from another leader (§4.2.3), on which leases rest; less if that leader refuses connections. It is refused for no other reason than
 // these, or a vote or a leader in the term.
 
 #include <memory>
@@ -8,6 +8,7 @@
 #include <tuple>
 #include <variant>
 
+#include "sim/oracles/failover.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -20,6 +21,14 @@ class VoteRule : public NodeListener {
   void Started(const SimNode& node) override {
     heard_.reset();
     may_have_heard_ = RaftOf(node).now();
+    is_released_ = false;
+  }
+
+  void ConnectionRefused(const SimNode& node, NodeId peer) override {
+    is_released_ |= RaftOf(node).leader() == peer;
+    if (heard_.has_value() && heard_->leader == peer) {
+      heard_->refuses = true;
+    }
   }
 
   void MessageArrives(const SimNode& node, const raft::Message&) override {
@@ -32,6 +41,7 @@ class VoteRule : public NodeListener {
     if (std::holds_alternative<raft::AppendEntries>(message.body) ||
         std::holds_alternative<raft::InstallSnapshot>(message.body)) {
       may_have_heard_ = raft.now();
+      is_released_ = false;
       if (message.term == raft.current_term() && raft.leader() == message.from &&
           MustHeed(context_, node, message)) {
         heard_ = Heard{message.from, raft.now()};
@@ -54,6 +64,7 @@ class VoteRule : public NodeListener {
   struct Heard {
     NodeId leader;
     Instant at;
+    bool refuses = false;
   };
 
   void Check(const SimNode& node, const raft::Message& message,
@@ -67,11 +78,13 @@ class VoteRule : public NodeListener {
     const bool is_up_to_date =
         std::tie(request.last_log.term, request.last_log.index) >= std::tie(own.term, own.index);
     const bool led = before_.leader == raft.config().id;
-    const Duration timeout = raft.config().election_timeout;
+    const auto patience = [&raft](bool refuses) {
+      return refuses ? PatienceAfterRefusal(raft.config()) : raft.config().election_timeout;
+    };
     const std::string candidate = "node " + std::to_string(message.from.value);
     if (raft.current_term() != message.term || raft.voted_for() != message.from) {
       if (is_up_to_date &&
-          (request.transfer || (!led && raft.now() >= may_have_heard_ + timeout))) {
+          (request.transfer || (!led && raft.now() >= may_have_heard_ + patience(is_released_)))) {
         Break("votes follow the rules", node,
               "refuses " + candidate + " its vote without a reason");
       }
@@ -81,8 +94,8 @@ class VoteRule : public NodeListener {
       Break("votes follow the rules", node,
             "votes for " + candidate + ", whose log is behind its own");
     }
-    const bool hears =
-        heard_.has_value() && heard_->leader != message.from && raft.now() < heard_->at + timeout;
+    const bool hears = heard_.has_value() && heard_->leader != message.from &&
+                       raft.now() < heard_->at + patience(heard_->refuses);
     if (!request.transfer && (led || hears)) {
       Break("votes follow the rules", node,
             "votes for " + candidate + " while it supports another leader");
@@ -93,6 +106,7 @@ class VoteRule : public NodeListener {
   Before before_;               // the message
   std::optional<Heard> heard_;  // for certain
   Instant may_have_heard_;
+  bool is_released_ = false;  // its leader has refused a connection since
 };
 
 }  // namespace

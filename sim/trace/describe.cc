@@ -311,6 +311,8 @@ const char* Name(raft::Event::Kind kind) {
       return "no-space";
     case raft::Event::Kind::kHasSpace:
       return "space-again";
+    case raft::Event::Kind::kHistoryDropped:
+      return "history-dropped";
   }
   return "?";
 }
@@ -360,6 +362,8 @@ std::string Describe(const raft::Event& event) {
         return "is short of space";
       case raft::Event::Kind::kHasSpace:
         return "has space again";
+      case raft::Event::Kind::kHistoryDropped:
+        return "compacts the history early";
     }
     return "?";
   };

@@ -3,6 +3,7 @@ sim_src += files(
   'catching_up.cc',
   'liveness.cc',
   'pace.cc',
+  'refused_connections.cc',
   'service.cc',
   'world.cc',
 )

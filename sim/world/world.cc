@@ -30,7 +30,8 @@ enum Stream : std::uint64_t {
   kOperators,
   kWatchers,
   kCalls,
-  kUsers
+  kUsers,
+  kRefusedConnections,
 };
 
 // Requests from here on are not the clients'.
@@ -79,6 +80,8 @@ World::World(const Plan& plan, Trace& trace)
       nemesis_(Targets{plan, nodes_, network_, clients_, users_, operators_, judge_, scheduler_,
                        probes_},
                trace, story_, quiet_),
+      refused_(plan.settings, nodes_, network_, scheduler_,
+               Random(plan.seed).Child(kRefusedConnections)),
       leadership_(static_cast<std::size_t>(plan.settings.nodes)) {
   judge_.Begin(BeginningOf(plan.settings));
   judge_.SetBounds(ReplicaConfigOf(plan.settings, NodeId{1}).bounds);
@@ -108,6 +111,7 @@ World::World(const Plan& plan, Trace& trace)
     rules_.Watch(*nodes_.back(), {plan.settings, judge_, quiet_, network_, nodes_});
     nodes_.back()->AddListener(&triggers_);
     nodes_.back()->AddListener(&calm_);
+    nodes_.back()->AddListener(&refused_);
     nodes_.back()->TellWatchers(
         [this](NodeId node, WatchAnswer answer) { watchers_.Answer(node, std::move(answer)); });
   }

@@ -39,6 +39,7 @@
 #include "sim/users/users.h"
 #include "sim/world/catching_up.h"
 #include "sim/world/pace.h"
+#include "sim/world/refused_connections.h"
 #include "sim/world/service.h"
 
 namespace lockstep::sim {
@@ -147,6 +148,7 @@ class World {
   Identities identities_;
   Operator operators_;
   Nemesis nemesis_;
+  RefusedConnections refused_;
 
   Term last_led_;  // the latest that somebody was seen to lead
   RequestId last_story_request_;

@@ -92,6 +92,18 @@ TEST_F(ShortOfSpaceTest, ALogOnItsOwnDiskHasItsOwnRoom) {
   EXPECT_EQ(reserve.left(), 9000U - 1062U) << "the log's disk does not limit the data";
 }
 
+TEST(CheckpointBytesTest, ValuesThatPutsKeepCountToo) {
+  Replicas replicas(1, [](ReplicaConfig& config) { config.checkpoint_bytes = 100'000; });
+  replicas.Put(replicas.Leader(), "k", std::string(10'000, 'v'));
+  kv::Transaction touch;
+  touch.then.emplace_back(kv::Put{.key = "k", .value = "", .keeps_value = true});
+  for (int i = 0; i < 100; ++i) {
+    replicas.Ask(1, kv::Transact{.transaction = touch});
+    const Status status = replicas.replica(1).GetStatus(replicas.now());
+    ASSERT_LE(status.summary.applied_index.value - status.checkpoint_index.value, 15u);
+  }
+}
+
 TEST_F(ShortOfSpaceTest, DataHasABoundOfItsOwn) {
   DiskReserve reserve(0, 1600);
   reserve.Measured({}, 0, 0, 1000);

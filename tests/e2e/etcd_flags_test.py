@@ -11,6 +11,7 @@ import json
 import os
 import socket
 import sys
+import time
 
 from etcd_members import AUTHORITY, Certificates, Members, b64, wait
 from nodes import run_tests
@@ -270,10 +271,37 @@ def the_log_tells_a_script_whether_it_is_a_member(program):
         before = len(removed.log())
         members.spawn(removed, members.command(removed, []))
         removed.process.wait(60)
-        assert removed_line in removed.log()[before:] and member_line not in removed.log()[before:], removed.log()
+        log = removed.log()[before:]
+        assert removed_line in log and member_line not in log and 'ready to serve' not in log, log
         members.spawn(removed, members.command(removed, ['--data-dir=/dev/null/data']))
         removed.process.wait(60)
         assert '"level":"fatal"' in removed.log()
+
+
+def a_restarted_follower_serves_writes_at_once(program):
+    with Members(program, 3) as members:
+        members.start()
+        leader = members.leader()
+        follower = next(each for each in members.all if each is not leader)
+        for pause in (0, 0.2, 0.5, 0.9, 1.2):  # the leader's backoff grows meanwhile
+            follower.kill()
+            time.sleep(pause)
+            members.spawn(follower, members.command(follower, []))
+            wait('it listens', follower.is_listening)
+            assert 'header' in follower.call('kv/range', {'key': b64('k')})
+            assert 'header' in follower.put('k'), follower.log()[-2000:]
+
+
+def elections_need_no_timeout(program):
+    """The test would give up before the election timeout ends."""
+    with Members(program, 3) as members:
+        members.start()
+        assert 'header' in members.leader().put('k')
+        for member in members.all:
+            member.kill()
+        assert 'header' in members.start('--election-timeout=50000').put('k')
+        members.leader().kill()
+        assert 'header' in members.leader().put('k')
 
 
 def main():
@@ -282,7 +310,8 @@ def main():
     for test in (own_settings_cannot_change_who_a_member_is, https_and_a_local_http_port,
                  a_unix_socket_and_https_metrics, a_file_with_a_port_for_http, a_survivor_is_forced_into_a_new_cluster,
                  clients_have_only_unix_sockets, members_have_two_peer_urls,
-                 the_log_tells_a_script_whether_it_is_a_member):
+                 the_log_tells_a_script_whether_it_is_a_member, a_restarted_follower_serves_writes_at_once,
+                 elections_need_no_timeout):
         tests[test.__name__.replace('_', ' ')] = lambda test=test: test(program)
     return run_tests(tests)
 

@@ -181,7 +181,43 @@ def both_apis_return_the_lease_of_a_key(programs: str) -> None:
         assert call('Get', V1, keys=[b'k']).results[0].found.lease == call('Range', key=b'k').kvs[0].lease == -7
 
 
-TESTS = (a_large_revision_survives_a_crash_and_a_restore, nesting_is_served_or_refused_before_it_executes,
+def a_burst_of_renewals_waits(programs: str) -> None:
+    with one_node(programs) as (_, call):
+        for lease in (1, 2):
+            call('LeaseGrant', ID=lease, TTL=600 * lease)
+        stream = call.channel.stream_stream('/etcdserverpb.Lease/LeaseKeepAlive')
+        requests = [ETCD.LeaseKeepAliveRequest(ID=1 + i % 3).SerializeToString() for i in range(30_000)]
+        ttls = [ETCD.LeaseKeepAliveResponse.FromString(each).TTL for each in stream(iter(requests), timeout=120)]
+        assert ttls == [600, 1200, 0] * 10_000
+
+
+def a_watch_request_has_the_limit_of_all_requests(programs: str) -> None:
+    with one_node(programs) as (_, call):
+        assert call.watch(created=True, key=b'k' * 1_000_000).created
+        try:
+            call.watch(created=True, key=b'k' * 2_500_000)
+        except AssertionError as error:
+            assert 'larger than max' in str(error)[-100:]
+        else:
+            raise AssertionError('it was created')
+
+
+def history_that_is_dropped_early_is_reported(programs: str) -> None:
+    for flag, is_early in (('--history-bytes-max=100000', True), ('--history-age-ms=200', False)):
+        with one_node(programs, flag) as (nodes, call):
+            first = call('Put', key=b'k').header.revision
+
+            def is_compacted(call: Calls = call, first: int = first) -> bool:
+                call('Put', key=b'k', value=b'v' * 20_000)
+                return 'compacted' in call.error('Range', key=b'k', revision=first)
+            nodes.wait('it is compacted', is_compacted)
+            nodes.stop(1)
+            assert ('history-dropped' in nodes.log(1)) == is_early, nodes.log(1)
+
+
+TESTS = (a_burst_of_renewals_waits, a_watch_request_has_the_limit_of_all_requests,
+         history_that_is_dropped_early_is_reported,
+         a_large_revision_survives_a_crash_and_a_restore, nesting_is_served_or_refused_before_it_executes,
          keys_of_the_greatest_length_can_be_paged, a_key_that_is_created_again_has_no_previous_value,
          comparisons_alone_need_a_quorum, the_quota_releases_after_scattered_deletes,
          the_quota_releases_though_tombstones_are_as_large_as_the_values, the_revision_advances,

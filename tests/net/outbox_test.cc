@@ -35,6 +35,21 @@ std::vector<std::uint64_t> Numbers(const std::vector<raft::Message>& messages) {
 
 using Batch = std::vector<std::uint64_t>;
 
+TEST(OutboxTest, ResponsesToForwardedCommandsAreNeverStale) {
+  Outbox outbox(kRoomy);
+  raft::Message response = Numbered(0);
+  response.body = raft::ForwardReply();
+  for (const raft::Message& message : {Numbered(1), response, Numbered(2), Numbered(3)}) {
+    outbox.Push(message, 10);
+  }
+  outbox.DropStale();
+  EXPECT_EQ(outbox.stats().queued_bytes, 20u);
+  const std::vector<raft::Message> kept = outbox.TakeBatch();
+  ASSERT_EQ(kept.size(), 2u);
+  EXPECT_TRUE(std::holds_alternative<raft::ForwardReply>(kept[0].body));
+  EXPECT_EQ(NumberOf(kept[1]), 3u);
+}
+
 TEST(OutboxTest, GivesMessagesInTheOrderTheyCame) {
   Outbox outbox(kRoomy);
   for (std::uint64_t i = 1; i <= 3; ++i) {

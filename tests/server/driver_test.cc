@@ -339,6 +339,10 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
   ASSERT_TRUE(Is(refusal, RefusalKind::kOverloaded)) << "certainly not done";
   EXPECT_NE(std::get<Refusal>(refusal).text.find("answers-bytes-max"), std::string::npos);
   EXPECT_EQ(node.driver->queues().answers_refused, 1u);
+  kv::Transaction reads;
+  reads.then.emplace_back(kv::Get{"a"});
+  EXPECT_TRUE(Is(Ask(*node.driver, Read{.keys = {}, .transaction = reads}).get(),
+                 RefusalKind::kOverloaded));
 
   // All others go on beside them.
   EXPECT_TRUE(std::holds_alternative<ReadResult>(Ask(*node.driver, GetRequest("b")).get()));

@@ -99,10 +99,11 @@ class Values {
   }
 
 FIELDS(raft::Config, cluster, id, incarnation, election_timeout, heartbeat_interval,
-       disk_stall_timeout, retransmit_timeout, snapshot_timeout, lease_reads, clock_drift_ppm,
-       append_entries_max, append_bytes_max, appends_in_flight_max, window_bytes_min,
-       held_messages_max, uncommitted_bytes_max, entries_retained, entries_retained_bytes,
-       snapshot_part_bytes, snapshot_bytes_per_second, snapshot_kept, snapshot_log_bytes_max)
+       disk_stall_timeout, retransmit_timeout, snapshot_timeout, fast_failover, early_election,
+       lease_reads, clock_drift_ppm, append_entries_max, append_bytes_max, appends_in_flight_max,
+       window_bytes_min, held_messages_max, uncommitted_bytes_max, entries_retained,
+       entries_retained_bytes, snapshot_part_bytes, snapshot_bytes_per_second, snapshot_kept,
+       snapshot_log_bytes_max)
 FIELDS(Limits, key_bytes_max, value_bytes_max, transaction_operations_max, request_bytes_max,
        pending_requests_max)
 FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_reply_bytes_max,

@@ -87,6 +87,7 @@ class AccessGuard::Held final : public rpc::Exchange {
       serving_->OnRoom();
     }
   }
+  bool takes_more() const override { return serving_ == nullptr || serving_->takes_more(); }
 
   void Release() {
     is_released_ = true;

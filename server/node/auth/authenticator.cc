@@ -57,7 +57,8 @@ kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
                               .done = [](const ReplyResult&, const AnswerBytes::Hold&) {},
                               .forwards = true,
                               .waits_for_leader = true,
-                              .credentials = known.credentials});
+                              .credentials = known.credentials,
+                              .is_background = true});
   }
   return known.credentials;
 }

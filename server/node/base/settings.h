@@ -99,7 +99,12 @@ struct Settings {
 
   // All that the core is told, but for who the node is: replica() adds that. A server shares its
   // disk with others, so that it keeps a reserve.
-  ReplicaConfig core = {.disk_reserve_bytes = 128 << 20};
+  ReplicaConfig core = {.raft = {.cluster = {},
+                                 .id = {},
+                                 .incarnation = {},
+                                 .fast_failover = true,
+                                 .early_election = true},
+                        .disk_reserve_bytes = 128 << 20};
 
   // Paths of PEM files, all empty where connections are in the clear.
   std::string cert_file;

@@ -35,6 +35,7 @@ class LeaderGuard::Guarded final : public rpc::Exchange {
       serving_->OnRoom();
     }
   }
+  bool takes_more() const override { return serving_ == nullptr || serving_->takes_more(); }
 
   void End() {
     if (serving_ != nullptr) {

@@ -77,15 +77,15 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
       End(MalformedRequest());
       return;
     }
-    if (under_way_.size() >= kUnderWayMax) {
+    if (waiting_.size() >= kWaitingMax) {
       End(Error(absl::StatusCode::kResourceExhausted, "too many requests"));
       return;
     }
-    const ServiceContext& node = service_.batcher_.context();
-    under_way_.push_back(
-        {request.id(), node.Now() + node.thresholds.request_timeout, std::nullopt});
-    Renew(first_ + under_way_.size() - 1);
+    waiting_.push_back(request.id());
+    RenewWaiting();
   }
+
+  bool takes_more() const override { return waiting_.empty(); }
 
   void OnHalfClosed() override {
     is_half_closed_ = true;
@@ -93,13 +93,25 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   }
 
  private:
-  static constexpr std::size_t kUnderWayMax = 10'000;
+  // Only a transport without flow control lets so many wait.
+  static constexpr std::size_t kWaitingMax = 100'000;
 
   struct Renewal {
     std::int64_t id = 0;
     Instant deadline;
     std::optional<ReplyResult> reply;
   };
+
+  void RenewWaiting() {
+    const ServiceContext& node = service_.batcher_.context();
+    while (!has_ended_ && !waiting_.empty() &&
+           under_way_.size() < node.thresholds.renewals_in_flight) {
+      under_way_.push_back(
+          {waiting_.front(), node.Now() + node.thresholds.request_timeout, std::nullopt});
+      waiting_.pop_front();
+      Renew(first_ + under_way_.size() - 1);
+    }
+  }
 
   void Renew(std::uint64_t turn) {
     const Renewal& renewal = under_way_.at(turn - first_);
@@ -134,6 +146,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
       Tell(under_way_.front());
       under_way_.pop_front();
     }
+    RenewWaiting();
     if (is_half_closed_ && under_way_.empty()) {
       End(absl::OkStatus());
     }
@@ -166,6 +179,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   LeaseService& service_;
   rpc::Client& client_;
   const std::uint64_t number_;
+  std::deque<std::int64_t> waiting_;  // leases, after those in flight
   std::deque<Renewal> under_way_;
   std::uint64_t first_ = 0;  // the number of under_way_'s first
   bool is_half_closed_ = false;

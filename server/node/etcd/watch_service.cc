@@ -105,6 +105,12 @@ class WatchService::Stream final : public rpc::Exchange {
   }
 
   void OnMessage(std::string message) override {
+    // Its keys stay in memory. As in etcd, only gRPC's limit applies.
+    if (const absl::Status size = CheckSize(message.size(), service_.context_);
+        absl::IsResourceExhausted(size)) {
+      client_.Finish(ToStatus(size));
+      return;
+    }
     pb::WatchRequest request;
     if (!request.ParseFromString(message)) {
       client_.Finish(ToStatus(MalformedRequest()));

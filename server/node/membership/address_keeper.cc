@@ -24,6 +24,7 @@ constexpr Duration kUpdateTimeout = Seconds(5);
 constexpr Duration kResolveTimeout = Seconds(1);
 // With a wait before each that doubles from a tick: some six minutes.
 constexpr int kTriesMax = 11;
+constexpr int kTriesOfSlowPace = 6;
 
 // What a file says of the node itself may be outdated, too.
 std::string NotThere(const std::string& address) {
@@ -186,6 +187,11 @@ bool AddressKeeper::CorrectOwnEntry() {
     return true;
   }
   if (++tries_ < kTriesMax) {
+    return false;
+  }
+  if (settings_.etcd) {
+    tries_ = kTriesOfSlowPace;  // the member is not ready before it is listed, so it never gives up
+    log_.Write(LogLevel::kWarning, "address-not-updated", {peer, client, Field("reason", failure)});
     return false;
   }
   if (failure.empty()) {

@@ -213,6 +213,8 @@ class Exchange {
   virtual void OnHalfClosed() = 0;
   // More than Client::kRoomBytes waited for the client, and it has taken enough of them.
   virtual void OnRoom() {}
+  // False: a transport with flow control passes no message on until the exchange has sent one, and this is true.
+  virtual bool takes_more() const { return true; }
 };
 
 struct Method {

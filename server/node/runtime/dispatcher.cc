@@ -28,10 +28,7 @@ std::size_t PayloadBytes(const RequestBody& request) {
 std::size_t PayloadBytes(const ReplyResult& answer) {
   std::size_t bytes = 0;
   if (const auto* read = std::get_if<ReadResult>(&answer)) {
-    bytes = kv::PayloadOf(read->range.found);
-    for (const std::optional<kv::KeyValue>& found : read->keys) {
-      bytes += kv::PayloadOf(found);
-    }
+    bytes = PayloadOf(*read);
   } else if (const auto* command = std::get_if<kv::CommandResult>(&answer)) {
     if (const auto* transaction = std::get_if<kv::TransactionResult>(command)) {
       bytes = kv::PayloadOf(*transaction);
@@ -100,8 +97,8 @@ bool Dispatcher::Admit(ClientRequest& request) {
     request.done(Unserved::kStopping, {});
     return false;
   }
-  if (queued_requests_.fetch_add(1) >= limits_.queued_requests_max) {
-    queued_requests_.fetch_sub(1);
+  if (QueuedLike(request).fetch_add(1) >= limits_.queued_requests_max) {
+    QueuedLike(request).fetch_sub(1);
     refused_.fetch_add(1);
     request.done(Unserved::kQueueFull, {});
     return false;
@@ -123,7 +120,7 @@ bool Dispatcher::Admit(ClientRequest& request) {
 }
 
 void Dispatcher::Dequeued(const ClientRequest& request) {
-  queued_requests_.fetch_sub(1);
+  QueuedLike(request).fetch_sub(1);
   queued_request_bytes_.fetch_sub(request.bytes);
 }
 

@@ -78,6 +78,8 @@ class Dispatcher {
     bool forwards = false;          // Request::forwards
     bool waits_for_leader = false;  // Request::waits_for_leader
     kv::Credentials credentials = {};
+    // No client waits for it. Such requests have a queue limit of their own, so that they displace no other.
+    bool is_background = false;
     std::size_t bytes = 0;  // set on admission
   };
 
@@ -190,6 +192,9 @@ class Dispatcher {
   // Refuses the request if it returns false.
   bool Admit(ClientRequest& request);
   void Dequeued(const ClientRequest& request);
+  std::atomic<std::size_t>& QueuedLike(const ClientRequest& request) {
+    return request.is_background ? queued_background_ : queued_requests_;
+  }
 
   const AdmissionLimits limits_;
   net::Environment& environment_;
@@ -207,6 +212,7 @@ class Dispatcher {
   std::atomic<bool> auth_is_enabled_ = true;  // until the replica has told
   std::atomic<bool> admitting_ = true;
   std::atomic<std::size_t> queued_requests_ = 0;
+  std::atomic<std::size_t> queued_background_ = 0;
   std::atomic<std::size_t> queued_request_bytes_ = 0;
   std::atomic<std::uint64_t> refused_ = 0;
   std::atomic<std::uint64_t> answers_refused_ = 0;

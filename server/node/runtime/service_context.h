@@ -44,6 +44,8 @@ struct ServiceThresholds {
   std::uint64_t scan_first_keys = 10;
   std::uint64_t scan_keys = 1024;
   std::uint64_t scan_bytes = 1 << 20;
+  // Renewals of one keep-alive stream that are in flight. Later ones wait.
+  std::size_t renewals_in_flight = 500;
   // Of a snapshot in one message, as etcd sends it.
   std::size_t snapshot_message_bytes = 32 << 10;
   // How often readiness and free disk space are checked.

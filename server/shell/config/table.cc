@@ -162,6 +162,12 @@ std::vector<Setting> MakeSettings() {
       Number("heartbeat-ms", "Timing", kMilliseconds, 1, kHour, &R::heartbeat_interval,
              "A leader lets each member hear from it this often. At most a third of "
              "election-timeout-ms."),
+      Either("fast-failover", "Timing", kOn, kOff, &R::fast_failover,
+             "Whether an election starts as soon as the leader refuses connections and has missed "
+             "a heartbeat. Has no effect with lease-reads."),
+      Either("early-election", "Timing", kOn, kOff, &R::early_election,
+             "Whether a restarted node looks for a majority at once, and not only after "
+             "election-timeout-ms. Has no effect with lease-reads."),
       Number("retransmit-ms", "Timing", kMilliseconds, 1, kHour, &R::retransmit_timeout,
              "An append that is unanswered for so long counts as lost. On a link that takes time "
              "for bytes, or for the way, it has longer."),

@@ -10,7 +10,8 @@ namespace {
 
 // Health checks of load balancers ask for it.
 std::optional<Page> FindPeerPage(const std::string& target) {
-  return target == "/version" ? std::optional(VersionPage()) : std::nullopt;
+  return target.substr(0, target.find('?')) == "/version" ? std::optional(VersionPage())
+                                                          : std::nullopt;
 }
 
 }  // namespace
@@ -24,6 +25,9 @@ PeerEndpoint::PeerEndpoint(ReplicaRuntime* runtime, rpc::PortOptions options, Li
           },
           [runtime](const net::PeerAddress& peer, bool here) {
             runtime->context().directory->SetPresent(peer, here);
+            if (here) {
+              runtime->transport().PeerAppeared(peer.id);
+            }
           },
           runtime->context().incarnation),
       port_(WithRaft(std::move(options))) {}

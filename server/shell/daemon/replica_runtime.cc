@@ -122,6 +122,11 @@ PeerTransportOptions ReplicaRuntime::TransportOptions(const OutgoingTls& tls) {
       started->MessagesLost(peer);
     }
   };
+  options.on_refused = [this](NodeId peer) {
+    if (Driver* const started = started_driver_) {
+      started->ConnectionRefused(peer);
+    }
+  };
   return options;
 }
 

@@ -45,6 +45,7 @@ class ReplicaRuntime final : private PeerSender {
   ReplicaRuntime& operator=(const ReplicaRuntime&) = delete;
 
   Driver& driver() { return *driver_; }
+  PeerTransport& transport() { return transport_; }
   const ServiceContext& context() const { return context_; }
 
   // As Driver::Stop(). With a timeout, records the clean stop.

@@ -131,6 +131,8 @@ void Driver::Receive(std::vector<raft::Message> messages, Caller caller) {
 
 void Driver::MessagesLost(NodeId peer) { inbox_.Put(LostMessages{peer}); }
 
+void Driver::ConnectionRefused(NodeId peer) { inbox_.Put(RefusedConnection{peer}); }
+
 void Driver::LookAtDisk() { inbox_.Put(disk_->Space()); }
 
 QueueLengths Driver::queues() const {
@@ -200,6 +202,8 @@ void Driver::Handle(PeerMessage message) {
 }
 
 void Driver::Handle(LostMessages lost) { replica_.MessagesLost(lost.peer, Now()); }
+
+void Driver::Handle(RefusedConnection refused) { replica_.ConnectionRefused(refused.peer, Now()); }
 
 void Driver::Handle(LogPersisted persisted) {
   replica_.Persisted(persisted.id, Now());

@@ -102,6 +102,8 @@ class Driver final : public Dispatcher {
 
   // Messages to `peer` were dropped, or the connection that carried them has ended. Any thread.
   void MessagesLost(NodeId peer);
+  // Any thread.
+  void ConnectionRefused(NodeId peer);
 
   void LookAtDisk() override;
 
@@ -124,12 +126,15 @@ class Driver final : public Dispatcher {
   struct LostMessages {
     NodeId peer;
   };
+  struct RefusedConnection {
+    NodeId peer;
+  };
   struct LogPersisted {
     WriteId id;
     DiskSpace space;
   };
-  using Input = std::variant<ClientRequest, Control, PeerMessage, LostMessages, LogPersisted,
-                             storage::StateResult, DiskSpace, Drain>;
+  using Input = std::variant<ClientRequest, Control, PeerMessage, LostMessages, RefusedConnection,
+                             LogPersisted, storage::StateResult, DiskSpace, Drain>;
 
   void Enqueue(std::vector<ClientRequest> requests, Caller caller) override;
   void Enqueue(Control control) override;
@@ -142,6 +147,7 @@ class Driver final : public Dispatcher {
   void Handle(Control control);
   void Handle(PeerMessage message);
   void Handle(LostMessages lost);
+  void Handle(RefusedConnection refused);
   void Handle(LogPersisted persisted);
   void Handle(storage::StateResult result);
   void Handle(DiskSpace space);

@@ -181,6 +181,9 @@ class Metrics::Impl {
                                     "Times another leader's entries replaced entries here.");
   Counter& compactions = OneCounter(*registry, "lockstep_log_compactions_total",
                                     "Times entries were dropped that a checkpoint covers.");
+  Counter& early_compactions =
+      OneCounter(*registry, "lockstep_early_compactions_total",
+                 "Compactions that this node proposed because the history was too large.");
   Counter& snapshots_installed =
       OneCounter(*registry, "lockstep_snapshots_installed_total", "Snapshots installed here.");
   Counter& snapshots_rejected = OneCounter(*registry, "lockstep_snapshots_rejected_total",
@@ -294,6 +297,9 @@ void Metrics::Count(const Event& event) {
       break;
     case Event::Kind::kSnapshotRejected:
       impl_->snapshots_rejected.Increment();
+      break;
+    case Event::Kind::kHistoryDropped:
+      impl_->early_compactions.Increment();
       break;
     case Event::Kind::kCheckpointStored:
     case Event::Kind::kMembershipChanged:

@@ -102,6 +102,10 @@ void NodeObserver::LogEvent(const Event& event) {
     case Event::Kind::kShortOfSpace:
       log_->Write(LogLevel::kWarning, "no-space", {reason});
       break;
+    case Event::Kind::kHistoryDropped:
+      log_->WriteLimited(LogLevel::kWarning, "history-dropped", kRepeatInterval, "history-dropped",
+                         {reason});
+      break;
     case Event::Kind::kHasSpace:
       log_->Write(LogLevel::kInfo, "space-again", {reason});
       break;

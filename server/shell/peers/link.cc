@@ -132,12 +132,14 @@ void PeerLink::Run() {
   while (!stopped_) {
     const std::string address = address_ = target_.addresses[turn_];
     accepted_ = false;
+    peer_appeared_ = false;
     stranger_.clear();
     lock.unlock();
     const std::string why = Serve(address);
     lock.lock();
     const Duration backoff = Ended(why);
-    changed_.wait_for(lock, std::chrono::nanoseconds(backoff.ns), [this] { return stopped_; });
+    changed_.wait_for(lock, std::chrono::nanoseconds(backoff.ns),
+                      [this] { return stopped_ || peer_appeared_; });
   }
   done_ = true;
   changed_.notify_all();
@@ -160,6 +162,9 @@ std::string PeerLink::Serve(const std::string& address) {
   const std::lock_guard<std::mutex> lock(mutex_);
   stream_ = nullptr;
   ready_ = false;
+  if (stream.was_refused() && load_ == PeerLoad::kMessages && options_.on_refused && !stopped_) {
+    options_.on_refused(peer_);
+  }
   return stream.failure().empty() ? "the connection was given up" : stream.failure();
 }
 
@@ -196,7 +201,11 @@ bool PeerLink::Accept(const std::optional<net::Answerer>& answerer) {
   ready_ = true;
   accepted_ = true;
   ++streams_opened_;
-  outbox_.KeepNewest(load_ == PeerLoad::kMessages ? options_.kept_while_down : 1);
+  if (load_ == PeerLoad::kMessages) {
+    outbox_.KeepNewest(options_.kept_while_down);
+  } else {
+    outbox_.DropStale();
+  }
   return true;
 }
 
@@ -238,6 +247,12 @@ Duration PeerLink::Ended(const std::string& why) {
     backoff_ = std::min(backoff_ * 2, options_.backoff_max);
   }
   return {backoff.ns - random_.Between(0, backoff.ns / 2)};
+}
+
+void PeerLink::PeerAppeared() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  peer_appeared_ = !ready_;
+  changed_.notify_all();
 }
 
 void PeerLink::Stop() {

@@ -63,6 +63,9 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Writes what is queued, or has the link's thread do it. Waits for no connection.
   void Pump();
 
+  // The peer has connected to this node. If the link is down, it tries again without its backoff.
+  void PeerAppeared();
+
   // Ends the link. No loss is told once this has returned; the connection is closed soon after.
   void Stop();
   // Returns when the thread is done, or at `deadline`.
@@ -117,6 +120,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   PeerStream* stream_ = nullptr;  // the thread's; it is taken away with both mutexes held
   bool accepted_ = false;         // the peer has accepted the last stream
   bool ready_ = false;            // and that is still in use
+  bool peer_appeared_ = false;    // since the last attempt began
   Duration backoff_;
   Random random_;
   std::uint64_t sent_messages_ = 0;

@@ -64,6 +64,7 @@ void PeerStream::Connect(const Address& address, const PeerTransportOptions& opt
   auto opened = rpc::ClientConnection::Open(address, options.backoff_max, options.tls.get(),
                                             [this](rpc::ClientCall& call) { Fail(call.error()); });
   if (!opened.ok()) {
+    was_refused_ = rpc::ClientConnection::IsRefused(opened.status());
     Check(opened.status());
     return;
   }

@@ -30,6 +30,8 @@ class PeerStream {
 
   // Why the stream is over, in a few words; empty while it lasts.
   const std::string& failure() const { return failure_; }
+  // Whether nobody listens at the address.
+  bool was_refused() const { return was_refused_; }
   bool accepted() const { return call_.accepted(); }
   // Who has accepted it, if that was said.
   std::optional<net::Answerer> answerer() const {
@@ -63,6 +65,7 @@ class PeerStream {
   rpc::ClientCall call_;
   std::unique_ptr<rpc::ClientConnection> connection_;
   std::string failure_;
+  bool was_refused_ = false;
   bool awaits_answer_ = true;  // to the call, or to a ping
   Clock::time_point due_;      // that answer is; else the next ping
 };

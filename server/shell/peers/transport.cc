@@ -81,6 +81,13 @@ class PeerTransport::Impl {
     }
   }
 
+  void PeerAppeared(NodeId id) const {
+    if (const std::shared_ptr<Peer> peer = Find(peers(), id)) {
+      peer->sequence->PeerAppeared();
+      peer->messages->PeerAppeared();
+    }
+  }
+
   std::vector<PeerLinkStats> Stats() const {
     std::vector<PeerLinkStats> all;
     for (const std::shared_ptr<Peer>& peer : peers()) {
@@ -176,6 +183,8 @@ void PeerTransport::SetPeers(const std::vector<PeerTarget>& peers) { impl_->SetP
 void PeerTransport::Send(std::vector<raft::Message> messages) { impl_->Send(messages); }
 
 std::vector<PeerLinkStats> PeerTransport::Stats() const { return impl_->Stats(); }
+
+void PeerTransport::PeerAppeared(NodeId peer) { impl_->PeerAppeared(peer); }
 
 void PeerTransport::Shutdown() { impl_->Shutdown(); }
 

@@ -40,7 +40,7 @@ struct PeerTransportOptions {
   net::PeerAddress self;
   net::Outbox::Limits outbox;
   // Of messages that waited while a peer could not be reached, so many are kept for its return; of
-  // appends and snapshots the last.
+  // appends and snapshots the last (net::Outbox::DropStale()).
   std::uint64_t kept_while_down = 64;
   // The wait before a broken stream is opened again: doubles from min to max, less a random part of
   // up to a half (never less than half of min); starts over once the peer has answered. Between the
@@ -53,6 +53,8 @@ struct PeerTransportOptions {
   // any thread, also inside Send(): it must be thread-safe and only enqueue. Not called any more
   // once Shutdown() has returned.
   std::function<void(NodeId peer)> on_lost;
+  // A connection to this peer was refused. Called as on_lost is.
+  std::function<void(NodeId peer)> on_refused;
 };
 
 class PeerTransport final : public PeerLinks {
@@ -74,6 +76,9 @@ class PeerTransport final : public PeerLinks {
   // to one peer by the same stream arrives in order while that lasts.
   // Those for one stream leave together. Thread-safe.
   void Send(std::vector<raft::Message> messages);
+
+  // The peer has connected to this node, so that it is worth connecting to it at once. Thread-safe.
+  void PeerAppeared(NodeId peer);
 
   std::vector<PeerLinkStats> Stats() const override;
 

@@ -17,6 +17,7 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
+#include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 
 namespace lockstep::server::rpc {
@@ -86,6 +87,8 @@ nghttp2_nv Header(std::string_view name, std::string_view value) {
           value.size(), NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE};
 }
 
+constexpr char kRefused[] = "lockstep/connection-refused";  // a payload of a status
+
 // A server that has hung up shows so in several ways, by what was under way.
 std::string SystemError(int number) {
   return number == ECONNRESET || number == EPIPE ? "the server closed the connection"
@@ -146,7 +149,12 @@ absl::StatusOr<int> Connect(const Address& address, Duration timeout,
     }
     close(fd);
   }
-  return absl::UnavailableError(absl::StrCat(address.ToString(), ": ", SystemError(error)));
+  absl::Status status =
+      absl::UnavailableError(absl::StrCat(address.ToString(), ": ", SystemError(error)));
+  if (error == ECONNREFUSED) {
+    status.SetPayload(kRefused, absl::Cord());
+  }
+  return status;
 }
 
 }  // namespace
@@ -328,6 +336,10 @@ struct ClientConnection::Callbacks {
     return callbacks;
   }
 };
+
+bool ClientConnection::IsRefused(const absl::Status& status) {
+  return status.GetPayload(kRefused).has_value();
+}
 
 absl::StatusOr<std::unique_ptr<ClientConnection>> ClientConnection::Open(
     const Address& address, Duration timeout, const TlsClient* tls, Ended ended,

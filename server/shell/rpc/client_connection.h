@@ -103,6 +103,8 @@ class ClientConnection {
   static absl::StatusOr<std::unique_ptr<ClientConnection>> Open(
       const Address& address, Duration timeout, const TlsClient* tls, Ended ended,
       const std::function<bool()>& cancelled = nullptr);
+  // Whether Open() has failed because nobody listens at the address.
+  static bool IsRefused(const absl::Status& status);
   ~ClientConnection();
   ClientConnection(const ClientConnection&) = delete;
   ClientConnection& operator=(const ClientConnection&) = delete;

@@ -305,13 +305,13 @@ void Http2Connection::TakeData(Stream& stream, std::string_view data) {
                                          " vs. ", surroundings_.message_bytes_max, ")")));
         break;
       }
-      if (!Receiving(stream, stream.prefix.length)) {
-        break;
-      }
-      // A client may claim what it never sends.
+      // A client may claim what it never sends, so only what has arrived counts.
       stream.message.reserve(std::min<std::size_t>(stream.prefix.length, kReserved));
     }
     const std::size_t taken = std::min(stream.prefix.length - stream.message.size(), data.size());
+    if (!Receiving(stream, taken)) {
+      break;
+    }
     stream.message.append(data.substr(0, taken));
     data.remove_prefix(taken);
     if (stream.message.size() == stream.prefix.length) {
@@ -323,7 +323,7 @@ void Http2Connection::TakeData(Stream& stream, std::string_view data) {
 
 bool Http2Connection::Receiving(Stream& stream, std::size_t bytes) {
   std::size_t& all = surroundings_.receiving_bytes;
-  if (all != 0 && all + bytes > surroundings_.receiving_bytes_max) {
+  if (all != stream.receiving && all + bytes > surroundings_.receiving_bytes_max) {
     RespondError(stream, Failure(absl::StatusCode::kResourceExhausted,
                                  absl::StrCat("requests of ", all, " bytes are on their way")));
     return false;

@@ -103,12 +103,13 @@ struct Http2Connection::Stream final : public Client {
   }
   bool must_wait() const {
     return !untaken.empty() || waiting_bytes() > kUntakenMax ||
-           connection.untaken_messages_ > kUntakenMessagesMax;
+           connection.untaken_messages_ > kUntakenMessagesMax || is_busy();
   }
+  bool is_busy() const { return exchange != nullptr && !exchange->takes_more(); }
   // Once its client has taken enough, an exchange with `untaken` messages, or more to say, waits for its
   // turn.
   void HoldUntaken() {
-    if ((!untaken.empty() || lacks_room) && !held && waiting_bytes() <= kUntakenMax) {
+    if ((!untaken.empty() || lacks_room) && !held && waiting_bytes() <= kUntakenMax && !is_busy()) {
       held = true;
       connection.held_.push_back(id);
     }

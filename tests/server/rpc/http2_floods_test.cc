@@ -188,6 +188,17 @@ TEST_F(Http2FloodTest, CallsThatAreOpenedAndForgottenAreBounded) {
   EXPECT_EQ(surroundings_.streams, 0u);
 }
 
+TEST_F(Http2FloodTest, RequestsThatStallCountOnlyWithWhatHasArrived) {
+  const std::string begun = Framed(std::string(1'000'000, 'x')).substr(0, 105);
+  for (int i = 0; i < 10; ++i) {
+    const std::int32_t stream = client_.Open(kUnary);
+    client_.Write(stream, begun, false);
+    ASSERT_TRUE(Talk());
+    EXPECT_EQ(StatusOf(stream), "");
+  }
+  EXPECT_EQ(surroundings_.receiving_bytes, 1000u);
+}
+
 TEST_F(Http2FloodTest, CompressedRequestsCountAsWhatTheyBecome) {
   const std::string plain(1'000'000, 'x');
   std::string packed(10'000, '\0');

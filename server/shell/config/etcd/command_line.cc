@@ -176,6 +176,12 @@ class Translation {
     if (error) {
       return Wrong("wal-dir", absl::StrCat(given, ": ", error.message()));
     }
+    if (fs::exists(wal, error) && !fs::is_directory(wal, error)) {
+      return Wrong("wal-dir", absl::StrCat(given, " is not a directory"));
+    }
+    if (wal.string().find('\n') != std::string::npos) {
+      return Wrong("wal-dir", "the path has a line break");
+    }
     const fs::path member =
         fs::weakly_canonical(fs::absolute(settings_.data_dir, error) / "member", error);
     // etcd's default, spelled out. member/ holds no data here, and may be replaced.
@@ -472,6 +478,7 @@ class Translation {
   }
 
   absl::Status TakeTiming() {
+    settings_.core.raft.early_election = values_.IsOn("initial-election-tick-advance");
     const std::uint64_t heartbeat = CountOf("heartbeat-ms");
     const std::uint64_t election = CountOf("election-timeout-ms");
     if (election > kElectionTimeoutMax) {

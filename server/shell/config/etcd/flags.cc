@@ -145,7 +145,8 @@ std::vector<Flag> MakeFlags() {
       {"strict-reconfig-check", "true", Use::kNothing,
        "no change of members takes the majority away"},
       {"pre-vote", "true", Use::kNothing, "it is always on"},
-      {"initial-election-tick-advance", "true", Use::kNothing, "elections need no such help"},
+      {"initial-election-tick-advance", "true", Use::kServed,
+       "After a restart, elect a leader without waiting for --election-timeout."},
 
       {"logger", "zap", Use::kNothing, "the log has the form of zap"},
       {"log-level", "info", Use::kServed, "debug, info, warn, error, panic or fatal."},

@@ -1,0 +1,58 @@
+// Node: elections that do not wait for the election timeout.
+//
+// Both begin with a pre-vote, which voters ignore while they hear a leader. A refused connection alone changes no
+// vote: the leader must also have missed a heartbeat, and its next message cancels the suspicion. A node with
+// lease_reads has promised the whole timeout, and keeps it.
+
+#include <algorithm>
+#include <cstdint>
+
+#include "core/raft/node.h"
+
+namespace lockstep::raft {
+namespace {
+
+// One heartbeat is missing, and is not just a little late.
+Duration SuspiciousSilence(const Config& config) { return config.heartbeat_interval * 3 / 2; }
+
+}  // namespace
+
+void Node::ConnectionRefused(NodeId peer, Instant now) {
+  TimeIs(now);
+  if (!config_.fast_failover || config_.lease_reads || !heard_ || heard_->leader != peer) {
+    return;
+  }
+  heard_->refuses = true;
+  if (leader() == peer) {
+    hurries_until_ = heard_->at + config_.election_timeout;
+    Hurry(std::max(now_, heard_->at + SuspiciousSilence(config_)));
+  }
+}
+
+void Node::CampaignEarly() {
+  if (config_.early_election && !config_.lease_reads && current_term() != Term()) {
+    hurries_until_ = now_ + config_.election_timeout;
+    Hurry(now_);
+  }
+}
+
+bool Node::HearsLeader() const {
+  return heard_ && now_ < heard_->at + (heard_->refuses ? SuspiciousSilence(config_)
+                                                        : config_.election_timeout);
+}
+
+// All voters notice the same thing at the same time. They take turns by ID, so that votes are not split.
+void Node::Hurry(Instant from) {
+  if (hurries_until_ <= from || !IsVoter() || expelled_) {
+    return;
+  }
+  std::int64_t turn = 0;
+  for (const auto& [id, member] : membership().membership.members) {
+    turn += id < config_.id && member.voter && !(heard_ && heard_->leader == id) ? 1 : 0;
+  }
+  const std::int64_t step = config_.heartbeat_interval.ns / 2;
+  const Duration wait{turn * step + random_.Between(step / 4, step / 2) + 1};
+  election_deadline_ = std::min(election_deadline_, from + wait);
+}
+
+}  // namespace lockstep::raft
