@@ -163,7 +163,8 @@ class Comparer {
         RunLoad(cluster.api(), {cluster.endpoints()[asked]}, options, cluster.servers());
     progress.Clear();
     if (!result.ok()) {
-      return result.status();
+      return absl::Status(result.status().code(),
+                          absl::StrCat(name, ", ", what, ": ", result.status().message()));
     }
     Measurement measurement{.store = name,
                             .what = what,

@@ -32,7 +32,8 @@ SeriesArguments WithDefaultsOfKubernetes(SeriesArguments a) {
        {std::tuple("--value-size", &a.value_size, "4000-20000"),
         std::tuple("--values", &a.values, "pods"),
         std::tuple("--compact-every", &a.compact_every, "5s"),
-        std::tuple("--warmup", &a.warmup, "40s"), std::tuple("--duration", &a.duration, "20s")}) {
+        std::tuple("--warmup", &a.warmup, "40s"), std::tuple("--duration", &a.duration, "20s"),
+        std::tuple("--concurrency", &a.concurrency, "64")}) {
     if (!a.given.contains(flag)) {
       *field = value;
     }
@@ -197,13 +198,14 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
                  "event at each watcher); lease (one is granted, then revoked); keep-alive; list "
                  "(the next page of 100 keys); kubernetes (updates of pods and node leases, gets "
                  "and lists, with three watchers: --values pods --value-size 4000-20000 "
-                 "--compact-every 5s --warmup 40s --duration 20s, unless given).")
+                 "--compact-every 5s --warmup 40s --duration 20s --concurrency 64, unless given).")
       ->type_name("OP,...")
       ->default_str(a->operations);
   app.add_option("--concurrency", a->concurrency,
                  "How many requests wait for their answer at any time, one number after the other. "
                  "With --rate: how many may.")
       ->type_name("N,...")
+      ->each(note("--concurrency"))
       ->default_str(a->concurrency);
   app.add_option("--range-keys", a->range_keys,
                  absl::StrCat("How many keys a range has, one number after the other. Default: ",

@@ -134,8 +134,9 @@ void Watches::Take(Stream& stream, std::string_view message) {
   (void)reader.Number(pb::WatchResponse::kWatchIdFieldNumber);
   const bool is_created = reader.Number(pb::WatchResponse::kCreatedFieldNumber) != 0;
   const bool is_canceled = reader.Number(pb::WatchResponse::kCanceledFieldNumber) != 0;
-  (void)reader.Number(pb::WatchResponse::kCompactRevisionFieldNumber);
-  const std::string_view reason = reader.Bytes(pb::WatchResponse::kCancelReasonFieldNumber);
+  const bool is_compacted = reader.Number(pb::WatchResponse::kCompactRevisionFieldNumber) != 0;
+  std::string_view reason = reader.Bytes(pb::WatchResponse::kCancelReasonFieldNumber);
+  reason = is_compacted ? "it fell behind the compaction" : reason;
   (void)reader.Number(pb::WatchResponse::kFragmentFieldNumber);
   missing_ -= is_created && !is_canceled ? 1 : 0;
   while (const auto event = reader.Present(pb::WatchResponse::kEventsFieldNumber)) {

@@ -120,21 +120,22 @@ TEST_F(Http2ConnectionTest, ARequestThatIsTooLargeEndsAloneAndEarly) {
 }
 
 TEST_F(Http2ConnectionTest, UnfinishedRequestsAreBoundedTogether) {
-  std::string prefix(Prefix::kBytes, '\0');
-  Prefix{.compressed = false, .length = 1 << 20}.Write(prefix.data());
+  constexpr std::size_t kArrived = 1'000'000;
+  std::string begun(Prefix::kBytes + kArrived, '\0');
+  Prefix{.compressed = false, .length = 1 << 20}.Write(begun.data());
   std::vector<std::int32_t> streams;
   for (int i = 0; i < 4; ++i) {
     streams.push_back(client_.Open(kUnary));
-    client_.Write(streams.back(), prefix, false);
+    client_.Write(streams.back(), begun, false);
+    ASSERT_TRUE(Talk());
   }
-  ASSERT_TRUE(Talk());
-  EXPECT_EQ(surroundings_.receiving_bytes, 3u << 20);
+  EXPECT_EQ(surroundings_.receiving_bytes, 3 * kArrived);
   EXPECT_EQ(StatusOf(streams[3]), "8");
   EXPECT_EQ(StatusOf(streams[0]), "");
   // What does not come is given up, and what was cancelled is forgotten.
   client_.Cancel(streams[0]);
   ASSERT_TRUE(Talk());
-  EXPECT_EQ(surroundings_.receiving_bytes, 2u << 20);
+  EXPECT_EQ(surroundings_.receiving_bytes, 2 * kArrived);
   connection_->Tick(now_ + Seconds(61));
   ASSERT_TRUE(Talk());
   EXPECT_EQ(surroundings_.receiving_bytes, 0u);
