@@ -94,6 +94,7 @@ class Replica::Impl {
   void Receive(const raft::Message& message, Instant now) {
     node_.Receive(message, now);
     digests_.Receive(message, node_);
+    forwarding_.Heard(message.from);
     if (IsOfThisCluster(message, node_)) {
       if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
         ProposeFor(message.from, message.term, *forward, now);
@@ -106,6 +107,9 @@ class Replica::Impl {
 
   void ConnectionRefused(NodeId peer, Instant now) {
     node_.ConnectionRefused(peer, now);
+    if (config_.raft.fast_failover && node_.leader() == peer) {
+      forwarding_.LeaderRefuses(peer);
+    }
     Proceed();
   }
 

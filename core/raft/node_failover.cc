@@ -32,7 +32,7 @@ void Node::ConnectionRefused(NodeId peer, Instant now) {
 void Node::CampaignEarly() {
   if (config_.early_election && !config_.lease_reads && current_term() != Term()) {
     hurries_until_ = now_ + config_.election_timeout;
-    Hurry(now_);
+    Hurry(now_ + config_.heartbeat_interval);  // a leader that is alive connects first
   }
 }
 

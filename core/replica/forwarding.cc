@@ -58,7 +58,7 @@ void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
       std::erase_if(*asked, [&](const auto& each) { return has_expired(each.second); });
     }
   }
-  if (!unsent_.empty() && leader != NodeId() && leader != node.config().id) {
+  if (!unsent_.empty() && leader != NodeId() && leader != node.config().id && leader != refusing_) {
     Send(std::exchange(unsent_, {}), node, requests);
   }
 }

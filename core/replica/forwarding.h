@@ -42,6 +42,9 @@ class Forwarding {
   void Proceed(const raft::Node& node, Requests& requests);
   // Messages to `peer` were lost, or may have been.
   void MessagesLost(NodeId peer, const raft::Node& node, Requests& requests);
+  // The leader refuses connections: until it is heard from again, commands wait, so that their outcome stays certain.
+  void LeaderRefuses(NodeId leader) { refusing_ = leader; }
+  void Heard(NodeId peer) { refusing_ = peer == refusing_ ? NodeId() : refusing_; }
   // Those that waited for a leader, which is this node now: it is to propose them itself.
   struct Command {
     RequestId request;
@@ -92,6 +95,7 @@ class Forwarding {
   Instant late_until_;
   NodeId asked_of_;
   Term asked_in_;
+  NodeId refusing_;
 
   // Of the term that this node leads or has just led, by their senders; and in the order in which they came.
   std::set<std::pair<NodeId, std::uint64_t>> seen_;

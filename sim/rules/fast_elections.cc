@@ -1,6 +1,6 @@
 // With fast_failover, a voter asks for pre-votes within a few heartbeat intervals once its leader is silent and refuses
 // connections; with early_election, after a restart. It repeats that as quickly until an election timeout has passed, it
-// hears a leader, or its term or vote changes.
+// hears a leader, or its term or vote changes. No command is forwarded to such a leader.
 
 #include <algorithm>
 #include <cstdint>
@@ -21,13 +21,17 @@ class FastElectionRule : public NodeListener {
   void Started(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     hurry_.reset();
+    refusing_ = refusing_before_step_ = {};
     heard_at_ = may_have_heard_ = raft.now();
     if (raft.config().early_election && raft.current_term() != Term()) {
-      Begin(raft, raft.now(), raft.now());
+      Begin(raft, raft.now(), raft.now() + raft.config().heartbeat_interval);
     }
   }
 
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    if (message.from == refusing_) {
+      refusing_ = refusing_before_step_ = {};
+    }
     if (const auto* vote = std::get_if<raft::RequestVote>(&message.body);
         vote != nullptr && !vote->pre_vote) {
       hurry_.reset();  // a vote that it repeats restarts the timer
@@ -46,6 +50,8 @@ class FastElectionRule : public NodeListener {
   void ConnectionRefused(const SimNode& node, NodeId peer) override {
     const raft::Node& raft = RaftOf(node);
     if (raft.config().fast_failover && raft.role() == Role::kFollower && raft.leader() == peer) {
+      refusing_before_step_ = refusing_ == peer ? refusing_before_step_ : NodeId();
+      refusing_ = peer;
       Begin(raft, heard_at_,
             std::max(raft.now(), may_have_heard_ + PatienceAfterRefusal(raft.config())));
     }
@@ -73,6 +79,15 @@ class FastElectionRule : public NodeListener {
     }
   }
 
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (message.to == refusing_before_step_ &&
+        std::holds_alternative<raft::Forward>(message.body)) {
+      Break("commands wait for a live leader", node,
+            "forwards one to a leader that refuses connections");
+    }
+  }
+  void Rested(const SimNode&) override { refusing_before_step_ = refusing_; }
+
   void LogReported(const SimNode&, WriteId) override {
     hurry_.reset();
   }  // slow syncs restart the timer
@@ -97,6 +112,8 @@ class FastElectionRule : public NodeListener {
   Instant heard_at_;  // from its leader, for certain
   Instant may_have_heard_;
   std::optional<Hurry> hurry_;
+  NodeId refusing_;  // its leader, which was not heard since
+  NodeId refusing_before_step_;
 };
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <variant>
 
 #include "core/replica.h"
 #include "tests/core/replicas.h"
@@ -66,8 +67,21 @@ TEST_P(FailoverTest, ADeadLeaderIsReplacedAfterOneMissedHeartbeat) {
   EXPECT_LE(Failover(&Enable), Milliseconds(200));
 }
 
-TEST_P(FailoverTest, ARestartedClusterElectsAtOnce) {
-  EXPECT_LE(Restart(&Enable), Milliseconds(50));
+TEST_P(FailoverTest, ARestartedClusterElectsSoon) {
+  EXPECT_LE(Restart(&Enable), Milliseconds(150));
+}
+
+TEST_P(FailoverTest, AWriteWaitsForTheNextLeader) {
+  Replicas replicas(GetParam(), &Enable);
+  const std::uint64_t leader = replicas.Leader();
+  replicas.Cut(leader);
+  TellRefused(replicas, leader);
+  const RequestId put = replicas.Submit(leader % GetParam() + 1,
+                                        kv::Transact{.transaction = kv::PutTransaction("k", "v")},
+                                        Seconds(5), /*forwards=*/true, /*waits_for_leader=*/true);
+  replicas.Run(Milliseconds(300));
+  ASSERT_TRUE(replicas.replies().contains(put));
+  EXPECT_TRUE(std::holds_alternative<kv::CommandResult>(replicas.replies().at(put)));
 }
 
 TEST_P(FailoverTest, LeasesAndTheSettingsKeepTheTimeout) {

@@ -246,6 +246,11 @@ Duration PeerLink::Ended(const std::string& why) {
   if (turn_ == 0 || accepted_) {
     backoff_ = std::min(backoff_ * 2, options_.backoff_max);
   }
+  // After a stream that has lasted, the next attempt tells at once whether the peer's process has ended.
+  if (accepted_ && stranger_.empty() &&
+      Clock::now() >= accepted_at_ + std::chrono::nanoseconds(options_.backoff_max.ns)) {
+    return Milliseconds(1);
+  }
   return {backoff.ns - random_.Between(0, backoff.ns / 2)};
 }
 

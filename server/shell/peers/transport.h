@@ -44,7 +44,8 @@ struct PeerTransportOptions {
   std::uint64_t kept_while_down = 64;
   // The wait before a broken stream is opened again: doubles from min to max, less a random part of
   // up to a half (never less than half of min); starts over once the peer has answered. Between the
-  // addresses of one peer it is min. One attempt to connect may take max.
+  // addresses of one peer it is min. One attempt to connect may take max. A stream that has lasted
+  // longer than max is opened again at once.
   Duration backoff_min = Milliseconds(100);
   Duration backoff_max = Milliseconds(500);
   // A peer that answers no ping for so long is cut off. Pings leave as often, when idle too.
