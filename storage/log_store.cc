@@ -181,11 +181,11 @@ absl::StatusOr<BatchFile> LogStore::Impl::OpenEntries() {
     }
   }
   // Not DataLoss: a repair would set good data aside, on all members if all lack their disks.
-  return absl::FailedPreconditionError(
-      absl::StrFormat("%s: missing or empty, but it is this node's Raft log. Mount that disk, or "
-                      "start with the --wal-dir that has the file. If it is lost, delete %s, and "
-                      "the node repairs itself from its peers",
-                      targets.front(), entries_path()));
+  return absl::FailedPreconditionError(absl::StrFormat(
+      "%s: missing or empty, but it is this node's Raft log. Mount that disk, start with the "
+      "--wal-dir that has the file, or replace %s with a copy of it. Only if it is lost and a "
+      "majority of the other members runs, delete the latter: the node then repairs itself",
+      targets.front(), entries_path()));
 }
 
 absl::Status LogStore::Impl::TryRelocate(const std::string& path) {

@@ -15,6 +15,7 @@ namespace {
 class FailoverTest : public testing::TestWithParam<std::size_t> {
  protected:
   static void Enable(ReplicaConfig& config) {
+    config.raft.incarnation = {1};  // for the newest cluster version
     config.raft.fast_failover = true;
     config.raft.early_election = true;
   }

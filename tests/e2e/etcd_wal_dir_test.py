@@ -73,7 +73,7 @@ def a_missing_log_is_repaired_only_on_request(program):
         assert 'header' in member.put('k')
         member.kill()
         shutil.rmtree(os.path.join(members.directory, 'wal-m0'))
-        assert 'delete m0.etcd/log.db-entries' in refusal(members, '--wal-dir=wal-m0')
+        assert 'replace m0.etcd/log.db-entries' in refusal(members, '--wal-dir=wal-m0')
         os.remove(os.path.join(members.directory, 'm0.etcd/log.db-entries'))
         members.spawn(member, members.command(member, ['--wal-dir=wal-m0']))
         wait('it is repaired', lambda: member.is_listening() and count(member) == 1)
