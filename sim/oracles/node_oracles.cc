@@ -214,7 +214,12 @@ void NodeOracles::MessageArrives(const SimNode& node, const raft::Message& messa
   }
 }
 
-void NodeOracles::MessageHandled(const SimNode& node, const raft::Message&) {
+void NodeOracles::MessageHandled(const SimNode& node, const raft::Message& message) {
+  // Before the effects, which follow from this message.
+  if (IsOurs(node, message) && message.term == node.replica().node().current_term() &&
+      !IsStranger(node, message)) {
+    traffic_.Heard(message);
+  }
   stale_replies_->Check(node.replica().node());
 }
 
@@ -228,7 +233,6 @@ void NodeOracles::MessageDone(const SimNode& node, const raft::Message& message)
       space_rule_.Heard(message.term, message.from, reply->short_of_space);
     }
     commit_news_.Heard(raft, message);
-    traffic_.Heard(message);
     if (!node.effects_wait() && !node.crash_is_due()) {
       CheckDisputeIsReported(node.replica(), node.config(), message);
     }
@@ -274,7 +278,9 @@ void NodeOracles::RequestArrives(const SimNode& node, const Request& request) {
   }
   submitted_ = {
       .last = node.replica().node().log().last_index(),
-      .is_done_once_applied = !std::holds_alternative<raft::MembershipChange>(request.body),
+      .is_done_once_applied = !std::holds_alternative<raft::MembershipChange>(request.body) &&
+                              !std::holds_alternative<Read>(request.body) &&
+                              !std::holds_alternative<TransferLeadership>(request.body),
       .adds_data = adds_data};
 }
 
@@ -283,10 +289,11 @@ void NodeOracles::RequestHandled(const SimNode& node, RequestId id) {
   if (!submitted_.is_done_once_applied || raft.log().last_index() <= submitted_.last) {
     return;
   }
-  // A leader also compacts history by itself, with any input.
-  const std::optional<kv::Command> command =
-      kv::DecodeCommand(raft.log().At(submitted_.last.Next()).payload.view());
-  if (command.has_value() && std::holds_alternative<kv::Compact>(*command)) {
+  // With any input, a leader may also compact history, promote a learner, or propose commands that it has held.
+  const raft::Entry& first = raft.log().At(submitted_.last.Next());
+  const std::optional<kv::Command> command = kv::DecodeCommand(first.payload.view());
+  if (first.kind != raft::EntryKind::kCommand ||
+      (command.has_value() && std::holds_alternative<kv::Compact>(*command))) {
     return;
   }
   transfer_rule_.Took();
@@ -295,7 +302,7 @@ void NodeOracles::RequestHandled(const SimNode& node, RequestId id) {
   } else if (submitted_.adds_data == false && space_rule_.is_short()) {
     probes_.Count(Probe::kDeletedWithoutSpace);
   }
-  overdue_requests_.Appended(id, submitted_.last.Next());
+  overdue_requests_.Appended(id, raft.log().last_index());
 }
 
 void NodeOracles::WatchArrives(const SimNode&, WatchStreamId stream, const WatchRequest& request) {

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "core/kv/machine.h"
@@ -22,8 +23,12 @@ class RequestProgressRule : public NodeListener {
   void RequestArrives(const SimNode& node, const Request& request) override {
     if (!std::holds_alternative<raft::MembershipChange>(request.body) &&
         !std::holds_alternative<TransferLeadership>(request.body) && LeaderOf(node) != nullptr) {
-      waits_.insert_or_assign(request.id,
-                              Wait{.term = RaftOf(node).current_term(), .since = node.now()});
+      waits_.insert_or_assign(
+          request.id,
+          Wait{.term = RaftOf(node).current_term(),
+               .since = node.now(),
+               .has_second_step = !std::holds_alternative<Read>(request.body) &&
+                                  request.credentials.proof != kv::Credentials::Proof::kNone});
     }
   }
 
@@ -39,6 +44,10 @@ class RequestProgressRule : public NodeListener {
     for (auto& [id, wait] : waits_) {
       if (node.now() < wait.since + timeout) {
         continue;
+      }
+      if (wait.is_applied && std::exchange(wait.has_second_step, false)) {
+        wait.is_applied = false;
+        wait.needs.reset();
       }
       if (!wait.needs.has_value()) {
         wait.needs = leader->log().last_index();
@@ -59,6 +68,8 @@ class RequestProgressRule : public NodeListener {
     SimTime since;                    // it came, or what it needs was applied
     std::optional<Index> needs = {};  // at most
     bool is_applied = false;
+    bool has_second_step =
+        false;  // a command may first wait for a read that confirms its permissions
   };
 
   // Of the node, if nothing is wrong and nothing but the log can hold a request up; else null.
