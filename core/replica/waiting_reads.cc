@@ -13,7 +13,10 @@ namespace lockstep {
 namespace {
 
 void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
-  if (requests.FindRead(id)->read.consistency == Consistency::kSerializable) {
+  const AwaitsRead& awaited = *requests.FindRead(id);
+  const Read* const asked =
+      awaited.resumes ? std::get_if<Read>(&awaited.resumes->body) : &awaited.read;
+  if (asked != nullptr && asked->consistency == Consistency::kSerializable) {
     requests.Answer(id, Refusal{.kind = RefusalKind::kNotLeader,
                                 .leader = leader,
                                 .text = kStateUnconfirmed,
