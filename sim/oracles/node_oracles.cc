@@ -48,6 +48,19 @@ raft::MembershipAt LastMembership(const StoredState& stored) {
   return last;
 }
 
+// The entries of a step may be those of held commands, while the step's own request is refused.
+bool AddsDataAfter(const raft::Log& log, Index last) {
+  for (Index index = last.Next(); index <= log.last_index(); index = index.Next()) {
+    const std::optional<kv::Command> command = kv::DecodeCommand(log.At(index).payload.view());
+    const auto* transact = command ? std::get_if<kv::Transact>(&*command) : nullptr;
+    if ((transact != nullptr && AddsData(transact->transaction)) ||
+        (command && std::holds_alternative<kv::GrantLease>(*command))) {
+      return true;
+    }
+  }
+  return false;
+}
+
 }  // namespace
 
 NodeOracles::NodeOracles(NodeId id, const Settings& settings, Judge& judge, const Quiet& quiet,
@@ -297,7 +310,7 @@ void NodeOracles::RequestHandled(const SimNode& node, RequestId id) {
     return;
   }
   transfer_rule_.Took();
-  if (submitted_.adds_data == true) {
+  if (submitted_.adds_data == true && AddsDataAfter(raft.log(), submitted_.last)) {
     space_rule_.TookData(raft.current_term(), raft.membership().membership);
   } else if (submitted_.adds_data == false && space_rule_.is_short()) {
     probes_.Count(Probe::kDeletedWithoutSpace);

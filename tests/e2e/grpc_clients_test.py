@@ -17,7 +17,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from nodes import Nodes, run_tests
+from nodes import TIMING, Nodes, run_tests
 
 try:
     import grpc  # type: ignore[import]
@@ -190,8 +190,8 @@ class Tests:
                 expect_code(grpc.StatusCode.DEADLINE_EXCEEDED, lambda: client.put(b'key', b'', timeout=0.1))
                 assert 0.09 < time.monotonic() - began < 5
             finally:
-                for node in others:
-                    self.nodes.start(node, [1, 2, 3])
+                for node in others:  # together they could replace the leader just after it was found
+                    self.nodes.start(node, [1, 2, 3], timing=[*TIMING, '--early-election=off'])
                 self.find_leader()
         with self.client() as client:
             client.put(b'key', b'', timeout=1e9)
