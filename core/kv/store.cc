@@ -70,7 +70,7 @@ bool NeedsAll(const Range& range) {
   return range.order != SortOrder::kNone || has_bounds;
 }
 
-// `versions` are in the order of their keys, which breaks ties. With a limit, only so many come first in order.
+// `versions` are in the order of their keys, which breaks ties. With a limit, only the first `limit` are sorted.
 void Sort(std::vector<const Version*>& versions, const Range& range) {
   const auto less = [target = range.target](const Version* a, const Version* b) {
     switch (target) {

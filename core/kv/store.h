@@ -88,7 +88,7 @@ class Store {
   void TakeOthersDelta(Index last, Delta& delta);
 
   Revision revision() const { return revision_; }
-  // Of values that puts have copied from the version before, since this object was made. No entry of the log has them.
+  // Total size of the values that puts have copied from a previous version since construction. No log entry has them.
   std::uint64_t kept_value_bytes() const { return kept_value_bytes_; }
   std::uint64_t digest() const;  // sum of DigestOf() over all rows
   std::size_t size() const { return history_.size(); }

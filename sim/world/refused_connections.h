@@ -33,7 +33,7 @@ class RefusedConnections final : public NodeListener {
   void MessageDone(const SimNode& node, const raft::Message& message) override;
 
  private:
-  // `node` tries so many times, each within a heartbeat interval, while `peer` is down.
+  // `node` makes `attempts` connection attempts, each within a heartbeat interval, while `peer` is down.
   void Connect(SimNode* node, const SimNode* peer, int attempts);
   SimTime WithinAHeartbeat();
 

@@ -5,8 +5,8 @@
 //   (1) A move writes a complete copy, and takes effect with the rename that replaces log.db-entries.
 //   (2) Files are created in a wal-dir, and removed from it, only by a start that has it as its setting and holds its
 //       lock. So a copy of a data directory can be recovered without harm to the original.
-//   (3) Each start gives the file a new name. So the link never leads to an outdated copy of the file, and a copy of
-//       the link never to entries that were written later.
+//   (3) Each start gives the file a new name. So the link never leads to a copy of the file from before the last
+//       start, and a copy of the link never to entries that were written later.
 
 #ifndef LOCKSTEP_SERVER_NODE_DATADIR_WAL_DIRECTORY_H_
 #define LOCKSTEP_SERVER_NODE_DATADIR_WAL_DIRECTORY_H_

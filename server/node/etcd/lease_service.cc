@@ -93,7 +93,7 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
   }
 
  private:
-  // Only a transport without flow control lets so many wait.
+  // Only a transport without flow control can reach this limit.
   static constexpr std::size_t kWaitingMax = 100'000;
 
   struct Renewal {

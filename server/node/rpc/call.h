@@ -174,7 +174,7 @@ class Client {
   virtual ~Client() = default;
   // Where it is, as Call::peer says it.
   virtual const std::string& peer() const = 0;
-  // Of its request; its data() is null if there is none. REQUIRES: the exchange is being opened.
+  // A request header; its data() is null if there is none. REQUIRES: the exchange is being opened.
   virtual std::string_view Header(std::string_view name) const = 0;
   // As CallMetadata::common_name.
   virtual std::shared_ptr<const std::string> common_name() const { return nullptr; }

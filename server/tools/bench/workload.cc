@@ -173,7 +173,7 @@ void Workload::NextPage(Request* request) {
 bool Workload::NextCompaction(Request* request) {
   request->operation = Operation::kCompact;
   request->revision = std::exchange(to_compact_, revision_);
-  list_revision_ = revision_;  // a list that took so long would start again
+  list_revision_ = revision_;  // a list whose revision is compacted would restart
   return request->revision > std::exchange(compacted_, request->revision);
 }
 
