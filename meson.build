@@ -100,6 +100,7 @@ if meson.is_subproject()
 endif
 sqlite_dep = dependency('sqlite3')
 deflate_dep = dependency('libdeflate')
+zstd_dep = dependency('libzstd')
 subdir('storage')
 subdir('server')
 subdir('sim')

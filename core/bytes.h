@@ -39,11 +39,6 @@ class Bytes {
     return Bytes({bytes, bytes.get()}, size);
   }
 
-  // `bytes` as they lie in `memory`, all of which stays for as long as they do. They must not change.
-  static Bytes Within(const std::shared_ptr<char[]>& memory, std::string_view bytes) {
-    return bytes.empty() ? Bytes() : Bytes({memory, bytes.data()}, bytes.size());
-  }
-
   // A part of view(), as a string of its own. It shares the memory of the whole if it is most of
   // it: else a small part would keep all.
   Bytes Part(std::string_view part) const {

@@ -5,7 +5,8 @@
 namespace lockstep {
 
 void DiskReserve::Measured(const DiskSpace& space, std::uint64_t log_entries,
-                           std::uint64_t log_bytes, std::uint64_t data_bytes) {
+                           std::uint64_t log_bytes, std::uint64_t data_bytes,
+                           std::uint64_t index_bytes) {
   left_ = std::numeric_limits<std::uint64_t>::max();
   if (bytes_ != 0) {
     // More than log.db-entries needs for it, where each entry was saved for itself.
@@ -23,6 +24,10 @@ void DiskReserve::Measured(const DiskSpace& space, std::uint64_t log_entries,
     const std::uint64_t max = data_bytes_max_ - (data_is_full_ ? data_bytes_max_ / 16 : 0);
     data_is_full_ = data_bytes >= max;
     left_ = std::min(left_, data_is_full_ ? 0 : max - data_bytes);
+  }
+  if (index_bytes_max_ != 0) {
+    index_is_full_ = index_bytes >= index_bytes_max_ - (index_is_full_ ? index_bytes_max_ / 16 : 0);
+    left_ = index_is_full_ ? 0 : left_;
   }
 }
 

@@ -16,6 +16,7 @@
 #include "core/replica/checkpoints.h"
 #include "core/replica/commit_notice.h"
 #include "core/replica/digest_exchange.h"
+#include "core/replica/entry_values.h"
 #include "core/replica/envelope.h"
 #include "core/replica/forwarding.h"
 #include "core/replica/held_commands.h"
@@ -25,6 +26,7 @@
 #include "core/replica/requests.h"
 #include "core/replica/retention.h"
 #include "core/replica/status.h"
+#include "core/replica/value_loads.h"
 #include "core/replica/waiting_reads.h"
 #include "core/replica/watches.h"
 #include "core/take.h"
@@ -72,13 +74,16 @@ class Replica::Impl {
       : config_(config),
         node_(std::move(node)),
         machine_(std::move(machine)),
-        reserve_(config.disk_reserve_bytes, config.data_bytes_max),
+        reserve_(config.disk_reserve_bytes, config.data_bytes_max, config.index_bytes_max),
+        loads_(config.load_bytes),
+        reads_(config.read_bytes_max, {config.large_reads_bytes_max, config.large_read_bytes},
+               &loads_),
         digests_(config.digest_interval),
         checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
-        retention_(config.history_age, config.history_bytes),
+        retention_(config.history_age, config.history_bytes, config.index_bytes_max),
         forwarding_(random.Next()),
         commit_notice_(config.commit_notice_delay),
-        watches_(config.watch_progress_interval, config.watch_limits),
+        watches_(config.watch_progress_interval, config.watch_limits, &loads_),
         replay_(replay) {
     machine_.Configure(config.bounds, config.segment_bytes);
     Apply();
@@ -88,7 +93,12 @@ class Replica::Impl {
     node_.Advance(now);
     requests_.Expire(now);
     LetTimePass(now);
+    Maintain();
+    const Index before = applied();
     Proceed();
+    if (applied() != before) {
+      LetTimePass(now);  // an entry that has waited may have made a tick due
+    }
   }
 
   void Receive(const raft::Message& message, Instant now) {
@@ -164,6 +174,7 @@ class Replica::Impl {
     if (!checkpoints_.Stored(id)) {
       return;
     }
+    machine_.cache().Stored(checkpoints_.stored_row());
     Emit(Event::Kind::kCheckpointStored, checkpoints_.stored());
     node_.Advance(now);
     node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
@@ -172,6 +183,7 @@ class Replica::Impl {
 
   void SnapshotPartStored(CheckpointId id, PartOutcome outcome, Instant now) {
     checkpoints_.PartStored(id);
+    loads_.SetInstalling(checkpoints_.is_installing());
     if (!outcome.rejected.empty()) {
       node_.Advance(now);
       node_.PartRejected(outcome.rejected);
@@ -188,6 +200,22 @@ class Replica::Impl {
     Proceed();
   }
 
+  void ValuesRead(ValuesLoaded loaded, Instant now) {
+    node_.TimeIs(now);
+    if (loaded.wanted.owner >= ValueLoads::kWatches) {
+      loads_.Loaded(std::move(loaded));
+    } else {
+      reads_.ValuesRead(std::move(loaded), requests_);
+    }
+    Proceed();
+  }
+
+  void Maintained(Instant now) { next_maintenance_ = now + config_.maintenance_interval; }
+
+  void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }
+  bool awaits_taken_responses() const { return reads_.budget().has_waiting(); }
+  bool awaits_values() const { return applied() < node_.appliable_index(); }
+
   void DiskHas(const DiskSpace& space, Instant now) {
     const bool was_short = reserve_.is_short();
     const bool log_was_short = reserve_.log_is_short();
@@ -195,7 +223,7 @@ class Replica::Impl {
     checkpoints_.DiskHas(space);
     reserve_.Measured(checkpoints_.WithoutBacklog(space),
                       node_.log().last_index().value - node_.log().base().index.value,
-                      node_.log().bytes(), machine_.store().history().live_bytes());
+                      node_.log().bytes(), machine_.store().history().live_bytes(), IndexBytes());
     if (reserve_.is_short() != was_short) {
       Emit(was_short ? Event::Kind::kHasSpace : Event::Kind::kShortOfSpace, applied(),
            (space.log_free_bytes
@@ -203,7 +231,8 @@ class Replica::Impl {
                 : "") +
                std::to_string(space.free_bytes) + " bytes are free, and " +
                std::to_string(space.state_free_bytes) + " in state.db; the data takes " +
-               std::to_string(machine_.store().history().live_bytes()));
+               std::to_string(machine_.store().history().live_bytes()) + ", and its index " +
+               std::to_string(IndexBytes()) + " of memory");
     }
     using Shortage = raft::Node::Shortage;
     node_.SetShortage(reserve_.disk_is_short() ? Shortage::kDisk
@@ -236,6 +265,9 @@ class Replica::Impl {
     status.disk = disk_;
     status.room_left = reserve_.left();
     status.alarms = machine_.auth().alarms();
+    status.index_bytes = IndexBytes();
+    status.cache_bytes = machine_.cache().bytes();
+    status.loaded_values = loads_.loaded_values();
     status.is_replaying = !replay_.is_done();
     if (node_.ConflictsWithLeader()) {
       status.inconsistency = "this member has committed entries that its leader does not have";
@@ -258,6 +290,8 @@ class Replica::Impl {
     sizes.digests = digests_.size();
     sizes.retention_marks = retention_.size();
     sizes.watch_streams = watches_.stream_count();
+    sizes.value_sets = loads_.size();
+    sizes.large_reads = reads_.budget().size();
     return sizes;
   }
 
@@ -267,6 +301,13 @@ class Replica::Impl {
 
  private:
   Index applied() const { return machine_.applied_index(); }
+
+  std::uint64_t IndexBytes() const {
+    constexpr std::uint64_t kLeaseBytes = 256;
+    return machine_.store().history().bytes() + kLeaseBytes * machine_.store().leases().size();
+  }
+
+  bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
 
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
 
@@ -297,12 +338,14 @@ class Replica::Impl {
         return;
       }
       reads_.Submit(std::move(request), node_,
-                    MayServeLocalState() ? std::optional(applied()) : std::nullopt, now, requests_);
+                    MayServeLocalState() ? std::optional(applied()) : replay_.EndsAt(applied()),
+                    now, requests_);
     } else if (std::holds_alternative<raft::MembershipChange>(request.body) ||
                std::holds_alternative<TransferLeadership>(request.body)) {
       Administer(std::move(request), now, is_confirmed);
     } else if ((AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) ||
-               (request.waits_for_leader && node_.is_transferring())) {
+               (request.waits_for_leader && node_.is_transferring()) ||
+               (HasBacklog() && std::holds_alternative<kv::Transact>(request.body))) {
       held_.Hold(std::move(request), requests_);
     } else {
       BeginCommand(std::move(request), now, is_confirmed);
@@ -396,6 +439,14 @@ class Replica::Impl {
       return refuse(RefusalKind::kNotReady,
                     "not all members can read this command: some run an earlier release");
     }
+    if (transact != nullptr && NeedsTooManyValues(*transact, machine_, kv::kReplyBytesMax)) {
+      Refusal refusal =
+          refuse(RefusalKind::kInvalid, "the transaction may return, compare or sort more than " +
+                                            std::to_string(kv::kReplyBytesMax) +
+                                            " bytes of values: use smaller ranges");
+      refusal.is_response_too_large = true;
+      return refusal;
+    }
     Bytes payload = kv::EncodeCommand(command, credentials);
     if (payload.size() > kv::kCommandBytesMax) {
       return refuse(RefusalKind::kInvalid, "the request takes " + std::to_string(payload.size()) +
@@ -487,7 +538,8 @@ class Replica::Impl {
              "history before revision " + std::to_string(old->value) +
                  " is compacted early: it takes " +
                  std::to_string(machine_.store().history().past_bytes()) +
-                 " bytes, more than history-bytes-max, the quota or the disk allows");
+                 " bytes, more than history-bytes-max, memory-bytes-max, the quota or the disk "
+                 "allows");
       }
     }
     if (std::optional<Checkpoint> checkpoint =
@@ -509,7 +561,7 @@ class Replica::Impl {
     if (MayServeLocalState()) {
       watches_.Release(machine_, node_.now());
     }
-    if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring()) {
+    if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring() && !HasBacklog()) {
       for (Request& request : held_.Release(requests_)) {
         Begin(std::move(request), node_.now());
       }
@@ -526,6 +578,11 @@ class Replica::Impl {
         machine_.Expect(node_.log().At(expected));
       }
       const raft::Entry& entry = node_.log().At(applied().Next());
+      if (!MayApply(entry)) {
+        machine_.ForgetExpected();
+        break;
+      }
+      const std::uint64_t erased_bytes = machine_.store().history().erased_bytes();
       const Revision compacted = machine_.store().history().compacted();
       const kv::AuthRow auth = machine_.auth().state();
       const std::uint64_t kept_value_bytes = machine_.store().kept_value_bytes();
@@ -535,8 +592,9 @@ class Replica::Impl {
       if (machine_.store().history().compacted() != compacted || machine_.auth().state() != auth) {
         watches_.Proceed(machine_, node_.now());
       }
-      checkpoints_.EntryApplied(entry.payload.size() + machine_.store().kept_value_bytes() -
-                                kept_value_bytes);
+      checkpoints_.EntryApplied(
+          entry.payload.size() + machine_.store().kept_value_bytes() - kept_value_bytes,
+          machine_.store().history().erased_bytes() - erased_bytes);
       digests_.EntryApplied(entry, machine_);
       requests_.EntryApplied(entry, std::move(result));
       if (entry.kind == raft::EntryKind::kMembership &&
@@ -546,6 +604,33 @@ class Replica::Impl {
     }
     proposed_.ForgetUpTo(applied());
     replay_.Applied(machine_);
+    entry_values_.Applied(applied(), loads_);
+  }
+
+  bool MayApply(const raft::Entry& entry) {
+    if (watches_.size() > 0 && !machine_.cache().has_all()) {
+      const kv::CommandView* const command = machine_.CommandOf(entry);
+      if (command != nullptr && std::holds_alternative<kv::Compact>(*command)) {
+        watches_.Proceed(machine_, node_.now());
+        if (watches_.awaits_values()) {
+          return false;
+        }
+      }
+    }
+    return entry_values_.AreReady(node_, machine_, requests_, loads_);
+  }
+
+  void Maintain() {
+    if (config_.maintenance_interval == Duration()) {
+      return;
+    }
+    if (!next_maintenance_.has_value()) {
+      next_maintenance_ = node_.now() + config_.maintenance_interval;
+    } else if (node_.now() >= *next_maintenance_) {
+      next_maintenance_ = Instant::Never();
+      const auto millis = static_cast<std::uint64_t>(config_.maintenance_interval.ns / 1'000'000);
+      effects_.maintenance = {(config_.scrub_bytes_per_second * millis + 999) / 1000};
+    }
   }
 
   void LetTimePass(Instant now) {
@@ -603,6 +688,9 @@ class Replica::Impl {
   DiskReserve reserve_;
   std::optional<DiskSpace> disk_;
 
+  ValueLoads loads_;
+  EntryValues entry_values_;
+  std::optional<Instant> next_maintenance_;
   Requests requests_;
   WaitingReads reads_;
   ProposedCommands proposed_;
@@ -632,6 +720,7 @@ Effects Replica::Impl::TakeEffects() {
   }
   for (raft::SnapshotPart& part : from_node.received_parts) {
     effects_.state_writes.emplace_back(checkpoints_.Receive(std::move(part)));
+    loads_.SetInstalling(checkpoints_.is_installing());
   }
   if (from_node.received_unused) {
     effects_.state_writes.emplace_back(ForgetParts{});
@@ -639,7 +728,10 @@ Effects Replica::Impl::TakeEffects() {
   digests_.AddTo(from_node.messages, node_);
   AskForCommits(from_node.messages);
   forwarding_.AddTo(from_node.messages);
+  machine_.cache().Trim(config_.cache_bytes);
   Effects effects = Take(effects_);
+  effects.values_wanted = loads_.TakeWanted();
+  effects.has_lost_value = loads_.has_lost_value();
   effects.replies = requests_.TakeReplies();
   effects.watch_answers = watches_.TakeAnswers();
   if (!diverged_) {
@@ -661,7 +753,13 @@ Effects Replica::Impl::TakeEffects() {
                 forwarding_.next_deadline(), commit_notice_.next_deadline()});
   effects.deadline =
       std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
-  if (administration_.must_proceed() || reads_.MustAskAgain(node_) || reads_.has_resumed()) {
+  effects.deadline =
+      std::min(effects.deadline,
+               std::max(next_maintenance_.value_or(Instant::Never()), node_.now() + Duration{1}));
+  const bool may_resume_applying =
+      awaits_values() && !loads_.IsLoading(ValueLoads::kEntries) && !watches_.awaits_values();
+  if (administration_.must_proceed() || reads_.MustAskAgain(node_) || reads_.has_resumed() ||
+      may_resume_applying) {
     effects.deadline = node_.now() + Duration{1};  // at once
   }
   return effects;
@@ -693,12 +791,14 @@ std::optional<Replica> Replica::Start(const ReplicaConfig& config, StoredState s
   node->CampaignIfAlone();
   node->CampaignEarly();
   raft::LogPosition may_have_applied = node->log().last();
-  if (stored.applied_at_stop && node->log().Holds(*stored.applied_at_stop)) {
+  const bool stopped_cleanly = stored.applied_at_stop && node->log().Holds(*stored.applied_at_stop);
+  if (stopped_cleanly) {
     may_have_applied = *stored.applied_at_stop;
     node->RestoreCommitIndex(may_have_applied.index);
   }
   return Replica(std::make_unique<Impl>(config, *std::move(node), *std::move(machine),
-                                        Replay(config.raft.id, may_have_applied), random));
+                                        Replay(config.raft.id, may_have_applied, stopped_cleanly),
+                                        random));
 }
 
 Replica::Replica(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -727,6 +827,13 @@ void Replica::SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPa
                                Instant now) {
   impl_->SnapshotPartRead(peer, view, std::move(part), now);
 }
+void Replica::ValuesRead(ValuesLoaded loaded, Instant now) {
+  impl_->ValuesRead(std::move(loaded), now);
+}
+void Replica::Maintained(Instant now) { impl_->Maintained(now); }
+void Replica::ResponseTaken(RequestId id) { impl_->ResponseTaken(id); }
+bool Replica::awaits_taken_responses() const { return impl_->awaits_taken_responses(); }
+bool Replica::awaits_values() const { return impl_->awaits_values(); }
 void Replica::DiskHas(const DiskSpace& space, Instant now) { impl_->DiskHas(space, now); }
 void Replica::RequestCheckpoint(Instant now) { impl_->RequestCheckpoint(now); }
 Effects Replica::TakeEffects() { return impl_->TakeEffects(); }

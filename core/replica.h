@@ -50,21 +50,36 @@ struct ReplicaConfig {
   // (core/replica/digest_watch.h). The same on all nodes, or they compare at common multiples only.
   // Not 0.
   std::uint64_t digest_interval = 256;
-  // Of the history of keys (core/kv/history.h), what is older than this, or beyond so many bytes in
-  // memory, is forgotten: 0 sets no such bound. The leader's count.
+  // Of the history of keys (core/kv/history.h), what is older than this, or beyond so many bytes,
+  // is forgotten: 0 sets no such bound. The leader's count.
   Duration history_age = Seconds(24 * 3600);
-  std::uint64_t history_bytes = 256 << 20;
+  std::uint64_t history_bytes = 0;
   // Watches that ask for it are told after so long without a change how far the data has come.
   Duration watch_progress_interval = Seconds(600);
   // Commands that add data are refused once less room is left on the disk, or once the current
-  // versions of keys take so much memory; 0 sets no such bound (core/disk_space.h).
+  // versions of keys take so many bytes; 0 sets no such bound (core/disk_space.h).
   std::uint64_t disk_reserve_bytes = 0;
   std::uint64_t data_bytes_max = 0;
+  // The same once the index of keys and versions takes so much memory. History is compacted first.
+  std::uint64_t index_bytes_max = 0;
+  // Of values that state.db has too (core/kv/value_cache.h).
+  std::uint64_t cache_bytes = 64 << 20;
+  // Writes wait while so much was applied behind a checkpoint that is still in flight.
+  std::uint64_t backlog_bytes_max = 128 << 20;
+  // Of the keys and values in the response to a read that is no transaction.
+  std::uint64_t read_bytes_max = kv::kReplyBytesMax;
+  // Of all large reads in flight (core/replica/read_budget.h).
+  std::uint64_t large_reads_bytes_max = 128 << 20;
+  // How fast state.db is verified in the background. 0: never.
+  std::uint64_t scrub_bytes_per_second = 1 << 20;
   bool audits = false;  // fills Effects::audit
 
   // Thresholds that no operator sets. The simulator makes them tiny, so that short runs reach them.
   kv::Bounds bounds = {};  // the same on all members
   WatchLimits watch_limits = {};
+  std::uint64_t large_read_bytes = 64 << 10;
+  std::uint64_t load_bytes = 1 << 20;          // of one load, about
+  Duration maintenance_interval = Seconds(1);  // 0: there is none
   std::uint64_t segment_bytes = kv::kSegmentBytes;
   // A leader that has been idle for so long after a commit tells its followers of it. Under load the next
   // append does that. 0: the next heartbeat does.
@@ -87,6 +102,10 @@ struct Effects {
   // each to be answered with SnapshotPartRead().
   bool view_unused = false;
   std::vector<PartWanted> parts_wanted;
+  std::optional<Maintenance> maintenance;
+  std::vector<ValuesWanted> values_wanted;
+  // state.db lacks a value that it must have. The node is to stop, as after an error of its disk.
+  bool has_lost_value = false;
   // To send. The network may lose, delay, duplicate or reorder them.
   std::vector<raft::Message> messages;
   // Whom to talk to from now on, if that has changed.
@@ -152,6 +171,9 @@ struct Status {
   // What data may still take before this node is short of space (DiskReserve::left()).
   std::uint64_t room_left = 0;
   std::vector<kv::Alarm> alarms;  // that operators have raised
+  std::uint64_t index_bytes = 0;
+  std::uint64_t cache_bytes = 0;
+  std::uint64_t loaded_values = 0;  // since the start
 };
 
 class Replica {
@@ -202,6 +224,17 @@ class Replica {
   // Answers Effects::parts_wanted. `part` was read of the view with the number that was asked for.
   void SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part, Instant now);
 
+  // Answers Effects::values_wanted.
+  void ValuesRead(ValuesLoaded loaded, Instant now);
+
+  // Answers Effects::maintenance.
+  void Maintained(Instant now);
+
+  // The client has the response to a read with Reply::is_counted, or has left. To be told soon while
+  // awaits_taken_responses(), and otherwise before the next large read.
+  void ResponseTaken(RequestId id);
+  bool awaits_taken_responses() const;
+
   // What room there is on the node's disk. To be told at least a few times a second, and with each
   // Persisted().
   void DiskHas(const DiskSpace& space, Instant now);
@@ -218,6 +251,9 @@ class Replica {
   std::size_t pending_requests() const;
 
   Sizes GetSizes() const;
+
+  // Whether committed entries wait for values to be loaded.
+  bool awaits_values() const;
 
   // The applied state. Valid until the next input.
   const kv::Machine& machine() const;

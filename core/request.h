@@ -37,6 +37,9 @@ struct Request {
   bool waits_for_leader = false;
   // A request of any kind that they do not permit gets a kv::CommandError.
   kv::Credentials credentials = {};
+  // Identifies the connection. If it is not 0, a large read counts against that client's share until
+  // Replica::ResponseTaken().
+  std::uint64_t client = 0;
 };
 
 // What vouches for the answer to a read.
@@ -104,6 +107,7 @@ struct Reply {
   RequestId id;
   std::variant<kv::CommandResult, ReadResult, Refusal, MembershipChanged, LeadershipTransferred>
       result;
+  bool is_counted = false;  // Replica::ResponseTaken() must follow
 };
 
 }  // namespace lockstep

@@ -25,6 +25,8 @@ struct Sizes {
   std::size_t digests = 0;
   std::size_t retention_marks = 0;
   std::size_t watch_streams = 0;
+  std::size_t value_sets = 0;
+  std::size_t large_reads = 0;  // that are admitted, and clients whose reads wait
 };
 
 }  // namespace lockstep

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_CORE_STORED_STATE_H_
 #define LOCKSTEP_CORE_STORED_STATE_H_
 
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
@@ -50,6 +51,22 @@ struct ReceivedPart {
 struct ForgetParts {};
 
 using StateWrite = std::variant<Checkpoint, ReceivedPart, ForgetParts>;
+
+// Values to read from the current data in state.db; then ValuesRead(). Loads may overtake each other and writes.
+struct ValuesWanted {
+  std::uint64_t owner = 0;          // the replica's own business
+  std::vector<std::uint64_t> rows;  // ascending
+};
+struct ValuesLoaded {
+  ValuesWanted wanted;
+  std::vector<Bytes> values;  // one for each row; empty if state.db does not have it
+};
+
+// Background work on state.db: verifies about so many bytes, from where the last step ended, and returns some free
+// space to the file system. Then Maintained().
+struct Maintenance {
+  std::uint64_t scrub_bytes = 0;
+};
 
 // What became of a ReceivedPart.
 struct PartOutcome {

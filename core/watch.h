@@ -97,6 +97,8 @@ struct WatchLimits {
   // About what one input lets the watches read that are behind, and what one answer holds.
   std::uint64_t versions_at_once = 4096;
   std::uint64_t event_bytes_max = 1 << 20;
+  // A revision is sent whole. A watch that would have to load more values for one is canceled as compacted.
+  std::uint64_t revision_bytes_max = 1 << 30;
 };
 
 }  // namespace lockstep

@@ -24,7 +24,9 @@ enum class RowKind : std::uint64_t {
   // 9 to 11 were used by development versions.
   kGoneRows = 12,
   kLogBatch = 13,     // a block of storage/batch_file.h
-  kPlacedBlock = 14,  // of storage/state_blocks.h
+  kPlacedBlock = 14,  // of state.db's format 6
+  kBlockIndex = 15,   // of storage/block_format.h
+  kBlockValues = 16,
 };
 
 class Checksum {

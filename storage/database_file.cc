@@ -49,7 +49,7 @@ const Format* FormatOf(std::uint64_t version, const Format& format) {
 }
 
 // SQLite rolls a journal back the moment it first reads the database. Ours can only be that of the
-// very first page (INVARIANT 1), whose rollback leaves an empty file.
+// very first page (INVARIANT 1), whose rollback leaves a file without content.
 absl::Status CheckJournal(const std::string& path, const RawFile& journal,
                           std::uint64_t database_bytes) {
   constexpr std::size_t kPagesBeforeOffset = 16;  // sqlite.org/fileformat2.html#rollback_journal
@@ -58,7 +58,7 @@ absl::Status CheckJournal(const std::string& path, const RawFile& journal,
   if (head.empty() || head.front() == '\0') {
     return absl::OkStatus();  // SQLite takes it for no journal
   }
-  if (head.size() < kPagesBeforeOffset + 4 || BigEndian32(head, kPagesBeforeOffset) != 0 ||
+  if (head.size() < kPagesBeforeOffset + 4 || BigEndian32(head, kPagesBeforeOffset) > 1 ||
       database_bytes > kPageBytesMax) {
     return absl::FailedPreconditionError(
         absl::StrFormat("%s-journal: a rollback journal, which this program does not leave: "
@@ -86,9 +86,7 @@ absl::Status CheckHeader(const std::string& path, const std::string& vfs, const 
       {18, "\x02\x02"sv},          // WAL mode
       {20, "\x00\x40\x20\x20"sv},  // no reserved bytes, and fixed fractions
       {44, "\0\0\0\x04"sv},        // schema format
-      {52, "\0\0\0\0"sv},          // no auto-vacuum
       {56, "\0\0\0\x01"sv},        // UTF-8
-      {64, "\0\0\0\0"sv},          // no incremental vacuum
       {72, "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0"sv},
   };
   LOCKSTEP_ASSIGN_OR_RETURN(const auto database,
@@ -253,16 +251,6 @@ absl::Status CheckSchema(const Connection& connection, const Format& format) {
   return absl::OkStatus();
 }
 
-// Finds what the rows' checksums cannot: rows that the tree no longer leads to, pages in use twice.
-absl::Status CheckTree(const Connection& connection) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string answer,
-                            connection.QueryText("PRAGMA quick_check(1)"));
-  if (answer != "ok") {
-    return absl::DataLossError(absl::StrFormat("%s: damaged: %s", connection.path(), answer));
-  }
-  return absl::OkStatus();
-}
-
 absl::Status CheckIdentity(const Connection& connection, const Format& format,
                            const Identity& identity, DatabaseFile* file) {
   LOCKSTEP_ASSIGN_OR_RETURN(
@@ -320,6 +308,15 @@ absl::Status SwitchToWal(const Connection& connection) {
 }
 
 }  // namespace
+
+absl::Status CheckTree(const Connection& connection) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string answer,
+                            connection.QueryText("PRAGMA quick_check(1)"));
+  if (answer != "ok") {
+    return absl::DataLossError(absl::StrFormat("%s: damaged: %s", connection.path(), answer));
+  }
+  return absl::OkStatus();
+}
 
 absl::StatusOr<bool> HasContent(const std::string& path, const std::string& vfs) {
   LOCKSTEP_ASSIGN_OR_RETURN(const auto file, RawFile::Open(path, vfs, RawFile::Kind::kDatabase));
@@ -411,6 +408,9 @@ absl::StatusOr<DatabaseFile> TryOpenLocked(const std::string& path, const std::s
     // Means nothing to a file that has its first page.
     LOCKSTEP_RETURN_IF_ERROR(
         connection.Execute(absl::StrFormat("PRAGMA page_size=%d", page_bytes)));
+    if (format.holds_values) {
+      LOCKSTEP_RETURN_IF_ERROR(connection.Execute("PRAGMA auto_vacuum=INCREMENTAL"));
+    }
     // A file that is not in WAL mode is only locked by writing to it. Another process may have
     // filled it before the lock was ours.
     LOCKSTEP_RETURN_IF_ERROR(SwitchToWal(connection));
@@ -427,7 +427,9 @@ absl::StatusOr<DatabaseFile> TryOpenLocked(const std::string& path, const std::s
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckSchema(connection, *file.format));
   LOCKSTEP_RETURN_IF_ERROR(CheckIdentity(connection, *file.format, identity, &file));
-  LOCKSTEP_RETURN_IF_ERROR(CheckTree(connection));
+  if (!file.format->holds_values) {
+    LOCKSTEP_RETURN_IF_ERROR(CheckTree(connection));
+  }
   return file;
 }
 

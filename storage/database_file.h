@@ -12,8 +12,8 @@
 //                              (storage/checksum.h), so that a damaged header is told from the file
 //                              of another program or a newer format
 // INVARIANTS
-//   (1) The file is in WAL mode before anything is written to it: a rollback journal with pages in
-//       it is never ours.
+//   (1) The file is in WAL mode before anything is written to it: a rollback journal of a file
+//       with more than its first page is never ours.
 //   (2) The tables, the identity and the first rows are made in one transaction: a file without
 //       tables holds nothing, and nothing is lost by making them again.
 //   (3) The write-ahead log is emptied before the first write of a process, so that all of its
@@ -40,7 +40,7 @@
 namespace lockstep::storage {
 
 // What lies beside a database of ours, under its name with one of these behind it: the log's entries
-// (storage/log_store.h), and the contents of the data's blocks (storage/block_file.h).
+// (storage/log_store.h), and the data of release 0.2 (storage/state_format_6.h).
 inline constexpr char kEntriesSuffix[] = "-entries";
 inline constexpr char kBlocksSuffix[] = "-blocks";
 inline constexpr const char* kContentSuffixes[] = {kEntriesSuffix, kBlocksSuffix};
@@ -62,6 +62,8 @@ struct Format {
   std::uint64_t version;
   std::vector<Table> tables;      // all but `identity`, in the order of their making
   const Format* older = nullptr;  // the one before it, if files of that are opened too
+  // It may be large: it can shrink (storage/free_space.h), and OpenLocked() leaves CheckTree() to its caller.
+  bool holds_values = false;
 };
 
 // Whether the file is there and not empty.
@@ -98,6 +100,9 @@ struct DatabaseFile {
 absl::StatusOr<DatabaseFile> OpenLocked(const std::string& path, const std::string& vfs,
                                         const Format& format, const Identity& identity,
                                         std::uint64_t page_bytes);
+
+// Finds what the rows' checksums cannot: rows that the tree no longer leads to, pages in use twice. Reads all pages.
+absl::Status CheckTree(const Connection& connection);
 
 // INVARIANT 4, for a file that OpenLocked() has opened: what was read of it is durable when this
 // returns, whatever became of earlier syncs. Changes no byte of what is read.

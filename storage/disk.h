@@ -4,6 +4,8 @@
 #ifndef LOCKSTEP_STORAGE_DISK_H_
 #define LOCKSTEP_STORAGE_DISK_H_
 
+#include <cstdint>
+#include <span>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -15,7 +17,7 @@
 
 namespace lockstep::storage {
 
-// Save() is called by one thread and the others, but for Space(), by another, at the same time.
+// Save() is called by one thread, LoadValues() by a second, and the others, but for Space(), by a third, at the same time.
 class Disk {
  public:
   virtual ~Disk() = default;
@@ -35,6 +37,11 @@ class Disk {
   // Reads a part of a snapshot for a follower; its view stays until CloseView() or another one.
   virtual absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted) = 0;
   virtual absl::Status CloseView() = 0;
+
+  // The values of these rows, which ascend; empty for a row that is not there.
+  virtual absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows) = 0;
+
+  virtual absl::Status Maintain(const Maintenance& maintenance) = 0;
 
   // What room there is. Any thread; takes microseconds.
   virtual DiskSpace Space() const = 0;

@@ -1,5 +1,6 @@
 #include "storage/node_store.h"
 
+#include <limits>
 #include <optional>
 
 #include "absl/strings/str_format.h"
@@ -53,6 +54,13 @@ absl::Status CheckFirstStart(const std::string& log_path, const std::string& sta
   return absl::OkStatus();
 }
 
+std::uint64_t VerifiedBytesMax(Data data) {
+  constexpr std::uint64_t kSmallBytes = 16 << 20;
+  return data == Data::kIndex          ? 0
+         : data == Data::kIndexIfLarge ? kSmallBytes
+                                       : std::numeric_limits<std::uint64_t>::max();
+}
+
 // INVARIANT 2: the steps of a first start that are still to be done.
 absl::Status FinishFirstStart(const FirstStart& first, LogStore* log, StateStore* state) {
   if (state->is_new()) {
@@ -103,7 +111,7 @@ absl::StatusOr<NodeFiles> LockNodeFiles(const std::string& folder, const std::st
     if (data == Data::kRows) {
       LOCKSTEP_ASSIGN_OR_RETURN(stored.image, state.Load());
     } else {
-      LOCKSTEP_ASSIGN_OR_RETURN(stored.machine, state.LoadMachine());
+      LOCKSTEP_ASSIGN_OR_RETURN(stored.machine, state.LoadMachine(VerifiedBytesMax(data)));
       stored.image.summary = stored.machine->summary();
       stored.image.membership = stored.machine->membership();
     }
@@ -121,9 +129,9 @@ absl::StatusOr<NodeFiles> LockNodeFiles(const std::string& folder, const std::st
   return NodeFiles{std::move(log), std::move(state), std::move(stored)};
 }
 
-absl::Status LowerNodeFiles(NodeFiles files) {
+absl::Status LowerNodeFiles(NodeFiles files, Release release) {
   for (const raft::Entry& entry : files.stored.log.entries) {
-    if (entry.kind != raft::EntryKind::kMembership) {
+    if (release != Release::k01 || entry.kind != raft::EntryKind::kMembership) {
       continue;
     }
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
@@ -137,8 +145,8 @@ absl::Status LowerNodeFiles(NodeFiles files) {
   LOCKSTEP_RETURN_IF_ERROR(files.state.MakeDurable());
   LOCKSTEP_RETURN_IF_ERROR(files.log.MakeDurable());
   // The one that may be refused goes first.
-  LOCKSTEP_RETURN_IF_ERROR(files.state.Lower());
-  return files.log.Lower();
+  LOCKSTEP_RETURN_IF_ERROR(files.state.Lower(release));
+  return release == Release::k01 ? files.log.Lower() : absl::OkStatus();
 }
 
 absl::StatusOr<NodeStore> NodeStore::Open(const std::string& folder, const std::string& vfs,

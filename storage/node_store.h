@@ -33,8 +33,10 @@ enum class Expect : std::uint8_t {
 
 // How the data is given to whom has opened the files.
 enum class Data : std::uint8_t {
-  kRows,     // as StoredState::image
-  kMachine,  // as StoredState::machine: it is never in memory twice
+  kRows,          // as StoredState::image
+  kMachine,       // as StoredState::machine, without the values, which are verified
+  kIndex,         // the same, but the values are not read
+  kIndexIfLarge,  // as kMachine while that takes a fraction of a second, otherwise as kIndex
 };
 
 // A node's files as they are: locked against every other process while this lives, read and
@@ -51,10 +53,10 @@ absl::StatusOr<NodeFiles> LockNodeFiles(const std::string& folder, const std::st
                                         std::uint64_t page_bytes = kPageBytesDefault,
                                         Data data = Data::kRows);
 
-// Writes the files anew as the first release reads them, for who goes back to it: all or nothing,
-// and durable when it returns. FailedPrecondition if they hold what that release cannot read, which
-// is so once the cluster has raised its rules. They need as much room again as the data.
-absl::Status LowerNodeFiles(NodeFiles files);
+// Converts the files for a rollback to an earlier release: each all or nothing, and durable when it returns.
+// FailedPrecondition if they hold what the first release is asked to read and cannot. They need as much room again
+// as the data.
+absl::Status LowerNodeFiles(NodeFiles files, Release release = Release::k01);
 
 class NodeStore {
  public:

@@ -101,6 +101,14 @@ absl::StatusOr<RawFile> RawFile::Create(const std::string& path, const std::stri
   return file;
 }
 
+absl::Status RawFile::Delete(const std::string& path, const std::string& vfs_name) {
+  LOCKSTEP_ASSIGN_OR_RETURN(sqlite3_vfs* const vfs, FindVfs(path, vfs_name));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string full, FullPath(path, vfs));
+  const int code = vfs->xDelete(vfs, full.c_str(), 0);
+  return code == SQLITE_OK || code == SQLITE_IOERR_DELETE_NOENT ? absl::OkStatus()
+                                                                : Error(path, "deleting", code);
+}
+
 absl::StatusOr<RawFile> RawFile::OpenAt(const std::string& path, const std::string& full_path,
                                         sqlite3_vfs* vfs, int flags) {
   RawFile opened(path, full_path,

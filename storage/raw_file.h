@@ -32,6 +32,8 @@ class RawFile {
   // Makes a file for writing; its name is durable with its first Sync(). With the default VFS all names in
   // its directory are durable on return: every start comes here, after SQLite has created its write-ahead logs.
   static absl::StatusOr<RawFile> Create(const std::string& path, const std::string& vfs);
+  // Removes the file if there is one. That need not be durable.
+  static absl::Status Delete(const std::string& path, const std::string& vfs);
   RawFile(RawFile&& other) noexcept;
   RawFile& operator=(RawFile&&) = delete;
   ~RawFile();

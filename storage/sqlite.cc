@@ -300,6 +300,14 @@ absl::Status Connection::CheckpointWal() {
   return absl::IsUnavailable(pages.status()) ? absl::OkStatus() : pages.status();
 }
 
+absl::Status Connection::RestartWal(std::uint64_t milliseconds, std::uint64_t then_milliseconds) {
+  LOCKSTEP_RETURN_IF_ERROR(WaitForLocks(milliseconds));
+  const absl::Status status = Checkpoint(SQLITE_CHECKPOINT_RESTART).status();
+  wal_pages_ = status.ok() ? 0 : wal_pages_;
+  LOCKSTEP_RETURN_IF_ERROR(WaitForLocks(then_milliseconds));
+  return absl::IsUnavailable(status) ? absl::OkStatus() : status;
+}
+
 absl::Status Connection::EmptyWal(std::optional<std::uint64_t> frames) const {
   LOCKSTEP_ASSIGN_OR_RETURN(const auto found, Checkpoint(SQLITE_CHECKPOINT_PASSIVE));
   const auto read = static_cast<std::uint64_t>(std::max(found.first, 0));

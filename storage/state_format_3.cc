@@ -11,6 +11,7 @@
 #include "core/kv/codec.h"
 #include "core/kv/tables.h"
 #include "storage/checksum.h"
+#include "storage/state_rows.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
@@ -242,7 +243,7 @@ absl::StatusOr<OlderState> OpenState3(const Connection& connection) {
                     }};
 }
 
-absl::Status LowerTablesTo3(const Connection& connection, const std::string& vfs) {
+absl::Status LowerTablesTo3(const Connection& connection) {
   LOCKSTEP_ASSIGN_OR_RETURN(const StoredSummary stored, ReadSummary(connection));
   if (!stored.membership.membership.IsPlain()) {
     return absl::FailedPreconditionError(
@@ -251,7 +252,7 @@ absl::Status LowerTablesTo3(const Connection& connection, const std::string& vfs
                         "first one cannot read",
                         connection.path()));
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(StoredRows data, ReadRows(connection, vfs, stored.side, stored.rows));
+  LOCKSTEP_ASSIGN_OR_RETURN(StoredRows data, ReadRows(connection, stored.side, stored.rows));
   std::string error;
   const std::optional<kv::Contents> contents = kv::ReadRows(std::move(data.rows), &error);
   if (!contents.has_value()) {

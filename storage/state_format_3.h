@@ -41,7 +41,7 @@ absl::StatusOr<OlderState> OpenState3(const Connection& connection);
 // Turns the tables of a file of today into those of format 3, in the open transaction.
 // FailedPrecondition if the state has what that format, or a program that knows no other one,
 // cannot read.
-absl::Status LowerTablesTo3(const Connection& connection, const std::string& vfs);
+absl::Status LowerTablesTo3(const Connection& connection);
 
 }  // namespace lockstep::storage
 

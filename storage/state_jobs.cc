@@ -48,6 +48,10 @@ absl::StatusOr<StateResult> Do(const raft::PartWanted& wanted, Disk& disk) {
   return PartRead{wanted, *std::move(part)};
 }
 
+absl::StatusOr<StateResult> Do(const Maintenance& maintenance, Disk& disk) {
+  return Unless(disk.Maintain(maintenance), Maintained{});
+}
+
 }  // namespace
 
 std::vector<StateJob> TakeStateJobs(Effects& effects) {
@@ -61,11 +65,26 @@ std::vector<StateJob> TakeStateJobs(Effects& effects) {
   for (const raft::PartWanted& wanted : std::exchange(effects.parts_wanted, {})) {
     jobs.emplace_back(wanted);
   }
+  if (const std::optional<Maintenance> maintenance = std::exchange(effects.maintenance, {})) {
+    jobs.emplace_back(*maintenance);
+  }
   return jobs;
 }
 
 absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk) {
   return std::visit([&disk](auto& one) { return Do(one, disk); }, job);
+}
+
+absl::StatusOr<ValuesLoaded> Load(ValuesWanted wanted, Disk& disk) {
+  absl::StatusOr<std::vector<Bytes>> values = disk.LoadValues(wanted.rows);
+  if (!values.ok()) {
+    return values.status();
+  }
+  return ValuesLoaded{std::move(wanted), *std::move(values)};
+}
+
+absl::Status LostValueError() {
+  return absl::DataLossError("state.db: the value of a key is missing");
 }
 
 void Report(StateResult result, Replica& replica, Instant now) {
@@ -75,6 +94,8 @@ void Report(StateResult result, Replica& replica, Instant now) {
     replica.SnapshotPartStored(stored->id, std::move(stored->outcome), now);
   } else if (auto* read = std::get_if<PartRead>(&result)) {
     replica.SnapshotPartRead(read->wanted.peer, read->wanted.view, std::move(read->part), now);
+  } else if (std::holds_alternative<Maintained>(result)) {
+    replica.Maintained(now);
   }
 }
 

@@ -4,22 +4,23 @@
 #include <utility>
 #include <vector>
 
-#include "core/assert.h"
 #include "storage/state_format_3.h"
+#include "storage/state_format_6.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
 namespace {
 
-absl::StatusOr<OlderState> OpenOlderState(const Connection& connection, const Format& format) {
-  CORE_ASSERT(&format == &StateFormat3());
-  return OpenState3(connection);
+absl::StatusOr<OlderState> OpenOlderState(const Connection& connection, const std::string& vfs,
+                                          const Format& format) {
+  return &format == &StateFormat3() ? OpenState3(connection) : OpenState6(connection, vfs);
 }
 
 }  // namespace
 
-absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const Format& format) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const OlderState older, OpenOlderState(connection, format));
+absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const std::string& vfs,
+                                         const Format& format) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const OlderState older, OpenOlderState(connection, vfs, format));
   kv::Image image{older.stored.summary, older.stored.membership, {}};
   image.rows.reserve(older.stored.rows);
   LOCKSTEP_RETURN_IF_ERROR(older.read([&image](kv::Row row) {
@@ -29,22 +30,36 @@ absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const For
   return image;
 }
 
+absl::StatusOr<StoredSummary> LiftTables(const Connection& connection, const std::string& vfs,
+                                         const Format& format, BlockWriter* rows) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const OlderState older, OpenOlderState(connection, vfs, format));
+  const auto copy = [&] {
+    LOCKSTEP_RETURN_IF_ERROR(
+        older.read([rows](const kv::Row& row) { return rows->Append(row.id, row.content); }));
+    return rows->Flush();
+  };
+  LOCKSTEP_RETURN_IF_ERROR(ReplaceTables(connection, format, StateFormat(), older.stored, copy));
+  return older.stored;
+}
+
+StoredSummary OnSideA(StoredSummary stored) {
+  stored.side = Side::kA;
+  stored.received = {};
+  stored.received_rows = 0;
+  return stored;
+}
+
 // The name of the last table, `summary`, is the same in all formats.
-absl::StatusOr<StoredSummary> LiftTables(const Connection& connection, const Format& format,
-                                         BlockWriter* rows) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const OlderState older, OpenOlderState(connection, format));
-  const std::vector<Format::Table>& tables = StateFormat().tables;
-  for (auto table = tables.begin(); table != std::prev(tables.end()); ++table) {
+absl::Status ReplaceTables(const Connection& connection, const Format& from, const Format& to,
+                           const StoredSummary& stored, const std::function<absl::Status()>& copy) {
+  for (auto table = to.tables.begin(); table != std::prev(to.tables.end()); ++table) {
     LOCKSTEP_RETURN_IF_ERROR(connection.Execute(table->sql));
   }
-  LOCKSTEP_RETURN_IF_ERROR(
-      older.read([rows](const kv::Row& row) { return rows->Append(row.id, row.content); }));
-  LOCKSTEP_RETURN_IF_ERROR(rows->Flush());
-  LOCKSTEP_RETURN_IF_ERROR(DropTables(connection, format));
-  LOCKSTEP_RETURN_IF_ERROR(connection.Execute(tables.back().sql));
+  LOCKSTEP_RETURN_IF_ERROR(copy());
+  LOCKSTEP_RETURN_IF_ERROR(DropTables(connection, from));
+  LOCKSTEP_RETURN_IF_ERROR(connection.Execute(to.tables.back().sql));
   LOCKSTEP_ASSIGN_OR_RETURN(Statement insert, connection.Prepare(kInsertSummary));
-  LOCKSTEP_RETURN_IF_ERROR(WriteSummary(older.stored, &insert));
-  return older.stored;
+  return WriteSummary(stored, &insert);
 }
 
 absl::Status DropTables(const Connection& connection, const Format& format) {

@@ -27,12 +27,21 @@ struct OlderState {
 };
 
 // The whole state of a file of this older format, every row checked.
-absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const Format& format);
+absl::StatusOr<kv::Image> ReadOlderState(const Connection& connection, const std::string& vfs,
+                                         const Format& format);
 
 // Turns the tables of such a file into those of today, in the open transaction, and returns what
 // `summary` then says. It takes as much room as the data. `rows` writes to side A.
-absl::StatusOr<StoredSummary> LiftTables(const Connection& connection, const Format& format,
-                                         BlockWriter* rows);
+absl::StatusOr<StoredSummary> LiftTables(const Connection& connection, const std::string& vfs,
+                                         const Format& format, BlockWriter* rows);
+
+// `stored` once its data is on side A, and nothing is received.
+StoredSummary OnSideA(StoredSummary stored);
+
+// Replaces the tables of `from` with those of `to`, in the open transaction. Both are there while `copy` runs.
+// REQUIRES: the table `summary` of `to` is that of today.
+absl::Status ReplaceTables(const Connection& connection, const Format& from, const Format& to,
+                           const StoredSummary& stored, const std::function<absl::Status()>& copy);
 
 // Removes all tables of `format`, in the open transaction.
 absl::Status DropTables(const Connection& connection, const Format& format);

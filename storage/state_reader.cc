@@ -11,8 +11,7 @@ absl::StatusOr<std::unique_ptr<StateReader>> StateReader::Open(const std::string
   LOCKSTEP_RETURN_IF_ERROR(connection->Execute("BEGIN"));
   // The first row that is read fixes what the transaction sees.
   LOCKSTEP_ASSIGN_OR_RETURN(StoredSummary stored, ReadSummary(*connection));
-  return std::unique_ptr<StateReader>(
-      new StateReader(std::move(connection), vfs, std::move(stored)));
+  return std::unique_ptr<StateReader>(new StateReader(std::move(connection), std::move(stored)));
 }
 
 }  // namespace lockstep::storage

@@ -12,7 +12,7 @@
 #include "absl/status/statusor.h"
 #include "core/kv/types.h"
 #include "storage/sqlite.h"
-#include "storage/state_blocks.h"
+#include "storage/state_rows.h"
 #include "storage/state_tables.h"
 
 namespace lockstep::storage {
@@ -35,10 +35,10 @@ class StateReader {
   const RowView& row() const { return rows_.row(); }
 
  private:
-  StateReader(std::unique_ptr<Connection> connection, const std::string& vfs, StoredSummary stored)
+  StateReader(std::unique_ptr<Connection> connection, StoredSummary stored)
       : connection_(std::move(connection)),
         stored_(std::move(stored)),
-        rows_(*connection_, vfs, stored_.side) {}
+        rows_(*connection_, stored_.side) {}
 
   std::unique_ptr<Connection> connection_;
   const StoredSummary stored_;

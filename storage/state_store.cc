@@ -10,36 +10,34 @@
 #include "core/assert.h"
 #include "core/kv/machine.h"
 #include "core/kv/part.h"
-#include "storage/block_file.h"
 #include "storage/database_file.h"
+#include "storage/free_space.h"
 #include "storage/raw_file.h"
 #include "storage/sqlite.h"
 #include "storage/state_blocks.h"
 #include "storage/state_format_3.h"
+#include "storage/state_format_6.h"
 #include "storage/state_lift.h"
+#include "storage/state_rows.h"
 #include "storage/state_tables.h"
 #include "storage/state_view.h"
 #include "storage/status.h"
+#include "storage/value_reader.h"
 
 namespace lockstep::storage {
 namespace {
 
 // Apply() moves the write-ahead log into the file once it has this many pages, 4 MiB.
 constexpr int kWalPagesWorthMoving = 1000;
-// It does so earlier if so much was removed, or a sixteenth of the file: only then is it
-// known that nobody sees it any more, and that its room can be used.
-constexpr std::uint64_t kRemovedBytesMin = 64 << 10;
-constexpr std::uint64_t kRemovedBytesMax = 4 << 20;
-
-// state.db is written anew if more than half of it is empty, and at least so much.
-constexpr std::uint64_t kEmptyBytesMin = 1 << 20;
+// It waits so long for loads in flight. A snapshot's view lasts longer, and is not waited for to its end.
+constexpr std::uint64_t kLoadWaitMs = 50;
 
 struct Statements {
-  Statements(const Connection& connection, BlockFile* blocks)
+  explicit Statements(const Connection& connection)
       : transaction(connection),
         set_summary(connection.Declare(kUpdateSummary)),
-        a(connection, Side::kA, blocks),
-        b(connection, Side::kB, blocks) {}
+        a(connection, Side::kA),
+        b(connection, Side::kB) {}
 
   BlockWriter& At(Side side) { return side == Side::kA ? a : b; }
 
@@ -76,18 +74,16 @@ class StateStore::Impl {
   bool made() const { return made_; }
   Incarnation incarnation() const { return incarnation_; }
   std::uint64_t found_format() const { return found_format_; }
-  std::uint64_t size_bytes() const {
-    return writer_->size_bytes() + (block_file_ != nullptr ? block_file_->size_bytes() : 0);
-  }
-  absl::StatusOr<std::uint64_t> FreeBytes() const;
+  std::uint64_t size_bytes() const { return writer_->size_bytes(); }
+  absl::StatusOr<std::uint64_t> FreeBytes() const { return FreeBytesOf(*writer_); }
 
   absl::Status SetMade();
   absl::Status Create(const FirstStart& first);
   absl::StatusOr<kv::Image> Load();
-  absl::StatusOr<std::unique_ptr<kv::Machine>> LoadMachine();
+  absl::StatusOr<std::unique_ptr<kv::Machine>> LoadMachine(std::uint64_t verified_bytes_max);
   absl::Status MakeDurable();
   absl::Status StartWriting();
-  absl::Status Lower();
+  absl::Status Lower(Release release);
   absl::Status Apply(const kv::Delta& delta);
   absl::StatusOr<PartOutcome> StorePart(const raft::SnapshotPart& part);
   raft::ReceivedParts received() const { return stored_.received; }
@@ -95,23 +91,23 @@ class StateStore::Impl {
   absl::Status EmptyWal();
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted);
   absl::Status CloseView();
+  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows);
+  absl::Status Maintain(const Maintenance& maintenance);
 
  private:
   absl::Status TryCreate(const FirstStart& first);
   absl::Status TrySetMade();
   absl::StatusOr<kv::Image> TryLoad();
-  absl::StatusOr<std::unique_ptr<kv::Machine>> TryLoadMachine();
+  absl::StatusOr<std::unique_ptr<kv::Machine>> TryLoadMachine(bool verifies);
   absl::Status TryStartWriting();
   // Gives the file today's format.
   absl::Status Lift();
-  absl::Status TryLower();
+  absl::Status TryLower(const Format& format);
+  absl::Status Scrub(std::uint64_t bytes);
+  absl::Status TryMaintain(const Maintenance& maintenance);
   absl::Status TryApply(const kv::Delta& delta);
   absl::StatusOr<PartOutcome> TryStorePart(const raft::SnapshotPart& part);
   absl::Status TryForgetParts();
-  // Of the file's pages. REQUIRES: statements_ != nullptr.
-  absl::StatusOr<std::uint64_t> EmptyBytes() const;
-  // Takes back most of the room that a lift leaves behind.
-  absl::Status ShrinkIfEmpty();
   absl::StatusOr<Transaction> Begin();
   // Makes what `stored` says durable together with all that the transaction has written.
   absl::Status Commit(const StoredSummary& stored, Transaction* transaction);
@@ -137,14 +133,17 @@ class StateStore::Impl {
 
   // Alone and with the lock before StartWriting(); afterwards beside view_, which closes first.
   std::unique_ptr<Connection> writer_;
-  std::unique_ptr<BlockFile> block_file_;   // null before StartWriting()
-  std::unique_ptr<Statements> statements_;  // as that
+  std::unique_ptr<Statements> statements_;  // null before StartWriting()
+  std::uint64_t scrubbed_ = 0;              // the last row that was verified in this pass
 
   absl::Status failure_;
 
   // The reading thread's own: opened by the first ReadPart().
   std::unique_ptr<StateView> view_;
   absl::Status view_failure_;
+
+  // The loading thread's own: opened by the first LoadValues().
+  std::unique_ptr<ValueReader> values_;
 };
 
 absl::Status StateStore::Impl::Remember(absl::Status status, absl::Status* failure) const {
@@ -202,41 +201,48 @@ absl::StatusOr<kv::Image> StateStore::Impl::Load() {
   CORE_ASSERT(!is_new_ && statements_ == nullptr);
   LOCKSTEP_RETURN_IF_ERROR(failure_);
   absl::StatusOr<kv::Image> image =
-      format_ == &StateFormat() ? TryLoad() : ReadOlderState(*writer_, *format_);
+      format_ == &StateFormat() ? TryLoad() : ReadOlderState(*writer_, vfs_, *format_);
   LOCKSTEP_RETURN_IF_ERROR(Remember(image.status()));
   loaded_ = true;
   return image;
 }
 
 absl::StatusOr<kv::Image> StateStore::Impl::TryLoad() {
+  LOCKSTEP_RETURN_IF_ERROR(CheckTree(*writer_));
   LOCKSTEP_ASSIGN_OR_RETURN(stored_, ReadSummary(*writer_));
-  LOCKSTEP_ASSIGN_OR_RETURN(StoredRows data, ReadRows(*writer_, vfs_, stored_.side, stored_.rows));
+  LOCKSTEP_ASSIGN_OR_RETURN(StoredRows data, ReadRows(*writer_, stored_.side, stored_.rows));
   blocks_ = std::move(data.blocks);
   return kv::Image{stored_.summary, stored_.membership, std::move(data.rows)};
 }
 
-absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::LoadMachine() {
+absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::LoadMachine(
+    std::uint64_t verified_bytes_max) {
   CORE_ASSERT(!is_new_ && statements_ == nullptr);
   LOCKSTEP_RETURN_IF_ERROR(failure_);
-  absl::StatusOr<std::unique_ptr<kv::Machine>> machine = TryLoadMachine();
+  absl::StatusOr<std::unique_ptr<kv::Machine>> machine =
+      TryLoadMachine(size_bytes() <= verified_bytes_max);
   LOCKSTEP_RETURN_IF_ERROR(Remember(machine.status()));
   loaded_ = true;
   return machine;
 }
 
-absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::TryLoadMachine() {
+absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::Impl::TryLoadMachine(bool verifies) {
   std::string error;
   if (format_ != &StateFormat()) {
-    LOCKSTEP_ASSIGN_OR_RETURN(kv::Image image, ReadOlderState(*writer_, *format_));
+    LOCKSTEP_ASSIGN_OR_RETURN(kv::Image image, ReadOlderState(*writer_, vfs_, *format_));
     std::optional<kv::Machine> machine = kv::Machine::FromImage(std::move(image), &error);
     return machine.has_value() ? absl::StatusOr<std::unique_ptr<kv::Machine>>(
                                      std::make_unique<kv::Machine>(*std::move(machine)))
                                : Damage(*writer_, error);
   }
+  if (verifies) {
+    LOCKSTEP_RETURN_IF_ERROR(CheckTree(*writer_));
+  }
   LOCKSTEP_ASSIGN_OR_RETURN(stored_, ReadSummary(*writer_));
-  LOCKSTEP_ASSIGN_OR_RETURN(StoredMachine data,
-                            ReadMachine(*writer_, vfs_, stored_.side, stored_.rows, stored_.summary,
-                                        stored_.membership, &error));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      StoredMachine data,
+      ReadMachine(*writer_, stored_.side, stored_.rows, stored_.summary, stored_.membership,
+                  verifies ? Values::kVerified : Values::kSkipped, &error));
   if (data.machine == nullptr) {
     return Damage(*writer_, error);
   }
@@ -272,72 +278,101 @@ absl::Status StateStore::Impl::TryStartWriting() {
   LOCKSTEP_RETURN_IF_ERROR(SetDurable(*writer_));
   LOCKSTEP_RETURN_IF_ERROR(CheckWalMode(*writer_));
   LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("cell_size_check", "ON", "1"));
+  // A log that one large transaction or a long view has blown up is cut back when it starts over.
+  LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("journal_size_limit", "134217728", "134217728"));
   writer_->CountWalPages();
-  std::vector<BlockPlace> places;
-  if (format_ == &StateFormat()) {
-    LOCKSTEP_ASSIGN_OR_RETURN(places, ReadPlaces(*writer_));
-  }
-  LOCKSTEP_ASSIGN_OR_RETURN(block_file_, BlockFile::Open(path, vfs_, std::move(places)));
-  statements_ = std::make_unique<Statements>(*writer_, block_file_.get());
+  statements_ = std::make_unique<Statements>(*writer_);
   if (format_ != &StateFormat()) {
     LOCKSTEP_RETURN_IF_ERROR(Lift());
   } else {
     statements_->At(stored_.side).Resume(std::exchange(blocks_, {}));
   }
-  return ShrinkIfEmpty();
+  // Of format 6: a lift, or a downgrade that was interrupted, leaves it behind.
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_blocks, HasContent(path + kBlocksSuffix, vfs_));
+  return has_blocks ? RawFile::Delete(path + kBlocksSuffix, vfs_) : absl::OkStatus();
 }
 
 absl::Status StateStore::Impl::Lift() {
+  LOCKSTEP_RETURN_IF_ERROR(EnableShrinking(*writer_));
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
   LOCKSTEP_ASSIGN_OR_RETURN(StoredSummary stored,
-                            LiftTables(*writer_, *format_, &statements_->At(Side::kA)));
+                            LiftTables(*writer_, vfs_, *format_, &statements_->At(Side::kA)));
   LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, StateFormat(), identity_, incarnation_, made_));
-  LOCKSTEP_RETURN_IF_ERROR(block_file_->Sync());
   LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
-  block_file_->Commit();
   stored_ = std::move(stored);
   format_ = &StateFormat();
   return writer_->CheckpointWal();
 }
 
-absl::Status StateStore::Impl::ShrinkIfEmpty() {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t empty, EmptyBytes());
-  if (empty < kEmptyBytesMin || empty < writer_->size_bytes() / 2) {
-    return absl::OkStatus();
-  }
-  LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("temp_store", "MEMORY", "2"));
-  const absl::Status shrunk = writer_->Execute("VACUUM");  // all or nothing
-  if (absl::IsResourceExhausted(shrunk)) {
-    return absl::OkStatus();  // the room is used when the file has more to hold
-  }
-  LOCKSTEP_RETURN_IF_ERROR(shrunk);
-  return writer_->CheckpointWal();
-}
-
-absl::Status StateStore::Impl::Lower() {
+absl::Status StateStore::Impl::Lower(Release release) {
   CORE_ASSERT(loaded_ && statements_ == nullptr);
   LOCKSTEP_RETURN_IF_ERROR(failure_);
-  if (format_ == &StateFormat3()) {
+  const Format& format = release == Release::k01 ? StateFormat3() : StateFormat6();
+  if (format_->version <= format.version) {
     return absl::OkStatus();
   }
   written_ = true;
   LOCKSTEP_RETURN_IF_ERROR(MakeDurable());
-  return Remember(TryLower());
+  return Remember(TryLower(format));
 }
 
-absl::Status StateStore::Impl::TryLower() {
+absl::Status StateStore::Impl::TryLower(const Format& format) {
   LOCKSTEP_RETURN_IF_ERROR(writer_->EmptyWal(wal_frames_));
   TransactionStatements statements(*writer_);
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Transaction::Begin(&statements));
-  LOCKSTEP_RETURN_IF_ERROR(LowerTablesTo3(*writer_, vfs_));
-  LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, StateFormat3(), identity_, incarnation_, made_));
+  if (format_ != &StateFormat()) {
+    BlockWriter rows(*writer_, Side::kA);
+    LOCKSTEP_RETURN_IF_ERROR(LiftTables(*writer_, vfs_, *format_, &rows).status());
+  }
+  const bool has_blocks = &format == &StateFormat6();
+  LOCKSTEP_RETURN_IF_ERROR(has_blocks ? LowerTablesTo6(*writer_, vfs_) : LowerTablesTo3(*writer_));
+  LOCKSTEP_RETURN_IF_ERROR(SetFormat(*writer_, format, identity_, incarnation_, made_));
   LOCKSTEP_RETURN_IF_ERROR(transaction.Commit());
-  format_ = &StateFormat3();
-  // The file has all. That its blocks are gone need not be durable.
-  LOCKSTEP_ASSIGN_OR_RETURN(const RawFile blocks,
-                            RawFile::Create(writer_->path() + kBlocksSuffix, vfs_));
-  LOCKSTEP_RETURN_IF_ERROR(blocks.Truncate(0));
+  format_ = &format;
+  if (!has_blocks) {
+    LOCKSTEP_RETURN_IF_ERROR(RawFile::Delete(writer_->path() + kBlocksSuffix, vfs_));
+  }
   return writer_->SetKeepWalOnClose(false);
+}
+
+absl::Status StateStore::Impl::Maintain(const Maintenance& maintenance) {
+  LOCKSTEP_RETURN_IF_ERROR(failure_);
+  CORE_ASSERT(statements_ != nullptr);
+  return Remember(TryMaintain(maintenance));
+}
+
+absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
+  if (maintenance.scrub_bytes > 0) {
+    LOCKSTEP_RETURN_IF_ERROR(Scrub(maintenance.scrub_bytes));
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_shrunk, Shrink(*writer_));
+  return has_shrunk ? writer_->RestartWal(kLoadWaitMs, kForeignLockMsMax) : absl::OkStatus();
+}
+
+absl::Status StateStore::Impl::Scrub(std::uint64_t bytes) {
+  if (scrubbed_ == 0) {
+    // Or a small file would be read from SQLite's cache for ever.
+    LOCKSTEP_RETURN_IF_ERROR(writer_->Execute("PRAGMA shrink_memory"));
+  }
+  RowReader reader(*writer_, stored_.side, Values::kVerified);
+  reader.Start(scrubbed_);
+  for (std::uint64_t read = 0; read < bytes; read += BytesInBlock(reader.row())) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool more, reader.Next());
+    scrubbed_ = more ? reader.row().id : 0;
+    if (!more) {
+      break;
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<Bytes>> StateStore::Impl::LoadValues(
+    std::span<const std::uint64_t> rows) {
+  if (values_ == nullptr) {
+    LOCKSTEP_ASSIGN_OR_RETURN(auto connection, ConnectToRead(writer_->path(), vfs_));
+    values_ = std::make_unique<ValueReader>(std::move(connection));
+  }
+  return values_->Read(rows);
 }
 
 absl::Status StateStore::Impl::Apply(const kv::Delta& delta) {
@@ -372,22 +407,12 @@ absl::Status StateStore::Impl::EmptyWal() {
 }
 
 absl::Status StateStore::Impl::MoveWal() {
-  const std::uint64_t removed = block_file_->removed_bytes();
-  const std::uint64_t removed_max =
-      std::clamp(block_file_->size_bytes() / 16, kRemovedBytesMin, kRemovedBytesMax);
-  if (writer_->wal_pages() < kWalPagesWorthMoving && removed < removed_max) {
-    return absl::OkStatus();
-  }
-  LOCKSTEP_RETURN_IF_ERROR(writer_->CheckpointWal());
-  // SQLite moves no page that a view needs to be as it was: where it has moved all, there is no view of before.
-  if (writer_->wal_pages() == 0) {
-    block_file_->Reclaim();
-  }
-  return absl::OkStatus();
+  return writer_->wal_pages() < kWalPagesWorthMoving
+             ? absl::OkStatus()
+             : writer_->RestartWal(kLoadWaitMs, kForeignLockMsMax);
 }
 
 absl::StatusOr<Transaction> StateStore::Impl::Begin() {
-  block_file_->Rollback();
   return Transaction::Begin(&statements_->transaction);
 }
 
@@ -434,10 +459,10 @@ absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotP
     return outcome;
   }
 
-  // Complete: what is on the disk is looked at, not what was sent.
+  // Complete: the index on the disk is looked at. Its digests were computed here from what was sent.
   LOCKSTEP_ASSIGN_OR_RETURN(StoredMachine data,
-                            ReadMachine(*writer_, vfs_, side, stored.received_rows, sent->summary,
-                                        sent->membership, &outcome.rejected));
+                            ReadMachine(*writer_, side, stored.received_rows, sent->summary,
+                                        sent->membership, Values::kSkipped, &outcome.rejected));
   if (data.machine == nullptr) {
     return outcome;
   }
@@ -465,24 +490,9 @@ absl::Status StateStore::Impl::TryForgetParts() {
 
 absl::Status StateStore::Impl::Commit(const StoredSummary& stored, Transaction* transaction) {
   LOCKSTEP_RETURN_IF_ERROR(WriteSummary(stored, &statements_->set_summary));
-  LOCKSTEP_RETURN_IF_ERROR(block_file_->Sync());
   LOCKSTEP_RETURN_IF_ERROR(transaction->Commit());
-  block_file_->Commit();
   stored_ = stored;
   return absl::OkStatus();
-}
-
-absl::StatusOr<std::uint64_t> StateStore::Impl::FreeBytes() const {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t empty, EmptyBytes());
-  return empty + block_file_->free_bytes();
-}
-
-absl::StatusOr<std::uint64_t> StateStore::Impl::EmptyBytes() const {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t pages,
-                            writer_->QueryInteger("PRAGMA freelist_count"));
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t page_bytes,
-                            writer_->QueryInteger("PRAGMA page_size"));
-  return pages * page_bytes;
 }
 
 absl::StatusOr<raft::SnapshotPart> StateStore::Impl::ReadPart(const raft::PartWanted& wanted) {
@@ -522,12 +532,19 @@ absl::Status StateStore::Create(const FirstStart& first) { return impl_->Create(
 Incarnation StateStore::incarnation() const { return impl_->incarnation(); }
 std::uint64_t StateStore::found_format() const { return impl_->found_format(); }
 absl::StatusOr<kv::Image> StateStore::Load() { return impl_->Load(); }
-absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::LoadMachine() {
-  return impl_->LoadMachine();
+absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::LoadMachine(
+    std::uint64_t verified_bytes_max) {
+  return impl_->LoadMachine(verified_bytes_max);
 }
 absl::Status StateStore::MakeDurable() { return impl_->MakeDurable(); }
 absl::Status StateStore::StartWriting() { return impl_->StartWriting(); }
-absl::Status StateStore::Lower() { return impl_->Lower(); }
+absl::Status StateStore::Lower(Release release) { return impl_->Lower(release); }
+absl::StatusOr<std::vector<Bytes>> StateStore::LoadValues(std::span<const std::uint64_t> rows) {
+  return impl_->LoadValues(rows);
+}
+absl::Status StateStore::Maintain(const Maintenance& maintenance) {
+  return impl_->Maintain(maintenance);
+}
 absl::Status StateStore::Apply(const kv::Delta& delta) { return impl_->Apply(delta); }
 absl::StatusOr<PartOutcome> StateStore::StorePart(const raft::SnapshotPart& part) {
   return impl_->StorePart(part);

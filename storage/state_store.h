@@ -1,10 +1,10 @@
-// state.db: a node's data as of one applied index, on SQLite (design §4), with state.db-blocks beside it, which has
-// the contents. It is the node's snapshot: brought up to date by what changed since the last checkpoint.
+// state.db: a node's data as of one applied index, on SQLite (design §4).
+// It is the node's snapshot: brought up to date by what changed since the last checkpoint.
 //
-// LAYOUT  (PRAGMA application_id = "LKst", user_version = 6; see also storage/database_file.h)
-//   placed_a, removed_a
-//                   the rows of the data (core/kv/rows.h), in blocks (storage/state_blocks.h)
-//   placed_b, removed_b
+// LAYOUT  (PRAGMA application_id = "LKst", user_version = 7; see also storage/database_file.h)
+//   index_a, values_a, gone_a
+//                   the rows of the data (core/kv/rows.h), in blocks (storage/block_format.h)
+//   index_b, values_b, gone_b
 //                   the same again
 //   summary         one row
 //     one             INTEGER  always 1
@@ -28,8 +28,11 @@
 #define LOCKSTEP_STORAGE_STATE_STORE_H_
 
 #include <cstdint>
+#include <limits>
 #include <memory>
+#include <span>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -47,7 +50,9 @@ namespace lockstep::storage {
 inline constexpr std::uint64_t kForeignLockMsMax = 60'000;
 
 // The format above: state.db's `user_version`.
-inline constexpr std::uint64_t kStateFormatVersion = 6;
+inline constexpr std::uint64_t kStateFormatVersion = 7;
+
+enum class Release : std::uint8_t { k01, k02 };
 
 // The steps of a start, in this order: Open(); Create() if is_new(), else Load() or
 // LoadMachine(); StartWriting(); then any number of the rest. Nothing before StartWriting() changes
@@ -56,7 +61,7 @@ inline constexpr std::uint64_t kStateFormatVersion = 6;
 // (NodeStore does all of this for both files of a node.)
 //
 // THREADS  One thread at a time; but ReadPart() and CloseView() may be another thread's at the same
-// time, once StartWriting() has returned. Errors are those of storage/sqlite.h.
+// time, and LoadValues() a third one's, once StartWriting() has returned. Errors are those of storage/sqlite.h.
 class StateStore {
  public:
   // Opens state.db at `path` in the SQLite VFS `vfs` (empty: the default one). If there is no such
@@ -92,8 +97,10 @@ class StateStore {
   // The whole state, every row checked. DataLoss names the file, the table and the row.
   // REQUIRES: !is_new(), and StartWriting() was not called.
   absl::StatusOr<kv::Image> Load();
-  // The same as it is in memory, where it never is twice. DataLoss also if the rows contradict each other.
-  absl::StatusOr<std::unique_ptr<kv::Machine>> LoadMachine();
+  // The state machine, without its values unless the file has an older format. DataLoss also if the rows contradict
+  // each other. Reads only the index if the file has more than `verified_bytes_max`; otherwise it verifies all of it.
+  absl::StatusOr<std::unique_ptr<kv::Machine>> LoadMachine(
+      std::uint64_t verified_bytes_max = std::numeric_limits<std::uint64_t>::max());
 
   // As LogStore::MakeDurable(); SetMade() does so first, too.
   absl::Status MakeDurable();
@@ -101,9 +108,9 @@ class StateStore {
   // REQUIRES: Create(), Load() or LoadMachine() has succeeded.
   absl::Status StartWriting();
 
-  // Gives the file the format of the first release (storage/state_format_3.h), in place of
-  // StartWriting(): all or nothing, durable when it returns. REQUIRES: as there.
-  absl::Status Lower();
+  // Gives the file the format of an earlier release, in place of StartWriting(): all or nothing, durable when it
+  // returns. REQUIRES: as there.
+  absl::Status Lower(Release release);
 
   // Turns the stored state into the one that `delta` leads to. All or nothing; durable when it
   // returns. On an error the store can no longer be used.
@@ -137,11 +144,17 @@ class StateStore {
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted);
   absl::Status CloseView();
 
-  // Of what holds nothing in both files: it is used before they grow.
+  // As ValueReader::Read(). REQUIRES: StartWriting() has succeeded.
+  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows);
+
+  // On an error as Apply(). REQUIRES: StartWriting() has succeeded.
+  absl::Status Maintain(const Maintenance& maintenance);
+
+  // Of what holds nothing in the file: it is used before the file grows.
   // REQUIRES: StartWriting() has succeeded.
   absl::StatusOr<std::uint64_t> FreeBytes() const;
 
-  // Of the files and the write-ahead log.
+  // Of the file and the write-ahead log.
   std::uint64_t size_bytes() const;
 
  private:

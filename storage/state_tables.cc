@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "storage/checksum.h"
-#include "storage/state_format_3.h"
+#include "storage/state_format_6.h"
 #include "storage/state_store.h"
 #include "storage/status.h"
 
@@ -55,19 +55,23 @@ const char kUpdateSummary[] =
     "checksum = ? WHERE one = 1";
 
 const Format& StateFormat() {
-  constexpr char kBlockColumns[] =
-      "(id INTEGER PRIMARY KEY, place INTEGER NOT NULL, bytes INTEGER NOT NULL, checksum INTEGER "
-      "NOT NULL)";
+  constexpr char kIndexColumns[] =
+      "(id INTEGER PRIMARY KEY, rows BLOB NOT NULL, values_checksum INTEGER NOT NULL, checksum "
+      "INTEGER NOT NULL)";
+  constexpr char kValuesColumns[] = "(id INTEGER PRIMARY KEY, content BLOB NOT NULL)";
   static const Format format = {
       .name = "state of Lockstep (state.db)",
       .application_id = kStateApplicationId,
       .version = kStateFormatVersion,
-      .tables = {{"placed_a", absl::StrCat("CREATE TABLE placed_a", kBlockColumns)},
-                 {"removed_a", absl::StrCat("CREATE TABLE removed_a", kGoneRowsColumns)},
-                 {"placed_b", absl::StrCat("CREATE TABLE placed_b", kBlockColumns)},
-                 {"removed_b", absl::StrCat("CREATE TABLE removed_b", kGoneRowsColumns)},
+      .tables = {{"index_a", absl::StrCat("CREATE TABLE index_a", kIndexColumns)},
+                 {"values_a", absl::StrCat("CREATE TABLE values_a", kValuesColumns)},
+                 {"gone_a", absl::StrCat("CREATE TABLE gone_a", kGoneRowsColumns)},
+                 {"index_b", absl::StrCat("CREATE TABLE index_b", kIndexColumns)},
+                 {"values_b", absl::StrCat("CREATE TABLE values_b", kValuesColumns)},
+                 {"gone_b", absl::StrCat("CREATE TABLE gone_b", kGoneRowsColumns)},
                  {"summary", kSummaryTable}},
-      .older = &StateFormat3()};
+      .older = &StateFormat6(),
+      .holds_values = true};
   return format;
 }
 

@@ -1,5 +1,5 @@
 // The tables of state.db, and its summary (their layout: storage/state_store.h). What is in the
-// other tables: storage/state_blocks.h.
+// other tables: storage/block_format.h.
 
 #ifndef LOCKSTEP_STORAGE_STATE_TABLES_H_
 #define LOCKSTEP_STORAGE_STATE_TABLES_H_
@@ -42,7 +42,7 @@ absl::StatusOr<StoredSummary> ReadSummary(const Connection& connection);
 // Runs a statement whose parameters are the columns in the order of the table, but for the first.
 absl::Status WriteSummary(const StoredSummary& stored, Statement* statement);
 extern const char kSummaryTable[];     // makes it
-extern const char kGoneRowsColumns[];  // of removed_a and removed_b
+extern const char kGoneRowsColumns[];  // of gone_a and gone_b
 extern const char kInsertSummary[];
 extern const char kUpdateSummary[];
 

@@ -20,7 +20,7 @@ absl::StatusOr<std::unique_ptr<Connection>> ConnectToRead(const std::string& pat
 absl::StatusOr<std::unique_ptr<StateView>> StateView::Open(const std::string& path,
                                                            const std::string& vfs) {
   LOCKSTEP_ASSIGN_OR_RETURN(auto connection, ConnectToRead(path, vfs));
-  return std::unique_ptr<StateView>(new StateView(std::move(connection), vfs));
+  return std::unique_ptr<StateView>(new StateView(std::move(connection)));
 }
 
 absl::Status StateView::Close() {
@@ -37,7 +37,7 @@ absl::Status StateView::Begin(std::uint64_t number) {
   number_ = number;
   // The first row that is read fixes what this transaction sees.
   LOCKSTEP_ASSIGN_OR_RETURN(stored_, ReadSummary(*connection_));
-  rows_ = RowReader(*connection_, vfs_, stored_.side);
+  rows_ = RowReader(*connection_, stored_.side);
   return absl::OkStatus();
 }
 

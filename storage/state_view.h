@@ -1,8 +1,8 @@
 // What state.db held at one moment, read part by part while it is written to.
 //
 // A view is a read transaction of a connection of its own. As long as it lasts, SQLite cannot move
-// what was written since from the write-ahead log into the file, nor is the room of what was removed
-// since used again (storage/block_file.h): both files grow by all that is written. raft::Config bounds
+// what was written since from the write-ahead log into the file, so that log grows by all
+// that is written. raft::Config bounds
 // how long a view is kept and how much may be written meanwhile.
 
 #ifndef LOCKSTEP_STORAGE_STATE_VIEW_H_
@@ -16,7 +16,7 @@
 #include "absl/status/statusor.h"
 #include "core/raft/message.h"
 #include "storage/sqlite.h"
-#include "storage/state_blocks.h"
+#include "storage/state_rows.h"
 #include "storage/state_tables.h"
 
 namespace lockstep::storage {
@@ -38,12 +38,10 @@ class StateView {
   absl::Status Close();
 
  private:
-  StateView(std::unique_ptr<Connection> connection, std::string vfs)
-      : connection_(std::move(connection)), vfs_(std::move(vfs)) {}
+  explicit StateView(std::unique_ptr<Connection> connection) : connection_(std::move(connection)) {}
   absl::Status Begin(std::uint64_t number);
 
   std::unique_ptr<Connection> connection_;
-  const std::string vfs_;
   std::uint64_t number_ = 0;  // of the view; 0: there is none
   StoredSummary stored_;      // of it
   RowReader rows_;

@@ -42,6 +42,14 @@ absl::StatusOr<raft::SnapshotPart> StoreDisk::ReadPart(const raft::PartWanted& w
   return store_.state().ReadPart(wanted);
 }
 
+absl::StatusOr<std::vector<Bytes>> StoreDisk::LoadValues(std::span<const std::uint64_t> rows) {
+  return store_.state().LoadValues(rows);
+}
+
+absl::Status StoreDisk::Maintain(const Maintenance& maintenance) {
+  return LookIntoState(store_.state().Maintain(maintenance));
+}
+
 absl::Status StoreDisk::CloseView() { return store_.state().CloseView(); }
 
 }  // namespace lockstep::storage

@@ -23,6 +23,8 @@ class StoreDisk : public Disk {
   absl::Status ForgetParts() final;
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted) final;
   absl::Status CloseView() final;
+  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows) final;
+  absl::Status Maintain(const Maintenance& maintenance) final;
 
  protected:
   // So much is free within state.db now. On the thread that has changed it; Space() may run on

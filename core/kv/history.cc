@@ -47,14 +47,15 @@ class RowsAhead {
     history_.ExpectKey(At(given_ + kRows / 2).hash);
     history_.ExpectVersion(At(given_ + kRows / 4).hash);
     const Kept& kept = At(given_++);
-    view_ = {kept.id, kept.content};
+    view_ = kept.row;
+    view_.content = kept.content;
     return &view_;
   }
 
  private:
   static constexpr std::uint64_t kRows = 16;
   struct Kept {
-    std::uint64_t id = 0;
+    RowView row;
     std::string content;
     std::uint64_t hash = 0;
   };
@@ -62,7 +63,7 @@ class RowsAhead {
   Kept& At(std::uint64_t number) { return kept_[number % (kRows + 1)]; }
   void Keep(const RowView& row) {
     Kept& kept = At(read_++);
-    kept.id = row.id;
+    kept.row = row;
     kept.content.assign(row.content);
     const std::optional<KeyRowView> read = ReadKeyRow(row);
     kept.hash = read.has_value() ? History::HashOf(read->key) : 0;
@@ -85,6 +86,8 @@ std::uint64_t History::HashOf(std::string_view key) { return ChecksumOf(key); }
 History& History::operator=(History&& other) noexcept {
   if (this == &other) return *this;
   std::swap(versions_, other.versions_);
+  std::swap(cache_, other.cache_);
+  std::swap(key_bytes_, other.key_bytes_);
   std::swap(index_, other.index_);
   std::swap(tree_, other.tree_);
   keeps_history_ = other.keeps_history_;
@@ -94,6 +97,7 @@ History& History::operator=(History&& other) noexcept {
   turns_ = std::exchange(other.turns_, {});
   live_bytes_ = other.live_bytes_;
   past_bytes_ = other.past_bytes_;
+  erased_bytes_ = other.erased_bytes_;
   last_carry_ = other.last_carry_;
   erased_carry_ = other.erased_carry_;
   digest_ = other.digest_;
@@ -115,9 +119,15 @@ History::~History() {
 const Version* History::Put(const Place& at, const RowId& id, std::string_view value,
                             const Bytes* source, LeaseId lease) {
   Key* key = const_cast<Key*>(FindKey(at));
+  KeyRowView row{.id = id,
+                 .key = at.key,
+                 .create_revision = id.revision,
+                 .version = 1,
+                 .lease = lease,
+                 .value = value};
   if (key == nullptr) {
-    key = Key::Make(at.key);
-    const Version* const made = Append(key, id, id.revision, 1, lease, value, source);
+    key = MakeKey(at.key);
+    const Version* const made = Append(key, row, source);
     index_.Insert(key);
     tree_.Insert(key, true);
     return made;
@@ -125,10 +135,11 @@ const Version* History::Put(const Place& at, const RowId& id, std::string_view v
   Version* const before = key->newest;
   if (before->is_delete()) {
     tree_.SetLiving(at.key, true);
-    return Append(key, id, id.revision, 1, lease, value, source);
+    return Append(key, row, source);
   }
-  const Version* const put =
-      Append(key, id, before->create_revision(), before->version() + 1, lease, value, source);
+  row.create_revision = before->create_revision();
+  row.version = before->version() + 1;
+  const Version* const put = Append(key, row, source);
   if (!keeps_history_) Erase(before);
   return put;
 }
@@ -142,26 +153,31 @@ void History::Delete(const Place& at, const RowId& id) {
     return;
   }
   tree_.SetLiving(at.key, false);
-  Append(key, id, {}, 0, {}, {}, nullptr);
+  Append(key, {.id = id, .key = at.key, .create_revision = {}, .lease = {}, .value = {}}, nullptr);
 }
 
-const Version* History::Append(Key* key, const RowId& id, Revision create_revision,
-                               std::uint64_t version, LeaseId lease, std::string_view value,
-                               const Bytes* source) {
+Key* History::MakeKey(std::string_view bytes) {
+  key_bytes_ += kKeyOverheadBytes + bytes.size();
+  return Key::Make(bytes);
+}
+
+const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* source,
+                               const RowView* stored) {
   if (key->newest != nullptr && !key->newest->is_delete()) {
     live_bytes_ -= key->newest->bytes();
     past_bytes_ += key->newest->bytes();
   }
-  Version* const added = versions_.Append(key, id, create_revision, version, lease, value, source);
-  added->digest = DigestOf(KeyRowView{.id = id,
-                                      .key = key->key(),
-                                      .create_revision = create_revision,
-                                      .version = version,
-                                      .lease = lease,
-                                      .value = value});
+  Version* const added = versions_.Append(key, row.id, row.create_revision, row.version, row.lease);
+  if (stored != nullptr && stored->value_bytes != 0) {
+    cache_.AddAbsent(added, stored->value_bytes);
+    added->digest = stored->digest;
+  } else {
+    cache_.Add(added, source == nullptr ? Bytes::Copy(row.value) : source->Part(row.value));
+    added->digest = DigestOf(row);
+  }
   digest_ += added->digest;
   (added->is_delete() ? past_bytes_ : live_bytes_) += added->bytes();
-  if (CarryOf(id) != 0) last_carry_ = std::max(last_carry_, added->row_id());
+  if (CarryOf(row.id) != 0) last_carry_ = std::max(last_carry_, added->row_id());
   if (keeps_history_ && IsTurn(*added)) turns_.push_back(added);
   return added;
 }
@@ -173,12 +189,15 @@ void History::Erase(Version* version) {
   const bool is_past = version->newer != nullptr || version->is_delete();
   (is_past ? past_bytes_ : live_bytes_) -= version->bytes();
   if (CarryOf(version->id()) != 0) erased_carry_ = std::max(erased_carry_, id);
+  erased_bytes_ += version->bytes();
+  cache_.Remove(version);
   versions_.Erase(version);
 }
 
 void History::Forget(Key* key) {
   tree_.Erase(key->key());
   index_.Erase(key);
+  key_bytes_ -= kKeyOverheadBytes + key->key().size();
   Key::Free(key);
 }
 
@@ -350,8 +369,9 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
     const std::optional<KeyRowView> read = ReadKeyRow(*row);
     if (!read.has_value()) {
       *error = "row " + std::to_string(row->id) + " cannot be read";
-    } else if (const char* const why = row->id <= last_id ? "is out of order or twice there"
-                                                          : history.Load(*read, revision, keys)) {
+    } else if (const char* const why = row->id <= last_id
+                                           ? "is out of order or twice there"
+                                           : history.Load(*read, *row, revision, keys)) {
       *error = "key row " + std::to_string(read->id.revision.value) + "." +
                std::to_string(read->id.sub) + " " + why;
     } else {
@@ -377,11 +397,12 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
                    [](const auto& a, const auto& b) { return a.first->key() < b.first->key(); });
   history.tree_.Build(keys);
   history.delta_id_ = history.LastIdOf(revision);
+  history.cache_.Stored(history.delta_id_);
   return is_read ? std::optional(std::move(history)) : std::nullopt;
 }
 
 // What is wrong with the row; null if nothing is. A new key is added to `keys`.
-const char* History::Load(const KeyRowView& row, Revision revision,
+const char* History::Load(const KeyRowView& row, const RowView& stored, Revision revision,
                           std::vector<std::pair<Key*, bool>>& keys) {
   if (row.id.revision > revision) return "is newer than the state's revision";
   const Key* const found = FindKey({row.key});
@@ -391,8 +412,8 @@ const char* History::Load(const KeyRowView& row, Revision revision,
   }
   if (row.version == 0 && !keeps_history_) return "is a delete, and no history is kept";
 
-  Key* const key = found == nullptr ? Key::Make(row.key) : const_cast<Key*>(found);
-  Append(key, row.id, row.create_revision, row.version, row.lease, row.value, nullptr);
+  Key* const key = found == nullptr ? MakeKey(row.key) : const_cast<Key*>(found);
+  Append(key, row, nullptr, &stored);
   if (found == nullptr) {
     index_.Insert(key);
     keys.emplace_back(key, true);

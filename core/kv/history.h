@@ -104,7 +104,7 @@ class History {
 
   // ---- Rows
 
-  // All of them, by id, rising.
+  // All of them, by id, rising. REQUIRES: cache().has_all().
   std::vector<Row> Rows() const;
   // Nullopt if no history is kept.
   std::optional<HistoryRow> Kept() const;
@@ -113,15 +113,18 @@ class History {
   std::uint64_t digest() const { return digest_; }  // sum of the digests of all rows
 
   std::size_t size() const { return tree_.living(); }  // keys that are there
-  std::size_t bytes() const { return versions_.bytes(); }
-  // See Versions.
-  std::vector<KeyValue> Share(const std::vector<const Version*>& versions) const {
-    return versions_.Share(versions);
-  }
+  // About the memory that keys and versions take, without their values.
+  std::size_t bytes() const { return versions_.bytes() + key_bytes_; }
+  // Not part of the state: readers restore values that were loaded.
+  ValueCache& cache() const { return cache_; }
+  // The rows up to this ID are in the deltas that were taken, or were there at construction.
+  std::uint64_t delta_id() const { return delta_id_; }
   void SetSegmentBytes(std::size_t bytes) { versions_.SetSegmentBytes(bytes); }
   // Of the current version of each key: what the quota counts. Unlike bytes() it falls with the delete
   // itself, and is equal on all replicas.
   std::uint64_t live_bytes() const { return live_bytes_; }
+  // Of all versions that were erased since construction.
+  std::uint64_t erased_bytes() const { return erased_bytes_; }
   // Of versions that are only history.
   std::uint64_t past_bytes() const { return past_bytes_; }
 
@@ -138,14 +141,18 @@ class History {
 
  private:
   static constexpr std::size_t kKeyBytesFetched = 32;
+  // A Key, its allocation, and its places in the two indexes.
+  static constexpr std::size_t kKeyOverheadBytes = 72;
 
   struct Hash {
     std::uint64_t operator()(std::string_view key) const { return HashOf(key); }
   };
 
   const Key* FindKey(const Place& at) const;
-  const Version* Append(Key* key, const RowId& id, Revision create_revision, std::uint64_t version,
-                        LeaseId lease, std::string_view value, const Bytes* source);
+  Key* MakeKey(std::string_view bytes);
+  // `stored` is the row that it is loaded from, if any.
+  const Version* Append(Key* key, const KeyRowView& row, const Bytes* source,
+                        const RowView* stored = nullptr);
   void Erase(Version* version);
   // A key without versions.
   void Forget(Key* key);
@@ -155,10 +162,12 @@ class History {
   std::uint64_t KeptFrom() const;
   // No row of this revision or an earlier one has a higher ID.
   std::uint64_t LastIdOf(Revision revision) const;
-  const char* Load(const KeyRowView& row, Revision revision,
+  const char* Load(const KeyRowView& row, const RowView& stored, Revision revision,
                    std::vector<std::pair<Key*, bool>>& keys);
 
   Versions versions_;
+  mutable ValueCache cache_;
+  std::size_t key_bytes_ = 0;
   KeyIndex<Key*, Hash> index_;
   KeyTree<Key> tree_;
 
@@ -170,6 +179,7 @@ class History {
   std::deque<const Version*> turns_;
   std::uint64_t live_bytes_ = 0;
   std::uint64_t past_bytes_ = 0;
+  std::uint64_t erased_bytes_ = 0;
   std::uint64_t last_carry_ = 0;    // the highest ID that a row with a carry has ever had
   std::uint64_t erased_carry_ = 0;  // HistoryRow::erased_carry
 

@@ -113,6 +113,14 @@ std::optional<LeaseId> Leases::Due(ClusterTime now) const {
   return is_due ? std::optional(expiries_.begin()->lease) : std::nullopt;
 }
 
+std::uint64_t Leases::KeysDue(ClusterTime now) const {
+  std::uint64_t keys = 0;
+  for (auto due = expiries_.begin(); due != expiries_.end() && due->at <= now; ++due) {
+    keys += KeysOf(due->lease).size();
+  }
+  return keys;
+}
+
 std::optional<ClusterTime> Leases::NextExpiry() const {
   return expiries_.empty() ? std::nullopt : std::optional(expiries_.begin()->at);
 }

@@ -53,6 +53,8 @@ class Leases {
   // One whose time has come at `now`; the one that was due first.
   std::optional<LeaseId> Due(ClusterTime now) const;
   std::optional<ClusterTime> NextExpiry() const;
+  // How many keys the leases have whose time has come at `now`.
+  std::uint64_t KeysDue(ClusterTime now) const;
 
   // With its keys; nullopt if there is none.
   std::optional<LeaseInfo> InfoOf(LeaseId lease) const;

@@ -10,6 +10,7 @@
 #include "core/kv/audit.h"
 #include "core/kv/command_view.h"
 #include "core/kv/digest.h"
+#include "core/kv/needed_values.h"
 #include "core/kv/tables.h"
 
 namespace lockstep::kv {
@@ -98,6 +99,29 @@ void Machine::Expect(const raft::Entry& entry) {
     transact->transaction.source = &entry.payload;
     store_.Expect(transact->transaction);
   }
+}
+
+const CommandView* Machine::CommandOf(const raft::Entry& entry) {
+  if (entry.kind != raft::EntryKind::kCommand) return nullptr;
+  const Expected& expected = ExpectedAt(entry.index);
+  if (expected.entry != &entry) Expect(entry);
+  return expected.is_read ? &expected.command : nullptr;
+}
+
+void Machine::RequireValues(const CommandView& command, ClusterTime time, bool is_awaited,
+                            ValueSet& values) const {
+  const auto* transact = std::get_if<TransactView>(&command);
+  if (transact == nullptr) return;
+  const std::uint64_t expiring = store_.leases().KeysDue(time);
+  kv::RequireValues(store_, transact->transaction,
+                    {.wants_results = is_awaited || Remembers(*transact),
+                     .is_uncertain = expiring > 0,
+                     .deleted_before = expiring},
+                    values);
+}
+
+void Machine::ForgetExpected() {
+  for (Expected& expected : expected_) expected.entry = nullptr;
 }
 
 const TransactionView* Machine::TransactionAhead(std::size_t entries) {
@@ -271,10 +295,14 @@ CommandResult Machine::Execute(const CloseSession& command) {
   return SessionClosed{sessions_.Close(command.session)};
 }
 
+// What writes nothing may be executed again: nobody needs to remember what it has read.
+bool Machine::Remembers(const TransactView& command) const {
+  return command.session != SessionId() &&
+         (rules() < raft::kRulesWithOwners || CanWrite(command.transaction));
+}
+
 CommandResult Machine::Execute(const TransactView& command, bool is_awaited) {
-  // What writes nothing may be executed again: nobody needs to remember what it has read.
-  const bool remembered = command.session != SessionId() &&
-                          (rules() < raft::kRulesWithOwners || CanWrite(command.transaction));
+  const bool remembered = Remembers(command);
   if (command.session != SessionId()) {
     std::optional<CommandResult> answer =
         sessions_.Admit(command.session, command.sequence, command.acknowledged, remembered, time_);

@@ -21,6 +21,7 @@
 #include "core/kv/sessions.h"
 #include "core/kv/store.h"
 #include "core/kv/types.h"
+#include "core/kv/value_set.h"
 #include "core/raft/message.h"
 
 namespace lockstep::kv {
@@ -53,7 +54,7 @@ class Machine {
   // answered with kUndecodable: identically on every replica. Nobody may look at the results of a
   // transaction unless `is_awaited`: they cost time. What it changes is appended to `audit`, if given.
   // REQUIRES: entry.index follows summary().applied_index; term and time do not decrease; the
-  // payload of a membership entry can be decoded.
+  // payload of a membership entry can be decoded; the values that it needs are in memory.
   std::optional<CommandResult> Apply(const raft::Entry& entry, bool is_awaited = true,
                                      std::vector<AuditRecord>* audit = nullptr);
 
@@ -62,6 +63,15 @@ class Machine {
   // is. Of more than kExpectedMax the first are forgotten.
   void Expect(const raft::Entry& entry);
   static constexpr std::size_t kExpectedMax = 8;
+  // The expected entries are not applied now, and may move.
+  void ForgetExpected();
+
+  // The command of an entry that is to be applied next; null if it has none. Valid until then.
+  const CommandView* CommandOf(const raft::Entry& entry);
+  // Names the values that `command` needs if it is applied next, in an entry with this time.
+  void RequireValues(const CommandView& command, ClusterTime time, bool is_awaited,
+                     ValueSet& values) const;
+  ValueCache& cache() const { return store_.history().cache(); }
 
   // The key as it stands; nullopt if absent.
   std::optional<KeyValue> Find(std::string_view key) const { return store_.Find(key); }
@@ -101,7 +111,7 @@ class Machine {
   // must store it: the next delta builds on it. REQUIRES: CanBeStored().
   Delta TakeDelta();
 
-  // The whole state, as FromImage() takes it.
+  // The whole state, as FromImage() takes it. REQUIRES: cache().has_all().
   Image ToImage() const;
 
   std::vector<SessionInfo> ListSessions() const { return sessions_.List(time_); }
@@ -116,6 +126,7 @@ class Machine {
   // Why the command must not be executed.
   std::optional<CommandError> Refuses(const CommandView& command,
                                       const Authorizer& authorizer) const;
+  bool Remembers(const TransactView& command) const;
   CommandResult Execute(const OpenSession& command, std::string_view user);
   CommandResult Execute(const CloseSession& command);
   CommandResult Execute(const TransactView& command, bool is_awaited);

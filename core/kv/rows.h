@@ -27,6 +27,9 @@ struct Row {
 struct RowView {
   std::uint64_t id = 0;
   std::string_view content;
+  // If `content` lacks the row's value (core/kv/row_values.h): its size, and the digest of the whole row.
+  std::uint64_t value_bytes = 0;
+  std::uint64_t digest = 0;
 };
 
 // The rows of keys, nearly all of a state, have lower ids than this, and no others have.

@@ -7,6 +7,7 @@
 #include "core/assert.h"
 #include "core/kv/codec.h"
 #include "core/kv/digest.h"
+#include "core/kv/selection.h"
 #include "core/raft/membership.h"
 
 namespace lockstep::kv {
@@ -32,7 +33,8 @@ bool Compare(const Version* version, const ConditionView& condition, std::uint32
   std::uint64_t actual = 0;
   switch (condition.target) {
     case Target::kValue:
-      return version != nullptr && Compare(version->value(), condition.comparison, condition.value);
+      return version != nullptr &&
+             Compare(version->value().view(), condition.comparison, condition.value);
     case Target::kVersion:
       actual = version == nullptr ? 0 : version->version();
       break;
@@ -51,57 +53,6 @@ bool Compare(const Version* version, const ConditionView& condition, std::uint32
       break;
   }
   return Compare(actual, condition.comparison, condition.number);
-}
-
-bool IsWithin(Revision revision, Revision min, Revision max) {
-  return revision >= min && (max == Revision() || revision <= max);
-}
-
-bool Passes(const Version& version, const Range& range) {
-  return IsWithin(version.revision(), range.mod_revision_min, range.mod_revision_max) &&
-         IsWithin(version.create_revision(), range.create_revision_min, range.create_revision_max);
-}
-
-// Whether all keys of the range must be looked at to know which the answer holds.
-bool NeedsAll(const Range& range) {
-  const bool has_bounds =
-      range.mod_revision_min != Revision() || range.mod_revision_max != Revision() ||
-      range.create_revision_min != Revision() || range.create_revision_max != Revision();
-  return range.order != SortOrder::kNone || has_bounds;
-}
-
-// `versions` are in the order of their keys, which breaks ties. With a limit, only the first `limit` are sorted.
-void Sort(std::vector<const Version*>& versions, const Range& range) {
-  const auto less = [target = range.target](const Version* a, const Version* b) {
-    switch (target) {
-      case SortTarget::kKey:
-        return a->key->key() < b->key->key();
-      case SortTarget::kVersion:
-        return a->version() < b->version();
-      case SortTarget::kCreateRevision:
-        return a->create_revision() < b->create_revision();
-      case SortTarget::kModRevision:
-        return a->revision() < b->revision();
-      case SortTarget::kValue:
-        return a->value() < b->value();
-    }
-    CORE_ASSERT(false);
-  };
-  const bool descends = range.order == SortOrder::kDescending;
-  if (range.target == SortTarget::kKey) {
-    if (descends) std::reverse(versions.begin(), versions.end());
-  } else if (range.limit != 0 && range.limit < versions.size()) {
-    std::partial_sort(versions.begin(), versions.begin() + static_cast<std::ptrdiff_t>(range.limit),
-                      versions.end(), [&less, descends](const Version* a, const Version* b) {
-                        if (less(a, b)) return !descends;
-                        return less(b, a) ? descends : a->key->key() < b->key->key();
-                      });
-  } else if (descends) {
-    std::stable_sort(versions.begin(), versions.end(),
-                     [&less](const Version* a, const Version* b) { return less(b, a); });
-  } else {
-    std::stable_sort(versions.begin(), versions.end(), less);
-  }
 }
 
 KeyRange RangeOf(const OperationView& operation) {
@@ -183,9 +134,7 @@ Store::Path Store::PathOf(const TransactionView& transaction) const {
 
 // All conditions see the state before the whole transaction.
 void Store::AddPath(const TransactionView& transaction, Path& path) const {
-  const bool holds =
-      std::all_of(transaction.conditions.begin(), transaction.conditions.end(),
-                  [this](const ConditionView& condition) { return Holds(condition); });
+  const bool holds = Succeeds(transaction);
   path.push_back(holds);
   if (transaction.nested.empty()) return;
   for (const OperationView& operation : holds ? transaction.then : transaction.otherwise) {
@@ -193,6 +142,11 @@ void Store::AddPath(const TransactionView& transaction, Path& path) const {
       AddPath(transaction.nested[operation.more], path);
     }
   }
+}
+
+bool Store::Succeeds(const TransactionView& transaction) const {
+  return std::all_of(transaction.conditions.begin(), transaction.conditions.end(),
+                     [this](const ConditionView& condition) { return Holds(condition); });
 }
 
 bool Store::Holds(const ConditionView& condition) const {
@@ -283,7 +237,7 @@ void Store::AddReplySize(const TransactionView& transaction, Path::const_iterato
     const auto [value, is_first] = size.values.emplace(operation.key, 0);
     if (is_first) {
       const Version* const found = history_.Find(operation.key);
-      value->second = found == nullptr ? 0 : found->value().size();
+      value->second = found == nullptr ? 0 : found->value_size();
     }
     if (!operation.without_previous) size.bytes += operation.key.size() + value->second;
     if (operation.kind == Kind::kGet || operation.keeps_value) continue;
@@ -298,7 +252,7 @@ std::uint64_t Store::SizeOf(const Range& range) const {
   std::uint64_t left = range.limit == 0 || NeedsAll(range) ? history_.size() : range.limit;
   std::uint64_t bytes = 0;
   history_.Walk(range.keys, range.revision, [&](const Version& version) {
-    bytes += version.key->key().size() + (range.keys_only ? 0 : version.value().size());
+    bytes += version.key->key().size() + (range.keys_only ? 0 : version.value_size());
     return --left > 0 && bytes <= reply_bytes_max_;
   });
   return bytes;
@@ -309,8 +263,9 @@ std::uint64_t Store::SelectedSizeOf(const Range& range, const ReplySize& before)
   if (range.count_only) return 0;
   std::uint64_t bytes = 0;
   bool more = false;
-  for (const Version* version : Choose(range, history_.Count(range.keys, range.revision), more)) {
-    bytes += version->key->key().size() + (range.keys_only ? 0 : version->value().size());
+  for (const Version* version :
+       Choose(history_, range, history_.Count(range.keys, range.revision), more)) {
+    bytes += version->key->key().size() + (range.keys_only ? 0 : version->value_size());
   }
   const auto& [first, end] = range.keys;
   for (auto named = before.values.lower_bound(first); named != before.values.end(); ++named) {
@@ -398,10 +353,10 @@ void Store::Put(const OperationView& put, const Bytes* source, Changes& changes,
   const LeaseId lease = put.keeps_lease ? old_lease : put.lease;
   const bool keeps_value = put.keeps_value && before != nullptr;
 
-  if (keeps_value) kept_value_bytes_ += before->value().size();
+  if (keeps_value) kept_value_bytes_ += before->value_size();
   const Version* const now =
-      history_.Put(at, changes.Next(), keeps_value ? before->value() : put.value,
-                   keeps_value ? nullptr : source, lease);
+      history_.Put(at, changes.Next(), keeps_value ? before->value().view() : put.value,
+                   keeps_value ? &before->value() : source, lease);
   if (lease == old_lease) return;
   if (old_lease != LeaseId()) leases_.Detach(old_lease, now->key->key());
   if (lease != LeaseId()) leases_.Attach(lease, now->key->key());
@@ -487,7 +442,7 @@ std::optional<KeyValue> Store::Find(std::string_view key) const {
 
 std::variant<RangeResult, CommandError> Store::Read(const Range& range) const {
   if (const std::optional<CommandError> error = Refuses(range)) return *error;
-  return Select(range, /*shares=*/true);
+  return Select(range);
 }
 
 std::variant<TransactionResult, CommandError> Store::Read(const Transaction& transaction) const {
@@ -497,33 +452,12 @@ std::variant<TransactionResult, CommandError> Store::Read(const Transaction& tra
   return const_cast<Store*>(this)->Execute(view);  // which changes nothing
 }
 
-// Without an order, a limit cuts before it is sorted by what is no key, as etcd does it.
-std::vector<const Version*> Store::Choose(const Range& range, std::uint64_t count,
-                                          bool& more) const {
-  const bool is_by_key = range.target == SortTarget::kKey && range.order != SortOrder::kDescending;
-  const bool needs_all = range.limit == 0 || (NeedsAll(range) && !is_by_key);
-  std::vector<const Version*> chosen;
-  chosen.reserve(needs_all ? count : std::min(count, range.limit + 1));
-  history_.Walk(range.keys, range.revision, [&](const Version& version) {
-    if (Passes(version, range)) chosen.push_back(&version);
-    return needs_all || chosen.size() <= range.limit;
-  });
-  Sort(chosen, range);
-  more = range.limit != 0 && chosen.size() > range.limit;
-  if (more) chosen.resize(range.limit);
-  return chosen;
-}
-
-RangeResult Store::Select(const Range& range, bool shares) const {
+RangeResult Store::Select(const Range& range) const {
   RangeResult result;
   result.count = history_.Count(range.keys, range.revision);
   if (range.count_only) return result;
 
-  const std::vector<const Version*> chosen = Choose(range, result.count, result.more);
-  if (shares && !range.keys_only) {
-    result.found = history_.Share(chosen);
-    return result;
-  }
+  const std::vector<const Version*> chosen = Choose(history_, range, result.count, result.more);
   result.found.reserve(chosen.size());
   for (const Version* version : chosen) {
     result.found.push_back(version->ToKeyValue(!range.keys_only));

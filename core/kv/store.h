@@ -56,6 +56,12 @@ class Store {
   void ExpectKeys(const TransactionView& transaction) const;
   void ExpectVersions(const TransactionView& transaction) const;
 
+  // Reads and transactions require their values in memory (core/kv/needed_values.h).
+
+  // Whether its own conditions hold.
+  bool Succeeds(const TransactionView& transaction) const;
+  // Why the range cannot be read; nullopt if it can.
+  std::optional<CommandError> Refuses(const Range& range) const;
   // Why the transaction cannot be executed: it then has no effect at all. Nullopt if it can.
   std::optional<CommandError> Refuses(const TransactionView& transaction) const;
   // Without `wants_results`, what it returns has none. REQUIRES: Refuses() does not.
@@ -133,12 +139,7 @@ class Store {
   void Put(const OperationView& put, const Bytes* source, Changes& changes, PutResult* result);
   void Delete(const Version& version, const History::Place& at, Changes& changes);
   DeleteRangeResult Delete(const KeyRange& keys, bool wants_previous, Changes& changes);
-  // What the range returns, in order. `more`: the limit has left some out.
-  std::vector<const Version*> Choose(const Range& range, std::uint64_t count, bool& more) const;
-  // `shares`: the result is not kept for long, so that it may hold memory of the store.
-  RangeResult Select(const Range& range, bool shares = false) const;
-  // Why the range cannot be read; nullopt if it can.
-  std::optional<CommandError> Refuses(const Range& range) const;
+  RangeResult Select(const Range& range) const;
   void End(LeaseId lease);
 
   std::uint32_t rules_ = 1;

@@ -103,18 +103,22 @@ KeyRowView ViewOf(const KeyRow& row) {
           .value = key_value.value};
 }
 
-Row ToRow(const KeyRowView& row) {
+void AppendContent(const KeyRowView& row, std::string* content) {
   using Fields = format::KeyContent;
-  Row out{.id = RowIdOf(row.id), .content = {}};
-  constexpr std::size_t kNumbersBytesMax = 48;
-  out.content.reserve(kNumbersBytesMax + row.key.size() + row.value.size());
-  CanonicalWriter(&out.content)
+  CanonicalWriter(content)
       .Bytes(Fields::kKeyFieldNumber, row.key)
       .Number(Fields::kCreateRevisionFieldNumber, row.create_revision.value)
       .Number(Fields::kVersionFieldNumber, row.version)
       .Bytes(Fields::kValueFieldNumber, row.value)
       .Number(Fields::kLeaseFieldNumber, row.lease.value)
       .Number(Fields::kCarryFieldNumber, CarryOf(row.id));
+}
+
+Row ToRow(const KeyRowView& row) {
+  Row out{.id = RowIdOf(row.id), .content = {}};
+  constexpr std::size_t kNumbersBytesMax = 48;
+  out.content.reserve(kNumbersBytesMax + row.key.size() + row.value.size());
+  AppendContent(row, &out.content);
   return out;
 }
 

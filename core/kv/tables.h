@@ -72,6 +72,7 @@ struct KeyRowView {
 };
 KeyRowView ViewOf(const KeyRow& row);
 
+void AppendContent(const KeyRowView& row, std::string* content);
 Row ToRow(const KeyRowView& row);
 inline Row ToRow(const KeyRow& row) { return ToRow(ViewOf(row)); }
 Row ToRow(const SessionRow& row);

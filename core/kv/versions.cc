@@ -4,7 +4,6 @@
 #include <array>
 #include <cstring>
 #include <iterator>
-#include <memory>
 #include <new>
 
 #include "core/assert.h"
@@ -18,8 +17,6 @@ constexpr std::size_t kMarkBytes = 4096;
 
 // Moving what lives in a segment costs as much as it frees where this share of it lives.
 constexpr std::size_t kWorthKeepingPercent = 60;
-
-constexpr std::size_t RoundedUp(std::size_t bytes) { return (bytes + kWord - 1) / kWord * kWord; }
 
 }  // namespace
 
@@ -43,12 +40,14 @@ LeaseId Version::lease() const {
 
 std::uint32_t Version::carry() const {
   std::uint32_t stored = 0;
-  std::memcpy(&stored, content() - kWord, sizeof(stored));
+  std::memcpy(&stored, reinterpret_cast<const char*>(this) + room() - kWord, sizeof(stored));
   return stored;
 }
 
-std::string_view Version::value() const {
-  return is_outside_ != 0 ? outside().view() : std::string_view(content(), size_);
+const Bytes& Version::value() const {
+  static const Bytes empty;
+  CORE_ASSERT(has_value());
+  return cached() == nullptr ? empty : cached()->value;
 }
 
 KeyRowView Version::view() const {
@@ -63,7 +62,10 @@ KeyRowView Version::view() const {
 KeyValue Version::ToKeyValue(bool with_value) const {
   KeyValue key_value;
   key_value.key = key->key();
-  if (with_value) key_value.value = is_outside_ != 0 ? outside() : Bytes::Copy(value());
+  if (with_value) {
+    key_value.value = value();
+    if (cached() != nullptr) cached()->was_read = true;
+  }
   key_value.create_revision = create_revision();
   key_value.mod_revision = revision();
   key_value.version = version();
@@ -71,24 +73,16 @@ KeyValue Version::ToKeyValue(bool with_value) const {
   return key_value;
 }
 
-std::size_t Version::room() const {
-  return sizeof(Version) + extra_bytes() + (is_outside_ != 0 ? sizeof(Bytes) : RoundedUp(size_));
-}
-
 // Versions follow it.
 struct Versions::Segment {
   static Segment* Make(std::size_t bytes) {
-    std::shared_ptr<char[]> memory(new char[bytes]);
-    char* const begin = memory.get();
-    return new (begin)
-        Segment{.memory = std::move(memory), .size = static_cast<std::uint32_t>(bytes)};
+    return new (::operator new(bytes)) Segment{.size = static_cast<std::uint32_t>(bytes)};
   }
   static void Release(Segment* segment) {
-    const std::shared_ptr<char[]> memory = std::move(segment->memory);
     segment->~Segment();
+    ::operator delete(segment);
   }
 
-  std::shared_ptr<char[]> memory;  // that this lies in; values may share it
   Segment* previous = nullptr;
   Segment* next = nullptr;
   std::uint64_t number = 0;
@@ -97,7 +91,6 @@ struct Versions::Segment {
   std::uint32_t size = 0;                // bytes
   std::uint32_t used = sizeof(Segment);  // the same
   std::uint32_t living = 0;              // the same, of versions that are not erased
-  std::uint32_t wanted = 0;              // the same, of the values that Share() is asked for
   bool is_ordered = false;
   bool is_sparse = false;  // it is in sparse_
   // Of ordered_ alone: the places of a version in each kMarkBytes, in words.
@@ -132,7 +125,6 @@ Versions& Versions::operator=(Versions&& other) noexcept {
   last_number_ = other.last_number_;
   segment_bytes_ = other.segment_bytes_;
   bytes_ = std::exchange(other.bytes_, 0);
-  outside_bytes_ = std::exchange(other.outside_bytes_, 0);
   return *this;
 }
 
@@ -141,18 +133,13 @@ Versions::~Versions() { FreeAll(); }
 void Versions::FreeAll() {
   for (const List& list : {ordered_, settled_}) {
     for (Segment* segment = list.first; segment != nullptr;) {
-      for (Version* version = LivingFrom(segment, sizeof(Segment)); version != nullptr;
-           version = LivingFrom(segment, version->place_ * kWord + version->room())) {
-        if (version->is_outside_ != 0) version->outside().~Bytes();
-      }
       Segment::Release(std::exchange(segment, segment->next));
     }
   }
 }
 
 Version* Versions::Append(Key* key, const RowId& id, Revision create_revision,
-                          std::uint64_t version, LeaseId lease, std::string_view value,
-                          const Bytes* source) {
+                          std::uint64_t version, LeaseId lease) {
   const std::uint64_t row_id = RowIdOf(id);
   const std::uint32_t carry = CarryOf(id);
   CORE_ASSERT(ordered_.last == nullptr || row_id > ordered_.last->last_id);
@@ -162,8 +149,6 @@ Version* Versions::Append(Key* key, const RowId& id, Revision create_revision,
   shape.version_ = version;
   shape.has_lease_ = lease == LeaseId() ? 0 : 1;
   shape.has_carry_ = carry == 0 ? 0 : 1;
-  shape.is_outside_ = value.size() > Version::kInsideMax ? 1 : 0;
-  shape.size_ = shape.is_outside_ != 0 ? 0 : value.size();
 
   Version* const to = Room(ordered_, shape.room());
   Segment* const segment = ordered_.last;
@@ -180,12 +165,8 @@ Version* Versions::Append(Key* key, const RowId& id, Revision create_revision,
   new (to) Version(shape);
   if (lease != LeaseId())
     std::memcpy(static_cast<void*>(to + 1), &lease.value, sizeof(lease.value));
-  if (carry != 0) std::memcpy(to->content() - kWord, &carry, sizeof(carry));
-  if (to->is_outside_ != 0) {
-    new (to->content()) Bytes(source == nullptr ? Bytes::Copy(value) : source->Part(value));
-    outside_bytes_ += value.size();
-  } else {
-    value.copy(to->content(), value.size());
+  if (carry != 0) {
+    std::memcpy(reinterpret_cast<char*>(to) + to->room() - kWord, &carry, sizeof(carry));
   }
   to->key = key;
   to->older = key->newest;
@@ -198,10 +179,6 @@ void Versions::Erase(Version* version) {
   (version->newer == nullptr ? version->key->newest : version->newer->older) = version->older;
   if (version->older != nullptr) version->older->newer = version->newer;
   version->key = nullptr;
-  if (version->is_outside_ != 0) {
-    outside_bytes_ -= version->value().size();
-    version->outside().~Bytes();
-  }
   Segment* const segment = SegmentOf(version);
   segment->living -= static_cast<std::uint32_t>(version->room());
   if (segment != ordered_.last && segment != settled_.last) Closed(segment);
@@ -213,7 +190,7 @@ void Versions::SetSegmentBytes(std::size_t bytes) {
 }
 
 std::size_t Versions::bytes() const {
-  std::size_t bytes = bytes_ + outside_bytes_;
+  std::size_t bytes = bytes_;
   for (const List* const list : {&ordered_, &settled_}) {
     if (list->last != nullptr) bytes -= list->last->size - list->last->living;
   }
@@ -243,27 +220,6 @@ Version* Versions::Next(Version* version) {
     next = LivingFrom(segment, sizeof(Segment));
   }
   return next;
-}
-
-std::vector<KeyValue> Versions::Share(const std::vector<const Version*>& versions) const {
-  // An answer keeps at most eight times the memory that copies of its values would take.
-  const std::size_t worth_sharing = segment_bytes_ / 8;
-  std::size_t inside_bytes = 0;
-  for (const Version* version : versions) inside_bytes += version->size_;
-  const bool may_share = inside_bytes >= worth_sharing;
-  if (may_share) {
-    for (const Version* version : versions) SegmentOf(version)->wanted = 0;
-    for (const Version* version : versions) SegmentOf(version)->wanted += version->size_;
-  }
-  std::vector<KeyValue> shared;
-  shared.reserve(versions.size());
-  for (const Version* version : versions) {
-    const Segment* const segment = SegmentOf(version);
-    const bool shares = may_share && version->is_outside_ == 0 && segment->wanted >= worth_sharing;
-    shared.push_back(version->ToKeyValue(!shares));
-    if (shares) shared.back().value = Bytes::Within(segment->memory, version->value());
-  }
-  return shared;
 }
 
 // The first version that is not erased, from this place in the segment on.
@@ -334,13 +290,7 @@ void Versions::Move(Version* from) {
   new (to) Version(*from);
   to->place_ = place & 0x7fff;
   std::memcpy(static_cast<void*>(to + 1), from + 1, from->extra_bytes());
-  if (from->is_outside_ != 0) {
-    Bytes& outside = *reinterpret_cast<Bytes*>(from->content());
-    new (to->content()) Bytes(std::exchange(outside, {}));
-    outside.~Bytes();
-  } else {
-    std::memcpy(to->content(), from->content(), from->size_);
-  }
+  if (CachedValue* const cached = to->cached()) cached->owner = to;
   (to->newer == nullptr ? to->key->newest : to->newer->older) = to;
   if (to->older != nullptr) to->older->newer = to;
 }

@@ -1,4 +1,5 @@
-// The memory of the store's keys: all their versions, one after the other as they were written.
+// The index of the store's keys: all their versions, one after the other as they were written. Their values
+// are in core/kv/value_cache.h, or only on disk.
 //
 // Versions lie in segments of 256 KiB. One that is erased leaves its place empty; segments that are
 // mostly empty are given back, after what is left in them was moved together (Tidy()). So memory
@@ -12,12 +13,12 @@
 #include <map>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "core/bytes.h"
 #include "core/kv/bounds.h"
 #include "core/kv/tables.h"
 #include "core/kv/types.h"
+#include "core/kv/value_cache.h"
 
 namespace lockstep::kv {
 
@@ -55,39 +56,47 @@ class Version {
   std::uint64_t version() const { return version_; }
   bool is_delete() const { return version_ == 0; }
   LeaseId lease() const;
-  std::string_view value() const;
+  std::size_t value_size() const {
+    return cached() != nullptr ? cached()->value.size() : value_ >> 1;
+  }
+  // Whether its value is in memory. An empty one always is.
+  bool has_value() const { return (value_ & 1U) == 0; }
+  // REQUIRES, for these three: has_value(), if the value is asked for.
+  const Bytes& value() const;
   KeyRowView view() const;
   KeyValue ToKeyValue(bool with_value = true) const;
-  // What it takes in memory, its key not counted.
-  std::size_t bytes() const { return room() + (is_outside_ != 0 ? value().size() : 0); }
+  // What it counts towards quotas, without its key.
+  std::size_t bytes() const { return room() + value_size(); }
 
  private:
   friend class Versions;
+  friend class ValueCache;
   Version() = default;
 
-  // A larger value lies outside, where it shares the memory of what it came in.
-  static constexpr std::size_t kInsideMax = 4096;
+  CachedValue* cached() const {
+    // NOLINTNEXTLINE(performance-no-int-to-ptr): a tagged pointer
+    return has_value() ? reinterpret_cast<CachedValue*>(value_) : nullptr;
+  }
+  void SetCached(CachedValue* cached) { value_ = reinterpret_cast<std::uintptr_t>(cached); }
+  void SetAbsent(std::size_t size) { value_ = size << 1 | 1U; }
 
-  // Between a version and its content lie a word for its lease and one for its carry, if it has them.
+  // A version is followed by a word for its lease and one for its carry, if it has them.
   std::size_t extra_bytes() const {
     return (has_lease_ != 0 ? 8U : 0U) + (has_carry_ != 0 ? 8U : 0U);
   }
-  std::uint32_t carry() const;  // REQUIRES: has_carry_
-  char* content() { return reinterpret_cast<char*>(this + 1) + extra_bytes(); }
-  const char* content() const { return const_cast<Version*>(this)->content(); }
-  const Bytes& outside() const { return *reinterpret_cast<const Bytes*>(content()); }
-  std::size_t room() const;  // in its segment
+  std::uint32_t carry() const;                                          // REQUIRES: has_carry_
+  std::size_t room() const { return sizeof(Version) + extra_bytes(); }  // in its segment
 
+  // A CachedValue*, null for an empty value; or, with the lowest bit set, twice the size of an absent one.
+  std::uintptr_t value_ = 0;
   std::uint64_t row_id_ = 0;
   std::uint64_t create_revision_ : 47 = 0;
   std::uint64_t place_ : 15 = 0;  // from where its segment begins, in eight bytes
   std::uint64_t has_lease_ : 1 = 0;
-  std::uint64_t is_outside_ : 1 = 0;
   std::uint64_t version_ : 48 = 0;
   std::uint64_t has_carry_ : 1 = 0;
-  std::uint64_t size_ : 15 = 0;  // of a value that lies inside
 };
-static_assert(sizeof(Version) == 56);
+static_assert(sizeof(Version) == 64);
 
 class Versions {
  public:
@@ -101,10 +110,10 @@ class Versions {
   // The size of new segments. One version always fits. REQUIRES: at most kSegmentBytes.
   void SetSegmentBytes(std::size_t bytes);
 
-  // Adds a version as the key's newest. `value` is part of `source`, if that is given.
+  // Adds a version as the key's newest, with an empty value.
   // REQUIRES: RowIdOf(id) is greater than that of every version before it.
   Version* Append(Key* key, const RowId& id, Revision create_revision, std::uint64_t version,
-                  LeaseId lease, std::string_view value, const Bytes* source);
+                  LeaseId lease);
 
   // Takes it out from between its neighbours.
   void Erase(Version* version);
@@ -118,15 +127,11 @@ class Versions {
   static Version* Next(Version* version);
   static const Version* Next(const Version* version) { return Next(const_cast<Version*>(version)); }
 
-  // As ToKeyValue() of each, but values that together fill an eighth of their segment are not copied:
-  // they keep the segment's memory, whatever becomes of the versions. Any thread may read and drop them.
-  std::vector<KeyValue> Share(const std::vector<const Version*>& versions) const;
-
   // Gives a mostly empty segment back, if there is one. It may move versions whose ids are below
   // `row_id`: they have no order from then on.
   void Tidy(std::uint64_t row_id);
 
-  // That are taken from the system, or held of what values came in. Of the memory that still takes versions, only
+  // That are taken from the system. Of the memory that still takes versions, only
   // what they have counts: a little data is not to look like much.
   std::size_t bytes() const;
 
@@ -155,7 +160,6 @@ class Versions {
   std::uint64_t last_number_ = 0;
   std::size_t segment_bytes_ = kSegmentBytes;
   std::size_t bytes_ = 0;  // of segments
-  std::size_t outside_bytes_ = 0;
 };
 
 }  // namespace lockstep::kv

@@ -30,14 +30,15 @@ Checkpoints::Checkpoints(NodeId self, Index stored, std::uint64_t entries_max,
       entries_ahead_(AheadOf(self, entries_max)),
       bytes_ahead_(AheadOf(self, bytes_max)) {}
 
-void Checkpoints::EntryApplied(std::size_t bytes) {
+void Checkpoints::EntryApplied(std::size_t bytes, std::uint64_t removed_bytes) {
+  removed_bytes_ += removed_bytes;
   ++entries_;
   bytes_ += bytes;
 }
 
 std::optional<Checkpoint> Checkpoints::Begin(kv::Machine& machine, bool is_short) {
   const bool is_due = entries_ + entries_ahead_ >= entries_max_ ||
-                      bytes_ + bytes_ahead_ >= bytes_max_ ||
+                      bytes_ + bytes_ahead_ >= bytes_max_ || removed_bytes_ >= 2 * bytes_max_ ||
                       kPageBytes * entries_ + bytes_ >= room_ / kRoomShare ||
                       ((requested_ || is_short) && entries_ > 0);
   if (entries_ == 0 || installation_ != CheckpointId() || !machine.CanBeStored()) {
@@ -55,7 +56,8 @@ std::optional<Checkpoint> Checkpoints::Begin(kv::Machine& machine, bool is_short
   }
   Take(machine);
   last_id_ = last_id_.Next();
-  under_way_ = UnderWay{last_id_, machine.applied_index(), bytes_};
+  under_way_ =
+      UnderWay{last_id_, machine.applied_index(), bytes_, machine.store().history().delta_id()};
   requested_ = false;
   Checkpoint checkpoint{.id = last_id_, .deltas = std::move(deltas_)};
   StartCounting();
@@ -71,6 +73,7 @@ void Checkpoints::Take(kv::Machine& machine) {
 void Checkpoints::StartCounting() {
   entries_ = 0;
   bytes_ = 0;
+  removed_bytes_ = 0;
   entries_ahead_ = 0;
   bytes_ahead_ = 0;
   deltas_.clear();
@@ -83,6 +86,7 @@ bool Checkpoints::Stored(CheckpointId id) {
     return false;
   }
   stored_ = under_way_->index;
+  stored_row_ = under_way_->row;
   under_way_.reset();
   return true;
 }

@@ -26,7 +26,8 @@ class Checkpoints {
   // same, and would write at the same time ever after.
   Checkpoints(NodeId self, Index stored, std::uint64_t entries_max, std::uint64_t bytes_max);
 
-  void EntryApplied(std::size_t bytes);
+  // The entry has added so many bytes, and compaction has removed so many.
+  void EntryApplied(std::size_t bytes, std::uint64_t removed_bytes = 0);
 
   void DiskHas(const DiskSpace& space) { room_ = space.free_bytes + space.state_free_bytes; }
 
@@ -49,8 +50,12 @@ class Checkpoints {
   // state.db now holds a snapshot up to `applied`, and no checkpoint is under way any more.
   void Installed(Index applied);
 
-  // What state.db durably holds.
+  // What state.db durably holds, and the last row of a key in it.
   Index stored() const { return stored_; }
+  std::uint64_t stored_row() const { return stored_row_; }
+  bool is_installing() const { return installation_ != CheckpointId(); }
+  // What was applied while the checkpoint in flight is written. It stays in memory.
+  std::uint64_t backlog_bytes() const { return under_way_ ? bytes_ : 0; }
 
   // What room there will be once state.db holds all that is applied.
   DiskSpace WithoutBacklog(DiskSpace space) const;
@@ -60,6 +65,7 @@ class Checkpoints {
     CheckpointId id;
     Index index;
     std::uint64_t bytes = 0;  // applied since the one before
+    std::uint64_t row = 0;
   };
 
   void Take(kv::Machine& machine);
@@ -68,12 +74,14 @@ class Checkpoints {
   std::uint64_t entries_max_;
   std::uint64_t bytes_max_;
   Index stored_;
+  std::uint64_t stored_row_ = 0;
   CheckpointId last_id_;
   std::optional<UnderWay> under_way_;
   CheckpointId installation_;  // under way; 0 if none is
   // Applied since the last checkpoint began.
   std::uint64_t entries_ = 0;
   std::uint64_t bytes_ = 0;
+  std::uint64_t removed_bytes_ = 0;
   // By which the next checkpoint comes earlier.
   std::uint64_t entries_ahead_;
   std::uint64_t bytes_ahead_;

@@ -1,5 +1,6 @@
 // Commands that wait until the cluster version is applied here, or until this leader has handed leadership
-// over. Before the former, a new or restarted member would refuse or degrade what its cluster supports.
+// over, or until checkpoints have caught up. Before the first, a new or restarted member would refuse or degrade
+// what its cluster supports.
 
 #ifndef LOCKSTEP_CORE_REPLICA_HELD_COMMANDS_H_
 #define LOCKSTEP_CORE_REPLICA_HELD_COMMANDS_H_

@@ -5,6 +5,8 @@
 #ifndef LOCKSTEP_CORE_REPLICA_REPLAY_H_
 #define LOCKSTEP_CORE_REPLICA_REPLAY_H_
 
+#include <optional>
+
 #include "core/kv/machine.h"
 #include "core/raft/message.h"
 #include "core/types.h"
@@ -13,8 +15,10 @@ namespace lockstep {
 
 class Replay {
  public:
-  // `last` is the last entry that an earlier process of member `self` may have applied.
-  Replay(NodeId self, raft::LogPosition last) : self_(self), last_(last) {}
+  // `last` is the last entry that an earlier process of member `self` may have applied. With
+  // `is_committed`, that process has recorded it at a clean stop.
+  Replay(NodeId self, raft::LogPosition last, bool is_committed)
+      : self_(self), last_(last), is_committed_(is_committed) {}
 
   // To be called whenever `machine` has changed.
   void Applied(const kv::Machine& machine) {
@@ -32,9 +36,15 @@ class Replay {
   // Whether the state is at least as new as any that this member has served.
   bool is_done() const { return is_done_; }
 
+  // If the replay needs no leader and only waits for values: the index at which it is done.
+  std::optional<Index> EndsAt(Index applied) const {
+    return is_committed_ && applied < last_.index ? std::optional(last_.index) : std::nullopt;
+  }
+
  private:
   NodeId self_;
   raft::LogPosition last_;
+  bool is_committed_;
   bool is_done_ = false;
 };
 

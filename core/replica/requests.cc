@@ -84,7 +84,7 @@ void Requests::ForgetCommand(Waiters::iterator waiter) {
   waiters_.erase(waiter);
 }
 
-void Requests::Answer(RequestId id, decltype(Reply::result) result) {
+void Requests::Answer(RequestId id, decltype(Reply::result) result, bool is_counted) {
   if (const auto found = pending_.find(id); found != pending_.end()) {
     const raft::LogPosition* const position = PositionOf(found->second.awaited);
     const Index index = position == nullptr ? Index() : position->index;
@@ -99,7 +99,7 @@ void Requests::Answer(RequestId id, decltype(Reply::result) result) {
     }
     pending_.erase(found);
   }
-  replies_.push_back({.id = id, .result = std::move(result)});
+  replies_.push_back({.id = id, .result = std::move(result), .is_counted = is_counted});
 }
 
 void Requests::Refuse(RequestId id, RefusalKind kind, std::string text) {

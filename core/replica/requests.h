@@ -45,6 +45,7 @@ struct AwaitsRead {
   ReadPath path = ReadPath::kQuorum;  // once the index is known
   bool waits_for_leader = false;
   kv::Credentials credentials = {};
+  std::uint64_t client = 0;
   // Instead of an answer: this request goes on, now that the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
 };
@@ -71,7 +72,7 @@ class Requests {
   std::size_t reads() const;
 
   // Answers a request, whether it was accepted or not, and forgets it.
-  void Answer(RequestId id, decltype(Reply::result) result);
+  void Answer(RequestId id, decltype(Reply::result) result, bool is_counted = false);
   void Refuse(RequestId id, RefusalKind kind, std::string text);
   void RefuseNotLeader(RequestId id, NodeId leader);
 

@@ -16,8 +16,10 @@ namespace lockstep {
 
 class Retention {
  public:
-  // What is older than `age`, or beyond so many bytes, may go. 0 sets no such bound.
-  Retention(Duration age, std::uint64_t bytes) : age_(age), bytes_(bytes) {}
+  // What is older than `age`, or beyond so many bytes, may go. So may what keeps the index near
+  // `index_bytes` of memory. 0 sets no such bound.
+  Retention(Duration age, std::uint64_t bytes, std::uint64_t index_bytes = 0)
+      : age_(age), bytes_(bytes), index_bytes_(index_bytes) {}
 
   // The revision from which on history is to be kept, if it is time for that. It takes no more than half
   // of `room`, the bytes that disks have left for data: so it goes before anybody is refused for want of
@@ -38,6 +40,7 @@ class Retention {
 
   Duration age_;
   std::uint64_t bytes_;
+  std::uint64_t index_bytes_;
   // One for each hundredth of `age_`, as long as this node knows. What a node that starts does not know
   // is as old as its start.
   std::deque<Mark> marks_;

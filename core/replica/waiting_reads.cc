@@ -1,5 +1,6 @@
 #include "core/replica/waiting_reads.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -7,6 +8,7 @@
 #include <utility>
 
 #include "core/kv/codec.h"
+#include "core/kv/needed_values.h"
 #include "core/kv/payload.h"
 
 namespace lockstep {
@@ -28,6 +30,24 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
                   .leader = leader,
                   .text = "this node is not the leader, and the one it knew has changed or does "
                           "not answer"});
+}
+
+void RequireValues(const Read& read, const kv::Store& store, kv::ValueSet& values) {
+  if (read.range) {
+    kv::RequireValues(store, *read.range, values);
+  } else if (read.transaction) {
+    kv::RequireValues(store, kv::TransactionView(*read.transaction), {}, values);
+  }
+  for (const std::string& key : read.keys) {
+    kv::RequireValue(store, key, values);
+  }
+}
+
+Refusal TooLarge(std::string text) {
+  return {.kind = RefusalKind::kInvalid,
+          .leader = {},
+          .text = std::move(text),
+          .is_response_too_large = true};
 }
 
 // Takes what `read` asks for from the state, or says why it cannot be had.
@@ -81,7 +101,8 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
                           Instant now, Requests& requests) {
   AwaitsRead awaited{.read = std::get<Read>(std::move(request.body)),
                      .waits_for_leader = request.waits_for_leader,
-                     .credentials = std::move(request.credentials)};
+                     .credentials = std::move(request.credentials),
+                     .client = request.client};
   std::optional<Index> from;  // on which the state may answer, if that is known already
   switch (awaited.read.consistency) {
     case Consistency::kLinearizable:
@@ -166,38 +187,95 @@ void WaitingReads::Learned(const raft::NodeEffects& from_node, NodeId leader, Re
   }
 }
 
+void WaitingReads::ValuesRead(ValuesLoaded loaded, const Requests& requests) {
+  const RequestId id{loaded.wanted.owner};
+  if (!requests.Holds(id)) {
+    loads_.Release(id.value);
+    budget_.Release(id);
+  }
+  if (loads_.Loaded(std::move(loaded))) {
+    loaded_.push_back(id);
+  }
+}
+
 void WaitingReads::Answer(const kv::Machine& machine, ClusterTime now, Requests& requests) {
+  for (const RequestId id : std::exchange(loaded_, {})) {
+    Serve(id, machine, now, requests);
+  }
+  while (const std::optional<RequestId> id = budget_.Next(requests)) {
+    Serve(*id, machine, now, requests);
+  }
   while (!confirmed_.empty() && confirmed_.begin()->first <= machine.applied_index()) {
     const RequestId id = confirmed_.begin()->second;
     confirmed_.erase(confirmed_.begin());
-    const AwaitsRead* const awaited = requests.FindRead(id);
-    if (awaited == nullptr) {
-      continue;
-    }
-    if (awaited->resumes != nullptr) {
-      resumed_.push_back(id);
-      continue;
-    }
-    if (const auto denial = machine.Authorize(awaited->credentials).Check(awaited->read)) {
-      requests.Answer(id, kv::CommandResult(*denial));
-      continue;
-    }
-    ReadResult result{.revision = machine.revision(), .keys = {}, .path = awaited->path};
-    result.now = now;
-    if (const auto error = Carry(awaited->read, machine, &result)) {
-      requests.Answer(id, kv::CommandResult(*error));
-    } else if (const std::uint64_t bytes = PayloadOf(result);
-               bytes > machine.store().reply_bytes_max()) {
-      requests.Answer(id, Refusal{.kind = RefusalKind::kInvalid,
-                                  .leader = {},
-                                  .text = "the answer would have " + std::to_string(bytes) +
-                                          " bytes; one has at most " +
-                                          std::to_string(machine.store().reply_bytes_max()),
-                                  .is_response_too_large = true});
+    Serve(id, machine, now, requests);
+  }
+}
+
+void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime now,
+                         Requests& requests) {
+  const AwaitsRead* const awaited = requests.FindRead(id);
+  if (awaited == nullptr) {
+    loads_.Release(id.value);
+    budget_.Release(id);
+    return;
+  }
+  if (awaited->resumes != nullptr) {
+    resumed_.push_back(id);
+    return;
+  }
+  if (const auto denial = machine.Authorize(awaited->credentials).Check(awaited->read)) {
+    return Finish(id, kv::CommandResult(*denial), requests);
+  }
+  if (!machine.cache().has_all() && !HasValues(id, *awaited, machine, requests)) {
+    return;
+  }
+  loads_.Release(id.value);
+  ReadResult result{.revision = machine.revision(), .keys = {}, .path = awaited->path};
+  result.now = now;
+  if (const auto error = Carry(awaited->read, machine, &result)) {
+    Finish(id, kv::CommandResult(*error), requests);
+  } else if (const std::uint64_t bytes = PayloadOf(result); bytes > response_bytes_max_) {
+    Finish(id,
+           TooLarge("the answer would have " + std::to_string(bytes) + " bytes; one has at most " +
+                    std::to_string(response_bytes_max_)),
+           requests);
+  } else if (budget_.Admit(id, awaited->client, bytes)) {
+    if (awaited->client != 0 && budget_.Holds(id)) {
+      requests.Answer(id, std::move(result), /*is_counted=*/true);
     } else {
-      requests.Answer(id, std::move(result));
+      Finish(id, std::move(result), requests);
     }
   }
+}
+
+bool WaitingReads::HasValues(RequestId id, const AwaitsRead& awaited, const kv::Machine& machine,
+                             Requests& requests) {
+  // Values that are only compared or sorted are not in the response.
+  const std::uint64_t bytes_max =
+      std::max(awaited.read.transaction ? 0 : response_bytes_max_, kv::kReplyBytesMax);
+  kv::ValueSet& values = loads_.Begin(id.value, machine, bytes_max);
+  RequireValues(awaited.read, machine.store(), values);
+  if (values.is_complete()) {
+    return true;
+  }
+  if (values.is_too_large()) {
+    Finish(id,
+           TooLarge("the request returns, compares or sorts more than " +
+                    std::to_string(bytes_max) + " bytes of values: use a limit or a smaller range"),
+           requests);
+  } else if (budget_.Admit(id, awaited.client, values.bytes())) {
+    loads_.Load(id.value);
+  } else {
+    loads_.Release(id.value);
+  }
+  return false;
+}
+
+void WaitingReads::Finish(RequestId id, decltype(Reply::result) result, Requests& requests) {
+  loads_.Release(id.value);
+  budget_.Release(id);
+  requests.Answer(id, std::move(result));
 }
 
 }  // namespace lockstep

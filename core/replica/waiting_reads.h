@@ -1,5 +1,5 @@
 // Reads that wait for their answer: first to learn from which index on the applied state may answer
-// them, then until that index is applied.
+// them, then until that index is applied, then for memory and for their values.
 
 #ifndef LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 #define LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
@@ -11,7 +11,9 @@
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
+#include "core/replica/read_budget.h"
 #include "core/replica/requests.h"
+#include "core/replica/value_loads.h"
 #include "core/request.h"
 #include "core/types.h"
 
@@ -19,6 +21,10 @@ namespace lockstep {
 
 class WaitingReads {
  public:
+  // A response has at most `response_bytes_max` of keys and values. `loads` must outlive this.
+  WaitingReads(std::uint64_t response_bytes_max, ReadBudget budget, ValueLoads* loads)
+      : response_bytes_max_(response_bytes_max), budget_(std::move(budget)), loads_(*loads) {}
+
   // Begins the read that `request` asks for, and accepts or refuses the request.
   // Without `applied`, the local state may answer only once a leader has confirmed it.
   // REQUIRES: its body is a Read.
@@ -40,11 +46,26 @@ class WaitingReads {
   // Answers the reads whose index is applied. `now` is about the cluster's time.
   void Answer(const kv::Machine& machine, ClusterTime now, Requests& requests);
 
+  // To be followed by Answer().
+  void ValuesRead(ValuesLoaded loaded, const Requests& requests);
+  void ResponseTaken(RequestId id) { budget_.Release(id); }
+  const ReadBudget& budget() const { return budget_; }
+
   std::size_t size() const { return confirmed_.size() + leaderless_.size() + resumed_.size(); }
 
  private:
   void LostLeader(RequestId id, NodeId leader, Requests& requests);
+  // Answers the read, unless it must wait for memory or for values.
+  void Serve(RequestId id, const kv::Machine& machine, ClusterTime now, Requests& requests);
+  // Whether its values are in memory. If not, it waits or is refused.
+  bool HasValues(RequestId id, const AwaitsRead& awaited, const kv::Machine& machine,
+                 Requests& requests);
+  void Finish(RequestId id, decltype(Reply::result) result, Requests& requests);
 
+  std::uint64_t response_bytes_max_;
+  ReadBudget budget_;
+  ValueLoads& loads_;
+  std::vector<RequestId> loaded_;
   std::vector<RequestId> leaderless_;
   std::vector<RequestId> resumed_;
   std::multimap<Index, RequestId> confirmed_;  // by the index that must be applied first

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <span>
 #include <string_view>
 
 #include "core/kv/payload.h"
@@ -27,8 +28,17 @@ bool IsIn(std::string_view key, const kv::KeyRange& keys) {
   return key >= keys.key && (keys.end == kv::kNoEnd || key < keys.end);
 }
 
+const Version* PreviousOf(const Version& change, const kv::History& history, bool with_previous) {
+  return with_previous ? history.Before(change) : nullptr;
+}
+
+// Null if a value is not in memory.
 std::shared_ptr<const WatchEvent> EventOf(const Version& change, const kv::History& history,
                                           bool with_previous) {
+  const Version* const before = PreviousOf(change, history, with_previous);
+  if (!change.has_value() || (before != nullptr && !before->has_value())) {
+    return nullptr;
+  }
   auto event = std::make_shared<WatchEvent>();
   event->is_delete = change.is_delete();
   if (event->is_delete) {
@@ -37,7 +47,6 @@ std::shared_ptr<const WatchEvent> EventOf(const Version& change, const kv::Histo
   } else {
     event->key_value = change.ToKeyValue();
   }
-  const Version* const before = with_previous ? history.Before(change) : nullptr;
   if (before != nullptr) {
     event->previous = before->ToKeyValue();
   }
@@ -56,12 +65,17 @@ struct Watches::News {
   std::vector<std::shared_ptr<const WatchEvent>> events;
   std::uint64_t payload = 0;
 
-  void Add(const std::shared_ptr<const WatchEvent>& event) {
-    if (events.empty()) {
-      first = event->key_value.mod_revision;
+  bool lacks_values = false;
+
+  void Add(const Version& change, const std::shared_ptr<const WatchEvent>& event) {
+    if (first == Revision()) {
+      first = change.revision();
     }
-    events.push_back(event);
-    payload += PayloadOf(*event);
+    lacks_values = lacks_values || event == nullptr;
+    if (!lacks_values) {
+      events.push_back(event);
+      payload += PayloadOf(*event);
+    }
   }
 };
 
@@ -186,6 +200,7 @@ void Watches::Erase(Watch& watch) {
   if (watch.state == Watch::State::kLive) {
     RemoveFromIndex(watch);
   }
+  awaiting_values_.erase(watch.number);
   watch.stream->watches.erase(watch.id);
   watches_.erase(watch.number);
 }
@@ -231,6 +246,7 @@ void Watches::End(WatchStreamId id) {
 
 void Watches::AddToIndex(Watch& watch) {
   watch.state = Watch::State::kLive;
+  awaiting_values_.erase(watch.number);
   const kv::KeyRange& keys = watch.asked.keys;
   if (keys.end.empty()) {
     by_key_.emplace(std::pair(keys.key, watch.number), &watch);
@@ -282,6 +298,9 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
   if (!behind_.empty() && keeps_history_) {
     ReadOn(machine, now);
   }
+  if (!loads_.IsLoading(ValueLoads::kWatches)) {
+    loads_.Release(ValueLoads::kWatches);
+  }
   if (const Revision compacted = machine.store().history().compacted();
       std::exchange(compacted_, compacted) != compacted && next_progress_ != Instant::Never()) {
     next_progress_ = std::min(next_progress_, std::max(progress_not_before_, now));
@@ -306,7 +325,7 @@ void Watches::TellLive(const kv::Machine& machine, Instant now) {
       if (event == nullptr) {
         event = EventOf(*change, history, watch->asked.with_previous);
       }
-      news[watch->number].Add(event);
+      news[watch->number].Add(*change, event);
     };
     const std::string_view key = change->key->key();
     if (!by_key_.empty()) {
@@ -319,7 +338,10 @@ void Watches::TellLive(const kv::Machine& machine, Instant now) {
   }
   for (auto& [number, found] : news) {
     Watch& watch = *watches_.at(number);
-    if (watch.stream->on_the_way >= limits_.unread_bytes_max) {
+    if (found.lacks_values) {
+      awaiting_values_.insert(number);
+    }
+    if (found.lacks_values || watch.stream->on_the_way >= limits_.unread_bytes_max) {
       RemoveFromIndex(watch);
       FallBehind(watch, found.first);
       continue;
@@ -333,7 +355,8 @@ void Watches::TellLive(const kv::Machine& machine, Instant now) {
 
 void Watches::ReadOn(const kv::Machine& machine, Instant now) {
   std::size_t looked_at = 0;
-  for (std::size_t left = behind_.size(); left > 0 && looked_at < limits_.versions_at_once;
+  for (std::size_t left = behind_.size();
+       left > 0 && looked_at < limits_.versions_at_once && !loads_.IsLoading(ValueLoads::kWatches);
        --left) {
     const std::uint64_t number = behind_.front();
     behind_.pop_front();
@@ -344,11 +367,14 @@ void Watches::ReadOn(const kv::Machine& machine, Instant now) {
     Watch& watch = *found->second;
     if (watch.stream->on_the_way >= limits_.unread_bytes_max) {
       watch.stream->waiting.push_back(number);
+      awaiting_values_.erase(number);
       continue;
     }
+    const Revision next = watch.next;
     looked_at += ReadOn(watch, machine, now);
     if (watch.state == Watch::State::kBehind) {
-      behind_.push_back(number);
+      // One that could not even start keeps its turn: the values that are loaded are its own.
+      behind_.insert(watch.next == next ? behind_.begin() : behind_.end(), number);
     }
   }
 }
@@ -356,18 +382,19 @@ void Watches::ReadOn(const kv::Machine& machine, Instant now) {
 std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant now) {
   const kv::History& history = machine.store().history();
   if (watch.next < history.compacted()) {
-    watch.state = Watch::State::kForgotten;
-    Say(*watch.stream, WatchCanceled{watch.id, machine.revision(), history.compacted()});
+    Forget(watch, machine.revision(), history.compacted());
     return 1;
   }
-  News news;
+  const bool with_previous = watch.asked.with_previous;
+  std::vector<const Version*> changes;
+  std::uint64_t payload = 0;
   std::size_t looked_at = 0;
   // The first change that is left for the next time. A revision is told as a whole.
   const Version* left = nullptr;
   Revision last;
   const auto take = [&](const Version& change) {
     const bool is_enough =
-        looked_at >= limits_.versions_at_once || news.payload >= limits_.event_bytes_max;
+        looked_at >= limits_.versions_at_once || payload >= limits_.event_bytes_max;
     if (is_enough && change.revision() != last) {
       left = &change;
       return false;
@@ -375,7 +402,11 @@ std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant no
     last = change.revision();
     ++looked_at;
     if (IsIn(change.key->key(), watch.asked.keys) && IsOfInterest(change, watch.asked)) {
-      news.Add(EventOf(change, history, watch.asked.with_previous));
+      changes.push_back(&change);
+      payload += kAnswerBytes;
+      for (const Version* each : {&change, PreviousOf(change, history, with_previous)}) {
+        payload += each == nullptr ? 0 : each->key->key().size() + each->value_size();
+      }
     }
     return true;
   };
@@ -392,6 +423,19 @@ std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant no
       change = Versions::Next(change);
     }
   }
+  const std::optional<std::size_t> ready = CountReady(changes, with_previous, machine);
+  if (!ready.has_value()) {
+    Forget(watch, machine.revision(), changes.front()->revision().Next());
+    return looked_at + 1;
+  }
+  if (*ready == 0 && !changes.empty()) {
+    return looked_at + 1;
+  }
+  left = *ready < changes.size() ? changes[*ready] : left;
+  News news;
+  for (const Version* change : std::span(changes).first(*ready)) {
+    news.Add(*change, EventOf(*change, history, with_previous));
+  }
   watch.next = left == nullptr ? std::max(watch.next, machine.revision().Next()) : left->revision();
   if (!news.events.empty()) {
     watch.told_at = now;
@@ -404,6 +448,40 @@ std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant no
     AddToIndex(watch);
   }
   return looked_at + 1;
+}
+
+std::optional<std::size_t> Watches::CountReady(const std::vector<const Version*>& changes,
+                                               bool with_previous, const kv::Machine& machine) {
+  if (machine.cache().has_all()) {
+    return changes.size();
+  }
+  kv::ValueSet& values = loads_.Begin(ValueLoads::kWatches, machine, limits_.revision_bytes_max);
+  std::size_t ready = 0;
+  for (std::size_t i = 0; i < changes.size(); ++i) {
+    values.Require(*changes[i]);
+    if (const Version* before = PreviousOf(*changes[i], machine.store().history(), with_previous)) {
+      values.Require(*before);
+    }
+    if (values.is_too_large()) {
+      if (changes[i]->revision() == changes.front()->revision()) {
+        return std::nullopt;
+      }
+      break;
+    }
+    const bool ends_revision =
+        i + 1 == changes.size() || changes[i + 1]->revision() != changes[i]->revision();
+    ready = ends_revision && values.is_complete() ? i + 1 : ready;
+  }
+  if (ready == 0 && !changes.empty()) {
+    loads_.Load(ValueLoads::kWatches);
+  }
+  return ready;
+}
+
+void Watches::Forget(Watch& watch, Revision revision, Revision compacted) {
+  watch.state = Watch::State::kForgotten;
+  awaiting_values_.erase(watch.number);
+  Say(*watch.stream, WatchCanceled{watch.id, revision, compacted});
 }
 
 void Watches::TellOfSilence(Instant now) {
@@ -429,7 +507,9 @@ void Watches::TellOfSilence(Instant now) {
 }
 
 Instant Watches::next_deadline() const {
-  return behind_.empty() || !keeps_history_ ? next_progress_ : Instant{0};
+  return behind_.empty() || !keeps_history_ || loads_.IsLoading(ValueLoads::kWatches)
+             ? next_progress_
+             : Instant{0};
 }
 
 }  // namespace lockstep

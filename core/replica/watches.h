@@ -12,12 +12,15 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "core/kv/machine.h"
 #include "core/kv/range_index.h"
+#include "core/replica/value_loads.h"
 #include "core/types.h"
 #include "core/watch.h"
 
@@ -27,8 +30,9 @@ class Watches {
  public:
   // A watch that asks for progress notifications gets one after `progress_interval` without an event,
   // and within a second when compaction passes the revision that it would resume from.
-  explicit Watches(Duration progress_interval, const WatchLimits& limits = {})
-      : progress_interval_(progress_interval), limits_(limits) {}
+  // `loads` must outlive this.
+  Watches(Duration progress_interval, const WatchLimits& limits, ValueLoads* loads)
+      : progress_interval_(progress_interval), limits_(limits), loads_(*loads) {}
 
   // A stream begins with its first request.
   void Request(WatchStreamId stream, const WatchRequest& request, const kv::Machine& machine,
@@ -44,6 +48,9 @@ class Watches {
   void Proceed(const kv::Machine& machine, Instant now);
   // `machine` took the place of another: a snapshot was installed.
   void Installed(const kv::Machine& machine);
+
+  // Whether a watch is behind only because it waits for values. Compaction must wait for it: its client is not slow.
+  bool awaits_values() const { return !awaiting_values_.empty(); }
 
   // When Proceed() has something to do without an input. At once if watches have more to read.
   Instant next_deadline() const;
@@ -91,12 +98,19 @@ class Watches {
   void ReadOn(const kv::Machine& machine, Instant now);
   // Returns how many versions it looked at.
   std::size_t ReadOn(Watch& watch, const kv::Machine& machine, Instant now);
+  // How many of the first changes can be told now, in whole revisions. Loads the values of the others. Nullopt if
+  // the first revision has too many.
+  std::optional<std::size_t> CountReady(const std::vector<const kv::Version*>& changes,
+                                        bool with_previous, const kv::Machine& machine);
+  void Forget(Watch& watch, Revision revision, Revision compacted);
   void TellOfSilence(Instant now);
 
   void Say(Stream& stream, decltype(WatchAnswer::said) said, std::uint64_t payload = 0);
 
   Duration progress_interval_;
   WatchLimits limits_;
+  ValueLoads& loads_;
+  std::set<std::uint64_t> awaiting_values_;  // by number
   std::map<WatchStreamId, Stream> streams_;
   std::map<WatchStreamId, std::vector<WatchRequest>> held_;
   std::map<std::uint64_t, std::unique_ptr<Watch>> watches_;  // by number

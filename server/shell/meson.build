@@ -3,7 +3,7 @@
 # The real file system, for nodes and for tools.
 system_host_deps = [net_threads_dep, sqlite_dep, absl_dep]
 system_host_dep = declare_dependency(dependencies : system_host_deps,
-  link_with : static_library('system_host', files('os/system_host.cc', 'os/write_back.cc'),
+  link_with : static_library('system_host', files('os/memory_limit.cc', 'os/system_host.cc', 'os/write_back.cc'),
     include_directories : root_inc, dependencies : system_host_deps))
 
 # The threads that run a replica. Also built with -Dgrpc=false, for ThreadSanitizer.

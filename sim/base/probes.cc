@@ -240,6 +240,12 @@ const char* Name(Probe probe) {
       return "backup restored";
     case Probe::kMemberDirectoryReplaced:
       return "member/ deleted, replaced or put back";
+    case Probe::kValuesLoaded:
+      return "values loaded from disk";
+    case Probe::kLoadMissed:
+      return "load overtaken by a compaction or a snapshot";
+    case Probe::kApplyAwaitedValues:
+      return "entry waited for values again";
     case Probe::kCleanStopUsed:
       return "start with a clean-stop record";
     case Probe::kTriedAlone:

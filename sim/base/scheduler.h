@@ -31,6 +31,8 @@ enum class EventKind : std::uint8_t {
   kWatchAnswer,      // payload: what a node says to a watcher
   kWatcherTimer,     // payload: a watcher that looks after its connection
   kLinkReady,        // target: a sender; payload: to whom something may have been lost
+  kLoadExecute,      // target: the node; payload: which of its loads reads state.db now
+  kLoadReport,       // the same: which one its replica now gets
   kCallback,         // payload: a function that the scheduler holds
 };
 

@@ -95,7 +95,15 @@ class CleanStopDrill {
     for (std::optional<Index> last; last != replica->machine().applied_index();) {
       last = replica->machine().applied_index();
       replica->Advance(Instant());
-      static_cast<void>(replica->TakeEffects());
+      for (ValuesWanted& wanted : replica->TakeEffects().values_wanted) {
+        absl::StatusOr<std::vector<Bytes>> values = files.store.state().LoadValues(wanted.rows);
+        if (!values.ok() && node_.disk().Explains(std::string(values.status().message()))) {
+          return;
+        }
+        machine_.Check(values.status());
+        replica->ValuesRead({std::move(wanted), *std::move(values)}, Instant());
+        last.reset();
+      }
     }
     const Status after = replica->GetStatus(Instant());
     if (after.summary.applied_index > applied) {

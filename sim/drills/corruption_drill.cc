@@ -67,7 +67,10 @@ class CorruptionDrill {
     StartAfterDivergence();
     if (absl::StatusOr<storage::NodeFiles> files = Lock(machine_);
         files.ok() && random_.Chance(1, 2)) {
-      storage::LowerNodeFiles(*std::move(files)).IgnoreError();  // it refuses most clusters
+      // For the first release it refuses most clusters.
+      storage::LowerNodeFiles(*std::move(files),
+                              random_.Chance(1, 2) ? storage::Release::k01 : storage::Release::k02)
+          .IgnoreError();
     }
     if (absl::StatusOr<storage::NodeFiles> files = Lock(machine_); files.ok()) {
       stored_ = std::move(files->stored);

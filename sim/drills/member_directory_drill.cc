@@ -303,6 +303,9 @@ class MemberDirectoryDrill {
       if (!node) {
         machine_.Fail("the start fails: " + machine_.refusal());
       }
+      if (node->files.stored.machine != nullptr) {
+        machine_.Check(LoadAllValues(*node->files.stored.machine, node->files.store.state()));
+      }
       Recognize(*node, expected);
       CheckWalDirectory(*node);
       Write(*node);

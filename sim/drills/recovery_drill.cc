@@ -225,8 +225,7 @@ class RecoveryDrill {
     if (!HasCopyOfOldFiles()) {
       Fail("there is no copy of the old files");
     }
-    for (const char* name :
-         {"log.db", "log.db-entries", "state.db", "state.db-blocks", server::kJoinRecordName}) {
+    for (const char* name : {"log.db", "log.db-entries", "state.db", server::kJoinRecordName}) {
       const absl::StatusOr<server::FileInfo> info = machine_.files().Stat(PathOf(name));
       if (info.ok() && (info->owner != kServiceUser || info->mode != kFileMode)) {
         Fail(PathOf(name) + " has another owner or mode than before");

@@ -253,7 +253,7 @@ class RestoreDrill {
     }
     const std::filesystem::path marker = options_.data_dir / "restored.new";
     const absl::StatusOr<std::vector<std::string>> written = fork->files().ListDirectory(marker);
-    const std::optional<DrillMachine::Started> node = fork->StartWithEachStatFailing(flags_);
+    std::optional<DrillMachine::Started> node = fork->StartWithEachStatFailing(flags_);
     // A power cut between two starts may take a marker that was not synced yet, and so the only trace.
     const bool has_lost_trace = entries.size() == (has_other_file_ ? 2 : 1) && written.ok() &&
                                 written->empty() && !server::MayExist(fork->files(), marker);
@@ -296,8 +296,7 @@ class RestoreDrill {
     if (identity.value_or(storage::Identity()) != options_.identity) {
       machine_.Fail("the file 'members' does not name the restored node");
     }
-    for (const char* name :
-         {".", "log.db", "log.db-entries", "state.db", "state.db-blocks", "members"}) {
+    for (const char* name : {".", "log.db", "log.db-entries", "state.db", "members"}) {
       if (files.Stat(options_.data_dir / name).value_or(server::FileInfo()).owner != kServiceUser) {
         machine_.Fail(absl::StrCat((options_.data_dir / name).string(),
                                    " does not belong to the node's user"));
@@ -305,11 +304,12 @@ class RestoreDrill {
     }
   }
 
-  void CheckData(const DrillMachine::Started& node) {
+  void CheckData(DrillMachine::Started& node) {
     const kv::Machine* const data = node.files.stored.machine.get();
     if (data == nullptr || data->applied_index() <= judge_.canonical().last_index()) {
       machine_.Fail("a node starts empty, or at an index that the old cluster has used");
     }
+    machine_.Check(LoadAllValues(*data, node.files.store.state()));
     const raft::Membership& members = data->membership().membership;
     if (members.members != options_.members.members || members.origin == Origin()) {
       machine_.Fail("the restored cluster has other members than were given, or no origin");

@@ -7,17 +7,48 @@
 #include <variant>
 
 #include "absl/status/status.h"
+#include "core/kv/machine.h"
+#include "storage/state_jobs.h"
 
 namespace lockstep::sim {
+
+absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& state) {
+  const kv::History& history = machine.store().history();
+  const auto restore = [&](const kv::Version& version) {
+    const std::uint64_t row = version.row_id();
+    absl::StatusOr<std::vector<Bytes>> values = state.LoadValues({&row, 1});
+    if (values.ok() && values->front().size() == version.value_size()) {
+      machine.cache().Restore(version, std::move(values->front()));
+      return absl::OkStatus();
+    }
+    return values.ok() ? storage::LostValueError() : values.status();
+  };
+  absl::Status status;
+  for (const kv::Version* version = history.ChangeFrom({Revision{1}, 0});
+       version != nullptr && status.ok(); version = kv::Versions::Next(version)) {
+    status = version->has_value() ? absl::OkStatus() : restore(*version);
+  }
+  return status;
+}
 
 LoneNode::LoneNode(ReplicaConfig config, storage::NodeStore store, Random random,
                    std::function<Violation(const std::string&)> failure,
                    std::optional<StoredState> stored)
     : store_(std::move(store)), failure_(std::move(failure)) {
   config.raft.incarnation = store_.incarnation();
+  config.cache_bytes = ReplicaConfig().cache_bytes;
+  config.backlog_bytes_max = ReplicaConfig().backlog_bytes_max;
+  config.maintenance_interval = {};
+  if (!stored.has_value()) {
+    stored = store_.TakeStored();
+  }
+  if (stored->machine != nullptr) {
+    if (const absl::Status loaded = LoadAllValues(*stored->machine, store_.state()); !loaded.ok()) {
+      throw failure_(loaded.ToString());
+    }
+  }
   std::string error;
-  replica_ = Replica::Start(config, stored ? *std::move(stored) : store_.TakeStored(), random,
-                            Instant{}, &error);
+  replica_ = Replica::Start(config, *std::move(stored), random, Instant{}, &error);
   if (!replica_.has_value()) {
     throw failure_(error);
   }

@@ -22,6 +22,9 @@
 
 namespace lockstep::sim {
 
+// So that a drill can look at them. REQUIRES: `machine` was just loaded from `state`.
+absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& state);
+
 class LoneNode {
  public:
   // Starts on what `store` has read, which is `stored` if the caller has taken it. Throws what `failure` makes of words if anything goes wrong,

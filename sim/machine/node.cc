@@ -31,7 +31,8 @@ enum Stream : std::uint64_t {
   kSqlite,
   kIncarnation,
   kLimits,
-  kProcess
+  kProcess,
+  kLoads
 };
 
 bool IsSpare(const Settings& settings, NodeId id) {
@@ -57,6 +58,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
       crash_random_(random.Child(kCrashes)),
       limits_random_(random.Child(kLimits)),
       process_random_(random.Child(kProcess)),
+      load_random_(random.Child(kLoads)),
       clock_(clock.offset, clock.drift_ppm),
       vfs_(disk_, "simulated-" + std::to_string(id.value), random.Child(kSqlite)),
       joined_(!IsSpare(settings, id)) {
@@ -114,6 +116,7 @@ void SimNode::Crash() {
   state_queue_.clear();
   state_busy_ = false;
   state_result_ = {};
+  loads_.clear();
   waiting_.clear();
   deadline_ = Instant::Never();
   deadline_event_ = SimTime::Never();
@@ -254,6 +257,10 @@ void SimNode::Handle(const Event& event) {
       return DoStateJob();
     case EventKind::kStateReport:
       return ReportStateJob();
+    case EventKind::kLoadExecute:
+      return DoLoad(event.payload);
+    case EventKind::kLoadReport:
+      return ReportLoad(event.payload);
     default:
       return;
   }
@@ -356,6 +363,10 @@ void SimNode::RequestCheckpoint() {
   }
 }
 
+void SimNode::ResponseTaken(RequestId id) {
+  Step([id](Replica& replica, Instant) { replica.ResponseTaken(id); });
+}
+
 void SimNode::MessagesLost(NodeId peer) {
   if (!running()) {
     return;
@@ -403,13 +414,16 @@ void SimNode::Calm() {
   alter_in_start_ = false;
 }
 
-// The process before this one was of the first release: so are its files, and whatever happens to
+// The process before this one was of an earlier release: so are its files, and whatever happens to
 // this start happens while they are lifted. Files that are damaged stay as they are.
-void SimNode::WriteAsFirstRelease() {
+void SimNode::WriteAsEarlierRelease() {
   absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles(
       "", vfs_.name(), {.cluster = kCluster, .node = id_}, storage::Expect::kFiles,
       static_cast<std::uint64_t>(settings_.page_bytes));
-  if (files.ok() && storage::LowerNodeFiles(*std::move(files)).ok()) {
+  if (files.ok() &&
+      storage::LowerNodeFiles(*std::move(files),
+                              BeganWithRelease02() ? storage::Release::k02 : storage::Release::k01)
+          .ok()) {
     world_.probes.Count(Probe::kFilesLifted);
     Tell(&NodeListener::FilesLowered);
   }
@@ -521,6 +535,14 @@ void SimNode::CarryOut(Effects&& effects) {
     state_queue_.push_back(std::move(job));
   }
   BeginStateJob();
+  for (ValuesWanted& wanted : effects.values_wanted) {
+    BeginLoad(std::move(wanted));
+  }
+  if (effects.has_lost_value && has_altered_data_) {
+    StopBecause(storage::LostValueError());  // the added key has never been on the disk
+  } else if (effects.has_lost_value) {
+    Stored(storage::LostValueError(), "loading values");
+  }
   for (raft::Message& message : effects.messages) {
     if (IsOfFirstRelease()) {
       AsFirstRelease(&message);
@@ -541,6 +563,7 @@ void SimNode::CarryOut(Effects&& effects) {
       replies_(id_, std::move(reply));
     }
   }
+  services_->PollTakenResponses();
   std::vector<WatchAnswer> for_services;
   for (WatchAnswer& answer : effects.watch_answers) {
     if (answer.stream.value > NodeServices::kIdBase) {
@@ -568,7 +591,7 @@ bool SimNode::IsOfFirstRelease() const {
 }
 
 bool SimNode::IsOfRelease02() const {
-  return settings_.upgrade == 3 && id_.value % 2 == 0 && life_ == 0 && !IsSpare(settings_, id_) &&
+  return BeganWithRelease02() && life_ == 0 && !IsSpare(settings_, id_) &&
          replica_->node().membership().membership.rules <= raft::kRulesOfRelease02;
 }
 

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -102,6 +103,7 @@ class SimNode {
   bool has_process() const { return process_ != nullptr; }
   bool paused() const { return pauses_ > 0; }
   bool stores_log() const { return !log_group_.empty(); }
+  std::size_t loads_in_flight() const { return loads_.size(); }
   // The next write to state.db that is not done; null if there is none.
   const StateWrite* storing_state() const;
   // Whether state.db is still to be read, or closed, for followers.
@@ -177,6 +179,7 @@ class SimNode {
     watchers_ = std::move(watchers);
   }
   void RequestCheckpoint();
+  void ResponseTaken(RequestId id);
   // What was sent to `peer` may not have arrived, as the transport says.
   void MessagesLost(NodeId peer);
   void ConnectionRefused(NodeId peer);
@@ -272,6 +275,7 @@ class SimNode {
   bool BeganWithFirstRelease() const {
     return settings_.upgrade == 1 || (settings_.upgrade == 2 && id_.value % 2 == 0);
   }
+  bool BeganWithRelease02() const { return settings_.upgrade == 3 && id_.value % 2 == 0; }
   bool is_down_for_good() const {
     return refusals_ >= kRefusalsMax || expulsions_ >= kExpulsionsMax || successor_ != NodeId();
   }
@@ -300,6 +304,10 @@ class SimNode {
   void TellStateJob(const StateWrite* write) const;
   void ReportStateJob();
   void LookAtDiskIfShort();
+  void BeginLoad(ValuesWanted wanted);
+  void DoLoad(std::uint64_t number);
+  void ReportLoad(std::uint64_t number);
+  Duration DrawLoadTime();
 
   // True if `status` is success; false if the power was cut, or the disk was made to fail and the
   // node stops. Throws Violation on an error without a cause.
@@ -308,7 +316,7 @@ class SimNode {
   void CountFailedStart(const absl::Status& status, bool cut);
   void EmptyDisk();
   void AlterMemory(kv::Image* image);
-  void WriteAsFirstRelease();
+  void WriteAsEarlierRelease();
   void SetAltered(bool altered);
   void Diverged(const std::string& why);
   Duration DrawDiskTime();
@@ -351,6 +359,7 @@ class SimNode {
   Random crash_random_;
   Random limits_random_;
   Random process_random_;
+  Random load_random_;
   Clock clock_;
 
   Disk disk_;
@@ -385,9 +394,11 @@ class SimNode {
   std::deque<raft::Write> log_queue_;
   std::vector<raft::Write> log_group_;  // being stored; empty if nothing is
   std::deque<storage::StateJob> state_queue_;
-  bool state_busy_ = false;                   // with the first of them
-  std::optional<kv::Summary> state_summary_;  // of the data after that, if it changes
-  storage::StateResult state_result_;         // of the job that is to be reported
+  bool state_busy_ = false;                      // with the first of them
+  std::optional<kv::Summary> state_summary_;     // of the data after that, if it changes
+  storage::StateResult state_result_;            // of the job that is to be reported
+  std::map<std::uint64_t, ValuesLoaded> loads_;  // in flight, by number
+  std::uint64_t last_load_ = 0;
 
   CrashPoint crash_point_ = CrashPoint::kNone;
   bool is_stopping_ = false;

@@ -183,6 +183,21 @@ void NodeServices::Update() {
   CompleteStores(replica, node_.LocalTime());
 }
 
+void NodeServices::PollTakenResponses() {
+  if (counted_responses() == 0 || std::exchange(polls_, true)) {
+    return;
+  }
+  process_.Post(settings_.core.raft.heartbeat_interval / 16, [this] {
+    for (const RequestId id : TakeTakenResponses()) {
+      if (!node_.crash_is_due()) {
+        node_.ResponseTaken(id);
+      }
+    }
+    polls_ = false;
+    PollTakenResponses();
+  });
+}
+
 void NodeServices::LookAtDisk() {
   process_.Post(thread_switch_, [this] { node_.LookAtDisk(); });
 }

@@ -80,6 +80,9 @@ class NodeServices final : public server::Dispatcher,
   void SetMembership(const raft::Membership& membership) { directory_.SetMembership(membership); }
   // To be called whenever effects were taken.
   void Update();
+  // To be called after responses: tells the replica, some time later, which of them clients have taken.
+  void PollTakenResponses();
+  using Dispatcher::counted_responses;
 
   void LookAtDisk() override;
 
@@ -119,6 +122,7 @@ class NodeServices final : public server::Dispatcher,
   std::vector<server::PeerTarget> peers_;
   server::PeerDirectory directory_;
   std::deque<Input> inbox_;
+  bool polls_ = false;
   std::int64_t watches_ = 0;
   std::int64_t watch_streams_ = 0;
   const server::ServiceContext context_;

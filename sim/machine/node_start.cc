@@ -26,8 +26,8 @@ void SimNode::Start() {
     disk_.StartProcess();
   }
   StartProcess();
-  if (BeganWithFirstRelease() && life_ == 1 && has_started_) {
-    WriteAsFirstRelease();
+  if ((BeganWithFirstRelease() || BeganWithRelease02()) && life_ == 1 && has_started_) {
+    WriteAsEarlierRelease();
   }
   const std::uint64_t cut = std::exchange(cut_in_start_, 0);
   if (cut > 0) {
@@ -147,10 +147,11 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
     crash_is_due_ = true;
     return server::StartFailure{.text = stop_reason_};
   }
-  auto opened = server::OpenNodeFiles(
-      launcher_->host(), server, &launcher_->log(),
-      static_cast<std::uint64_t>(settings_.page_bytes),
-      has_altered_data_ || alter_in_start_ ? storage::Data::kRows : storage::Data::kMachine);
+  auto opened = server::OpenNodeFiles(launcher_->host(), server, &launcher_->log(),
+                                      static_cast<std::uint64_t>(settings_.page_bytes),
+                                      has_altered_data_ || alter_in_start_ ? storage::Data::kRows
+                                      : settings_.starts_from_index != 0   ? storage::Data::kIndex
+                                                                         : storage::Data::kMachine);
   if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
     if (!disk_.crashed() && !has_diverged_) {
       Tell(&NodeListener::StorageFailed, StatusOf(*failure), "opening the node's files");

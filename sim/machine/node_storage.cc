@@ -7,6 +7,7 @@
 #include "core/kv/machine.h"
 #include "core/kv/part.h"
 #include "core/raft/node.h"
+#include "server/node/datadir/suspicion.h"
 #include "sim/machine/node.h"
 
 namespace lockstep::sim {
@@ -114,7 +115,7 @@ void SimNode::TellStateJob(const StateWrite* write) const {
          stored != nullptr ? stored->outcome : kNothing);
   } else if (const auto* read = std::get_if<storage::PartRead>(&state_result_)) {
     Tell(&NodeListener::PartRead, read->wanted);
-  } else {
+  } else if (!std::holds_alternative<storage::Maintained>(state_result_)) {
     Tell(&NodeListener::ViewClosed);
   }
 }
@@ -142,8 +143,46 @@ const StateWrite* SimNode::storing_state() const {
 
 bool SimNode::reads_parts() const {
   return std::any_of(state_queue_.begin(), state_queue_.end(), [](const storage::StateJob& job) {
-    return !std::holds_alternative<StateWrite>(job);
+    return !std::holds_alternative<StateWrite>(job) && !std::holds_alternative<Maintenance>(job);
   });
+}
+
+// ---- Loads of values: beside the jobs, and in any order
+
+void SimNode::BeginLoad(ValuesWanted wanted) {
+  world_.probes.Count(Probe::kValuesLoaded);
+  loads_[++last_load_].wanted = std::move(wanted);
+  After(DrawLoadTime(), EventKind::kLoadExecute, last_load_);
+}
+
+void SimNode::DoLoad(std::uint64_t number) {
+  ValuesLoaded& load = loads_.at(number);
+  absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(load.wanted), *files_);
+  if (Stored(loaded.status(), "loading values")) {
+    load = *std::move(loaded);
+    if (std::find(load.values.begin(), load.values.end(), Bytes()) != load.values.end()) {
+      world_.probes.Count(Probe::kLoadMissed);
+    }
+    After(DrawLoadTime(), EventKind::kLoadReport, number);
+  }
+}
+
+void SimNode::ReportLoad(std::uint64_t number) {
+  ValuesLoaded loaded = std::move(loads_.extract(number).mapped());
+  Step([&](Replica& replica, Instant local) { replica.ValuesRead(std::move(loaded), local); });
+  if (running() && replica_->awaits_values()) {
+    world_.probes.Count(Probe::kApplyAwaitedValues);
+  }
+}
+
+// A disk that is slow or stalled is so for loads too.
+Duration SimNode::DrawLoadTime() {
+  const Duration harm = std::max(Duration{}, disk_stalled_until_ - now()) + disk_slower_ / 2;
+  const Duration time = Microseconds(1 + load_random_.Between(0, settings_.load_spread_us)) + harm;
+  if (harm > Duration{}) {
+    world_.quiet.Disturbed(now() + time);
+  }
+  return time;
 }
 
 // ---- How it went
@@ -155,6 +194,9 @@ bool SimNode::Stored(const absl::Status& status, const char* what) {
   if (!status.ok() && !disk_.crashed()) {
     Tell(&NodeListener::StorageFailed, status, what);
     StopBecause(status);
+    if (absl::IsDataLoss(status)) {
+      server::MarkSuspect(file_system_, flags_.data_dir).IgnoreError();
+    }
   }
   return status.ok();
 }

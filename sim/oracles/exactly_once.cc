@@ -64,8 +64,17 @@ void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine)
   for (Index index = before.Next(); index <= applied; index = index.Next()) {
     for (const PlainStore::Change& change : reference_.ChangesBy(index)) {
       const std::string& key = change.key;
-      const std::optional<kv::KeyValue> held = machine.Find(key);
       const std::optional<kv::KeyValue> expected = reference_.At(key, applied);
+      std::optional<kv::KeyValue> held;
+      if (const kv::Version* const version = machine.store().history().Find(key)) {
+        // Looking must not change what is cached. A value that is only on disk is judged when it is read.
+        held = version->ToKeyValue(/*with_value=*/false);
+        if (version->has_value()) {
+          held->value = version->value();
+        } else if (expected.has_value() && expected->value.size() == version->value_size()) {
+          held->value = expected->value;
+        }
+      }
       if (held != expected) {
         throw Differs(node, index, applied, "key \"" + key + "\" as " + Words(held),
                       Words(expected));

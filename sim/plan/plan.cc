@@ -62,6 +62,16 @@ const std::vector<SettingField>& SettingFields() {
       {"history_age_us", &Settings::history_age_us, 0, 24 * kHour, &Set<&C::history_age>},
       {"data_bytes_max", &Settings::data_bytes_max, 0, kMany, &Set<&C::data_bytes_max>},
       {"history_bytes", &Settings::history_bytes, 0, kMany, &Set<&C::history_bytes>},
+      {"cache_bytes", &Settings::cache_bytes, 0, kMany, &Set<&C::cache_bytes>},
+      {"load_bytes", &Settings::load_bytes, 1, kMany, &Set<&C::load_bytes>},
+      {"load_spread_us", &Settings::load_spread_us, 0, kHour},
+      {"large_read_bytes", &Settings::large_read_bytes, 1, kMany, &Set<&C::large_read_bytes>},
+      {"large_reads_bytes_max", &Settings::large_reads_bytes_max, 1, kMany,
+       &Set<&C::large_reads_bytes_max>},
+      {"backlog_bytes_max", &Settings::backlog_bytes_max, 0, kMany, &Set<&C::backlog_bytes_max>},
+      {"maintenance_interval_us", &Settings::maintenance_interval_us, 0, kHour,
+       &Set<&C::maintenance_interval>},
+      {"starts_from_index", &Settings::starts_from_index, 0, 1},
       {"watch_progress_us", &Settings::watch_progress_us, 1, kHour,
        &Set<&C::watch_progress_interval>},
       {"lease_reads", &Settings::lease_reads, 0, 2},
@@ -142,6 +152,7 @@ ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id) {
       settings.lease_reads == 1 || (settings.lease_reads == 2 && id.value % 2 == 1);
   config.raft.fast_failover = settings.fast_failover != 0;
   config.raft.early_election = settings.early_election != 0;
+  config.read_bytes_max = config.bounds.reply_bytes_max;
   config.digest_interval = 8;       // runs are short
   config.commit_notice_delay = {};  // only DrawLimits() spends the messages
   return config;

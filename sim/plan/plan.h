@@ -64,7 +64,16 @@ struct Settings {
   std::int64_t pending_requests_max = kCoreDefaults.limits.pending_requests_max;
   std::int64_t history_age_us = kCoreDefaults.history_age.ns / 1000;
   std::int64_t history_bytes = kCoreDefaults.history_bytes;
-  std::int64_t data_bytes_max = 0;  // the quota; 0: none
+  std::int64_t cache_bytes = kCoreDefaults.cache_bytes;
+  std::int64_t load_bytes = kCoreDefaults.load_bytes;
+  std::int64_t load_spread_us =
+      0;  // a load of values takes up to so long, and its result as long again
+  std::int64_t large_read_bytes = kCoreDefaults.large_read_bytes;
+  std::int64_t large_reads_bytes_max = kCoreDefaults.large_reads_bytes_max;
+  std::int64_t backlog_bytes_max = kCoreDefaults.backlog_bytes_max;
+  std::int64_t maintenance_interval_us = 0;  // of scrubbing and shrinking state.db; 0: never
+  std::int64_t starts_from_index = 0;        // 0 or 1: a start does not verify the values
+  std::int64_t data_bytes_max = 0;           // the quota; 0: none
   std::int64_t watch_progress_us = 60'000'000;
   std::int64_t lease_reads = 0;  // 0 or 1; 2: nodes with odd numbers only
   // 1: nodes use it, and learn of refused connections; 2: also of some that nobody has refused

@@ -39,6 +39,7 @@ enum Stream : std::uint64_t {
   kStore,
   kServices = 70,
   kScripts,
+  kValues = 78,
   kMembership = 80,
   kTriggers = 85,
   kCorrelation,
@@ -166,13 +167,28 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   if (store.Chance(1, 8)) {
     // About what the keys take, so that it is reached and released.
     settings.data_bytes_max =
-        settings.keys * (settings.value_bytes + 64) * Pick(store, {2, 3, 4}) / 2;
+        settings.keys * (settings.value_bytes + 72) * Pick(store, {2, 3, 4}) / 2;
   }
 
   if (Random services = seed.Child(kServices); !measured.has_value()) {
     settings.node_tasks = Pick(services, {0, 0, 1});
     settings.tiny_thresholds = Pick(services, {0, 1, 1, 2});
     settings.history_revisions_max = settings.node_tasks * Pick(services, {0, 0, 3, 50});
+  }
+
+  if (Random values = seed.Child(kValues); !measured.has_value()) {
+    settings.cache_bytes = Pick(values, {0, 0, 300, 3'000, settings.cache_bytes});
+    settings.load_bytes = Pick(values, {1, settings.load_bytes});
+    settings.load_spread_us = Pick(values, {0, timeout / 1000, timeout / 100, timeout / 50});
+    settings.maintenance_interval_us = timeout * Pick(values, {0, 0, 3, 10});
+    settings.starts_from_index = Pick(values, {0, 1, 1});
+    if (values.Chance(1, 3)) {
+      settings.large_read_bytes = Pick(values, {1, 50});
+      settings.large_reads_bytes_max = Pick(values, {2, 400});
+    }
+    if (values.Chance(1, 4)) {
+      settings.backlog_bytes_max = Pick(values, {0, 500});
+    }
   }
 
   Random snapshots = seed.Child(kSnapshots);

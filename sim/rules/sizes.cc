@@ -15,6 +15,7 @@
 #include "core/kv/machine.h"
 #include "core/kv/versions.h"
 #include "core/watch.h"
+#include "sim/machine/node_services.h"
 #include "sim/rules/rule.h"
 #include "sim/rules/rules.h"
 
@@ -93,8 +94,8 @@ class SizeRule : public NodeListener {
     // A new field of Sizes must get a bound here.
     const auto [held_messages, round_times, configurations, uncommitted_entries, unconfirmed_reads,
                 request_indexes, confirmed_reads, held_commands, proposed_commands,
-                forwarded_commands, forwards_seen, digests, retention_marks, watch_streams] =
-        node.replica().GetSizes();
+                forwarded_commands, forwards_seen, digests, retention_marks, watch_streams,
+                value_sets, large_reads] = node.replica().GetSizes();
     Bound(node, "held messages", held_messages,
           rests && !node.stores_log() ? 0 : raft.config().held_messages_max);
     Bound(node, "times of rounds", round_times, 66);
@@ -108,6 +109,12 @@ class SizeRule : public NodeListener {
     Bound(node, "digests", digests, 3 * 16);
     Bound(node, "marks of history", retention_marks, 102);
     Bound(node, "watch streams", watch_streams, state_.watch_streams.size());
+    Bound(node, "sets of loaded values", value_sets,
+          2 + node.loads_in_flight() + node.replica().pending_requests());
+    Bound(node, "large reads", large_reads,
+          node.services().counted_responses() + node.loads_in_flight() + requests);
+    Bound(node, "bytes of cached values", node.replica().machine().cache().bytes(),
+          node.config().cache_bytes);
     CheckHistory(node);
     if (rests) {
       Bound(node, "reads and proposals at rest",

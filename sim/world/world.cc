@@ -245,6 +245,8 @@ void World::Dispatch(const Event& event) {
     case EventKind::kLogReport:
     case EventKind::kStateExecute:
     case EventKind::kStateReport:
+    case EventKind::kLoadExecute:
+    case EventKind::kLoadReport:
       node(NodeId{event.target}).Handle(event);
       CheckLeases(node(NodeId{event.target}));
       CheckLeadership(node(NodeId{event.target}));

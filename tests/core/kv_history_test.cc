@@ -327,11 +327,9 @@ TEST(HistoryMemoryTest, ALargeRangeSharesItsValuesAndOutlivesThem) {
     for (std::size_t i = 0; i < kKeys; ++i) {
       store.Execute(PutTransaction(std::to_string(i), value_of(std::to_string(i))));
     }
-    const void* const stored = store.history().Find("0")->value().data();
+    const void* const stored = store.history().Find("0")->value().view().data();
     all = std::get<RangeResult>(store.Read(Range{.keys = {"0", "a"}}));
     EXPECT_EQ(stored, all.found.front().value.view().data());
-    const auto few = std::get<RangeResult>(store.Read(Range{.keys = {"0", "a"}, .limit = 10}));
-    EXPECT_NE(stored, few.found.front().value.view().data()) << "they would keep a whole segment";
     for (std::size_t i = 0; i < 2 * kKeys; ++i) {
       store.Execute(PutTransaction(std::to_string(i), std::string(300, 'x')));
     }

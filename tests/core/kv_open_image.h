@@ -66,6 +66,17 @@ inline void Merge(const Delta& delta, Image* image) {
   for (auto& [id, row] : rows) image->rows.push_back(std::move(row));
 }
 
+// As state.db loads them.
+inline std::vector<Bytes> ValuesOf(const Image& image, const std::vector<std::uint64_t>& rows) {
+  std::vector<Bytes> values(rows.size());
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    for (const Row& row : image.rows) {
+      if (row.id == rows[i]) values[i] = Bytes::Copy(ReadKeyRow({row.id, row.content})->value);
+    }
+  }
+  return values;
+}
+
 }  // namespace lockstep::kv
 
 #endif  // LOCKSTEP_TESTS_CORE_KV_OPEN_IMAGE_H_

@@ -61,6 +61,16 @@ class Replicas {
   // From now on its checkpoints are being stored, and never are.
   void StallCheckpoints(std::uint64_t id) { members_.at(NodeId{id}).stores_checkpoints = false; }
 
+  // Loads of values wait until FinishLoads().
+  void StallLoads() { stalls_loads_ = true; }
+  void FinishLoads(std::uint64_t id) {
+    stalls_loads_ = false;
+    Collect(id);
+    Deliver();
+  }
+  std::size_t stalled_loads(std::uint64_t id) const { return members_.at(NodeId{id}).loads.size(); }
+  bool has_lost_value() const { return has_lost_value_; }
+
   Replica& replica(std::uint64_t id) { return *members_.at(NodeId{id}).replica; }
   StoredState& files(std::uint64_t id) { return members_.at(NodeId{id}).files; }
 
@@ -102,14 +112,15 @@ class Replicas {
   // Submits without waiting for the answer.
   RequestId Submit(std::uint64_t node, decltype(Request::body) body, Duration patience = Seconds(1),
                    bool forwards = false, bool waits_for_leader = false,
-                   kv::Credentials credentials = {}) {
+                   kv::Credentials credentials = {}, std::uint64_t client = 0) {
     last_request_ = last_request_.Next();
     replica(node).Submit({.id = last_request_,
                           .deadline = now_ + patience,
                           .body = std::move(body),
                           .forwards = forwards,
                           .waits_for_leader = waits_for_leader,
-                          .credentials = std::move(credentials)},
+                          .credentials = std::move(credentials),
+                          .client = client},
                          now_);
     Collect(node);
     return last_request_;
@@ -171,6 +182,7 @@ class Replicas {
     StoredState files;
     std::optional<Replica> replica;
     bool stores_checkpoints = true;
+    std::vector<ValuesWanted> loads;
   };
 
   void Collect(std::uint64_t id) {
@@ -210,6 +222,16 @@ class Replicas {
           member.replica->SnapshotPartStored(received->id, Install(received->part, member), now_);
         }
       }
+      has_lost_value_ = has_lost_value_ || effects.has_lost_value;
+      member.loads.insert(member.loads.end(), effects.values_wanted.begin(),
+                          effects.values_wanted.end());
+      if (!stalls_loads_ && !has_lost_value_) {
+        for (ValuesWanted& wanted : std::exchange(member.loads, {})) {
+          std::vector<Bytes> values = kv::ValuesOf(member.files.image, wanted.rows);
+          member.replica->ValuesRead({std::move(wanted), std::move(values)}, now_);
+          more = true;
+        }
+      }
       for (const PartWanted& wanted : effects.parts_wanted) {
         member.replica->SnapshotPartRead(wanted.peer, wanted.view,
                                          kv::EncodePart(member.files.image, 0, true), now_);
@@ -241,6 +263,8 @@ class Replicas {
   std::map<RequestId, decltype(Reply::result)> replies_;
   std::vector<WatchAnswer> watch_answers_;
   std::size_t installations_ = 0;
+  bool stalls_loads_ = false;
+  bool has_lost_value_ = false;
 };
 
 inline kv::Transact PutCommand(const std::string& key, const std::string& value) {

@@ -46,7 +46,8 @@ class Watched : public LoggedMachine {
     return told;
   }
 
-  Watches watches{Seconds(600)};
+  ValueLoads loads{1};
+  Watches watches{Seconds(600), {}, &loads};
   Instant now = {1};
   std::uint64_t on_the_way = 0;
 

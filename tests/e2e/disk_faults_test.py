@@ -83,7 +83,7 @@ def error_stops_the_node(call: str, how: str, file: str, nodes: Nodes) -> None:
 
 
 def missing_system_call_is_no_error(nodes: Nodes) -> None:
-    write_until_injected(nodes, 'sync_file_range', 'error=ENOSYS', 'state.db-blocks')
+    write_until_injected(nodes, 'sync_file_range', 'error=ENOSYS', 'state.db-wal')
     nodes.put('last', LARGE)
     nodes.running[1].terminate()
     assert nodes.running[1].wait(30) == 0, nodes.log(1)
@@ -144,8 +144,8 @@ def main() -> int:
         missing_system_call_is_no_error, failed_directory_sync_stops_the_start,
         failed_backup_keeps_the_previous_one, server_sends_no_snapshot_that_it_could_not_write)}
     # strace counts for each thread; `when` is past the calls of the start. Each error occurs once.
-    for call, how, file in (('sync_file_range', 'error=ENOSPC:when=2', 'state.db-blocks'),
-                            ('fdatasync', 'error=EIO:when=2', 'state.db-blocks'),
+    for call, how, file in (('sync_file_range', 'error=ENOSPC:when=2', 'state.db-wal'),
+                            ('fdatasync', 'error=EIO:when=2', 'state.db-wal'),
                             ('fdatasync', 'error=EIO:when=3', 'state.db-wal'),
                             ('pwrite64', 'error=EIO:when=8', 'log.db-entries'),
                             ('fdatasync', 'error=EIO:when=6', 'log.db-entries')):

@@ -88,6 +88,10 @@ class FakeDisk final : public storage::Disk {
   absl::Status ForgetParts() override { return absl::OkStatus(); }
   absl::StatusOr<raft::SnapshotPart> ReadPart(const PartWanted&) override { return Nothing(); }
   absl::Status CloseView() override { return absl::OkStatus(); }
+  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t>) override {
+    return Nothing();
+  }
+  absl::Status Maintain(const Maintenance&) override { return absl::OkStatus(); }
   DiskSpace Space() const override { return {.free_bytes = free_bytes}; }
 
   // Set before the driver starts.

@@ -28,6 +28,12 @@ absl::Status Lower(const std::string& vfs) {
   return files.ok() ? storage::LowerNodeFiles(*std::move(files)) : files.status();
 }
 
+absl::Status LowerTo02(const std::string& vfs) {
+  absl::StatusOr<storage::NodeFiles> files = storage::LockNodeFiles("", vfs, kIdentity);
+  return files.ok() ? storage::LowerNodeFiles(*std::move(files), storage::Release::k02)
+                    : files.status();
+}
+
 // What is stored, and in which formats.
 struct Found {
   raft::DurableState log;
@@ -90,8 +96,8 @@ class FormatChangeTest : public ::testing::Test {
         const Found found = Look(*left);
         ASSERT_EQ(found.image, image_) << "cut at change " << nth;
         ASSERT_EQ(found.log, log_) << "cut at change " << nth;
-        ASSERT_TRUE(reached || (found.state_format != before.state_format &&
-                                found.log_format != before.log_format));
+        ASSERT_TRUE(reached || found.state_format != before.state_format);
+        ASSERT_TRUE(reached || (found.log_format == 2) == (found.state_format == 3));
       }
     }
     EXPECT_GT(cuts, 10);
@@ -112,6 +118,20 @@ TEST_F(FormatChangeTest, LosesNothingWhenTheFilesAreLifted) {
   EXPECT_EQ(Look(disk_).state_format, 3u);
   EXPECT_EQ(Look(disk_).log_format, 2u);
   CutPowerEverywhere(Lift);
+}
+
+TEST_F(FormatChangeTest, LosesNothingOnTheWayToRelease02AndFromThere) {
+  CutPowerEverywhere(LowerTo02);
+  {
+    const Vfs vfs(disk_, "lower", Random(1));
+    ASSERT_EQ(LowerTo02(vfs.name()), absl::OkStatus());
+  }
+  EXPECT_EQ(Look(disk_).state_format, 6u);
+  CutPowerEverywhere(Lift);
+  CutPowerEverywhere(Lower);
+  const Vfs vfs(disk_, "lift", Random(1));
+  ASSERT_EQ(Lift(vfs.name()), absl::OkStatus());
+  EXPECT_FALSE(disk_.Exists("state.db-blocks"));
 }
 
 TEST_F(FormatChangeTest, IsRefusedOnceTheClusterHasRaisedItsRules) {

@@ -203,12 +203,8 @@ TEST(DamageTest, NoByteOfTheStateCanChangeWhatIsRead) {
   ASSERT_EQ(*state, MakeImage());
   const Outcome database =
       DamageEveryByte<kv::Image>(folder, "state.db", "state.db", ReadState, *state);
-  EXPECT_GT(database.refused, 300) << "headers, and the rows of small tables";
+  EXPECT_GT(database.refused, 1000) << "headers and rows";
   EXPECT_GT(database.same, database.tried / 10) << "unused parts of pages";
-  const Outcome blocks =
-      DamageEveryByte<kv::Image>(folder, "state.db-blocks", "state.db", ReadState, *state);
-  EXPECT_GT(blocks.refused, blocks.tried / 2) << "a long value alone is more of the file";
-  EXPECT_GT(blocks.same, 100) << "what lies between two blocks";
 }
 
 // A header can also say that a file may not be written: SQLite reads it, and refuses later.

@@ -40,7 +40,7 @@ TEST(NodeStoreTest, TheFilesHaveThePagesThatTheyWereMadeWith) {
       ASSERT_TRUE(store.ok()) << store.status();
     }
     auto contents = folder.Contents();
-    EXPECT_EQ(contents.erase("log.db-entries") + contents.erase("state.db-blocks"), 2u);
+    EXPECT_EQ(contents.erase("log.db-entries"), 1u);
     EXPECT_EQ(contents.size(), 2u);
     for (const auto& file : contents) {
       // sqlite.org/fileformat2.html#the_database_header

@@ -316,8 +316,8 @@ TEST_P(RefusalTest, ASecondProcessIsRefused) {
 TEST_P(RefusalTest, AStateWithAnotherSchemaIsDamaged) {
   const auto contents = folder_.Contents();
   for (const char* change :
-       {"CREATE TABLE more(a)", "CREATE INDEX more ON placed_a(place)", "DROP TABLE placed_b",
-        "ALTER TABLE placed_a RENAME COLUMN place TO places"}) {
+       {"CREATE TABLE more(a)", "CREATE INDEX more ON index_a(rows)", "DROP TABLE index_b",
+        "ALTER TABLE index_a RENAME COLUMN rows TO others"}) {
     Execute(folder_ / "state.db", change);
     ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "state.db",
                   "table sqlite_schema");
@@ -337,7 +337,8 @@ TEST_P(RefusalTest, NamesTheTableAndTheRowOfWrongData) {
       {"state.db", "UPDATE summary SET digest = 3", "table summary, row 1: wrong checksum"},
       {"state.db", "DELETE FROM summary", "table summary: its row is missing"},
       {"state.db", "UPDATE identity SET made = 0", "table identity, row 1: wrong checksum"},
-      {"state.db", "INSERT INTO placed_a VALUES(1, 0, 9, 1)", "state.db-blocks: missing or empty"},
+      {"state.db", "INSERT INTO index_a VALUES(1, x'00', 0, 1)",
+       "table index_a, id 1: wrong checksum"},
   };
   const auto contents = folder_.Contents();
   for (const auto& c : kCases) {

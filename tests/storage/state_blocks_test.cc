@@ -10,6 +10,7 @@
 
 #include "core/random.h"
 #include "storage/sqlite.h"
+#include "storage/state_rows.h"
 #include "storage/state_tables.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
@@ -31,25 +32,19 @@ class BlocksTest : public testing::Test {
       Check(connection_->Execute(table.sql));
     }
     connection_->CountWalPages();
-    file_ = *BlockFile::Open(connection_->path(), "", {});
-    writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA, file_.get());
+    writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA);
   }
 
-  // Returns the pages that were written to the database, and by which the blocks have grown.
+  // Returns the pages that were written to the database.
   std::uint64_t Apply(const kv::Delta& delta) {
     for (const std::uint64_t id : delta.removed) rows_.erase(id);
     for (const kv::Row& row : delta.changed) rows_[row.id] = row.content;
     for (const kv::Row& row : delta.added) rows_[row.id] = row.content;
     Check(connection_->CheckpointWal());
-    file_->Reclaim();
-    const std::uint64_t before = file_->size_bytes() - file_->free_bytes();
     Check(connection_->Execute("BEGIN"));
     Check(writer_->Apply(delta));
     Check(connection_->Execute("COMMIT"));
-    file_->Commit();
-    const std::uint64_t after = file_->size_bytes() - file_->free_bytes();
-    return static_cast<std::uint64_t>(connection_->wal_pages()) +
-           (after - before) / BlockFile::kPageBytes;
+    return static_cast<std::uint64_t>(connection_->wal_pages());
   }
 
   std::uint64_t Add(std::uint64_t first_id, std::uint64_t count, std::size_t bytes) {
@@ -60,7 +55,7 @@ class BlocksTest : public testing::Test {
     return Apply(delta);
   }
 
-  absl::StatusOr<StoredRows> Read() { return ReadRows(*connection_, "", Side::kA, rows_.size()); }
+  absl::StatusOr<StoredRows> Read() { return ReadRows(*connection_, Side::kA, rows_.size()); }
 
   void ExpectAllThere() {
     const absl::StatusOr<StoredRows> stored = Read();
@@ -84,7 +79,6 @@ class BlocksTest : public testing::Test {
 
   TemporaryFolder folder_;
   std::unique_ptr<Connection> connection_;
-  std::unique_ptr<BlockFile> file_;
   std::unique_ptr<BlockWriter> writer_;
   std::map<std::uint64_t, std::string> rows_;
 };
@@ -112,8 +106,7 @@ TEST_F(BlocksTest, HoldWhatAMapWouldThroughChangesOfAllKinds) {
     if (round % 10 == 0) {  // as after a start
       absl::StatusOr<StoredRows> stored = Read();
       ASSERT_TRUE(stored.ok()) << stored.status();
-      file_ = *BlockFile::Open(connection_->path(), "", *ReadPlaces(*connection_));
-      writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA, file_.get());
+      writer_ = std::make_unique<BlockWriter>(*connection_, Side::kA);
       writer_->Resume(std::move(stored->blocks));
       ExpectAllThere();
     }
@@ -121,7 +114,7 @@ TEST_F(BlocksTest, HoldWhatAMapWouldThroughChangesOfAllKinds) {
   ExpectAllThere();
   ASSERT_GT(rows_.size(), 100U);
 
-  RowReader reader(*connection_, "", Side::kA);
+  RowReader reader(*connection_, Side::kA);
   for (auto row = rows_.begin(); row != rows_.end(); ++row) {
     reader.Start(row->first);
     const absl::StatusOr<bool> more = reader.Next();
@@ -173,7 +166,7 @@ TEST_F(BlocksTest, GiveBackTheRoomOfLargeRowsBetweenSmallOnes) {
 
 TEST_F(BlocksTest, ManySmallCheckpointsLeaveFewBlocks) {
   for (std::uint64_t id = 1; id <= 3'000; ++id) Add(id, 1, 100);
-  EXPECT_LE(Read()->blocks.size(), 3'000 * 112 / (32 << 10) + 10);
+  EXPECT_LE(Read()->blocks.size(), 3'000 * 116 / (32 << 10) + 10);
   ExpectAllThere();
 }
 
@@ -182,16 +175,15 @@ TEST_F(BlocksTest, DamageIsToldWithItsTable) {
   kv::Delta delta;
   delta.removed = {5, 7};
   Apply(delta);
-  for (const char* change : {"UPDATE removed_a SET rows = x'00'", "UPDATE removed_a SET rows = x''",
-                             "UPDATE removed_a SET checksum = checksum + 1"}) {
+  for (const char* change : {"UPDATE gone_a SET rows = x'00'", "UPDATE gone_a SET rows = x''",
+                             "UPDATE gone_a SET checksum = checksum + 1"}) {
     Check(connection_->Execute("BEGIN"));
     Check(connection_->Execute(change));
     EXPECT_EQ(Read().status().code(), absl::StatusCode::kDataLoss) << change;
-    EXPECT_NE(Read().status().message().find("table removed_a"), std::string::npos)
-        << Read().status();
+    EXPECT_NE(Read().status().message().find("table gone_a"), std::string::npos) << Read().status();
     Check(connection_->Execute("ROLLBACK"));
   }
-  Check(connection_->Execute("DELETE FROM removed_a"));
+  Check(connection_->Execute("DELETE FROM gone_a"));
   EXPECT_EQ(Read().status().code(), absl::StatusCode::kDataLoss);
   EXPECT_FALSE(writer_->Apply(delta).ok()) << "they are gone already";
 }

@@ -115,7 +115,7 @@ TEST(StateStoreTest, ARowThatIsRemovedButNotStoredIsAnErrorAndEndsTheStore) {
   delta.removed = {2};
   const absl::Status status = file.store().Apply(delta);
   EXPECT_EQ(status.code(), absl::StatusCode::kDataLoss);
-  EXPECT_NE(std::string(status.message()).find("state.db: table placed_a"), std::string::npos)
+  EXPECT_NE(std::string(status.message()).find("state.db: table index_a"), std::string::npos)
       << status;
   EXPECT_FALSE(file.store().Apply({}).ok()) << "it goes on after an error";
   EXPECT_EQ(file.Reopen(), kv::Image()) << "half of the delta was stored";
@@ -338,7 +338,7 @@ TEST(ReceivedPartsTest, ThatAreDamagedEndTheStoreOnlyOnce) {
   for (std::size_t i = 0; i + 1 < parts.size(); ++i) {
     EXPECT_EQ(Rejected(file, parts[i]), "");
   }
-  file.Damage("DELETE FROM placed_a");  // the data has gone to the tables "b"
+  file.Damage("DELETE FROM index_a");  // the data has gone to the tables "b"
   EXPECT_EQ(file.Reopen(), before);
   EXPECT_TRUE(absl::IsDataLoss(file.store().StorePart(parts.back()).status()));
   EXPECT_FALSE(file.store().ForgetParts().ok()) << "an error ends it";

@@ -1,4 +1,4 @@
-node_base_src = files(
+node_base_src = files('memory_ceiling.cc', 
   'address.cc',
   'contact.cc',
   'settings.cc',

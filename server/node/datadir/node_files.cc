@@ -12,6 +12,7 @@
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/divergence.h"
 #include "server/node/datadir/join_record.h"
+#include "server/node/datadir/suspicion.h"
 #include "server/node/datadir/wal_directory.h"
 #include "storage/status.h"
 
@@ -73,6 +74,13 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
         ExitCode::kDataFolder,
         absl::StrCat(directory, ": node ", settings.node_id.value, " has ", *diverged), true};
   }
+  const std::filesystem::path suspect = std::filesystem::path(directory) / kSuspectName;
+  const bool is_suspect = MayExist(host.files, suspect);
+  if (is_suspect && data != storage::Data::kRows) {
+    log->Write(LogLevel::kInfo, "verifying",
+               {Field("reason", "the previous process found corruption in state.db")});
+    data = storage::Data::kMachine;
+  }
   std::unique_ptr<DirectoryLock> wal_lock;
   absl::StatusOr<storage::NodeStore> store =
       OpenStore(host, settings, log, page_bytes, data, &wal_lock);
@@ -83,6 +91,9 @@ std::variant<OpenedFiles, StartFailure> OpenNodeFiles(const Host& host, const Se
                      " of cluster ", settings.cluster_id().value, ", named '",
                      settings.cluster_name, "')"),
         absl::IsDataLoss(store.status())};
+  }
+  if (is_suspect) {
+    RemoveAll(host.files, suspect).IgnoreError();  // or the next start verifies again
   }
   for (const auto& [file, from, to] :
        {std::tuple("log.db", store->log().found_format(), storage::kLogFormatVersion),

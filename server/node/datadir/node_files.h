@@ -29,7 +29,7 @@ struct OpenedFiles {
 std::variant<OpenedFiles, StartFailure> OpenNodeFiles(
     const Host& host, const Settings& settings, EventLog* log,
     std::uint64_t page_bytes = storage::kPageBytesDefault,
-    storage::Data data = storage::Data::kMachine);
+    storage::Data data = storage::Data::kIndexIfLarge);
 
 }  // namespace lockstep::server
 

@@ -360,14 +360,15 @@ std::string WarningOfLongKeys(const kv::Machine& machine) {
 // Reads the files as a node does that starts with them.
 absl::StatusOr<Restored> Check(FileSystem& files, const fs::path& directory,
                                const storage::Identity& identity, const EtcdDatabase& file) {
-  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles databases,
-                            storage::LockNodeFiles(directory.string(), files.vfs(), identity));
-  std::string why;
-  const std::optional<kv::Machine> machine =
-      kv::Machine::FromImage(std::move(databases.stored.image), &why);
-  if (!machine) {
-    return file.Damaged(why);
+  const absl::StatusOr<storage::NodeFiles> databases =
+      storage::LockNodeFiles(directory.string(), files.vfs(), identity, storage::Expect::kFiles,
+                             storage::kPageBytesDefault, storage::Data::kMachine);
+  if (!databases.ok()) {
+    return absl::IsDataLoss(databases.status())
+               ? file.Damaged(std::string(databases.status().message()))
+               : databases.status();
   }
+  const kv::Machine* const machine = databases->stored.machine.get();
   return Restored{.revision = machine->revision(),
                   .compacted = machine->store().history().compacted(),
                   .keys = machine->key_count(),
@@ -377,8 +378,7 @@ absl::StatusOr<Restored> Check(FileSystem& files, const fs::path& directory,
 
 // In the order in which they are put in place. With log.db the directory becomes a node's.
 std::vector<std::string> RestoredFileNames() {
-  return {absl::StrCat(kState, storage::kBlocksSuffix), kState,
-          absl::StrCat(kLog, storage::kEntriesSuffix), kMemberFileName, kLog};
+  return {kState, absl::StrCat(kLog, storage::kEntriesSuffix), kMemberFileName, kLog};
 }
 
 absl::Status InheritOwner(FileSystem& files, const fs::path& path, const RestoreOptions& options) {
@@ -421,6 +421,7 @@ absl::Status MakeOwnedDirectory(FileSystem& files, const fs::path& directory,
 // Keeps kNewDirectory itself, so that no node starts without the data. REQUIRES: IsRestoreCutOff(directory).
 absl::Status RemovePartialFiles(FileSystem& files, const fs::path& directory) {
   std::vector<std::string> names = RestoredFileNames();
+  names.push_back(absl::StrCat(kState, storage::kBlocksSuffix));  // of release 0.2
   for (const char* suffix : storage::kSqliteSuffixes) {
     names.push_back(absl::StrCat(kState, suffix));
     names.push_back(absl::StrCat(kLog, suffix));

@@ -79,13 +79,14 @@ absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
 }
 
 void Batcher::Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
-                     bool waits_for_leader, ReplyCallback done) {
+                     bool waits_for_leader, ReplyCallback done, std::uint64_t client) {
   gathered_.push_back({.body = std::move(body),
                        .deadline = deadline,
                        .done = std::move(done),
                        .forwards = true,
                        .waits_for_leader = waits_for_leader,
-                       .credentials = std::move(credentials)});
+                       .credentials = std::move(credentials),
+                       .client = client});
 }
 
 void Batcher::HandOn() {

@@ -62,7 +62,7 @@ class Batcher {
 
   const ServiceContext& context() const { return context_; }
   void Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
-              bool waits_for_leader, ReplyCallback done);
+              bool waits_for_leader, ReplyCallback done, std::uint64_t client = 1);
   void HandOn();
 
   // What the replica is to be asked for, what fills the answer, but for its header, and what says why
@@ -152,14 +152,17 @@ rpc::Method Batcher::Unary(Method method,
     const Instant deadline = call->ReplyDeadline();
     const bool waits_for_leader = call->metadata.waits_for_leader();
     kv::Credentials credentials = std::move(call->credentials);
+    const std::uint64_t client = ClientOf(call->peer);
     // The callback is called exactly once, and owns the call until then.
-    Submit(std::move(asked->body), std::move(credentials), deadline, waits_for_leader,
-           [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
-             std::unique_ptr<Kind> served(waiting);
-             served->reply = std::move(reply);
-             served->hold = std::move(hold);
-             rpc::Call::Return(std::move(served));
-           });
+    Submit(
+        std::move(asked->body), std::move(credentials), deadline, waits_for_leader,
+        [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
+          std::unique_ptr<Kind> served(waiting);
+          served->reply = std::move(reply);
+          served->hold = std::move(hold);
+          rpc::Call::Return(std::move(served));
+        },
+        client);
   });
 }
 

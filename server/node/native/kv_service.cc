@@ -133,6 +133,7 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
         }
         const Instant deadline = DeadlineOf(*call);
         kv::Credentials credentials = std::move(call->credentials);
+        const std::uint64_t client = ClientOf(call->peer);
         // The callback is called exactly once, and owns the call until then.
         gathered_.push_back({*std::move(body), deadline,
                              [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
@@ -141,7 +142,8 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
                                served->hold = std::move(hold);
                                rpc::Call::Return(std::move(served));
                              },
-                             forwards, /*waits_for_leader=*/false, std::move(credentials)});
+                             forwards, /*waits_for_leader=*/false, std::move(credentials),
+                             /*is_background=*/false, client});
       });
 }
 

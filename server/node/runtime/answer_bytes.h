@@ -28,6 +28,7 @@ class AnswerBytes {
     Hold& operator=(Hold&& other) noexcept {
       std::swap(counted_, other.counted_);
       std::swap(bytes_, other.bytes_);
+      std::swap(life_, other.life_);
       return *this;
     }
     ~Hold() {
@@ -37,6 +38,8 @@ class AnswerBytes {
     }
 
     std::uint64_t bytes() const { return bytes_; }
+    // Expires with the hold.
+    std::weak_ptr<void> Observe() { return life_ = std::make_shared<bool>(); }
 
    private:
     friend class AnswerBytes;
@@ -46,6 +49,7 @@ class AnswerBytes {
 
     std::shared_ptr<Counter> counted_;
     std::uint64_t bytes_ = 0;
+    std::shared_ptr<void> life_;
   };
 
   // Counts an answer of `bytes`, unless more than `max` would then count. When nothing else counts,

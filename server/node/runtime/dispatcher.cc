@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <iterator>
+#include <limits>
 #include <string>
 #include <utility>
 
 #include "core/assert.h"
+#include "core/kv/digest.h"
 #include "core/kv/machine.h"
 #include "core/kv/payload.h"
 #include "server/node/runtime/promise.h"
@@ -191,7 +193,8 @@ Request Dispatcher::Accept(ClientRequest request) {
   last_request_ = last_request_.Next();
   in_flight_.emplace_hint(in_flight_.end(), last_request_, std::move(request.done));
   return {last_request_,    request.deadline,         std::move(request.body),
-          request.forwards, request.waits_for_leader, std::move(request.credentials)};
+          request.forwards, request.waits_for_leader, std::move(request.credentials),
+          request.client};
 }
 
 void Dispatcher::SetApplied(const kv::Machine& machine) {
@@ -215,8 +218,6 @@ void Dispatcher::CompleteStores(const Replica& replica, Instant now) {
   }
 }
 
-// Values are shared with the store, so that a response costs nothing until it is encoded: a read
-// that is refused here was no work.
 void Dispatcher::Respond(Reply reply) {
   const auto request = in_flight_.extract(reply.id);
   CORE_ASSERT(!request.empty());  // each accepted request gets exactly one reply
@@ -224,11 +225,15 @@ void Dispatcher::Respond(Reply reply) {
   ReplyResult result =
       std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result);
   const std::size_t bytes = PayloadBytes(result);
-  const bool large = bytes >= limits_.large_response_bytes;
+  if (reply.is_counted) {
+    AnswerBytes::Hold hold = *large_reads_.Take(bytes, std::numeric_limits<std::uint64_t>::max());
+    counted_.emplace_back(reply.id, hold.Observe());
+    return done(std::move(result), std::move(hold));
+  }
   const bool is_read = std::holds_alternative<ReadResult>(result);
-  AnswerBytes& kind = !large ? small_answers_ : is_read ? large_reads_ : large_results_;
-  std::optional<AnswerBytes::Hold> hold =
-      kind.Take(bytes, limits_.answers_bytes_max / (&kind == &large_reads_ ? 2 : 4));
+  AnswerBytes& kind =
+      is_read || bytes < limits_.large_response_bytes ? small_answers_ : large_results_;
+  std::optional<AnswerBytes::Hold> hold = kind.Take(bytes, limits_.answers_bytes_max / 4);
   if (!hold) {
     answers_refused_.fetch_add(1);
     // A command has been executed, and only its session can tell how: a retry gets the response.
@@ -239,6 +244,18 @@ void Dispatcher::Respond(Reply reply) {
     return;
   }
   done(std::move(result), *std::move(hold));
+}
+
+std::vector<RequestId> Dispatcher::TakeTakenResponses() {
+  std::vector<RequestId> taken;
+  std::erase_if(counted_, [&taken](const auto& each) {
+    const bool is_taken = each.second.expired();
+    if (is_taken) {
+      taken.push_back(each.first);
+    }
+    return is_taken;
+  });
+  return taken;
 }
 
 // Each sink gets its answers in one step, and in their order.
@@ -269,6 +286,10 @@ void Dispatcher::AbandonInFlight() {
   for (const auto& [id, done] : std::exchange(in_flight_, {})) {
     done(Unserved::kOutcomeUnknown, {});
   }
+}
+
+std::uint64_t ClientOf(const std::shared_ptr<const std::string>& peer) {
+  return peer == nullptr ? 1 : kv::ChecksumOf(*peer) | 1U;
 }
 
 bool HasError(const ReplyResult& reply, kv::CommandError error) {

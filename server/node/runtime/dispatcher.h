@@ -13,7 +13,10 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
+#include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -53,7 +56,8 @@ struct AdmissionLimits {
   std::uint64_t queued_peer_bytes_max = 256 << 20;
   // In the keys and values of responses that clients do not have yet: half of it is for large reads,
   // a quarter for large responses to commands, and a quarter for all small ones, so that none of
-  // these starves the others. What does not fit is refused, but one of each kind always fits.
+  // these starves the others. Large reads wait in the replica (core/replica/read_budget.h). Of the other
+  // kinds, what does not fit is refused, but one always fits.
   std::uint64_t answers_bytes_max = 256 << 20;
   // In the keys and values of queued requests. One is always admitted.
   std::uint64_t queued_request_bytes_max = 64 << 20;
@@ -80,7 +84,8 @@ class Dispatcher {
     kv::Credentials credentials = {};
     // No client waits for it. Such requests have a queue limit of their own, so that they displace no other.
     bool is_background = false;
-    std::size_t bytes = 0;  // set on admission
+    std::uint64_t client = 1;  // ClientOf(); the node itself is one client
+    std::size_t bytes = 0;     // set on admission
   };
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
@@ -177,6 +182,9 @@ class Dispatcher {
   void CompleteStores(const Replica& replica, Instant now);
 
   void Respond(Reply reply);
+  // For Replica::ResponseTaken(). Nobody is woken for these: poll while the replica awaits them.
+  std::vector<RequestId> TakeTakenResponses();
+  std::size_t counted_responses() const { return counted_.size(); }
   void Notify(std::vector<WatchAnswer> answers);
   void SetTerm(Term term, NodeId leader) {
     term_ = term.value;
@@ -202,6 +210,7 @@ class Dispatcher {
   // Owned by the core thread.
   std::map<RequestId, ReplyCallback> in_flight_;
   RequestId last_request_;
+  std::vector<std::pair<RequestId, std::weak_ptr<void>>> counted_;
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<StoreQuery> store_queries_;  // in the order of what they wait for
 
@@ -220,6 +229,9 @@ class Dispatcher {
   AnswerBytes large_results_;  // of commands
   AnswerBytes small_answers_;
 };
+
+// Identifies the connection from this address. Never 0.
+std::uint64_t ClientOf(const std::shared_ptr<const std::string>& peer);
 
 // Whether the replica has replied with this error.
 bool HasError(const ReplyResult& reply, kv::CommandError error);

@@ -211,6 +211,10 @@ absl::Status Check(const Settings& settings) {
                                 ") is more than request-bytes-max (", limits.request_bytes_max,
                                 ")"));
   }
+  if (settings.memory_bytes_max != 0 && settings.memory_bytes_max < std::uint64_t{64} << 20) {
+    return Invalid(absl::StrCat("memory-bytes-max (", settings.memory_bytes_max,
+                                ") is less than 64 MiB, the least that a node needs"));
+  }
   if (joining) {
     config.raft.id = {1};  // any: the cluster has yet to give it
   }

@@ -221,6 +221,13 @@ std::vector<Setting> MakeSettings() {
              "While a member gets a snapshot, the leader keeps the log that follows it. If its log "
              "grows beyond this, the member gets a newer one."),
 
+      Number("memory-bytes-max", "Memory", kBytes, 0, 1024 * kGiB * 64, &S::memory_bytes_max,
+             "Ceiling of the node's memory. The index, the cache, the log, requests and responses "
+             "each get a share, unless their own setting is given. 0: the limit of the cgroup, or "
+             "the machine's memory. At least 64 MiB."),
+      Number("cache-bytes", "Memory", kBytes, 0, 1024 * kGiB, &C::cache_bytes,
+             "Values that stay in memory once they are on disk. Others are loaded when needed."),
+
       Number("key-bytes-max", "Limits", kBytes, 1, kGiB, &L::key_bytes_max,
              "Size of a key, at most."),
       Number("value-bytes-max", "Limits", kBytes, 0, kRequestBytesMaxMax, &L::value_bytes_max,
@@ -239,8 +246,8 @@ std::vector<Setting> MakeSettings() {
              "Messages of other members waiting to be looked at; beyond it they are dropped, to be "
              "sent again."),
       Number("answers-bytes-max", "Limits", kBytes, 1 << 20, 64 * kGiB, &S::answers_bytes_max,
-             "Answers that clients have not got yet; beyond it requests are refused. One answer is "
-             "always allowed."),
+             "Responses that clients have not received yet. Beyond half of it, large reads wait. "
+             "Other requests are refused beyond the rest. One response is always allowed."),
       Number("open-files-max", "Limits", "FILES", 256, 1 << 20, &S::open_files_max,
              "Files and connections that may be open, as far as the system's hard limit allows. "
              "Each client takes one; the last of them are kept for members, monitors and data."),
@@ -254,7 +261,8 @@ std::vector<Setting> MakeSettings() {
              "until "
              "a client compacts it. 0: without a bound. The leader's setting counts."),
       Number("history-bytes-max", "History", kBytes, 0, 1024 * kGiB, &C::history_bytes,
-             "It takes no more memory than this. 0: without a bound."),
+             "History beyond this size is compacted early. 0: only the disk, the quota and "
+             "memory-bytes-max bound it."),
       Number("watch-progress-ms", "History", kMilliseconds, 100, kYear, &C::watch_progress_interval,
              "Watches that ask for it are told after so long without a change how far the data has "
              "come."),
@@ -272,8 +280,11 @@ std::vector<Setting> MakeSettings() {
            "made it."),
 
       Number("data-bytes-max", "Disk", kBytes, 0, 1024 * kGiB, &C::data_bytes_max,
-             "Quota on the memory of current values; history is compacted to fit beside them. "
+             "Quota on the size of current values, before compression; history is compacted to fit "
+             "beside them. "
              "Beyond it, writes that add data are refused. 0: unlimited."),
+      Number("scrub-bytes-per-second", "Disk", kBytes, 0, kGiB, &C::scrub_bytes_per_second,
+             "How fast stored data is read and verified in the background. 0: never."),
       Number("disk-reserve-mib", "Disk", kMebibytes, 0, 1 << 20, &C::disk_reserve_bytes,
              "With less room than this on the disk of data-dir, the node serves reads and deletes "
              "and refuses what adds data. 0: it goes on until the disk is full, and stops."),

@@ -25,8 +25,10 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
+#include "server/node/base/memory_ceiling.h"
 #include "server/node/base/version.h"
 #include "server/node/datadir/divergence.h"
+#include "server/node/datadir/suspicion.h"
 #include "server/node/membership/start.h"
 #include "server/shell/auth/system_crypto.h"
 #include "server/shell/config/command_line.h"
@@ -39,6 +41,7 @@
 #include "server/shell/os/line_writer.h"
 #include "server/shell/os/listener.h"
 #include "server/shell/os/mailbox.h"
+#include "server/shell/os/memory_limit.h"
 #include "server/shell/os/notify.h"
 #include "server/shell/os/system_host.h"
 #include "server/shell/rpc/certificates.h"
@@ -53,7 +56,9 @@ constexpr char kEtcd[] = "etcd";
 struct Signal {
   int number = 0;
 };
-struct DiskFailed {};
+struct DiskFailed {
+  bool is_corruption = false;
+};
 struct Expelled {
   std::string why;
 };
@@ -221,17 +226,22 @@ void ReportReady(const Settings& settings, const Node::Addresses& addresses, Nod
 
 // `ended_by` becomes the signal that has asked for the end, if it was one.
 int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* output, int* ended_by) {
+  if (settings.memory_bytes_max == 0) {
+    settings.memory_bytes_max = MemoryLimit();
+  }
+  ApplyMemoryCeiling(&settings);
   if (settings.etcd) {
     LogFlags(*settings.etcd, log);
   }
   log->Write(LogLevel::kInfo, "starting",
              {Field("version", kVersion), Field("cluster", settings.cluster_name),
               Field("data_dir", settings.data_dir), Field("members", settings.members.size()),
-              Field("pid", getpid()),
+              Field("pid", getpid()), Field("memory_bytes_max", settings.memory_bytes_max),
               Field("open_files_max", RaiseOpenFilesLimit(settings.open_files_max))});
   SystemLauncher launcher(
       log,
-      {.on_disk_failure = [endings] { endings->Put(DiskFailed{}); },
+      {.on_disk_failure =
+           [endings](bool is_corruption) { endings->Put(DiskFailed{is_corruption}); },
        .on_expelled = [endings](std::string why) { endings->Put(Expelled{std::move(why)}); },
        .on_diverged = [endings](std::string why) { endings->Put(Diverged{std::move(why)}); }},
       [endings] { return endings->size() > 0; });
@@ -259,7 +269,10 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
   endings->TakeAll(std::nullopt, &received);
   NotifySupervisor("STOPPING=1");
   StartWatchdog(settings.shutdown_timeout + kShutdownGrace, log, output);
-  if (std::holds_alternative<DiskFailed>(received.front())) {
+  if (const auto* failed = std::get_if<DiskFailed>(&received.front())) {
+    if (failed->is_corruption) {
+      MarkSuspect(SystemFileSystem(), settings.data_dir).IgnoreError();
+    }
     node->Stop(Duration{0});
     return Code(ExitCode::kDiskFailed);
   }

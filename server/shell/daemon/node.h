@@ -18,7 +18,7 @@ namespace lockstep::server {
 // Why a running node is to be stopped by its owner. Each is called at most once, by a thread of the
 // node's, and must not block.
 struct NodeEndings {
-  std::function<void()> on_disk_failure = [] {};
+  std::function<void(bool is_corruption)> on_disk_failure = [](bool) {};
   std::function<void(std::string why)> on_expelled = [](const std::string&) {};
   // Its data is wrong: to be kept with MarkDiverged() (server/node/membership/repair.h) before it is
   // started again.

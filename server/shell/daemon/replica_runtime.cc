@@ -77,7 +77,8 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
   directory_.Serve(&transport_);
   const AdmissionLimits limits{.queued_requests_max = settings_.queued_requests_max,
                                .queued_peer_bytes_max = settings_.queued_peer_bytes_max,
-                               .answers_bytes_max = settings_.answers_bytes_max};
+                               .answers_bytes_max = settings_.answers_bytes_max,
+                               .queued_request_bytes_max = settings_.queued_request_bytes_max};
   PeerSender* const sender = this;
   driver_ =
       std::make_unique<Driver>(std::move(replica), limits, &disk_, sender, &surroundings.observer);

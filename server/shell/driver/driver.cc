@@ -23,6 +23,9 @@ constexpr std::size_t kInputsPerBatch = 512;
 // More inputs are worth waking the core thread for: their bringer can fetch the next ones meanwhile.
 constexpr std::size_t kInputsOfStandInMax = 32;
 
+// While large reads wait for clients to take other responses.
+constexpr Duration kTakenPollInterval = Milliseconds(1);
+
 constexpr Duration kSampleInterval = Milliseconds(50);
 
 std::optional<Clock::time_point> ToTimePoint(Instant instant) {
@@ -70,6 +73,7 @@ Driver::Driver(Replica replica, const AdmissionLimits& limits, storage::Disk* di
   };
   log_thread_ = start("log", &Driver::RunLog);
   state_thread_ = start("state", &Driver::RunState);
+  load_thread_ = start("load", &Driver::RunLoads);
   core_thread_ = start("core", &Driver::RunCore);
 }
 
@@ -153,6 +157,8 @@ bool Driver::Stop(Duration timeout) {
   abandoned_ = !drained;
   log_queue_.Close();
   state_queue_.Close();
+  load_queue_.Close();
+  load_thread_.join();
   log_thread_.join();
   state_thread_.join();
   joined_ = true;
@@ -177,6 +183,9 @@ void Driver::RunCore() {
 }
 
 void Driver::HandleAll(std::vector<Input> inputs) {
+  for (const RequestId id : TakeTakenResponses()) {
+    replica_.ResponseTaken(id);
+  }
   std::size_t in_batch = 0;
   for (Input& input : inputs) {
     std::visit([this](auto& one) { Handle(std::move(one)); }, input);
@@ -211,10 +220,14 @@ void Driver::Handle(LogPersisted persisted) {
 }
 
 void Driver::Handle(storage::StateResult result) {
-  state_writes_under_way_ -= std::holds_alternative<storage::PartRead>(result) ? 0 : 1;
+  const bool is_of_write = !std::holds_alternative<storage::PartRead>(result) &&
+                           !std::holds_alternative<storage::Maintained>(result);
+  state_writes_under_way_ -= is_of_write ? 1 : 0;
   storage::Report(std::move(result), replica_, Now());
   CompleteStores(replica_, Now());
 }
+
+void Driver::Handle(ValuesLoaded loaded) { replica_.ValuesRead(std::move(loaded), Now()); }
 
 void Driver::Handle(DiskSpace space) { replica_.DiskHas(space, Now()); }
 
@@ -265,7 +278,14 @@ void Driver::CarryOut(Effects effects) {
     state_writes_under_way_ += std::holds_alternative<StateWrite>(job) ? 1 : 0;
     state_queue_.Put(std::move(job));
   }
-  deadline_ = effects.deadline;
+  if (effects.has_lost_value) {
+    Fail(storage::LostValueError());
+  } else if (!effects.values_wanted.empty()) {
+    load_queue_.PutAll(&effects.values_wanted);
+  }
+  deadline_ = replica_.awaits_taken_responses()
+                  ? std::min(effects.deadline, Now() + kTakenPollInterval)
+                  : effects.deadline;
   Observe(effects.events);
   if (!effects.audit.empty()) {
     observer_->OnAudit(effects.audit);
@@ -382,6 +402,33 @@ void Driver::ObserveState(const storage::StateJob& job, const storage::StateResu
       const auto& received = std::get<ReceivedPart>(std::get<StateWrite>(job));
       observer_->OnPartStored(took, received.part.data.size());
     }
+  }
+}
+
+// The load thread.
+
+void Driver::RunLoads() {
+  // To wake the core thread costs about as much as one load of a small value.
+  constexpr std::size_t kRowsAtOnce = 32;
+  std::vector<ValuesWanted> jobs;
+  std::vector<Input> results;
+  while (load_queue_.TakeAll(std::nullopt, &jobs) && !abandoned_) {
+    std::size_t rows = 0;
+    for (ValuesWanted& job : jobs) {
+      rows += job.rows.size();
+      absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(job), *disk_);
+      if (!loaded.ok()) {
+        Fail(loaded.status());
+        return;
+      }
+      results.emplace_back(*std::move(loaded));
+      if (rows >= kRowsAtOnce || &job == &jobs.back()) {
+        inbox_.PutAll(&results);
+        results.clear();
+        rows = 0;
+      }
+    }
+    jobs.clear();
   }
 }
 

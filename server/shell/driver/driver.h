@@ -5,10 +5,11 @@
 //   any thread ──▶ inbox ──▶ core thread (owns the Replica) ──┬──▶ log thread: commits groups
 //                    ▲                                        ├──▶ state thread: checkpoints,
 //                    │                                        │    parts of snapshots
+//                    │                                        ├──▶ load thread: values
 //                    │                                        ├──▶ clients' callbacks, which
 //                    │                                        │    hand the answers on
 //                    │                                        └──▶ PeerSender: messages
-//                    └──── "write 17 is durable" ◀── log and state thread
+//                    └──── "write 17 is durable" ◀── log, state and load thread
 //
 // A checkpoint has its own thread and its own file, so that it never stands in the way of a commit.
 // The log thread takes all writes that wait and makes one transaction of them.
@@ -134,7 +135,7 @@ class Driver final : public Dispatcher {
     DiskSpace space;
   };
   using Input = std::variant<ClientRequest, Control, PeerMessage, LostMessages, RefusedConnection,
-                             LogPersisted, storage::StateResult, DiskSpace, Drain>;
+                             LogPersisted, storage::StateResult, ValuesLoaded, DiskSpace, Drain>;
 
   void Enqueue(std::vector<ClientRequest> requests, Caller caller) override;
   void Enqueue(Control control) override;
@@ -150,6 +151,7 @@ class Driver final : public Dispatcher {
   void Handle(RefusedConnection refused);
   void Handle(LogPersisted persisted);
   void Handle(storage::StateResult result);
+  void Handle(ValuesLoaded loaded);
   void Handle(DiskSpace space);
   void Handle(StatusQuery query);
   void Handle(StoreQuery query);
@@ -165,6 +167,7 @@ class Driver final : public Dispatcher {
 
   void RunLog();
   void RunState();
+  void RunLoads();
   void ObserveState(const storage::StateJob& job, const storage::StateResult& result,
                     Duration took);
   void Fail(const absl::Status& status);
@@ -189,11 +192,13 @@ class Driver final : public Dispatcher {
   Mailbox<Input> inbox_;
   Mailbox<raft::Write> log_queue_;
   Mailbox<storage::StateJob> state_queue_;
+  Mailbox<ValuesWanted> load_queue_;
 
   bool joined_ = false;
   std::thread core_thread_;
   std::thread log_thread_;
   std::thread state_thread_;
+  std::thread load_thread_;
 };
 
 }  // namespace lockstep::server

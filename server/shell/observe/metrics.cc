@@ -358,6 +358,12 @@ void AddStatus(const Status& status, Scrape& scrape) {
                ToDouble(status.summary.revision.value));
   scrape.Gauge("lockstep_keys", "Keys in the store.", ToDouble(status.keys));
   scrape.Gauge("lockstep_sessions", "Open client sessions.", ToDouble(status.sessions));
+  scrape.Gauge("lockstep_index_bytes", "Memory of the index of keys, versions and leases.",
+               ToDouble(status.index_bytes));
+  scrape.Gauge("lockstep_cache_bytes", "Memory of cached values.", ToDouble(status.cache_bytes));
+  scrape.Count("lockstep_values_loaded_total",
+               "Values read from state.db because they were not cached.",
+               ToDouble(status.loaded_values));
   scrape.Gauge("lockstep_pending_requests", "Requests accepted and not yet answered.",
                ToDouble(status.pending_requests));
   scrape.Gauge("lockstep_log_memory_bytes", "Size of the log's entries in memory.",

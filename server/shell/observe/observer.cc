@@ -14,7 +14,8 @@ constexpr Duration kSlowSync = Milliseconds(250);
 
 }  // namespace
 
-NodeObserver::NodeObserver(NodeLog* log, Metrics* metrics, std::function<void()> on_disk_failure,
+NodeObserver::NodeObserver(NodeLog* log, Metrics* metrics,
+                           std::function<void(bool)> on_disk_failure,
                            std::function<void(std::string)> on_expelled,
                            std::function<void(std::string)> on_diverged)
     : log_(log),
@@ -138,10 +139,14 @@ void NodeObserver::OnPartRead(Duration took, std::size_t bytes) {
 }
 
 void NodeObserver::OnDiskFailure(const absl::Status& status) {
-  log_->Write(LogLevel::kError, "disk-failed",
-              {Field("error", std::string(status.message())),
-               Field("consequence", "the node stops: what its files hold is no longer known")});
-  on_disk_failure_();
+  log_->Write(
+      LogLevel::kError, "disk-failed",
+      {Field("error", std::string(status.message())),
+       Field("consequence", absl::IsDataLoss(status)
+                                ? "the node stops: its next start verifies all data, and repairs "
+                                  "it from other members"
+                                : "the node stops: what its files hold is no longer known")});
+  on_disk_failure_(absl::IsDataLoss(status));
 }
 
 // The event of the same name is what logs it.

@@ -21,7 +21,7 @@ class NodeObserver final : public DriverObserver {
   // `log` and `metrics` must outlive this. `on_disk_failure` is called by the thread where the disk
   // failed, once the failure is logged, and `on_expelled` and `on_diverged` by the core thread with
   // the reason; they must not block.
-  NodeObserver(NodeLog* log, Metrics* metrics, std::function<void()> on_disk_failure,
+  NodeObserver(NodeLog* log, Metrics* metrics, std::function<void(bool)> on_disk_failure,
                std::function<void(std::string)> on_expelled,
                std::function<void(std::string)> on_diverged);
 
@@ -46,7 +46,7 @@ class NodeObserver final : public DriverObserver {
   NodeLog* const log_;
   Metrics* const metrics_;
   std::unique_ptr<AuditLog> audit_;
-  const std::function<void()> on_disk_failure_;
+  const std::function<void(bool)> on_disk_failure_;
   const std::function<void(std::string)> on_expelled_;
   const std::function<void(std::string)> on_diverged_;
 };

@@ -36,8 +36,10 @@ absl::StatusOr<storage::NodeFiles> LockIfOldEnough(const DowngradeCommand& comma
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity,
                             IdentityOfDirectory(SystemFileSystem(), command.data_dir,
                                                 command.cluster_name, command.node));
-  LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles files,
-                            storage::LockNodeFiles(command.data_dir.string(), "", identity));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      storage::NodeFiles files,
+      storage::LockNodeFiles(command.data_dir.string(), "", identity, storage::Expect::kFiles,
+                             storage::kPageBytesDefault, storage::Data::kIndexIfLarge));
   const std::uint32_t rules = RulesIn(files.stored);
   if (rules > raft::kRulesOfRelease02) {
     return absl::FailedPreconditionError(
@@ -55,7 +57,8 @@ absl::StatusOr<std::string> Downgrade(const DowngradeCommand& command) {
                             LockAndRecallLog(SystemFileSystem(), command.data_dir, {},
                                              [&] { return LockIfOldEnough(command); }));
   if (RulesIn(files.stored) >= raft::kRulesWithOrigin) {
-    return "0.2";  // it has the same file formats
+    LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files), storage::Release::k02));
+    return "0.2";
   }
   LOCKSTEP_RETURN_IF_ERROR(storage::LowerNodeFiles(std::move(files)));
   return "0.1";

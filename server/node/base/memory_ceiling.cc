@@ -1,0 +1,36 @@
+#include "server/node/base/memory_ceiling.h"
+
+#include <algorithm>
+#include <cstdint>
+
+namespace lockstep::server {
+
+void ApplyMemoryCeiling(Settings* settings) {
+  const std::uint64_t ceiling = settings->memory_bytes_max;
+  ReplicaConfig& core = settings->core;
+  const auto share = [&](const char* name, std::uint64_t divisor, std::uint64_t* bound) {
+    if (!settings->given.contains(name)) {
+      *bound = std::min(*bound, ceiling / divisor);
+    }
+  };
+  core.index_bytes_max = ceiling / 2;
+  share("cache-bytes", 16, &core.cache_bytes);
+  share("answers-bytes-max", 8, &settings->answers_bytes_max);
+  share("snapshot-log-bytes-max", 8, &core.raft.snapshot_log_bytes_max);
+  share("entries-retained-bytes", 32, &core.raft.entries_retained_bytes);
+  share("queued-peer-bytes-max", 32, &settings->queued_peer_bytes_max);
+  share("uncommitted-bytes-max", 32, &core.raft.uncommitted_bytes_max);
+  share("checkpoint-bytes", 64, &core.checkpoint_bytes);
+  settings->queued_request_bytes_max = std::min(settings->queued_request_bytes_max, ceiling / 32);
+
+  // With small checkpoints, writes would otherwise wait for each one.
+  constexpr std::uint64_t kBacklogBytesMin = 8 << 20;
+  core.backlog_bytes_max = std::max(2 * core.checkpoint_bytes, kBacklogBytesMin);
+  core.large_reads_bytes_max = settings->answers_bytes_max / 2;
+  // gRPC's messages end at 2 GiB, with their framing.
+  constexpr std::uint64_t kMessageBytesMax = std::uint64_t{1900} << 20;
+  core.read_bytes_max = std::clamp(ceiling / 4, kv::kReplyBytesMax, kMessageBytesMax);
+  core.watch_limits.revision_bytes_max = core.read_bytes_max;
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,16 @@
+// Derives the bounds of all that a node keeps in memory from one number (docs/operations.md, "Memory").
+
+#ifndef LOCKSTEP_SERVER_NODE_BASE_MEMORY_CEILING_H_
+#define LOCKSTEP_SERVER_NODE_BASE_MEMORY_CEILING_H_
+
+#include "server/node/base/settings.h"
+
+namespace lockstep::server {
+
+// Lowers each bound to its share of Settings::memory_bytes_max, except those that the operator has set.
+// REQUIRES: that is not 0.
+void ApplyMemoryCeiling(Settings* settings);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_BASE_MEMORY_CEILING_H_

@@ -1,0 +1,17 @@
+// How much memory this process may use.
+
+#ifndef LOCKSTEP_SERVER_SHELL_OS_MEMORY_LIMIT_H_
+#define LOCKSTEP_SERVER_SHELL_OS_MEMORY_LIMIT_H_
+
+#include <cstdint>
+#include <filesystem>
+
+namespace lockstep::server {
+
+// The machine's memory, or the lowest limit of the process's cgroup and its ancestors (v1 or v2), whichever is less.
+// /proc and /sys are looked for under `root`.
+std::uint64_t MemoryLimit(const std::filesystem::path& root = "/");
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_SHELL_OS_MEMORY_LIMIT_H_

@@ -1,0 +1,48 @@
+#include "storage/free_space.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "storage/status.h"
+
+namespace lockstep::storage {
+
+absl::StatusOr<std::uint64_t> FreeBytesOf(const Connection& connection) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t pages,
+                            connection.QueryInteger("PRAGMA freelist_count"));
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t page_bytes,
+                            connection.QueryInteger("PRAGMA page_size"));
+  return pages * page_bytes;
+}
+
+absl::Status EnableShrinking(const Connection& connection) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t mode,
+                            connection.QueryInteger("PRAGMA auto_vacuum"));
+  if (mode != 0) {
+    return absl::OkStatus();
+  }
+  LOCKSTEP_RETURN_IF_ERROR(connection.SetPragma("temp_store", "MEMORY", "2"));
+  LOCKSTEP_RETURN_IF_ERROR(connection.Execute("PRAGMA auto_vacuum=INCREMENTAL"));
+  return connection.Execute("VACUUM");
+}
+
+absl::StatusOr<bool> Shrink(const Connection& connection) {
+  constexpr std::uint64_t kFreePagesKept = 64;
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t free,
+                            connection.QueryInteger("PRAGMA freelist_count"));
+  if (free <= kFreePagesKept) {
+    return false;
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t all, connection.QueryInteger("PRAGMA page_count"));
+  if (free <= all / 4) {
+    return false;
+  }
+  // SQLite may search its whole list of free pages for each page that it frees.
+  constexpr std::uint64_t kSearchedPages = std::uint64_t{1} << 30;
+  const std::uint64_t pages = std::clamp<std::uint64_t>(kSearchedPages / free, 256, 4096);
+  LOCKSTEP_RETURN_IF_ERROR(
+      connection.Execute(absl::StrCat("PRAGMA incremental_vacuum(", pages, ")")));
+  return true;
+}
+
+}  // namespace lockstep::storage

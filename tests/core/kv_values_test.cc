@@ -1,0 +1,145 @@
+// A machine that caches nothing behaves as one that has all values in memory.
+
+#include <gtest/gtest.h>
+#include <rapidcheck/gtest.h>
+
+#include <cstdint>
+#include <limits>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/kv/machine.h"
+#include "core/kv/needed_values.h"
+#include "core/kv/requests.h"
+#include "core/kv/row_values.h"
+#include "tests/core/kv_generators.h"
+#include "tests/core/kv_log.h"
+#include "tests/core/kv_open_image.h"
+
+namespace lockstep::kv {
+namespace {
+
+constexpr std::uint64_t kNoBound = std::numeric_limits<std::uint64_t>::max();
+
+void EvictAll(Machine& machine) {
+  machine.cache().Stored(kNoBound);
+  machine.cache().Trim(0);
+}
+
+// Applies each entry to both machines. The cold one asserts if it meets a value that it has not named.
+class WarmAndCold {
+ public:
+  WarmAndCold() { Apply(log.NextRules(raft::kRulesKnown)); }
+
+  void Apply(const raft::Entry& entry, bool is_awaited = true) {
+    ValueSet values;
+    for (const CommandView* command = cold.CommandOf(entry); command != nullptr;) {
+      EvictAll(cold);
+      values.Begin(&cold.cache(), kNoBound);
+      cold.RequireValues(*command, entry.time, is_awaited, values);
+      if (values.is_complete()) break;
+      values.Hold();
+      const std::vector<std::uint64_t> rows = values.TakeMissing(kNoBound);
+      values.Loaded(rows, ValuesOf(warm.ToImage(), rows));
+      loaded += rows.size();
+    }
+    RC_ASSERT(cold.Apply(entry, is_awaited) == warm.Apply(entry, is_awaited));
+    RC_ASSERT(cold.summary() == warm.summary());
+  }
+  void Apply(const Command& command, bool is_awaited = true) {
+    Apply(log.Next(command), is_awaited);
+  }
+
+  Log log;
+  Machine warm;
+  Machine cold;
+  std::size_t loaded = 0;
+};
+
+RC_GTEST_PROP(ValuesProperty, NoResultDependsOnWhatIsCached, ()) {
+  WarmAndCold both;
+  for (int step = 0; step < 25; ++step) {
+    const LeaseId lease = *FewLeases();
+    both.Apply(GrantLease{lease, Seconds(2)});
+    for (int i = 0; i < 3; ++i) {
+      both.Apply(Transact{.transaction = {.conditions = {}, .then = {*AnyPut()}, .otherwise = {}}});
+    }
+    both.log.Pass(Seconds(*rc::gen::element(0, 0, 1, 2)));
+    both.Apply(Transact{.transaction = *AnyNewTransaction()}, *rc::gen::element(true, true, false));
+  }
+}
+
+class ValuesTest : public testing::Test {
+ protected:
+  ValuesTest() {
+    for (const char* key : {"a", "b", "c", "d"}) {
+      both_.Apply(Transact{.transaction = {{}, {Put{key, key, /*without_previous=*/true}}, {}}});
+    }
+  }
+
+  std::size_t LoadedBy(Transaction transaction, bool is_awaited = true) {
+    both_.loaded = 0;
+    both_.Apply(Transact{.transaction = std::move(transaction)}, is_awaited);
+    return both_.loaded;
+  }
+
+  WarmAndCold both_;
+};
+
+TEST_F(ValuesTest, KubernetesUpdateLoadsNothingUnlessItConflicts) {
+  const auto update = [](std::uint64_t revision) {
+    return Transaction{
+        {{.key = "a", .target = Target::kModRevision, .value = {}, .number = revision}},
+        {Put{"a", "new", /*without_previous=*/true}},
+        {Range{.keys = {"a"}}}};
+  };
+  EXPECT_EQ(LoadedBy(update(2)), 0U);
+  EXPECT_EQ(LoadedBy(update(2)), 1U);
+  EXPECT_EQ(LoadedBy(update(2), /*is_awaited=*/false), 0U);
+}
+
+TEST_F(ValuesTest, ARangeLoadsOnlyWhatItReturns) {
+  EXPECT_EQ(LoadedBy({{}, {Range{.keys = {"a", "z"}, .limit = 2}}, {}}), 2U);
+  EXPECT_EQ(LoadedBy({{}, {Range{.keys = {"a", "z"}, .keys_only = true}}, {}}), 0U);
+  EXPECT_EQ(LoadedBy({{}, {Range{.keys = {"a", "z"}, .count_only = true}}, {}}), 0U);
+}
+
+TEST_F(ValuesTest, DeletesMoveOtherKeysIntoALimit) {
+  EXPECT_EQ(
+      LoadedBy({{}, {DeleteRange{{"a", "d"}, true}, Range{.keys = {"a", "z"}, .limit = 1}}, {}}),
+      4U);
+}
+
+TEST(ValueCacheTest, KeepsUnstoredValuesAndPrefersThoseThatWereRead) {
+  LoggedMachine logged;
+  for (const char* key : {"a", "b", "c"}) logged.Transact(PutTransaction(key, "1234"));
+  const History& history = logged.machine.store().history();
+  history.cache().Trim(0);
+  EXPECT_TRUE(history.cache().has_all());
+
+  history.cache().Stored(history.Find("b")->row_id());
+  ASSERT_TRUE(logged.machine.Find("a").has_value());
+  history.cache().Trim(ValueCache::kOverheadBytes + 4);
+  EXPECT_TRUE(history.Find("a")->has_value());
+  EXPECT_FALSE(history.Find("b")->has_value());
+  EXPECT_EQ(history.Find("b")->value_size(), 4U);
+  EXPECT_TRUE(history.Find("c")->has_value());
+  EXPECT_EQ(history.cache().bytes(), ValueCache::kOverheadBytes + 4);
+}
+
+RC_GTEST_PROP(RowValuesProperty, JoinUndoesSplitAndNoticesAnotherValue, ()) {
+  const Row row = ToRow(*AnyKeyRow());
+  std::string buffer;
+  SplitRow split = Split({row.id, row.content}, &buffer);
+  RC_ASSERT(Join(split) == std::optional(row.content));
+  if (!split.value.empty()) {
+    std::string other(split.value);
+    other[0] = static_cast<char>(other[0] ^ 1);
+    split.value = other;
+    RC_ASSERT(!Join(split).has_value());
+  }
+}
+
+}  // namespace
+}  // namespace lockstep::kv

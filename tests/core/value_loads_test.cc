@@ -1,0 +1,169 @@
+// Replicas that cache no value: what waits for loads, and what does not.
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "core/replica/entry_values.h"
+#include "tests/core/replicas.h"
+
+namespace lockstep {
+namespace {
+
+void CacheNothing(ReplicaConfig& config) {
+  config.raft.incarnation = {1};
+  config.cache_bytes = 0;
+  config.checkpoint_entries = 1;
+  config.large_read_bytes = 100;
+  config.large_reads_bytes_max = 1000;
+}
+
+class ValueLoadsTest : public testing::Test {
+ protected:
+  ValueLoadsTest() {
+    cluster_.Put(leader_, "small", "old");
+    cluster_.Put(leader_, "large", std::string(600, 'v'));
+    cluster_.Run(Seconds(1));
+  }
+
+  RequestId Get(const char* key, std::uint64_t client = 0) {
+    const RequestId id =
+        cluster_.Submit(leader_, Read{.keys = {key}}, Seconds(5), false, false, {}, client);
+    cluster_.Run(Milliseconds(20));
+    return id;
+  }
+  bool IsAnswered(RequestId id) { return cluster_.replies().contains(id); }
+  std::string ValueOf(RequestId id) {
+    return std::get<ReadResult>(cluster_.replies().at(id)).keys.at(0).value().value;
+  }
+  RequestId Overwrite(const char* value, bool wants_previous) {
+    const RequestId id = cluster_.Submit(
+        leader_, kv::Transact{.transaction = {{}, {kv::Put{"small", value, !wants_previous}}, {}}},
+        Seconds(30));
+    cluster_.Run(Milliseconds(20));
+    return id;
+  }
+  Replica& leader() { return cluster_.replica(leader_); }
+
+  Replicas cluster_{3, CacheNothing};
+  const std::uint64_t leader_ = cluster_.Leader();
+};
+
+TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionGoOn) {
+  cluster_.StallLoads();
+  const RequestId read = Get("small");
+  EXPECT_FALSE(IsAnswered(read));
+  EXPECT_TRUE(IsAnswered(Overwrite("new", false)));
+  cluster_.Ask(leader_, kv::Compact{leader().machine().revision()});
+  cluster_.Run(Seconds(1));
+  cluster_.FinishLoads(leader_);
+  EXPECT_EQ(ValueOf(read), "new");
+  EXPECT_FALSE(cluster_.has_lost_value());
+  EXPECT_EQ(leader().GetSizes().value_sets, 0U);
+}
+
+TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
+  const Term term = leader().node().current_term();
+  cluster_.StallLoads();
+  const RequestId put = Overwrite("new", true);
+  cluster_.Run(Seconds(10));
+  EXPECT_TRUE(leader().awaits_values());
+  EXPECT_FALSE(IsAnswered(put));
+  cluster_.FinishLoads(leader_);
+  const auto& result =
+      std::get<kv::TransactionResult>(std::get<kv::CommandResult>(cluster_.replies().at(put)));
+  EXPECT_EQ(std::get<kv::PutResult>(result.results.at(0)).previous.value().value, "old");
+  EXPECT_EQ(leader().node().current_term(), term);
+}
+
+TEST_F(ValueLoadsTest, CompactionWaitsForAWatchThatLoadsAPreviousValue) {
+  leader().Watch({1}, CreateWatch{.keys = {"small"}, .start = {}, .with_previous = true},
+                 cluster_.now());
+  cluster_.StallLoads();
+  Overwrite("new", false);
+  Overwrite("newer", false);
+  const RequestId compact = cluster_.Submit(leader_, kv::Compact{leader().machine().revision()});
+  cluster_.Run(Milliseconds(100));
+  EXPECT_FALSE(IsAnswered(compact));
+  cluster_.FinishLoads(leader_);
+  cluster_.Run(Milliseconds(100));
+  EXPECT_TRUE(IsAnswered(compact));
+  std::vector<std::string> previous;
+  for (const WatchAnswer& answer : cluster_.watch_answers()) {
+    ASSERT_FALSE(std::holds_alternative<WatchCanceled>(answer.said));
+    if (const auto* events = std::get_if<WatchEvents>(&answer.said)) {
+      for (const auto& event : events->events) previous.push_back(event->previous.value().value);
+    }
+  }
+  EXPECT_EQ(previous, (std::vector<std::string>{"old", "new"}));
+}
+
+TEST_F(ValueLoadsTest, AValueThatTheDiskLacksStopsTheNode) {
+  std::erase_if(cluster_.files(leader_).image.rows,
+                [](const kv::Row& row) { return row.id < kv::kKeyRowsEnd; });
+  EXPECT_FALSE(IsAnswered(Get("small")));
+  EXPECT_TRUE(cluster_.has_lost_value());
+}
+
+TEST_F(ValueLoadsTest, LargeReadsWaitAndNoClientTakesMoreThanItsShare) {
+  const RequestId first = Get("large", 7);
+  const RequestId second = Get("large", 7);
+  EXPECT_TRUE(IsAnswered(first));
+  EXPECT_FALSE(IsAnswered(second));
+  EXPECT_TRUE(IsAnswered(Get("small", 7)));
+  EXPECT_TRUE(IsAnswered(Get("large", 8)));
+  const RequestId third = Get("large", 9);
+  EXPECT_FALSE(IsAnswered(third)) << "the budget is used up";
+  EXPECT_TRUE(leader().awaits_taken_responses());
+
+  leader().ResponseTaken(first);
+  cluster_.Run(Milliseconds(20));
+  ASSERT_NE(IsAnswered(second), IsAnswered(third));
+  leader().ResponseTaken(IsAnswered(second) ? second : third);
+  cluster_.Run(Milliseconds(20));
+  EXPECT_EQ(ValueOf(second), ValueOf(third));
+}
+
+TEST_F(ValueLoadsTest, ATransactionIsMeasuredByBothBranchesWithoutLoading) {
+  const kv::Transact command{.transaction = {{}, {}, {kv::Range{.keys = {"a", "z"}}}}};
+  EXPECT_TRUE(NeedsTooManyValues(command, leader().machine(), 602));
+  EXPECT_FALSE(NeedsTooManyValues(command, leader().machine(), 603));
+}
+
+TEST_F(ValueLoadsTest, WritesWaitBehindASlowCheckpoint) {
+  Replicas alone(1, [](ReplicaConfig& config) {
+    CacheNothing(config);
+    config.backlog_bytes_max = 500;
+  });
+  alone.Leader();
+  alone.StallCheckpoints(1);
+  alone.Put(1, "a", "starts a checkpoint");
+  alone.Put(1, "b", std::string(600, 'v'));
+  EXPECT_EQ(alone.AskForRefusal(1, PutCommand("c", "v")).text, "the deadline passed");
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(alone.Ask(1, Read{.keys = {"b"}})));
+}
+
+TEST(IndexBoundTest, HistoryGoesBeforeKeysAreRefused) {
+  Replicas alone(1, [](ReplicaConfig& config) {
+    config.raft.incarnation = {1};
+    config.index_bytes_max = 8000;
+    config.segment_bytes = 1000;
+  });
+  alone.Leader();
+  const auto put = [&](const std::string& key) {
+    alone.SetRoom(1, std::uint64_t{1} << 40);
+    return !std::holds_alternative<Refusal>(alone.Ask(1, PutCommand(key, "v")));
+  };
+  for (int i = 0; i < 300; ++i) ASSERT_TRUE(put("same")) << i;
+  EXPECT_GT(alone.replica(1).machine().store().history().compacted(), Revision{100});
+  int keys = 0;
+  while (keys < 300 && put(std::to_string(keys))) ++keys;
+  EXPECT_GT(keys, 15);
+  EXPECT_LT(keys, 60);
+}
+
+}  // namespace
+}  // namespace lockstep

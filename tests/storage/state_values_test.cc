@@ -1,0 +1,125 @@
+// Values in state.db: loading, compression, the scrub, and the space that is given back.
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "storage/compression.h"
+#include "storage/node_store.h"
+#include "tests/core/kv_log.h"
+#include "tests/storage/models.h"
+#include "tests/storage/temporary_folder.h"
+
+namespace lockstep::storage {
+namespace {
+
+class StateValuesTest : public testing::Test {
+ protected:
+  StateValuesTest() { EXPECT_EQ(Open(Data::kIndex), absl::OkStatus()); }
+
+  absl::Status Open(Data data) {
+    store_.reset();
+    absl::StatusOr<NodeStore> store = NodeStore::Open(
+        folder_.path(), "", {{7}, {2}}, {}, Expect::kFilesOrNone, kPageBytesDefault, data);
+    if (store.ok()) store_.emplace(*std::move(store));
+    return store.status();
+  }
+
+  // Returns the row.
+  std::uint64_t Put(const std::string& key, const std::string& value) {
+    logged_.Transact(kv::PutTransaction(key, value));
+    return logged_.machine.store().history().Find(key)->row_id();
+  }
+  void Checkpoint() { ASSERT_EQ(state().Apply(logged_.machine.TakeDelta()), absl::OkStatus()); }
+
+  void ExecuteOnClosedFile(const char* sql) {
+    store_.reset();
+    auto connection = Connection::Open(folder_ / "state.db", "", Connection::Mode::kExisting);
+    ASSERT_EQ((*connection)->Execute(sql), absl::OkStatus());
+  }
+
+  StateStore& state() { return store_->state(); }
+  std::uint64_t FileBytes() const { return std::filesystem::file_size(folder_ / "state.db"); }
+
+  TemporaryFolder folder_;
+  kv::LoggedMachine logged_;
+  Random random_{1};
+  std::optional<NodeStore> store_;
+};
+
+TEST_F(StateValuesTest, AreLoadedByRowAndEmptyIfTheRowIsNotThere) {
+  std::vector<std::uint64_t> rows = {1};
+  std::vector<Bytes> values = {{}};
+  for (int i = 0; i < 200; ++i) {
+    values.emplace_back(DrawBytes(random_, random_.Below(i % 10 == 0 ? 90'000 : 900)));
+    rows.push_back(Put(std::to_string(i), values.back()));
+    rows.push_back(rows.back() + 1);
+    values.emplace_back();
+  }
+  Checkpoint();
+  EXPECT_EQ(state().LoadValues(rows).value(), values);
+}
+
+TEST_F(StateValuesTest, AreCompressed) {
+  for (int i = 0; i < 500; ++i) Put(std::to_string(i), std::string(10'000, 'v'));
+  Checkpoint();
+  store_.reset();
+  EXPECT_LT(FileBytes(), 500 * 10'000 / 20);
+}
+
+TEST_F(StateValuesTest, CorruptionPassesAStartFromTheIndexAndNothingElse) {
+  std::uint64_t last = 0;
+  for (int i = 0; i < 50; ++i) last = Put(std::to_string(i), DrawBytes(random_, 10'000));
+  Checkpoint();
+  ExecuteOnClosedFile(
+      "UPDATE values_a SET content = substr(content, 2) WHERE id = (SELECT max(id) FROM values_a)");
+  EXPECT_TRUE(absl::IsDataLoss(Open(Data::kMachine)));
+  EXPECT_TRUE(absl::IsDataLoss(Open(Data::kIndexIfLarge)));
+  ASSERT_EQ(Open(Data::kIndex), absl::OkStatus());
+  const std::shared_ptr<kv::Machine> machine = store_->TakeStored().machine;
+  EXPECT_EQ(machine->summary(), logged_.machine.summary());
+  EXPECT_FALSE(machine->store().history().Find("0")->has_value());
+  EXPECT_TRUE(absl::IsDataLoss(state().LoadValues({&last, 1}).status()));
+
+  int steps = 1;
+  absl::Status scrub;
+  while (steps < 20 && (scrub = state().Maintain({.scrub_bytes = 100'000})).ok()) ++steps;
+  EXPECT_EQ(steps, 5) << "each step goes on where the last has ended";
+  EXPECT_NE(scrub.message().find("table values_a"), std::string::npos) << scrub;
+}
+
+TEST_F(StateValuesTest, FreedSpaceIsReusedAndGivenBack) {
+  const auto fill = [&](std::size_t bytes) {
+    for (int i = 0; i < 1000; ++i) Put(std::to_string(i), DrawBytes(random_, bytes));
+    Checkpoint();
+  };
+  fill(10'000);
+  const std::uint64_t full = FileBytes();
+  fill(10'000);
+  EXPECT_LT(FileBytes(), full + full / 10);
+  fill(10);
+  for (int step = 0; step < 3; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  EXPECT_LT(FileBytes(), full / 10);
+  EXPECT_EQ(Open(Data::kMachine), absl::OkStatus());
+}
+
+TEST(CompressionTest, RefusesWhatIsTruncatedOrTooLarge) {
+  const std::string bytes(1000, 'v');
+  std::string frame;
+  Compress(bytes, &frame);
+  EXPECT_TRUE(IsCompressed(frame));
+  EXPECT_FALSE(IsCompressed(bytes));
+  std::string back;
+  ASSERT_TRUE(Decompress(frame, 1000, &back));
+  EXPECT_EQ(back, bytes);
+  EXPECT_FALSE(Decompress(frame, 999, &back));
+  EXPECT_FALSE(Decompress(frame.substr(0, frame.size() - 1), 1000, &back));
+  EXPECT_FALSE(Decompress("", 1000, &back));
+}
+
+}  // namespace
+}  // namespace lockstep::storage
