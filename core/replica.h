@@ -45,7 +45,7 @@ struct ReplicaConfig {
   // A checkpoint is written once so much was applied since the last, whichever comes first, or
   // earlier on a disk that has little room.
   std::uint64_t checkpoint_entries = 25'000;
-  std::uint64_t checkpoint_bytes = 64 << 20;
+  std::uint64_t checkpoint_bytes = 16 << 20;
   // Replicas compare their digests at the indexes that are multiples of this
   // (core/replica/digest_watch.h). The same on all nodes, or they compare at common multiples only.
   // Not 0.
@@ -65,7 +65,7 @@ struct ReplicaConfig {
   // Of values that state.db has too (core/kv/value_cache.h).
   std::uint64_t cache_bytes = 64 << 20;
   // Writes wait while so much was applied behind a checkpoint that is still in flight.
-  std::uint64_t backlog_bytes_max = 128 << 20;
+  std::uint64_t backlog_bytes_max = 64 << 20;
   // Of the keys and values in the response to a read that is no transaction.
   std::uint64_t read_bytes_max = kv::kReplyBytesMax;
   // Of all large reads in flight (core/replica/read_budget.h).

@@ -213,8 +213,10 @@ class RecoveryDrill {
       Fail("the old files are changed, and there is no copy of them");
     }
     const std::unique_ptr<DrillMachine> fork = machine_.Fork();
-    const std::optional<DrillMachine::Started> started = fork->StartWithEachStatFailing(flags_);
+    std::optional<DrillMachine::Started> started = fork->StartWithEachStatFailing(flags_);
     if (started && started->files.stored.machine != nullptr) {
+      fork->disk().DisarmFaults();
+      fork->Check(LoadAllValues(*started->files.stored.machine, started->files.store.state()));
       CheckKeys(old, *started->files.stored.machine);
     } else if (fork->reached_databases() && (started || !fork->was_interrupted())) {
       Fail("a start opens files that are half replaced: " + fork->refusal());

@@ -25,7 +25,7 @@ void ApplyMemoryCeiling(Settings* settings) {
 
   // With small checkpoints, writes would otherwise wait for each one.
   constexpr std::uint64_t kBacklogBytesMin = 8 << 20;
-  core.backlog_bytes_max = std::max(2 * core.checkpoint_bytes, kBacklogBytesMin);
+  core.backlog_bytes_max = std::max(4 * core.checkpoint_bytes, kBacklogBytesMin);
   core.large_reads_bytes_max = settings->answers_bytes_max / 2;
   // gRPC's messages end at 2 GiB, with their framing.
   constexpr std::uint64_t kMessageBytesMax = std::uint64_t{1900} << 20;

@@ -14,7 +14,7 @@ namespace lockstep::server {
 namespace {
 
 // Less costs more calls, and with more a sync of the log waits longer.
-constexpr std::uint64_t kStepBytes = 64 << 10;
+constexpr std::uint64_t kStepBytes = 256 << 10;
 
 thread_local WriteBack* of_thread = nullptr;
 
