@@ -5,11 +5,13 @@
 #include <limits>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "core/kv/successor.h"
 #include "core/kv/tables.h"
+#include "storage/state_jobs.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
@@ -26,6 +28,68 @@ bool LogContinuesData(const raft::DurableState& log, const kv::Summary& data) {
   const std::uint64_t covered = data.applied_index.value - log.base.index.value;
   return covered <= log.entries.size() &&
          (covered == 0 ? log.base.term : log.entries[covered - 1].term) == data.applied_term;
+}
+
+// As a replica applies it, but waits for the values.
+absl::Status Apply(const raft::Entry& entry, kv::Machine& machine, StateStore& state) {
+  constexpr std::uint64_t kAll = std::numeric_limits<std::uint64_t>::max();
+  kv::ValueSet values;
+  for (const kv::CommandView* const command = machine.CommandOf(entry); command != nullptr;) {
+    values.Begin(&machine.cache(), kAll);
+    machine.RequireValues(*command, entry.time, /*is_awaited=*/false, values);
+    if (values.is_complete()) {
+      break;
+    }
+    if (values.has_lost_value()) {
+      return LostValueError();
+    }
+    values.Hold();
+    const std::vector<std::uint64_t> rows = values.TakeMissing(kAll);
+    LOCKSTEP_ASSIGN_OR_RETURN(std::vector<Bytes> loaded, state.LoadValues(rows));
+    values.Loaded(rows, std::move(loaded));
+  }
+  machine.Apply(entry, /*is_awaited=*/false);
+  return absl::OkStatus();
+}
+
+// Leaves in state.db what need not be in memory.
+void TakeData(const kv::Machine& machine, StateStore* state, LastState* old) {
+  const kv::History& history = machine.store().history();
+  if (history.cache().has_all()) {
+    old->image = machine.ToImage();
+    return;
+  }
+  old->image = machine.ToImage(history.delta_id());
+  std::vector<std::uint64_t> removed = history.removed();
+  std::sort(removed.begin(), removed.end());
+  old->read_stored = [state, removed = std::move(removed)](const TakeRow& take) {
+    return state->ReadKeyRows([&](kv::Row row) {
+      return std::binary_search(removed.begin(), removed.end(), row.id) ? absl::OkStatus()
+                                                                        : take(std::move(row));
+    });
+  };
+}
+
+// Adds the rows that `old` has left in its state.db, in several transactions.
+absl::Status CopyStoredRows(const LastState& old, const kv::Image& beginning, StateStore& to) {
+  constexpr std::size_t kBatchBytes = 16 << 20;
+  kv::Delta batch;
+  batch.summary = beginning.summary;
+  batch.membership = beginning.membership;
+  std::size_t bytes = 0;
+  const auto add = [&](kv::Row row) {
+    bytes += sizeof row + row.content.size();
+    batch.added.push_back(std::move(row));
+    if (bytes < kBatchBytes) {
+      return absl::OkStatus();
+    }
+    absl::Status applied = to.Apply(batch);
+    batch.added.clear();
+    bytes = 0;
+    return applied;
+  };
+  LOCKSTEP_RETURN_IF_ERROR(old.read_stored(add));
+  return to.Apply(batch);
 }
 
 }  // namespace
@@ -51,17 +115,19 @@ absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& fol
     stored.log.entries.clear();
   }
   std::string problem;
-  std::optional<kv::Machine> machine = kv::Machine::FromImage(std::move(stored.image), &problem);
+  std::optional<kv::Machine> machine =
+      stored.machine != nullptr ? std::optional(std::move(*stored.machine))
+                                : kv::Machine::FromImage(std::move(stored.image), &problem);
   if (!machine) {
     return absl::DataLossError(absl::StrCat(folder, "/state.db: ", problem));
   }
   for (const raft::Entry& entry : stored.log.entries) {
     if (entry.index > old.applied) {
-      machine->Apply(entry);
+      LOCKSTEP_RETURN_IF_ERROR(Apply(entry, *machine, files->state));
     }
   }
   old.members = machine->membership().membership;
-  old.image = machine->ToImage();
+  TakeData(*machine, &files->state, &old);
   old.keys = machine->key_count();
   old.last = {old.image.summary.applied_index, old.image.summary.applied_term};
   return old;
@@ -93,6 +159,9 @@ absl::Status MakeFilesOf(const LastState& old, const Identity& identity, const r
                       Expect::kFilesOrNone, page_bytes));
   kv::Image image = BeginningOf(old, identity.node, member);
   const Index begins_at = image.summary.applied_index;
+  if (old.read_stored) {
+    LOCKSTEP_RETURN_IF_ERROR(CopyStoredRows(old, image, store.state()));
+  }
   LOCKSTEP_RETURN_IF_ERROR(store.state().Apply({.summary = image.summary,
                                                 .membership = std::move(image.membership),
                                                 .removed = {},

@@ -5,6 +5,7 @@
 #ifndef LOCKSTEP_STORAGE_RECOVERY_H_
 #define LOCKSTEP_STORAGE_RECOVERY_H_
 
+#include <functional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -36,9 +37,11 @@ struct LastState {
   Revision revision;       // of the data by then
   kv::Image image;         // with all entries applied
   std::size_t keys = 0;    // in it
+  // If it is set, `image` leaves out the rows of keys that state.db has, and this reads them.
+  std::function<absl::Status(const TakeRow&)> read_stored = nullptr;
 };
 
-// Takes what `files`, those in `folder`, held when they were locked. DataLoss, which names the
+// Takes what `files`, those in `folder`, held when they were locked; they must outlive the result. DataLoss, which names the
 // folder, if they do not fit each other; FailedPrecondition if the node has never run.
 absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& folder);
 

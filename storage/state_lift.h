@@ -11,11 +11,10 @@
 #include "storage/database_file.h"
 #include "storage/sqlite.h"
 #include "storage/state_blocks.h"
+#include "storage/state_store.h"
 #include "storage/state_tables.h"
 
 namespace lockstep::storage {
-
-using TakeRow = std::function<absl::Status(kv::Row)>;
 
 // What a file of an older format holds. What was received of a snapshot is left out: it is sent
 // again.

@@ -9,10 +9,10 @@
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
 #include "core/kv/machine.h"
-#include "core/kv/part.h"
 #include "storage/database_file.h"
 #include "storage/free_space.h"
 #include "storage/raw_file.h"
+#include "storage/snapshot_part.h"
 #include "storage/sqlite.h"
 #include "storage/state_blocks.h"
 #include "storage/state_format_3.h"
@@ -93,6 +93,7 @@ class StateStore::Impl {
   absl::Status CloseView();
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows);
   absl::Status Maintain(const Maintenance& maintenance);
+  absl::Status ReadKeyRows(const TakeRow& take) const;
 
  private:
   absl::Status TryCreate(const FirstStart& first);
@@ -143,7 +144,8 @@ class StateStore::Impl {
   absl::Status view_failure_;
 
   // The loading thread's own: opened by the first LoadValues().
-  std::unique_ptr<ValueReader> values_;
+  std::unique_ptr<Connection> loader_;
+  std::optional<ValueReader> values_;
 };
 
 absl::Status StateStore::Impl::Remember(absl::Status status, absl::Status* failure) const {
@@ -368,11 +370,26 @@ absl::Status StateStore::Impl::Scrub(std::uint64_t bytes) {
 
 absl::StatusOr<std::vector<Bytes>> StateStore::Impl::LoadValues(
     std::span<const std::uint64_t> rows) {
-  if (values_ == nullptr) {
-    LOCKSTEP_ASSIGN_OR_RETURN(auto connection, ConnectToRead(writer_->path(), vfs_));
-    values_ = std::make_unique<ValueReader>(std::move(connection));
+  if (statements_ == nullptr) {
+    return ValueReader(*writer_).Read(rows);  // no other connection can read yet
+  }
+  if (!values_.has_value()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(loader_, ConnectToRead(writer_->path(), vfs_));
+    values_.emplace(*loader_);
   }
   return values_->Read(rows);
+}
+
+absl::Status StateStore::Impl::ReadKeyRows(const TakeRow& take) const {
+  RowReader reader(*writer_, stored_.side);
+  reader.Start(0);
+  while (true) {
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool more, reader.Next());
+    if (!more || reader.row().id >= kv::kKeyRowsEnd) {
+      return absl::OkStatus();
+    }
+    LOCKSTEP_RETURN_IF_ERROR(take({reader.row().id, std::string(reader.row().content)}));
+  }
 }
 
 absl::Status StateStore::Impl::Apply(const kv::Delta& delta) {
@@ -430,7 +447,7 @@ absl::Status StateStore::Impl::TryApply(const kv::Delta& delta) {
 
 absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotPart& part) {
   PartOutcome outcome;
-  const std::optional<kv::Image> sent = kv::DecodePart(part, &outcome.rejected);
+  const std::optional<kv::Image> sent = UnpackPart(part, &outcome.rejected);
   if (!sent.has_value()) {
     return outcome;
   }
@@ -542,6 +559,7 @@ absl::Status StateStore::Lower(Release release) { return impl_->Lower(release); 
 absl::StatusOr<std::vector<Bytes>> StateStore::LoadValues(std::span<const std::uint64_t> rows) {
   return impl_->LoadValues(rows);
 }
+absl::Status StateStore::ReadKeyRows(const TakeRow& take) const { return impl_->ReadKeyRows(take); }
 absl::Status StateStore::Maintain(const Maintenance& maintenance) {
   return impl_->Maintain(maintenance);
 }

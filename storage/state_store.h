@@ -28,6 +28,7 @@
 #define LOCKSTEP_STORAGE_STATE_STORE_H_
 
 #include <cstdint>
+#include <functional>
 #include <limits>
 #include <memory>
 #include <span>
@@ -51,6 +52,8 @@ inline constexpr std::uint64_t kForeignLockMsMax = 60'000;
 
 // The format above: state.db's `user_version`.
 inline constexpr std::uint64_t kStateFormatVersion = 7;
+
+using TakeRow = std::function<absl::Status(kv::Row)>;
 
 enum class Release : std::uint8_t { k01, k02 };
 
@@ -144,8 +147,12 @@ class StateStore {
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted);
   absl::Status CloseView();
 
-  // As ValueReader::Read(). REQUIRES: StartWriting() has succeeded.
+  // As ValueReader::Read(). REQUIRES: the file has today's format.
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows);
+
+  // Gives `take` the rows of all keys, in their order. REQUIRES: LoadMachine() has succeeded on a file of today's
+  // format.
+  absl::Status ReadKeyRows(const TakeRow& take) const;
 
   // On an error as Apply(). REQUIRES: StartWriting() has succeeded.
   absl::Status Maintain(const Maintenance& maintenance);

@@ -1,6 +1,6 @@
 #include "storage/state_view.h"
 
-#include "core/kv/part.h"
+#include "storage/snapshot_part.h"
 #include "storage/state_store.h"
 #include "storage/status.h"
 
@@ -59,7 +59,7 @@ absl::StatusOr<raft::SnapshotPart> StateView::ReadPart(const raft::PartWanted& w
     image.rows.push_back({row.id, std::string(row.content)});
   }
   rows_.Stop();  // or it would hold on to the view
-  return kv::EncodePart(image, wanted.offset, !more);
+  return PackPart(image, wanted.offset, !more);
 }
 
 }  // namespace lockstep::storage

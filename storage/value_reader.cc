@@ -1,17 +1,16 @@
 #include "storage/value_reader.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "storage/status.h"
 
 namespace lockstep::storage {
 
-ValueReader::ValueReader(std::unique_ptr<Connection> connection)
-    : connection_(std::move(connection)),
-      select_side_(connection_->Declare("SELECT side FROM summary")),
-      a_(*connection_, Side::kA),
-      b_(*connection_, Side::kB) {}
+ValueReader::ValueReader(const Connection& connection)
+    : connection_(connection),
+      select_side_(connection_.Declare("SELECT side FROM summary")),
+      a_(connection_, Side::kA),
+      b_(connection_, Side::kB) {}
 
 absl::StatusOr<std::vector<Bytes>> ValueReader::Read(std::span<const std::uint64_t> rows) {
   absl::StatusOr<std::vector<Bytes>> values = TryRead(rows);
@@ -25,7 +24,7 @@ absl::StatusOr<std::vector<Bytes>> ValueReader::TryRead(std::span<const std::uin
   // Until this statement is reset, all others see the same commit.
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_summary, select_side_.Step());
   if (!has_summary) {
-    return Damage(*connection_, "table summary: its row is missing");
+    return Damage(connection_, "table summary: its row is missing");
   }
   BlockCursor& cursor = select_side_.Integer(0) == 0 ? a_ : b_;
   std::vector<Bytes> values(rows.size());

@@ -1,10 +1,9 @@
-// Loads single values from state.db, on a connection of its own, while checkpoints are written.
+// Loads single values from state.db, also while another connection writes checkpoints.
 
 #ifndef LOCKSTEP_STORAGE_VALUE_READER_H_
 #define LOCKSTEP_STORAGE_VALUE_READER_H_
 
 #include <cstdint>
-#include <memory>
 #include <span>
 #include <vector>
 
@@ -17,7 +16,8 @@ namespace lockstep::storage {
 
 class ValueReader {
  public:
-  explicit ValueReader(std::unique_ptr<Connection> connection);
+  // `connection` must outlive this.
+  explicit ValueReader(const Connection& connection);
 
   // The values of these rows of the current data, which ascend. Empty for a row that is not there.
   absl::StatusOr<std::vector<Bytes>> Read(std::span<const std::uint64_t> rows);
@@ -25,7 +25,7 @@ class ValueReader {
  private:
   absl::StatusOr<std::vector<Bytes>> TryRead(std::span<const std::uint64_t> rows);
 
-  std::unique_ptr<Connection> connection_;
+  const Connection& connection_;
   Statement select_side_;
   BlockCursor a_;
   BlockCursor b_;

@@ -421,11 +421,11 @@ const char* History::Load(const KeyRowView& row, const RowView& stored, Revision
   return nullptr;
 }
 
-std::vector<Row> History::Rows() const {
+std::vector<Row> History::Rows(std::uint64_t after) const {
   std::vector<const Version*> versions;
   for (auto at = tree_.From({}); !at.AtEnd(); at.Next()) {
-    for (const Version* version = at.entry()->newest; version != nullptr;
-         version = version->older) {
+    for (const Version* version = at.entry()->newest;
+         version != nullptr && version->row_id() > after; version = version->older) {
       versions.push_back(version);
     }
   }

@@ -104,8 +104,10 @@ class History {
 
   // ---- Rows
 
-  // All of them, by id, rising. REQUIRES: cache().has_all().
-  std::vector<Row> Rows() const;
+  // Those after this one, by id, rising. REQUIRES: their values are in memory.
+  std::vector<Row> Rows(std::uint64_t after = 0) const;
+  // The rows up to delta_id() that are gone since, in any order.
+  const std::vector<std::uint64_t>& removed() const { return removed_; }
   // Nullopt if no history is kept.
   std::optional<HistoryRow> Kept() const;
   // Appends what happened since the last call, or since construction. `revision` is the newest.

@@ -238,8 +238,8 @@ Delta Machine::TakeDelta() {
   return delta;
 }
 
-Image Machine::ToImage() const {
-  Image image{summary(), membership_, store_.history().Rows()};
+Image Machine::ToImage(std::uint64_t after) const {
+  Image image{summary(), membership_, store_.history().Rows(after)};
   const Contents others{.keys = {},
                         .sessions = sessions_.Rows(),
                         .history = store_.history().Kept(),

@@ -111,8 +111,9 @@ class Machine {
   // must store it: the next delta builds on it. REQUIRES: CanBeStored().
   Delta TakeDelta();
 
-  // The whole state, as FromImage() takes it. REQUIRES: cache().has_all().
-  Image ToImage() const;
+  // The whole state, as FromImage() takes it. Rows of keys up to `after` are left out, but count in the digest.
+  // REQUIRES: the values of the others are in memory.
+  Image ToImage(std::uint64_t after = 0) const;
 
   std::vector<SessionInfo> ListSessions() const { return sessions_.List(time_); }
   std::vector<LeaseInfo> ListLeases() const { return store_.leases().List(); }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "core/kv/digest.h"
 #include "core/kv/tables.h"
 
 namespace lockstep::kv {
@@ -15,6 +16,8 @@ Image SuccessorOf(const Image& old, Succession next) {
   std::string error;
   std::optional<Contents> contents = ReadRows(old.rows, &error);
   CORE_ASSERT(contents.has_value());
+  const std::uint64_t left_out =
+      old.summary.digest - DigestOf(old.summary, old.membership, *contents);
   contents->sessions.clear();
   contents->auth.tokens.clear();
   contents->auth.alarms.clear();
@@ -35,7 +38,9 @@ Image SuccessorOf(const Image& old, Succession next) {
   Summary summary = old.summary;
   summary.applied_index = next.begins_at;
   summary.revision = next.revision;
-  return MakeImage(summary, {next.begins_at, std::move(next.membership)}, *contents);
+  Image image = MakeImage(summary, {next.begins_at, std::move(next.membership)}, *contents);
+  image.summary.digest += left_out;
+  return image;
 }
 
 }  // namespace lockstep::kv

@@ -18,7 +18,8 @@ struct Succession {
 
 // `old` without its sessions, tokens and alarms, and with rows after `certain` moved up as far as the revision of the
 // whole: what was not certain may have come out differently elsewhere. All history is compacted,
-// and each lease has its full TTL. REQUIRES: `old` can be read, and next.revision is not below its own.
+// and each lease has its full TTL. Rows up to `certain` that `old` leaves out (Machine::ToImage()) stay in the digest.
+// REQUIRES: `old` can be read, and next.revision is not below its own.
 Image SuccessorOf(const Image& old, Succession next);
 
 }  // namespace lockstep::kv

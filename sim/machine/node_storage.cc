@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "core/kv/machine.h"
-#include "core/kv/part.h"
 #include "core/raft/node.h"
 #include "server/node/datadir/suspicion.h"
 #include "sim/machine/node.h"
+#include "storage/snapshot_part.h"
 
 namespace lockstep::sim {
 namespace {
@@ -23,7 +23,7 @@ std::optional<kv::Summary> NewSummary(const StateWrite& write) {
     return std::nullopt;
   }
   std::string error;
-  const std::optional<kv::Image> image = kv::DecodePart(received->part, &error);
+  const std::optional<kv::Image> image = storage::UnpackPart(received->part, &error);
   return image.has_value() ? std::optional(image->summary) : std::nullopt;
 }
 

@@ -7,6 +7,8 @@
 
 #include "core/kv/part.h"
 #include "sim/base/violation.h"
+#include "storage/compression.h"
+#include "storage/snapshot_part.h"
 
 namespace lockstep::sim {
 namespace {
@@ -32,11 +34,11 @@ std::uint64_t PayloadBytes(const raft::AppendEntries& append) {
 // key and value is left out of account.
 bool IsOverLimit(const raft::SnapshotPart& part, std::uint64_t bytes_max) {
   const std::uint64_t allowed = 2 * bytes_max + 4096;
-  if (part.data.size() <= allowed) {
+  if (part.data.size() <= allowed && !storage::IsCompressed(part.data.view())) {
     return false;
   }
   std::string error;
-  std::optional<kv::Image> image = kv::DecodePart(part, &error);
+  std::optional<kv::Image> image = storage::UnpackPart(part, &error);
   if (!image.has_value() || image->rows.size() < 2) {
     return false;
   }

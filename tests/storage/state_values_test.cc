@@ -10,6 +10,7 @@
 
 #include "storage/compression.h"
 #include "storage/node_store.h"
+#include "storage/snapshot_part.h"
 #include "tests/core/kv_log.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
@@ -105,6 +106,20 @@ TEST_F(StateValuesTest, FreedSpaceIsReusedAndGivenBack) {
   for (int step = 0; step < 3; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
   EXPECT_LT(FileBytes(), full / 10);
   EXPECT_EQ(Open(Data::kMachine), absl::OkStatus());
+}
+
+TEST_F(StateValuesTest, SnapshotsAreCompressedOnceAllMembersCanReadThem) {
+  std::uint64_t view = 0;
+  for (const std::uint32_t rules : {raft::kRulesOfRelease02, raft::kRulesKnown}) {
+    logged_.SetRules(rules);
+    Put("key", std::string(100'000, 'v'));
+    Checkpoint();
+    const raft::SnapshotPart part =
+        state().ReadPart({.peer = {1}, .view = ++view, .offset = 0, .bytes_max = 1 << 20}).value();
+    EXPECT_EQ(part.data.size() < 1000, rules == raft::kRulesKnown);
+    std::string error;
+    EXPECT_EQ(UnpackPart(part, &error), logged_.machine.ToImage()) << error;
+  }
 }
 
 TEST(CompressionTest, RefusesWhatIsTruncatedOrTooLarge) {

@@ -167,7 +167,9 @@ absl::Status PutInPlace(FileSystem& files, const fs::path& directory, Locks* loc
 
 absl::StatusOr<storage::NodeFiles> LockOld(FileSystem& files, const RecoverOptions& options,
                                            const storage::Identity& identity) {
-  return storage::LockNodeFiles(options.data_dir.string(), files.vfs(), identity);
+  return storage::LockNodeFiles(options.data_dir.string(), files.vfs(), identity,
+                                storage::Expect::kFiles, storage::kPageBytesDefault,
+                                storage::Data::kMachine);
 }
 
 void Tell(const RecoverOptions& options, const std::string& doing) {

@@ -1,0 +1,67 @@
+#include "server/node/base/memory_ceiling.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <filesystem>
+#include <fstream>
+#include <string>
+
+#include "server/shell/os/memory_limit.h"
+#include "tests/storage/temporary_folder.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr std::uint64_t kMiB = 1 << 20;
+
+Settings WithCeiling(std::uint64_t bytes, Settings settings = {}) {
+  settings.memory_bytes_max = bytes;
+  ApplyMemoryCeiling(&settings);
+  return settings;
+}
+
+TEST(MemoryCeilingTest, TheSharesFitUnderIt) {
+  for (const std::uint64_t ceiling : {64 * kMiB, 1024 * kMiB, 65'536 * kMiB}) {
+    const Settings settings = WithCeiling(ceiling);
+    const ReplicaConfig& core = settings.core;
+    EXPECT_LE(core.index_bytes_max + core.cache_bytes + settings.answers_bytes_max +
+                  core.raft.snapshot_log_bytes_max + core.raft.uncommitted_bytes_max +
+                  settings.queued_peer_bytes_max + settings.queued_request_bytes_max +
+                  core.checkpoint_bytes + core.backlog_bytes_max,
+              ceiling + 4 * kMiB);
+  }
+}
+
+TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
+  EXPECT_EQ(WithCeiling(65'536 * kMiB).core.cache_bytes, ReplicaConfig().cache_bytes);
+  EXPECT_EQ(WithCeiling(128 * kMiB).core.cache_bytes, 8 * kMiB);
+  Settings given;
+  given.core.cache_bytes = 100 * kMiB;
+  given.given["cache-bytes"] = {"100MiB"};
+  EXPECT_EQ(WithCeiling(128 * kMiB, given).core.cache_bytes, 100 * kMiB);
+}
+
+TEST(MemoryLimitTest, IsTheLowestOfTheCgroupAndItsAncestors) {
+  const storage::TemporaryFolder root;
+  const auto write = [&root](const std::string& name, const std::string& text) {
+    const std::filesystem::path path = root / name;
+    std::filesystem::create_directories(path.parent_path());
+    std::ofstream(path) << text;
+  };
+  const std::uint64_t machine = MemoryLimit(root.path());
+  EXPECT_GT(machine, 64 * kMiB);
+
+  write("proc/self/cgroup", "0::/pods/a:b\n");
+  write("sys/fs/cgroup/pods/a:b/memory.max", "max\n");
+  EXPECT_EQ(MemoryLimit(root.path()), machine);
+  write("sys/fs/cgroup/pods/memory.max", "5000\n");
+  EXPECT_EQ(MemoryLimit(root.path()), 5000U);
+
+  write("proc/self/cgroup", "5:cpu:/x\n4:memory:/docker/1\n");
+  write("sys/fs/cgroup/memory/memory.limit_in_bytes", "7000\n");
+  EXPECT_EQ(MemoryLimit(root.path()), 7000U);
+}
+
+}  // namespace
+}  // namespace lockstep::server
