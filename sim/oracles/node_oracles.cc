@@ -149,6 +149,7 @@ void NodeOracles::Stops(const SimNode&, bool) {
   leftovers_.Stopped();
   watch_answers_.Stopped();
   compacted_ = {};
+  keeps_history_ = false;
 }
 
 void NodeOracles::ClockChanged(const SimNode& node) {
@@ -373,7 +374,18 @@ void NodeOracles::EffectsTaken(const SimNode& node, const Effects& effects) {
     judge_.Configured(id_, raft);
   }
   preference_.Follows(raft.leader(), raft.membership());
+  const bool kept_history =
+      std::exchange(keeps_history_, node.replica().machine().store().history().keeps_history());
+  const bool may_fall_behind =
+      !kept_history ||
+      node.config().watch_limits.unread_bytes_max < WatchLimits().unread_bytes_max ||
+      std::any_of(effects.events.begin(), effects.events.end(), [](const raft::Event& event) {
+        return event.kind == raft::Event::Kind::kSnapshotInstalled;
+      });
   for (const WatchAnswer& answer : effects.watch_answers) {
+    if (may_fall_behind) {
+      watch_answers_.MayFallBehind();
+    }
     // Unlike the watchers, users of the services watch the key that alter-memory adds.
     const bool may_be_altered =
         judge_.HasSeenAlteredData() && answer.stream.value >= NodeServices::kIdBase;
@@ -381,6 +393,9 @@ void NodeOracles::EffectsTaken(const SimNode& node, const Effects& effects) {
       watch_answers_.Answered(id_, answer, node.replica().machine().store().history().compacted(),
                               judge_.exactly_once().reference().store());
     }
+  }
+  if (may_fall_behind) {
+    watch_answers_.MayFallBehind();
   }
   for (const raft::Event& event : effects.events) {
     Notice(node, event);

@@ -120,7 +120,8 @@ class NodeOracles : public NodeListener {
   Leftovers leftovers_;
   std::set<NodeId> twins_;  // the members whose twins it has heard from
   WatchAnswers watch_answers_;
-  Revision compacted_;  // as of compacted_at_
+  bool keeps_history_ = false;  // at the last step
+  Revision compacted_;          // as of compacted_at_
   SimTime compacted_at_;
   Restarts restarts_;
   Bootstrap bootstrap_;

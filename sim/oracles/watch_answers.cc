@@ -98,6 +98,7 @@ void WatchAnswers::Answered(NodeId node, const WatchAnswer& answer, Revision com
   if (stream == streams_.end()) {
     return;  // it has ended since
   }
+  stream->second.sent_bytes += answer.bytes;
   const Answer context{node, compacted, store};
   std::visit(
       [&](const auto& said) {
@@ -105,6 +106,14 @@ void WatchAnswers::Answered(NodeId node, const WatchAnswer& answer, Revision com
         Check(stream->second, said, context);
       },
       answer.said);
+}
+
+void WatchAnswers::MayFallBehind() {
+  for (auto& [number, stream] : streams_) {
+    for (auto& [id, watch] : stream.watches) {
+      watch.keeps_up = false;
+    }
+  }
 }
 
 void WatchAnswers::CheckResumable(NodeId node, Revision compacted, const PlainStore& store) const {
@@ -134,7 +143,9 @@ void WatchAnswers::Check(Stream& stream, const WatchCreated& said, const Answer&
   const CreateWatch asked = stream.creating.front();
   stream.creating.pop_front();
   const Revision told = asked.start == Revision() ? said.revision : asked.start.Previous();
-  stream.watches.emplace(said.id, Watch{.asked = asked, .told = told, .heard = told});
+  stream.watches.emplace(
+      said.id,
+      Watch{.asked = asked, .told = told, .heard = told, .keeps_up = asked.start == Revision()});
 }
 
 void WatchAnswers::Check(Stream& stream, const WatchRefused& said, const Answer& answer) {
@@ -219,6 +230,11 @@ void WatchAnswers::Check(Stream& stream, const WatchCanceled& said, const Answer
                        "has ended watch " + std::to_string(said.id) +
                            " because the history before " + At(said.compacted) +
                            " is compacted, and it does not need that, or it is not");
+  }
+  if (found->second.keeps_up && stream.sent_bytes < WatchLimits().unread_bytes_max) {
+    throw answer.Wrong("watches that keep up survive compaction",
+                       "has canceled watch " + std::to_string(said.id) +
+                           " as compacted, although its client was never behind");
   }
   found->second.is_forgotten = true;
 }

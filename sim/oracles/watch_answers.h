@@ -32,6 +32,10 @@ class WatchAnswers {
   void Answered(NodeId node, const WatchAnswer& answer, Revision compacted,
                 const PlainStore& store);
 
+  // A watch that started at the current revision is never canceled by a compaction, unless its client is slow or this
+  // is called, as it is when the node skips revisions.
+  void MayFallBehind();
+
   // Throws Violation if a watch that wants progress notifications would have to resume before `compacted`,
   // unless events are still to be sent to it.
   void CheckResumable(NodeId node, Revision compacted, const PlainStore& store) const;
@@ -42,11 +46,13 @@ class WatchAnswers {
     Revision told;              // all changes up to this one
     Revision heard;             // of its last event or progress notification
     bool is_forgotten = false;  // nothing more is said of it
+    bool keeps_up = false;
   };
   struct Stream {
     std::deque<CreateWatch> creating;
     std::multiset<WatchId> canceling;
     std::map<WatchId, Watch> watches;
+    std::uint64_t sent_bytes = 0;
   };
   struct Answer;
 

@@ -223,6 +223,20 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
     draw(&limits.request_bytes_max, {40, 1'000});
     draw(&limits.pending_requests_max, {10, 100});
   }
+
+  draw(&config->cache_bytes, {config->cache_bytes / 2, 2 * config->cache_bytes});
+  draw(&config->load_bytes, {10'000});
+  draw(&config->backlog_bytes_max, {2 * config->backlog_bytes_max});
+  draw(&config->large_read_bytes, {2 * config->large_read_bytes});
+  draw(&config->large_reads_bytes_max, {2 * config->large_reads_bytes_max});
+  draw(&config->scrub_bytes_per_second, {0, 100});
+  shorten({&config->maintenance_interval});
+  // No run reaches these three.
+  draw(&config->index_bytes_max, {1 << 30});
+  draw(&config->watch_limits.revision_bytes_max, {1 << 28});
+  if (config->read_bytes_max == kv::kReplyBytesMax) {
+    draw(&config->read_bytes_max, {1 << 30});
+  }
 }
 
 std::size_t Minority(const Settings& settings) {

@@ -18,7 +18,7 @@ from nodes import TIMING, Nodes, run_tests
 
 BLOCK = 512
 PAGE = 4096
-LARGE = 'v' * 100_000  # more than write-back waits for
+LARGE = random.Random(1).randbytes(60_000).hex()  # a few of them are more than write-back waits for
 EXIT_DATA_DIRECTORY = 3
 EXIT_DISK = 5
 
@@ -145,7 +145,7 @@ def main() -> int:
         failed_backup_keeps_the_previous_one, server_sends_no_snapshot_that_it_could_not_write)}
     # strace counts for each thread; `when` is past the calls of the start. Each error occurs once.
     for call, how, file in (('sync_file_range', 'error=ENOSPC:when=2', 'state.db-wal'),
-                            ('fdatasync', 'error=EIO:when=2', 'state.db-wal'),
+                            ('fdatasync', 'error=EIO:when=2', 'state.db'),
                             ('fdatasync', 'error=EIO:when=3', 'state.db-wal'),
                             ('pwrite64', 'error=EIO:when=8', 'log.db-entries'),
                             ('fdatasync', 'error=EIO:when=6', 'log.db-entries')):

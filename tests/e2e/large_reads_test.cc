@@ -24,8 +24,7 @@ namespace {
 constexpr int kKeys = 128;
 constexpr std::size_t kValue = 1 << 20;
 
-// Reads one value 128 times in one request, without a client of ours between. What is refused
-// because too much is on its way is asked for again.
+// Reads one value 128 times in one request, without a client of ours between. It waits for memory, and is not refused.
 bool ReadMuch(const std::string& address) {
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(-1);
@@ -36,16 +35,10 @@ bool ReadMuch(const std::string& address) {
   for (int i = 0; i < kKeys; ++i) {
     request.add_keys("big");
   }
-  while (true) {
-    grpc::ClientContext context;
-    v1::GetResponse response;
-    const grpc::Status status = kv->Get(&context, request, &response);
-    if (status.error_code() != grpc::StatusCode::RESOURCE_EXHAUSTED) {
-      return status.ok() && response.results_size() == kKeys &&
-             response.results(kKeys - 1).found().value().size() == kValue;
-    }
-    std::this_thread::sleep_for(std::chrono::milliseconds(50));
-  }
+  grpc::ClientContext context;
+  v1::GetResponse response;
+  return kv->Get(&context, request, &response).ok() && response.results_size() == kKeys &&
+         response.results(kKeys - 1).found().value().size() == kValue;
 }
 
 TEST(LargeReadsTest, PutsGoOnBesideThemAndTheirMemoryIsGivenBack) {

@@ -71,6 +71,7 @@ script_tests = {
   'etcd wal dir' : bin,
   'etcd wire' : bin,
   'floods' : bin,
+  'large data' : bin,
   'formats' : [bin, files('../formats/log-2-state-3.tar.xz', '../formats/log-4-state-6.tar.xz')],
   'grpc clients' : [meson.project_source_root(), bin],
   'http clients' : bin,

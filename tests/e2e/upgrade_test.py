@@ -96,8 +96,8 @@ def upgrades(programs: str, old: str) -> None:
         with Writer(nodes) as writer:
             for node in MEMBERS:
                 replace(nodes, node, writer)
-                is_raised = 'event=format-raised file=state.db from=3 to=6' in nodes.log(node)
-                assert is_raised == ('state.db 3' in formats), nodes.log(node)
+                found = 3 if 'state.db 3' in formats else 6
+                assert f'event=format-raised file=state.db from={found} to=7' in nodes.log(node), nodes.log(node)
             time.sleep(2)  # an entry raises the cluster's rules
         expect_all(nodes, writer)
         nodes.stop(1)

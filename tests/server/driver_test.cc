@@ -314,8 +314,10 @@ TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
 TEST(DriverTest, AnswersThatAreStillHeldCount) {
   constexpr std::size_t kValue = 100'000;
   AdmissionLimits options;
-  options.answers_bytes_max = 5 * kValue;  // half of it for large reads
-  LoneNode node(std::make_unique<FakeDisk>(), options);
+  options.answers_bytes_max = 5 * kValue;
+  ReplicaConfig config = TestConfig(NodeId{1});
+  config.large_reads_bytes_max = 3 * kValue;  // half of it for one client
+  LoneNode node(std::make_unique<FakeDisk>(), options, config);
   node.WaitUntilItLeads();
   ASSERT_TRUE(Done(Ask(*node.driver, PutRequest("a", std::string(kValue, 'x'))).get()));
   const auto counted = [&node] { return node.driver->queues().answer_bytes; };
@@ -335,14 +337,10 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
   EXPECT_TRUE(std::holds_alternative<ReadResult>(ask_and_hold(GetRequest("a"))));
   EXPECT_TRUE(std::holds_alternative<ReadResult>(ask_and_hold(GetRequest("a"))));
   EXPECT_EQ(counted(), 2 * (kValue + 1));
-  const ReplyResult refusal = Ask(*node.driver, GetRequest("a")).get();
-  ASSERT_TRUE(Is(refusal, RefusalKind::kOverloaded)) << "certainly not done";
-  EXPECT_NE(std::get<Refusal>(refusal).text.find("answers-bytes-max"), std::string::npos);
-  EXPECT_EQ(node.driver->queues().answers_refused, 1u);
   kv::Transaction reads;
   reads.then.emplace_back(kv::Get{"a"});
-  EXPECT_TRUE(Is(Ask(*node.driver, Read{.keys = {}, .transaction = reads}).get(),
-                 RefusalKind::kOverloaded));
+  std::future<ReplyResult> waiting = Ask(*node.driver, Read{.keys = {}, .transaction = reads});
+  EXPECT_FALSE(Ready(waiting, std::chrono::milliseconds(100)));
 
   // All others go on beside them.
   EXPECT_TRUE(std::holds_alternative<ReadResult>(Ask(*node.driver, GetRequest("b")).get()));
@@ -351,8 +349,10 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
   // A command that was executed cannot be said to be not done.
   EXPECT_TRUE(Is(Ask(*node.driver, PutRequest("a", "1")).get(), RefusalKind::kUnknown));
   EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", "2")).get()));
+  EXPECT_EQ(node.driver->queues().answers_refused, 1u);
 
   held.clear();
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(waiting.get()));
   EXPECT_TRUE(Eventually([&] { return counted() == 0; }));
   // One is possible, however large.
   EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", std::string(10 * kValue, 'x'))).get()));

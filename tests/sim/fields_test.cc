@@ -108,10 +108,12 @@ FIELDS(Limits, key_bytes_max, value_bytes_max, transaction_operations_max, reque
        pending_requests_max)
 FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_reply_bytes_max,
        kept_reply_bytes_max, kept_replies_bytes_max, reply_bytes_max)
-FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max)
+FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max, revision_bytes_max)
 FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, digest_interval,
        history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
-       audits, bounds, watch_limits, segment_bytes, commit_notice_delay)
+       index_bytes_max, cache_bytes, backlog_bytes_max, read_bytes_max, large_reads_bytes_max,
+       scrub_bytes_per_second, audits, bounds, watch_limits, large_read_bytes, load_bytes,
+       maintenance_interval, segment_bytes, commit_notice_delay)
 
 void Note(Values& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)
@@ -147,7 +149,7 @@ FIELDS(raft::StandingChange, id, standing)
 FIELDS(raft::MemberUpdate, id, peer_address, client_address, priority, promote_replacing)
 FIELDS(raft::MembershipChange, add, standings, updates)
 FIELDS(TransferLeadership, target)
-FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials)
+FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials, client)
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;

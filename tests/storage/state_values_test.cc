@@ -11,6 +11,7 @@
 #include "storage/compression.h"
 #include "storage/node_store.h"
 #include "storage/snapshot_part.h"
+#include "storage/sqlite.h"
 #include "tests/core/kv_log.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
