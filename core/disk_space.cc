@@ -18,7 +18,8 @@ void DiskReserve::Measured(const DiskSpace& space, std::uint64_t log_entries,
     const std::uint64_t needed = disk_is_short_ ? bytes_ + bytes_ / 16 : bytes_;
     disk_is_short_ = for_data < needed || for_log < needed / 2;
     left_ = disk_is_short_ ? 0 : for_data - needed;
-    log_is_short_ = for_log < bytes_;
+    // The log's file never shrinks. If it grew into the reserve, no delete could end the shortage.
+    log_is_short_ = for_log < 2 * bytes_;
   }
   if (data_bytes_max_ != 0) {
     const std::uint64_t max = data_bytes_max_ - (data_is_full_ ? data_bytes_max_ / 16 : 0);

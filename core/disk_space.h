@@ -40,7 +40,7 @@ class DiskReserve {
   // for the log. It ends once there is a sixteenth more room than that, so that it does not come and go.
   bool is_short() const { return disk_is_short_ || data_is_full_ || index_is_full_; }
   bool disk_is_short() const { return disk_is_short_; }
-  // The log is to hold no more than it must: less than the reserve is left for it.
+  // The log is to hold no more than it must: less than twice the reserve is left for it.
   bool log_is_short() const { return log_is_short_; }
   // What data may still take before there is no room; without bounds more than any disk has.
   std::uint64_t left() const { return left_; }

@@ -113,6 +113,9 @@ class StateStore::Impl {
   // Makes what `stored` says durable together with all that the transaction has written.
   absl::Status Commit(const StoredSummary& stored, Transaction* transaction);
   absl::Status MoveWal();
+  absl::Status RestartWal(Connection::WalFile file) {
+    return writer_->RestartWal(file, kLoadWaitMs, kForeignLockMsMax);
+  }
 
   // Keeps the first error: INVARIANT 2.
   absl::Status Remember(absl::Status status, absl::Status* failure) const;
@@ -135,6 +138,7 @@ class StateStore::Impl {
   // Alone and with the lock before StartWriting(); afterwards beside view_, which closes first.
   std::unique_ptr<Connection> writer_;
   std::unique_ptr<Statements> statements_;  // null before StartWriting()
+  int idle_steps_ = 0;                      // of maintenance since the last commit
   std::uint64_t scrubbed_ = 0;              // the last row that was verified in this pass
 
   absl::Status failure_;
@@ -281,7 +285,7 @@ absl::Status StateStore::Impl::TryStartWriting() {
   LOCKSTEP_RETURN_IF_ERROR(CheckWalMode(*writer_));
   LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("cell_size_check", "ON", "1"));
   // A log that one large transaction or a long view has blown up is cut back when it starts over.
-  LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("journal_size_limit", "134217728", "134217728"));
+  LOCKSTEP_RETURN_IF_ERROR(writer_->SetPragma("journal_size_limit", "67108864", "67108864"));
   writer_->CountWalPages();
   statements_ = std::make_unique<Statements>(*writer_);
   if (format_ != &StateFormat()) {
@@ -348,7 +352,13 @@ absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
     LOCKSTEP_RETURN_IF_ERROR(Scrub(maintenance.scrub_bytes));
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_shrunk, Shrink(*writer_));
-  return has_shrunk ? writer_->RestartWal(kLoadWaitMs, kForeignLockMsMax) : absl::OkStatus();
+  // A busy node reuses its write-ahead log, and an idle one gives that space back too.
+  constexpr int kIdleSteps = 3;
+  idle_steps_ = std::min(idle_steps_ + 1, kIdleSteps + 1);
+  if (idle_steps_ == kIdleSteps || (has_shrunk && idle_steps_ > kIdleSteps)) {
+    return RestartWal(Connection::WalFile::kTruncated);
+  }
+  return has_shrunk ? RestartWal(Connection::WalFile::kKept) : absl::OkStatus();
 }
 
 absl::Status StateStore::Impl::Scrub(std::uint64_t bytes) {
@@ -424,9 +434,8 @@ absl::Status StateStore::Impl::EmptyWal() {
 }
 
 absl::Status StateStore::Impl::MoveWal() {
-  return writer_->wal_pages() < kWalPagesWorthMoving
-             ? absl::OkStatus()
-             : writer_->RestartWal(kLoadWaitMs, kForeignLockMsMax);
+  return writer_->wal_pages() < kWalPagesWorthMoving ? absl::OkStatus()
+                                                     : RestartWal(Connection::WalFile::kKept);
 }
 
 absl::StatusOr<Transaction> StateStore::Impl::Begin() {
@@ -509,6 +518,7 @@ absl::Status StateStore::Impl::Commit(const StoredSummary& stored, Transaction* 
   LOCKSTEP_RETURN_IF_ERROR(WriteSummary(stored, &statements_->set_summary));
   LOCKSTEP_RETURN_IF_ERROR(transaction->Commit());
   stored_ = stored;
+  idle_steps_ = 0;
   return absl::OkStatus();
 }
 

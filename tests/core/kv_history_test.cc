@@ -276,13 +276,13 @@ TEST(HistoryTest, ALittleDataCountsALittle) {
   store.KeepHistory();
   EXPECT_EQ(store.history().bytes(), 0u);
   for (int i = 0; i < 10; ++i) store.Execute(PutTransaction("key", std::string(1000, 'v')));
-  EXPECT_GT(store.history().bytes(), 10'000u);
-  EXPECT_LT(store.history().bytes(), 11'000u);
+  EXPECT_GT(store.history().bytes(), 640u);
+  EXPECT_LT(store.history().bytes(), 800u) << "values are not part of the index";
   Delta delta;
   store.TakeKeysDelta(delta);
   store.Execute(Compact{store.revision()});
   store.Sweep(100);
-  EXPECT_LT(store.history().bytes(), 1100u);
+  EXPECT_LT(store.history().bytes(), 200u);
 }
 
 TEST(HistoryTest, GivesMemoryBack) {

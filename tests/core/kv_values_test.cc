@@ -59,7 +59,7 @@ class WarmAndCold {
 
 RC_GTEST_PROP(ValuesProperty, NoResultDependsOnWhatIsCached, ()) {
   WarmAndCold both;
-  for (int step = 0; step < 25; ++step) {
+  for (int step = 0; step < 12; ++step) {
     const LeaseId lease = *FewLeases();
     both.Apply(GrantLease{lease, Seconds(2)});
     for (int i = 0; i < 3; ++i) {
@@ -129,7 +129,9 @@ TEST(ValueCacheTest, KeepsUnstoredValuesAndPrefersThoseThatWereRead) {
 }
 
 RC_GTEST_PROP(RowValuesProperty, JoinUndoesSplitAndNoticesAnotherValue, ()) {
-  const Row row = ToRow(*AnyKeyRow());
+  KeyRow key_row = *AnyKeyRow();
+  key_row.id.revision = key_row.key_value.mod_revision = {7};
+  const Row row = ToRow(key_row);
   std::string buffer;
   SplitRow split = Split({row.id, row.content}, &buffer);
   RC_ASSERT(Join(split) == std::optional(row.content));

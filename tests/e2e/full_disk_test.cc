@@ -18,6 +18,7 @@
 #include <thread>
 #include <vector>
 
+#include "core/random.h"
 #include "tests/e2e/cluster.h"
 #include "tests/e2e/measuring.h"
 #include "tests/storage/temporary_folder.h"
@@ -87,7 +88,10 @@ class FullDiskTest : public testing::Test {
   }
   std::string Value(const std::string& key) const {
     std::string value = key;
-    value.resize(std::max<std::size_t>(value_bytes_, key.size()), 'v');
+    for (Random random(1); value.size() < value_bytes_;) {  // incompressible
+      const std::uint64_t bytes = random.Next();
+      value.append(reinterpret_cast<const char*>(&bytes), sizeof bytes);
+    }
     return value;
   }
 

@@ -100,7 +100,7 @@ def recovery_copies_more_than_one_batch(programs):
         nodes.stop(1, signal.SIGKILL)
         recovered = subprocess.run(
             [os.path.join(programs, 'lockstepctl'), 'recover', '--data-dir', os.path.join(nodes.folder, '1'),
-             '--new-cluster-name', 'recovered',
+             '--new-cluster-name', 'recovered', '--peer-address', nodes.peer[1], '--client-address', nodes.client[1],
              '--yes-lose-what-only-others-had'], capture_output=True, text=True, check=False, timeout=120)
         assert recovered.returncode == 0, recovered
         nodes.start(1, [1], timing=[*FLAGS, '--cluster-name', 'recovered'])

@@ -17,6 +17,7 @@
 #include <thread>
 #include <vector>
 
+#include "core/random.h"
 #include "tests/e2e/cluster.h"
 #include "tests/e2e/measuring.h"
 #include "tests/e2e/memory.h"
@@ -73,7 +74,7 @@ class Load {
   std::vector<std::thread> threads_;
 };
 
-// By transactions of some 100 kB.
+// Incompressible values, by transactions of some 100 kB.
 void WriteAll(net::Client* client, std::uint64_t keys, std::uint64_t value_bytes) {
   const std::uint64_t batch = std::clamp<std::uint64_t>(100'000 / value_bytes, 1, 100);
   std::atomic<std::uint64_t> next = 0;
@@ -84,8 +85,11 @@ void WriteAll(net::Client* client, std::uint64_t keys, std::uint64_t value_bytes
       for (std::uint64_t begin = 0; (begin = next.fetch_add(batch)) < keys;) {
         kv::Transaction transaction;
         for (std::uint64_t n = begin; n < std::min(begin + batch, keys); ++n) {
-          transaction.then.emplace_back(
-              kv::Put{"key" + std::to_string(n), std::string(value_bytes, 'v')});
+          std::string value(value_bytes, 'v');
+          Random random(n);
+          std::generate(value.begin(), value.end(),
+                        [&random] { return static_cast<char>(random.Next()); });
+          transaction.then.emplace_back(kv::Put{"key" + std::to_string(n), std::move(value)});
         }
         failed += client->Transact(transaction, {Seconds(60)}).done() ? 0 : 1;
       }

@@ -4,6 +4,7 @@
 
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
+#include "core/random.h"
 #include "tests/scenarios/cluster.h"
 
 namespace lockstep {
@@ -47,7 +48,11 @@ TEST(FullDiskTest, AClusterIsFilledAndEmptiedAgain) {
   for (const NodeId node : cluster.nodes()) {
     LimitDisk(cluster, node, 4 * kReserveKib);
   }
-  const std::string value(20'000, 'v');
+  std::string value(20'000, 'v');
+  Random random(1);
+  for (char& byte : value) {
+    byte = static_cast<char>(random.Next());
+  }
   std::size_t stored_before = 0;
   for (int round = 0; round < 3; ++round) {
     std::size_t stored = 0;
@@ -76,6 +81,19 @@ TEST(FullDiskTest, AClusterIsFilledAndEmptiedAgain) {
     cluster.RunFor(Seconds(2));
   }
   EXPECT_EQ(cluster.Reached(sim::Probe::kNodeStoppedByFullDisk), 0U);
+}
+
+// The data takes nearly nothing. If the log took the rest, there would be nothing to delete.
+TEST(FullDiskTest, TheLogOfCompressibleValuesDoesNotFillTheDisk) {
+  Cluster cluster({.nodes = 3, .seed = 1, .adjust = SmallDisks});
+  cluster.RunUntilQuiet();
+  for (const NodeId node : cluster.nodes()) {
+    LimitDisk(cluster, node, 4 * kReserveKib);
+  }
+  for (int i = 0; i < 600; ++i) {
+    const RequestId put = cluster.ProposePut(cluster.ElectLeader(), "k", std::string(20'000, 'v'));
+    ASSERT_NE(cluster.ResultOf(put), nullptr) << "put " << i;
+  }
 }
 
 // As long as a majority has room, a leader without any makes way, and nobody is refused for long.

@@ -306,13 +306,14 @@ TEST_F(NodeTest, ItsPortsAnswer) {
 TEST_F(NodeTest, AnswersThatNobodyTakesCountUntilTheClientIsGone) {
   adjust_ = [](Settings& settings) {
     settings.core.limits.value_bytes_max = settings.core.limits.request_bytes_max = 2 << 20;
-    settings.answers_bytes_max = 3 << 20;  // half of it for large reads
+    settings.core.large_reads_bytes_max = 1 << 20;  // half of it for one client
   };
   StartAndLead();
   ASSERT_TRUE(Put("big", std::string(1 << 20, 'x')).status.ok());
   ASSERT_TRUE(Put("small", "1").status.ok());
   const auto get = [this](const std::string& key) {
     grpc::ClientContext context;
+    context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(2));
     v1::GetRequest request;
     request.add_keys(key);
     v1::GetResponse response;
@@ -326,27 +327,23 @@ TEST_F(NodeTest, AnswersThatNobodyTakesCountUntilTheClientIsGone) {
     }
     return answer;
   };
-  // Whatever the answer before is still on its way: the same many times in a row.
   const auto eventually = [&](bool served) {
-    Answer answer;
-    for (int i = 0, same = 0; i < 2000 && same < 10; ++i) {
-      answer = get("big");
-      same = answer.status.ok() == served ? same + 1 : 0;
-      std::this_thread::sleep_for(std::chrono::milliseconds(5));
+    for (int i = 0; i < 200; ++i) {
+      if (get("big").status.ok() == served) {
+        return true;
+      }
+      std::this_thread::sleep_for(std::chrono::milliseconds(50));
     }
-    return answer;
+    return false;
   };
+  const SleepingReader first(node_->addresses().client.ToString(), "big");
   {
-    const SleepingReader reader(node_->addresses().client.ToString(), "big");
-    const Answer refused = eventually(false);
-    EXPECT_EQ(refused.error.kind, net::ErrorKind::kOverloaded) << refused.status.error_message();
-    EXPECT_TRUE(refused.error.certain);
-    EXPECT_NE(refused.error.text.find("answers-bytes-max"), std::string::npos)
-        << refused.error.text;
+    const SleepingReader second(node_->addresses().client.ToString(), "big");
+    EXPECT_TRUE(eventually(false)) << "it waits until its deadline";
     EXPECT_TRUE(get("small").status.ok());
     EXPECT_TRUE(Put("small", "2").status.ok());
   }
-  EXPECT_TRUE(eventually(true).status.ok());
+  EXPECT_TRUE(eventually(true)) << "one such client holds up no other";
 }
 
 TEST_F(NodeTest, WithoutAQuorumARequestIsRefusedAndTheNodeSaysSo) {

@@ -152,7 +152,7 @@ TEST_F(RecoverTest, WhatItMakesBelongsToWhomTheOldFilesBelongTo) {
     EXPECT_EQ(found.st_mode & 0777, each.is_directory() ? 0750u : 0640u) << each.path();
     ++seen;
   }
-  EXPECT_EQ(seen, 5 + 1 + 6) << "databases, contents and record, the copy's folder, and what is in "
+  EXPECT_EQ(seen, 4 + 1 + 6) << "databases, contents and record, the copy's folder, and what is in "
                                 "it, a write-ahead log too";
 }
 

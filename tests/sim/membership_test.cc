@@ -89,7 +89,7 @@ TEST_P(MembershipTest, AReplacementSurvivesPowerCuts) {
 TEST_P(MembershipTest, ARepairSurvivesPowerCuts) {
   Plan plan = PlanOf(GetParam());
   plan.settings.repair = 1;
-  for (std::int64_t place = 50'000; place < 1'000'000; place += 100'000) {
+  for (std::int64_t place = 50'000; place < 1'000'000; place += 10'000) {
     Add(plan, kRunningMs, FaultKind::kBitRot, 3, place);
   }
   Add(plan, kRunningMs + 10, FaultKind::kCrash, 3);

@@ -26,7 +26,7 @@ TEST(NodeStoreTest, MakesTheFilesOfANodeThatNeverRan) {
     EXPECT_EQ(stored.image, kv::Image());
   }
   const auto contents = folder.Contents();
-  EXPECT_EQ(contents.size(), 4u) << "closing leaves the files and nothing beside them";
+  EXPECT_EQ(contents.size(), 3u) << "closing leaves the files and nothing beside them";
 }
 
 TEST(NodeStoreTest, TheFilesHaveThePagesThatTheyWereMadeWith) {

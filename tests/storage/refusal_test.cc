@@ -141,8 +141,9 @@ TEST_P(RefusalTest, NamesANewerAndAnOlderFormat) {
     std::string name;
     int oldest;
     int known;
-  } kFiles[] = {{"log.db", 2, 4}, {"state.db", 3, 6}};
-  for (const auto& [name, oldest, known] : kFiles) {
+    int unreleased;
+  } kFiles[] = {{"log.db", 2, 4, 3}, {"state.db", 3, 7, 5}};
+  for (const auto& [name, oldest, known, unreleased] : kFiles) {
     const auto contents = folder_.Contents();
     const std::string newer = std::to_string(known + 1);
     Execute(folder_ / name, "PRAGMA user_version = " + newer);
@@ -156,7 +157,7 @@ TEST_P(RefusalTest, NamesANewerAndAnOlderFormat) {
     Execute(folder_ / name, "UPDATE identity SET checksum = 1");
     ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
                   "format 1 is older than " + std::to_string(oldest));
-    Execute(folder_ / name, "PRAGMA user_version = " + std::to_string(known - 1));
+    Execute(folder_ / name, "PRAGMA user_version = " + std::to_string(unreleased));
     ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
                   "is that of a development version: start release 0.2");
     folder_.Restore(contents);

@@ -100,11 +100,13 @@ TEST_F(StateValuesTest, FreedSpaceIsReusedAndGivenBack) {
     Checkpoint();
   };
   fill(10'000);
+  fill(10'000);
   const std::uint64_t full = FileBytes();
   fill(10'000);
   EXPECT_LT(FileBytes(), full + full / 10);
   fill(10);
-  for (int step = 0; step < 3; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  for (int step = 0; step < 4; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  EXPECT_EQ(std::filesystem::file_size(folder_ / "state.db-wal"), 0U);
   EXPECT_LT(FileBytes(), full / 10);
   EXPECT_EQ(Open(Data::kMachine), absl::OkStatus());
 }
