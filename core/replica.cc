@@ -223,7 +223,8 @@ class Replica::Impl {
     checkpoints_.DiskHas(space);
     reserve_.Measured(checkpoints_.WithoutBacklog(space),
                       node_.log().last_index().value - node_.log().base().index.value,
-                      node_.log().bytes(), machine_.store().history().live_bytes(), IndexBytes());
+                      node_.log().bytes(), machine_.store().history().live_bytes(),
+                      LastingIndexBytes());
     if (reserve_.is_short() != was_short) {
       Emit(was_short ? Event::Kind::kHasSpace : Event::Kind::kShortOfSpace, applied(),
            (space.log_free_bytes
@@ -232,7 +233,8 @@ class Replica::Impl {
                std::to_string(space.free_bytes) + " bytes are free, and " +
                std::to_string(space.state_free_bytes) + " in state.db; the data takes " +
                std::to_string(machine_.store().history().live_bytes()) + ", and its index " +
-               std::to_string(IndexBytes()) + " of memory");
+               std::to_string(IndexBytes()) + " of the " + std::to_string(config_.index_bytes_max) +
+               " that memory-bytes-max allows it");
     }
     using Shortage = raft::Node::Shortage;
     node_.SetShortage(reserve_.disk_is_short() ? Shortage::kDisk
@@ -305,6 +307,16 @@ class Replica::Impl {
   std::uint64_t IndexBytes() const {
     constexpr std::uint64_t kLeaseBytes = 256;
     return machine_.store().history().bytes() + kLeaseBytes * machine_.store().leases().size();
+  }
+
+  // The tombstones of the newest revision can be compacted only after another write, so they must not prevent it.
+  std::uint64_t LastingIndexBytes() const {
+    const kv::History& history = machine_.store().history();
+    if (history.compacted() != machine_.revision() || history.is_sweeping()) {
+      return IndexBytes();
+    }
+    const std::uint64_t tombstones = history.past_bytes() / sizeof(kv::Version);
+    return IndexBytes() - history.bytes() / (history.size() + tombstones + 1) * tombstones;
   }
 
   bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }

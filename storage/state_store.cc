@@ -289,7 +289,14 @@ absl::Status StateStore::Impl::TryStartWriting() {
   writer_->CountWalPages();
   statements_ = std::make_unique<Statements>(*writer_);
   if (format_ != &StateFormat()) {
-    LOCKSTEP_RETURN_IF_ERROR(Lift());
+    const absl::Status lifted = Lift();
+    if (absl::IsResourceExhausted(lifted)) {
+      return absl::ResourceExhaustedError(absl::StrFormat(
+          "%s; converting the file from format %d needs free space for twice the data, and no data "
+          "is lost: make room and start again",
+          lifted.message(), found_format_));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(lifted);
   } else {
     statements_->At(stored_.side).Resume(std::exchange(blocks_, {}));
   }

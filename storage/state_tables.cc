@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "storage/checksum.h"
+#include "storage/state_format_3.h"
 #include "storage/state_format_6.h"
 #include "storage/state_store.h"
 #include "storage/status.h"

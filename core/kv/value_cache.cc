@@ -42,9 +42,9 @@ void ValueCache::Keep(CachedValue value) {
 }
 
 void ValueCache::Trim(std::uint64_t bytes_max) {
-  // A checkpoint releases many values at once. No single call should pay for all of them.
-  constexpr int kReleasedAtOnce = 2048;
-  for (int released = 0; released < kReleasedAtOnce && !unstored_.empty(); ++released) {
+  // A checkpoint releases many values at once. No single call should pay for all of them, but the calls must keep
+  // up with any rate of writes.
+  for (std::size_t left = 2048 + unstored_.size() / 16; left > 0 && !unstored_.empty(); --left) {
     CachedValue& first = unstored_.front();
     if (first.owner != nullptr) {
       if (first.owner->row_id() > stored_id_) break;

@@ -10,7 +10,7 @@ bool ReadBudget::Admit(RequestId id, std::uint64_t client, std::uint64_t bytes) 
   }
   if (Holds(id)) {
     Release(id);  // its size may have changed
-  } else if (!HasRoomFor(client) || waiting_.contains(client)) {
+  } else if (!HasRoomFor(client, bytes) || waiting_.contains(client)) {
     waiting_[client].push_back({id, bytes});
     return false;
   }
@@ -28,7 +28,7 @@ std::optional<RequestId> ReadBudget::Next(const Requests& requests) {
       queue.pop_front();
     }
     std::optional<RequestId> admitted;
-    if (!queue.empty() && HasRoomFor(client)) {
+    if (!queue.empty() && HasRoomFor(client, queue.front().bytes)) {
       admitted = queue.front().id;
       Reserve(*admitted, client, queue.front().bytes);
       queue.pop_front();
@@ -54,9 +54,12 @@ void ReadBudget::Release(RequestId id) {
   }
 }
 
-bool ReadBudget::HasRoomFor(std::uint64_t client) const {
+bool ReadBudget::HasRoomFor(std::uint64_t client, std::uint64_t bytes) const {
   const auto held = bytes_of_.find(client);
-  return bytes_ < bytes_max_ && (held == bytes_of_.end() || held->second < half());
+  if (held == bytes_of_.end()) {
+    return bytes_ < (bytes <= bytes_max_ / 4 ? 2 * bytes_max_ : bytes_max_);
+  }
+  return bytes_ < bytes_max_ && held->second < half();
 }
 
 // A read beyond a client's share counts as the share: it must not hold up other clients.

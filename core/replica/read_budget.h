@@ -1,5 +1,7 @@
 // Bounds the memory of large reads, from when their values are loaded until their clients have the responses.
 // A read that does not fit waits. Clients take turns, and none holds more than half of the budget.
+// Clients that do not take their responses can use all of it, so as much again is kept for one modest read of each
+// other client.
 
 #ifndef LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
 #define LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
@@ -42,7 +44,7 @@ class ReadBudget {
     std::uint64_t bytes = 0;
   };
 
-  bool HasRoomFor(std::uint64_t client) const;
+  bool HasRoomFor(std::uint64_t client, std::uint64_t bytes) const;
   void Reserve(RequestId id, std::uint64_t client, std::uint64_t bytes);
   std::uint64_t half() const { return bytes_max_ / 2 + 1; }
 

@@ -363,8 +363,12 @@ void SimNode::RequestCheckpoint() {
   }
 }
 
-void SimNode::ResponseTaken(RequestId id) {
-  Step([id](Replica& replica, Instant) { replica.ResponseTaken(id); });
+void SimNode::ResponsesTaken(const std::vector<RequestId>& ids) {
+  Step([&ids](Replica& replica, Instant) {
+    for (const RequestId id : ids) {
+      replica.ResponseTaken(id);
+    }
+  });
 }
 
 void SimNode::MessagesLost(NodeId peer) {

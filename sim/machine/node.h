@@ -179,7 +179,7 @@ class SimNode {
     watchers_ = std::move(watchers);
   }
   void RequestCheckpoint();
-  void ResponseTaken(RequestId id);
+  void ResponsesTaken(const std::vector<RequestId>& ids);
   // What was sent to `peer` may not have arrived, as the transport says.
   void MessagesLost(NodeId peer);
   void ConnectionRefused(NodeId peer);

@@ -188,10 +188,9 @@ void NodeServices::PollTakenResponses() {
     return;
   }
   process_.Post(settings_.core.raft.heartbeat_interval / 16, [this] {
-    for (const RequestId id : TakeTakenResponses()) {
-      if (!node_.crash_is_due()) {
-        node_.ResponseTaken(id);
-      }
+    if (const std::vector<RequestId> taken = TakeTakenResponses();
+        !taken.empty() && !node_.crash_is_due()) {
+      node_.ResponsesTaken(taken);
     }
     polls_ = false;
     PollTakenResponses();

@@ -128,6 +128,20 @@ TEST(ValueCacheTest, KeepsUnstoredValuesAndPrefersThoseThatWereRead) {
   EXPECT_EQ(history.cache().bytes(), ValueCache::kOverheadBytes + 4);
 }
 
+TEST(ValueCacheTest, KeepsUpWithLargeBatches) {
+  Store store;
+  const auto key = [](int number) { return std::to_string(number); };
+  constexpr int kBatch = 8192;
+  for (int number = 0; number < 40 * kBatch; ++number) {
+    store.Execute(PutTransaction(key(number), "v"), /*wants_results=*/false);
+    if (number % kBatch == 0) {
+      store.history().cache().Stored(kNoBound);
+      store.history().cache().Trim(0);
+    }
+  }
+  EXPECT_FALSE(store.history().Find(key(20 * kBatch))->has_value());
+}
+
 RC_GTEST_PROP(RowValuesProperty, JoinUndoesSplitAndNoticesAnotherValue, ()) {
   KeyRow key_row = *AnyKeyRow();
   key_row.id.revision = key_row.key_value.mod_revision = {7};

@@ -127,6 +127,14 @@ TEST_F(ValueLoadsTest, LargeReadsWaitAndNoClientTakesMoreThanItsShare) {
   EXPECT_EQ(ValueOf(second), ValueOf(third));
 }
 
+TEST_F(ValueLoadsTest, StalledClientsDoNotHoldUpAModestRead) {
+  cluster_.Put(leader_, "modest", std::string(200, 'v'));
+  ASSERT_TRUE(IsAnswered(Get("large", 7)));
+  ASSERT_TRUE(IsAnswered(Get("large", 8)));
+  EXPECT_TRUE(IsAnswered(Get("modest", 9)));
+  EXPECT_FALSE(IsAnswered(Get("modest", 9))) << "one at a time";
+}
+
 TEST_F(ValueLoadsTest, ATransactionIsMeasuredByBothBranchesWithoutLoading) {
   const kv::Transact command{.transaction = {{}, {}, {kv::Range{.keys = {"a", "z"}}}}};
   EXPECT_TRUE(NeedsTooManyValues(command, leader().machine(), 602));
@@ -163,6 +171,14 @@ TEST(IndexBoundTest, HistoryGoesBeforeKeysAreRefused) {
   while (keys < 300 && put(std::to_string(keys))) ++keys;
   EXPECT_GT(keys, 15);
   EXPECT_LT(keys, 60);
+
+  // Its tombstones can be compacted only after another revision.
+  alone.Ask(1, kv::Transact{.transaction = {{}, {kv::DeleteRange{{"0", "z"}, true}}, {}}});
+  for (int i = 0; i < 3; ++i) {
+    alone.SetRoom(1, std::uint64_t{1} << 40);
+    alone.Run(Seconds(1));
+  }
+  EXPECT_TRUE(put("again"));
 }
 
 }  // namespace

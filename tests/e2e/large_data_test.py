@@ -81,14 +81,22 @@ def the_scrub_finds_corruption_and_peers_repair_it(programs):
                 database.execute(f'UPDATE {table} SET content = substr(content, 2) '
                                  f'WHERE id = (SELECT min(id) FROM {table})')
 
+        suspect = Path(nodes.folder, '3', 'suspect')
+        nodes.start(3, members, timing=[*FLAGS, '--scrub-bytes-per-second', '0'])
+        Calls(nodes, 3)
+        assert not nodes.ctl(3, 'snapshot', 'save', os.path.join(nodes.folder, 'backup'), timeout='60s')['ok']
+        nodes.stop(3)
+        assert suspect.exists(), 'a backup that meets corruption leaves the note too'
+        suspect.unlink()
+
         nodes.start(3, members, timing=FLAGS)
         assert nodes.running.pop(3).wait(60) == EXIT_DISK, nodes.log(3)
-        assert nodes.log(3).count('event=recovered') == 2, 'the start reads only the index'
+        assert nodes.log(3).count('event=recovered') == 3, 'a start reads only the index'
         assert 'wrong checksum' in nodes.log(3), nodes.log(3)
         nodes.start(3, members, timing=FLAGS)
         assert Calls(nodes, 3)('Range', key=b'0000').kvs[0].value == value_of(0, 600_000)
         assert 'event=verifying' in nodes.log(3), nodes.log(3)
-        assert not Path(nodes.folder, '3', 'suspect').exists()
+        assert not suspect.exists()
 
 
 def recovery_copies_more_than_one_batch(programs):

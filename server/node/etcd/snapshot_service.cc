@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/base/etcd_version.h"
+#include "server/node/datadir/suspicion.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd_files/export.h"
@@ -139,7 +140,11 @@ class SnapshotService::SnapshotTask {
       LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
       return CheckRoom(bytes);
     };
-    LOCKSTEP_RETURN_IF_ERROR(WriteEtcdDatabase(state.get(), &file, go_on));
+    const absl::Status exported = WriteEtcdDatabase(state.get(), &file, go_on);
+    if (absl::IsDataLoss(exported)) {
+      MarkSuspect(*node_.files, node_.settings->data_dir).IgnoreError();
+    }
+    LOCKSTEP_RETURN_IF_ERROR(exported);
     // The hash is computed from what is read back, so it would vouch for pages whose write-back failed.
     return file.Sync();
   }
