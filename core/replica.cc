@@ -583,6 +583,8 @@ class Replica::Impl {
 
   void Apply() {
     Index expected = applied();
+    const std::optional<Revision> awaited =
+        awaits_values() ? watches_.AwaitedRevision() : std::nullopt;
     while (applied() < node_.appliable_index()) {
       const Index ahead = {applied().value + kv::Machine::kExpectedMax};
       while (expected < std::min(ahead, node_.appliable_index())) {
@@ -590,7 +592,10 @@ class Replica::Impl {
         machine_.Expect(node_.log().At(expected));
       }
       const raft::Entry& entry = node_.log().At(applied().Next());
-      if (!MayApply(entry)) {
+      const bool outruns_watch =
+          awaited &&
+          machine_.revision().value > awaited->value + config_.watch_limits.versions_at_once / 4;
+      if (outruns_watch || !MayApply(entry)) {
         machine_.ForgetExpected();
         break;
       }
@@ -624,7 +629,7 @@ class Replica::Impl {
       const kv::CommandView* const command = machine_.CommandOf(entry);
       if (command != nullptr && std::holds_alternative<kv::Compact>(*command)) {
         watches_.Proceed(machine_, node_.now());
-        if (watches_.awaits_values()) {
+        if (watches_.AwaitedRevision().has_value()) {
           return false;
         }
       }
@@ -768,8 +773,8 @@ Effects Replica::Impl::TakeEffects() {
   effects.deadline =
       std::min(effects.deadline,
                std::max(next_maintenance_.value_or(Instant::Never()), node_.now() + Duration{1}));
-  const bool may_resume_applying =
-      awaits_values() && !loads_.IsLoading(ValueLoads::kEntries) && !watches_.awaits_values();
+  const bool may_resume_applying = awaits_values() && !loads_.IsLoading(ValueLoads::kEntries) &&
+                                   !watches_.AwaitedRevision().has_value();
   if (administration_.must_proceed() || reads_.MustAskAgain(node_) || reads_.has_resumed() ||
       may_resume_applying) {
     effects.deadline = node_.now() + Duration{1};  // at once

@@ -225,6 +225,13 @@ void Watches::Taken(WatchStreamId id, std::uint64_t bytes) {
   Stream& stream = found->second;
   stream.on_the_way -= std::min(bytes, stream.on_the_way);
   if (stream.on_the_way < limits_.unread_bytes_max) {
+    // Nobody waits for a watch that its client has left far behind.
+    for (const std::uint64_t number : stream.waiting) {
+      if (awaiting_values_.contains(number) &&
+          watches_.at(number)->next.value + limits_.versions_at_once < told_.value) {
+        awaiting_values_.erase(number);
+      }
+    }
     behind_.insert(behind_.end(), stream.waiting.begin(), stream.waiting.end());
     stream.waiting.clear();
   }
@@ -367,7 +374,6 @@ void Watches::ReadOn(const kv::Machine& machine, Instant now) {
     Watch& watch = *found->second;
     if (watch.stream->on_the_way >= limits_.unread_bytes_max) {
       watch.stream->waiting.push_back(number);
-      awaiting_values_.erase(number);
       continue;
     }
     const Revision next = watch.next;
@@ -504,6 +510,17 @@ void Watches::TellOfSilence(Instant now) {
   // With many watches there would always be one whose time has come.
   progress_not_before_ = now + std::min(progress_interval_, Seconds(1));
   next_progress_ = std::max(next_progress_, progress_not_before_);
+}
+
+std::optional<Revision> Watches::AwaitedRevision() const {
+  std::optional<Revision> first;
+  for (const std::uint64_t number : awaiting_values_) {
+    const Watch& watch = *watches_.at(number);
+    if (watch.stream->on_the_way < limits_.unread_bytes_max) {
+      first = std::min(first.value_or(watch.next), watch.next);
+    }
+  }
+  return first;
 }
 
 Instant Watches::next_deadline() const {

@@ -49,8 +49,9 @@ class Watches {
   // `machine` took the place of another: a snapshot was installed.
   void Installed(const kv::Machine& machine);
 
-  // Whether a watch is behind only because it waits for values. Compaction must wait for it: its client is not slow.
-  bool awaits_values() const { return !awaiting_values_.empty(); }
+  // The first revision of a watch that is behind only because it waits for values. Compaction must wait for it, and
+  // so must writes that get too far ahead of it: its client is not slow.
+  std::optional<Revision> AwaitedRevision() const;
 
   // When Proceed() has something to do without an input. At once if watches have more to read.
   Instant next_deadline() const;

@@ -101,6 +101,26 @@ TEST_F(ValueLoadsTest, CompactionWaitsForAWatchThatLoadsAPreviousValue) {
   EXPECT_EQ(previous, (std::vector<std::string>{"old", "new"}));
 }
 
+TEST_F(ValueLoadsTest, WritesDoNotOutrunAWatchThatLoads) {
+  Replicas alone(1, [](ReplicaConfig& config) {
+    CacheNothing(config);
+    config.watch_limits.versions_at_once = 16;
+  });
+  alone.Leader();
+  alone.Put(1, "k", "old");
+  alone.replica(1).Watch({1}, CreateWatch{.keys = {"k"}, .start = {}, .with_previous = true},
+                         alone.now());
+  alone.StallLoads();
+  const Revision before = alone.replica(1).machine().revision();
+  for (int i = 0; i < 20; ++i) {
+    alone.Submit(1, kv::Transact{.transaction = {{}, {kv::Put{"k", "new", true}}, {}}});
+  }
+  EXPECT_EQ(alone.replica(1).machine().revision().value, before.value + 6);
+  alone.FinishLoads(1);
+  alone.Run(Milliseconds(200));
+  EXPECT_EQ(alone.replica(1).machine().revision().value, before.value + 20);
+}
+
 TEST_F(ValueLoadsTest, AValueThatTheDiskLacksStopsTheNode) {
   std::erase_if(cluster_.files(leader_).image.rows,
                 [](const kv::Row& row) { return row.id < kv::kKeyRowsEnd; });
