@@ -11,6 +11,8 @@
 #include "core/kv/tables.h"
 #include "core/raft/membership.h"
 #include "sim/base/violation.h"
+#include "storage/compression.h"
+#include "storage/snapshot_part.h"
 
 namespace lockstep::sim {
 namespace {
@@ -31,7 +33,7 @@ bool IsReadable(const raft::Entry& entry, std::uint32_t rules) {
 
 bool IsReadable(const raft::SnapshotPart& part) {
   std::string error;
-  std::optional<kv::Image> image = kv::DecodePart(part, &error);
+  std::optional<kv::Image> image = storage::UnpackPart(part, &error);
   if (!image.has_value()) {
     return true;  // what is damaged is refused
   }
@@ -88,9 +90,10 @@ void CheckRelease02Reads(const raft::Message& message) {
         [](const raft::Entry& entry) { return IsReadable(entry, raft::kRulesOfRelease02); });
   } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
     std::string error;
-    const std::optional<kv::Image> image = kv::DecodePart(snapshot->part, &error);
+    const std::optional<kv::Image> image = storage::UnpackPart(snapshot->part, &error);
     is_readable =
-        !image.has_value() || image->membership.membership.rules <= raft::kRulesOfRelease02;
+        !image.has_value() || (image->membership.membership.rules <= raft::kRulesOfRelease02 &&
+                               !storage::IsCompressed(snapshot->part.data.view()));
   }
   if (!is_readable) {
     throw Violation("members of release 0.2 can read it",

@@ -102,7 +102,10 @@ void SimNode::DoStateJob() {
     Tell(&NodeListener::StateNotStored);
   }
   if (!crash_is_due_) {
-    After(Microseconds(1), EventKind::kStateReport);
+    // Loads may see an installed snapshot before the replica knows of it.
+    const bool may_have_installed = std::holds_alternative<storage::PartStored>(state_result_);
+    After(Microseconds(1 + (may_have_installed ? 3 * settings_.load_spread_us : 0)),
+          EventKind::kStateReport);
   }
 }
 

@@ -172,7 +172,11 @@ class Translation {
       return absl::OkStatus();
     }
     std::error_code error;
-    const fs::path wal = fs::weakly_canonical(fs::absolute(given, error), error);
+    const auto resolve = [&error](const fs::path& path) {
+      const fs::path absolute = fs::absolute(path, error);
+      return error ? absolute : fs::weakly_canonical(absolute, error);
+    };
+    const fs::path wal = resolve(given);
     if (error) {
       return Wrong("wal-dir", absl::StrCat(given, ": ", error.message()));
     }
@@ -182,8 +186,7 @@ class Translation {
     if (wal.string().find('\n') != std::string::npos) {
       return Wrong("wal-dir", "the path has a line break");
     }
-    const fs::path member =
-        fs::weakly_canonical(fs::absolute(settings_.data_dir, error) / "member", error);
+    const fs::path member = resolve(fs::path(settings_.data_dir) / "member");
     // etcd's default, spelled out. member/ holds no data here, and may be replaced.
     if (!error && absl::StrCat(wal.string(), "/").starts_with(absl::StrCat(member.string(), "/"))) {
       etcd().notes.emplace_back("--wal-dir is within member/: the log stays in --data-dir");
