@@ -27,8 +27,9 @@ class StateValuesTest : public testing::Test {
     store_.reset();
     absl::StatusOr<NodeStore> store = NodeStore::Open(
         folder_.path(), "", {{7}, {2}}, {}, Expect::kFilesOrNone, kPageBytesDefault, data);
-    if (store.ok()) store_.emplace(*std::move(store));
-    return store.status();
+    if (!store.ok()) return store.status();
+    store_.emplace(*std::move(store));
+    return absl::OkStatus();
   }
 
   // Returns the row.

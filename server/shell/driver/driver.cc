@@ -415,6 +415,7 @@ void Driver::RunLoads() {
   while (load_queue_.TakeAll(std::nullopt, &jobs) && !abandoned_) {
     std::size_t rows = 0;
     for (ValuesWanted& job : jobs) {
+      const bool is_last = &job == &jobs.back();
       rows += job.rows.size();
       absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(job), *disk_);
       if (!loaded.ok()) {
@@ -422,7 +423,7 @@ void Driver::RunLoads() {
         return;
       }
       results.emplace_back(*std::move(loaded));
-      if (rows >= kRowsAtOnce || &job == &jobs.back()) {
+      if (rows >= kRowsAtOnce || is_last) {
         inbox_.PutAll(&results);
         results.clear();
         rows = 0;
