@@ -120,9 +120,20 @@ void Identities::CheckAdded(const SimNode& node) const {
   }
 }
 
+void Identities::Stops(const SimNode& node, bool power_cut) {
+  if (power_cut && node.awaits_id()) {
+    machines_[node.id()].disk_at_join = &node.disk();
+  }
+}
+
 void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
+  // A machine whose lying disk has lost the record of its join asks again, as another one.
+  const auto may_have_asked_twice = [](const auto& each) {
+    return each.second.disk_at_join != nullptr && each.second.disk_at_join->forgot_by_lying();
+  };
   if (effects.membership.has_value() && !node.is_another() &&
-      effects.membership->membership.next_id > last_id_.Next()) {
+      effects.membership->membership.next_id > last_id_.Next() &&
+      std::none_of(machines_.begin(), machines_.end(), may_have_asked_twice)) {
     Fail(kOneId, node,
          "has a member for which there is no machine: " +
              raft::ToText(effects.membership->membership));

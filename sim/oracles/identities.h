@@ -20,6 +20,8 @@
 
 namespace lockstep::sim {
 
+class Disk;
+
 // Listens to all machines, before the oracles that take their IDs for granted.
 class Identities final : public NodeListener {
  public:
@@ -33,6 +35,7 @@ class Identities final : public NodeListener {
   void FoundCorruption(const SimNode& node) override;
   void NotJoined(const SimNode& node) override;
   void Loaded(const SimNode& node, const StoredState& stored) override;
+  void Stops(const SimNode& node, bool power_cut) override;
   void GivenUp(const SimNode& node) override;
   void DiskEmptied(const SimNode& node) override;
   void EffectsTaken(const SimNode& node, const Effects& effects) override;
@@ -43,6 +46,7 @@ class Identities final : public NodeListener {
     std::optional<raft::Membership> beginning;  // that a first member has started with
     std::vector<std::string> corrupt_files;     // when corruption was last found
     bool was_wiped = false;
+    const Disk* disk_at_join = nullptr;  // if it lost power while it awaited its ID
   };
 
   void CheckBeginning(const SimNode& node, const raft::Membership& beginning);
