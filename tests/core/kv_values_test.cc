@@ -111,6 +111,15 @@ TEST_F(ValuesTest, DeletesMoveOtherKeysIntoALimit) {
       4U);
 }
 
+TEST_F(ValuesTest, ALeaseThatExpiresWithTheEntryMayChangeItsBranch) {
+  both_.Apply(GrantLease{{1}, Seconds(1)});
+  LoadedBy({{}, {Put{"a", "leased", true, {1}}}, {}});
+  both_.log.Pass(Seconds(2));
+  const Condition exists{
+      .key = "a", .target = Target::kVersion, .comparison = Comparison::kGreater, .value = {}};
+  EXPECT_EQ(LoadedBy({{exists}, {}, {Get{"b"}}}), 1U);
+}
+
 TEST(ValueCacheTest, KeepsUnstoredValuesAndPrefersThoseThatWereRead) {
   LoggedMachine logged;
   for (const char* key : {"a", "b", "c"}) logged.Transact(PutTransaction(key, "1234"));

@@ -128,6 +128,23 @@ TEST_F(ValueLoadsTest, AValueThatTheDiskLacksStopsTheNode) {
   EXPECT_TRUE(cluster_.has_lost_value());
 }
 
+TEST_F(ValueLoadsTest, AValueThatASnapshotHasReplacedIsNotLost) {
+  const kv::Machine& machine = leader().machine();
+  ValueLoads loads(1);
+  const auto miss = [&] {
+    loads.Begin(1, machine, 1000).Require(*machine.store().history().Find("small"));
+    loads.Load(1);
+    loads.Loaded({loads.TakeWanted().at(0), {Bytes()}});
+  };
+  loads.SetInstalling(true);
+  miss();
+  miss();
+  EXPECT_FALSE(loads.has_lost_value());
+  loads.SetInstalling(false);
+  miss();
+  EXPECT_TRUE(loads.has_lost_value());
+}
+
 TEST_F(ValueLoadsTest, LargeReadsWaitAndNoClientTakesMoreThanItsShare) {
   const RequestId first = Get("large", 7);
   const RequestId second = Get("large", 7);
