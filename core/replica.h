@@ -60,15 +60,15 @@ struct ReplicaConfig {
   // versions of keys take so many bytes; 0 sets no such bound (core/disk_space.h).
   std::uint64_t disk_reserve_bytes = 0;
   std::uint64_t data_bytes_max = 0;
-  // The same once the index of keys and versions takes so much memory. History is compacted first.
+  // They are also refused once the index reaches this size in memory. History is compacted first.
   std::uint64_t index_bytes_max = 0;
-  // Of values that state.db has too (core/kv/value_cache.h).
+  // Size limit of the cache of stored values (core/kv/value_cache.h).
   std::uint64_t cache_bytes = 64 << 20;
-  // Writes wait while so much was applied behind a checkpoint that is still in flight.
+  // Transactions wait while more than this was applied since the checkpoint in flight began.
   std::uint64_t backlog_bytes_max = 64 << 20;
-  // Of the keys and values in the response to a read that is no transaction.
+  // Size limit of the keys and values in the response to a read.
   std::uint64_t read_bytes_max = kv::kReplyBytesMax;
-  // Of all large reads in flight (core/replica/read_budget.h).
+  // Memory budget of all large reads in flight (core/replica/read_budget.h).
   std::uint64_t large_reads_bytes_max = 128 << 20;
   // How fast state.db is verified in the background. 0: never.
   std::uint64_t scrub_bytes_per_second = 1 << 20;
@@ -252,7 +252,7 @@ class Replica {
 
   Sizes GetSizes() const;
 
-  // Whether committed entries wait for values to be loaded.
+  // Whether committed entries wait for values: their own, or those of a watch.
   bool awaits_values() const;
 
   // The applied state. Valid until the next input.

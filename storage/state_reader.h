@@ -1,5 +1,5 @@
 // All rows of state.db as of one moment, in their order, while it is written to. As storage/state_view.h says,
-// the files grow as long as this lives.
+// the write-ahead log grows as long as this lives.
 
 #ifndef LOCKSTEP_STORAGE_STATE_READER_H_
 #define LOCKSTEP_STORAGE_STATE_READER_H_

@@ -141,7 +141,7 @@ class StateStore {
 
   // Reads a part of a view: of what the last Apply() or StorePart() before the first call with its
   // number has left, whatever is written since; every row checked. A view stays until another one
-  // is asked for or CloseView() is called, and while it does the files grow by all that is written.
+  // is asked for or CloseView() is called, and while it does the write-ahead log keeps growing.
   // After an error of its own it refuses everything. REQUIRES: StartWriting() has succeeded;
   // wanted.offset is 0 or the `next` of a part.
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted);

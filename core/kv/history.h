@@ -125,7 +125,7 @@ class History {
   // Of the current version of each key: what the quota counts. Unlike bytes() it falls with the delete
   // itself, and is equal on all replicas.
   std::uint64_t live_bytes() const { return live_bytes_; }
-  // Of all versions that were erased since construction.
+  // Total size of the versions erased since construction.
   std::uint64_t erased_bytes() const { return erased_bytes_; }
   // Of versions that are only history.
   std::uint64_t past_bytes() const { return past_bytes_; }

@@ -19,7 +19,7 @@ void RequireValues(const Store& store, const Range& range, ValueSet& values);
 
 struct Circumstances {
   bool wants_results = true;
-  // Keys may be deleted before the transaction runs, so that either branch may be taken. At most so many.
+  // Up to `deleted_before` keys may be deleted before the transaction runs, so either branch may be taken.
   bool is_uncertain = false;
   std::uint64_t deleted_before = 0;
 };

@@ -42,7 +42,7 @@ class ValueCache {
   // Evicts stored values until they take at most `bytes_max`.
   void Trim(std::uint64_t bytes_max);
 
-  // Of stored values, as of the last Trim() or Restore().
+  // Memory used by stored values, as of the last Trim() or Restore().
   std::uint64_t bytes() const { return bytes_; }
   // Whether the value of every version is in memory.
   bool has_all() const { return absent_ == 0; }
