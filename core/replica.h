@@ -78,7 +78,10 @@ struct ReplicaConfig {
   kv::Bounds bounds = {};  // the same on all members
   WatchLimits watch_limits = {};
   std::uint64_t large_read_bytes = 64 << 10;
-  std::uint64_t load_bytes = 1 << 20;          // of one load, about
+  std::uint64_t load_bytes = 1 << 20;  // of one load, about
+  // A step does about this much work of each kind: applying, short reads, long reads, live watches and watches that
+  // are behind. A unit is a visit of one key (core/kv/work.h). Not 0.
+  std::uint64_t slice_units = 1024;
   Duration maintenance_interval = Seconds(1);  // 0: there is none
   std::uint64_t segment_bytes = kv::kSegmentBytes;
   // A leader that has been idle for so long after a commit tells its followers of it. Under load the next
@@ -89,6 +92,15 @@ struct ReplicaConfig {
 using raft::Event;
 using raft::PartWanted;
 using raft::Role;
+
+// What a step has done: all inputs since the effects were last taken.
+struct StepWork {
+  // Entries, reads, keys and events.
+  std::uint64_t applied = 0;
+  std::uint64_t read = 0;
+  std::uint64_t watched = 0;
+  std::uint64_t units = 0;  // of all, by their cost
+};
 
 // What the driver must do. The fields may be carried out in any order and in parallel, except that
 // writes are carried out in their order, and so are state_writes and the reading of parts. A
@@ -124,6 +136,7 @@ struct Effects {
   std::vector<kv::AuditRecord> audit;
   // Call Advance() no later than this local time, even if nothing else happens.
   Instant deadline = Instant::Never();
+  StepWork work;
 };
 
 struct PeerStatus {
@@ -225,7 +238,7 @@ class Replica {
   void SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part, Instant now);
 
   // Answers Effects::values_wanted.
-  void ValuesRead(ValuesLoaded loaded, Instant now);
+  void ValuesRead(const ValuesLoaded& loaded, Instant now);
 
   // Answers Effects::maintenance.
   void Maintained(Instant now);
@@ -252,10 +265,10 @@ class Replica {
 
   Sizes GetSizes() const;
 
-  // Whether committed entries wait for values: their own, or those of a watch.
-  bool awaits_values() const;
+  // Whether committed entries wait: for their next slice, for values, for a read or for a watch.
+  bool is_applying() const;
 
-  // The applied state. Valid until the next input.
+  // The applied state; see kv::Machine::is_applying(). Valid until the next input.
   const kv::Machine& machine() const;
   // The consensus state, for invariants and oracles. Valid until the next input.
   const raft::Node& node() const;

@@ -32,23 +32,17 @@ bool LogContinuesData(const raft::DurableState& log, const kv::Summary& data) {
 
 // As a replica applies it, but waits for the values.
 absl::Status Apply(const raft::Entry& entry, kv::Machine& machine, StateStore& state) {
-  constexpr std::uint64_t kAll = std::numeric_limits<std::uint64_t>::max();
-  kv::ValueSet values;
-  for (const kv::CommandView* const command = machine.CommandOf(entry); command != nullptr;) {
-    values.Begin(&machine.cache(), kAll);
-    machine.RequireValues(*command, entry.time, /*is_awaited=*/false, values);
-    if (values.is_complete()) {
-      break;
-    }
-    if (values.has_lost_value()) {
+  kv::Work work(machine.store().history());
+  auto task = machine.Apply(entry, /*is_awaited=*/false, /*audit=*/nullptr, work);
+  while (!task.is_done()) {
+    const std::vector<std::uint64_t> rows = work.TakeMissing();
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<Bytes> loaded, state.LoadValues(rows));
+    if (!work.Loaded(rows, loaded)) {
       return LostValueError();
     }
-    values.Hold();
-    const std::vector<std::uint64_t> rows = values.TakeMissing(kAll);
-    LOCKSTEP_ASSIGN_OR_RETURN(std::vector<Bytes> loaded, state.LoadValues(rows));
-    values.Loaded(rows, std::move(loaded));
+    work.Resume(kv::kUnlimited);
   }
-  machine.Apply(entry, /*is_awaited=*/false);
+  task.Take();
   return absl::OkStatus();
 }
 

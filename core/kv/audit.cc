@@ -23,11 +23,13 @@ const char* NameOf(AuthChange::Action action) {
   return kActions.at(static_cast<std::size_t>(action) - 1);
 }
 
-void AuditKeys(const Store& store, Revision after, Index index, std::string_view user, bool expires,
-               std::vector<AuditRecord>* records) {
-  if (store.revision() == after) return;
+Task<> AuditKeys(const Store& store, Revision after, Index index, std::string_view user,
+                 bool expires, Work& work, std::vector<AuditRecord>* records) {
+  if (store.revision() == after) co_return {};
   for (const Version* change = store.history().ChangeFrom({after.Next(), 0}); change != nullptr;
        change = Versions::Next(change)) {
+    co_await work.Pause();
+    work.CountItem();
     records->push_back({.index = index,
                         .revision = change->revision(),
                         .user = std::string(user),
@@ -36,6 +38,7 @@ void AuditKeys(const Store& store, Revision after, Index index, std::string_view
                                                         : "put",
                         .subject = std::string(change->key->key())});
   }
+  co_return {};
 }
 
 void AuditCommand(const CommandView& command, Revision revision, Index index, std::string_view user,

@@ -16,8 +16,8 @@ namespace lockstep::kv {
 const char* NameOf(AuthChange::Action action);
 
 // Appends a record for each change of a key since `after`. With `expires`, leases have made them.
-void AuditKeys(const Store& store, Revision after, Index index, std::string_view user, bool expires,
-               std::vector<AuditRecord>* records);
+Task<> AuditKeys(const Store& store, Revision after, Index index, std::string_view user,
+                 bool expires, Work& work, std::vector<AuditRecord>* records);
 // Appends one for a command that has succeeded, if it administers the cluster.
 void AuditCommand(const CommandView& command, Revision revision, Index index, std::string_view user,
                   std::vector<AuditRecord>* records);

@@ -107,9 +107,12 @@ Denial Authorizer::Check(const Read& read) const {
   if (read.sessions) return RequireRoot();
   if (read.lease) return read.without_keys ? RequireUser() : Check(kRead, *read.lease);
   if (read.leases) {
-    for (const LeaseInfo& each : leases_.List()) {
-      if (const Denial denial = Check(kRead, each.lease)) return denial;
-    }
+    Denial denial;
+    leases_.ForEach([&](LeaseId lease) {
+      denial = Check(kRead, lease);
+      return !denial;
+    });
+    if (denial) return denial;
   }
   for (const std::string& key : read.keys) {
     if (const Denial denial = Check(kRead, key, {})) return denial;

@@ -15,6 +15,12 @@ namespace {
 // Whether there is another number of keys after it than before.
 bool IsTurn(const Version& version) { return version.version() <= 1; }
 
+auto FirstTurnAfter(const std::deque<const Version*>& turns, Revision revision) {
+  return std::partition_point(turns.begin(), turns.end(), [revision](const Version* turn) {
+    return turn->revision() <= revision;
+  });
+}
+
 // Why `row` cannot be what became of a key after `before`, which is null if that is not known; null
 // if it can.
 const char* Contradiction(const KeyRowView& row, const Version* before) {
@@ -95,6 +101,10 @@ History& History::operator=(History&& other) noexcept {
   sweep_ = other.sweep_;
   sweep_at_ = std::exchange(other.sweep_at_, nullptr);
   turns_ = std::exchange(other.turns_, {});
+  compacted_turns_ = other.compacted_turns_;
+  last_change_ = other.last_change_;
+  moves_ = other.moves_;
+  appended_ = other.appended_;
   live_bytes_ = other.live_bytes_;
   past_bytes_ = other.past_bytes_;
   erased_bytes_ = other.erased_bytes_;
@@ -176,6 +186,8 @@ const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* sou
     added->digest = DigestOf(row);
   }
   digest_ += added->digest;
+  last_change_ = row.id.revision;
+  appended_ += stored == nullptr ? 1 : 0;
   (added->is_delete() ? past_bytes_ : live_bytes_) += added->bytes();
   if (CarryOf(row.id) != 0) last_carry_ = std::max(last_carry_, added->row_id());
   if (keeps_history_ && IsTurn(*added)) turns_.push_back(added);
@@ -190,6 +202,7 @@ void History::Erase(Version* version) {
   (is_past ? past_bytes_ : live_bytes_) -= version->bytes();
   if (CarryOf(version->id()) != 0) erased_carry_ = std::max(erased_carry_, id);
   erased_bytes_ += version->bytes();
+  moves_ += keeps_history_ ? 0 : 1;
   cache_.Remove(version);
   versions_.Erase(version);
 }
@@ -213,13 +226,17 @@ void History::Compact(Revision revision) {
   sweep_ = sweep_ == 0 ? KeptFrom() : std::min(sweep_, KeptFrom());
   sweep_at_ = nullptr;
   compacted_ = revision;
-  while (!turns_.empty() && turns_.front()->revision() <= revision) turns_.pop_front();
+  const auto kept = FirstTurnAfter(turns_, revision);
+  compacted_turns_ += static_cast<std::uint64_t>(kept - turns_.cbegin());
+  turns_.erase(turns_.cbegin(), kept);
 }
 
 // In the order of their ids, so that of a key's versions all but the newest are gone already when a
 // later one is visited. What was changed at the compacted revision itself stays until the next time:
 // who follows the changes may begin there.
-void History::Sweep(std::size_t versions) {
+std::size_t History::Sweep(std::size_t versions) {
+  constexpr std::size_t kVersionsOfSparseSegment = 1024;
+  const std::size_t versions_max = versions;
   if (sweep_ != 0) {
     if (sweep_at_ == nullptr) sweep_at_ = versions_.First(sweep_);
     const auto is_due = [this] {
@@ -233,7 +250,9 @@ void History::Sweep(std::size_t versions) {
     sweep_ = is_due() ? sweep_at_->row_id() : 0;
     if (sweep_ == 0) sweep_at_ = nullptr;
   }
-  versions_.Tidy(SettledBefore());
+  const bool has_moved = versions_.Tidy(SettledBefore());
+  moves_ += has_moved ? 1 : 0;
+  return versions_max - versions + (has_moved ? kVersionsOfSparseSegment : 0);
 }
 
 std::uint64_t History::SettledBefore() const {
@@ -272,41 +291,45 @@ const Version* History::Find(const Place& at) const {
 }
 
 const Version* History::FindAt(std::string_view key, Revision revision) const {
+  if (revision == Revision()) return Find(key);
   const Key* const found = FindKey({key});
   const Version* version = found == nullptr ? nullptr : found->newest;
   while (version != nullptr && version->revision() > revision) version = version->older;
   return version == nullptr || version->is_delete() ? nullptr : version;
 }
 
-std::uint64_t History::Count(const KeyRange& keys, Revision revision) const {
-  if (keys.end.empty()) {
-    return (revision == Revision() ? Find(keys.key) : FindAt(keys.key, revision)) == nullptr ? 0
-                                                                                             : 1;
-  }
+Task<std::uint64_t> History::Count(const KeyRange& keys, Revision revision, Work& work) const {
+  if (keys.end.empty()) return FindAt(keys.key, revision) == nullptr ? 0U : 1U;
   const bool is_endless = keys.end == kNoEnd;
-  if (!is_endless && keys.end <= keys.key) return 0;
+  if (!is_endless && keys.end <= keys.key) return 0U;
   const std::uint64_t now = tree_.CountLiving(
       keys.key, is_endless ? std::nullopt : std::optional<std::string_view>(keys.end));
-  if (revision == Revision()) return now;
+  if (revision == Revision() || revision >= last_change_) return now;
+  return CountPast(keys, revision, now, work);
+}
 
-  const auto later = std::partition_point(
-      turns_.begin(), turns_.end(),
-      [revision](const Version* turn) { return turn->revision() <= revision; });
-  if (static_cast<std::uint64_t>(turns_.end() - later) > now) {
-    std::uint64_t count = 0;
-    Walk(keys, revision, [&count](const Version&) {
-      ++count;
-      return true;
-    });
-    return count;
+Task<std::uint64_t> History::CountPast(const KeyRange& keys, Revision revision, std::uint64_t now,
+                                       Work& work) const {
+  const auto later = static_cast<std::uint64_t>(turns_.cend() - FirstTurnAfter(turns_, revision));
+  std::uint64_t count = 0;
+  if (later > now) {
+    const auto add = [&count](const Version&) { return ++count > 0; };
+    co_await Walk(keys.key, keys.end, revision, work, add);
+    co_return count;
   }
-  std::uint64_t count = now;
-  std::for_each(later, turns_.end(), [&](const Version* turn) {
+  count = now;
+  const bool is_endless = keys.end == kNoEnd;
+  // Turns that come during a pause are not in `now`.
+  const std::uint64_t end = compacted_turns_ + turns_.size();
+  for (std::uint64_t next = end - later; next < end; ++next) {
+    co_await work.Pause();
+    work.CountItem();
+    const Version* const turn = turns_[next - compacted_turns_];
     const std::string_view key = turn->key->key();
-    if (key < keys.key || (!is_endless && key >= keys.end)) return;
+    if (key < keys.key || (!is_endless && key >= keys.end)) continue;
     count += turn->is_delete() ? 1 : -std::uint64_t{1};
-  });
-  return count;
+  }
+  co_return count;
 }
 
 const Version* History::ChangeFrom(const RowId& id) const {
@@ -442,14 +465,20 @@ std::optional<HistoryRow> History::Kept() const {
                         : std::nullopt;
 }
 
-void History::TakeDelta(Revision revision, Delta& delta) {
+void History::TakeRows(Delta& delta) {
   std::sort(removed_.begin(), removed_.end());
   delta.removed.insert(delta.removed.end(), removed_.begin(), removed_.end());
   removed_.clear();
   for (const Version* version = versions_.First(delta_id_ + 1); version != nullptr;
        version = Versions::Next(version)) {
     delta.added.push_back(ToRow(version->view()));
+    delta_id_ = version->row_id();
   }
+  appended_ = 0;
+}
+
+void History::TakeDelta(Revision revision, Delta& delta) {
+  TakeRows(delta);
   delta_id_ = LastIdOf(revision);
 }
 

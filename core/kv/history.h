@@ -25,8 +25,10 @@
 #include "core/kv/prefetch.h"
 #include "core/kv/rows.h"
 #include "core/kv/tables.h"
+#include "core/kv/task.h"
 #include "core/kv/types.h"
 #include "core/kv/versions.h"
+#include "core/kv/work.h"
 
 namespace lockstep::kv {
 
@@ -68,7 +70,8 @@ class History {
   // REQUIRES: a history is kept, from an earlier revision on.
   void Compact(Revision revision);
   // Looks at so many versions at most. To be called after each change, or a few: it gives memory back.
-  void Sweep(std::size_t versions);
+  // Returns about how many it has looked at or moved.
+  std::size_t Sweep(std::size_t versions);
   bool is_sweeping() const { return sweep_ != 0; }
 
   // ---- Reading. What is returned holds until the next change or Sweep().
@@ -76,16 +79,33 @@ class History {
   // What a key is; null if it is not there.
   const Version* Find(std::string_view key) const { return Find(Place{key}); }
   const Version* Find(const Place& at) const;
-  // What it was at `revision`.
+  // What it was at `revision`; with 0, what it is.
   const Version* FindAt(std::string_view key, Revision revision) const;
+  static const Version* VersionAt(const Key& key, Revision revision, Work& work) {
+    const Version* version = key.newest;
+    while (version != nullptr && revision != Revision() && version->revision() > revision) {
+      version = version->older;
+      work.Spend(1);
+    }
+    return version == nullptr || version->is_delete() ? nullptr : version;
+  }
+  // Changes whenever a version may have moved, or was erased other than by compaction.
+  std::uint64_t moves() const { return moves_; }
 
   // `visit` is told the versions at `revision` of the keys in the range, by key, until it returns
   // false. REQUIRES, here and below: CanRead(revision), or revision 0 for what there is now.
+  // Keys may change while these pause, unless the revision is 0.
   template <class Visit>
-  void Walk(const KeyRange& keys, Revision revision, const Visit& visit) const;
+  Task<> Walk(std::string_view key, std::string_view end, Revision revision, Work& work,
+              Visit visit) const;
+  template <class Visit>
+  void Walk(const KeyRange& keys, Revision revision, const Visit& visit) const {
+    Work work(*this);
+    Walk(keys.key, keys.end, revision, work, visit).Take();
+  }
   // How many Walk() would visit. It costs about what has come and gone since `revision`, and nearly
   // nothing for revision 0.
-  std::uint64_t Count(const KeyRange& keys, Revision revision) const;
+  Task<std::uint64_t> Count(const KeyRange& keys, Revision revision, Work& work) const;
 
   // From the change with this id on, the first that is kept; then Versions::Next().
   const Version* ChangeFrom(const RowId& id) const;
@@ -112,6 +132,10 @@ class History {
   std::optional<HistoryRow> Kept() const;
   // Appends what happened since the last call, or since construction. `revision` is the newest.
   void TakeDelta(Revision revision, Delta& delta);
+  // The same in the middle of a revision.
+  void TakeRows(Delta& delta);
+  // About how many rows they would add or remove.
+  std::uint64_t untaken_rows() const { return appended_ + removed_.size(); }
   std::uint64_t digest() const { return digest_; }  // sum of the digests of all rows
 
   std::size_t size() const { return tree_.living(); }  // keys that are there
@@ -150,6 +174,9 @@ class History {
     std::uint64_t operator()(std::string_view key) const { return HashOf(key); }
   };
 
+  // Of a range that has `now` keys.
+  Task<std::uint64_t> CountPast(const KeyRange& keys, Revision revision, std::uint64_t now,
+                                Work& work) const;
   const Key* FindKey(const Place& at) const;
   Key* MakeKey(std::string_view bytes);
   // `stored` is the row that it is loaded from, if any.
@@ -179,6 +206,9 @@ class History {
   Version* sweep_at_ = nullptr;  // the version that this means, if it was looked up
   // Puts that made a key and deletes, in order: what counts differ by. All are after compacted_.
   std::deque<const Version*> turns_;
+  std::uint64_t compacted_turns_ = 0;  // that were before them
+  Revision last_change_;
+  std::uint64_t moves_ = 0;
   std::uint64_t live_bytes_ = 0;
   std::uint64_t past_bytes_ = 0;
   std::uint64_t erased_bytes_ = 0;
@@ -188,31 +218,37 @@ class History {
   std::uint64_t digest_ = 0;
   std::uint64_t delta_id_ = 0;          // rows up to this id are stored by earlier deltas
   std::vector<std::uint64_t> removed_;  // of those, the ones that are gone; each once
+  std::uint64_t appended_ = 0;          // rows, since then
 };
 
 template <class Visit>
-void History::Walk(const KeyRange& keys, Revision revision, const Visit& visit) const {
-  if (keys.end.empty()) {
-    const Version* const version =
-        revision == Revision() ? Find(keys.key) : FindAt(keys.key, revision);
-    if (version != nullptr) visit(*version);
-    return;
+Task<> History::Walk(std::string_view key, std::string_view end, Revision revision, Work& work,
+                     Visit visit) const {
+  if (end.empty()) {
+    if (const Version* const version = FindAt(key, revision)) visit(*version);
+    co_return {};
   }
-  const bool is_endless = keys.end == kNoEnd;
-  for (auto at = tree_.From(keys.key); !at.AtEnd();) {
-    const Key* const key = at.entry();
-    if (!is_endless && key->key() >= keys.end) return;
-    const Version* version = key->newest;
-    while (version != nullptr && revision != Revision() && version->revision() > revision) {
-      version = version->older;
+  const bool is_endless = end == kNoEnd;
+  std::string next;
+  for (auto at = tree_.From(key); !at.AtEnd();) {
+    const Key* const found = at.entry();
+    if (!is_endless && found->key() >= end) break;
+    if (work.is_out_of_time()) {
+      next = found->key();
+      co_await work.Pause();
+      at = tree_.From(next);
+      continue;
     }
-    if (version != nullptr && !version->is_delete() && !visit(*version)) return;
-    if (revision == Revision()) {
+    work.CountItem();
+    const Version* const version = VersionAt(*found, revision, work);
+    if (version != nullptr && !visit(*version)) break;
+    if (revision == Revision() || revision >= last_change_) {
       at.NextLiving();
     } else {
       at.Next();
     }
   }
+  co_return {};
 }
 
 }  // namespace lockstep::kv

@@ -113,37 +113,38 @@ std::optional<LeaseId> Leases::Due(ClusterTime now) const {
   return is_due ? std::optional(expiries_.begin()->lease) : std::nullopt;
 }
 
-std::uint64_t Leases::KeysDue(ClusterTime now) const {
-  std::uint64_t keys = 0;
-  for (auto due = expiries_.begin(); due != expiries_.end() && due->at <= now; ++due) {
-    keys += KeysOf(due->lease).size();
-  }
-  return keys;
-}
-
 std::optional<ClusterTime> Leases::NextExpiry() const {
   return expiries_.empty() ? std::nullopt : std::optional(expiries_.begin()->at);
 }
 
-std::optional<LeaseInfo> Leases::InfoOf(LeaseId lease) const {
+Task<> Leases::Describe(LeaseId lease, bool with_keys, Work& work,
+                        std::vector<LeaseInfo>* to) const {
   const auto found = leases_.find(lease);
-  if (found == leases_.end()) return std::nullopt;
-  const auto& [row, keys, is_changed] = found->second;
-  return LeaseInfo{.lease = lease,
-                   .time_to_live = row.time_to_live,
-                   .ends = ExpiryOf(row).at,
-                   .keys = std::vector<std::string>(keys.begin(), keys.end())};
+  if (found == leases_.end()) co_return {};
+  const Lease& described = found->second;
+  to->push_back({.lease = lease,
+                 .time_to_live = described.row.time_to_live,
+                 .ends = ExpiryOf(described.row).at});
+  if (!with_keys) co_return {};
+  to->back().keys.reserve(described.keys.size());
+  for (const std::string_view key : described.keys) {
+    co_await work.Pause();
+    work.CountItem();
+    to->back().keys.emplace_back(key);
+  }
+  co_return {};
 }
 
-std::vector<LeaseInfo> Leases::List() const {
-  std::vector<LeaseInfo> list;
-  list.reserve(leases_.size());
+Task<> Leases::List(Work& work, std::vector<LeaseInfo>* to) const {
+  to->reserve(leases_.size());
   for (const Expiry& expiry : expiries_) {
-    list.push_back({.lease = expiry.lease,
-                    .time_to_live = leases_.at(expiry.lease).row.time_to_live,
-                    .ends = expiry.at});
+    co_await work.Pause();
+    work.CountItem();
+    to->push_back({.lease = expiry.lease,
+                   .time_to_live = leases_.at(expiry.lease).row.time_to_live,
+                   .ends = expiry.at});
   }
-  return list;
+  co_return {};
 }
 
 std::vector<LeaseRow> Leases::Rows() const {

@@ -14,7 +14,9 @@
 #include <vector>
 
 #include "core/kv/rows.h"
+#include "core/kv/task.h"
 #include "core/kv/types.h"
+#include "core/kv/work.h"
 
 namespace lockstep::kv {
 
@@ -53,13 +55,19 @@ class Leases {
   // One whose time has come at `now`; the one that was due first.
   std::optional<LeaseId> Due(ClusterTime now) const;
   std::optional<ClusterTime> NextExpiry() const;
-  // How many keys the leases have whose time has come at `now`.
-  std::uint64_t KeysDue(ClusterTime now) const;
 
-  // With its keys; nullopt if there is none.
-  std::optional<LeaseInfo> InfoOf(LeaseId lease) const;
+  // No lease may change while these pause. Both append to `to`.
+  // The lease, if there is one.
+  Task<> Describe(LeaseId lease, bool with_keys, Work& work, std::vector<LeaseInfo>* to) const;
   // All of them, without their keys; the one that ends first comes first.
-  std::vector<LeaseInfo> List() const;
+  Task<> List(Work& work, std::vector<LeaseInfo>* to) const;
+  // `visit` gets each lease's ID until it returns false.
+  template <class Visit>
+  void ForEach(const Visit& visit) const {
+    for (const auto& [id, lease] : leases_) {
+      if (!visit(id)) return;
+    }
+  }
 
   // All of them, by number, rising.
   std::vector<LeaseRow> Rows() const;

@@ -108,16 +108,10 @@ const CommandView* Machine::CommandOf(const raft::Entry& entry) {
   return expected.is_read ? &expected.command : nullptr;
 }
 
-void Machine::RequireValues(const CommandView& command, ClusterTime time, bool is_awaited,
-                            ValueSet& values) const {
-  const auto* transact = std::get_if<TransactView>(&command);
-  if (transact == nullptr) return;
-  const std::uint64_t expiring = store_.leases().KeysDue(time);
-  kv::RequireValues(store_, transact->transaction,
-                    {.wants_results = is_awaited || Remembers(*transact),
-                     .is_uncertain = expiring > 0,
-                     .deleted_before = expiring},
-                    values);
+void Machine::PrefetchValues(const CommandView& command, bool is_awaited, Work& work) const {
+  if (const auto* transact = std::get_if<TransactView>(&command)) {
+    kv::PrefetchValues(store_, transact->transaction, is_awaited || Remembers(*transact), work);
+  }
 }
 
 void Machine::ForgetExpected() {
@@ -131,57 +125,98 @@ const TransactionView* Machine::TransactionAhead(std::size_t entries) {
                                                                         : nullptr;
 }
 
+// Most entries are one put, and need not pay for a summary.
+bool Machine::MayPause(const CommandView* command, ClusterTime time) const {
+  if (store_.leases().Due(time).has_value()) return true;
+  if (command == nullptr) return false;
+  const auto* transact = std::get_if<TransactView>(command);
+  if (transact == nullptr) return std::holds_alternative<RevokeLease>(*command);
+  const TransactionView& transaction = transact->transaction;
+  return !transaction.is_plain || transaction.then.size() > 1 || transaction.otherwise.size() > 1 ||
+         !cache().has_all() ||
+         std::any_of(transaction.conditions.begin(), transaction.conditions.end(),
+                     [](const ConditionView& condition) { return !condition.end.empty(); });
+}
+
 std::optional<CommandResult> Machine::Apply(const raft::Entry& entry, bool is_awaited,
                                             std::vector<AuditRecord>* audit) {
+  Work work(store_.history());
+  return Apply(entry, is_awaited, audit, work).Take();
+}
+
+Task<std::optional<CommandResult>> Machine::Apply(const raft::Entry& entry, bool is_awaited,
+                                                  std::vector<AuditRecord>* audit, Work& work) {
+  CORE_ASSERT(!is_applying());
   CORE_ASSERT(entry.index == applied_index_.Next());
   CORE_ASSERT(entry.term >= applied_term_);
   CORE_ASSERT(entry.time >= time_);
+  const CommandView* const command = CommandOf(entry);
+  Expected& expected = ExpectedAt(entry.index);
+  expected.entry = nullptr;
+  if (audit != nullptr || MayPause(command, entry.time)) {
+    keys_before_ = key_count();
+    before_ = summary();
+  }
+  // The entry itself may move during a pause.
+  const raft::EntryKind kind = entry.kind;
+  const Bytes payload = entry.payload;
+  const std::size_t swept = SweptBy(entry);
+  if (auto* transact = std::get_if<TransactView>(&expected.command)) {
+    transact->transaction.source = &payload;
+  }
   applied_index_ = entry.index;
   applied_term_ = entry.term;
   time_ = entry.time;
+  work.CountItem();
+  if (const auto* later = TransactionAhead(kExpectedMax / 2)) store_.ExpectKeys(*later);
+  if (const auto* sooner = TransactionAhead(kExpectedMax / 4)) store_.ExpectVersions(*sooner);
 
   // Before the command: whether its session has ended is a matter of the log alone.
   sessions_.EndExpired(time_);
   auth_.ExpireTokens(time_);
-  const Revision before_expiry = store_.revision();
-  store_.EndLeases(time_);
-  if (audit != nullptr) AuditKeys(store_, before_expiry, entry.index, {}, /*expires=*/true, audit);
-  store_.Sweep(SweptBy(entry));
-  if (entry.kind == raft::EntryKind::kNoOp) return std::nullopt;
-  if (entry.kind == raft::EntryKind::kMembership) {
-    std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
-    CORE_ASSERT(membership.has_value());
-    if (membership->rules != rules()) sessions_.SetRules(membership->rules);
-    if (membership->rules >= raft::kRulesWithHistory) store_.KeepHistory();
-    store_.SetRules(membership->rules);
-    membership_ = {entry.index, *std::move(membership)};
-    membership_digest_ = DigestOf(membership_);
-    return std::nullopt;
+  if (store_.leases().Due(time_).has_value()) {
+    const Revision before_expiry = store_.revision();
+    co_await store_.EndLeases(time_, work);
+    if (audit != nullptr) {
+      co_await AuditKeys(store_, before_expiry, applied_index_, "", /*expires=*/true, work, audit);
+    }
   }
-  CORE_ASSERT(entry.kind == raft::EntryKind::kCommand);
+  work.Spend(store_.Sweep(swept));
 
-  Expected& expected = ExpectedAt(entry.index);
-  if (expected.entry != &entry) Expect(entry);
-  expected.entry = nullptr;
-  if (const auto* later = TransactionAhead(kExpectedMax / 2)) store_.ExpectKeys(*later);
-  if (const auto* sooner = TransactionAhead(kExpectedMax / 4)) store_.ExpectVersions(*sooner);
-  const CommandView& command = expected.command;
+  std::optional<CommandResult> result;
   const Credentials& credentials = expected.credentials;
-  if (!expected.is_read || VersionOf(command) > rules() ||
-      (credentials.proof != Credentials::Proof::kNone && rules() < raft::kRulesWithAuth)) {
-    return CommandError::kUndecodable;
+  if (kind != raft::EntryKind::kCommand) {
+    if (kind == raft::EntryKind::kMembership) ApplyMembership(applied_index_, payload);
+  } else if (command == nullptr || VersionOf(*command) > rules() ||
+             (credentials.proof != Credentials::Proof::kNone && rules() < raft::kRulesWithAuth)) {
+    result = CommandError::kUndecodable;
+  } else {
+    const Authorizer authorizer = Authorize(credentials);
+    const std::string user(authorizer.sender().name);  // the command may delete its token
+    const Revision before = store_.revision();
+    if (const std::optional<CommandError> error = Refuses(*command, authorizer)) {
+      result = *error;
+    } else {
+      result = co_await Execute(*command, credentials, user, is_awaited, work);
+    }
+    if (audit != nullptr) {
+      co_await AuditKeys(store_, before, applied_index_, user, /*expires=*/false, work, audit);
+      if (!std::holds_alternative<CommandError>(*result))
+        AuditCommand(*command, store_.revision(), applied_index_, user, audit);
+    }
   }
-  const Authorizer authorizer = Authorize(credentials);
-  if (const std::optional<CommandError> error = Refuses(command, authorizer)) return *error;
-  if (audit == nullptr) return Execute(command, credentials, authorizer.sender().name, is_awaited);
+  before_.reset();
+  co_return std::move(result);
+}
 
-  const std::string user(authorizer.sender().name);  // the command may delete its token
-  const Revision before = store_.revision();
-  CommandResult result = Execute(command, credentials, user, is_awaited);
-  AuditKeys(store_, before, entry.index, user, /*expires=*/false, audit);
-  if (!std::holds_alternative<CommandError>(result))
-    AuditCommand(command, store_.revision(), entry.index, user, audit);
-  return result;
+void Machine::ApplyMembership(Index index, const Bytes& payload) {
+  std::optional<raft::Membership> membership = raft::DecodeMembership(payload.view());
+  CORE_ASSERT(membership.has_value());
+  if (membership->rules != rules()) sessions_.SetRules(membership->rules);
+  if (membership->rules >= raft::kRulesWithHistory) store_.KeepHistory();
+  store_.SetRules(membership->rules);
+  membership_ = {index, *std::move(membership)};
+  membership_digest_ = DigestOf(membership_);
 }
 
 std::optional<CommandError> Machine::Refuses(const CommandView& command,
@@ -217,6 +252,7 @@ std::optional<ClusterTime> Machine::NextExpiry() {
 }
 
 Summary Machine::summary() const {
+  if (before_.has_value()) return *before_;
   Summary summary;
   summary.applied_index = applied_index_;
   summary.applied_term = applied_term_;
@@ -227,7 +263,28 @@ Summary Machine::summary() const {
   return summary;
 }
 
+std::vector<LeaseInfo> Machine::ListLeases() const {
+  Work work(store_.history());
+  std::vector<LeaseInfo> leases;
+  store_.leases().List(work, &leases).Take();
+  return leases;
+}
+
+std::optional<LeaseInfo> Machine::FindLease(LeaseId lease) const {
+  Work work(store_.history());
+  std::vector<LeaseInfo> found;
+  store_.leases().Describe(lease, /*with_keys=*/true, work, &found).Take();
+  return found.empty() ? std::nullopt : std::optional(std::move(found.front()));
+}
+
+Delta Machine::TakeKeyRows() {
+  Delta delta;
+  store_.TakeKeyRows(delta);
+  return delta;
+}
+
 Delta Machine::TakeDelta() {
+  CORE_ASSERT(!is_applying());
   Delta delta;
   delta.summary = summary();
   delta.membership = membership_;
@@ -249,10 +306,10 @@ Image Machine::ToImage(std::uint64_t after) const {
   return image;
 }
 
-CommandResult Machine::Execute(const CommandView& command, const Credentials& credentials,
-                               std::string_view user, bool is_awaited) {
+Task<CommandResult> Machine::Execute(const CommandView& command, const Credentials& credentials,
+                                     std::string_view user, bool is_awaited, Work& work) {
   if (const auto* transact = std::get_if<TransactView>(&command)) {
-    return Execute(*transact, is_awaited);
+    return Execute(*transact, is_awaited, work);
   }
   if (const auto* open = std::get_if<OpenSession>(&command)) return Execute(*open, user);
   if (const auto* close = std::get_if<CloseSession>(&command)) return Execute(*close);
@@ -260,14 +317,14 @@ CommandResult Machine::Execute(const CommandView& command, const Credentials& cr
   if (const auto* grant = std::get_if<GrantLease>(&command)) {
     return store_.Execute(*grant, applied_index_, time_);
   }
-  if (const auto* revoke = std::get_if<RevokeLease>(&command)) return store_.Execute(*revoke);
+  if (const auto* revoke = std::get_if<RevokeLease>(&command)) return store_.Execute(*revoke, work);
   if (const auto* renew = std::get_if<RenewLease>(&command)) return store_.Execute(*renew, time_);
   return Administer(command, credentials);
 }
 
 CommandResult Machine::Administer(const CommandView& command, const Credentials& credentials) {
   std::optional<CommandError> error;
-  CommandResult done = AuthChanged{revision()};
+  CommandResult done = AuthChanged{store_.revision()};
   if (const auto* change = std::get_if<AuthChange>(&command)) {
     error = auth_.Execute(*change, applied_index_);
     // A later user of that name must not get their replies.
@@ -275,9 +332,9 @@ CommandResult Machine::Administer(const CommandView& command, const Credentials&
       sessions_.CloseAllOf(change->user);
   } else if (const auto* log_in = std::get_if<LogIn>(&command)) {
     error = auth_.Execute(*log_in, applied_index_, time_);
-    done = TokenIssued{applied_index_, revision()};
+    done = TokenIssued{applied_index_, store_.revision()};
   } else if (const auto* set = std::get_if<SetAlarm>(&command)) {
-    done = AlarmSet{auth_.HasAlarm(set->alarm), revision()};
+    done = AlarmSet{auth_.HasAlarm(set->alarm), store_.revision()};
     error = auth_.Execute(*set, applied_index_);
   } else {
     error = auth_.Renew(credentials, time_);
@@ -301,21 +358,21 @@ bool Machine::Remembers(const TransactView& command) const {
          (rules() < raft::kRulesWithOwners || CanWrite(command.transaction));
 }
 
-CommandResult Machine::Execute(const TransactView& command, bool is_awaited) {
+Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaited, Work& work) {
   const bool remembered = Remembers(command);
   if (command.session != SessionId()) {
     std::optional<CommandResult> answer =
         sessions_.Admit(command.session, command.sequence, command.acknowledged, remembered, time_);
-    if (answer.has_value()) return *std::move(answer);
+    if (answer.has_value()) co_return *std::move(answer);
   }
-  if (rules() >= raft::kRulesWithOwners) {
-    if (const auto error = store_.Refuses(command.transaction)) return *error;
-  }
-  TransactionResult result = store_.Execute(command.transaction, is_awaited || remembered);
-  if (remembered) {
-    sessions_.Save(command.session, command.sequence, is_awaited ? result : std::move(result));
-  }
-  return result;
+  const Store::Mode mode{.may_refuse = rules() >= raft::kRulesWithOwners,
+                         .wants_results = is_awaited || remembered};
+  TransactionResult result;
+  const std::optional<CommandError> error =
+      co_await store_.Execute(command.transaction, mode, work, &result);
+  if (error.has_value()) co_return *error;
+  if (remembered) sessions_.Save(command.session, command.sequence, result);
+  co_return std::move(result);
 }
 
 }  // namespace lockstep::kv

@@ -20,8 +20,9 @@
 #include "core/kv/rows.h"
 #include "core/kv/sessions.h"
 #include "core/kv/store.h"
+#include "core/kv/task.h"
 #include "core/kv/types.h"
-#include "core/kv/value_set.h"
+#include "core/kv/work.h"
 #include "core/raft/message.h"
 
 namespace lockstep::kv {
@@ -54,7 +55,11 @@ class Machine {
   // answered with kUndecodable: identically on every replica. Nobody may look at the results of a
   // transaction unless `is_awaited`: they cost time. What it changes is appended to `audit`, if given.
   // REQUIRES: entry.index follows summary().applied_index; term and time do not decrease; the
-  // payload of a membership entry can be decoded; the values that it needs are in memory.
+  // payload of a membership entry can be decoded.
+  // While it is paused, is_applying(): no other entry may be applied or expected, and the machine must not move.
+  Task<std::optional<CommandResult>> Apply(const raft::Entry& entry, bool is_awaited,
+                                           std::vector<AuditRecord>* audit, Work& work);
+  // The same without a pause. REQUIRES: the values that it needs are in memory.
   std::optional<CommandResult> Apply(const raft::Entry& entry, bool is_awaited = true,
                                      std::vector<AuditRecord>* audit = nullptr);
 
@@ -68,9 +73,11 @@ class Machine {
 
   // The command of an entry that is to be applied next; null if it has none. Valid until then.
   const CommandView* CommandOf(const raft::Entry& entry);
-  // Names the values that `command` needs if it is applied next, in an entry with this time.
-  void RequireValues(const CommandView& command, ClusterTime time, bool is_awaited,
-                     ValueSet& values) const;
+  // Has `work` cache values that `command` is likely to need.
+  void PrefetchValues(const CommandView& command, bool is_awaited, Work& work) const;
+  // Whether an entry is applied in part. The summary and its fields, and key_count(), are then those before it, and so
+  // are the keys at revision(), if a history is kept. All else is in between.
+  bool is_applying() const { return before_.has_value(); }
   ValueCache& cache() const { return store_.history().cache(); }
 
   // The key as it stands; nullopt if absent.
@@ -91,9 +98,10 @@ class Machine {
   // Hashes the replies that sessions have saved since the last call: most go before that is needed.
   Summary summary() const;
   // Alone it costs nothing: the rest of the summary has to be hashed.
-  Index applied_index() const { return applied_index_; }
-  Revision revision() const { return store_.revision(); }
-  ClusterTime time() const { return time_; }  // of the last entry that was applied
+  Index applied_index() const { return before_ ? before_->applied_index : applied_index_; }
+  Revision revision() const { return before_ ? before_->revision : store_.revision(); }
+  // Of the last entry that was applied.
+  ClusterTime time() const { return before_ ? before_->time : time_; }
   const raft::MembershipAt& membership() const { return membership_; }
 
   // As in the configuration in force.
@@ -108,19 +116,21 @@ class Machine {
   bool CanBeStored() const { return sessions_.CanBeStored(); }
 
   // What changed since the last TakeDelta() (or since construction), for a checkpoint. The caller
-  // must store it: the next delta builds on it. REQUIRES: CanBeStored().
+  // must store it: the next delta builds on it. REQUIRES: CanBeStored(), !is_applying().
   Delta TakeDelta();
+  // Only the rows of keys, at any time. It must be stored together with the next TakeDelta().
+  Delta TakeKeyRows();
 
   // The whole state, as FromImage() takes it. Rows of keys up to `after` are left out, but count in the digest.
   // REQUIRES: the values of the others are in memory.
   Image ToImage(std::uint64_t after = 0) const;
 
   std::vector<SessionInfo> ListSessions() const { return sessions_.List(time_); }
-  std::vector<LeaseInfo> ListLeases() const { return store_.leases().List(); }
+  std::vector<LeaseInfo> ListLeases() const;
   // With its keys; nullopt if there is none.
-  std::optional<LeaseInfo> FindLease(LeaseId lease) const { return store_.leases().InfoOf(lease); }
+  std::optional<LeaseInfo> FindLease(LeaseId lease) const;
 
-  std::size_t key_count() const { return store_.size(); }
+  std::size_t key_count() const { return before_ ? keys_before_ : store_.size(); }
   std::size_t session_count() const { return sessions_.size(); }
 
  private:
@@ -130,9 +140,11 @@ class Machine {
   bool Remembers(const TransactView& command) const;
   CommandResult Execute(const OpenSession& command, std::string_view user);
   CommandResult Execute(const CloseSession& command);
-  CommandResult Execute(const TransactView& command, bool is_awaited);
-  CommandResult Execute(const CommandView& command, const Credentials& credentials,
-                        std::string_view user, bool is_awaited);
+  Task<CommandResult> Execute(const TransactView& command, bool is_awaited, Work& work);
+  Task<CommandResult> Execute(const CommandView& command, const Credentials& credentials,
+                              std::string_view user, bool is_awaited, Work& work);
+  void ApplyMembership(Index index, const Bytes& payload);
+  bool MayPause(const CommandView* command, ClusterTime time) const;
   CommandResult Administer(const CommandView& command, const Credentials& credentials);
 
   struct Expected {
@@ -146,6 +158,9 @@ class Machine {
   const TransactionView* TransactionAhead(std::size_t entries);
 
   std::array<Expected, kExpectedMax> expected_;
+  // Of the state before the entry that is being applied, if that may pause.
+  std::optional<Summary> before_;
+  std::size_t keys_before_ = 0;
   // Of the last entry applied.
   Index applied_index_;
   Term applied_term_;

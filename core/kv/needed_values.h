@@ -1,32 +1,25 @@
-// Which values a read or a transaction may look at. They must be in memory before it runs: a transaction cannot
-// stop halfway.
+// Which values a transaction will need, as far as that can be seen before it runs and at little cost.
 
 #ifndef LOCKSTEP_CORE_KV_NEEDED_VALUES_H_
 #define LOCKSTEP_CORE_KV_NEEDED_VALUES_H_
 
 #include <cstdint>
-#include <string_view>
 
 #include "core/kv/command_view.h"
 #include "core/kv/store.h"
-#include "core/kv/types.h"
-#include "core/kv/value_set.h"
+#include "core/kv/work.h"
 
 namespace lockstep::kv {
 
-void RequireValue(const Store& store, std::string_view key, ValueSet& values);
-void RequireValues(const Store& store, const Range& range, ValueSet& values);
+// Has `work` cache the values of the single keys that the transaction is likely to read. No result depends on it.
+void PrefetchValues(const Store& store, const TransactionView& transaction, bool wants_results,
+                    Work& work);
 
-struct Circumstances {
-  bool wants_results = true;
-  // Up to `deleted_before` keys may be deleted before the transaction runs, so either branch may be taken.
-  bool is_uncertain = false;
-  std::uint64_t deleted_before = 0;
-};
-
-// The values of the branches are named only once those of the conditions are in memory.
-void RequireValues(const Store& store, const TransactionView& transaction,
-                   const Circumstances& circumstances, ValueSet& values);
+// A sort by value holds all its values in memory. Whether one in either branch may have more than `bytes_max`: that is
+// assumed if the store has so many, and the sorts have too many keys to add them up.
+bool SortsTooManyValues(const Store& store, const TransactionView& transaction,
+                        std::uint64_t bytes_max);
+inline constexpr std::uint64_t kSortedKeysMax = 65'536;
 
 }  // namespace lockstep::kv
 

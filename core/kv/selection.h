@@ -7,17 +7,27 @@
 #include <vector>
 
 #include "core/kv/history.h"
+#include "core/kv/task.h"
 #include "core/kv/types.h"
+#include "core/kv/work.h"
 
 namespace lockstep::kv {
 
 // Whether all keys of the range must be looked at to know which the response holds.
 bool NeedsAll(const Range& range);
 
-// What the range returns, in order. `count` is about how many keys it has. `more`: the limit has left some out.
-// REQUIRES: the values that it sorts by are in memory.
-std::vector<const Version*> Choose(const History& history, const Range& range, std::uint64_t count,
-                                   bool& more);
+struct Choice {
+  // In the order of the response. Unlike its versions, a key does not move while the task pauses.
+  std::vector<const Key*> keys;
+  std::uint64_t bytes = 0;  // of the keys and values in the response
+  std::uint64_t count = 0;  // RangeResult::count
+  bool more = false;
+};
+
+// Both read at the range's revision, or else at that of `work`. REQUIRES: it can be read.
+Task<Choice> Choose(const History& history, const Range& range, Work& work);
+// `result` has its values after Work::Load().
+Task<> Select(const History& history, const Range& range, Work& work, RangeResult* result);
 
 }  // namespace lockstep::kv
 

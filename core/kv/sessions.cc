@@ -201,14 +201,15 @@ std::optional<CommandResult> Sessions::Admit(SessionId id, std::uint64_t sequenc
   return std::nullopt;
 }
 
-void Sessions::Save(SessionId id, std::uint64_t sequence, TransactionResult reply) {
+void Sessions::Save(SessionId id, std::uint64_t sequence, const TransactionResult& reply) {
   const auto found = sessions_.find(id);
   CORE_ASSERT(found != sessions_.end());
   CORE_ASSERT(sequence > found->second.acknowledged);
-  AddReply(id, found->second, sequence, std::move(reply));
+  // A reply that is not kept is not even copied: it may have millions of keys.
+  const bool is_kept = rules_ < 2 || SizeOf(reply) <= bounds_.kept_reply_bytes_max;
+  AddReply(id, found->second, sequence, is_kept ? reply : TransactionResult());
   if (rules_ < 2) return;
-  const auto added = found->second.replies.find(sequence);
-  if (added->second.bytes > bounds_.kept_reply_bytes_max) ForgetReply(id, found->second, added);
+  if (!is_kept) ForgetReply(id, found->second, found->second.replies.find(sequence));
   ForgetRepliesOfIdleSessions();
 }
 

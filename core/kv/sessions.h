@@ -74,7 +74,7 @@ class Sessions {
                                      std::uint64_t acknowledged, bool remembered, ClusterTime now);
 
   // REQUIRES: the last call was an Admit() of this command, which returned nullopt.
-  void Save(SessionId id, std::uint64_t sequence, TransactionResult reply);
+  void Save(SessionId id, std::uint64_t sequence, const TransactionResult& reply);
 
   // Whether each session fits a row. From rules 2 on they do.
   bool CanBeStored() const;

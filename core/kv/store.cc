@@ -1,6 +1,7 @@
 #include "core/kv/store.h"
 
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <utility>
 
@@ -54,6 +55,9 @@ bool Compare(const Version* version, const ConditionView& condition, std::uint32
   }
   return Compare(actual, condition.comparison, condition.number);
 }
+
+// What a put or a delete costs beyond finding its key.
+constexpr std::uint64_t kChangeUnits = 3;
 
 KeyRange RangeOf(const OperationView& operation) {
   return {std::string(operation.key), std::string(operation.end)};
@@ -126,60 +130,84 @@ void Store::ExpectVersions(const TransactionView& transaction) const {
 
 // ---- Whether a transaction can be executed, and which way it takes
 
-Store::Path Store::PathOf(const TransactionView& transaction) const {
-  Path path;
-  AddPath(transaction, path);
-  return path;
-}
-
 // All conditions see the state before the whole transaction.
-void Store::AddPath(const TransactionView& transaction, Path& path) const {
-  const bool holds = Succeeds(transaction);
+Task<> Store::AddPath(const TransactionView& transaction, Path& path, Work& work) const {
+  bool holds = true;
+  for (const ConditionView& condition : transaction.conditions) {
+    work.Spend(1);
+    holds = co_await Holds(condition, work);
+    if (!holds) break;
+  }
   path.push_back(holds);
-  if (transaction.nested.empty()) return;
+  if (transaction.nested.empty()) co_return {};
   for (const OperationView& operation : holds ? transaction.then : transaction.otherwise) {
     if (operation.kind == OperationView::Kind::kNested) {
-      AddPath(transaction.nested[operation.more], path);
+      co_await work.Pause();
+      co_await AddPath(transaction.nested[operation.more], path, work);
     }
   }
+  co_return {};
 }
 
-bool Store::Succeeds(const TransactionView& transaction) const {
-  return std::all_of(transaction.conditions.begin(), transaction.conditions.end(),
-                     [this](const ConditionView& condition) { return Holds(condition); });
+std::optional<bool> Store::HoldsNow(const ConditionView& condition, Revision revision) const {
+  const Version* const version = history_.FindAt(condition.key, revision);
+  if (condition.target == Target::kValue && version != nullptr && !version->has_value()) {
+    return std::nullopt;
+  }
+  return Compare(version, condition, rules_);
 }
 
-bool Store::Holds(const ConditionView& condition) const {
-  if (condition.end.empty()) return Compare(history_.Find(condition.key), condition, rules_);
+Task<bool> Store::Holds(const ConditionView& condition, Work& work) const {
+  const std::optional<bool> holds =
+      condition.end.empty() ? HoldsNow(condition, work.revision()) : std::nullopt;
+  return holds.has_value() ? Task<bool>(*holds) : HoldsForAll(condition, work);
+}
+
+// Values that are only on disk are loaded and compared some at a time.
+Task<bool> Store::HoldsForAll(const ConditionView& condition, Work& work) const {
+  constexpr std::uint64_t kLoadsAtOnce = 4;
+  const std::uint32_t rules = rules_;
   bool is_empty = true;
   bool holds = true;
-  history_.Walk({std::string(condition.key), std::string(condition.end)}, {},
-                [&](const Version& version) {
-                  is_empty = false;
-                  holds = Compare(&version, condition, rules_);
-                  return holds;
-                });
-  return is_empty ? Compare(nullptr, condition, rules_) : holds;
-}
-
-std::optional<CommandError> Store::Refuses(const TransactionView& transaction) const {
-  if (!transaction.is_plain) {
-    const Path path = PathOf(transaction);
-    auto next = path.begin();
-    if (const auto error = Refuses(transaction, next)) return error;
+  std::deque<Bytes> loaded;
+  std::optional<std::string> next(condition.key);
+  const auto compare = [&](const Version& version) {
+    is_empty = false;
+    if (condition.target != Target::kValue || version.has_value()) {
+      work.SpendBytes(condition.value.size());
+      holds = Compare(&version, condition, rules);
+    } else if (work.missing_bytes() / kLoadsAtOnce < work.load_bytes() || loaded.empty()) {
+      work.Want(version, &loaded.emplace_back());
+    } else {
+      next = version.key->key();
+    }
+    return holds && !next.has_value();
+  };
+  while (holds && next.has_value()) {
+    const std::string from = *std::exchange(next, std::nullopt);
+    co_await history_.Walk(from, condition.end, work.revision(), work, compare);
+    const std::uint64_t bytes = work.missing_bytes();
+    work.Hold(bytes);
+    co_await work.Load();
+    for (; !loaded.empty(); loaded.pop_front()) {
+      co_await work.Pause();
+      work.CountItem();
+      holds = holds && Compare(loaded.front().view(), condition.comparison, condition.value);
+    }
+    work.Release(bytes);
   }
-  return ReplyFits(transaction) ? std::nullopt : std::optional(CommandError::kReplyTooLarge);
+  co_return is_empty ? Compare(nullptr, condition, rules) : holds;
 }
 
 std::optional<CommandError> Store::Refuses(const TransactionView& transaction,
-                                           Path::const_iterator& path) const {
+                                           Path::const_iterator& path, Revision now) const {
   using Kind = OperationView::Kind;
   for (const OperationView& operation : *path++ ? transaction.then : transaction.otherwise) {
     std::optional<CommandError> error;
     if (operation.kind == Kind::kNested) {
-      error = Refuses(transaction.nested[operation.more], path);
+      error = Refuses(transaction.nested[operation.more], path, now);
     } else if (operation.kind == Kind::kRange) {
-      error = Refuses(transaction.ranges[operation.more]);
+      error = Refuses(transaction.ranges[operation.more], now);
     } else if (operation.lease != LeaseId() && !leases_.Holds(operation.lease)) {
       error = CommandError::kLeaseNotFound;
     } else if ((operation.keeps_value || operation.keeps_lease) &&
@@ -191,52 +219,68 @@ std::optional<CommandError> Store::Refuses(const TransactionView& transaction,
   return std::nullopt;
 }
 
-std::optional<CommandError> Store::Refuses(const Range& range) const {
-  if (range.revision > revision_) return CommandError::kFutureRevision;
-  if (range.revision == Revision() || range.revision == revision_ ||
-      history_.CanRead(range.revision)) {
+std::optional<CommandError> Store::Refuses(const Range& range, Revision now) const {
+  if (now == Revision()) now = revision_;
+  if (range.revision > now) return CommandError::kFutureRevision;
+  if (range.revision == Revision() || range.revision == now || history_.CanRead(range.revision)) {
     return std::nullopt;
   }
   return CommandError::kCompacted;
 }
 
-// Operations see those before them: what they have put and deleted so far is followed, by its size.
-bool Store::ReplyFits(const TransactionView& transaction) const {
+bool Store::ReplyAlwaysFits(const TransactionView& transaction) const {
   // A key and its value came in one command.
   const std::size_t always_fit = reply_bytes_max_ / kCommandBytesMax;
-  if (transaction.is_plain &&
-      std::max(transaction.then.size(), transaction.otherwise.size()) <= always_fit) {
-    return true;
-  }
-  const Path path = PathOf(transaction);
-  const auto fits = [&](bool selects) {
-    auto next = path.begin();
-    ReplySize size{.selects = selects};
-    AddReplySize(transaction, next, size);
-    return size.bytes <= reply_bytes_max_;
-  };
-  return fits(false) || (rules_ >= raft::kRulesWithSelectedSize && fits(true));
+  const std::size_t operations = std::max(transaction.then.size(), transaction.otherwise.size());
+  if (transaction.is_plain) return operations <= always_fit;
+  // AddReplySize() counts all that was put for each range, too.
+  const auto has_no_end = [](const OperationView& operation) { return operation.end.empty(); };
+  return operations <= always_fit / 2 && transaction.nested.empty() &&
+         std::all_of(transaction.then.begin(), transaction.then.end(), has_no_end) &&
+         std::all_of(transaction.otherwise.begin(), transaction.otherwise.end(), has_no_end) &&
+         std::all_of(transaction.ranges.begin(), transaction.ranges.end(),
+                     [](const Range& range) { return range.keys.end.empty(); });
 }
 
-void Store::AddReplySize(const TransactionView& transaction, Path::const_iterator& path,
-                         ReplySize& size) const {
+// Operations see those before them: what they have put and deleted so far is followed, by its size.
+Task<bool> Store::ReplyFits(const TransactionView& transaction, const Path& path,
+                            Work& work) const {
+  const bool may_select = rules_ >= raft::kRulesWithSelectedSize;
+  ReplySize size;
+  Path::const_iterator next = path.begin();
+  co_await AddReplySize(transaction, next, size, work);
+  if (size.bytes > reply_bytes_max_ && may_select) {
+    size = {.selects = true};
+    next = path.begin();
+    co_await AddReplySize(transaction, next, size, work);
+  }
+  co_return size.bytes <= reply_bytes_max_;
+}
+
+Task<> Store::AddReplySize(const TransactionView& transaction, Path::const_iterator& path,
+                           ReplySize& size, Work& work) const {
   using Kind = OperationView::Kind;
   for (const OperationView& operation : *path++ ? transaction.then : transaction.otherwise) {
-    if (size.bytes > reply_bytes_max_) return;
+    if (size.bytes > reply_bytes_max_) break;
+    work.Spend(1);
     if (operation.kind == Kind::kNested) {
-      AddReplySize(transaction.nested[operation.more], path, size);
+      co_await work.Pause();
+      co_await AddReplySize(transaction.nested[operation.more], path, size, work);
       continue;
     }
     if (operation.kind == Kind::kRange || operation.kind == Kind::kDeleteRange) {
       if (operation.without_previous) continue;
       const Range range = operation.kind == Kind::kRange ? transaction.ranges[operation.more]
                                                          : Range{RangeOf(operation)};
-      size.bytes += size.selects ? SelectedSizeOf(range, size) : size.put + SizeOf(range);
+      Task<std::uint64_t> measuring =
+          size.selects ? SelectedSizeOf(range, size, work) : SizeOf(range, work);
+      const std::uint64_t bytes = co_await measuring;
+      size.bytes += bytes + (size.selects ? 0 : size.put);
       continue;
     }
     const auto [value, is_first] = size.values.emplace(operation.key, 0);
     if (is_first) {
-      const Version* const found = history_.Find(operation.key);
+      const Version* const found = history_.FindAt(operation.key, work.revision());
       value->second = found == nullptr ? 0 : found->value_size();
     }
     if (!operation.without_previous) size.bytes += operation.key.size() + value->second;
@@ -244,119 +288,155 @@ void Store::AddReplySize(const TransactionView& transaction, Path::const_iterato
     value->second = operation.value.size();
     size.put += operation.key.size() + operation.value.size();
   }
+  co_return {};
 }
 
 // At least what a range would give before the transaction.
-std::uint64_t Store::SizeOf(const Range& range) const {
-  if (range.count_only) return 0;
-  std::uint64_t left = range.limit == 0 || NeedsAll(range) ? history_.size() : range.limit;
+Task<std::uint64_t> Store::SizeOf(const Range& range, Work& work) const {
+  if (range.count_only) co_return 0;
+  std::uint64_t left = range.limit == 0 || NeedsAll(range) ? kUnlimited : range.limit;
   std::uint64_t bytes = 0;
-  history_.Walk(range.keys, range.revision, [&](const Version& version) {
+  const auto add = [&](const Version& version) {
     bytes += version.key->key().size() + (range.keys_only ? 0 : version.value_size());
     return --left > 0 && bytes <= reply_bytes_max_;
-  });
-  return bytes;
+  };
+  const Revision revision = range.revision == Revision() ? work.revision() : range.revision;
+  co_await history_.Walk(range.keys.key, range.keys.end, revision, work, add);
+  co_return bytes;
 }
 
 // What a range returns before the transaction, and the keys in it that earlier operations have named.
-std::uint64_t Store::SelectedSizeOf(const Range& range, const ReplySize& before) const {
-  if (range.count_only) return 0;
-  std::uint64_t bytes = 0;
-  bool more = false;
-  for (const Version* version :
-       Choose(history_, range, history_.Count(range.keys, range.revision), more)) {
-    bytes += version->key->key().size() + (range.keys_only ? 0 : version->value_size());
-  }
+Task<std::uint64_t> Store::SelectedSizeOf(const Range& range, const ReplySize& before,
+                                          Work& work) const {
+  if (range.count_only) co_return 0;
+  const Choice choice = co_await Choose(history_, range, work);
+  std::uint64_t bytes = choice.bytes;
   const auto& [first, end] = range.keys;
   for (auto named = before.values.lower_bound(first); named != before.values.end(); ++named) {
     const auto& [key, value_bytes] = *named;
     if (end.empty() ? key != first : end != kNoEnd && key >= end) break;
     bytes += key.size() + (range.keys_only ? 0 : value_bytes);
   }
-  return bytes;
+  co_return bytes;
 }
 
 // ---- Executing
 
-TransactionResult Store::Execute(const TransactionView& transaction, bool wants_results) {
-  const Path path = PathOf(transaction);
-  auto next = path.begin();
-  Changes changes = BeginChanges();
-  TransactionResult result = Execute(transaction, wants_results, next, changes);
-  if (changes.count > 0) revision_ = changes.revision;
-  result.revision = revision_;
-  return result;
-}
-
-TransactionResult Store::Execute(const TransactionView& transaction, bool wants_results,
-                                 Path::const_iterator& path, Changes& changes) {
-  TransactionResult result;
-  result.succeeded = *path++;
-  const auto& branch = result.succeeded ? transaction.then : transaction.otherwise;
-  if (wants_results) result.results.reserve(branch.size());
-  for (const OperationView& operation : branch) {
-    Execute(operation, transaction, path, changes,
-            wants_results ? &result.results.emplace_back() : nullptr);
+Task<std::optional<CommandError>> Store::Execute(const TransactionView& transaction, Mode mode,
+                                                 Work& work, TransactionResult* result) {
+  const Revision before = work.revision() == Revision() ? revision_ : work.revision();
+  Path path;
+  if (transaction.conditions.empty() && transaction.nested.empty()) {
+    path.push_back(true);
+  } else {
+    co_await AddPath(transaction, path, work);
   }
-  result.revision = changes.count > 0 ? changes.revision : revision_;
+  if (mode.may_refuse && !transaction.is_plain) {
+    Path::const_iterator next = path.begin();
+    if (const auto error = Refuses(transaction, next, before)) co_return error;
+  }
+  if (mode.may_refuse && !ReplyAlwaysFits(transaction)) {
+    const bool fits = co_await ReplyFits(transaction, path, work);
+    if (!fits) co_return CommandError::kReplyTooLarge;
+  }
+  Execution execution{work, path.begin(), BeginChanges(), before};
+  co_await ExecuteBranch(transaction, execution, result, mode.wants_results);
+  if (execution.changes.count > 0) revision_ = execution.changes.revision;
+  co_await work.Load();
+  co_return std::nullopt;
+}
+
+TransactionResult Store::Execute(const TransactionView& transaction, bool wants_results) {
+  Work work(history_);
+  TransactionResult result;
+  Execute(transaction, {.may_refuse = false, .wants_results = wants_results}, work, &result).Take();
   return result;
 }
 
-// `result` may be null: what there was before costs time.
-void Store::Execute(const OperationView& operation, const TransactionView& transaction,
-                    Path::const_iterator& path, Changes& changes, OperationResult* result) {
+Task<> Store::ExecuteBranch(const TransactionView& transaction, Execution& execution,
+                            TransactionResult* result, bool wants_results) {
+  const bool succeeded = *execution.path++;
+  const auto& branch = succeeded ? transaction.then : transaction.otherwise;
+  if (wants_results) result->results.reserve(branch.size());
+  for (const OperationView& operation : branch) {
+    if (&operation != branch.data()) co_await execution.work.Pause();
+    OperationResult* const to = wants_results ? &result->results.emplace_back() : nullptr;
+    execution.work.Spend(1);
+    co_await Execute(operation, transaction, execution, to);
+  }
+  if (result != nullptr) {
+    result->succeeded = succeeded;
+    result->revision = execution.changes.count > 0 ? execution.changes.revision : execution.before;
+  }
+  co_return {};
+}
+
+Task<> Store::Execute(const OperationView& operation, const TransactionView& transaction,
+                      Execution& execution, OperationResult* result) {
+  Work& work = execution.work;
   switch (operation.kind) {
     case OperationView::Kind::kGet:
-      if (result != nullptr) *result = GetResult{Find(operation.key)};
-      return;
+      if (result != nullptr) Find(operation.key, work, &result->emplace<GetResult>().found);
+      break;
     case OperationView::Kind::kPut: {
-      PutResult* const put = result == nullptr ? nullptr : &result->emplace<PutResult>();
-      Put(operation, transaction.source, changes, operation.without_previous ? nullptr : put);
-      return;
+      PutResult* put = result == nullptr ? nullptr : &result->emplace<PutResult>();
+      put = operation.without_previous ? nullptr : put;
+      // A key that is to keep something was there before the transaction, which may have deleted it since.
+      if (operation.keeps_value && history_.Find(operation.key) != nullptr) {
+        return PutKeptValue(operation, execution, put);
+      }
+      Put(operation, operation.value, transaction.source, execution, put);
+      break;
     }
     case OperationView::Kind::kDelete: {
       const History::Place at{operation.key, operation.hash};
       const Version* const found = history_.Find(at);
       DeleteResult* const removal = result == nullptr ? nullptr : &result->emplace<DeleteResult>();
-      if (found == nullptr) return;
-      if (removal != nullptr) removal->previous = found->ToKeyValue();
-      Delete(*found, at, changes);
-      return;
+      if (found == nullptr) break;
+      if (removal != nullptr) work.Fill(*found, &removal->previous.emplace());
+      work.Spend(kChangeUnits);
+      Delete(*found, at, execution.changes);
+      break;
     }
     case OperationView::Kind::kRange:
-      if (result != nullptr) *result = Select(transaction.ranges[operation.more]);
-      return;
-    case OperationView::Kind::kDeleteRange: {
-      const bool wants_previous = result != nullptr && !operation.without_previous;
-      DeleteRangeResult removal = Delete(RangeOf(operation), wants_previous, changes);
-      if (result != nullptr) *result = std::move(removal);
-      return;
-    }
-    case OperationView::Kind::kNested: {
-      TransactionResult nested =
-          Execute(transaction.nested[operation.more], result != nullptr, path, changes);
-      if (result != nullptr) *result = NestedResult{{std::move(nested)}};
-      return;
-    }
+      if (result == nullptr) break;
+      return Select(history_, transaction.ranges[operation.more], work,
+                    &result->emplace<RangeResult>());
+    case OperationView::Kind::kDeleteRange:
+      return DeleteRange(operation, execution,
+                         result == nullptr ? nullptr : &result->emplace<DeleteRangeResult>());
+    case OperationView::Kind::kNested:
+      return ExecuteBranch(
+          transaction.nested[operation.more], execution,
+          result == nullptr ? nullptr : &result->emplace<NestedResult>().result.emplace_back(),
+          result != nullptr);
   }
+  return Done();
 }
 
-void Store::Put(const OperationView& put, const Bytes* source, Changes& changes,
-                PutResult* result) {
+Task<> Store::PutKeptValue(const OperationView& put, Execution& execution, PutResult* result) {
+  Bytes value;
+  execution.work.Want(*history_.Find(put.key), &value);
+  co_await execution.work.Load();
+  kept_value_bytes_ += value.size();
+  Put(put, value.view(), &value, execution, result);
+  co_return {};
+}
+
+void Store::Put(const OperationView& put, std::string_view value, const Bytes* source,
+                Execution& execution, PutResult* result) {
   const History::Place at{put.key, put.hash};
-  const bool needs_before =
-      result != nullptr || leases_.size() > 0 || put.keeps_value || put.keeps_lease;
+  const bool needs_before = result != nullptr || leases_.size() > 0 || put.keeps_lease;
   const Version* const before = needs_before ? history_.Find(at) : nullptr;
-  if (result != nullptr && before != nullptr) result->previous = before->ToKeyValue();
-  // A key that is to keep something was there before the transaction, which may have deleted it since.
+  if (result != nullptr && before != nullptr) {
+    execution.work.Fill(*before, &result->previous.emplace());
+  }
   const LeaseId old_lease = before == nullptr ? LeaseId() : before->lease();
   const LeaseId lease = put.keeps_lease ? old_lease : put.lease;
-  const bool keeps_value = put.keeps_value && before != nullptr;
 
-  if (keeps_value) kept_value_bytes_ += before->value_size();
-  const Version* const now =
-      history_.Put(at, changes.Next(), keeps_value ? before->value().view() : put.value,
-                   keeps_value ? &before->value() : source, lease);
+  execution.work.Spend(kChangeUnits);
+  execution.work.SpendBytes(value.size());
+  const Version* const now = history_.Put(at, execution.changes.Next(), value, source, lease);
   if (lease == old_lease) return;
   if (old_lease != LeaseId()) leases_.Detach(old_lease, now->key->key());
   if (lease != LeaseId()) leases_.Attach(lease, now->key->key());
@@ -369,17 +449,28 @@ void Store::Delete(const Version& version, const History::Place& at, Changes& ch
   history_.Delete(at, changes.Next());
 }
 
-DeleteRangeResult Store::Delete(const KeyRange& keys, bool wants_previous, Changes& changes) {
-  DeleteRangeResult result;
-  std::vector<std::string> found;  // a delete may free the key itself
-  history_.Walk(keys, {}, [&](const Version& version) {
-    if (wants_previous) result.previous.push_back(version.ToKeyValue());
-    found.emplace_back(version.key->key());
+Task<> Store::DeleteRange(const OperationView& removal, Execution& execution,
+                          DeleteRangeResult* result) {
+  Work& work = execution.work;
+  std::vector<const Key*> found;
+  const auto collect = [&found](const Version& version) {
+    found.push_back(version.key);
     return true;
-  });
-  for (const std::string& key : found) Delete(*history_.Find(key), {key}, changes);
-  result.deleted = found.size();
-  return result;
+  };
+  co_await history_.Walk(removal.key, removal.end, Revision(), work, collect);
+  const bool wants_previous = result != nullptr && !removal.without_previous;
+  if (result != nullptr) result->deleted = found.size();
+  if (wants_previous) result->previous.reserve(found.size());
+  std::string name;  // a delete may free the key itself
+  for (const Key* key : found) {
+    co_await work.Pause();
+    work.CountItem();
+    work.Spend(kChangeUnits);
+    if (wants_previous) work.Fill(*key->newest, &result->previous.emplace_back());
+    name = key->key();
+    Delete(*key->newest, {name}, execution.changes);
+  }
+  co_return {};
 }
 
 CommandResult Store::Execute(const Compact& command) {
@@ -408,10 +499,10 @@ CommandResult Store::Execute(const GrantLease& command, Index number, ClusterTim
   return LeaseGranted{*lease, command.time_to_live, revision_};
 }
 
-CommandResult Store::Execute(const RevokeLease& command) {
-  if (!leases_.Holds(command.lease)) return CommandError::kLeaseNotFound;
-  End(command.lease);
-  return LeaseRevoked{revision_};
+Task<CommandResult> Store::Execute(const RevokeLease& command, Work& work) {
+  if (!leases_.Holds(command.lease)) co_return CommandError::kLeaseNotFound;
+  co_await End(command.lease, work);
+  co_return LeaseRevoked{revision_};
 }
 
 CommandResult Store::Execute(const RenewLease& command, ClusterTime now) {
@@ -419,18 +510,27 @@ CommandResult Store::Execute(const RenewLease& command, ClusterTime now) {
   return LeaseRenewed{leases_.Find(command.lease)->time_to_live, revision_};
 }
 
-void Store::EndLeases(ClusterTime now) {
-  while (const std::optional<LeaseId> lease = leases_.Due(now)) End(*lease);
+Task<> Store::EndLeases(ClusterTime now, Work& work) {
+  while (const std::optional<LeaseId> lease = leases_.Due(now)) {
+    co_await work.Pause();
+    work.CountItem();
+    co_await End(*lease, work);
+  }
+  co_return {};
 }
 
-void Store::End(LeaseId lease) {
+Task<> Store::End(LeaseId lease, Work& work) {
   Changes changes = BeginChanges();
   while (!leases_.KeysOf(lease).empty()) {
+    co_await work.Pause();
+    work.CountItem();
+    work.Spend(kChangeUnits);
     const std::string key(*leases_.KeysOf(lease).begin());
     Delete(*history_.Find(key), {key}, changes);
   }
   if (changes.count > 0) revision_ = changes.revision;
   leases_.End(lease);
+  co_return {};
 }
 
 // ---- Reading
@@ -440,29 +540,35 @@ std::optional<KeyValue> Store::Find(std::string_view key) const {
   return found == nullptr ? std::nullopt : std::optional(found->ToKeyValue());
 }
 
+void Store::Find(std::string_view key, Work& work, std::optional<KeyValue>* found) const {
+  if (const Version* const version = history_.FindAt(key, work.revision())) {
+    work.Hold(key.size() + version->value_size());
+    work.Fill(*version, &found->emplace());
+  }
+}
+
 std::variant<RangeResult, CommandError> Store::Read(const Range& range) const {
   if (const std::optional<CommandError> error = Refuses(range)) return *error;
-  return Select(range);
+  Work work(history_);
+  RangeResult result;
+  Select(history_, range, work, &result).Take();
+  CORE_ASSERT(work.missing_bytes() == 0);
+  return result;
 }
 
 std::variant<TransactionResult, CommandError> Store::Read(const Transaction& transaction) const {
-  const TransactionView view(transaction);
-  CORE_ASSERT(!CanWrite(view));
-  if (const std::optional<CommandError> error = Refuses(view)) return *error;
-  return const_cast<Store*>(this)->Execute(view);  // which changes nothing
-}
-
-RangeResult Store::Select(const Range& range) const {
-  RangeResult result;
-  result.count = history_.Count(range.keys, range.revision);
-  if (range.count_only) return result;
-
-  const std::vector<const Version*> chosen = Choose(history_, range, result.count, result.more);
-  result.found.reserve(chosen.size());
-  for (const Version* version : chosen) {
-    result.found.push_back(version->ToKeyValue(!range.keys_only));
+  Work work(history_);
+  TransactionResult result;
+  if (const std::optional<CommandError> error = Read(transaction, work, &result).Take()) {
+    return *error;
   }
   return result;
+}
+
+Task<std::optional<CommandError>> Store::Read(const TransactionView& transaction, Work& work,
+                                              TransactionResult* result) const {
+  CORE_ASSERT(!CanWrite(transaction));
+  return const_cast<Store*>(this)->Execute(transaction, {}, work, result);  // which changes nothing
 }
 
 // ---- Rows

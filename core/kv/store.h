@@ -26,7 +26,9 @@
 #include "core/kv/leases.h"
 #include "core/kv/rows.h"
 #include "core/kv/tables.h"
+#include "core/kv/task.h"
 #include "core/kv/types.h"
+#include "core/kv/work.h"
 
 namespace lockstep::kv {
 
@@ -56,40 +58,52 @@ class Store {
   void ExpectKeys(const TransactionView& transaction) const;
   void ExpectVersions(const TransactionView& transaction) const;
 
-  // Reads and transactions require their values in memory (core/kv/needed_values.h).
+  // Functions with a Work may pause (core/kv/work.h). While one that writes is paused, nothing else may write, and
+  // reads must be of an earlier revision. Functions without one require the values that they need in memory.
 
-  // Whether its own conditions hold.
-  bool Succeeds(const TransactionView& transaction) const;
-  // Why the range cannot be read; nullopt if it can.
-  std::optional<CommandError> Refuses(const Range& range) const;
-  // Why the transaction cannot be executed: it then has no effect at all. Nullopt if it can.
-  std::optional<CommandError> Refuses(const TransactionView& transaction) const;
-  // Without `wants_results`, what it returns has none. REQUIRES: Refuses() does not.
+  // Whether a condition on one key holds at the revision; nullopt if that takes a value that is not in memory.
+  std::optional<bool> HoldsNow(const ConditionView& condition, Revision revision) const;
+  // Why the range cannot be read when the store is at revision `now` (0: its own); nullopt if it can.
+  std::optional<CommandError> Refuses(const Range& range, Revision now = {}) const;
+
+  struct Mode {
+    bool may_refuse = true;     // a refused transaction has no effect at all
+    bool wants_results = true;  // of its operations
+  };
+  // Sets `result`, unless it returns why it refuses.
+  Task<std::optional<CommandError>> Execute(const TransactionView& transaction, Mode mode,
+                                            Work& work, TransactionResult* result);
+  // REQUIRES: it would not be refused.
   TransactionResult Execute(const TransactionView& transaction, bool wants_results = true);
 
   CommandResult Execute(const Compact& command);
   // `number` is the index of the command's entry.
   CommandResult Execute(const GrantLease& command, Index number, ClusterTime now);
-  CommandResult Execute(const RevokeLease& command);
+  Task<CommandResult> Execute(const RevokeLease& command, Work& work);
   CommandResult Execute(const RenewLease& command, ClusterTime now);
 
   // Ends each lease whose time has come, and deletes its keys in a revision of its own.
-  void EndLeases(ClusterTime now);
+  Task<> EndLeases(ClusterTime now, Work& work);
 
   // To be called once an entry: forgets some of what is compacted, and gives memory back.
-  void Sweep(std::size_t versions) { history_.Sweep(versions); }
+  std::size_t Sweep(std::size_t versions) { return history_.Sweep(versions); }
 
   // Nullopt if absent.
   std::optional<KeyValue> Find(std::string_view key) const;
   std::variant<RangeResult, CommandError> Read(const Range& range) const;
   // REQUIRES: CanWrite(transaction) is false.
   std::variant<TransactionResult, CommandError> Read(const Transaction& transaction) const;
+  Task<std::optional<CommandError>> Read(const TransactionView& transaction, Work& work,
+                                         TransactionResult* result) const;
+  // `found` has its value after Work::Load().
+  void Find(std::string_view key, Work& work, std::optional<KeyValue>* found) const;
 
   const History& history() const { return history_; }
   const Leases& leases() const { return leases_; }
 
   // What happened since the last calls, or since construction: to keys, and to all else.
   void TakeKeysDelta(Delta& delta) { history_.TakeDelta(revision_, delta); }
+  void TakeKeyRows(Delta& delta) { history_.TakeRows(delta); }
   // `last` is the index of the last entry that was applied.
   void TakeOthersDelta(Index last, Delta& delta);
 
@@ -119,28 +133,39 @@ class Store {
     std::map<std::string_view, std::uint64_t> values = {};  // of the keys they named
   };
 
-  Changes BeginChanges() const;
-  Path PathOf(const TransactionView& transaction) const;
-  void AddPath(const TransactionView& transaction, Path& path) const;
-  std::optional<CommandError> Refuses(const TransactionView& transaction,
-                                      Path::const_iterator& path) const;
-  // Whether its reply would have no more than reply_bytes_max() if it were executed.
-  bool ReplyFits(const TransactionView& transaction) const;
-  void AddReplySize(const TransactionView& transaction, Path::const_iterator& path,
-                    ReplySize& size) const;
-  std::uint64_t SizeOf(const Range& range) const;
-  std::uint64_t SelectedSizeOf(const Range& range, const ReplySize& before) const;
-  TransactionResult Execute(const TransactionView& transaction, bool wants_results,
-                            Path::const_iterator& path, Changes& changes);
-  void Execute(const OperationView& operation, const TransactionView& transaction,
-               Path::const_iterator& path, Changes& changes, OperationResult* result);
+  // A transaction while it is executed.
+  struct Execution {
+    Work& work;
+    Path::const_iterator path;
+    Changes changes;
+    Revision before;  // of the store
+  };
 
-  bool Holds(const ConditionView& condition) const;
-  void Put(const OperationView& put, const Bytes* source, Changes& changes, PutResult* result);
+  Changes BeginChanges() const;
+  Task<> AddPath(const TransactionView& transaction, Path& path, Work& work) const;
+  Task<bool> Holds(const ConditionView& condition, Work& work) const;
+  Task<bool> HoldsForAll(const ConditionView& condition, Work& work) const;
+  std::optional<CommandError> Refuses(const TransactionView& transaction,
+                                      Path::const_iterator& path, Revision now) const;
+  // Whether its reply would have no more than reply_bytes_max() if it were executed.
+  Task<bool> ReplyFits(const TransactionView& transaction, const Path& path, Work& work) const;
+  bool ReplyAlwaysFits(const TransactionView& transaction) const;
+  Task<> AddReplySize(const TransactionView& transaction, Path::const_iterator& path,
+                      ReplySize& size, Work& work) const;
+  Task<std::uint64_t> SizeOf(const Range& range, Work& work) const;
+  Task<std::uint64_t> SelectedSizeOf(const Range& range, const ReplySize& before, Work& work) const;
+
+  // In all of these `result` may be null: what there was before costs time.
+  Task<> ExecuteBranch(const TransactionView& transaction, Execution& execution,
+                       TransactionResult* result, bool wants_results);
+  Task<> Execute(const OperationView& operation, const TransactionView& transaction,
+                 Execution& execution, OperationResult* result);
+  void Put(const OperationView& put, std::string_view value, const Bytes* source,
+           Execution& execution, PutResult* result);
+  Task<> PutKeptValue(const OperationView& put, Execution& execution, PutResult* result);
+  Task<> DeleteRange(const OperationView& removal, Execution& execution, DeleteRangeResult* result);
   void Delete(const Version& version, const History::Place& at, Changes& changes);
-  DeleteRangeResult Delete(const KeyRange& keys, bool wants_previous, Changes& changes);
-  RangeResult Select(const Range& range) const;
-  void End(LeaseId lease);
+  Task<> End(LeaseId lease, Work& work);
 
   std::uint32_t rules_ = 1;
   Revision revision_ = {1};

@@ -1,5 +1,5 @@
 // The values of keys that are in memory. All others are only in state.db, and are loaded when they are needed
-// (core/kv/value_set.h).
+// (core/kv/work.h).
 //
 // A new value stays until a checkpoint has stored it. Stored values are evicted first in, first out, with a second
 // chance for those that were read. What is cached is not part of the replicated state.

@@ -50,6 +50,11 @@ const Bytes& Version::value() const {
   return cached() == nullptr ? empty : cached()->value;
 }
 
+const Bytes& Version::ReadValue() const {
+  if (cached() != nullptr) cached()->was_read = true;
+  return value();
+}
+
 KeyRowView Version::view() const {
   return {.id = id(),
           .key = key->key(),
@@ -62,10 +67,7 @@ KeyRowView Version::view() const {
 KeyValue Version::ToKeyValue(bool with_value) const {
   KeyValue key_value;
   key_value.key = key->key();
-  if (with_value) {
-    key_value.value = value();
-    if (cached() != nullptr) cached()->was_read = true;
-  }
+  if (with_value) key_value.value = ReadValue();
   key_value.create_revision = create_revision();
   key_value.mod_revision = revision();
   key_value.version = version();
@@ -273,8 +275,8 @@ void Versions::Free(Segment* segment) {
   Segment::Release(segment);
 }
 
-void Versions::Tidy(std::uint64_t row_id) {
-  if (sparse_.empty() || sparse_.begin()->first.first >= row_id) return;
+bool Versions::Tidy(std::uint64_t row_id) {
+  if (sparse_.empty() || sparse_.begin()->first.first >= row_id) return false;
   Segment* const segment = sparse_.begin()->second;
   for (std::size_t place = sizeof(Segment); place < segment->used;) {
     Version* const version = segment->At(place);
@@ -282,6 +284,7 @@ void Versions::Tidy(std::uint64_t row_id) {
     if (version->key != nullptr) Move(version);
   }
   Free(segment);
+  return true;
 }
 
 void Versions::Move(Version* from) {

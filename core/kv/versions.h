@@ -61,8 +61,9 @@ class Version {
   }
   // Whether its value is in memory. An empty one always is.
   bool has_value() const { return (value_ & 1U) == 0; }
-  // REQUIRES, for these three: has_value(), if the value is asked for.
+  // REQUIRES, for these four: has_value(), if the value is asked for.
   const Bytes& value() const;
+  const Bytes& ReadValue() const;  // the cache notes that it was used
   KeyRowView view() const;
   KeyValue ToKeyValue(bool with_value = true) const;
   // What it counts towards quotas, without its key.
@@ -127,9 +128,9 @@ class Versions {
   static Version* Next(Version* version);
   static const Version* Next(const Version* version) { return Next(const_cast<Version*>(version)); }
 
-  // Gives a mostly empty segment back, if there is one. It may move versions whose ids are below
+  // Gives a mostly empty segment back; false if there is none. It may move versions whose ids are below
   // `row_id`: they have no order from then on.
-  void Tidy(std::uint64_t row_id);
+  bool Tidy(std::uint64_t row_id);
 
   // That are taken from the system. Of the memory that still takes versions, only
   // what they have counts: a little data is not to look like much.

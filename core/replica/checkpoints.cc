@@ -41,17 +41,15 @@ std::optional<Checkpoint> Checkpoints::Begin(kv::Machine& machine, bool is_short
                       bytes_ + bytes_ahead_ >= bytes_max_ || removed_bytes_ >= 2 * bytes_max_ ||
                       kPageBytes * entries_ + bytes_ >= room_ / kRoomShare ||
                       ((requested_ || is_short) && entries_ > 0);
-  if (entries_ == 0 || installation_ != CheckpointId() || !machine.CanBeStored()) {
+  if (entries_ == 0 || installation_ != CheckpointId() || !machine.CanBeStored() ||
+      machine.is_applying()) {
     return std::nullopt;
   }
-  if (!is_due) {
+  if (!is_due || under_way_) {
     if (entries_ - taken_entries_ > entries_max_ / kPieces ||
         bytes_ - taken_bytes_ > bytes_max_ / kPieces) {
       Take(machine);
     }
-    return std::nullopt;
-  }
-  if (under_way_) {
     return std::nullopt;
   }
   Take(machine);
@@ -68,6 +66,12 @@ void Checkpoints::Take(kv::Machine& machine) {
   deltas_.push_back(machine.TakeDelta());
   taken_entries_ = entries_;
   taken_bytes_ = bytes_;
+}
+
+void Checkpoints::TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max) {
+  if (machine.store().history().untaken_rows() >= rows_max) {
+    deltas_.push_back(machine.TakeKeyRows());
+  }
 }
 
 void Checkpoints::StartCounting() {

@@ -38,6 +38,8 @@ class Checkpoints {
   // a disk that `is_short` of space one is always due: what is deleted frees nothing there before.
   // Else takes some of what has changed out of `machine`: all at once would keep requests waiting.
   std::optional<Checkpoint> Begin(kv::Machine& machine, bool is_short);
+  // Takes the changed rows of keys out of `machine` if they are `rows_max` or more, also in the middle of an entry.
+  void TakeKeyRows(kv::Machine& machine, std::uint64_t rows_max);
 
   // The checkpoint with this id is durable. False if that says nothing new.
   bool Stored(CheckpointId id);

@@ -46,6 +46,7 @@ struct AwaitsRead {
   bool waits_for_leader = false;
   kv::Credentials credentials = {};
   std::uint64_t client = 0;
+  bool was_overtaken = false;  // by an entry, so that it had to start over
   // Instead of an answer: this request goes on, now that the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
 };

@@ -2,46 +2,43 @@
 
 namespace lockstep {
 
-kv::ValueSet& ValueLoads::Begin(Owner owner, const kv::Machine& machine, std::uint64_t bytes_max) {
-  const auto found = sets_.find(owner);
-  kv::ValueSet& set = found == sets_.end() ? attempt_ : found->second;
-  set.Begin(&machine.cache(), bytes_max);
-  return set;
-}
-
-void ValueLoads::Load(Owner owner) {
-  const auto [found, is_new] = sets_.try_emplace(owner);
-  kv::ValueSet& set = found->second;
-  if (is_new) {
-    std::swap(set, attempt_);
+ValueLoads::Work::~Work() {
+  if (number_ != 0) {
+    loads_.loading_.erase(number_);
   }
-  // During an installation it is asked for again, until the new data is applied here too.
-  has_lost_value_ = has_lost_value_ || (set.has_lost_value() && !is_installing_);
-  set.Hold();
-  Request(owner, set);
-  Request(owner, set);
 }
 
-bool ValueLoads::IsLoading(Owner owner) const {
-  const auto found = sets_.find(owner);
-  return found != sets_.end() && found->second.is_loading();
+// Two loads are in flight at most, so that a large request delays no other for long.
+void ValueLoads::Work::RequestValues() {
+  if (is_loading()) {
+    number_ = ++loads_.last_number_;
+    loads_.loading_.emplace(number_, this);
+    loads_.Request(*this);
+    loads_.Request(*this);
+  }
 }
 
-bool ValueLoads::Loaded(ValuesLoaded loaded) {
+std::optional<RequestId> ValueLoads::Loaded(const ValuesLoaded& loaded) {
   loaded_values_ += loaded.values.size();
-  const auto found = sets_.find(loaded.wanted.owner);
-  if (found == sets_.end()) {
-    return false;
+  const auto found = loading_.find(loaded.wanted.owner);
+  if (found == loading_.end()) {
+    return std::nullopt;
   }
-  kv::ValueSet& set = found->second;
-  set.Loaded(loaded.wanted.rows, std::move(loaded.values));
-  Request(found->first, set);
-  return !set.is_loading();
+  Work& work = *found->second;
+  // During an installation it is asked for again, until the new data is applied here too.
+  if (!work.Loaded(loaded.wanted.rows, loaded.values) && !is_installing_) {
+    has_lost_value_ = true;
+  } else if (work.is_loading()) {
+    Request(work);
+  } else {
+    loading_.erase(std::exchange(work.number_, 0));
+  }
+  return work.read_ == RequestId() ? std::nullopt : std::optional(work.read_);
 }
 
-void ValueLoads::Request(Owner owner, kv::ValueSet& set) {
-  if (std::vector<std::uint64_t> rows = set.TakeMissing(batch_bytes_); !rows.empty()) {
-    wanted_.push_back({owner, std::move(rows)});
+void ValueLoads::Request(Work& work) {
+  if (std::vector<std::uint64_t> rows = work.TakeMissing(); !rows.empty()) {
+    wanted_.push_back({work.number_, std::move(rows)});
   }
 }
 

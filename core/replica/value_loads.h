@@ -1,4 +1,4 @@
-// Loads the values that reads, log entries and watches need from state.db (core/kv/value_set.h).
+// Loads the values that reads, log entries and watches wait for from state.db (core/kv/work.h).
 
 #ifndef LOCKSTEP_CORE_REPLICA_VALUE_LOADS_H_
 #define LOCKSTEP_CORE_REPLICA_VALUE_LOADS_H_
@@ -6,35 +6,41 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <utility>
 #include <vector>
 
-#include "core/kv/machine.h"
-#include "core/kv/value_set.h"
+#include "core/kv/work.h"
 #include "core/stored_state.h"
+#include "core/types.h"
 
 namespace lockstep {
 
 class ValueLoads {
  public:
-  // Whose values they are: the ID of a read, or one of these.
-  using Owner = std::uint64_t;
-  static constexpr Owner kEntries = ~Owner{0};
-  static constexpr Owner kWatches = kEntries - 1;
+  // A kv::Work whose loads in flight are ignored once it is destroyed.
+  class Work : public kv::Work {
+   public:
+    // `loads` must outlive this. `read` is the request that it serves, if any.
+    Work(ValueLoads* loads, const kv::History& history, Revision revision, const Limits& limits,
+         RequestId read = {})
+        : kv::Work(history, revision, limits), loads_(*loads), read_(read) {}
+    Work(const Work&) = delete;
+    Work& operator=(const Work&) = delete;
+    ~Work();
 
-  // An owner has at most two loads of about `batch_bytes` in flight, so that a large one delays no other for long.
-  explicit ValueLoads(std::uint64_t batch_bytes) : batch_bytes_(batch_bytes) {}
+    // To be called after each pause: requests what it waits for, if anything.
+    void RequestValues();
 
-  // Begins an attempt, to be ended by Load() or Release(). REQUIRES: !IsLoading(owner).
-  kv::ValueSet& Begin(Owner owner, const kv::Machine& machine, std::uint64_t bytes_max);
-  // Requests what the attempt lacks.
-  void Load(Owner owner);
-  // Drops the owner's values, and ignores its loads in flight. REQUIRES: it never begins again if there are any.
-  void Release(Owner owner) { sets_.erase(owner); }
-  bool IsLoading(Owner owner) const;
+   private:
+    friend class ValueLoads;
+    ValueLoads& loads_;
+    RequestId read_;
+    std::uint64_t number_ = 0;  // while it loads
+  };
 
-  // Returns whether the owner has all that it asked for.
-  bool Loaded(ValuesLoaded loaded);
+  // The read that the values are for, if any.
+  std::optional<RequestId> Loaded(const ValuesLoaded& loaded);
   std::vector<ValuesWanted> TakeWanted() { return std::exchange(wanted_, {}); }
 
   // While a snapshot replaces the data in state.db, loads may miss rows of the previous data.
@@ -42,15 +48,14 @@ class ValueLoads {
   // Whether state.db lacks a value that it must have.
   bool has_lost_value() const { return has_lost_value_; }
 
-  std::size_t size() const { return sets_.size(); }
+  std::size_t size() const { return loading_.size(); }
   std::uint64_t loaded_values() const { return loaded_values_; }
 
  private:
-  void Request(Owner owner, kv::ValueSet& set);
+  void Request(Work& work);
 
-  std::uint64_t batch_bytes_;
-  kv::ValueSet attempt_;  // of an owner that holds nothing yet: most never do
-  std::map<Owner, kv::ValueSet> sets_;
+  std::map<std::uint64_t, Work*> loading_;  // by number
+  std::uint64_t last_number_ = 0;
   std::vector<ValuesWanted> wanted_;
   bool is_installing_ = false;
   bool has_lost_value_ = false;

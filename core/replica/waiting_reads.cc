@@ -1,15 +1,18 @@
 #include "core/replica/waiting_reads.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "core/kv/codec.h"
-#include "core/kv/needed_values.h"
 #include "core/kv/payload.h"
+#include "core/kv/selection.h"
+#include "core/kv/task.h"
 
 namespace lockstep {
 namespace {
@@ -32,15 +35,31 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
                           "not answer"});
 }
 
-void RequireValues(const Read& read, const kv::Store& store, kv::ValueSet& values) {
-  if (read.range) {
-    kv::RequireValues(store, *read.range, values);
-  } else if (read.transaction) {
-    kv::RequireValues(store, kv::TransactionView(*read.transaction), {}, values);
+// Of the long reads, so many take turns. The others hold little memory until then.
+constexpr std::size_t kLongReadsAtOnce = 8;
+
+Revision OldestNeeded(const kv::Range& range, Revision oldest) {
+  return range.revision == Revision() ? oldest : std::min(oldest, range.revision);
+}
+
+Revision OldestNeeded(const kv::TransactionView& transaction, Revision oldest) {
+  for (const kv::Range& range : transaction.ranges) {
+    oldest = OldestNeeded(range, oldest);
   }
-  for (const std::string& key : read.keys) {
-    kv::RequireValue(store, key, values);
+  for (const kv::TransactionView& nested : transaction.nested) {
+    oldest = OldestNeeded(nested, oldest);
   }
+  return oldest;
+}
+
+// The oldest revision that the read needs. Nullopt if it needs the machine as it is now.
+std::optional<Revision> OldestNeeded(const Read& read, const kv::Machine& machine) {
+  if (read.sessions || read.leases || read.lease || !machine.store().history().keeps_history()) {
+    return std::nullopt;
+  }
+  const Revision oldest =
+      read.range ? OldestNeeded(*read.range, machine.revision()) : machine.revision();
+  return read.transaction ? OldestNeeded(*read.transaction, oldest) : oldest;
 }
 
 Refusal TooLarge(std::string text) {
@@ -51,43 +70,67 @@ Refusal TooLarge(std::string text) {
 }
 
 // Takes what `read` asks for from the state, or says why it cannot be had.
-std::optional<kv::CommandError> Carry(const Read& read, const kv::Machine& machine,
-                                      ReadResult* result) {
+kv::Task<std::optional<kv::CommandError>> Carry(const Read& read, const kv::Machine& machine,
+                                                kv::Work& work, ReadResult* result) {
+  const kv::Store& store = machine.store();
+  std::optional<kv::CommandError> error;
+  work.CountItem();
   if (read.auth) {
-    return machine.auth().Read(*read.auth, &result->auth);
+    co_return machine.auth().Read(*read.auth, &result->auth);
   }
   if (read.range) {
-    auto range = machine.Read(*read.range);
-    if (const auto* error = std::get_if<kv::CommandError>(&range)) {
-      return *error;
+    error = store.Refuses(*read.range, work.revision());
+    if (!error) {
+      co_await kv::Select(store.history(), *read.range, work, &result->range);
     }
-    result->range = std::get<kv::RangeResult>(std::move(range));
   } else if (read.transaction) {
-    auto transaction = machine.Read(*read.transaction);
-    if (const auto* error = std::get_if<kv::CommandError>(&transaction)) {
-      return *error;
-    }
-    result->transaction = std::get<kv::TransactionResult>(std::move(transaction));
+    const kv::TransactionView transaction(*read.transaction);
+    error = co_await store.Read(transaction, work, &result->transaction);
   } else if (read.sessions) {
     result->sessions = machine.ListSessions();
+    work.Spend(result->sessions.size());
   } else if (read.leases) {
-    result->leases = machine.ListLeases();
+    co_await store.leases().List(work, &result->leases);
   } else if (read.lease) {
-    if (std::optional<kv::LeaseInfo> lease = machine.FindLease(*read.lease)) {
-      if (read.without_keys) {
-        lease->keys.clear();
-      }
-      result->leases.push_back(*std::move(lease));
-    }
+    co_await store.leases().Describe(*read.lease, !read.without_keys, work, &result->leases);
   }
   result->keys.reserve(read.keys.size());
   for (const std::string& key : read.keys) {
-    result->keys.push_back(machine.Find(key));
+    work.Spend(1);
+    store.Find(key, work, &result->keys.emplace_back());
   }
-  return std::nullopt;
+  co_await work.Load();
+  co_return error;
 }
 
 }  // namespace
+
+// Its task refers to the request, and must not be resumed once that is answered.
+struct WaitingReads::Running {
+  Running(ValueLoads* loads, const kv::Machine& machine, const kv::Work::Limits& limits,
+          RequestId id)
+      : work(loads, machine.store().history(), machine.revision(), limits, id) {}
+
+  bool IsOvertakenBy(Revision compacted) const { return !oldest || compacted > *oldest; }
+
+  ValueLoads::Work work;
+  ReadResult result;
+  kv::Task<std::optional<kv::CommandError>> task;
+  std::optional<Revision> oldest;  // OldestNeeded()
+  bool holds_back = false;         // an entry that would overtake it
+  bool has_paused = false;         // at the end of a slice
+};
+
+WaitingReads::WaitingReads(std::uint64_t response_bytes_max, const kv::Work::Limits& limits,
+                           ReadBudget budget, ValueLoads* loads)
+    : response_bytes_max_(response_bytes_max),
+      limits_(limits),
+      budget_(std::move(budget)),
+      loads_(loads),
+      short_slice_(limits.slice),
+      long_slice_(limits.slice) {}
+
+WaitingReads::~WaitingReads() = default;
 
 std::uint64_t PayloadOf(const ReadResult& result) {
   std::uint64_t bytes = kv::PayloadOf(result.range.found) + kv::PayloadOf(result.transaction);
@@ -187,36 +230,101 @@ void WaitingReads::Learned(const raft::NodeEffects& from_node, NodeId leader, Re
   }
 }
 
-void WaitingReads::ValuesRead(ValuesLoaded loaded, const Requests& requests) {
-  const RequestId id{loaded.wanted.owner};
+void WaitingReads::ValuesRead(RequestId id, const Requests& requests) {
   if (!requests.Holds(id)) {
-    loads_.Release(id.value);
+    Take(id);
     budget_.Release(id);
-  }
-  if (loads_.Loaded(std::move(loaded))) {
-    loaded_.push_back(id);
+  } else if (!running_.at(id)->work.is_loading()) {
+    ready_.push_back(id);
   }
 }
 
 void WaitingReads::Answer(const kv::Machine& machine, ClusterTime now, Requests& requests) {
-  for (const RequestId id : std::exchange(loaded_, {})) {
-    Serve(id, machine, now, requests);
+  if (!machine.is_applying() && !between_entries_.empty()) {
+    ready_.insert(ready_.begin(), between_entries_.begin(), between_entries_.end());
+    between_entries_.clear();
   }
-  while (const std::optional<RequestId> id = budget_.Next(requests)) {
-    Serve(*id, machine, now, requests);
+  while (short_slice_.left() > 0) {
+    RequestId id;
+    if (!ready_.empty()) {
+      id = ready_.front();
+      ready_.pop_front();
+    } else if (const std::optional<RequestId> admitted = budget_.Next(requests)) {
+      id = *admitted;
+    } else if (!confirmed_.empty() && confirmed_.begin()->first <= machine.applied_index()) {
+      id = confirmed_.begin()->second;
+      confirmed_.erase(confirmed_.begin());
+    } else {
+      break;
+    }
+    Serve(id, machine, now, requests, short_slice_);
   }
-  while (!confirmed_.empty() && confirmed_.begin()->first <= machine.applied_index()) {
-    const RequestId id = confirmed_.begin()->second;
-    confirmed_.erase(confirmed_.begin());
-    Serve(id, machine, now, requests);
+  while (long_slice_.left() > 0 && !long_.empty()) {
+    const RequestId id = long_.front();
+    long_.pop_front();
+    Serve(id, machine, now, requests, long_slice_);
   }
 }
 
+bool WaitingReads::HasWork(const kv::Machine& machine) const {
+  // After a full slice, or a long read that has released its memory, a read may be admitted.
+  const bool may_admit = budget_.has_waiting() &&
+                         (short_slice_.left() == 0 || long_slice_.left() < long_slice_.units());
+  return !ready_.empty() || !long_.empty() || may_admit ||
+         (!confirmed_.empty() && confirmed_.begin()->first <= machine.applied_index());
+}
+
+kv::Effort WaitingReads::RenewSlices() {
+  kv::Effort effort = short_slice_.Renew();
+  return effort += long_slice_.Renew();
+}
+
+bool WaitingReads::HoldsBack(Revision compacts_to, const Requests& requests) const {
+  if (without_history_ == 0 && compacts_to == Revision()) {
+    return false;
+  }
+  return std::any_of(running_.begin(), running_.end(), [&](const auto& each) {
+    return each.second->holds_back && each.second->IsOvertakenBy(compacts_to) &&
+           requests.Holds(each.first);
+  });
+}
+
+void WaitingReads::Overtake(Revision compacted, Requests& requests) {
+  if (without_history_ == 0 && compacted == Revision()) {
+    return;
+  }
+  std::set<RequestId> overtaken;
+  for (const auto& [id, running] : running_) {
+    if (running->IsOvertakenBy(compacted)) {
+      overtaken.insert(id);
+    }
+  }
+  for (std::deque<RequestId>* queue : {&ready_, &long_}) {
+    std::erase_if(*queue, [&overtaken](RequestId id) { return overtaken.contains(id); });
+  }
+  for (const RequestId id : overtaken) {
+    Take(id);
+    ready_.push_back(id);
+    if (AwaitsRead* const awaited = requests.FindRead(id)) {
+      awaited->was_overtaken = true;
+    }
+  }
+}
+
+std::unique_ptr<WaitingReads::Running> WaitingReads::Take(RequestId id) {
+  auto found = running_.extract(id);
+  if (found.empty()) {
+    return nullptr;
+  }
+  without_history_ -= found.mapped()->oldest ? 0U : 1U;
+  return std::move(found.mapped());
+}
+
 void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime now,
-                         Requests& requests) {
+                         Requests& requests, Slice& slice) {
+  std::unique_ptr<Running> running = Take(id);
   const AwaitsRead* const awaited = requests.FindRead(id);
   if (awaited == nullptr) {
-    loads_.Release(id.value);
     budget_.Release(id);
     return;
   }
@@ -224,56 +332,85 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     resumed_.push_back(id);
     return;
   }
-  if (const auto denial = machine.Authorize(awaited->credentials).Check(awaited->read)) {
-    return Finish(id, kv::CommandResult(*denial), requests);
+  if (running != nullptr) {
+    running->work.Resume(limits_.slice);
+  } else {
+    const std::optional<Revision> oldest = OldestNeeded(awaited->read, machine);
+    if (!oldest && machine.is_applying()) {
+      between_entries_.push_back(id);
+      return;
+    }
+    if (const auto denial = machine.Authorize(awaited->credentials).Check(awaited->read)) {
+      return Finish(id, kv::CommandResult(*denial), requests);
+    }
+    running = std::make_unique<Running>(loads_, machine, limits_, id);
+    running->oldest = oldest;
+    running->holds_back = awaited->was_overtaken;
+    running->result.revision = machine.revision();
+    running->result.path = awaited->path;
+    running->task = Carry(awaited->read, machine, running->work, &running->result);
   }
-  if (!machine.cache().has_all() && !HasValues(id, *awaited, machine, requests)) {
-    return;
+  running->result.now = now;
+  const bool goes_on = Admit(id, *awaited, *running, requests);
+  slice.Use(running->work.TakeEffort());
+  if (goes_on) {
+    Settle(id, *awaited, std::move(running), requests);
   }
-  loads_.Release(id.value);
-  ReadResult result{.revision = machine.revision(), .keys = {}, .path = awaited->path};
-  result.now = now;
-  if (const auto error = Carry(awaited->read, machine, &result)) {
+}
+
+bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& running,
+                         Requests& requests) {
+  // Values that are only compared or sorted are not in the response.
+  const std::uint64_t bytes_max = std::max(response_bytes_max_, kv::kReplyBytesMax);
+  kv::Work& work = running.work;
+  while (work.state() == kv::Work::State::kReserving || work.is_loading()) {
+    if (work.bytes() > bytes_max) {
+      Finish(id,
+             TooLarge("the request returns, compares or sorts more than " +
+                      std::to_string(bytes_max) + " bytes: use a limit or a smaller range"),
+             requests);
+      return false;
+    }
+    if (!budget_.Admit(id, awaited.client, work.bytes())) {
+      return false;
+    }
+    if (work.is_loading()) {
+      break;
+    }
+    work.Resume(limits_.slice);
+  }
+  return true;
+}
+
+void WaitingReads::Settle(RequestId id, const AwaitsRead& awaited, std::unique_ptr<Running> running,
+                          Requests& requests) {
+  if (!running->task.is_done()) {
+    if (running->work.is_loading()) {
+      running->work.RequestValues();
+    } else {
+      const std::size_t turn =
+          std::exchange(running->has_paused, true) ? kLongReadsAtOnce - 1 : long_.size();
+      long_.insert(long_.begin() + static_cast<std::ptrdiff_t>(std::min(turn, long_.size())), id);
+    }
+    without_history_ += running->oldest ? 0U : 1U;
+    running_.emplace(id, std::move(running));
+  } else if (const std::optional<kv::CommandError> error = running->task.Take()) {
     Finish(id, kv::CommandResult(*error), requests);
-  } else if (const std::uint64_t bytes = PayloadOf(result); bytes > response_bytes_max_) {
+  } else if (const std::uint64_t bytes = running->work.bytes(); bytes > response_bytes_max_) {
     Finish(id,
            TooLarge("the answer would have " + std::to_string(bytes) + " bytes; one has at most " +
                     std::to_string(response_bytes_max_)),
            requests);
-  } else if (budget_.Admit(id, awaited->client, bytes)) {
-    if (awaited->client != 0 && budget_.Holds(id)) {
-      requests.Answer(id, std::move(result), /*is_counted=*/true);
+  } else if (budget_.Admit(id, awaited.client, bytes)) {
+    if (awaited.client != 0 && budget_.Holds(id)) {
+      requests.Answer(id, std::move(running->result), /*is_counted=*/true);
     } else {
-      Finish(id, std::move(result), requests);
+      Finish(id, std::move(running->result), requests);
     }
   }
 }
 
-bool WaitingReads::HasValues(RequestId id, const AwaitsRead& awaited, const kv::Machine& machine,
-                             Requests& requests) {
-  // Values that are only compared or sorted are not in the response.
-  const std::uint64_t bytes_max =
-      std::max(awaited.read.transaction ? 0 : response_bytes_max_, kv::kReplyBytesMax);
-  kv::ValueSet& values = loads_.Begin(id.value, machine, bytes_max);
-  RequireValues(awaited.read, machine.store(), values);
-  if (values.is_complete()) {
-    return true;
-  }
-  if (values.is_too_large()) {
-    Finish(id,
-           TooLarge("the request returns, compares or sorts more than " +
-                    std::to_string(bytes_max) + " bytes of values: use a limit or a smaller range"),
-           requests);
-  } else if (budget_.Admit(id, awaited.client, values.bytes())) {
-    loads_.Load(id.value);
-  } else {
-    loads_.Release(id.value);
-  }
-  return false;
-}
-
 void WaitingReads::Finish(RequestId id, decltype(Reply::result) result, Requests& requests) {
-  loads_.Release(id.value);
   budget_.Release(id);
   requests.Answer(id, std::move(result));
 }

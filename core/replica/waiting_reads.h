@@ -1,11 +1,18 @@
 // Reads that wait for their answer: first to learn from which index on the applied state may answer
 // them, then until that index is applied, then for memory and for their values.
+//
+// A read of keys sees the revision at which it starts, however long it takes, and entries are applied meanwhile. An
+// entry that removes what a read needs overtakes it: a compaction past its revision, or any entry if it reads what has
+// no history. The read then starts over, and the next such entry waits for it.
 
 #ifndef LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 #define LOCKSTEP_CORE_REPLICA_WAITING_READS_H_
 
 #include <cstddef>
+#include <cstdint>
+#include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -13,6 +20,7 @@
 #include "core/raft/node.h"
 #include "core/replica/read_budget.h"
 #include "core/replica/requests.h"
+#include "core/replica/slice.h"
 #include "core/replica/value_loads.h"
 #include "core/request.h"
 #include "core/types.h"
@@ -22,8 +30,11 @@ namespace lockstep {
 class WaitingReads {
  public:
   // A response has at most `response_bytes_max` of keys and values. `loads` must outlive this.
-  WaitingReads(std::uint64_t response_bytes_max, ReadBudget budget, ValueLoads* loads)
-      : response_bytes_max_(response_bytes_max), budget_(std::move(budget)), loads_(*loads) {}
+  WaitingReads(std::uint64_t response_bytes_max, const kv::Work::Limits& limits, ReadBudget budget,
+               ValueLoads* loads);
+  WaitingReads(const WaitingReads&) = delete;
+  WaitingReads& operator=(const WaitingReads&) = delete;
+  ~WaitingReads();
 
   // Begins the read that `request` asks for, and accepts or refuses the request.
   // Without `applied`, the local state may answer only once a leader has confirmed it.
@@ -45,27 +56,56 @@ class WaitingReads {
 
   // Answers the reads whose index is applied. `now` is about the cluster's time.
   void Answer(const kv::Machine& machine, ClusterTime now, Requests& requests);
+  // Whether it would do more in the next slice.
+  bool HasWork(const kv::Machine& machine) const;
+  kv::Effort RenewSlices();
 
-  // To be followed by Answer().
-  void ValuesRead(ValuesLoaded loaded, const Requests& requests);
+  bool has_running() const { return !running_.empty(); }
+  // Whether a read holds back the next entry. `compacts_to` is 0 unless that is a compaction.
+  bool HoldsBack(Revision compacts_to, const Requests& requests) const;
+  // To be called with 0 before each entry, with the compacted revision after each compaction, and with the highest
+  // possible one before the machine is replaced.
+  void Overtake(Revision compacted, Requests& requests);
+
+  // Some of the read's values were loaded. To be followed by Answer().
+  void ValuesRead(RequestId id, const Requests& requests);
   void ResponseTaken(RequestId id) { budget_.Release(id); }
   const ReadBudget& budget() const { return budget_; }
 
-  std::size_t size() const { return confirmed_.size() + leaderless_.size() + resumed_.size(); }
+  std::size_t size() const {
+    return confirmed_.size() + leaderless_.size() + resumed_.size() + running_.size() +
+           ready_.size() + between_entries_.size();
+  }
 
  private:
+  struct Running;
+
   void LostLeader(RequestId id, NodeId leader, Requests& requests);
-  // Answers the read, unless it must wait for memory or for values.
-  void Serve(RequestId id, const kv::Machine& machine, ClusterTime now, Requests& requests);
-  // Whether its values are in memory. If not, it waits or is refused.
-  bool HasValues(RequestId id, const AwaitsRead& awaited, const kv::Machine& machine,
-                 Requests& requests);
+  // Starts or resumes the read, and answers it unless it must wait.
+  void Serve(RequestId id, const kv::Machine& machine, ClusterTime now, Requests& requests,
+             Slice& slice);
+  // Gets the memory that a read which has just paused asks for. False if it was refused, or is to start over once
+  // there is memory.
+  bool Admit(RequestId id, const AwaitsRead& awaited, Running& running, Requests& requests);
+  // Answers it, or keeps it for what it waits for.
+  void Settle(RequestId id, const AwaitsRead& awaited, std::unique_ptr<Running> running,
+              Requests& requests);
+  // Null if it is not running.
+  std::unique_ptr<Running> Take(RequestId id);
   void Finish(RequestId id, decltype(Reply::result) result, Requests& requests);
 
   std::uint64_t response_bytes_max_;
+  kv::Work::Limits limits_;
   ReadBudget budget_;
-  ValueLoads& loads_;
-  std::vector<RequestId> loaded_;
+  ValueLoads* loads_;
+  // Long reads have a slice of their own, so that they do not delay short ones.
+  Slice short_slice_;
+  Slice long_slice_;
+  std::map<RequestId, std::unique_ptr<Running>> running_;  // started, and paused
+  std::size_t without_history_ = 0;         // of them, those that any entry overtakes
+  std::deque<RequestId> ready_;             // have their values, or start over
+  std::deque<RequestId> long_;              // have used up a slice
+  std::vector<RequestId> between_entries_;  // need a machine that is not in the middle of one
   std::vector<RequestId> leaderless_;
   std::vector<RequestId> resumed_;
   std::multimap<Index, RequestId> confirmed_;  // by the index that must be applied first

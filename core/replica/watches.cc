@@ -1,11 +1,10 @@
 #include "core/replica/watches.h"
 
 #include <algorithm>
+#include <memory>
 #include <optional>
-#include <span>
 #include <string_view>
 
-#include "core/kv/payload.h"
 #include "core/kv/versions.h"
 
 namespace lockstep {
@@ -32,29 +31,34 @@ const Version* PreviousOf(const Version& change, const kv::History& history, boo
   return with_previous ? history.Before(change) : nullptr;
 }
 
-// Null if a value is not in memory.
-std::shared_ptr<const WatchEvent> EventOf(const Version& change, const kv::History& history,
-                                          bool with_previous) {
-  const Version* const before = PreviousOf(change, history, with_previous);
-  if (!change.has_value() || (before != nullptr && !before->has_value())) {
-    return nullptr;
-  }
+// The size of its values that are not in memory.
+std::uint64_t MissingBytesOf(const Version& change, const Version* before) {
+  return (change.has_value() ? 0 : change.value_size()) +
+         (before == nullptr || before->has_value() ? 0 : before->value_size());
+}
+
+// It has its values after Work::Load().
+std::shared_ptr<const WatchEvent> EventOf(const Version& change, const Version* before,
+                                          kv::Work& work) {
+  work.Spend(1);
   auto event = std::make_shared<WatchEvent>();
   event->is_delete = change.is_delete();
   if (event->is_delete) {
     event->key_value.key = change.key->key();
     event->key_value.mod_revision = change.revision();
   } else {
-    event->key_value = change.ToKeyValue();
+    work.Fill(change, &event->key_value);
   }
   if (before != nullptr) {
-    event->previous = before->ToKeyValue();
+    work.Fill(*before, &event->previous.emplace());
   }
   return event;
 }
 
-std::uint64_t PayloadOf(const WatchEvent& event) {
-  return kAnswerBytes + kv::PayloadOf(event.key_value) + kv::PayloadOf(event.previous);
+std::uint64_t PayloadOf(const Version& change, const Version* before) {
+  const std::uint64_t key_bytes = change.key->key().size();
+  return kAnswerBytes + key_bytes + change.value_size() +
+         (before == nullptr ? 0 : key_bytes + before->value_size());
 }
 
 }  // namespace
@@ -64,20 +68,40 @@ struct Watches::News {
   Revision first;
   std::vector<std::shared_ptr<const WatchEvent>> events;
   std::uint64_t payload = 0;
-
   bool lacks_values = false;
-
-  void Add(const Version& change, const std::shared_ptr<const WatchEvent>& event) {
-    if (first == Revision()) {
-      first = change.revision();
-    }
-    lacks_values = lacks_values || event == nullptr;
-    if (!lacks_values) {
-      events.push_back(event);
-      payload += PayloadOf(*event);
-    }
-  }
+  bool falls_behind = false;  // and reads the events itself
 };
+
+// A fan-out, or the next response of a watch that is behind. It covers the revisions up to that of its work.
+struct Watches::Job {
+  Job(ValueLoads* loads, const kv::Machine& machine, const kv::Work::Limits& limits,
+      const Slice& slice, Instant start)
+      : work(loads, machine.store().history(), machine.revision(),
+             {.slice = slice.left(), .load_bytes = limits.load_bytes}),
+        now(start) {}
+
+  ValueLoads::Work work;
+  kv::Task<> task;
+  Instant now;
+  Watch* watch = nullptr;
+  Revision next;  // the first revision that is left for the watch's next response
+};
+
+Watches::Watches(Duration progress_interval, const WatchLimits& limits,
+                 const kv::Work::Limits& work_limits, ValueLoads* loads)
+    : progress_interval_(progress_interval),
+      limits_(limits),
+      work_limits_(work_limits),
+      loads_(loads),
+      live_slice_(work_limits.slice),
+      behind_slice_(work_limits.slice) {}
+
+Watches::~Watches() = default;
+
+kv::Effort Watches::RenewSlices() {
+  kv::Effort effort = live_slice_.Renew();
+  return effort += behind_slice_.Renew();
+}
 
 void Watches::Say(Stream& stream, decltype(WatchAnswer::said) said, std::uint64_t payload) {
   const std::uint64_t bytes = kAnswerBytes + payload;
@@ -96,6 +120,10 @@ void Watches::Request(WatchStreamId id, const WatchRequest& request, const kv::M
     Create(stream, *create, machine, now);
   } else if (const auto* cancel = std::get_if<CancelWatch>(&request)) {
     Cancel(stream, cancel->id);
+  } else if (is_fanning_out()) {
+    if (stream.progress_requests++ == 0) {
+      awaiting_progress_.push_back(id);
+    }
   } else {
     TellProgress(stream, machine.revision());
   }
@@ -200,6 +228,9 @@ void Watches::Erase(Watch& watch) {
   if (watch.state == Watch::State::kLive) {
     RemoveFromIndex(watch);
   }
+  if (reading_ != nullptr && reading_->watch == &watch) {
+    reading_.reset();
+  }
   awaiting_values_.erase(watch.number);
   watch.stream->watches.erase(watch.id);
   watches_.erase(watch.number);
@@ -279,6 +310,8 @@ void Watches::FallBehind(Watch& watch, Revision next) {
 }
 
 void Watches::Installed(const kv::Machine& machine) {
+  fan_out_.reset();
+  AbandonReading();
   if (machine.revision() <= told_) {
     return;
   }
@@ -293,20 +326,19 @@ void Watches::Installed(const kv::Machine& machine) {
 
 void Watches::Proceed(const kv::Machine& machine, Instant now) {
   keeps_history_ = machine.store().history().keeps_history();
-  if (machine.revision() > told_) {
-    if (!by_key_.empty() || !by_range_.empty()) {
-      TellLive(machine, now);
-    }
-    told_ = machine.revision();
+  // Compaction is about to remove what it refers to.
+  if (reading_ != nullptr && machine.store().history().compacted() != compacted_ &&
+      machine.store().history().compacted() >= reading_->watch->next) {
+    AbandonReading();
+  }
+  if (!FanOut(machine, now)) {
+    return;
   }
   if (std::exchange(auth_, machine.auth().state()) != machine.auth().state()) {
     CancelDenied(machine);
   }
-  if (!behind_.empty() && keeps_history_) {
+  if (keeps_history_) {
     ReadOn(machine, now);
-  }
-  if (!loads_.IsLoading(ValueLoads::kWatches)) {
-    loads_.Release(ValueLoads::kWatches);
   }
   if (const Revision compacted = machine.store().history().compacted();
       std::exchange(compacted_, compacted) != compacted && next_progress_ != Instant::Never()) {
@@ -317,54 +349,140 @@ void Watches::Proceed(const kv::Machine& machine, Instant now) {
   }
 }
 
-void Watches::TellLive(const kv::Machine& machine, Instant now) {
-  const kv::History& history = machine.store().history();
+bool Watches::FanOut(const kv::Machine& machine, Instant now) {
+  if (fan_out_ != nullptr) {
+    if (live_slice_.left() > 0) {
+      fan_out_->now = now;
+      fan_out_->work.Resume(live_slice_.left());
+    }
+  } else if (machine.revision() > told_ && (!by_key_.empty() || !by_range_.empty())) {
+    fan_out_ = std::make_unique<Job>(loads_, machine, work_limits_, live_slice_, now);
+    fan_out_->task = TellLive(machine.store().history(), *fan_out_);
+  }
+  if (fan_out_ != nullptr) {
+    live_slice_.Use(fan_out_->work.TakeEffort());
+    if (!fan_out_->task.is_done()) {
+      return false;
+    }
+    std::exchange(fan_out_, nullptr)->task.Take();
+  }
+  told_ = std::max(told_, machine.revision());
+  for (const WatchStreamId id : std::exchange(awaiting_progress_, {})) {
+    const auto found = streams_.find(id);
+    for (; found != streams_.end() && found->second.progress_requests > 0;
+         --found->second.progress_requests) {
+      TellProgress(found->second, machine.revision());
+    }
+  }
+  return true;
+}
+
+// Watches may be created and canceled while it pauses, so it keeps only their numbers.
+kv::Task<> Watches::TellLive(const kv::History& history, Job& job) {
+  kv::Work& work = job.work;
   std::map<std::uint64_t, News> news;  // by the watches' numbers
-  for (const Version* change = history.ChangeFrom({told_.Next(), 0}); change != nullptr;
+  std::vector<std::uint64_t> concerned;
+  for (const Version* change = history.ChangeFrom({told_.Next(), 0});
+       change != nullptr && change->revision() <= work.revision();
        change = Versions::Next(change)) {
-    std::shared_ptr<const WatchEvent> plain;
-    std::shared_ptr<const WatchEvent> with_previous;
-    const auto tell = [&](const Watch* watch) {
-      if (change->revision() < watch->next || !IsOfInterest(*change, watch->asked)) {
-        return;
+    co_await work.Pause();
+    work.CountItem();
+    concerned.clear();
+    const auto add = [&](const Watch* watch) {
+      if (change->revision() >= watch->next && IsOfInterest(*change, watch->asked)) {
+        concerned.push_back(watch->number);
       }
-      auto& event = watch->asked.with_previous ? with_previous : plain;
-      if (event == nullptr) {
-        event = EventOf(*change, history, watch->asked.with_previous);
-      }
-      news[watch->number].Add(*change, event);
     };
     const std::string_view key = change->key->key();
     if (!by_key_.empty()) {
       for (auto at = by_key_.lower_bound(std::pair(std::string(key), std::uint64_t{0}));
            at != by_key_.end() && at->first.first == key; ++at) {
-        tell(at->second);
+        add(at->second);
       }
     }
-    by_range_.ForEach(key, tell);
-  }
-  for (auto& [number, found] : news) {
-    Watch& watch = *watches_.at(number);
-    if (found.lacks_values) {
-      awaiting_values_.insert(number);
+    by_range_.ForEach(key, add);
+
+    std::shared_ptr<const WatchEvent> plain;
+    std::shared_ptr<const WatchEvent> with_previous;
+    for (const std::uint64_t number : concerned) {
+      co_await work.Pause();
+      work.CountItem();
+      const auto watch = watches_.find(number);
+      if (watch == watches_.end()) {
+        continue;
+      }
+      const bool wants_previous = watch->second->asked.with_previous;
+      News& found = news.try_emplace(number, News{change->revision(), {}}).first->second;
+      const Version* const before = PreviousOf(*change, history, wants_previous);
+      found.lacks_values = found.lacks_values || MissingBytesOf(*change, before) > 0;
+      found.falls_behind = found.falls_behind || found.lacks_values ||
+                           watch->second->stream->on_the_way >= limits_.unread_bytes_max;
+      if (!found.falls_behind) {
+        auto& event = wants_previous ? with_previous : plain;
+        if (event == nullptr) {
+          event = EventOf(*change, before, work);
+        }
+        found.events.push_back(event);
+        found.payload += PayloadOf(*change, before);
+      }
     }
-    if (found.lacks_values || watch.stream->on_the_way >= limits_.unread_bytes_max) {
-      RemoveFromIndex(watch);
-      FallBehind(watch, found.first);
-      continue;
-    }
-    watch.told_at = now;
-    watch.resumes = found.events.back()->key_value.mod_revision.Next();
-    Say(*watch.stream, WatchEvents{watch.id, machine.revision(), std::move(found.events)},
-        found.payload);
   }
+  for (; !news.empty(); news.erase(news.begin())) {
+    co_await work.Pause();
+    work.CountItem();
+    if (const auto watch = watches_.find(news.begin()->first); watch != watches_.end()) {
+      Tell(*watch->second, news.begin()->second, job);
+    }
+  }
+  co_return {};
+}
+
+void Watches::Tell(Watch& watch, News& news, const Job& job) {
+  if (news.lacks_values) {
+    awaiting_values_.insert(watch.number);
+  }
+  if (news.falls_behind || watch.stream->on_the_way >= limits_.unread_bytes_max) {
+    RemoveFromIndex(watch);
+    FallBehind(watch, news.first);
+    return;
+  }
+  watch.told_at = job.now;
+  watch.next = job.work.revision().Next();  // a snapshot may end the fan-out before told_ is set
+  watch.resumes = news.events.back()->key_value.mod_revision.Next();
+  Say(*watch.stream, WatchEvents{watch.id, job.work.revision(), std::move(news.events)},
+      news.payload);
 }
 
 void Watches::ReadOn(const kv::Machine& machine, Instant now) {
-  std::size_t looked_at = 0;
-  for (std::size_t left = behind_.size();
-       left > 0 && looked_at < limits_.versions_at_once && !loads_.IsLoading(ValueLoads::kWatches);
-       --left) {
+  for (std::size_t left = behind_.size() + 1; behind_slice_.left() > 0;) {
+    if (reading_ != nullptr) {
+      if (reading_->work.is_loading()) {
+        return;
+      }
+      reading_->now = now;
+      reading_->work.Resume(behind_slice_.left());
+    } else if (Watch* const watch = left-- > 0 ? NextBehind() : nullptr) {
+      reading_ = std::make_unique<Job>(loads_, machine, work_limits_, behind_slice_, now);
+      reading_->watch = watch;
+      reading_->task = ReadOn(*watch, machine, *reading_);
+    } else {
+      return;
+    }
+    behind_slice_.Use(reading_->work.TakeEffort());
+    if (!reading_->task.is_done()) {
+      reading_->work.RequestValues();
+      return;
+    }
+    reading_->task.Take();
+    if (reading_->watch->state == Watch::State::kBehind) {
+      behind_.push_back(reading_->watch->number);
+    }
+    reading_.reset();
+  }
+}
+
+Watches::Watch* Watches::NextBehind() {
+  while (!behind_.empty()) {
     const std::uint64_t number = behind_.front();
     behind_.pop_front();
     const auto found = watches_.find(number);
@@ -372,79 +490,99 @@ void Watches::ReadOn(const kv::Machine& machine, Instant now) {
       continue;  // canceled since
     }
     Watch& watch = *found->second;
-    if (watch.stream->on_the_way >= limits_.unread_bytes_max) {
-      watch.stream->waiting.push_back(number);
-      continue;
+    if (watch.stream->on_the_way < limits_.unread_bytes_max) {
+      return &watch;
     }
-    const Revision next = watch.next;
-    looked_at += ReadOn(watch, machine, now);
-    if (watch.state == Watch::State::kBehind) {
-      // One that could not even start keeps its turn: the values that are loaded are its own.
-      behind_.insert(watch.next == next ? behind_.begin() : behind_.end(), number);
-    }
+    watch.stream->waiting.push_back(number);
+  }
+  return nullptr;
+}
+
+void Watches::AbandonReading() {
+  if (reading_ != nullptr) {
+    behind_.push_front(reading_->watch->number);
+    reading_.reset();
   }
 }
 
-std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant now) {
-  const kv::History& history = machine.store().history();
-  if (watch.next < history.compacted()) {
-    Forget(watch, machine.revision(), history.compacted());
-    return 1;
-  }
-  const bool with_previous = watch.asked.with_previous;
-  std::vector<const Version*> changes;
-  std::uint64_t payload = 0;
+kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job& job,
+                            std::vector<const Version*>* changes) const {
+  const kv::KeyRange& keys = watch.asked.keys;
+  const std::optional<std::vector<const Version*>> of_key =
+      keys.end.empty() ? history.ChangesOf(keys.key, watch.next, limits_.versions_at_once)
+                       : std::nullopt;
   std::size_t looked_at = 0;
-  // The first change that is left for the next time. A revision is told as a whole.
-  const Version* left = nullptr;
-  Revision last;
-  const auto take = [&](const Version& change) {
+  const auto next_of_key = [&] {
+    return looked_at < of_key->size() ? (*of_key)[looked_at] : nullptr;
+  };
+  job.next = std::max(watch.next, job.work.revision().Next());
+  const Version* change = of_key                  ? next_of_key()
+                          : watch.next < job.next ? history.ChangeFrom({watch.next, 0})
+                                                  : nullptr;
+  std::uint64_t payload = 0;
+  std::size_t earlier_changes = 0;  // of revisions before the last
+  std::uint64_t missing = 0;        // in the last
+  for (Revision last; change != nullptr && change->revision() <= job.work.revision();) {
     const bool is_enough =
         looked_at >= limits_.versions_at_once || payload >= limits_.event_bytes_max;
-    if (is_enough && change.revision() != last) {
-      left = &change;
-      return false;
+    if (is_enough && change->revision() != last) {
+      job.next = change->revision();
+      break;
     }
-    last = change.revision();
+    co_await job.work.Pause();
+    job.work.CountItem();
+    if (std::exchange(last, change->revision()) != change->revision()) {
+      earlier_changes = changes->size();
+      missing = 0;
+    }
     ++looked_at;
-    if (IsIn(change.key->key(), watch.asked.keys) && IsOfInterest(change, watch.asked)) {
-      changes.push_back(&change);
-      payload += kAnswerBytes;
-      for (const Version* each : {&change, PreviousOf(change, history, with_previous)}) {
-        payload += each == nullptr ? 0 : each->key->key().size() + each->value_size();
-      }
+    if (IsIn(change->key->key(), keys) && IsOfInterest(*change, watch.asked)) {
+      const Version* const before = PreviousOf(*change, history, watch.asked.with_previous);
+      changes->push_back(change);
+      payload += PayloadOf(*change, before);
+      missing += MissingBytesOf(*change, before);
     }
-    return true;
-  };
-  const std::optional<std::vector<const Version*>> of_key =
-      watch.asked.keys.end.empty()
-          ? history.ChangesOf(watch.asked.keys.key, watch.next, limits_.versions_at_once)
-          : std::nullopt;
-  if (of_key) {
-    (void)std::all_of(of_key->begin(), of_key->end(),
-                      [&take](const Version* change) { return take(*change); });
-  } else if (watch.next <= machine.revision()) {
-    const Version* change = history.ChangeFrom({watch.next, 0});
-    while (change != nullptr && take(*change)) {
-      change = Versions::Next(change);
+    if (missing > limits_.revision_bytes_max) {
+      changes->resize(earlier_changes);
+      job.next = last;
+      break;
     }
+    change = of_key ? next_of_key() : Versions::Next(change);
   }
-  const std::optional<std::size_t> ready = CountReady(changes, with_previous, machine);
-  if (!ready.has_value()) {
-    Forget(watch, machine.revision(), changes.front()->revision().Next());
-    return looked_at + 1;
+  co_return {};
+}
+
+kv::Task<> Watches::ReadOn(Watch& watch, const kv::Machine& machine, Job& job) {
+  const kv::History& history = machine.store().history();
+  kv::Work& work = job.work;
+  work.CountItem();
+  if (watch.next < history.compacted()) {
+    Forget(watch, machine.revision(), history.compacted());
+    co_return {};
   }
-  if (*ready == 0 && !changes.empty()) {
-    return looked_at + 1;
+  std::vector<const Version*> changes;
+  co_await Collect(watch, history, job, &changes);
+  if (job.next == watch.next && job.next <= work.revision()) {
+    Forget(watch, machine.revision(),
+           job.next.Next());  // that revision has too many values to load
+    co_return {};
   }
-  left = *ready < changes.size() ? changes[*ready] : left;
   News news;
-  for (const Version* change : std::span(changes).first(*ready)) {
-    news.Add(*change, EventOf(*change, history, with_previous));
+  news.events.reserve(changes.size());
+  for (const Version* change : changes) {
+    co_await work.Pause();
+    work.CountItem();
+    const Version* const before = PreviousOf(*change, history, watch.asked.with_previous);
+    news.events.push_back(EventOf(*change, before, work));
+    news.payload += PayloadOf(*change, before);
   }
-  watch.next = left == nullptr ? std::max(watch.next, machine.revision().Next()) : left->revision();
+  co_await work.Load();
+  if (watch.stream->on_the_way >= limits_.unread_bytes_max) {
+    co_return {};  // other watches of the stream have filled it meanwhile
+  }
+  watch.next = job.next;
   if (!news.events.empty()) {
-    watch.told_at = now;
+    watch.told_at = job.now;
     watch.resumes = news.events.back()->key_value.mod_revision.Next();
     // There may be more to tell of later revisions.
     const Revision told = std::min(watch.next.Previous(), machine.revision());
@@ -453,35 +591,7 @@ std::size_t Watches::ReadOn(Watch& watch, const kv::Machine& machine, Instant no
   if (watch.next > machine.revision()) {
     AddToIndex(watch);
   }
-  return looked_at + 1;
-}
-
-std::optional<std::size_t> Watches::CountReady(const std::vector<const Version*>& changes,
-                                               bool with_previous, const kv::Machine& machine) {
-  if (machine.cache().has_all()) {
-    return changes.size();
-  }
-  kv::ValueSet& values = loads_.Begin(ValueLoads::kWatches, machine, limits_.revision_bytes_max);
-  std::size_t ready = 0;
-  for (std::size_t i = 0; i < changes.size(); ++i) {
-    values.Require(*changes[i]);
-    if (const Version* before = PreviousOf(*changes[i], machine.store().history(), with_previous)) {
-      values.Require(*before);
-    }
-    if (values.is_too_large()) {
-      if (changes[i]->revision() == changes.front()->revision()) {
-        return std::nullopt;
-      }
-      break;
-    }
-    const bool ends_revision =
-        i + 1 == changes.size() || changes[i + 1]->revision() != changes[i]->revision();
-    ready = ends_revision && values.is_complete() ? i + 1 : ready;
-  }
-  if (ready == 0 && !changes.empty()) {
-    loads_.Load(ValueLoads::kWatches);
-  }
-  return ready;
+  co_return {};
 }
 
 void Watches::Forget(Watch& watch, Revision revision, Revision compacted) {
@@ -524,9 +634,9 @@ std::optional<Revision> Watches::AwaitedRevision() const {
 }
 
 Instant Watches::next_deadline() const {
-  return behind_.empty() || !keeps_history_ || loads_.IsLoading(ValueLoads::kWatches)
-             ? next_progress_
-             : Instant{0};
+  const bool can_read_on =
+      keeps_history_ && (reading_ == nullptr ? !behind_.empty() : !reading_->work.is_loading());
+  return is_fanning_out() || can_read_on ? Instant{0} : next_progress_;
 }
 
 }  // namespace lockstep

@@ -2,7 +2,7 @@
 //
 // A watch is a place in the history of keys, and no queue. Those that were told all there is are found by
 // the keys that change; the others read on in the history, a little with each input, when their client
-// has room. So a slow client costs no memory, and nobody waits for it.
+// has room. So a slow client costs no memory, and nobody waits for it. Both happen in slices.
 
 #ifndef LOCKSTEP_CORE_REPLICA_WATCHES_H_
 #define LOCKSTEP_CORE_REPLICA_WATCHES_H_
@@ -20,6 +20,8 @@
 
 #include "core/kv/machine.h"
 #include "core/kv/range_index.h"
+#include "core/kv/task.h"
+#include "core/replica/slice.h"
 #include "core/replica/value_loads.h"
 #include "core/types.h"
 #include "core/watch.h"
@@ -31,8 +33,11 @@ class Watches {
   // A watch that asks for progress notifications gets one after `progress_interval` without an event,
   // and within a second when compaction passes the revision that it would resume from.
   // `loads` must outlive this.
-  Watches(Duration progress_interval, const WatchLimits& limits, ValueLoads* loads)
-      : progress_interval_(progress_interval), limits_(limits), loads_(*loads) {}
+  Watches(Duration progress_interval, const WatchLimits& limits,
+          const kv::Work::Limits& work_limits, ValueLoads* loads);
+  Watches(const Watches&) = delete;
+  Watches& operator=(const Watches&) = delete;
+  ~Watches();
 
   // A stream begins with its first request.
   void Request(WatchStreamId stream, const WatchRequest& request, const kv::Machine& machine,
@@ -46,6 +51,9 @@ class Watches {
 
   // Tells what has happened. To be called after each input, and after each entry that changes permissions.
   void Proceed(const kv::Machine& machine, Instant now);
+  // Whether the events of applied entries are still being handed to the watches. No entry may be applied meanwhile.
+  bool is_fanning_out() const { return fan_out_ != nullptr; }
+  kv::Effort RenewSlices();
   // `machine` took the place of another: a snapshot was installed.
   void Installed(const kv::Machine& machine);
 
@@ -80,10 +88,12 @@ class Watches {
     WatchStreamId id;
     std::map<WatchId, Watch*> watches;
     WatchId next_id = 0;
-    std::uint64_t on_the_way = 0;        // bytes that the client does not have yet
+    std::uint64_t progress_requests = 0;  // that wait for the end of a fan-out
+    std::uint64_t on_the_way = 0;         // bytes that the client does not have yet
     std::vector<std::uint64_t> waiting;  // watches that have more to read, once the client has room
   };
   struct News;
+  struct Job;
 
   void Create(Stream& stream, const CreateWatch& request, const kv::Machine& machine, Instant now);
   void Cancel(Stream& stream, WatchId id);
@@ -95,14 +105,19 @@ class Watches {
   void RemoveFromIndex(Watch& watch);
   void FallBehind(Watch& watch, Revision next);
 
-  void TellLive(const kv::Machine& machine, Instant now);
+  // False if it is not complete.
+  bool FanOut(const kv::Machine& machine, Instant now);
+  kv::Task<> TellLive(const kv::History& history, Job& job);
+  void Tell(Watch& watch, News& news, const Job& job);
   void ReadOn(const kv::Machine& machine, Instant now);
-  // Returns how many versions it looked at.
-  std::size_t ReadOn(Watch& watch, const kv::Machine& machine, Instant now);
-  // How many of the first changes can be told now, in whole revisions. Loads the values of the others. Nullopt if
-  // the first revision has too many.
-  std::optional<std::size_t> CountReady(const std::vector<const kv::Version*>& changes,
-                                        bool with_previous, const kv::Machine& machine);
+  // Takes the next watch that can read on out of the queue; null if there is none.
+  Watch* NextBehind();
+  // Of the changes from `watch.next` on, those for one response, in whole revisions. Sets `job.next`.
+  kv::Task<> Collect(const Watch& watch, const kv::History& history, Job& job,
+                     std::vector<const kv::Version*>* changes) const;
+  kv::Task<> ReadOn(Watch& watch, const kv::Machine& machine, Job& job);
+  // The watch that is reading on starts over.
+  void AbandonReading();
   void Forget(Watch& watch, Revision revision, Revision compacted);
   void TellOfSilence(Instant now);
 
@@ -110,7 +125,13 @@ class Watches {
 
   Duration progress_interval_;
   WatchLimits limits_;
-  ValueLoads& loads_;
+  kv::Work::Limits work_limits_;
+  ValueLoads* loads_;
+  Slice live_slice_;
+  Slice behind_slice_;
+  std::unique_ptr<Job> fan_out_;
+  std::unique_ptr<Job> reading_;  // of one watch that is behind
+  std::vector<WatchStreamId> awaiting_progress_;
   std::set<std::uint64_t> awaiting_values_;  // by number
   std::map<WatchStreamId, Stream> streams_;
   std::map<WatchStreamId, std::vector<WatchRequest>> held_;

@@ -246,6 +246,12 @@ const char* Name(Probe probe) {
       return "load overtaken by a compaction or a snapshot";
     case Probe::kApplyAwaitedValues:
       return "entry waited for values again";
+    case Probe::kEntryPaused:
+      return "step ended in the middle of an entry";
+    case Probe::kReadDuringEntry:
+      return "read answered in the middle of an entry";
+    case Probe::kReadOutlastedWrite:
+      return "keys written while a read ran";
     case Probe::kCleanStopUsed:
       return "start with a clean-stop record";
     case Probe::kTriedAlone:

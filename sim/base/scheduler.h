@@ -34,6 +34,7 @@ enum class EventKind : std::uint8_t {
   kLoadExecute,      // target: the node; payload: which of its loads reads state.db now
   kLoadReport,       // the same: which one its replica now gets
   kCallback,         // payload: a function that the scheduler holds
+  kWorkDone,         // target: the node that takes inputs again
 };
 
 // An event as plain data: what it means is up to whoever handles its kind.

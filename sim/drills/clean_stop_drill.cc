@@ -92,8 +92,7 @@ class CleanStopDrill {
     if (!replica) {
       machine_.Fail(error);
     }
-    for (std::optional<Index> last; last != replica->machine().applied_index();) {
-      last = replica->machine().applied_index();
+    while (replica->is_applying()) {
       replica->Advance(Instant());
       for (ValuesWanted& wanted : replica->TakeEffects().values_wanted) {
         absl::StatusOr<std::vector<Bytes>> values = files.store.state().LoadValues(wanted.rows);
@@ -102,7 +101,6 @@ class CleanStopDrill {
         }
         machine_.Check(values.status());
         replica->ValuesRead({std::move(wanted), *std::move(values)}, Instant());
-        last.reset();
       }
     }
     const Status after = replica->GetStatus(Instant());

@@ -39,6 +39,7 @@ LoneNode::LoneNode(ReplicaConfig config, storage::NodeStore store, Random random
   config.cache_bytes = ReplicaConfig().cache_bytes;
   config.backlog_bytes_max = ReplicaConfig().backlog_bytes_max;
   config.maintenance_interval = {};
+  config.slice_units = ReplicaConfig().slice_units;
   if (!stored.has_value()) {
     stored = store_.TakeStored();
   }

@@ -118,6 +118,7 @@ void SimNode::Crash() {
   state_result_ = {};
   loads_.clear();
   waiting_.clear();
+  is_working_ = false;
   deadline_ = Instant::Never();
   deadline_event_ = SimTime::Never();
   effects_wait_ = false;
@@ -217,6 +218,10 @@ void SimNode::Resume() {
     return;
   }
   Tell(&NodeListener::Resumed);
+  HandleWhatWaited();
+}
+
+void SimNode::HandleWhatWaited() {
   handles_what_waited_ = true;
   for (const std::function<void()>& work : std::exchange(waiting_, {})) {
     // What crashes on the way needs the rest no more.
@@ -234,7 +239,14 @@ void SimNode::Handle(const Event& event) {
   if (event.life != life_ || !running()) {
     return;
   }
-  if (paused()) {
+  if (event.kind == EventKind::kWorkDone) {
+    is_working_ = false;
+    if (!paused()) {
+      HandleWhatWaited();
+    }
+    return;
+  }
+  if (Waits()) {
     waiting_.push_back([this, event] { Handle(event); });
     return;
   }
@@ -270,7 +282,7 @@ void SimNode::Receive(const raft::Message& message) {
   if (!running()) {
     return;
   }
-  if (paused()) {
+  if (Waits()) {
     waiting_.push_back([this, message] { Receive(message); });
     return;
   }
@@ -306,7 +318,7 @@ void SimNode::Submit(Request request, std::optional<Duration> patience) {
   if (!running()) {
     return;
   }
-  if (paused()) {
+  if (Waits()) {
     waiting_.push_back([this, request, patience] { Submit(request, patience); });
     return;
   }
@@ -326,7 +338,7 @@ void SimNode::Watch(WatchStreamId stream, const WatchRequest& request) {
   if (!running()) {
     return;
   }
-  if (paused()) {
+  if (Waits()) {
     waiting_.push_back([this, stream, request] { Watch(stream, request); });
     return;
   }
@@ -338,7 +350,7 @@ void SimNode::WatchTaken(WatchStreamId stream, std::uint64_t bytes) {
   if (!running()) {
     return;
   }
-  if (paused()) {
+  if (Waits()) {
     waiting_.push_back([this, stream, bytes] { WatchTaken(stream, bytes); });
     return;
   }
@@ -349,7 +361,7 @@ void SimNode::EndWatch(WatchStreamId stream) {
   if (!running()) {
     return;
   }
-  if (paused()) {
+  if (Waits()) {
     waiting_.push_back([this, stream] { EndWatch(stream); });
     return;
   }
@@ -375,7 +387,7 @@ void SimNode::MessagesLost(NodeId peer) {
   if (!running()) {
     return;
   }
-  if (paused()) {
+  if (Waits()) {
     waiting_.push_back([this, peer] { MessagesLost(peer); });
     return;
   }
@@ -386,7 +398,7 @@ void SimNode::ConnectionRefused(NodeId peer) {
   if (!running()) {
     return;
   }
-  if (paused()) {
+  if (Waits()) {
     waiting_.push_back([this, peer] { ConnectionRefused(peer); });
     return;
   }
@@ -514,6 +526,10 @@ void SimNode::TakeEffects() {
   }
   Tell(&NodeListener::EffectsTaken, effects);
   TraceState();
+  const Duration work = {static_cast<std::int64_t>(effects.work.units) * settings_.work_unit_ns};
+  if (work > Duration() && !std::exchange(is_working_, true)) {
+    After(work, EventKind::kWorkDone);
+  }
   CarryOut(std::move(effects));
   Tell(&NodeListener::Rested);
 }

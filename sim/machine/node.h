@@ -269,6 +269,9 @@ class SimNode {
   // Lets the replica handle one input, then carries out what it wants done; or later, if more
   // inputs wait.
   void Step(absl::FunctionRef<void(Replica&, Instant)> input);
+  // Whether inputs are queued.
+  bool Waits() const { return paused() || is_working_; }
+  void HandleWhatWaited();
   bool MayHandleMore() const;
   void TakeEffects();
   void CarryOut(Effects&& effects);
@@ -376,7 +379,8 @@ class SimNode {
   std::uint32_t life_ = 0;
 
   int pauses_ = 0;
-  int harms_ = 0;  // faults that strike the machine now
+  bool is_working_ = false;  // the time that its last step costs has not passed yet
+  int harms_ = 0;            // faults that strike the machine now
   std::uint64_t disturbances_ = 0;
   // What came while paused.
   std::vector<std::function<void()>> waiting_;

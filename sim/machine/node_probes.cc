@@ -78,6 +78,19 @@ void NodeProbes::RequestArrives(const SimNode& node, const Request& request) {
 }
 
 void NodeProbes::EffectsTaken(const SimNode& node, const Effects& effects) {
+  const kv::Machine& machine = node.replica().machine();
+  if (machine.is_applying()) {
+    counts_.Count(Probe::kEntryPaused);
+  }
+  for (const Reply& reply : effects.replies) {
+    const auto* read = std::get_if<ReadResult>(&reply.result);
+    if (read != nullptr && machine.is_applying()) {
+      counts_.Count(Probe::kReadDuringEntry);
+    }
+    if (read != nullptr && read->revision < machine.revision()) {
+      counts_.Count(Probe::kReadOutlastedWrite);
+    }
+  }
   for (const raft::Event& event : effects.events) {
     Notice(node, event);
   }

@@ -171,9 +171,9 @@ void SimNode::DoLoad(std::uint64_t number) {
 }
 
 void SimNode::ReportLoad(std::uint64_t number) {
-  ValuesLoaded loaded = std::move(loads_.extract(number).mapped());
-  Step([&](Replica& replica, Instant local) { replica.ValuesRead(std::move(loaded), local); });
-  if (running() && replica_->awaits_values()) {
+  const ValuesLoaded loaded = std::move(loads_.extract(number).mapped());
+  Step([&](Replica& replica, Instant local) { replica.ValuesRead(loaded, local); });
+  if (running() && replica_->is_applying()) {
     world_.probes.Count(Probe::kApplyAwaitedValues);
   }
 }
@@ -239,15 +239,18 @@ void SimNode::LookAtDisk() {
   if (!running() || crash_is_due_) {
     return;
   }
-  if (paused()) {
+  if (Waits()) {
     waiting_.push_back([this] { LookAtDisk(); });
     return;
   }
   const DiskSpace space = files_->Space();
   Tell(&NodeListener::SawSpace, space);
   Step([&](Replica& replica, Instant local) {
+    const bool changes_data = replica.is_applying();  // after the measurement
     replica.DiskHas(space, local);
-    Tell(&NodeListener::MeasuredSpace, space);
+    if (!changes_data) {
+      Tell(&NodeListener::MeasuredSpace, space);
+    }
   });
 }
 

@@ -16,6 +16,7 @@ struct AskedRead {
   Revision committed;         // by anybody, when the node was asked
   Revision compacted;         // the history before it was forgotten then, as far as anybody knew
   Revision committed_at_age;  // the same so long before as the read's max_age, in true time
+  Revision shown = {};        // by this node, in responses to earlier reads
 };
 
 }  // namespace lockstep::sim

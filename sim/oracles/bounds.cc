@@ -78,6 +78,9 @@ void CheckBounds(NodeId id, const ReplicaConfig& config, const Replica& replica,
     return;
   }
   CheckCovered(id, config.raft, node, checkpoint);
+  if (replica.machine().is_applying()) {
+    return;  // sim/rules/bounded_work.cc checks that one begins after this entry
+  }
   if (node.leader() == NodeId()) {
     return;  // a start after a clean stop applies entries, and leaves their checkpoint to the first input
   }

@@ -304,7 +304,8 @@ void Judge::CheckCommit(Node& node, const raft::View& view, Index before) {
 }
 
 void Judge::CheckApplied(Node& node, NodeId id, const Replica& replica) {
-  if (replica.machine().applied_index() == node.applied) {
+  // In the middle of an entry the keys are those of no index.
+  if (replica.machine().applied_index() == node.applied || replica.machine().is_applying()) {
     return;
   }
   const kv::Summary summary = replica.machine().summary();
@@ -352,7 +353,8 @@ void Judge::ReadAsked(NodeId id, RequestId request, const Read& read) {
                 .at = now_,
                 .committed = exactly_once_.reference().revision(),
                 .compacted = exactly_once_.reference().store().compacted(),
-                .committed_at_age = commit_times_.Before(now_ + (Duration{} - read.max_age))});
+                .committed_at_age = commit_times_.Before(now_ + (Duration{} - read.max_age)),
+                .shown = At(id).read_states.shown()});
 }
 
 void Judge::Replied(NodeId id, const Reply& reply) {
@@ -416,7 +418,7 @@ void Judge::CheckReadRefused(NodeId id, const AskedRead& asked, kv::CommandError
 }
 
 void Judge::CheckRead(NodeId id, const AskedRead& asked, const ReadResult& result) {
-  At(id).read_states.Answered(id, asked.read, result, exactly_once_.reference());
+  At(id).read_states.Answered(id, asked, result, exactly_once_.reference());
   if (asked.read.range.has_value() && asked.read.range->revision != Revision()) {
     probes_.Count(Probe::kReadOfThePast);
   }

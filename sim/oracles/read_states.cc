@@ -1,5 +1,6 @@
 #include "sim/oracles/read_states.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <string>
 
@@ -7,8 +8,9 @@
 
 namespace lockstep::sim {
 
-void ReadStates::Answered(NodeId node, const Read& read, const ReadResult& result,
+void ReadStates::Answered(NodeId node, const AskedRead& asked, const ReadResult& result,
                           const Reference& reference) {
+  const Read& read = asked.read;
   const std::string who = "node " + std::to_string(node.value) +
                           " has answered a read with revision " +
                           std::to_string(result.revision.value);
@@ -37,11 +39,12 @@ void ReadStates::Answered(NodeId node, const Read& read, const ReadResult& resul
                     who + ", and the range from " + read.range->keys.key + " was not that way then",
                     evidence);
   }
-  if (result.revision < shown_) {
+  if (result.revision < asked.shown) {
     throw Violation("reads of a node never go back",
-                    who + ", after one with revision " + std::to_string(shown_.value), evidence);
+                    who + ", asked after one with revision " + std::to_string(asked.shown.value),
+                    evidence);
   }
-  shown_ = result.revision;
+  shown_ = std::max(shown_, result.revision);
 }
 
 }  // namespace lockstep::sim

@@ -79,7 +79,8 @@ void SessionTimes::Leads(const Replica& replica, const raft::Config& config, Sim
   const Index last = node.log().last_index();
   const Index applied = replica.machine().applied_index();
   if (!leads_ || node.current_term() != term_ || last != last_ || applied != last) {
-    if (leads_ && node.current_term() == term_ && applied == applied_) {
+    if (leads_ && node.current_term() == term_ && applied == applied_ &&
+        !replica.machine().is_applying()) {
       LookAtEntries(replica);
     }
     leads_ = true;

@@ -65,6 +65,8 @@ const std::vector<SettingField>& SettingFields() {
       {"cache_bytes", &Settings::cache_bytes, 0, kMany, &Set<&C::cache_bytes>},
       {"load_bytes", &Settings::load_bytes, 1, kMany, &Set<&C::load_bytes>},
       {"load_spread_us", &Settings::load_spread_us, 0, kHour},
+      {"slice_units", &Settings::slice_units, 1, kMany, &Set<&C::slice_units>},
+      {"work_unit_ns", &Settings::work_unit_ns, 0, 1'000'000'000},
       {"large_read_bytes", &Settings::large_read_bytes, 1, kMany, &Set<&C::large_read_bytes>},
       {"large_reads_bytes_max", &Settings::large_reads_bytes_max, 1, kMany,
        &Set<&C::large_reads_bytes_max>},
@@ -237,6 +239,7 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   if (config->read_bytes_max == kv::kReplyBytesMax) {
     draw(&config->read_bytes_max, {1 << 30});
   }
+  draw(&config->slice_units, {2 * config->slice_units});
 }
 
 std::size_t Minority(const Settings& settings) {

@@ -68,6 +68,8 @@ struct Settings {
   std::int64_t load_bytes = kCoreDefaults.load_bytes;
   std::int64_t load_spread_us =
       0;  // a load of values takes up to so long, and its result as long again
+  std::int64_t slice_units = kCoreDefaults.slice_units;
+  std::int64_t work_unit_ns = 0;  // a node takes no input for so long after each unit of its work
   std::int64_t large_read_bytes = kCoreDefaults.large_read_bytes;
   std::int64_t large_reads_bytes_max = kCoreDefaults.large_reads_bytes_max;
   std::int64_t backlog_bytes_max = kCoreDefaults.backlog_bytes_max;

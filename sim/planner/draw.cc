@@ -189,6 +189,8 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
     if (values.Chance(1, 4)) {
       settings.backlog_bytes_max = Pick(values, {0, 500});
     }
+    settings.slice_units = Pick(values, {1, 1, 3, 12, settings.slice_units});
+    settings.work_unit_ns = timeout * Pick(values, {0, 0, 1, 20}) / 1000;
   }
 
   Random snapshots = seed.Child(kSnapshots);

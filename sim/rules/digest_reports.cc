@@ -24,6 +24,11 @@ class DigestRule : public NodeListener {
 
   void Started(const SimNode&) override { state_ = {}; }
 
+  // A slice of applying may follow the message, and is too late for it.
+  void MessageArrives(const SimNode& node, const raft::Message&) override {
+    applied_before_ = node.replica().machine().applied_index();
+  }
+
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
     if (!std::holds_alternative<raft::AppendEntriesReply>(message.body) ||
         message.state.index == Index()) {
@@ -40,7 +45,8 @@ class DigestRule : public NodeListener {
     for (auto at = state_.reports.rbegin(); at != state_.reports.rend() && state_.agreed == Index();
          ++at) {
       const auto has_reported = [&](NodeId id) {
-        return id == message.to ? HasOwn(node, at->first) : at->second.contains(id);
+        return id == message.to ? HasOwn(node, at->first) && at->first <= applied_before_
+                                : at->second.contains(id);
       };
       if (LacksMajority(RaftOf(node).membership().membership, has_reported).empty()) {
         state_.agreed = at->first;
@@ -108,6 +114,7 @@ class DigestRule : public NodeListener {
 
   const RuleContext context_;
   State state_;
+  Index applied_before_;
 };
 
 }  // namespace

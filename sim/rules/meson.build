@@ -1,6 +1,6 @@
 sim_src += files(
   'bootstrap_decision.cc',
-  'compaction.cc',
+  'bounded_work.cc', 'compaction.cc',
   'configurations.cc',
   'digest_reports.cc',
   'election_timer.cc',

@@ -40,9 +40,9 @@ class ReadResultRule : public NodeListener {
     appended_ = RaftOf(node).now();
   }
 
-  void RequestArrives(const SimNode&, const Request& request) override {
+  void RequestArrives(const SimNode& node, const Request& request) override {
     if (const auto* read = std::get_if<Read>(&request.body)) {
-      reads_.insert_or_assign(request.id, *read);
+      reads_.insert_or_assign(request.id, Asked{*read, node.replica().machine().revision()});
     }
   }
 
@@ -65,7 +65,13 @@ class ReadResultRule : public NodeListener {
   }
 
  private:
-  void Check(const SimNode& node, const Read& read, const ReadResult& result) const {
+  struct Asked {
+    Read read;
+    Revision revision;  // of the node then
+  };
+
+  void Check(const SimNode& node, const Asked& asked, const ReadResult& result) const {
+    const Read& read = asked.read;
     // A new field of ReadResult must be judged here. `keys` and `path` are the judge's, `auth` is the users'.
     const auto& [revision, keys, path, sessions, range, transaction, leases, now, auth] = result;
     const kv::Machine& machine = node.replica().machine();
@@ -73,7 +79,11 @@ class ReadResultRule : public NodeListener {
     const auto by_end = [](const kv::LeaseInfo& a, const kv::LeaseInfo& b) {
       return a.ends < b.ends;
     };
-    if (revision != machine.revision() || (!read.range.has_value() && range != kv::RangeResult()) ||
+    // Only a read of keys may see an earlier state than that of its response.
+    const bool is_of_keys = !read.sessions && !read.leases && !read.lease.has_value();
+    if (revision < (is_of_keys ? asked.revision : machine.revision()) ||
+        revision > machine.revision() || (!is_of_keys && machine.is_applying()) ||
+        (!read.range.has_value() && range != kv::RangeResult()) ||
         sessions != (read.sessions ? machine.ListSessions() : std::vector<kv::SessionInfo>()) ||
         leases != LeasesFor(read, machine) ||
         (read.leases && leases.size() != machine.store().leases().size()) ||
@@ -95,7 +105,7 @@ class ReadResultRule : public NodeListener {
   }
 
   const RuleContext context_;
-  std::map<RequestId, Read> reads_;
+  std::map<RequestId, Asked> reads_;
   bool is_batch_ = false;
   raft::LogPosition last_;  // of the log, before the step
   Instant appended_;

@@ -41,6 +41,7 @@ Rule MakeFastElectionRule(const RuleContext& context);
 Rule MakeReplicationRule(const RuleContext& context);
 Rule MakeFlowControlRule(const RuleContext& context);
 Rule MakeReadOrderRule(const RuleContext& context);
+Rule MakeBoundedWorkRule();
 Rule MakeCompactionRule();
 Rule MakeLogFileRule();
 Rule MakeSnapshotRule();

@@ -30,6 +30,7 @@ void Rules::Watch(SimNode& node, const RuleContext& context) {
   add(MakeReadResultRule(context));
   add(MakeWaiterRule(context));
   add(MakeSizeRule(context));
+  add(MakeBoundedWorkRule());
   add(MakeMemberProgressRule(context));
   add(MakeRequestProgressRule(context));
 }

@@ -121,7 +121,7 @@ class SizeRule : public NodeListener {
             unconfirmed_reads + confirmed_reads + proposed_commands, 0);
     }
     // A start after a clean stop applies entries, and leaves their checkpoint to the first message or timer.
-    if (node.storing_state() == nullptr &&
+    if (node.storing_state() == nullptr && !node.replica().machine().is_applying() &&
         node.now() > state_.started + raft.config().election_timeout * 3) {
       Bound(node, "bytes applied since its checkpoint and none under way", Backlog(node),
             node.config().checkpoint_bytes);

@@ -15,7 +15,9 @@ namespace {
 Duration RoundTrip(const Settings& settings) {
   const std::int64_t rate = settings.link_bytes_per_second;
   const std::int64_t carried_us = rate == 0 ? 0 : settings.append_bytes_max * 1'000'000 / rate;
-  return Microseconds(2 * (settings.delay_min_us + settings.delay_spread_us) +
+  constexpr std::int64_t kStepUnits = 2048;  // a sweep of the history is not divided
+  return Microseconds(2 * kStepUnits * settings.work_unit_ns / 1000 +
+                      2 * (settings.delay_min_us + settings.delay_spread_us) +
                       2 * (settings.disk_min_us + settings.disk_spread_us) + carried_us);
 }
 

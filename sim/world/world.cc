@@ -247,6 +247,7 @@ void World::Dispatch(const Event& event) {
     case EventKind::kStateReport:
     case EventKind::kLoadExecute:
     case EventKind::kLoadReport:
+    case EventKind::kWorkDone:
       node(NodeId{event.target}).Handle(event);
       CheckLeases(node(NodeId{event.target}));
       CheckLeadership(node(NodeId{event.target}));

@@ -126,11 +126,13 @@ void DoAlike(const Happening& happening, StoredStore& stored, PlainStore& plain)
   using Kind = Happening::Kind;
   Store& store = stored.store();
   const LeaseId lease{happening.number};
+  Work work(store.history());
   switch (happening.kind) {
     case Kind::kTransaction: {
-      const std::optional<CommandError> error = store.Refuses(happening.transaction);
-      const CommandResult result =
-          error.has_value() ? CommandResult(*error) : store.Execute(happening.transaction);
+      TransactionResult done;
+      const std::optional<CommandError> error =
+          store.Execute(happening.transaction, {}, work, &done).Take();
+      const CommandResult result = error.has_value() ? CommandResult(*error) : done;
       RC_ASSERT(result == plain.Execute(happening.transaction));
       return;
     }
@@ -156,7 +158,7 @@ void DoAlike(const Happening& happening, StoredStore& stored, PlainStore& plain)
     }
     case Kind::kRevoke: {
       const RevokeLease revoke{lease};
-      RC_ASSERT(store.Execute(revoke) == plain.Execute(revoke));
+      RC_ASSERT(store.Execute(revoke, work).Take() == plain.Execute(revoke));
       return;
     }
   }

@@ -1,4 +1,4 @@
-// A machine that caches nothing behaves as one that has all values in memory.
+// A machine that caches nothing and pauses wherever it can behaves as one that has all values in memory.
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "core/kv/machine.h"
-#include "core/kv/needed_values.h"
 #include "core/kv/requests.h"
 #include "core/kv/row_values.h"
 #include "tests/core/kv_generators.h"
@@ -23,28 +22,38 @@ namespace {
 constexpr std::uint64_t kNoBound = std::numeric_limits<std::uint64_t>::max();
 
 void EvictAll(Machine& machine) {
-  machine.cache().Stored(kNoBound);
+  machine.TakeDelta();
+  machine.cache().Stored(machine.store().history().delta_id());
   machine.cache().Trim(0);
 }
 
-// Applies each entry to both machines. The cold one asserts if it meets a value that it has not named.
+// Applies each entry to both machines.
 class WarmAndCold {
  public:
   WarmAndCold() { Apply(log.NextRules(raft::kRulesKnown)); }
 
   void Apply(const raft::Entry& entry, bool is_awaited = true) {
-    ValueSet values;
-    for (const CommandView* command = cold.CommandOf(entry); command != nullptr;) {
-      EvictAll(cold);
-      values.Begin(&cold.cache(), kNoBound);
-      cold.RequireValues(*command, entry.time, is_awaited, values);
-      if (values.is_complete()) break;
-      values.Hold();
-      const std::vector<std::uint64_t> rows = values.TakeMissing(kNoBound);
-      values.Loaded(rows, ValuesOf(warm.ToImage(), rows));
-      loaded += rows.size();
+    EvictAll(cold);
+    const Summary before = cold.summary();
+    const Image image = warm.ToImage();
+    const Range all{
+        .keys = {"", std::string(kNoEnd)}, .revision = before.revision, .keys_only = true};
+    const auto keys = warm.Read(all);
+    Work work(cold.store().history(), {}, {.slice = 1, .load_bytes = 1, .large_bytes = 1});
+    auto task = cold.Apply(entry, is_awaited, nullptr, work);
+    while (!task.is_done()) {
+      RC_ASSERT(work.TakeEffort().items <= 1U);
+      RC_ASSERT(cold.summary() == before);
+      RC_ASSERT(cold.Read(all) == keys);
+      while (work.is_loading()) {
+        const std::vector<std::uint64_t> rows = work.TakeMissing();
+        RC_ASSERT(work.Loaded(rows, ValuesOf(image, rows)));
+        loaded += rows.size();
+      }
+      cold.cache().Trim(0);
+      work.Resume(1);
     }
-    RC_ASSERT(cold.Apply(entry, is_awaited) == warm.Apply(entry, is_awaited));
+    RC_ASSERT(task.Take() == warm.Apply(entry, is_awaited));
     RC_ASSERT(cold.summary() == warm.summary());
   }
   void Apply(const Command& command, bool is_awaited = true) {
@@ -57,7 +66,7 @@ class WarmAndCold {
   std::size_t loaded = 0;
 };
 
-RC_GTEST_PROP(ValuesProperty, NoResultDependsOnWhatIsCached, ()) {
+RC_GTEST_PROP(ValuesProperty, NoResultDependsOnWhatIsCachedOrOnPauses, ()) {
   WarmAndCold both;
   for (int step = 0; step < 12; ++step) {
     const LeaseId lease = *FewLeases();
@@ -108,7 +117,7 @@ TEST_F(ValuesTest, ARangeLoadsOnlyWhatItReturns) {
 TEST_F(ValuesTest, DeletesMoveOtherKeysIntoALimit) {
   EXPECT_EQ(
       LoadedBy({{}, {DeleteRange{{"a", "d"}, true}, Range{.keys = {"a", "z"}, .limit = 1}}, {}}),
-      4U);
+      1U);
 }
 
 TEST_F(ValuesTest, ALeaseThatExpiresWithTheEntryMayChangeItsBranch) {

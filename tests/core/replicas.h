@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -68,7 +69,7 @@ class Replicas {
     Collect(id);
     Deliver();
   }
-  std::size_t stalled_loads(std::uint64_t id) const { return members_.at(NodeId{id}).loads.size(); }
+  std::uint64_t loads() const { return loads_; }  // that were carried out
   bool has_lost_value() const { return has_lost_value_; }
 
   Replica& replica(std::uint64_t id) { return *members_.at(NodeId{id}).replica; }
@@ -171,6 +172,7 @@ class Replicas {
 
   std::map<RequestId, decltype(Reply::result)>& replies() { return replies_; }
   const std::vector<WatchAnswer>& watch_answers() const { return watch_answers_; }
+  const StepWork& most_work() const { return most_work_; }  // in any step so far
   std::size_t installations() const { return installations_; }
   // Who has found that its data is wrong, and why.
   const std::map<std::uint64_t, std::string>& diverged() const { return diverged_; }
@@ -190,6 +192,9 @@ class Replicas {
     for (bool more = true; more;) {
       more = false;
       Effects effects = member.replica->TakeEffects();
+      most_work_.applied = std::max(most_work_.applied, effects.work.applied);
+      most_work_.read = std::max(most_work_.read, effects.work.read);
+      most_work_.watched = std::max(most_work_.watched, effects.work.watched);
       for (raft::Message& message : effects.messages) {
         network_.push_back(std::move(message));
       }
@@ -228,6 +233,7 @@ class Replicas {
       if (!stalls_loads_ && !has_lost_value_) {
         for (ValuesWanted& wanted : std::exchange(member.loads, {})) {
           std::vector<Bytes> values = kv::ValuesOf(member.files.image, wanted.rows);
+          ++loads_;
           member.replica->ValuesRead({std::move(wanted), std::move(values)}, now_);
           more = true;
         }
@@ -263,6 +269,8 @@ class Replicas {
   std::map<RequestId, decltype(Reply::result)> replies_;
   std::vector<WatchAnswer> watch_answers_;
   std::size_t installations_ = 0;
+  StepWork most_work_;
+  std::uint64_t loads_ = 0;
   bool stalls_loads_ = false;
   bool has_lost_value_ = false;
 };

@@ -1,5 +1,7 @@
 // Replicas that cache no value: what waits for loads, and what does not.
 
+#include "core/replica/value_loads.h"
+
 #include <gtest/gtest.h>
 
 #include <cstdint>
@@ -7,7 +9,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/replica/entry_values.h"
+#include "core/kv/needed_values.h"
 #include "tests/core/replicas.h"
 
 namespace lockstep {
@@ -70,7 +72,7 @@ TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
   cluster_.StallLoads();
   const RequestId put = Overwrite("new", true);
   cluster_.Run(Seconds(10));
-  EXPECT_TRUE(leader().awaits_values());
+  EXPECT_TRUE(leader().is_applying());
   EXPECT_FALSE(IsAnswered(put));
   cluster_.FinishLoads(leader_);
   const auto& result =
@@ -130,12 +132,14 @@ TEST_F(ValueLoadsTest, AValueThatTheDiskLacksStopsTheNode) {
 
 TEST_F(ValueLoadsTest, AValueThatASnapshotHasReplacedIsNotLost) {
   const kv::Machine& machine = leader().machine();
-  ValueLoads loads(1);
-  const auto miss = [&] {
-    loads.Begin(1, machine, 1000).Require(*machine.store().history().Find("small"));
-    loads.Load(1);
-    loads.Loaded({loads.TakeWanted().at(0), {Bytes()}});
-  };
+  ValueLoads loads;
+  ValueLoads::Work work(&loads, machine.store().history(), {}, {});
+  kv::TransactionResult result;
+  const kv::Transaction get{{}, {kv::Get{"small"}}, {}};
+  const kv::TransactionView view(get);
+  const auto task = machine.store().Read(view, work, &result);
+  work.RequestValues();
+  const auto miss = [&] { loads.Loaded({loads.TakeWanted().at(0), {Bytes()}}); };
   loads.SetInstalling(true);
   miss();
   miss();
@@ -143,6 +147,24 @@ TEST_F(ValueLoadsTest, AValueThatASnapshotHasReplacedIsNotLost) {
   loads.SetInstalling(false);
   miss();
   EXPECT_TRUE(loads.has_lost_value());
+}
+
+TEST_F(ValueLoadsTest, TheValuesOfLaterEntriesAreLoadedTogether) {
+  Replicas alone(1, [](ReplicaConfig& config) {
+    CacheNothing(config);
+    config.cache_bytes = 1000;
+  });
+  alone.Leader();
+  for (const char* key : {"a", "b", "c", "d"}) alone.Put(1, key, "old");
+  alone.Put(1, "evicts", std::string(2000, 'v'));
+  alone.StallLoads();
+  RequestId last;
+  for (const char* key : {"a", "b", "c", "d"}) last = alone.Submit(1, PutCommand(key, "new"));
+  const std::uint64_t loads = alone.loads();
+  alone.FinishLoads(1);
+  alone.Run(Milliseconds(50));
+  EXPECT_TRUE(alone.replies().contains(last));
+  EXPECT_EQ(alone.loads() - loads, 2U) << "of the first entry, and of the three others";
 }
 
 TEST_F(ValueLoadsTest, LargeReadsWaitAndNoClientTakesMoreThanItsShare) {
@@ -172,10 +194,13 @@ TEST_F(ValueLoadsTest, StalledClientsDoNotHoldUpAModestRead) {
   EXPECT_FALSE(IsAnswered(Get("modest", 9))) << "one at a time";
 }
 
-TEST_F(ValueLoadsTest, ATransactionIsMeasuredByBothBranchesWithoutLoading) {
-  const kv::Transact command{.transaction = {{}, {}, {kv::Range{.keys = {"a", "z"}}}}};
-  EXPECT_TRUE(NeedsTooManyValues(command, leader().machine(), 602));
-  EXPECT_FALSE(NeedsTooManyValues(command, leader().machine(), 603));
+TEST_F(ValueLoadsTest, ASortByValueIsMeasuredInBothBranchesWithoutLoading) {
+  const kv::Store& store = leader().machine().store();
+  kv::Range range{.keys = {"a", "z"}, .target = kv::SortTarget::kValue};
+  EXPECT_TRUE(kv::SortsTooManyValues(store, kv::Transaction{{}, {}, {range}}, 602));
+  EXPECT_FALSE(kv::SortsTooManyValues(store, kv::Transaction{{}, {}, {range}}, 603));
+  range.target = kv::SortTarget::kModRevision;
+  EXPECT_FALSE(kv::SortsTooManyValues(store, kv::Transaction{{}, {}, {range}}, 602));
 }
 
 TEST_F(ValueLoadsTest, WritesWaitBehindASlowCheckpoint) {

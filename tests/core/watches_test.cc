@@ -46,8 +46,8 @@ class Watched : public LoggedMachine {
     return told;
   }
 
-  ValueLoads loads{1};
-  Watches watches{Seconds(600), {}, &loads};
+  ValueLoads loads;
+  Watches watches{Seconds(600), {}, {}, &loads};
   Instant now = {1};
   std::uint64_t on_the_way = 0;
 

@@ -113,7 +113,7 @@ FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, d
        history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
        index_bytes_max, cache_bytes, backlog_bytes_max, read_bytes_max, large_reads_bytes_max,
        scrub_bytes_per_second, audits, bounds, watch_limits, large_read_bytes, load_bytes,
-       maintenance_interval, segment_bytes, commit_notice_delay)
+       slice_units, maintenance_interval, segment_bytes, commit_notice_delay)
 
 void Note(Values& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)

@@ -449,7 +449,10 @@ TEST(ReadStatesTest, FindsAReadOfWhatWasNeverCommitted) {
                                          .mod_revision = {revision},
                                          .version = revision - 1};
     }
-    return Broken([&] { states.Answered(kA, read, result, reference); });
+    AskedRead asked = {};
+    asked.read = read;
+    asked.shown = states.shown();
+    return Broken([&] { states.Answered(kA, asked, result, reference); });
   };
   ReadStates states;
   EXPECT_EQ(broken(states, 1, nullptr), "");

@@ -1,0 +1,62 @@
+#include "core/replica/applier.h"
+
+#include <algorithm>
+
+#include "core/kv/command_view.h"
+
+namespace lockstep {
+namespace {
+
+constexpr std::uint64_t kPrefetchedEntries = 256;
+// Of the values, and of the entries that are read to find them.
+constexpr std::uint64_t kPrefetchedBytes = 8 << 20;
+
+}  // namespace
+
+bool Applier::Apply(const raft::Node& node, kv::Machine& machine, const Requests& requests,
+                    std::vector<kv::AuditRecord>* audit) {
+  if (work_.has_value()) {
+    work_->Resume(slice_.left());
+  } else {
+    const raft::Entry& entry = node.log().At(machine.applied_index().Next());
+    work_.emplace(loads_, machine.store().history(), Revision(),
+                  kv::Work::Limits{.slice = slice_.left(), .load_bytes = load_bytes_});
+    task_ = machine.Apply(entry, requests.Await(entry.index), audit, *work_);
+  }
+  if (work_->is_loading()) {
+    Prefetch(node.log(), machine, requests);
+    work_->RequestValues();
+  }
+  slice_.Use(work_->TakeEffort());
+  return task_.is_done();
+}
+
+std::optional<kv::CommandResult> Applier::TakeResult() {
+  std::optional<kv::CommandResult> result = task_.Take();
+  Abandon();
+  return result;
+}
+
+void Applier::Abandon() {
+  task_ = {};
+  work_.reset();
+}
+
+void Applier::Prefetch(const raft::Log& log, const kv::Machine& machine, const Requests& requests) {
+  const Index current = machine.applied_index().Next();
+  const Index last = std::min(log.last_index(), Index{current.value + kPrefetchedEntries});
+  const std::uint64_t needed = work_->missing_bytes();
+  std::uint64_t entry_bytes = 0;
+  prefetched_ = std::max(prefetched_, current);
+  while (prefetched_ < last && work_->missing_bytes() - needed + entry_bytes < kPrefetchedBytes) {
+    prefetched_ = prefetched_.Next();
+    const raft::Entry& entry = log.At(prefetched_);
+    entry_bytes += entry.payload.size();
+    if (kv::CommandView later;
+        entry.kind == raft::EntryKind::kCommand && kv::ReadCommand(entry.payload.view(), later)) {
+      machine.PrefetchValues(later, requests.Await(entry.index), *work_);
+    }
+  }
+}
+
+}  // namespace lockstep

@@ -1,0 +1,50 @@
+// Applies one committed entry at a time, in slices. An entry also pauses for values; Raft goes on meanwhile.
+
+#ifndef LOCKSTEP_CORE_REPLICA_APPLIER_H_
+#define LOCKSTEP_CORE_REPLICA_APPLIER_H_
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "core/kv/machine.h"
+#include "core/kv/task.h"
+#include "core/raft/node.h"
+#include "core/replica/requests.h"
+#include "core/replica/slice.h"
+#include "core/replica/value_loads.h"
+
+namespace lockstep {
+
+class Applier {
+ public:
+  // `loads` must outlive this.
+  Applier(std::uint64_t slice_units, std::uint64_t load_bytes, ValueLoads* loads)
+      : slice_(slice_units), load_bytes_(load_bytes), loads_(loads) {}
+
+  // Starts or resumes the machine's next entry. True if that is complete: TakeResult() must follow.
+  // REQUIRES: the entry is appliable; slice().left() > 0; !is_loading().
+  bool Apply(const raft::Node& node, kv::Machine& machine, const Requests& requests,
+             std::vector<kv::AuditRecord>* audit);
+  std::optional<kv::CommandResult> TakeResult();
+  // The machine is about to be replaced.
+  void Abandon();
+
+  bool is_loading() const { return work_.has_value() && work_->is_loading(); }
+  Slice& slice() { return slice_; }
+
+ private:
+  // Loads the values that the next entries are likely to need together with those of this one.
+  void Prefetch(const raft::Log& log, const kv::Machine& machine, const Requests& requests);
+
+  Slice slice_;
+  std::uint64_t load_bytes_;
+  ValueLoads* loads_;
+  std::optional<ValueLoads::Work> work_;
+  kv::Task<std::optional<kv::CommandResult>> task_;
+  Index prefetched_;  // the last entry whose values were requested
+};
+
+}  // namespace lockstep
+
+#endif  // LOCKSTEP_CORE_REPLICA_APPLIER_H_

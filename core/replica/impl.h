@@ -1,0 +1,401 @@
+// The inside of a Replica (core/replica.h).
+
+#ifndef LOCKSTEP_CORE_REPLICA_IMPL_H_
+#define LOCKSTEP_CORE_REPLICA_IMPL_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "core/kv/machine.h"
+#include "core/raft/node.h"
+#include "core/replica.h"
+#include "core/replica/administration.h"
+#include "core/replica/applier.h"
+#include "core/replica/checkpoints.h"
+#include "core/replica/commit_notice.h"
+#include "core/replica/digest_exchange.h"
+#include "core/replica/envelope.h"
+#include "core/replica/forwarding.h"
+#include "core/replica/held_commands.h"
+#include "core/replica/log_clock.h"
+#include "core/replica/proposed_commands.h"
+#include "core/replica/replay.h"
+#include "core/replica/requests.h"
+#include "core/replica/retention.h"
+#include "core/replica/status.h"
+#include "core/replica/value_loads.h"
+#include "core/replica/waiting_reads.h"
+#include "core/replica/watches.h"
+
+namespace lockstep {
+
+// The parts each do one thing (core/replica/). This passes them what comes in, in an order that is
+// part of the behaviour: the node sees an input first, then what it made appliable is applied, then
+// reads are answered, then a checkpoint may begin.
+class Replica::Impl {
+ public:
+  Impl(const ReplicaConfig& config, raft::Node node, kv::Machine machine, Replay replay,
+       Random random)
+      : config_(config),
+        node_(std::move(node)),
+        machine_(std::move(machine)),
+        reserve_(config.disk_reserve_bytes, config.data_bytes_max, config.index_bytes_max),
+        applier_(config.slice_units, config.load_bytes, &loads_),
+        reads_(config.read_bytes_max,
+               {config.slice_units, config.load_bytes, config.large_read_bytes},
+               {config.large_reads_bytes_max, config.large_read_bytes}, &loads_),
+        digests_(config.digest_interval),
+        checkpoints_(config.raft.id, applied(), config.checkpoint_entries, config.checkpoint_bytes),
+        retention_(config.history_age, config.history_bytes, config.index_bytes_max),
+        forwarding_(random.Next()),
+        commit_notice_(config.commit_notice_delay),
+        watches_(config.watch_progress_interval, config.watch_limits,
+                 {config.slice_units, config.load_bytes}, &loads_),
+        replay_(replay) {
+    machine_.Configure(config.bounds, config.segment_bytes);
+    // Nobody waits for a replica that has not started.
+    do {
+      applier_.slice().Renew();
+      Apply();
+    } while (CanApply());
+    applier_.slice().Renew();
+  }
+
+  void Advance(Instant now) {
+    node_.Advance(now);
+    requests_.Expire(now);
+    LetTimePass(now);
+    Maintain();
+    const Index before = applied();
+    Proceed();
+    if (applied() != before) {
+      LetTimePass(now);  // an entry that has waited may have made a tick due
+    }
+  }
+
+  void Receive(const raft::Message& message, Instant now) {
+    node_.Receive(message, now);
+    digests_.Receive(message, node_);
+    forwarding_.Heard(message.from);
+    if (IsOfThisCluster(message, node_)) {
+      if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
+        ProposeFor(message.from, message.term, *forward, now);
+      } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
+        forwarding_.Learned(*reply, node_, applied(), requests_);
+      }
+    }
+    Proceed();
+  }
+
+  void ConnectionRefused(NodeId peer, Instant now) {
+    node_.ConnectionRefused(peer, now);
+    if (config_.raft.fast_failover && node_.leader() == peer) {
+      forwarding_.LeaderRefuses(peer);
+    }
+    Proceed();
+  }
+
+  void MessagesLost(NodeId peer, Instant now) {
+    node_.MessagesLost(peer, now);
+    forwarding_.MessagesLost(peer, node_, requests_);
+    Proceed();
+  }
+
+  void Watch(WatchStreamId stream, const WatchRequest& request, Instant now) {
+    node_.TimeIs(now);
+    if (MayServeLocalState()) {
+      watches_.Request(stream, request, machine_, now);
+    } else {
+      watches_.Hold(stream, request);
+    }
+  }
+
+  void WatchTaken(WatchStreamId stream, std::uint64_t bytes, Instant now) {
+    node_.TimeIs(now);
+    watches_.Taken(stream, bytes);
+    watches_.Proceed(machine_, now);
+  }
+
+  void EndWatch(WatchStreamId stream) { watches_.End(stream); }
+
+  void Submit(Request request, Instant now);
+
+  void Persisted(WriteId id, Instant now) {
+    node_.Persisted(id, now);
+    Proceed();
+  }
+
+  void CheckpointStored(CheckpointId id, Instant now) {
+    node_.TimeIs(now);
+    if (!checkpoints_.Stored(id)) {
+      return;
+    }
+    machine_.cache().Stored(checkpoints_.stored_row());
+    Emit(Event::Kind::kCheckpointStored, checkpoints_.stored());
+    node_.Advance(now);
+    node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
+    Proceed();
+  }
+
+  void SnapshotPartStored(CheckpointId id, PartOutcome outcome, Instant now) {
+    checkpoints_.PartStored(id);
+    loads_.SetInstalling(checkpoints_.is_installing());
+    if (!outcome.rejected.empty()) {
+      node_.Advance(now);
+      node_.PartRejected(outcome.rejected);
+    } else if (outcome.installed == nullptr) {
+      node_.PartStored(now);
+    } else {
+      Installed(std::move(*outcome.installed), now);
+    }
+    Proceed();
+  }
+
+  void SnapshotPartRead(NodeId peer, std::uint64_t view, raft::SnapshotPart part, Instant now) {
+    node_.PartRead(peer, view, std::move(part), now);
+    Proceed();
+  }
+
+  void ValuesRead(const ValuesLoaded& loaded, Instant now) {
+    node_.TimeIs(now);
+    if (const std::optional<RequestId> read = loads_.Loaded(loaded)) {
+      reads_.ValuesRead(*read, requests_);
+    }
+    Proceed();
+  }
+
+  void Maintained(Instant now) { next_maintenance_ = now + config_.maintenance_interval; }
+
+  void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }
+  bool awaits_taken_responses() const { return reads_.budget().has_waiting(); }
+  bool is_applying() const { return applied() < node_.appliable_index(); }
+
+  void DiskHas(const DiskSpace& space, Instant now) {
+    const bool was_short = reserve_.is_short();
+    const bool log_was_short = reserve_.log_is_short();
+    disk_ = space;
+    checkpoints_.DiskHas(space);
+    reserve_.Measured(checkpoints_.WithoutBacklog(space),
+                      node_.log().last_index().value - node_.log().base().index.value,
+                      node_.log().bytes(), machine_.store().history().live_bytes(),
+                      LastingIndexBytes());
+    if (reserve_.is_short() != was_short) {
+      Emit(was_short ? Event::Kind::kHasSpace : Event::Kind::kShortOfSpace, applied(),
+           (space.log_free_bytes
+                ? std::to_string(*space.log_free_bytes) + " bytes are free in wal-dir; "
+                : "") +
+               std::to_string(space.free_bytes) + " bytes are free, and " +
+               std::to_string(space.state_free_bytes) + " in state.db; the data takes " +
+               std::to_string(machine_.store().history().live_bytes()) + ", and its index " +
+               std::to_string(IndexBytes()) + " of the " + std::to_string(config_.index_bytes_max) +
+               " that memory-bytes-max allows it");
+    }
+    using Shortage = raft::Node::Shortage;
+    node_.SetShortage(reserve_.disk_is_short() ? Shortage::kDisk
+                      : reserve_.is_short()    ? Shortage::kQuota
+                                               : Shortage::kNone,
+                      now);
+    if (reserve_.log_is_short() || log_was_short) {
+      node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
+    }
+    Proceed();
+  }
+
+  void RequestCheckpoint(Instant now) {
+    checkpoints_.Request();
+    node_.Advance(now);
+    Proceed();
+  }
+
+  Effects TakeEffects();
+
+  Status GetStatus(Instant now) const {
+    Status status = StatusOf(node_, now);
+    status.checkpoint_index = checkpoints_.stored();
+    status.summary = machine_.summary();
+    status.keys = machine_.key_count();
+    status.sessions = machine_.session_count();
+    status.pending_requests = requests_.size();
+    status.pending_reads = requests_.reads();
+    status.short_of_space = reserve_.is_short();
+    status.disk = disk_;
+    status.room_left = reserve_.left();
+    status.alarms = machine_.auth().alarms();
+    status.index_bytes = IndexBytes();
+    status.cache_bytes = machine_.cache().bytes();
+    status.loaded_values = loads_.loaded_values();
+    status.is_replaying = !replay_.is_done();
+    if (node_.ConflictsWithLeader()) {
+      status.inconsistency = "this member has committed entries that its leader does not have";
+    } else if (digests_.disputed() != Index()) {
+      status.inconsistency = "the members' digests differ at index " +
+                             std::to_string(digests_.disputed().value) +
+                             ", and none has a majority";
+    }
+    return status;
+  }
+
+  Sizes GetSizes() const {
+    Sizes sizes = node_.GetSizes();
+    sizes.request_indexes = requests_.index_size();
+    sizes.confirmed_reads = reads_.size();
+    sizes.held_commands = held_.size();
+    sizes.proposed_commands = proposed_.size();
+    sizes.forwarded_commands = forwarding_.size();
+    sizes.forwards_seen = forwarding_.seen();
+    sizes.digests = digests_.size();
+    sizes.retention_marks = retention_.size();
+    sizes.watch_streams = watches_.stream_count();
+    sizes.value_sets = loads_.size();
+    sizes.large_reads = reads_.budget().size();
+    return sizes;
+  }
+
+  std::size_t pending_requests() const { return requests_.size(); }
+  const kv::Machine& machine() const { return machine_; }
+  const raft::Node& node() const { return node_; }
+
+ private:
+  // What is compared before and after an entry.
+  struct Marks {
+    static Marks Of(const kv::Machine& machine) {
+      const kv::History& history = machine.store().history();
+      return {history.compacted(), history.erased_bytes(), machine.store().kept_value_bytes(),
+              machine.auth().state()};
+    }
+    Revision compacted;
+    std::uint64_t erased_bytes = 0;
+    std::uint64_t kept_value_bytes = 0;
+    kv::AuthRow auth;
+  };
+
+  Index applied() const { return machine_.applied_index(); }
+
+  std::uint64_t IndexBytes() const {
+    constexpr std::uint64_t kLeaseBytes = 256;
+    return machine_.store().history().bytes() + kLeaseBytes * machine_.store().leases().size();
+  }
+
+  // The tombstones of the newest revision can be compacted only after another write, so they must not prevent it.
+  std::uint64_t LastingIndexBytes() const {
+    const kv::History& history = machine_.store().history();
+    if (history.compacted() != machine_.revision() || history.is_sweeping()) {
+      return IndexBytes();
+    }
+    const std::uint64_t tombstones = history.past_bytes() / sizeof(kv::Version);
+    return IndexBytes() - history.bytes() / (history.size() + tombstones + 1) * tombstones;
+  }
+
+  bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
+
+  bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
+
+  // Whether a higher cluster version than the applied one is in the log, or is about to be.
+  bool AwaitsVersion() const {
+    return node_.AwaitsVersion() || node_.membership().membership.rules > machine_.rules();
+  }
+
+  void Emit(Event::Kind kind, Index index, std::string text = {}) {
+    effects_.events.push_back({.kind = kind,
+                               .term = node_.current_term(),
+                               .peer = {},
+                               .index = index,
+                               .text = std::move(text)});
+  }
+
+  // ---- Requests (impl_requests.cc)
+
+  // `is_confirmed`: the applied state was current at some moment since the request came.
+  void Begin(Request request, Instant now, bool is_confirmed = false);
+  // These have no entry at which a permission could be checked.
+  void Administer(Request request, Instant now, bool is_confirmed);
+  // Its entry decides whether it is permitted. What would be denied there stays out of the log, so that
+  // strangers cannot fill the disks.
+  void BeginCommand(Request request, Instant now, bool is_confirmed);
+  void Propose(const Request& request, const kv::Command& command, Instant now);
+  // Where in the log the command is now, or why it certainly is not there.
+  std::variant<raft::LogPosition, Refusal> Propose(const kv::Command& command,
+                                                   const kv::Credentials& credentials, Instant now);
+  Refusal NotLeader() const;
+  // A command that has come to another member.
+  void ProposeFor(NodeId from, Term term, const raft::Forward& forward, Instant now);
+  // What was to be passed on, and is this node's to propose now that it leads.
+  void ProposeOwn();
+
+  // ---- What follows from an input (impl_apply.cc)
+
+  void Proceed();
+  void Resume();
+  void ReleaseHeld();
+  void Apply();
+  // `awaited` is Watches::AwaitedRevision().
+  bool MayApply(std::optional<Revision> awaited) const;
+  // Whether no watch and no read needs what the entry would remove.
+  bool MayStart(const raft::Entry& entry);
+  // Whether applying would go on in the next slice without another input.
+  bool CanApply();
+  void Applied(const raft::Entry& entry, std::optional<kv::CommandResult> result);
+  void Maintain();
+  void LetTimePass(Instant now);
+  void Installed(kv::Machine machine, Instant now);
+
+  // A follower answers requests and watches from what it has applied. While it has any, the next
+  // heartbeat is too late to hear of a commit.
+  void AskForCommits(std::vector<raft::Message>& messages) const {
+    if (requests_.size() == 0 && watches_.size() == 0) {
+      return;
+    }
+    for (raft::Message& message : messages) {
+      if (auto* reply = std::get_if<raft::AppendEntriesReply>(&message.body)) {
+        reply->awaits_commit = reply->success && reply->match > node_.commit_index();
+      }
+    }
+  }
+
+  // What a node that has diverged still says: why, once.
+  Effects TellDivergence() {
+    Effects effects;
+    if (!std::exchange(told_divergence_, true)) {
+      effects.diverged = diverged_;
+    }
+    return effects;
+  }
+
+  ReplicaConfig config_;
+  raft::Node node_;
+  kv::Machine machine_;
+  DiskReserve reserve_;
+  std::optional<DiskSpace> disk_;
+
+  ValueLoads loads_;
+  Applier applier_;
+  Marks before_entry_;
+  std::optional<Instant> next_maintenance_;
+  Requests requests_;
+  WaitingReads reads_;
+  ProposedCommands proposed_;
+  Administration administration_;
+  LogClock clock_;
+  DigestExchange digests_;
+  Checkpoints checkpoints_;
+  Retention retention_;
+  Forwarding forwarding_;
+  CommitNotice commit_notice_;
+  Watches watches_;
+  Replay replay_;
+  HeldCommands held_;
+
+  std::optional<std::string> diverged_;  // why nothing here can be trusted
+  bool told_divergence_ = false;
+
+  Effects effects_;
+};
+
+}  // namespace lockstep
+
+#endif  // LOCKSTEP_CORE_REPLICA_IMPL_H_

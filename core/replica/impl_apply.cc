@@ -1,0 +1,194 @@
+// What a replica does after each input: it applies entries, serves watches and reads, and starts checkpoints.
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "core/kv/codec.h"
+#include "core/replica/impl.h"
+
+namespace lockstep {
+
+void Replica::Impl::Proceed() {
+  administration_.Proceed(node_.now(), node_, requests_);
+  forwarding_.Proceed(node_, requests_);
+  ProposeOwn();
+  Apply();
+  watches_.Proceed(machine_, node_.now());
+  ReleaseHeld();
+  reads_.AskAgain(node_, requests_);
+  reads_.Answer(machine_, clock_.Now(node_), requests_);
+  Resume();
+  commit_notice_.Proceed(node_);
+  const std::uint64_t room = node_.LacksSpace() ? 0 : reserve_.left();
+  const std::optional<Revision> old = retention_.Due(machine_, room, node_.now());
+  if (old && node_.role() == raft::Role::kLeader) {
+    // If it is refused, it is asked for again.
+    const auto proposed =
+        node_.Propose(kv::EncodeCommand(kv::Compact{*old}, machine_.auth().is_enabled()
+                                                               ? kv::Credentials::Member()
+                                                               : kv::Credentials()),
+                      node_.now());
+    if (const auto* position = std::get_if<raft::LogPosition>(&proposed);
+        position != nullptr && retention_.IsEarly(*old)) {
+      Emit(Event::Kind::kHistoryDropped, position->index,
+           "history before revision " + std::to_string(old->value) +
+               " is compacted early: it takes " +
+               std::to_string(machine_.store().history().past_bytes()) +
+               " bytes, more than history-bytes-max, memory-bytes-max, the quota or the disk "
+               "allows");
+    }
+  }
+  if (std::optional<Checkpoint> checkpoint =
+          checkpoints_.Begin(machine_, reserve_.disk_is_short())) {
+    effects_.state_writes.emplace_back(*std::move(checkpoint));
+  }
+}
+
+void Replica::Impl::Resume() {
+  if (reads_.has_resumed()) {
+    for (Request& request : reads_.TakeResumed(requests_)) {
+      Begin(std::move(request), node_.now(), /*is_confirmed=*/true);
+    }
+    forwarding_.Proceed(node_, requests_);
+  }
+}
+
+void Replica::Impl::ReleaseHeld() {
+  if (MayServeLocalState()) {
+    watches_.Release(machine_, node_.now());
+  }
+  if (!held_.empty() && !AwaitsVersion() && !node_.is_transferring() && !HasBacklog()) {
+    for (Request& request : held_.Release(requests_)) {
+      Begin(std::move(request), node_.now());
+    }
+    forwarding_.Proceed(node_, requests_);
+  }
+}
+
+void Replica::Impl::Apply() {
+  Index expected = applied();
+  const std::optional<Revision> awaited = is_applying() ? watches_.AwaitedRevision() : std::nullopt;
+  while (applier_.slice().left() > 0 && MayApply(awaited)) {
+    const bool was_paused = machine_.is_applying();
+    if (!was_paused) {
+      const Index ahead = {applied().value + kv::Machine::kExpectedMax};
+      while (expected < std::min(ahead, node_.appliable_index())) {
+        expected = expected.Next();
+        machine_.Expect(node_.log().At(expected));
+      }
+      if (!MayStart(node_.log().At(applied().Next()))) {
+        break;
+      }
+      reads_.Overtake({}, requests_);
+      before_entry_ = Marks::Of(machine_);
+    }
+    if (!applier_.Apply(node_, machine_, requests_, config_.audits ? &effects_.audit : nullptr)) {
+      break;
+    }
+    Applied(node_.log().At(applied()), applier_.TakeResult());
+    if (was_paused) {
+      break;  // checkpoints and some reads need a moment between two entries
+    }
+  }
+  machine_.ForgetExpected();
+  checkpoints_.TakeKeyRows(machine_, config_.slice_units);
+  proposed_.ForgetUpTo(applied());
+  replay_.Applied(machine_);
+}
+
+bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
+  const bool outruns_watch =
+      awaited && !machine_.is_applying() &&
+      machine_.revision().value > awaited->value + config_.watch_limits.versions_at_once / 4;
+  return is_applying() && !applier_.is_loading() && !watches_.is_fanning_out() && !outruns_watch;
+}
+
+bool Replica::Impl::MayStart(const raft::Entry& entry) {
+  if (watches_.size() == 0 && !reads_.has_running()) {
+    return true;
+  }
+  const kv::CommandView* const command = machine_.CommandOf(entry);
+  const auto* compact = command == nullptr ? nullptr : std::get_if<kv::Compact>(command);
+  if (compact != nullptr && watches_.size() > 0 && !machine_.cache().has_all()) {
+    watches_.Proceed(machine_, node_.now());
+    if (watches_.is_fanning_out() || watches_.AwaitedRevision().has_value()) {
+      return false;
+    }
+  }
+  return !reads_.HoldsBack(compact == nullptr ? Revision() : compact->revision, requests_);
+}
+
+bool Replica::Impl::CanApply() {
+  if (!is_applying() || !MayApply(watches_.AwaitedRevision())) {
+    return false;
+  }
+  const bool may_start = machine_.is_applying() || MayStart(node_.log().At(applied().Next()));
+  machine_.ForgetExpected();
+  return may_start;
+}
+
+void Replica::Impl::Applied(const raft::Entry& entry, std::optional<kv::CommandResult> result) {
+  const Marks after = Marks::Of(machine_);
+  if (after.compacted != before_entry_.compacted) {
+    reads_.Overtake(after.compacted, requests_);
+  }
+  // The next entries forget what is compacted, or change keys that a watch may not see any more.
+  if (after.compacted != before_entry_.compacted || after.auth != before_entry_.auth) {
+    watches_.Proceed(machine_, node_.now());
+  }
+  checkpoints_.EntryApplied(
+      entry.payload.size() + after.kept_value_bytes - before_entry_.kept_value_bytes,
+      after.erased_bytes - before_entry_.erased_bytes);
+  digests_.EntryApplied(entry, machine_);
+  requests_.EntryApplied(entry, std::move(result));
+  if (entry.kind == raft::EntryKind::kMembership && !machine_.membership().membership.IsJoint()) {
+    requests_.MembershipApplied(machine_.membership());
+  }
+}
+
+void Replica::Impl::Maintain() {
+  if (config_.maintenance_interval == Duration()) {
+    return;
+  }
+  if (!next_maintenance_.has_value()) {
+    next_maintenance_ = node_.now() + config_.maintenance_interval;
+  } else if (node_.now() >= *next_maintenance_) {
+    next_maintenance_ = Instant::Never();
+    const auto millis = static_cast<std::uint64_t>(config_.maintenance_interval.ns / 1'000'000);
+    effects_.maintenance = {(config_.scrub_bytes_per_second * millis + 999) / 1000};
+  }
+}
+
+void Replica::Impl::LetTimePass(Instant now) {
+  if (now < clock_.NextTick(node_, machine_)) {
+    return;
+  }
+  // A command that does nothing, in words of the first release.
+  const auto proposed = node_.Propose(kv::EncodeCommand(kv::Transact()), now);
+  if (std::holds_alternative<raft::LogPosition>(proposed)) {
+    clock_.Ticked(now);
+  } else {
+    clock_.Refused(now, node_.config().heartbeat_interval);
+  }
+}
+
+void Replica::Impl::Installed(kv::Machine machine, Instant now) {
+  applier_.Abandon();
+  reads_.Overtake({kv::kUnlimited}, requests_);
+  machine_ = std::move(machine);
+  machine_.Configure(config_.bounds, config_.segment_bytes);
+  watches_.Installed(machine_);
+  digests_.SnapshotApplied();
+  checkpoints_.Installed(applied());
+  const kv::Summary summary = machine_.summary();
+  node_.SnapshotInstalled({.position = {summary.applied_index, summary.applied_term},
+                           .time = summary.time,
+                           .membership = machine_.membership()},
+                          now);
+  requests_.SnapshotApplied(applied());
+}
+
+}  // namespace lockstep

@@ -1,0 +1,257 @@
+// How a replica admits a request, and turns a command into an entry.
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <variant>
+
+#include "core/assert.h"
+#include "core/kv/codec.h"
+#include "core/kv/needed_values.h"
+#include "core/kv/requests.h"
+#include "core/replica/impl.h"
+
+namespace lockstep {
+namespace {
+
+// What is wrong with the request itself, in words; empty if nothing is.
+std::string Problem(const Request& request, const Limits& limits) {
+  return std::visit(
+      [&](const auto& body) {
+        using T = std::decay_t<decltype(body)>;
+        if constexpr (std::is_same_v<T, raft::MembershipChange> ||
+                      std::is_same_v<T, TransferLeadership>) {
+          return std::string();  // the leader looks at it
+        } else {
+          return Check(body, limits);
+        }
+      },
+      request.body);
+}
+
+// False for nearly all transactions, and cheap.
+bool MaySort(const kv::Transaction& transaction) {
+  const auto may_sort = [](const kv::Operation& operation) {
+    const auto* range = std::get_if<kv::Range>(&operation);
+    return range != nullptr ? range->target == kv::SortTarget::kValue
+                            : std::holds_alternative<kv::Nested>(operation);
+  };
+  return std::any_of(transaction.then.begin(), transaction.then.end(), may_sort) ||
+         std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), may_sort);
+}
+
+// Leaves the body's kind. REQUIRES: it is a command.
+kv::Command TakeCommand(Request& request) {
+  return std::visit(
+      [](auto& body) -> kv::Command {
+        if constexpr (std::is_constructible_v<kv::Command, decltype(body)>) {
+          return std::move(body);
+        } else {
+          CORE_ASSERT(false);
+        }
+      },
+      request.body);
+}
+
+}  // namespace
+
+void Replica::Impl::Submit(Request request, Instant now) {
+  CORE_ASSERT(!requests_.Holds(request.id));
+  node_.TimeIs(now);
+  if (std::string problem = Problem(request, config_.limits); !problem.empty()) {
+    requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(problem));
+  } else if (requests_.size() >= config_.limits.pending_requests_max) {
+    requests_.Refuse(request.id, RefusalKind::kOverloaded,
+                     "too many requests wait; pending_requests_max is " +
+                         std::to_string(config_.limits.pending_requests_max));
+  } else if (now >= request.deadline) {
+    requests_.Refuse(request.id, RefusalKind::kOverloaded,
+                     "the deadline passed before the request began");
+  } else {
+    Begin(std::move(request), now);
+  }
+  Proceed();
+}
+
+void Replica::Impl::Begin(Request request, Instant now, bool is_confirmed) {
+  if (const auto* read = std::get_if<Read>(&request.body)) {
+    // A token that is not applied here yet must not be taken for an invalid one.
+    const bool is_behind =
+        machine_.auth().IsNewer(request.credentials, applied()) &&
+        (!machine_.auth().is_enabled() || machine_.Authorize(request.credentials).Check(*read));
+    if (is_behind && !is_confirmed && read->consistency != Consistency::kLinearizable) {
+      reads_.Confirm(std::move(request), node_, requests_);
+      return;
+    }
+    reads_.Submit(std::move(request), node_,
+                  MayServeLocalState() ? std::optional(applied()) : replay_.EndsAt(applied()), now,
+                  requests_);
+  } else if (std::holds_alternative<raft::MembershipChange>(request.body) ||
+             std::holds_alternative<TransferLeadership>(request.body)) {
+    Administer(std::move(request), now, is_confirmed);
+  } else if ((AwaitsVersion() && (request.forwards || node_.role() == raft::Role::kLeader)) ||
+             (request.waits_for_leader && node_.is_transferring()) ||
+             (HasBacklog() && std::holds_alternative<kv::Transact>(request.body))) {
+    held_.Hold(std::move(request), requests_);
+  } else {
+    BeginCommand(std::move(request), now, is_confirmed);
+  }
+}
+
+void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) {
+  if (machine_.auth().is_enabled() && request.credentials != kv::Credentials::Member() &&
+      !is_confirmed) {
+    reads_.Confirm(std::move(request), node_, requests_);
+  } else if (const auto denial = machine_.Authorize(request.credentials).RequireRoot()) {
+    requests_.Answer(request.id, kv::CommandResult(*denial));
+  } else if (std::holds_alternative<TransferLeadership>(request.body)) {
+    administration_.Transfer(request, now, node_, requests_);
+  } else {
+    administration_.Change(request, now, node_, requests_);
+  }
+}
+
+void Replica::Impl::BeginCommand(Request request, Instant now, bool is_confirmed) {
+  kv::Command command = TakeCommand(request);
+  const std::optional<kv::CommandError> denial =
+      machine_.auth().is_enabled()
+          ? machine_.Authorize(request.credentials).Check(kv::ViewOf(command))
+          : std::nullopt;
+  if (denial && is_confirmed) {
+    requests_.Answer(request.id, kv::CommandResult(*denial));
+    return;
+  }
+  if (denial) {
+    std::visit([&request](auto& body) { request.body = std::move(body); }, command);
+    reads_.Confirm(std::move(request), node_, requests_);
+    return;
+  }
+  // Not all members could read these.
+  if (machine_.rules() < raft::kRulesWithAuth) {
+    request.credentials = {};
+  }
+  if (machine_.rules() < raft::kRulesWithOwners) {
+    if (auto* open = std::get_if<kv::OpenSession>(&command)) {
+      open->owner.clear();
+    } else if (auto* transact = std::get_if<kv::Transact>(&command)) {
+      kv::FitFirstRelease(transact->transaction);
+    }
+  }
+  Propose(request, command, now);
+}
+
+void Replica::Impl::Propose(const Request& request, const kv::Command& command, Instant now) {
+  if (request.forwards && node_.role() != raft::Role::kLeader &&
+      machine_.rules() >= raft::kRulesWithHistory) {
+    forwarding_.Add(request, kv::EncodeCommand(command, request.credentials), requests_);
+    return;
+  }
+  const std::variant<raft::LogPosition, Refusal> proposed =
+      Propose(command, request.credentials, now);
+  if (const auto* refusal = std::get_if<Refusal>(&proposed)) {
+    requests_.Answer(request.id, *refusal);
+  } else {
+    requests_.Accept(request.id, request.deadline,
+                     AwaitsEntry{std::get<raft::LogPosition>(proposed)});
+  }
+}
+
+std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Command& command,
+                                                                const kv::Credentials& credentials,
+                                                                Instant now) {
+  const auto refuse = [](RefusalKind kind, std::string text) {
+    return Refusal{.kind = kind, .leader = {}, .text = std::move(text)};
+  };
+  if (node_.role() != raft::Role::kLeader) {
+    return NotLeader();
+  }
+  const auto* transact = std::get_if<kv::Transact>(&command);
+  if (const auto position = transact == nullptr
+                                ? std::nullopt
+                                : proposed_.Find(*transact, credentials, node_.log(), applied())) {
+    return *position;
+  }
+  if (node_.LacksSpace() && kv::AddsData(kv::ViewOf(command))) {
+    return refuse(RefusalKind::kNoSpace,
+                  "no space for more data: only deletes and reads are served");
+  }
+  // The entry follows the log's latest configuration, which a restarted leader may not have applied
+  // yet when a follower forwards a command.
+  if (kv::VersionOf(command) > node_.membership().membership.rules) {
+    return refuse(RefusalKind::kNotReady,
+                  "not all members can read this command: some run an earlier release");
+  }
+  if (transact != nullptr && MaySort(transact->transaction) &&
+      kv::SortsTooManyValues(machine_.store(), transact->transaction, kv::kReplyBytesMax)) {
+    Refusal refusal =
+        refuse(RefusalKind::kInvalid, "a transaction that writes may sort at most " +
+                                          std::to_string(kv::kSortedKeysMax) + " keys and " +
+                                          std::to_string(kv::kReplyBytesMax) +
+                                          " bytes by value: use smaller ranges");
+    refusal.is_response_too_large = true;
+    return refusal;
+  }
+  Bytes payload = kv::EncodeCommand(command, credentials);
+  if (payload.size() > kv::kCommandBytesMax) {
+    return refuse(RefusalKind::kInvalid, "the request takes " + std::to_string(payload.size()) +
+                                             " bytes in the log, where one has at most " +
+                                             std::to_string(kv::kCommandBytesMax));
+  }
+  auto proposed = node_.Propose(std::move(payload), now);
+  if (const auto* refusal = std::get_if<raft::ProposalRefusal>(&proposed)) {
+    switch (*refusal) {
+      case raft::ProposalRefusal::kNotLeader:
+        return NotLeader();
+      case raft::ProposalRefusal::kTransferring:
+        return refuse(RefusalKind::kOverloaded, "leadership is being handed over");
+      case raft::ProposalRefusal::kTooMuchUncommitted:
+        return refuse(RefusalKind::kOverloaded,
+                      "too much is written and not committed; uncommitted_bytes_max is " +
+                          std::to_string(config_.raft.uncommitted_bytes_max));
+    }
+  }
+  const auto position = std::get<raft::LogPosition>(proposed);
+  if (transact != nullptr) {
+    proposed_.Add(*transact, credentials, position);
+  }
+  return position;
+}
+
+Refusal Replica::Impl::NotLeader() const {
+  return {.kind = RefusalKind::kNotLeader,
+          .leader = node_.leader(),
+          .text = "this node is not the leader"};
+}
+
+void Replica::Impl::ProposeFor(NodeId from, Term term, const raft::Forward& forward, Instant now) {
+  if (!forwarding_.IsNew(from, forward, term)) {
+    return;
+  }
+  raft::ForwardReply reply{.number = forward.number, .position = {}};
+  kv::Credentials credentials;
+  const std::optional<kv::Command> command =
+      kv::DecodeCommand(forward.command.view(), &credentials);
+  const std::variant<raft::LogPosition, Refusal> proposed =
+      command ? Propose(*command, credentials, now)
+              : Refusal{.kind = RefusalKind::kInvalid, .leader = {}, .text = "it is no command"};
+  if (const auto* refusal = std::get_if<Refusal>(&proposed)) {
+    reply.refusal = static_cast<std::uint8_t>(node_.is_transferring() ? RefusalKind::kNotLeader
+                                                                      : refusal->kind);
+    reply.text = refusal->text;
+  } else {
+    reply.position = std::get<raft::LogPosition>(proposed);
+  }
+  forwarding_.Answer(from, reply, node_);
+}
+
+void Replica::Impl::ProposeOwn() {
+  for (const Forwarding::Command& own : forwarding_.TakeOwn(node_, requests_)) {
+    Request request{.id = own.request, .deadline = own.deadline, .body = {}};
+    const kv::Command command = *kv::DecodeCommand(own.command.view(), &request.credentials);
+    Propose(request, command, node_.now());
+  }
+}
+
+}  // namespace lockstep
