@@ -46,7 +46,7 @@ struct WatchRefused {
     kIdTaken = 1,
     kEmptyRange,
     kNoSuchRevision,  // to start at: it can never come
-    kTooMany,         // watches on the stream
+    kTooMany,         // watches on the stream, or on this member
     kDenied,
   };
   Reason reason = Reason::kIdTaken;
@@ -99,6 +99,8 @@ struct WatchLimits {
   std::uint64_t event_bytes_max = 1 << 20;
   // A revision is sent whole. A watch that would have to load more values for one is canceled as compacted.
   std::uint64_t revision_bytes_max = 1 << 30;
+  // Of all streams together. Each takes about 1 KiB.
+  std::uint64_t watches_max = 1 << 24;
 };
 
 }  // namespace lockstep

@@ -167,7 +167,7 @@ void Watches::Create(Stream& stream, const CreateWatch& request, const kv::Machi
   if (request.id != 0 && stream.watches.count(request.id) != 0) {
     return refuse(WatchRefused::Reason::kIdTaken);
   }
-  if (stream.watches.size() >= kWatchesOfStreamMax) {
+  if (stream.watches.size() >= kWatchesOfStreamMax || watches_.size() >= limits_.watches_max) {
     return refuse(WatchRefused::Reason::kTooMany);
   }
   auto watch = std::make_unique<Watch>();

@@ -233,12 +233,14 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   draw(&config->large_reads_bytes_max, {2 * config->large_reads_bytes_max});
   draw(&config->scrub_bytes_per_second, {0, 100});
   shorten({&config->maintenance_interval});
-  // No run reaches these three.
+  // No run reaches these four.
   draw(&config->index_bytes_max, {1 << 30});
   draw(&config->watch_limits.revision_bytes_max, {1 << 28});
   if (config->read_bytes_max == kv::kReplyBytesMax) {
     draw(&config->read_bytes_max, {1 << 30});
   }
+  draw(&config->watch_limits.watches_max, {1 << 20});
+
   draw(&config->slice_units, {2 * config->slice_units});
 }
 

@@ -79,6 +79,20 @@ class Watched : public LoggedMachine {
 
 using Words = std::vector<std::string>;
 
+TEST(WatchesTest, AllStreamsTogetherHaveALimit) {
+  Watched w;
+  Watches watches(Seconds(600), {.watches_max = 2}, {}, &w.loads);
+  const auto is_created = [&](std::uint64_t stream) {
+    watches.Request({stream}, CreateWatch{.keys = {"a"}}, w.machine, w.now);
+    return std::holds_alternative<WatchCreated>(watches.TakeAnswers().at(0).said);
+  };
+  EXPECT_TRUE(is_created(1));
+  EXPECT_TRUE(is_created(2));
+  EXPECT_FALSE(is_created(3));
+  watches.End({1});
+  EXPECT_TRUE(is_created(3));
+}
+
 TEST(WatchesTest, TellsWhatHappensToItsKeysFromNowOn) {
   Watched w;
   w.Put("a");

@@ -36,6 +36,7 @@ TEST(MemoryCeilingTest, TheSharesFitUnderIt) {
 TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
   EXPECT_EQ(WithCeiling(65'536 * kMiB).core.cache_bytes, ReplicaConfig().cache_bytes);
   EXPECT_EQ(WithCeiling(128 * kMiB).core.cache_bytes, 8 * kMiB);
+  EXPECT_EQ(WithCeiling(1024 * kMiB).core.watch_limits.watches_max, 131'072U);
   Settings given;
   given.core.cache_bytes = 100 * kMiB;
   given.given["cache-bytes"] = {"100MiB"};

@@ -108,7 +108,8 @@ FIELDS(Limits, key_bytes_max, value_bytes_max, transaction_operations_max, reque
        pending_requests_max)
 FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_reply_bytes_max,
        kept_reply_bytes_max, kept_replies_bytes_max, reply_bytes_max)
-FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max, revision_bytes_max)
+FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max, revision_bytes_max,
+       watches_max)
 FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, digest_interval,
        history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
        index_bytes_max, cache_bytes, backlog_bytes_max, read_bytes_max, large_reads_bytes_max,
