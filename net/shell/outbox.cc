@@ -21,15 +21,8 @@ void Outbox::Push(raft::Message message, std::uint64_t bytes) {
     if (Waits(message)) {
       return;
     }
-    if (std::holds_alternative<raft::InstallSnapshot>(message.body)) {
-      const auto older = std::find_if(queue_.begin(), queue_.end(), [](const Waiting& each) {
-        return std::holds_alternative<raft::InstallSnapshot>(each.message.body);
-      });
-      if (older != queue_.end()) {
-        queued_bytes_ -= older->bytes;
-        queue_.erase(older);
-        ++dropped_;
-      }
+    if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
+      DropPartsUnlessContinuedBy(snapshot->part);
     }
     refuses_ = refuses_ || !HasRoomFor(bytes);
     if (refuses_) {
@@ -43,6 +36,25 @@ void Outbox::Push(raft::Message message, std::uint64_t bytes) {
          (queue_.size() > limits_.messages_max || queued_bytes_ > limits_.bytes_max)) {
     DropOldest();
   }
+}
+
+void Outbox::DropPartsUnlessContinuedBy(const raft::SnapshotPart& part) {
+  const auto is_part = [](const Waiting& each) {
+    return std::holds_alternative<raft::InstallSnapshot>(each.message.body);
+  };
+  const auto last = std::find_if(queue_.rbegin(), queue_.rend(), is_part);
+  if (last == queue_.rend()) {
+    return;
+  }
+  const raft::SnapshotPart& before = std::get<raft::InstallSnapshot>(last->message.body).part;
+  if (part.offset != 0 && part.offset == before.next &&
+      part.last_included == before.last_included) {
+    return;
+  }
+  for (const Waiting& each : queue_) {
+    queued_bytes_ -= is_part(each) ? each.bytes : 0;
+  }
+  dropped_ += std::erase_if(queue_, is_part);
 }
 
 bool Outbox::HasRoomFor(std::uint64_t bytes) const {

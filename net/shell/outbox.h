@@ -43,7 +43,7 @@ class Outbox {
   // Puts `message`, which takes `bytes`, last. Drops the oldest until the rest is within limits;
   // or, in sequence, refuses it if there is no room, or if something was refused that NoticedLoss()
   // has not told yet. In sequence, entries that wait already are not put in again, and a part of a
-  // snapshot takes the place of one that waits.
+  // snapshot takes the place of those that wait, unless it continues them.
   void Push(raft::Message message, std::uint64_t bytes);
 
   // In sequence: whether something was refused, and half of the room is free again. Says so once.
@@ -73,6 +73,7 @@ class Outbox {
 
   // With mutex_ held:
   void DropOldest();
+  void DropPartsUnlessContinuedBy(const raft::SnapshotPart& part);
   bool HasRoomFor(std::uint64_t bytes) const;
   bool Waits(const raft::Message& message) const;
 

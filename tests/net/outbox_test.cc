@@ -210,6 +210,21 @@ TEST(OutboxInSequenceTest, APartOfASnapshotTakesThePlaceOfOneThatWaits) {
   EXPECT_EQ(outbox.stats().queued_bytes, 0u);
 }
 
+TEST(OutboxInSequenceTest, PartsThatContinueEachOtherWaitTogether) {
+  const auto part = [](std::uint64_t offset) {
+    raft::Message message = PartAt(offset);
+    std::get<raft::InstallSnapshot>(message.body).part.next = offset + 1;
+    return message;
+  };
+  Outbox outbox(InSequence());
+  for (const std::uint64_t offset : {5, 6, 7, 3, 4}) {
+    outbox.Push(part(offset), 10);
+  }
+  EXPECT_EQ(outbox.stats().dropped, 3u) << "the leader has gone back";
+  EXPECT_EQ(outbox.stats().queued_bytes, 20u);
+  EXPECT_EQ(outbox.TakeBatch(), (std::vector<raft::Message>{part(3), part(4)}));
+}
+
 // ---- By several threads
 
 TEST(OutboxTest, MessagesOfEachThreadStayInOrderAndNoneIsLostOrRepeated) {
