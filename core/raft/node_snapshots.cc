@@ -140,7 +140,7 @@ void Node::ReadSnapshots() {
                                      .view = view_.number(),
                                      .offset = offset,
                                      .bytes_max = config_.snapshot_part_bytes});
-    progress.ReadsPart(now_);
+    progress.ReadsPart(offset, now_);
   }
 }
 
@@ -151,7 +151,7 @@ void Node::PartRead(NodeId peer, std::uint64_t view, SnapshotPart part, Instant 
     return;
   }
   const auto found = leader->peers.find(peer);
-  if (found == leader->peers.end() || !found->second.reads_part()) {
+  if (found == leader->peers.end() || !found->second.ReadsPartAt(part.offset)) {
     return;
   }
   Progress& progress = found->second;
@@ -196,7 +196,7 @@ void Node::Handle(NodeId from, const InstallSnapshotReply& reply, Term) {
   Progress& progress = found->second;
   progress.Heard(0, now_);
   if (reply.match == Index()) {
-    progress.PartAnswered(reply, now_);
+    progress.PartAnswered(reply, config_, now_);
     return;
   }
   progress.Acknowledged(reply.match, leader->round, config_, now_);
@@ -239,6 +239,9 @@ void Node::PartStored(Instant now) {
   TimeIs(now);
   const SnapshotPart part = receiver_.Stored();
   AnswerPart(part.last_included, part.offset, part.next);
+  for (const SnapshotPart& refused : receiver_.TakeRefused()) {
+    AnswerPart(refused.last_included, refused.offset, receiver_.NextAfter(refused.last_included));
+  }
 }
 
 void Node::AnswerPart(LogPosition last_included, std::uint64_t offset, std::uint64_t next) {

@@ -106,34 +106,47 @@ bool Progress::Refused(Index previous, Index agreed) {
 void Progress::NeedsSnapshot(Instant now) {
   window_.Clear();
   state_ = State::kSnapshot;
-  part_ = Part::kNone;
+  reading_.reset();
+  parts_.Clear();
   part_since_ = now;
   sent_ = {};
   told_lost_ = false;
 }
 
-void Progress::ReadsPart(Instant now) {
+void Progress::ReadsPart(std::uint64_t offset, Instant now) {
   CORE_ASSERT(may_read_part());
-  part_ = Part::kRead;
-  part_since_ = now;
+  reading_ = offset;
+  if (parts_.empty()) {
+    part_since_ = now;
+  }
 }
 
 void Progress::PartSent(const SnapshotPart& part, Instant now) {
-  CORE_ASSERT(reads_part());
-  part_ = Part::kSent;
-  part_since_ = now;
+  CORE_ASSERT(ReadsPartAt(part.offset));
+  reading_.reset();
+  parts_.Sent(part, now);
   sent_ = {part.last_included, part.offset, part.next, {}};
-  part_bytes_ = part.data.size();
-  told_lost_ = false;
+  if (parts_.parts().size() == 1) {
+    part_since_ = now;
+    told_lost_ = false;
+  }
 }
 
-void Progress::PartAnswered(const InstallSnapshotReply& reply, Instant now) {
-  if (state_ != State::kSnapshot || part_ != Part::kSent ||
-      reply.last_included != sent_.last_included || reply.offset != sent_.offset) {
+void Progress::PartAnswered(const InstallSnapshotReply& reply, const Config& config, Instant now) {
+  if (state_ != State::kSnapshot) {
     return;
   }
+  switch (parts_.Answered(reply, window_.Aim(config), now)) {
+    case SnapshotWindow::Response::kStale:
+      return;
+    case SnapshotWindow::Response::kElsewhere:
+      reading_.reset();
+      break;
+    case SnapshotWindow::Response::kStored:
+      break;
+  }
   received_ = {reply.last_included, reply.next};
-  part_ = Part::kNone;
+  told_lost_ = told_lost_ && !parts_.empty();
   part_since_ = now;
   part_timeouts_ = 0;
 }
@@ -147,14 +160,14 @@ Instant Progress::LossDeadline(const Config& config) const {
     // Who stores a part or installs still answers heartbeats; who does not has gone, and the part
     // too.
     const Instant gone = std::max(part_since_, last_contact_) + config.election_timeout;
-    if (part_ == Part::kNone) {
+    if (parts_.empty() && !reading_) {
       return gone;
     }
     Duration patience = config.snapshot_timeout;
-    if (part_ == Part::kSent) {
+    if (!parts_.empty()) {
       patience = told_lost_ ? config.heartbeat_interval
                             : Patience(config.snapshot_timeout, part_timeouts_,
-                                       LongestForPart(part_bytes_));
+                                       LongestForPart(parts_.parts().front().bytes));
     }
     return std::min(part_since_ + patience, gone);
   }
@@ -174,7 +187,7 @@ void Progress::TimedOut() {
   // Silence on a way on which the follower is heard may be a busy link.
   if (state_ != State::kSnapshot) {
     timeouts_ += last_contact_ > window_.appends().front().sent ? 1 : 0;
-  } else if (part_ == Part::kSent) {
+  } else if (!parts_.empty()) {
     part_timeouts_ += last_contact_ > part_since_ ? 1 : 0;
   }
   BecomeProbe();
@@ -191,7 +204,7 @@ void Progress::ToldLost() {
       }
       break;
     case State::kSnapshot:
-      told_lost_ = part_ == Part::kSent;
+      told_lost_ = !parts_.empty();
       break;
   }
 }
@@ -249,12 +262,14 @@ void Progress::TellState(const Config& config, Instant now, StateSink& sink) con
   ago(last_contact_, config.election_timeout);
   sink.Number(promised_until_ > now ? static_cast<std::uint64_t>((promised_until_ - now).ns) : 0);
   if (state_ == State::kSnapshot) {
-    sink.Number(static_cast<std::uint64_t>(part_));
+    sink.Number(reading_ ? *reading_ + 1 : 0);
+    parts_.TellState(window_.Aim(config), now, sink);
     Tell(sent_.last_included, sink);
     sink.Number(sent_.offset);
     sink.Number(sent_.next);
+    const std::uint64_t bytes = parts_.empty() ? 0 : parts_.parts().front().bytes;
     ago(part_since_,
-        std::max(Patience(config.snapshot_timeout, part_timeouts_, LongestForPart(part_bytes_)),
+        std::max(Patience(config.snapshot_timeout, part_timeouts_, LongestForPart(bytes)),
                  config.election_timeout));
   }
   Tell(received_.last_included, sink);

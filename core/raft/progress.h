@@ -9,6 +9,7 @@
 
 #include "core/raft/config.h"
 #include "core/raft/message.h"
+#include "core/raft/snapshot_window.h"
 #include "core/raft/state_sink.h"
 #include "core/raft/window.h"
 #include "core/types.h"
@@ -84,18 +85,22 @@ class Progress {
   bool Refused(Index previous, Index agreed);
 
   // The follower needs a snapshot. Of each part it is noted that it is being read, that it was sent
-  // and that it was answered; then the next one may be read.
+  // and that it was answered. One part is read at a time, while others may be in flight.
   void NeedsSnapshot(Instant now);
-  void ReadsPart(Instant now);
+  void ReadsPart(std::uint64_t offset, Instant now);
   void PartSent(const SnapshotPart& part, Instant now);
-  // Nothing changes if that answers no part that is under way.
-  void PartAnswered(const InstallSnapshotReply& reply, Instant now);
-  bool may_read_part() const { return state_ == State::kSnapshot && part_ == Part::kNone; }
+  // Nothing changes if that answers no part in flight.
+  void PartAnswered(const InstallSnapshotReply& reply, const Config& config, Instant now);
+  bool may_read_part() const {
+    return state_ == State::kSnapshot && !reading_ && !told_lost_ && parts_.HasRoom();
+  }
   // Whether no part of the snapshot has left yet.
   bool awaits_snapshot() const {
     return state_ == State::kSnapshot && sent_.last_included.index == Index();
   }
-  bool reads_part() const { return state_ == State::kSnapshot && part_ == Part::kRead; }
+  bool ReadsPartAt(std::uint64_t offset) const {
+    return state_ == State::kSnapshot && reading_ == offset;
+  }
   // Whether this part goes on with a snapshot after something got lost, here or there.
   bool ResumesWith(const SnapshotPart& part) const {
     return part.offset != 0 &&
@@ -103,9 +108,11 @@ class Progress {
   }
   // What the follower last said that it has of a snapshot.
   const ReceivedParts& received() const { return received_; }
-  // Of the next part of this snapshot that the follower needs, as far as is known.
+  // Of the next part of this snapshot that the follower needs after those in flight, as far as is
+  // known.
   std::uint64_t OffsetIn(LogPosition last_included) const {
-    return last_included == received_.last_included ? received_.next : 0;
+    return parts_.NextIn(last_included)
+        .value_or(last_included == received_.last_included ? received_.next : 0);
   }
 
   // When what is under way counts as lost; Never() if nothing is. A busy link does not lose: the
@@ -124,9 +131,6 @@ class Progress {
   void TellState(const Config& config, Instant now, StateSink& sink) const;
 
  private:
-  // The part under way.
-  enum class Part : std::uint8_t { kNone, kRead, kSent };
-
   void BecomeProbe();
   // With what `bytes` need on top.
   static Duration Patience(Duration timeout, std::uint64_t timeouts, Duration bytes);
@@ -143,10 +147,10 @@ class Progress {
   std::uint64_t timeouts_ = 0;  // one after the other, without an answer
   bool told_lost_ = false;      // what is under way
   // In kSnapshot:
-  Part part_ = Part::kNone;
-  Instant part_since_;  // this is so
-  SnapshotPart sent_;   // the last one, without its data; of index 0 before the first
-  std::uint64_t part_bytes_ = 0;
+  std::optional<std::uint64_t> reading_;  // the offset of the part that is being read
+  SnapshotWindow parts_;
+  Instant part_since_;               // the first part in flight is awaited, or else the read
+  SnapshotPart sent_;                // the last one, without its data; of index 0 before the first
   std::uint64_t part_timeouts_ = 0;  // as timeouts_, of parts
   ReceivedParts received_;           // what the follower last said that it has, whatever the state
   Instant last_contact_;

@@ -13,24 +13,37 @@ SnapshotReceiver::Use SnapshotReceiver::Offer(const SnapshotPart& part, Term ter
     return Use::kIgnore;  // late: this leader has gone on to a newer snapshot
   }
   if (part.offset != NextAfter(part.last_included)) {
-    // Sent again, or by a leader that does not know what is here. While a part is being stored, the
-    // answer to that will say it.
+    // Sent again, after a gap, or by a leader that does not know what is here. A response reports
+    // only what is durable.
     const bool is_storing = std::any_of(
         storing_.begin(), storing_.end(),
         [&](const SnapshotPart& each) { return each.last_included == part.last_included; });
-    return is_storing ? Use::kIgnore : Use::kAnswer;
+    return is_storing ? RefuseLater(part) : Use::kAnswer;
   }
   if (part.next == 0) {
     installing_ = part.last_included;
+    refused_.clear();
     return Use::kStore;
   }
   if (storing_.size() == kStoringMax) {
-    return Use::kIgnore;
+    return RefuseLater(part);
   }
   received_ = {part.last_included, part.next};
   received_in_ = term;
   storing_.push_back({part.last_included, part.offset, part.next, {}});
   return Use::kStore;
+}
+
+SnapshotReceiver::Use SnapshotReceiver::RefuseLater(const SnapshotPart& part) {
+  if (refused_.size() == kStoringMax) {
+    refused_.erase(refused_.begin());
+  }
+  refused_.push_back({part.last_included, part.offset, part.next, {}});
+  return Use::kIgnore;
+}
+
+std::vector<SnapshotPart> SnapshotReceiver::TakeRefused() {
+  return storing_.empty() ? std::exchange(refused_, {}) : std::vector<SnapshotPart>();
 }
 
 std::uint64_t SnapshotReceiver::NextAfter(LogPosition last_included) const {
@@ -45,6 +58,7 @@ SnapshotPart SnapshotReceiver::Stored() {
 }
 
 LogPosition SnapshotReceiver::Rejected() {
+  refused_.clear();
   // They are reported in the order in which they were taken, the last of a snapshot last.
   if (!storing_.empty()) {
     return Stored().last_included;
@@ -73,6 +87,11 @@ void SnapshotReceiver::TellState(Term current, StateSink& sink) const {
     Tell(part.last_included, sink);
     sink.Number(part.offset);
     sink.Number(part.next);
+  }
+  sink.Number(refused_.size());
+  for (const SnapshotPart& part : refused_) {
+    Tell(part.last_included, sink);
+    sink.Number(part.offset);
   }
 }
 

@@ -8,8 +8,10 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <vector>
 
 #include "core/raft/message.h"
+#include "core/raft/snapshot_window.h"
 #include "core/raft/state_sink.h"
 #include "core/types.h"
 
@@ -31,7 +33,7 @@ class SnapshotReceiver {
   enum class Use : std::uint8_t {
     kStore = 1,  // the part is the next one: it is to be stored
     kAnswer,     // it is not: the leader is to be told NextAfter() what is here
-    kIgnore,     // it is late, comes too fast, or the answer to another part will tell the leader
+    kIgnore,     // it is late, or its response has to wait for the disk (TakeRefused())
   };
   // Takes or refuses a part that the leader of `term` sends. REQUIRES: installing() is false.
   Use Offer(const SnapshotPart& part, Term term);
@@ -41,6 +43,9 @@ class SnapshotReceiver {
   // The oldest part that is being stored is durable, and returned without its data. That is not
   // told of the last part of a snapshot: it ends with Installed().
   SnapshotPart Stored();
+  // Once all that was taken is durable: the latest parts that were refused meanwhile, without their
+  // data. Each is to be answered as for kAnswer, so that the leader need not wait for a timeout.
+  std::vector<SnapshotPart> TakeRefused();
   // The oldest part that is being stored is worth nothing, or if there is none the installation
   // has failed. Returns which snapshot that was.
   LogPosition Rejected();
@@ -52,14 +57,15 @@ class SnapshotReceiver {
   void TellState(Term current, StateSink& sink) const;
 
  private:
-  // A leader sends a part when the one before is answered: more than one waits for the disk only
-  // when leaders change.
-  static constexpr std::size_t kStoringMax = 4;
+  static constexpr std::size_t kStoringMax = SnapshotWindow::kPartsMax;
+
+  Use RefuseLater(const SnapshotPart& part);
 
   std::optional<LogPosition> installing_;
   ReceivedParts received_;
   Term received_in_;  // the term of the leader that sent the last of them; 0: in an earlier life
-  std::deque<SnapshotPart> storing_;  // without their data
+  std::deque<SnapshotPart> storing_;   // without their data
+  std::vector<SnapshotPart> refused_;  // the same; at most kStoringMax
 };
 
 }  // namespace lockstep::raft

@@ -1,8 +1,12 @@
 // Snapshots go out no faster than raft::Config allows, let the log grow by no more than their size,
-// and what they are read from is closed snapshot_kept after its last use.
+// and what they are read from is closed snapshot_kept after its last use. Few of their parts are in
+// flight to a follower, and only one unless the follower has responded promptly.
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
+#include <deque>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -13,9 +17,29 @@
 namespace lockstep::sim {
 namespace {
 
+// Followers of releases 0.1 and 0.2 drop what goes beyond it.
+constexpr std::size_t kPartsInFlightMax = 4;
+
 class SnapshotRule : public NodeListener {
  public:
   void Started(const SimNode&) override { state_ = {}; }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const auto* reply = std::get_if<raft::InstallSnapshotReply>(&message.body);
+    const raft::Node& raft = RaftOf(node);
+    const raft::Progress* progress = raft.progress(message.from);
+    if (reply == nullptr || progress == nullptr) {
+      return;
+    }
+    Transfer& transfer = state_.transfers[message.from];
+    // A full window that takes longer shows a link that does not carry two parts in the time aimed at.
+    const Duration prompt = progress->window().Aim(raft.config()) * (kPartsInFlightMax / 2);
+    while (reply->last_included == transfer.snapshot && !transfer.in_flight.empty() &&
+           transfer.in_flight.front().offset < reply->next) {
+      transfer.was_prompt |= raft.now() - transfer.in_flight.front().sent <= prompt;
+      transfer.in_flight.pop_front();
+    }
+  }
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     const raft::Node& raft = RaftOf(node);
@@ -27,6 +51,7 @@ class SnapshotRule : public NodeListener {
     for (const raft::Message& message : effects.messages) {
       if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
         Note(raft, snapshot->part);
+        CheckInFlight(node, message.to, snapshot->part);
       }
     }
     if (!effects.parts_wanted.empty()) {
@@ -50,12 +75,24 @@ class SnapshotRule : public NodeListener {
   }
 
  private:
+  struct SentPart {
+    std::uint64_t offset = 0;
+    Instant sent;
+  };
+  // Parts to one follower, each of which has continued the one before.
+  struct Transfer {
+    raft::LogPosition snapshot;
+    std::uint64_t next = 0;
+    std::deque<SentPart> in_flight;
+    bool was_prompt = false;  // a response
+  };
   struct State {
     Instant wanted;  // a part, last
     Instant paced_until;
     raft::LogPosition snapshot;
     std::set<std::uint64_t> offsets;  // of its parts that were sent
     std::uint64_t bytes = 0;          // of these
+    std::map<NodeId, Transfer> transfers;
   };
 
   void Note(const raft::Node& raft, const raft::SnapshotPart& part) {
@@ -70,6 +107,22 @@ class SnapshotRule : public NodeListener {
     }
     if (state_.offsets.insert(part.offset).second) {
       state_.bytes += part.data.size();
+    }
+  }
+
+  void CheckInFlight(const SimNode& node, NodeId follower, const raft::SnapshotPart& part) {
+    Transfer& transfer = state_.transfers[follower];
+    if (part.offset == 0 || part.offset != transfer.next ||
+        part.last_included != transfer.snapshot) {
+      transfer = {.snapshot = part.last_included};
+    }
+    transfer.next = part.next;
+    transfer.in_flight.push_back({part.offset, RaftOf(node).now()});
+    if (transfer.in_flight.size() > (transfer.was_prompt ? kPartsInFlightMax : 1)) {
+      Break("windows follow their links", node,
+            "has " + std::to_string(transfer.in_flight.size()) +
+                " parts of a snapshot in flight to node " + std::to_string(follower.value) +
+                (transfer.was_prompt ? "" : ", which has not responded promptly to any"));
     }
   }
 

@@ -183,14 +183,14 @@ TEST_F(ProgressTest, BytesAndTimeoutsMakeItMorePatientUntilSomethingIsAnswered) 
 
 TEST_F(ProgressTest, APartOfASnapshotHasTheTimeThatItsBytesNeed) {
   progress_.NeedsSnapshot(At(0));
-  progress_.ReadsPart(At(0));
+  progress_.ReadsPart(0, At(0));
   progress_.PartSent({.last_included = {{9}, {1}}, .data = Bytes(std::string(1'000'000, 'x'))},
                      At(0));
   progress_.Heard(1, At(12'900));
   EXPECT_EQ(progress_.LossDeadline(config_), At(13'000));
   progress_.TimedOut();
   progress_.NeedsSnapshot(At(13'000));
-  progress_.ReadsPart(At(13'000));
+  progress_.ReadsPart(0, At(13'000));
   progress_.PartSent({.last_included = {{9}, {1}}, .data = Bytes("x")}, At(13'000));
   progress_.Heard(1, At(30'000));
   EXPECT_GE(progress_.LossDeadline(config_), At(23'000));

@@ -19,7 +19,7 @@ TEST(SnapshotReceiverTest, TakesThePartsInTheirOrderAndThenInstalls) {
   EXPECT_EQ(receiver.Offer(Part(kNew, 10, 20), Term{2}), Use::kAnswer) << "the first is missing";
   EXPECT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Use::kStore);
   EXPECT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Use::kIgnore)
-      << "the answer to the first one tells the leader";
+      << "it is answered when the first one is durable";
   EXPECT_EQ(receiver.Stored().next, 10u);
   EXPECT_EQ(receiver.Offer(Part(kNew, 0, 10), Term{2}), Use::kAnswer);
   EXPECT_EQ(receiver.NextAfter(kNew), 10u);
@@ -44,6 +44,22 @@ TEST(SnapshotReceiverTest, IgnoresALateSnapshotOfTheSameLeaderOnly) {
   EXPECT_EQ(receiver.Offer(Part(kOld, 0, 10), Term{3}), Use::kStore);
   EXPECT_EQ(receiver.Rejected(), kNew) << "they are reported in the order in which they came";
   EXPECT_EQ(receiver.Rejected(), kOld);
+}
+
+TEST(SnapshotReceiverTest, ReportsAGapOnceThePartsBeforeItAreDurable) {
+  SnapshotReceiver receiver{{}};
+  ASSERT_EQ(receiver.Offer(Part(kNew, 0, 1), Term{2}), Use::kStore);
+  ASSERT_EQ(receiver.Offer(Part(kNew, 1, 2), Term{2}), Use::kStore);
+  for (std::uint64_t part = 3; part < 10; ++part) {
+    EXPECT_EQ(receiver.Offer(Part(kNew, part, part + 1), Term{2}), Use::kIgnore);
+  }
+  receiver.Stored();
+  EXPECT_TRUE(receiver.TakeRefused().empty());
+  receiver.Stored();
+  const std::vector<SnapshotPart> refused = receiver.TakeRefused();
+  ASSERT_EQ(refused.size(), 4u);
+  EXPECT_EQ(refused.back().offset, 9u);
+  EXPECT_TRUE(receiver.TakeRefused().empty());
 }
 
 TEST(SnapshotReceiverTest, LetsNoMoreThanFourPartsWaitForTheDisk) {

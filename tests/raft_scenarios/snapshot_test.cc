@@ -404,7 +404,7 @@ class PartsScenario : public SnapshotScenario {
   }
 };
 
-TEST_F(PartsScenario, TheNextPartIsReadWhenTheLastOneIsDurableThere) {
+TEST_F(PartsScenario, EachPartIsReadOnceAndInOrder) {
   LeaveServer3Behind();
   for (std::uint64_t part = 0; part < 4; ++part) {
     EXPECT_FALSE(cluster_.received_snapshot(3).has_value());
@@ -415,6 +415,37 @@ TEST_F(PartsScenario, TheNextPartIsReadWhenTheLastOneIsDurableThere) {
   cluster_.InstallSnapshot(3);
   cluster_.Deliver();
   EXPECT_EQ(StateOf3(), Progress::State::kReplicate);
+}
+
+TEST_F(PartsScenario, AfterTheFirstResponseFourPartsAreInFlight) {
+  cluster_.SplitSnapshots(10);
+  LeaveServer3Behind();
+  cluster_.Drop(Is<InstallSnapshotReply>);
+  SendPartTo3();
+  EXPECT_EQ(cluster_.OffsetsWanted(1, 3).size(), 1u) << "the first goes alone";
+  const auto deliver_last_response = [&] {
+    cluster_.Receive(From(3, 1, cluster_.node(1).current_term(),
+                          Sent<InstallSnapshotReply>(cluster_, 3, 1).back()));
+  };
+  deliver_last_response();
+  for (int i = 0; i < 4; ++i) {
+    SendPartTo3();
+  }
+  EXPECT_EQ(cluster_.OffsetsWanted(1, 3), (std::vector<std::uint64_t>{0, 1, 2, 3, 4}));
+  EXPECT_EQ(cluster_.node(3).received().next, 5u);
+  deliver_last_response();
+  EXPECT_EQ(cluster_.OffsetsWanted(1, 3).back(), 5u);
+}
+
+TEST_F(PartsScenario, ALostPartIsSentAgainWhenTheNextOneArrives) {
+  LeaveServer3Behind();
+  SendPartTo3();
+  cluster_.Drop(Is<InstallSnapshot>);
+  SendPartTo3();
+  cluster_.Drop(nullptr);
+  SendPartTo3();
+  EXPECT_EQ(cluster_.OffsetsWanted(1, 3), (std::vector<std::uint64_t>{0, 1, 2, 1}));
+  FinishSnapshot(1);
 }
 
 TEST_F(PartsScenario, WhatIsWrittenMeanwhileFollowsTheSnapshotWithoutAHole) {
@@ -432,7 +463,7 @@ TEST_F(PartsScenario, WhatIsWrittenMeanwhileFollowsTheSnapshotWithoutAHole) {
   EXPECT_FALSE(cluster_.view_is_open(1));
 }
 
-TEST_F(PartsScenario, ALostConnectionCostsOnePart) {
+TEST_F(PartsScenario, ALostConnectionCostsOnlyThePartsInFlight) {
   LeaveServer3Behind();
   SendPartTo3();
   SendPartTo3();
@@ -441,7 +472,7 @@ TEST_F(PartsScenario, ALostConnectionCostsOnePart) {
   cluster_.Run(Seconds(10));
   cluster_.Heal();
   cluster_.Run(Seconds(1));
-  EXPECT_EQ(cluster_.OffsetsWanted(1, 3), (std::vector<std::uint64_t>{0, 1, 2, 2}));
+  EXPECT_EQ(cluster_.OffsetsWanted(1, 3), (std::vector<std::uint64_t>{0, 1, 2, 3, 2}));
   FinishSnapshot(1);
 }
 
