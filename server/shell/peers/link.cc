@@ -20,6 +20,9 @@ constexpr std::uint64_t kBytesWrittenByBringerMax = 256 << 10;
 // is not dead. If the peer is, the stream of messages notices it for both.
 constexpr std::int64_t kPatienceInSequence = 10;
 
+// A node that starts connects to its peers a moment before it listens. The backoff begins here then.
+constexpr Duration kBackoffAfterAppearance = Milliseconds(2);
+
 std::optional<std::size_t> TurnOf(const std::string& address, const PeerTarget& target) {
   const auto found = std::find(target.addresses.begin(), target.addresses.end(), address);
   return found == target.addresses.end()
@@ -132,7 +135,9 @@ void PeerLink::Run() {
   while (!stopped_) {
     const std::string address = address_ = target_.addresses[turn_];
     accepted_ = false;
-    peer_appeared_ = false;
+    if (std::exchange(peer_appeared_, false)) {
+      backoff_ = std::min(options_.backoff_min, kBackoffAfterAppearance);
+    }
     stranger_.clear();
     lock.unlock();
     const std::string why = Serve(address);
@@ -204,9 +209,18 @@ bool PeerLink::Accept(const std::optional<net::Answerer>& answerer) {
   if (load_ == PeerLoad::kMessages) {
     outbox_.KeepNewest(options_.kept_while_down);
   } else {
-    outbox_.DropStale();
+    DropStale();
   }
   return true;
+}
+
+// What is kept follows a gap. Without the report, the leader would wait for its retransmit timeout.
+void PeerLink::DropStale() {
+  const std::uint64_t dropped = outbox_.stats().dropped;
+  outbox_.DropStale();
+  if (outbox_.stats().dropped != dropped) {
+    TellLoss();
+  }
 }
 
 void PeerLink::Reconnect() {
@@ -233,6 +247,8 @@ Duration PeerLink::Ended(const std::string& why) {
     outbox_.KeepNewest(0);  // what follows a hole
     static_cast<void>(outbox_.NoticedLoss());
     TellLoss();
+  } else if (load_ == PeerLoad::kSequence) {
+    DropStale();
   }
   if (stranger_.empty()) {
     error_ = why;

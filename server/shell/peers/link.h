@@ -96,6 +96,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   std::string StrangerIn(const std::optional<net::Answerer>& answerer) const;
   bool HasOtherAddresses() const { return target_.addresses.size() > 1; }
   void TellLoss() const;
+  // Of a sequence that has waited for a connection. Reports the loss, if there is one.
+  void DropStale();
 
   const NodeId peer_;
   const PeerLoad load_;

@@ -366,6 +366,43 @@ TEST(PeerTransportTest, TellsThatAppendsWereLostWithTheirStream) {
   EXPECT_EQ(lost, 1) << "who ends it knows";
 }
 
+TEST(PeerTransportTest, TellsThatAppendsWereDroppedWhileThePeerWasAway) {
+  Inbox inbox;
+  auto receiver = std::make_unique<Receiver>(&inbox);
+  const std::string address = receiver->address();
+  receiver.reset();
+  std::atomic<int> lost = 0;
+  PeerTransportOptions options;
+  options.on_lost = [&](NodeId) { ++lost; };
+  PeerTransport transport(options, {{kReceiver, {address}}});
+  transport.Send({AppendOf(2), AppendOf(3)});
+  ASSERT_TRUE(Eventually([&] { return lost == 1; })) << "when an attempt to connect fails";
+  transport.Send({AppendOf(2)});
+  receiver = std::make_unique<Receiver>(&inbox, address);
+  ASSERT_TRUE(receiver->started());
+  ASSERT_TRUE(inbox.WaitForCount(1));
+  EXPECT_EQ(inbox.messages(), std::vector<raft::Message>{AppendOf(2)});
+  EXPECT_EQ(lost, 2);
+}
+
+TEST(PeerTransportTest, FindsAPeerThatListensOnlyAfterItHasAppeared) {
+  Inbox inbox;
+  auto receiver = std::make_unique<Receiver>(&inbox);
+  const std::string address = receiver->address();
+  receiver.reset();
+  PeerTransportOptions options;
+  options.backoff_min = options.backoff_max = Seconds(3600);
+  std::atomic<int> refused = 0;
+  options.on_refused = [&](NodeId) { ++refused; };
+  PeerTransport transport(options, {{kReceiver, {address}}});
+  ASSERT_TRUE(Eventually([&] { return refused == 1; }));
+  transport.PeerAppeared(kReceiver);
+  ASSERT_TRUE(Eventually([&] { return refused >= 2; }));
+  receiver = std::make_unique<Receiver>(&inbox, address);
+  ASSERT_TRUE(receiver->started());
+  EXPECT_TRUE(Connected(transport));
+}
+
 TEST(PeerTransportTest, GoesThroughNoProxy) {
   setenv("http_proxy", "http://127.0.0.1:1", 1);
   Inbox inbox;
