@@ -227,6 +227,13 @@ class RecoveryDrill {
     if (!HasCopyOfOldFiles()) {
       Fail("there is no copy of the old files");
     }
+    const std::vector<std::string> names =
+        machine_.files().ListDirectory(kDirectory).value_or(std::vector<std::string>());
+    if (std::count_if(names.begin(), names.end(), [](const std::string& name) {
+          return name.starts_with("before-recovery");
+        }) > 1) {
+      Fail("an interrupted recovery has left an extra copy of the old files");
+    }
     for (const char* name : {"log.db", "log.db-entries", "state.db", server::kJoinRecordName}) {
       const absl::StatusOr<server::FileInfo> info = machine_.files().Stat(PathOf(name));
       if (info.ok() && (info->owner != kServiceUser || info->mode != kFileMode)) {

@@ -9,6 +9,8 @@
 #include <filesystem>
 #include <fstream>
 #include <optional>
+#include <set>
+#include <stdexcept>
 #include <string>
 #include <vector>
 
@@ -111,6 +113,33 @@ TEST_F(RecoverTest, NoNodeStartsWhileItRuns) {
   EXPECT_TRUE(store.ok()) << store.status();
   const auto old = storage::LockNodeFiles(copy->string(), "", {ClusterIdFromName("old"), kNode});
   ASSERT_TRUE(old.ok()) << "the copy is whole: " << old.status();
+  EXPECT_EQ(old->stored.log.entries.size(), 2u);
+}
+
+TEST_F(RecoverTest, TheNextRunRemovesTheCopyOfAnInterruptedOne) {
+  const fs::path earlier = data_ / "before-recovery-20200101T000000.000Z";
+  fs::create_directory(earlier);
+  for (const char* step : {"making the new files", "putting them in place"}) {
+    RecoverOptions options = Options();
+    options.progress = [step](const std::string& doing) {
+      if (doing == step) {
+        throw std::runtime_error("interrupted");
+      }
+    };
+    EXPECT_THROW(Recover(SystemHost(), options).IgnoreError(), std::runtime_error);
+  }
+  const auto copy = Recover(SystemHost(), Options());
+  ASSERT_TRUE(copy.ok()) << copy.status();
+  std::set<fs::path> directories;
+  for (const auto& each : fs::directory_iterator(data_)) {
+    if (each.is_directory()) {
+      directories.insert(each.path());
+    }
+  }
+  EXPECT_EQ(directories, (std::set<fs::path>{earlier, *copy}))
+      << "the copy of a completed recovery stays";
+  const auto old = storage::LockNodeFiles(copy->string(), "", {ClusterIdFromName("old"), kNode});
+  ASSERT_TRUE(old.ok()) << old.status();
   EXPECT_EQ(old->stored.log.entries.size(), 2u);
 }
 

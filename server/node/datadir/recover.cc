@@ -28,6 +28,8 @@ namespace fs = std::filesystem;
 
 constexpr char kNewDirectory[] = "recovered.new";
 constexpr char kCopyPrefix[] = "before-recovery-";
+// The copy, until the note is written. Without a note, the next run removes it.
+constexpr char kUnfinishedCopy[] = "before-recovery.new";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};
 // Of the old cluster, and of no use to the new one.
 constexpr const char* kNotes[] = {kJoinRecordName, "members", kBootstrapFileName, kDivergedName,
@@ -130,6 +132,24 @@ absl::Status LockDatabases(FileSystem& files, const fs::path& directory, Locks* 
   return absl::OkStatus();
 }
 
+// A name in `directory` that no earlier copy has.
+absl::StatusOr<fs::path> NameOfCopy(const Host& host, const fs::path& directory) {
+  for (Duration time = host.environment.UnixTime();; time = time + Milliseconds(1)) {
+    const fs::path copy = directory / absl::StrCat(kCopyPrefix, FormatTimestamp(time));
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_taken, Exists(host.files, copy));
+    if (!is_taken) {
+      return copy;
+    }
+  }
+}
+
+// Gives the copy the name that the note has for it, unless an earlier run has.
+absl::Status KeepCopy(FileSystem& files, const fs::path& directory, const fs::path& copy) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_unfinished, Exists(files, directory / kUnfinishedCopy));
+  return is_unfinished ? MoveFile(files, directory / kUnfinishedCopy, directory / copy.filename())
+                       : absl::OkStatus();
+}
+
 // The new files are locked, by `locks`, before anybody can find them. REQUIRES: the old ones are.
 absl::Status PutInPlace(FileSystem& files, const fs::path& directory, Locks* locks) {
   const fs::path fresh = directory / kNewDirectory;
@@ -188,7 +208,10 @@ absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions
   RecoverPlan plan;
   LOCKSTEP_ASSIGN_OR_RETURN(plan.unfinished, ReadText(files, options.data_dir / kRecoveryName));
   if (!plan.unfinished.empty()) {
-    const fs::path copy = plan.unfinished;
+    LOCKSTEP_ASSIGN_OR_RETURN(const bool is_unfinished,
+                              Exists(files, options.data_dir / kUnfinishedCopy));
+    const fs::path copy =
+        is_unfinished ? options.data_dir / kUnfinishedCopy : fs::path(plan.unfinished);
     LOCKSTEP_ASSIGN_OR_RETURN(const std::string members, ReadText(files, copy / "members"));
     const std::optional<MemberFile> known = ParseMemberFile(members);
     plan.node = options.node == NodeId() && known ? known->node : options.node;
@@ -223,6 +246,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   if (!note.empty()) {
     Locks old;
     LOCKSTEP_RETURN_IF_ERROR(LockDatabases(files, directory, &old));
+    LOCKSTEP_RETURN_IF_ERROR(KeepCopy(files, directory, note));
     LOCKSTEP_RETURN_IF_ERROR(PutInPlace(files, directory, &locks));
     return fs::path(note);
   }
@@ -234,14 +258,15 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
       LockAndRecallLog(files, directory, {}, [&] { return LockOld(files, options, identity); }));
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
                             storage::ReadLastState(&databases, directory.string()));
-  const fs::path copy =
-      directory / absl::StrCat(kCopyPrefix, FormatTimestamp(host.environment.UnixTime()));
-  Tell(options, absl::StrCat("copying them to ", copy.string()));
-  LOCKSTEP_RETURN_IF_ERROR(CopyOld(files, directory, copy));
-
-  Tell(options, "making the new files");
+  // What an interrupted run has left goes first: the disk may need its space.
   const fs::path fresh = directory / kNewDirectory;
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, fresh));
+  LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, directory / kUnfinishedCopy));
+  LOCKSTEP_ASSIGN_OR_RETURN(const fs::path copy, NameOfCopy(host, directory));
+  Tell(options, absl::StrCat("copying them to ", copy.string()));
+  LOCKSTEP_RETURN_IF_ERROR(CopyOld(files, directory, directory / kUnfinishedCopy));
+
+  Tell(options, "making the new files");
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, fresh));
   const Incarnation incarnation = DrawIncarnation(host.environment);
   LOCKSTEP_RETURN_IF_ERROR(
@@ -260,6 +285,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
 
   Tell(options, "putting them in place");
   LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, directory / kRecoveryName, copy.string()));
+  LOCKSTEP_RETURN_IF_ERROR(KeepCopy(files, directory, copy));
   LOCKSTEP_RETURN_IF_ERROR(PutInPlace(files, directory, &locks));
   Tell(options, "done");
   return copy;
