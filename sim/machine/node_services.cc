@@ -82,7 +82,8 @@ NodeServices::NodeServices(SimNode& node, server::Settings settings, const Servi
                .verifies_peers = limits.verifies_peers,
                .incarnation = node.config().raft.incarnation,
                .links = [this] { return Stats(); },
-               .started = process_.Now()},
+               .started = process_.Now(),
+               .log = &log_},
       services_(&context_, [this](std::function<void()> task) {
         process_.Post(thread_switch_, [this, task = std::move(task)] {
           task();

@@ -14,6 +14,7 @@
 #include "net/environment.h"
 #include "net/transport.h"
 #include "server/node/base/auth_crypto.h"
+#include "server/node/base/event_log.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/settings.h"
 #include "server/node/datadir/directory.h"
@@ -78,6 +79,7 @@ struct ServiceContext {
   // The connections to the other members. Thread-safe.
   std::function<std::vector<PeerLinkStats>()> links;
   Instant started;
+  EventLog* log = nullptr;
 
   Instant Now() const { return environment->Now(); }
 

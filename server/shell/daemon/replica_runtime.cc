@@ -101,7 +101,8 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
       .incarnation = store_.incarnation(),
       .log_link_target = store_.log().link_target(),
       .links = [this] { return transport_.Stats(); },
-      .started = Driver::Now()};
+      .started = Driver::Now(),
+      .log = &log_};
 }
 
 // The transport's threads call the driver, so they end before it is destroyed.
