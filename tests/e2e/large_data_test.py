@@ -89,9 +89,23 @@ def the_scrub_finds_corruption_and_peers_repair_it(programs):
         assert suspect.exists(), 'a backup that meets corruption leaves the note too'
         suspect.unlink()
 
+        # A directory in the place of the note's temporary file makes the write fail.
+        obstacle = Path(nodes.folder, '3', 'suspect.new')
+        obstacle.mkdir()
+        nodes.start(3, members, timing=[*FLAGS, '--scrub-bytes-per-second', '0'])
+        Calls(nodes, 3)
+        assert not nodes.ctl(3, 'snapshot', 'save', os.path.join(nodes.folder, 'backup'), timeout='60s')['ok']
+        nodes.stop(3)
+        assert nodes.log(3).count('event=corruption-not-recorded') == 1, nodes.log(3)
         nodes.start(3, members, timing=FLAGS)
         assert nodes.running.pop(3).wait(60) == EXIT_DISK, nodes.log(3)
-        assert nodes.log(3).count('event=recovered') == 3, 'a start reads only the index'
+        assert nodes.log(3).count('event=corruption-not-recorded') == 2, nodes.log(3)
+        assert not suspect.exists()
+        obstacle.rmdir()
+
+        nodes.start(3, members, timing=FLAGS)
+        assert nodes.running.pop(3).wait(60) == EXIT_DISK, nodes.log(3)
+        assert nodes.log(3).count('event=recovered') == 5, 'a start reads only the index'
         assert 'wrong checksum' in nodes.log(3), nodes.log(3)
         nodes.start(3, members, timing=FLAGS)
         assert Calls(nodes, 3)('Range', key=b'0000').kvs[0].value == value_of(0, 600_000)

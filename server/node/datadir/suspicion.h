@@ -6,8 +6,10 @@
 #define LOCKSTEP_SERVER_NODE_DATADIR_SUSPICION_H_
 
 #include <filesystem>
+#include <string>
 
 #include "absl/status/status.h"
+#include "server/node/base/event_log.h"
 #include "server/node/base/file_system.h"
 #include "server/node/datadir/directory.h"
 
@@ -15,9 +17,17 @@ namespace lockstep::server {
 
 inline constexpr char kSuspectName[] = "suspect";
 
-// After an error, the corruption will be found again.
 inline absl::Status MarkSuspect(FileSystem& files, const std::filesystem::path& data_dir) {
   return ReplaceFile(files, data_dir / kSuspectName, "the next start verifies all of state.db\n");
+}
+
+// Without the note, the next start may succeed, and serve until the corruption is found again.
+inline void MarkSuspectOrLog(FileSystem& files, const std::filesystem::path& data_dir,
+                             EventLog* log) {
+  if (const absl::Status status = MarkSuspect(files, data_dir); !status.ok()) {
+    log->Write(LogLevel::kError, "corruption-not-recorded",
+               {Field("error", std::string(status.message()))});
+  }
 }
 
 }  // namespace lockstep::server

@@ -142,7 +142,7 @@ class SnapshotService::SnapshotTask {
     };
     const absl::Status exported = WriteEtcdDatabase(state.get(), &file, go_on);
     if (absl::IsDataLoss(exported)) {
-      MarkSuspect(*node_.files, node_.settings->data_dir).IgnoreError();
+      MarkSuspectOrLog(*node_.files, node_.settings->data_dir, node_.log);
     }
     LOCKSTEP_RETURN_IF_ERROR(exported);
     // The hash is computed from what is read back, so it would vouch for pages whose write-back failed.

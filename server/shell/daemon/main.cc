@@ -271,7 +271,7 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
   StartWatchdog(settings.shutdown_timeout + kShutdownGrace, log, output);
   if (const auto* failed = std::get_if<DiskFailed>(&received.front())) {
     if (failed->is_corruption) {
-      MarkSuspect(SystemFileSystem(), settings.data_dir).IgnoreError();
+      MarkSuspectOrLog(SystemFileSystem(), settings.data_dir, log);
     }
     node->Stop(Duration{0});
     return Code(ExitCode::kDiskFailed);
