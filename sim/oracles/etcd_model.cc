@@ -348,7 +348,10 @@ EtcdError Classify(const net::CallStatus& status, bool has_code) {
   const std::string_view text =
       std::string_view(status.text).substr(is_prefixed ? kServerPrefix.size() : 0);
   for (const ErrorText& known : kErrorTexts) {
-    if (known.text == text && is_prefixed == (known.code != StatusCode::kUnknown)) {
+    // This one goes on to name the limit.
+    const bool matches = known.error == EtcdError::kResponseTooLarge ? text.starts_with(known.text)
+                                                                     : known.text == text;
+    if (matches && is_prefixed == (known.code != StatusCode::kUnknown)) {
       const bool has_right_code =
           status.code == known.code || (!has_code && status.code == StatusCode::kUnknown);
       return has_right_code ? known.error : EtcdError::kOther;
