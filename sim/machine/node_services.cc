@@ -12,6 +12,17 @@
 #include "sim/machine/node.h"
 
 namespace lockstep::sim {
+namespace {
+
+server::AdmissionLimits WithinReplica(server::AdmissionLimits limits, const ReplicaConfig& config) {
+  limits.pending_requests_max =
+      std::min(limits.pending_requests_max, config.limits.pending_requests_max);
+  limits.uncommitted_bytes_max =
+      std::min(limits.uncommitted_bytes_max, config.raft.uncommitted_bytes_max);
+  return limits;
+}
+
+}  // namespace
 
 ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   ServiceLimits limits;
@@ -54,12 +65,16 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   draw(&thresholds.password_tasks, {2, 3});
   draw(&thresholds.cached_tokens_max, {1, 2});
   draw(&thresholds.renewals_in_flight, {1, 2});
+  if (settings.tiny_thresholds == 2) {
+    draw(&limits.admission.pending_requests_max, {2, 4});
+    draw(&limits.admission.uncommitted_bytes_max, {1, 2000});
+  }
   return limits;
 }
 
 NodeServices::NodeServices(SimNode& node, server::Settings settings, const ServiceLimits& limits,
                            server::FileSystem& files, const Network& network, RpcNetwork& calls)
-    : Dispatcher(limits.admission, &node.process(), kIdBase),
+    : Dispatcher(WithinReplica(limits.admission, node.config()), &node.process(), kIdBase),
       node_(node),
       process_(node.process()),
       thread_switch_(limits.thread_switch),
@@ -184,7 +199,10 @@ void NodeServices::Update() {
 }
 
 void NodeServices::PollTakenResponses() {
-  if (counted_responses() == 0 || std::exchange(polls_, true)) {
+  if (has_waiting_requests() && !std::exchange(submits_waiting_, true)) {
+    process_.Post(thread_switch_, [this] { SubmitWaiting(); });
+  }
+  if ((counted_responses() == 0 && !has_waiting_requests()) || std::exchange(polls_, true)) {
     return;
   }
   process_.Post(settings_.core.raft.heartbeat_interval / 16, [this] {
@@ -195,6 +213,16 @@ void NodeServices::PollTakenResponses() {
     polls_ = false;
     PollTakenResponses();
   });
+}
+
+void NodeServices::SubmitWaiting() {
+  submits_waiting_ = false;
+  if (node_.crash_is_due()) {
+    return;
+  }
+  for (Request& request : TakeWaiting(node_.LocalTime(), 1)) {
+    node_.Submit(std::move(request), std::nullopt);
+  }
 }
 
 void NodeServices::LookAtDisk() {
@@ -242,7 +270,11 @@ void NodeServices::HandleNext() {
   Input input = std::move(inbox_.front());
   inbox_.pop_front();
   if (auto* request = std::get_if<ClientRequest>(&input)) {
-    node_.Submit(Accept(std::move(*request)), std::nullopt);
+    if (std::optional<Request> started = Accept(std::move(*request), node_.replica())) {
+      node_.Submit(*std::move(started), std::nullopt);
+    } else {
+      PollTakenResponses();
+    }
   } else {
     Handle(std::get<Control>(std::move(input)));
   }

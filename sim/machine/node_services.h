@@ -80,9 +80,11 @@ class NodeServices final : public server::Dispatcher,
   void SetMembership(const raft::Membership& membership) { directory_.SetMembership(membership); }
   // To be called whenever effects were taken.
   void Update();
-  // To be called after responses: tells the replica, some time later, which of them clients have taken.
+  // To be called after responses: tells the replica, some time later, which of them clients have taken,
+  // and submits the requests that have waited for capacity.
   void PollTakenResponses();
   using Dispatcher::counted_responses;
+  using Dispatcher::has_waiting_requests;
 
   void LookAtDisk() override;
 
@@ -99,6 +101,7 @@ class NodeServices final : public server::Dispatcher,
   void DrainStep(server::Drain drain, Index applied, const std::function<void()>& exit);
   void ClosePorts();
   void HandleNext();
+  void SubmitWaiting();
   void Handle(Control control);
 
   void SetPeers(const std::vector<server::PeerTarget>& peers) override { peers_ = peers; }
@@ -123,6 +126,7 @@ class NodeServices final : public server::Dispatcher,
   server::PeerDirectory directory_;
   std::deque<Input> inbox_;
   bool polls_ = false;
+  bool submits_waiting_ = false;
   std::int64_t watches_ = 0;
   std::int64_t watch_streams_ = 0;
   const server::ServiceContext context_;

@@ -16,7 +16,8 @@ class RpcPort::ServerCall final : public rpc::Client {
       : port_(port),
         connection_(std::move(connection)),
         headers_(std::move(headers)),
-        peer_("ipv4:10.0.1.1:" + std::to_string(connection_->id)) {}
+        // Calls share a few addresses, as if they shared connections.
+        peer_("ipv4:10.0.1.1:" + std::to_string(connection_->id % 3)) {}
   // The exchange may use the rest.
   ~ServerCall() override {
     finished_ = true;
@@ -166,6 +167,7 @@ void RpcPort::Receive(std::uint64_t id, std::string message) {
     unary->metadata = call->Metadata();
     unary->began = process_.Now();
     unary->deadline = call->deadline;
+    unary->has_flow_control = true;
     unary->origin = {.to = this, .connection = id};
     method.serve(std::move(unary));
   }
@@ -199,6 +201,10 @@ void RpcPort::Respond(rpc::Call& call) {
   call.Complete();
   ServerCall* const open = Find(call.origin.connection);
   if (open == nullptr) {
+    return;
+  }
+  if (call.continuation != nullptr) {
+    open->exchange = rpc::Continue(call, open);
     return;
   }
   if (call.status.ok()) {

@@ -142,6 +142,12 @@ void CheckExecuted(User& user, const pb::TxnRequest& request,
   }
 }
 
+// Whether a Range call with this request is read in pages if its response is too large.
+bool IsReadInPages(const pb::RangeRequest& range) {
+  return !range.range_end().empty() && range.sort_target() == pb::RangeRequest::KEY &&
+         range.sort_order() != pb::RangeRequest::DESCEND;
+}
+
 // Whether the data explains `error`, at some revision while the call was in flight.
 bool HasCause(User& user, const pb::TxnRequest& request, const CallStart& start, EtcdError error) {
   const PlainStore& store = user.store();
@@ -150,6 +156,12 @@ bool HasCause(User& user, const pb::TxnRequest& request, const CallStart& start,
            error == EtcdError::kFutureRevision;  // either branch, at any revision
   }
   std::vector<Revision> revisions = {IsSerializable(request) ? Revision{1} : start.revision};
+  // Compaction may overtake the pages of a large response.
+  if (error == EtcdError::kCompacted && store.bounds_replies() && request.success_size() == 1 &&
+      IsReadInPages(request.success(0).request_range()) &&
+      (!store.CanRead(revisions.front()) || !start.has_latest_version)) {
+    return true;
+  }
   for (const PlainStore::Change& change : store.ChangesBetween(start.revision, store.revision())) {
     if (change.id.revision != revisions.back()) {
       revisions.push_back(change.id.revision);
@@ -182,6 +194,10 @@ template <class Response>
 void CallSingle(User& user, std::string_view method, const google::protobuf::Message& request,
                 const pb::TxnRequest& txn, Response* (pb::ResponseOp::*slot)()) {
   const Called<Response> called = user.Call<Response>(user.DrawMember(), method, request);
+  user.Require(called.error != EtcdError::kResponseTooLarge ||
+                   !IsReadInPages(txn.success(0).request_range()) ||
+                   user.store().reply_bytes_max() < ScriptKeyBytes(user.settings()),
+               "ranges of any size are served", called.start, "it refuses as too large", request);
   CheckTxn(user, txn, AsTxn(called, slot));
 }
 
@@ -376,7 +392,12 @@ void CallKv(User& user) {
   pb::TxnRequest txn;
   const std::uint64_t kind = user.random.Below(40);
   if (kind < 8) {
-    const pb::RangeRequest& range = *txn.add_success()->mutable_request_range() = DrawRange(user);
+    pb::RangeRequest& range = *txn.add_success()->mutable_request_range() = DrawRange(user);
+    if (user.store().bounds_replies() && user.OneIn(2)) {
+      range.set_range_end("v");
+      range.clear_sort_target();
+      range.clear_sort_order();
+    }
     CallSingle(user, "/etcdserverpb.KV/Range", range, txn, &pb::ResponseOp::mutable_response_range);
   } else if (kind < 22) {
     const pb::PutRequest& put = *txn.add_success()->mutable_request_put() = DrawPut(user);

@@ -133,12 +133,15 @@ Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& hea
 
 void User::CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
                             const google::protobuf::Message& request) const {
+  // Key-value requests wait for capacity, however little there is.
+  const bool may_be_overloaded =
+      MayBeOverloaded() && request.GetDescriptor() != pb::TxnRequest::descriptor();
   bool has_reason = false;
   switch (error) {
     case EtcdError::kTransport:
       // Every call gets a response.
       has_reason = status.code != absl::StatusCode::kDeadlineExceeded || has_short_deadline_ ||
-                   MayBeOverloaded() || !IsCalm(start, start.time);
+                   may_be_overloaded || !IsCalm(start, start.time);
       break;
     case EtcdError::kNoSpace:  // judged by SpaceRule
       return;
@@ -154,11 +157,11 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
     case EtcdError::kStopped:
     case EtcdError::kStateUnconfirmed:
     case EtcdError::kTooManyRequests:
-      has_reason = has_short_deadline_ || MayBeOverloaded() || !IsCalm(start, start.time);
+      has_reason = has_short_deadline_ || may_be_overloaded || !IsCalm(start, start.time);
       break;
     case EtcdError::kTimedOut:
       // The result of a forwarded command is lost if its entry overtakes the leader's response.
-      has_reason = has_short_deadline_ || MayBeOverloaded() || settings().in_order == 0 ||
+      has_reason = has_short_deadline_ || may_be_overloaded || settings().in_order == 0 ||
                    !IsCalm(start, start.time);
       break;
     case EtcdError::kNotCapable:

@@ -48,7 +48,7 @@ def data_beyond_the_ceiling_survives_a_crash_and_gives_its_space_back(programs):
         for number in range(300):
             assert call('Range', key=b'%04d' % number).kvs[0].value == value_of(number), number
         assert anonymous_memory(nodes.running[1]) < 128 * MIB
-        assert 'too large' in call.error('Range', **ALL_KEYS)
+        assert 'too large' in call.error('Range', **ALL_KEYS, sort_order='DESCEND')
         assert 'too large' in call.error('Txn', success=[put(b'k'), {'request_range': ALL_KEYS}])
         assert call('Put', key=b'0000', prev_kv=True).prev_kv.value == value_of(0)
 

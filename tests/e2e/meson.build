@@ -57,6 +57,7 @@ script_tests = {
   'access' : bin,
   'auth' : bin,
   'auth routes' : [meson.project_source_root(), bin],
+  'backpressure' : bin,
   'backup drill' : bin,
   'bench kubernetes' : bin,
   'ctl' : bin,

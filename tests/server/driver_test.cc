@@ -191,7 +191,10 @@ TEST(DriverTest, WritesThatWaitShareOneTransaction) {
   ASSERT_TRUE(Eventually([&] { return held == 1; }));
   const int syncs = node.observer.syncs;
   for (int i = 0; i < 50; ++i) {
-    answers.push_back(Ask(*node.driver, PutRequest("key", std::to_string(i))));
+    RequestBody put = PutRequest("key", std::to_string(i));
+    // So it needs no memory for its response.
+    std::get<kv::Put>(std::get<kv::Transact>(put).transaction.then.front()).without_previous = true;
+    answers.push_back(Ask(*node.driver, std::move(put)));
     // Each in a batch of its own on the core thread, so that there are many writes.
     ASSERT_TRUE(node.driver->GetStatusNow(Seconds(30)).has_value());
   }
@@ -310,6 +313,36 @@ TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
   EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", "2")).get()));
 }
 
+TEST(DriverTest, PacedRequestsWaitBeyondAllLimits) {
+  const AdmissionLimits options{.queued_requests_max = 1,
+                                .queued_request_bytes_max = 1,
+                                .pending_requests_max = 8,
+                                .uncommitted_bytes_max = 3000};
+  ReplicaConfig config = TestConfig(NodeId{1});
+  config.limits.pending_requests_max = options.pending_requests_max;
+  config.raft.uncommitted_bytes_max = options.uncommitted_bytes_max;
+  std::atomic<int> done = 0;
+  std::atomic<int> failed = 0;
+  LoneNode node(std::make_unique<FakeDisk>(), options, config);
+  node.WaitUntilItLeads();
+  std::vector<Driver::ClientRequest> burst;
+  for (std::uint64_t i = 0; i < 300; ++i) {
+    burst.push_back({.body = i < 200 ? PutRequest("a", std::string(1000, 'x')) : GetRequest("a"),
+                     .deadline = Instant::Never(),
+                     .done =
+                         [&](const ReplyResult& result, AnswerBytes::Hold) {
+                           ++(Done(result) || std::holds_alternative<ReadResult>(result) ? done
+                                                                                         : failed);
+                         },
+                     .client = 2 * (i % 10) + 1,
+                     .is_paced = true});
+  }
+  node.driver->Submit(std::move(burst));
+  EXPECT_TRUE(node.driver->Stop(Seconds(60))) << "a clean stop serves those that wait";
+  EXPECT_EQ(done, 300);
+  EXPECT_EQ(failed, 0);
+}
+
 // Clients that do not take their answers.
 TEST(DriverTest, AnswersThatAreStillHeldCount) {
   constexpr std::size_t kValue = 100'000;
@@ -346,12 +379,17 @@ TEST(DriverTest, AnswersThatAreStillHeldCount) {
   EXPECT_TRUE(std::holds_alternative<ReadResult>(Ask(*node.driver, GetRequest("b")).get()));
   EXPECT_TRUE(Done(ask_and_hold(PutRequest("a", std::string(kValue, 'y')))));
   EXPECT_EQ(counted(), 3 * (kValue + 1));
-  // A command that was executed cannot be said to be not done.
-  EXPECT_TRUE(Is(Ask(*node.driver, PutRequest("a", "1")).get(), RefusalKind::kUnknown));
-  EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", "2")).get()));
-  EXPECT_EQ(node.driver->queues().answers_refused, 1u);
+  // This client's next command waits, but not beyond its deadline.
+  std::future<ReplyResult> command = Ask(*node.driver, PutRequest("a", "1"));
+  EXPECT_TRUE(Is(Ask(*node.driver, PutRequest("a", "2"), Driver::Now() + Milliseconds(50)).get(),
+                 Unserved::kQueueFull));
+  EXPECT_FALSE(Ready(command, std::chrono::milliseconds(0)));
+  EXPECT_TRUE(Done(node.driver->Execute(
+      {.body = PutRequest("b", "1"), .deadline = Instant::Never(), .client = 3})));
 
   held.clear();
+  EXPECT_TRUE(Done(command.get()));
+  EXPECT_EQ(node.driver->queues().answers_refused, 0u);
   EXPECT_TRUE(std::holds_alternative<ReadResult>(waiting.get()));
   EXPECT_TRUE(Eventually([&] { return counted() == 0; }));
   // One is possible, however large.

@@ -1,5 +1,6 @@
 # Real threads and disks without gRPC: also built with -Dgrpc=false, for ThreadSanitizer.
-driver_test_src = files('deferred_wakes_test.cc', 'driver_harness.cc', 'driver_test.cc', 'write_back_test.cc')
+driver_test_src = files('deferred_wakes_test.cc', 'driver_harness.cc', 'driver_test.cc',
+  'request_scheduler_test.cc', 'write_back_test.cc')
 if grouped_tests
   driver_test_src = custom_target('driver_test_groups', input : driver_test_src, kwargs : named_groups['driver'])
 endif

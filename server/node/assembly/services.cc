@@ -32,7 +32,7 @@ Services::Services(const ServiceContext* context, const etcd::RunOnPort& run)
 
 rpc::Methods Services::EtcdMethods() {
   rpc::Methods methods;
-  etcd::AddKv(&batcher_, &methods);
+  etcd::AddKv(&batcher_, &calls_, &methods);
   etcd::AddExecute(&batcher_, &methods);
   etcd::AddMaintenance(&batcher_, &methods);
   etcd::AddMember(&member_changes_, &methods);
@@ -44,6 +44,12 @@ rpc::Methods Services::EtcdMethods() {
   etcd::AddElection(&calls_, &methods);
   snapshots_.AddTo(&methods);
   etcd::AddAuth(&batcher_, &passwords_, &methods);
+  for (auto& [path, method] : methods) {
+    if (!path.starts_with("/lockstep.")) {
+      method.message_bytes_max =
+          context_.settings->core.limits.request_bytes_max + kRequestOverheadBytes;
+    }
+  }
   client_guard_.GuardClientPort(&methods, run_);
   leader_guard_.Guard(&methods);
   return methods;

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <variant>
 
-#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "server/node/etcd/errors.h"
 
@@ -19,6 +18,11 @@ void EtcdCall::Succeed(const google::protobuf::MessageLite& answer,
 
 void EtcdCall::Fail(const absl::Status& error) {
   status = ToStatus(error);
+  Count();
+}
+
+void EtcdCall::ContinueWith(rpc::Continuation exchange) {
+  continuation = std::move(exchange);
   Count();
 }
 
@@ -71,22 +75,22 @@ absl::Status MalformedRequest() {
 absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
   const std::size_t max = node.settings->core.limits.request_bytes_max;
   if (bytes > max + kRequestOverheadBytes) {
-    return {absl::StatusCode::kResourceExhausted,
-            absl::StrCat("grpc: received message larger than max (", bytes, " vs. ",
-                         max + kRequestOverheadBytes, ")")};
+    return rpc::MessageTooLarge(bytes, max + kRequestOverheadBytes);
   }
   return bytes > max ? Invalid("request is too large") : absl::OkStatus();
 }
 
 void Batcher::Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
-                     bool waits_for_leader, ReplyCallback done, std::uint64_t client) {
+                     bool waits_for_leader, ReplyCallback done, std::uint64_t client,
+                     bool is_paced) {
   gathered_.push_back({.body = std::move(body),
                        .deadline = deadline,
                        .done = std::move(done),
                        .forwards = true,
                        .waits_for_leader = waits_for_leader,
                        .credentials = std::move(credentials),
-                       .client = client});
+                       .client = client,
+                       .is_paced = is_paced});
 }
 
 void Batcher::HandOn() {

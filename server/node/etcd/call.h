@@ -32,6 +32,8 @@ class EtcdCall : public rpc::Call {
   void Succeed(const google::protobuf::MessageLite& answer,
                std::unique_ptr<rpc::MessageTail> rest = nullptr);
   void Fail(const absl::Status& error);
+  // Or leaves the response to an exchange.
+  void ContinueWith(rpc::Continuation exchange);
 
   // When the reply must be there.
   Instant ReplyDeadline() const {
@@ -54,6 +56,10 @@ Revision RevisionOf(const ReplyResult& reply);
 // Why `reply` is no answer; nullopt if it is one.
 std::optional<absl::Status> WhyFailed(const ReplyResult& reply);
 
+template <class Response>
+using EncodeWithTail = std::function<std::unique_ptr<rpc::MessageTail>(
+    ReplyResult&, std::size_t piece_bytes, Response*)>;
+
 // Hands the requests of a turn to the driver in one step. Belongs to the thread of the port whose methods
 // it makes.
 class Batcher {
@@ -62,7 +68,7 @@ class Batcher {
 
   const ServiceContext& context() const { return context_; }
   void Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
-              bool waits_for_leader, ReplyCallback done, std::uint64_t client = 1);
+              bool waits_for_leader, ReplyCallback done, std::uint64_t client, bool is_paced);
   void HandOn();
 
   // What the replica is to be asked for, what fills the answer, but for its header, and what says why
@@ -72,8 +78,10 @@ class Batcher {
     RequestBody body;
     std::function<void(ReplyResult&, Response*)> encode;
     std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
-    // Takes what further fields are made of out of the reply.
-    std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&, const ServiceContext&) = nullptr;
+    // In place of `encode`. Returns further fields, which it takes out of the reply.
+    EncodeWithTail<Response> encode_with_tail = nullptr;
+    // Sends a response that the replica refuses as too large.
+    rpc::Continuation if_too_large = nullptr;
   };
   // A method with one request and one answer. `ask` makes an Asked of a request, or says what is wrong with
   // it.
@@ -107,20 +115,29 @@ class ReplicaCall final : public EtcdCall {
       return;  // it has failed before the replica had it
     }
     node->metrics->CountOperations(*reply);
-    if (const std::optional<absl::Status> error = why_failed(*reply)) {
+    const auto* const refusal = std::get_if<Refusal>(&*reply);
+    if (refusal != nullptr && refusal->is_response_too_large && if_too_large != nullptr) {
+      ContinueWith(std::move(if_too_large));
+    } else if (const std::optional<absl::Status> error = why_failed(*reply)) {
       Fail(*error);
     } else {
       Response response;
       FillHeader(*node, RevisionOf(*reply), response.mutable_header());
-      encode(*reply, &response);
-      Succeed(response, take_tail == nullptr ? nullptr : take_tail(*reply, *node));
+      std::unique_ptr<rpc::MessageTail> rest;
+      if (encode_with_tail != nullptr) {
+        rest = encode_with_tail(*reply, node->thresholds.encoded_piece_bytes, &response);
+      } else {
+        encode(*reply, &response);
+      }
+      Succeed(response, std::move(rest));
     }
     reply.reset();  // its values may be large, and are encoded
   }
 
   std::function<void(ReplyResult&, Response*)> encode;
   std::optional<absl::Status> (*why_failed)(const ReplyResult&) = &WhyFailed;
-  std::unique_ptr<rpc::MessageTail> (*take_tail)(ReplyResult&, const ServiceContext&) = nullptr;
+  EncodeWithTail<Response> encode_with_tail;
+  rpc::Continuation if_too_large;
   std::optional<ReplyResult> reply;
   AnswerBytes::Hold hold;  // for as long as the client does not have all of the answer
 };
@@ -148,10 +165,13 @@ rpc::Method Batcher::Unary(Method method,
     }
     call->encode = std::move(asked->encode);
     call->why_failed = asked->why_failed;
-    call->take_tail = asked->take_tail;
+    call->encode_with_tail = std::move(asked->encode_with_tail);
+    const bool is_paced = call->has_flow_control;
+    call->if_too_large = is_paced ? std::move(asked->if_too_large) : nullptr;
     const Instant deadline = call->ReplyDeadline();
     const bool waits_for_leader = call->metadata.waits_for_leader();
-    kv::Credentials credentials = std::move(call->credentials);
+    kv::Credentials credentials =
+        call->if_too_large == nullptr ? std::move(call->credentials) : call->credentials;
     const std::uint64_t client = ClientOf(call->peer);
     // The callback is called exactly once, and owns the call until then.
     Submit(
@@ -162,7 +182,7 @@ rpc::Method Batcher::Unary(Method method,
           served->hold = std::move(hold);
           rpc::Call::Return(std::move(served));
         },
-        client);
+        client, is_paced);
   });
 }
 

@@ -53,8 +53,7 @@ absl::Status ErrorOf(const Refusal& refusal) {
     case RefusalKind::kOverloaded:
       return Error(StatusCode::kResourceExhausted, "too many requests");
     case RefusalKind::kInvalid:
-      return refusal.is_response_too_large ? etcd::ErrorOf(kv::CommandError::kReplyTooLarge)
-                                           : Invalid(refusal.text);
+      return refusal.is_response_too_large ? ResponseTooLarge(refusal.text) : Invalid(refusal.text);
     case RefusalKind::kUnknown:
       return Error(StatusCode::kUnavailable, "request timed out");
     case RefusalKind::kNotReady:
@@ -82,6 +81,12 @@ absl::Status Compacted() {
   return Error(StatusCode::kOutOfRange, "mvcc: required revision has been compacted");
 }
 
+// Clients recognize it by its beginning.
+absl::Status ResponseTooLarge(std::string_view limit) {
+  return Error(StatusCode::kResourceExhausted,
+               absl::StrCat("the answer is too large: ask for less (", std::string(limit), ")"));
+}
+
 absl::Status NoLeader() { return Error(StatusCode::kUnavailable, "no leader"); }
 
 absl::Status LeaseNotFound() { return Error(StatusCode::kNotFound, "requested lease not found"); }
@@ -107,7 +112,8 @@ absl::Status ErrorOf(kv::CommandError error) {
     case kv::CommandError::kKeyNotFound:
       return Invalid("key not found");
     case kv::CommandError::kReplyTooLarge:
-      return Error(StatusCode::kResourceExhausted, "the answer is too large: ask for less");
+      return ResponseTooLarge(
+          absl::StrCat("a transaction returns at most ", kv::kReplyBytesMax, " bytes"));
     case kv::CommandError::kUndecodable:
       return Error(StatusCode::kFailedPrecondition, "not capable");
     case kv::CommandError::kUnknownSession:

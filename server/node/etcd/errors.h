@@ -17,6 +17,8 @@ namespace lockstep::server::etcd {
 absl::Status Error(absl::StatusCode code, std::string_view text);
 absl::Status Invalid(std::string_view text);
 absl::Status Compacted();
+// `limit` says which limit the response exceeds.
+absl::Status ResponseTooLarge(std::string_view limit);
 absl::Status NoLeader();
 absl::Status LeaseNotFound();
 

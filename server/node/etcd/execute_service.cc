@@ -117,15 +117,19 @@ void AddExecute(Batcher* batcher, rpc::Methods* methods) {
         }
         const Instant deadline = DeadlineOf(*call);
         kv::Credentials credentials = std::move(call->credentials);
+        const std::uint64_t client = ClientOf(call->peer);
+        const bool is_paced = call->has_flow_control;
         // The callback is called exactly once, and owns the call until then.
-        batcher->Submit(*std::move(command), std::move(credentials), deadline,
-                        /*waits_for_leader=*/false,
-                        [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
-                          std::unique_ptr<ExecuteCall> served(waiting);
-                          served->reply = std::move(reply);
-                          served->hold = std::move(hold);
-                          rpc::Call::Return(std::move(served));
-                        });
+        batcher->Submit(
+            *std::move(command), std::move(credentials), deadline,
+            /*waits_for_leader=*/false,
+            [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
+              std::unique_ptr<ExecuteCall> served(waiting);
+              served->reply = std::move(reply);
+              served->hold = std::move(hold);
+              rpc::Call::Return(std::move(served));
+            },
+            client, is_paced);
       });
 }
 

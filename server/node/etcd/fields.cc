@@ -1,8 +1,10 @@
 #include "server/node/etcd/fields.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "core/assert.h"
 #include "core/kv/canonical_writer.h"
@@ -35,7 +37,15 @@ std::size_t BytesOf(const kv::KeyValue& key_value) {
 }  // namespace
 
 std::size_t KeyValueFieldBytes(const kv::KeyValue& key_value) {
-  const std::size_t length = BytesOf(key_value);
+  return MessageFieldBytes(BytesOf(key_value));
+}
+
+void AppendMessageHead(int field, std::size_t length, std::string* to) {
+  CORE_ASSERT(field <= kFieldMax);
+  kv::CanonicalWriter(to).Message(static_cast<unsigned>(field), length);
+}
+
+std::size_t MessageFieldBytes(std::size_t length) {
   kv::ByteCount count;
   kv::CanonicalWriterTo<kv::ByteCount>(&count).Message(kFieldMax, length);
   return count.size() + length;
@@ -47,9 +57,37 @@ void AppendMessage(int field, std::string_view message, std::string* to) {
 }
 
 void AppendKeyValue(int field, const kv::KeyValue& key_value, std::string* to) {
-  CORE_ASSERT(field <= kFieldMax);
-  kv::CanonicalWriter(to).Message(static_cast<unsigned>(field), BytesOf(key_value));
+  AppendMessageHead(field, BytesOf(key_value), to);
   Write(key_value, to);
+}
+
+void FieldsTail::Add(std::string encoded) {
+  bytes_ += encoded.size();
+  runs_.push_back({.encoded = std::move(encoded)});
+}
+
+void FieldsTail::Add(int field, std::vector<kv::KeyValue> keys) {
+  for (const kv::KeyValue& key_value : keys) {
+    bytes_ += KeyValueFieldBytes(key_value);
+  }
+  runs_.push_back({.encoded = {}, .field = field, .keys = std::move(keys)});
+}
+
+void FieldsTail::AppendPiece(std::string* message) {
+  const std::size_t begin = message->size();
+  message->reserve(begin + std::min(bytes_, 2 * piece_bytes_));
+  while (next_run_ < runs_.size() && message->size() - begin < piece_bytes_) {
+    Run& run = runs_[next_run_];
+    if (next_key_ < run.keys.size()) {
+      const kv::KeyValue key_value = std::move(run.keys[next_key_++]);  // its memory goes here
+      AppendKeyValue(run.field, key_value, message);
+    } else {
+      message->append(std::exchange(run.encoded, {}));
+      ++next_run_;
+      next_key_ = 0;
+    }
+  }
+  bytes_ -= message->size() - begin;
 }
 
 }  // namespace lockstep::server::etcd

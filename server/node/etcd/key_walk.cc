@@ -17,6 +17,9 @@ Read KeyWalk::ReadHere(kv::Range range) {
 void KeyWalk::Begin(kv::Range range) {
   range_ = std::move(range);
   at_once_ = node().thresholds.scan_first_keys;
+  stretch_keys_ = node().thresholds.scan_keys;
+  until_.clear();
+  has_ended_ = false;
 }
 
 void KeyWalk::Next() {
@@ -31,8 +34,15 @@ void KeyWalk::Next() {
 
 // Old revisions are read between two keys of today: to count all keys of then would take long.
 void KeyWalk::NextStretch() {
-  Ask(ReadHere({.keys = range_.keys, .limit = node().thresholds.scan_keys, .keys_only = true}),
+  Try(ReadHere({.keys = range_.keys, .limit = stretch_keys_, .keys_only = true}),
       [this](const ReplyResult& reply) {
+        if (const std::optional<absl::Status> error = ErrorOf(reply)) {
+          const auto* const refusal = std::get_if<Refusal>(&reply);
+          stretch_keys_ /= 2;
+          refusal != nullptr && refusal->is_response_too_large&& stretch_keys_ > 0 ? NextStretch()
+                                                                                   : Fail(*error);
+          return;
+        }
         const kv::RangeResult& today = std::get<ReadResult>(reply).range;
         until_ = today.more ? After(today.found.back().key) : range_.keys.end;
         NextKeys();

@@ -17,7 +17,7 @@ class KeyWalk : public MultiStepCall {
   using MultiStepCall::MultiStepCall;
 
  protected:
-  // What this member has, by a range without an order and without bounds. Next() reads the first keys.
+  // What this member has, by a range in key order, whatever its limit. Next() reads the first keys.
   // REQUIRES: `range.revision` is not 0; `range.keys.end` is not empty.
   void Begin(kv::Range range);
   // Reads on. The call fails if the revision was compacted meanwhile.
@@ -43,6 +43,7 @@ class KeyWalk : public MultiStepCall {
   bool has_ended_ = false;  // all is read
   Revision now_;
   std::uint64_t at_once_ = 0;  // keys
+  std::uint64_t stretch_keys_ = 0;
 };
 
 }  // namespace lockstep::server::etcd

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/assert.h"
+#include "core/kv/payload.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/fields.h"
 
@@ -257,42 +258,37 @@ void EncodeCount(const kv::RangeResult& result, pb::RangeResponse* out) {
   out->set_count(static_cast<std::int64_t>(result.count));
 }
 
-class RangeTail final : public rpc::MessageTail {
- public:
-  RangeTail(kv::RangeResult result, std::size_t piece_bytes) : piece_bytes_(piece_bytes) {
-    pb::RangeResponse end;
-    EncodeCount(result, &end);
-    end_ = end.SerializeAsString();
-    keys_ = std::move(result.found);
-    bytes_ = end_.size();
-    for (const kv::KeyValue& key_value : keys_) {
-      bytes_ += KeyValueFieldBytes(key_value);
-    }
+// Null for a result that has no list of keys.
+std::vector<kv::KeyValue>* KeysOf(kv::OperationResult& result) {
+  if (auto* range = std::get_if<kv::RangeResult>(&result)) {
+    return &range->found;
   }
+  auto* removal = std::get_if<kv::DeleteRangeResult>(&result);
+  return removal == nullptr ? nullptr : &removal->previous;
+}
 
-  std::size_t bytes() const override { return bytes_; }
-
-  void AppendPiece(std::string* message) override {
-    const std::size_t begin = message->size();
-    message->reserve(begin + std::min(bytes_, 2 * piece_bytes_));
-    while (next_ < keys_.size() && message->size() - begin < piece_bytes_) {
-      const kv::KeyValue key_value = std::move(keys_[next_++]);  // its memory goes here
-      AppendKeyValue(pb::RangeResponse::kKvsFieldNumber, key_value, message);
-    }
-    if (next_ == keys_.size()) {
-      message->append(end_);
-    }
-    bytes_ -= message->size() - begin;
+// Adds one of a TxnResponse's responses, with `keys` in the list that it lacks.
+void AddResponse(const pb::ResponseOp& response, std::vector<kv::KeyValue> keys, FieldsTail* tail) {
+  std::string head;
+  if (keys.empty()) {
+    AppendMessage(pb::TxnResponse::kResponsesFieldNumber, response.SerializeAsString(), &head);
+    tail->Add(std::move(head));
+    return;
   }
-
- private:
-  const std::size_t piece_bytes_;  // until one more key is added
-
-  std::vector<kv::KeyValue> keys_;
-  std::size_t next_ = 0;  // of keys_
-  std::string end_;       // the fields after them
-  std::size_t bytes_ = 0;
-};
+  const bool is_range = response.has_response_range();
+  const std::string rest = is_range ? response.response_range().SerializeAsString()
+                                    : response.response_delete_range().SerializeAsString();
+  std::size_t length = rest.size();
+  for (const kv::KeyValue& key_value : keys) {
+    length += KeyValueFieldBytes(key_value);
+  }
+  AppendMessageHead(pb::TxnResponse::kResponsesFieldNumber, MessageFieldBytes(length), &head);
+  AppendMessageHead(response.response_case(), length, &head);
+  tail->Add(head + rest);
+  tail->Add(is_range ? int{pb::RangeResponse::kKvsFieldNumber}
+                     : int{pb::DeleteRangeResponse::kPrevKvsFieldNumber},
+            std::move(keys));
+}
 
 }  // namespace
 
@@ -382,7 +378,44 @@ void Encode(const kv::RangeResult& result, pb::RangeResponse* out) {
 }
 
 std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::RangeResult result, std::size_t piece_bytes) {
-  return std::make_unique<RangeTail>(std::move(result), piece_bytes);
+  pb::RangeResponse end;
+  EncodeCount(result, &end);
+  auto tail = std::make_unique<FieldsTail>(piece_bytes);
+  tail->Add(pb::RangeResponse::kKvsFieldNumber, std::move(result.found));
+  tail->Add(end.SerializeAsString());
+  return tail;
+}
+
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
+                                                 std::size_t piece_bytes,
+                                                 pb::DeleteRangeResponse* out) {
+  out->set_deleted(static_cast<std::int64_t>(result.deleted));
+  auto tail = std::make_unique<FieldsTail>(piece_bytes);
+  tail->Add(pb::DeleteRangeResponse::kPrevKvsFieldNumber, std::move(result.previous));
+  return tail;
+}
+
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(
+    kv::TransactionResult result, std::size_t piece_bytes,
+    const std::function<void(pb::TxnResponse*)>& adjust, pb::TxnResponse* out) {
+  const bool is_large = kv::PayloadOf(result) > piece_bytes;
+  std::vector<std::vector<kv::KeyValue>> lists(is_large ? result.results.size() : 0);
+  for (std::size_t i = 0; i < lists.size(); ++i) {
+    if (std::vector<kv::KeyValue>* const keys = KeysOf(result.results[i])) {
+      lists[i].swap(*keys);
+    }
+  }
+  Encode(result, out);
+  adjust(out);
+  if (!is_large) {
+    return nullptr;
+  }
+  auto tail = std::make_unique<FieldsTail>(piece_bytes);
+  for (std::size_t i = 0; i < lists.size(); ++i) {
+    AddResponse(out->responses(static_cast<int>(i)), std::move(lists[i]), tail.get());
+  }
+  out->clear_responses();
+  return tail;
 }
 
 void Encode(const kv::PutResult& result, pb::PutResponse* out) {

@@ -3,6 +3,7 @@
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_KV_CODEC_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_KV_CODEC_H_
 
+#include <functional>
 #include <memory>
 
 #include "absl/status/statusor.h"
@@ -29,6 +30,14 @@ void Encode(const kv::PutResult& result, pb::PutResponse* out);
 void Encode(const kv::DeleteRangeResult& result, pb::DeleteRangeResponse* out);
 // Of a transaction that Decode() has made. The response's own header is left to the caller.
 void Encode(const kv::TransactionResult& result, pb::TxnResponse* out);
+// The same two, but lists of keys are left to the tail, which may be null. Those of nested transactions are not.
+// `adjust` sees the response without these lists.
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(kv::DeleteRangeResult result,
+                                                 std::size_t piece_bytes,
+                                                 pb::DeleteRangeResponse* out);
+std::unique_ptr<rpc::MessageTail> EncodeInPieces(
+    kv::TransactionResult result, std::size_t piece_bytes,
+    const std::function<void(pb::TxnResponse*)>& adjust, pb::TxnResponse* out);
 
 }  // namespace lockstep::server::etcd
 

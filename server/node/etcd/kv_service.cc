@@ -8,6 +8,7 @@
 #include "core/kv/requests.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd/kv_codec.h"
+#include "server/node/etcd/large_range.h"
 #include "server/node/etcd/wanted_previous.h"
 
 namespace lockstep::server::etcd {
@@ -17,8 +18,8 @@ Consistency ConsistencyOf(bool serializable) {
   return serializable ? Consistency::kSerializable : Consistency::kLinearizable;
 }
 
-const kv::TransactionResult& TransactionOf(const ReplyResult& reply) {
-  if (const auto* read = std::get_if<ReadResult>(&reply)) {
+kv::TransactionResult& TransactionOf(ReplyResult& reply) {
+  if (auto* read = std::get_if<ReadResult>(&reply)) {
     return read->transaction;
   }
   return std::get<kv::TransactionResult>(std::get<kv::CommandResult>(reply));
@@ -26,8 +27,8 @@ const kv::TransactionResult& TransactionOf(const ReplyResult& reply) {
 
 // Of a transaction with one operation.
 template <class Result>
-const Result& OnlyResult(const ReplyResult& reply) {
-  const std::vector<kv::OperationResult>& results = TransactionOf(reply).results;
+Result& OnlyResult(ReplyResult& reply) {
+  std::vector<kv::OperationResult>& results = TransactionOf(reply).results;
   CORE_ASSERT(results.size() == 1);
   return std::get<Result>(results.front());
 }
@@ -42,21 +43,39 @@ absl::StatusOr<RequestBody> AsTransaction(absl::StatusOr<Operation> operation) {
   return RequestBody(std::move(transact));
 }
 
-absl::StatusOr<Batcher::Asked<pb::RangeResponse>> AskRange(const pb::RangeRequest& request) {
+absl::StatusOr<Batcher::Asked<pb::RangeResponse>> AskRange(const pb::RangeRequest& request,
+                                                           MultiStepCalls* calls) {
   absl::StatusOr<kv::Range> range = Decode(request);
   if (!range.ok()) {
     return range.status();
   }
+  Read read{
+      .keys = {}, .consistency = ConsistencyOf(request.serializable()), .range = *std::move(range)};
+  rpc::Continuation if_too_large = LargeRangeOf(read, calls);
   return Batcher::Asked<pb::RangeResponse>{
-      .body = Read{.keys = {},
-                   .consistency = ConsistencyOf(request.serializable()),
-                   .range = *std::move(range)},
-      .encode = [](ReplyResult&, pb::RangeResponse*) {},
-      .take_tail =
-          [](ReplyResult& reply, const ServiceContext& node) {
-            return EncodeInPieces(std::move(std::get<ReadResult>(reply).range),
-                                  node.thresholds.encoded_piece_bytes);
-          }};
+      .body = std::move(read),
+      .encode = nullptr,
+      .encode_with_tail =
+          [](ReplyResult& reply, std::size_t piece_bytes, pb::RangeResponse*) {
+            return EncodeInPieces(std::move(std::get<ReadResult>(reply).range), piece_bytes);
+          },
+      .if_too_large = std::move(if_too_large)};
+}
+
+absl::StatusOr<Batcher::Asked<pb::DeleteRangeResponse>> AskDeleteRange(
+    const pb::DeleteRangeRequest& request) {
+  absl::StatusOr<RequestBody> body = AsTransaction(Decode(request));
+  if (!body.ok()) {
+    return body.status();
+  }
+  return Batcher::Asked<pb::DeleteRangeResponse>{
+      .body = *std::move(body),
+      .encode = nullptr,
+      .encode_with_tail = [](ReplyResult& reply, std::size_t piece_bytes,
+                             pb::DeleteRangeResponse* response) {
+        return EncodeInPieces(std::move(OnlyResult<kv::DeleteRangeResult>(reply)), piece_bytes,
+                              response);
+      }};
 }
 
 // At cluster version 1 every put returns the previous value. A client gets it only on request.
@@ -119,19 +138,16 @@ absl::StatusOr<RequestBody> AskCompact(pb::CompactionRequest request) {
 
 }  // namespace
 
-void AddKv(Batcher* batcher, rpc::Methods* methods) {
+void AddKv(Batcher* batcher, MultiStepCalls* calls, rpc::Methods* methods) {
   rpc::Methods& all = *methods;
-  all["/etcdserverpb.KV/Range"] =
-      batcher->Unary<pb::RangeRequest, pb::RangeResponse>(Method::kRange, AskRange);
+  all["/etcdserverpb.KV/Range"] = batcher->Unary<pb::RangeRequest, pb::RangeResponse>(
+      Method::kRange,
+      [calls](const pb::RangeRequest& request) { return AskRange(request, calls); });
   all["/etcdserverpb.KV/Put"] =
       batcher->Unary<pb::PutRequest, pb::PutResponse>(Method::kPut, AskPut);
   all["/etcdserverpb.KV/DeleteRange"] =
-      batcher->Unary<pb::DeleteRangeRequest, pb::DeleteRangeResponse>(
-          Method::kDeleteRange,
-          [](pb::DeleteRangeRequest request) { return AsTransaction(Decode(request)); },
-          [](ReplyResult& reply, pb::DeleteRangeResponse* response) {
-            Encode(OnlyResult<kv::DeleteRangeResult>(reply), response);
-          });
+      batcher->Unary<pb::DeleteRangeRequest, pb::DeleteRangeResponse>(Method::kDeleteRange,
+                                                                      AskDeleteRange);
   all["/etcdserverpb.KV/Txn"] = batcher->Unary<pb::TxnRequest, pb::TxnResponse>(
       Method::kTxn,
       [batcher](pb::TxnRequest request) -> absl::StatusOr<Batcher::Asked<pb::TxnResponse>> {
@@ -143,9 +159,13 @@ void AddKv(Batcher* batcher, rpc::Methods* methods) {
         }
         return Batcher::Asked<pb::TxnResponse>{
             .body = *std::move(body),
-            .encode = [wanted = std::move(wanted)](ReplyResult& reply, pb::TxnResponse* response) {
-              Encode(TransactionOf(reply), response);
-              wanted.DropOthers(response);
+            .encode = nullptr,
+            .encode_with_tail = [wanted = std::move(wanted)](ReplyResult& reply,
+                                                             std::size_t piece_bytes,
+                                                             pb::TxnResponse* response) {
+              return EncodeInPieces(
+                  std::move(TransactionOf(reply)), piece_bytes,
+                  [&wanted](pb::TxnResponse* txn) { wanted.DropOthers(txn); }, response);
             }};
       });
   all["/etcdserverpb.KV/Compact"] = batcher->Unary<pb::CompactionRequest, pb::CompactionResponse>(

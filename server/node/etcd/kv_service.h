@@ -4,11 +4,12 @@
 #define LOCKSTEP_SERVER_NODE_ETCD_KV_SERVICE_H_
 
 #include "server/node/etcd/call.h"
+#include "server/node/etcd/multi_step_call.h"
 
 namespace lockstep::server::etcd {
 
-// Adds the service's methods. `batcher` must outlive them.
-void AddKv(Batcher* batcher, rpc::Methods* methods);
+// Adds the service's methods. `batcher` and `calls` must outlive them.
+void AddKv(Batcher* batcher, MultiStepCalls* calls, rpc::Methods* methods);
 
 }  // namespace lockstep::server::etcd
 

@@ -124,7 +124,8 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
               open->Learn(turn, reply);
             }
           });
-        });
+        },
+        ClientOf(client_.peer()), /*is_paced=*/true);
   }
 
   void Learn(std::uint64_t turn, const ReplyResult& reply) {

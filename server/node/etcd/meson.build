@@ -11,6 +11,7 @@ node_etcd_src = files(
   'key_walk.cc',
   'kv_codec.cc',
   'kv_service.cc',
+  'large_range.cc',
   'leader_guard.cc',
   'lease_service.cc',
   'lock_service.cc',

@@ -20,17 +20,20 @@ void MultiStepCalls::Take(std::vector<WatchAnswer> answers) {
 }
 
 void MultiStepCalls::Order(RequestBody body) {
-  Submit(std::move(body), kv::Credentials::Member(),
+  Submit(std::move(body), kv::Credentials::Member(), /*client=*/1,
          [](const ReplyResult&, const AnswerBytes::Hold&) {});
 }
 
-void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, ReplyCallback done) {
+void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
+                            ReplyCallback done) {
   context_.dispatcher->Submit({.body = std::move(body),
                                .deadline = context_.Now() + context_.thresholds.request_timeout,
                                .done = std::move(done),
                                .forwards = true,
                                .waits_for_leader = true,
-                               .credentials = std::move(credentials)});
+                               .credentials = std::move(credentials),
+                               .client = client,
+                               .is_paced = true});
 }
 
 MultiStepCall::MultiStepCall(MultiStepCalls* all, rpc::Client* client)
@@ -116,7 +119,7 @@ void MultiStepCall::Try(RequestBody body, Next next, Next if_left) {
     }
   };
   all_.Submit(
-      std::move(body), client_.credentials(),
+      std::move(body), client_.credentials(), ClientOf(client_.peer()),
       [all = &all_, learn](ReplyResult reply, AnswerBytes::Hold hold) {
         // A std::function can be copied, and so must be what it has.
         all->run_([learn, reply = std::move(reply),
@@ -166,8 +169,15 @@ void MultiStepCall::Succeed(const google::protobuf::MessageLite& answer) {
   }
 }
 
+void MultiStepCall::Succeed() {
+  if (!std::exchange(has_ended_, true)) {
+    client_.Finish({});
+  }
+}
+
 void MultiStepCall::Fail(const absl::Status& error) {
   if (!std::exchange(has_ended_, true)) {
+    BeforeFailure();
     client_.Finish(StatusOf(error));
   }
 }

@@ -41,7 +41,8 @@ class MultiStepCalls final : public WatchSink {
  private:
   friend class MultiStepCall;
 
-  void Submit(RequestBody body, kv::Credentials credentials, ReplyCallback done);
+  void Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
+              ReplyCallback done);
 
   const ServiceContext& context_;
   RunOnPort run_;
@@ -69,6 +70,10 @@ class MultiStepCall : public rpc::Exchange {
   // As the client is told.
   virtual rpc::Status StatusOf(const absl::Status& error) const;
 
+  // Called once, before a failed call ends.
+  virtual void BeforeFailure() {}
+
+  rpc::Client& client() const { return client_; }
   MultiStepCalls& all() const { return all_; }
   const ServiceContext& node() const { return all_.context_; }
 
@@ -92,6 +97,7 @@ class MultiStepCall : public rpc::Exchange {
   virtual void OnClientHasRoom() {}
   // The end of it. Nothing is done if there was one.
   void Succeed(const google::protobuf::MessageLite& answer);
+  void Succeed();  // the response was sent through client()
   void Fail(const absl::Status& error);
 
  private:

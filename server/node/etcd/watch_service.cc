@@ -8,9 +8,12 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "core/kv/canonical_writer.h"
 #include "core/kv/tables.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/etcd/call.h"
@@ -66,26 +69,66 @@ CreateWatch Decode(pb::WatchCreateRequest* request) {
   return create;
 }
 
-// Events as bytes, each encoded once for all who watch it.
+using Events = std::span<const std::shared_ptr<const WatchEvent>>;
+
+std::size_t EncodedBytes(const WatchEvent& event) {
+  constexpr std::size_t kTypeBytes = 2;
+  return (event.is_delete ? kTypeBytes : 0) + KeyValueFieldBytes(event.key_value) +
+         (event.previous ? KeyValueFieldBytes(*event.previous) : 0);
+}
+
+// Adds it to the events of a WatchResponse.
+void AppendEvent(const WatchEvent& event, std::string* to) {
+  AppendMessageHead(pb::WatchResponse::kEventsFieldNumber, EncodedBytes(event), to);
+  kv::CanonicalWriter(to).Number(mvccpb::Event::kTypeFieldNumber,
+                                 event.is_delete ? mvccpb::Event::DELETE : mvccpb::Event::PUT);
+  AppendKeyValue(mvccpb::Event::kKvFieldNumber, event.key_value, to);
+  if (event.previous) {
+    AppendKeyValue(mvccpb::Event::kPrevKvFieldNumber, *event.previous, to);
+  }
+}
+
+// The events of small responses as bytes, each encoded once for all who watch it.
 class EventBytes {
  public:
   const std::string& Of(const std::shared_ptr<const WatchEvent>& event) {
     const auto [found, is_new] = bytes_.emplace(event.get(), std::string());
     if (is_new) {
-      mvccpb::Event type;
-      type.set_type(event->is_delete ? mvccpb::Event::DELETE : mvccpb::Event::PUT);
-      std::string& bytes = found->second;
-      bytes = type.SerializeAsString();
-      AppendKeyValue(mvccpb::Event::kKvFieldNumber, event->key_value, &bytes);
-      if (event->previous) {
-        AppendKeyValue(mvccpb::Event::kPrevKvFieldNumber, *event->previous, &bytes);
-      }
+      AppendEvent(*event, &found->second);
     }
     return found->second;
   }
 
  private:
   std::map<const WatchEvent*, std::string> bytes_;  // never iterated
+};
+
+// A large response. All streams share its events until they have encoded them.
+class EventsTail final : public rpc::MessageTail {
+ public:
+  EventsTail(std::string head, Events events, std::size_t event_bytes, std::size_t piece_bytes)
+      : piece_bytes_(piece_bytes),
+        head_(std::move(head)),
+        events_(events.begin(), events.end()),
+        bytes_(head_.size() + event_bytes) {}
+
+  std::size_t bytes() const override { return bytes_; }
+
+  void AppendPiece(std::string* message) override {
+    const std::size_t begin = message->size();
+    message->append(std::exchange(head_, {}));
+    while (next_ < events_.size() && message->size() - begin < piece_bytes_) {
+      AppendEvent(*std::exchange(events_[next_++], nullptr), message);
+    }
+    bytes_ -= message->size() - begin;
+  }
+
+ private:
+  const std::size_t piece_bytes_;  // until one more event is added
+  std::string head_;
+  std::vector<std::shared_ptr<const WatchEvent>> events_;
+  std::size_t next_ = 0;
+  std::size_t bytes_;
 };
 
 }  // namespace
@@ -208,7 +251,7 @@ class WatchService::Stream final : public rpc::Exchange {
       const std::size_t first = next;
       std::size_t added = 0;
       for (; next < news.events.size() && revision_of(next) == revision_of(first); ++next) {
-        added += bytes->Of(news.events[next]).size();
+        added += EncodedBytes(*news.events[next]);
       }
       if (first > begin && size + added > bytes_max) {
         Send(news.id, revision_of(first - 1), std::span(news.events).subspan(begin, first - begin),
@@ -221,22 +264,40 @@ class WatchService::Stream final : public rpc::Exchange {
     Send(news.id, news.revision, std::span(news.events).subspan(begin), bytes);
   }
 
-  void Send(WatchId id, Revision revision, std::span<const std::shared_ptr<const WatchEvent>> all,
-            EventBytes* bytes) {
+  void Send(WatchId id, Revision revision, Events all, EventBytes* bytes) {
     pb::WatchResponse head = Response(id, revision);
-    const std::string whole = head.SerializeAsString();
     const bool in_parts = in_parts_.count(id) != 0;
-    std::string events;
-    for (const std::shared_ptr<const WatchEvent>& event : all) {
-      const std::string& next = bytes->Of(event);
-      if (in_parts && !events.empty() &&
-          events.size() + next.size() > service_.context_.thresholds.watch_fragment_bytes) {
+    std::size_t begin = 0;
+    std::size_t size = 0;  // of the events from `begin` on
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      const std::size_t next = EncodedBytes(*all[i]);
+      if (in_parts && size != 0 &&
+          size + next > service_.context_.thresholds.watch_fragment_bytes) {
         head.set_fragment(true);
-        client_.SendBytes(head.SerializeAsString() + std::exchange(events, {}));
+        SendMessage(head, all.subspan(begin, i - begin), std::exchange(size, 0), bytes);
+        begin = i;
       }
-      AppendMessage(pb::WatchResponse::kEventsFieldNumber, next, &events);
+      size += MessageFieldBytes(next);
     }
-    client_.SendBytes(whole + events);
+    head.clear_fragment();
+    SendMessage(head, all.subspan(begin), size, bytes);
+  }
+
+  // `size` is that of the events' fields.
+  void SendMessage(const pb::WatchResponse& head, Events events, std::size_t size,
+                   EventBytes* bytes) {
+    std::string message = head.SerializeAsString();
+    const std::size_t piece_bytes = service_.context_.thresholds.encoded_piece_bytes;
+    if (size > piece_bytes) {
+      client_.BeginMessage(message.size() + size);
+      client_.SendPart(std::make_unique<EventsTail>(std::move(message), events, size, piece_bytes));
+      return;
+    }
+    message.reserve(message.size() + size);
+    for (const std::shared_ptr<const WatchEvent>& event : events) {
+      message += bytes->Of(event);
+    }
+    client_.SendBytes(message);
   }
 
   WatchService& service_;

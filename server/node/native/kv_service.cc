@@ -134,6 +134,7 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
         const Instant deadline = DeadlineOf(*call);
         kv::Credentials credentials = std::move(call->credentials);
         const std::uint64_t client = ClientOf(call->peer);
+        const bool is_paced = call->has_flow_control;
         // The callback is called exactly once, and owns the call until then.
         gathered_.push_back({*std::move(body), deadline,
                              [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
@@ -143,7 +144,7 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
                                rpc::Call::Return(std::move(served));
                              },
                              forwards, /*waits_for_leader=*/false, std::move(credentials),
-                             /*is_background=*/false, client});
+                             /*is_background=*/false, client, is_paced});
       });
 }
 

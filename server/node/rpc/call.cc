@@ -1,5 +1,7 @@
 #include "server/node/rpc/call.h"
 
+#include "absl/strings/str_cat.h"
+#include "core/assert.h"
 #include "server/node/rpc/wire.h"
 
 namespace lockstep::server::rpc {
@@ -30,10 +32,38 @@ void Call::TakeRequestOf(Call& other) {
   credentials = other.credentials;
   began = other.began;
   deadline = other.deadline;
+  has_flow_control = other.has_flow_control;
   origin = other.origin;
+  request_bytes = other.request_bytes;
   if (other.counted) {
     counted.emplace(*std::move(other.counted));
   }
+}
+
+void Client::BeginMessage(std::size_t bytes) {
+  CORE_ASSERT(announced_bytes_ == 0);
+  announced_bytes_ = bytes;
+}
+
+void Client::SendPart(std::unique_ptr<MessageTail> part) {
+  while (part->bytes() > 0) {
+    part->AppendPiece(&collected_);
+  }
+  CORE_ASSERT(collected_.size() <= announced_bytes_);
+  if (collected_.size() == announced_bytes_) {
+    announced_bytes_ = 0;
+    SendBytes(std::exchange(collected_, {}));
+  }
+}
+
+std::unique_ptr<Exchange> Continue(Call& call, Client* client) {
+  client->credentials = [credentials = call.credentials] { return credentials; };
+  return call.continuation(client);
+}
+
+absl::Status MessageTooLarge(std::size_t bytes, std::size_t max) {
+  return absl::ResourceExhaustedError(
+      absl::StrCat("grpc: received message larger than max (", bytes, " vs. ", max, ")"));
 }
 
 // With a plain call in its place, since the method's own kind expects to have been served.

@@ -94,6 +94,11 @@ struct CallMetadata {
 };
 
 class Call;
+class Client;
+class Exchange;
+
+// Opens an exchange that sends the response of a unary call.
+using Continuation = std::function<std::unique_ptr<Exchange>(Client* client)>;
 
 // Who takes calls back that were served. Thread-safe.
 class CallReturn {
@@ -138,11 +143,14 @@ class Call {
   Instant deadline = Instant::Never();
   // From when it is served.
   std::optional<CountedCall> counted;
+  // The transport holds its client back while calls wait, and accepts a `continuation`.
+  bool has_flow_control = false;
 
   // What the client gets: a message if the status is OK, and the status alone otherwise.
   Status status;
   std::string message;                // with its prefix, as SetMessage() makes it
   std::unique_ptr<MessageTail> tail;  // of the message; null if that is whole
+  Continuation continuation;          // in place of all three, if it is set
 
   // Takes the place of a call of another kind.
   void TakeRequestOf(Call& other);
@@ -165,6 +173,7 @@ class Call {
   }
 
   CallOrigin origin;
+  std::size_t request_bytes = 0;  // for whoever takes it back
 };
 
 // The client's side of a call in which both sides send any number of messages. Everything here
@@ -193,6 +202,10 @@ class Client {
   virtual void Send(const google::protobuf::MessageLite& message) = 0;
   // The same for the bytes of one.
   virtual void SendBytes(std::string_view message) = 0;
+  // A message that is too large to be in memory: its length, and then parts with that many bytes in all, before
+  // any other message. A transport without flow control collects the parts.
+  virtual void BeginMessage(std::size_t bytes);
+  virtual void SendPart(std::unique_ptr<MessageTail> part);
   // Ends the call. Nothing is sent after that; of several ends the first counts.
   virtual void Finish(Status status) = 0;
   // What the client has not taken yet: whoever can wait with more should, once it is more than
@@ -202,6 +215,10 @@ class Client {
 
   // What its metadata proves now. A service asks for each request, which keeps a token alive.
   std::function<kv::Credentials()> credentials = [] { return kv::Credentials(); };
+
+ private:
+  std::string collected_;
+  std::size_t announced_bytes_ = 0;
 };
 
 // The server's side of it. Destroyed when the call is over, whoever ended it.
@@ -226,9 +243,18 @@ struct Method {
   // call was refused, with Client::Finish().
   std::function<std::unique_ptr<Exchange>(Client* client)> open = nullptr;
 
+  // A longer request is refused from its length prefix, in the words of gRPC for Go. 0: the port's limit applies.
+  std::size_t message_bytes_max = 0;
+
   // Whoever calls the method counts that here, and so do those who call a copy of it.
   std::shared_ptr<CallCounts> counts = std::make_shared<CallCounts>();
 };
+
+// Opens the continuation of `call`, with the call's credentials. REQUIRES: it has one.
+std::unique_ptr<Exchange> Continue(Call& call, Client* client);
+
+// For a request beyond Method::message_bytes_max.
+absl::Status MessageTooLarge(std::size_t bytes, std::size_t max);
 
 // Ends a call that its method has not seen.
 void Refuse(std::unique_ptr<Call> call, const Status& status);

@@ -9,13 +9,18 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <utility>
 
 namespace lockstep::server {
 
 // Thread-safe. What it handed out may outlive it.
 class AnswerBytes {
+  struct Counter {
+    explicit Counter(std::shared_ptr<Counter> of) : whole(std::move(of)) {}
+    const std::shared_ptr<Counter> whole;
+    std::atomic<std::uint64_t> bytes = 0;
+  };
+
  public:
   // Answers of this size and more take long to encode. No small one should wait for them.
   static constexpr std::uint64_t kLarge = 64 << 10;
@@ -32,8 +37,8 @@ class AnswerBytes {
       return *this;
     }
     ~Hold() {
-      if (counted_ != nullptr) {
-        counted_->fetch_sub(bytes_);
+      for (Counter* counter = counted_.get(); counter != nullptr; counter = counter->whole.get()) {
+        counter->bytes.fetch_sub(bytes_);
       }
     }
 
@@ -43,7 +48,6 @@ class AnswerBytes {
 
    private:
     friend class AnswerBytes;
-    using Counter = std::atomic<std::uint64_t>;
     Hold(std::shared_ptr<Counter> counted, std::uint64_t bytes)
         : counted_(std::move(counted)), bytes_(bytes) {}
 
@@ -52,22 +56,22 @@ class AnswerBytes {
     std::shared_ptr<void> life_;
   };
 
-  // Counts an answer of `bytes`, unless more than `max` would then count. When nothing else counts,
-  // one always fits, however large it is.
-  std::optional<Hold> Take(std::uint64_t bytes, std::uint64_t max) {
-    const std::uint64_t before = counted_->fetch_add(bytes);
-    Hold hold(counted_, bytes);
-    if (before != 0 && before + bytes > max) {
-      return std::nullopt;
+  // What counts here also counts in `whole`, unless that is null.
+  explicit AnswerBytes(const AnswerBytes* whole = nullptr)
+      : counted_(std::make_shared<Counter>(whole == nullptr ? nullptr : whole->counted_)) {}
+
+  Hold Take(std::uint64_t bytes) {
+    for (Counter* counter = counted_.get(); counter != nullptr; counter = counter->whole.get()) {
+      counter->bytes.fetch_add(bytes);
     }
-    return hold;
+    return {counted_, bytes};
   }
 
   // What counts now.
-  std::uint64_t counted() const { return *counted_; }
+  std::uint64_t counted() const { return counted_->bytes; }
 
  private:
-  const std::shared_ptr<Hold::Counter> counted_ = std::make_shared<Hold::Counter>(0);
+  const std::shared_ptr<Counter> counted_;
 };
 
 }  // namespace lockstep::server

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <iterator>
-#include <limits>
 #include <string>
 #include <utility>
 
@@ -10,7 +9,9 @@
 #include "core/kv/digest.h"
 #include "core/kv/machine.h"
 #include "core/kv/payload.h"
+#include "core/raft/node.h"
 #include "server/node/runtime/promise.h"
+#include "server/node/runtime/request_scheduler.h"
 
 namespace lockstep::server {
 namespace {
@@ -43,10 +44,11 @@ std::size_t PayloadBytes(const ReplyResult& answer) {
 
 Dispatcher::Dispatcher(const AdmissionLimits& limits, net::Environment* environment,
                        std::uint64_t id_base)
-    : limits_(limits),
-      environment_(*environment),
-      last_request_{id_base},
-      last_watch_stream_(id_base) {}
+    : limits_(limits), environment_(*environment), last_watch_stream_(id_base) {
+  scheduler_ = std::make_unique<RequestScheduler>(limits, RequestId{id_base}, &other_responses_);
+}
+
+Dispatcher::~Dispatcher() = default;
 
 void Dispatcher::Submit(std::vector<ClientRequest> requests, Caller caller) {
   std::size_t admitted = 0;
@@ -99,31 +101,34 @@ bool Dispatcher::Admit(ClientRequest& request) {
     request.done(Unserved::kStopping, {});
     return false;
   }
-  if (QueuedLike(request).fetch_add(1) >= limits_.queued_requests_max) {
-    QueuedLike(request).fetch_sub(1);
+  Queued& queued = QueuedLike(request);
+  if (queued.requests.fetch_add(1) >=
+      (request.is_paced ? limits_.paced_requests_max : limits_.queued_requests_max)) {
+    queued.requests.fetch_sub(1);
     refused_.fetch_add(1);
     request.done(Unserved::kQueueFull, {});
     return false;
   }
   request.bytes = PayloadBytes(request.body);
-  const std::size_t before = queued_request_bytes_.fetch_add(request.bytes);
-  if (before != 0 && before + request.bytes > limits_.queued_request_bytes_max) {
+  const std::size_t before = queued.bytes.fetch_add(request.bytes);
+  const std::uint64_t bytes_max =
+      request.is_paced ? limits_.paced_request_bytes_max : limits_.queued_request_bytes_max;
+  if (before != 0 && before + request.bytes > bytes_max) {
     Dequeued(request);
     refused_.fetch_add(1);
-    request.done(
-        Refusal{.kind = RefusalKind::kOverloaded,
-                .leader = {},
-                .text = "requests of " + std::to_string(before) + " bytes are queued, and " +
-                        std::to_string(limits_.queued_request_bytes_max) + " may be"},
-        {});
+    request.done(Refusal{.kind = RefusalKind::kOverloaded,
+                         .leader = {},
+                         .text = "requests of " + std::to_string(before) +
+                                 " bytes are queued, and " + std::to_string(bytes_max) + " may be"},
+                 {});
     return false;
   }
   return true;
 }
 
 void Dispatcher::Dequeued(const ClientRequest& request) {
-  QueuedLike(request).fetch_sub(1);
-  queued_request_bytes_.fetch_sub(request.bytes);
+  QueuedLike(request).requests.fetch_sub(1);
+  QueuedLike(request).bytes.fetch_sub(request.bytes);
 }
 
 void Dispatcher::Reject(ClientRequest& request) {
@@ -178,23 +183,47 @@ void Dispatcher::StoreApplied(std::function<void(bool stored)> done) {
 }
 
 AdmissionCounts Dispatcher::admission() const {
-  return {
-      .requests = queued_requests_,
-      .request_bytes = queued_request_bytes_,
-      .answer_bytes = large_reads_.counted() + large_results_.counted() + small_answers_.counted(),
-      .answers_refused = answers_refused_,
-      .refused = refused_};
+  return {.requests = paced_.requests + unpaced_.requests,
+          .request_bytes = paced_.bytes + unpaced_.bytes + background_.bytes,
+          .answer_bytes = large_reads_.counted() + other_responses_.counted(),
+          .answers_refused = answers_refused_,
+          .refused = refused_};
 }
 
 // ---- On the core thread
 
-Request Dispatcher::Accept(ClientRequest request) {
+std::optional<Request> Dispatcher::Accept(ClientRequest request, const Replica& replica) {
+  scheduler_->SetMembers(replica.node().membership().membership.members.size());
+  if (!scheduler_->CanStart(request)) {
+    scheduler_->Wait(std::move(request));
+    return std::nullopt;
+  }
   Dequeued(request);
-  last_request_ = last_request_.Next();
-  in_flight_.emplace_hint(in_flight_.end(), last_request_, std::move(request.done));
-  return {last_request_,    request.deadline,         std::move(request.body),
-          request.forwards, request.waits_for_leader, std::move(request.credentials),
-          request.client};
+  return scheduler_->Start(request);
+}
+
+std::vector<Request> Dispatcher::TakeWaiting(Instant now, std::size_t max) {
+  for (const ClientRequest& request : scheduler_->TakeExpired(now)) {
+    Dequeued(request);
+    refused_.fetch_add(1);
+    request.done(Unserved::kQueueFull, {});
+  }
+  std::vector<Request> started;
+  while (started.size() < max) {
+    std::optional<ClientRequest> next = scheduler_->TakeNext();
+    if (!next) {
+      break;
+    }
+    Dequeued(*next);
+    started.push_back(scheduler_->Start(*next));
+  }
+  return started;
+}
+
+bool Dispatcher::has_waiting_requests() const { return scheduler_->has_waiting(); }
+
+bool Dispatcher::has_requests_in_flight() const {
+  return scheduler_->has_in_flight() || scheduler_->has_waiting();
 }
 
 void Dispatcher::SetApplied(const kv::Machine& machine) {
@@ -219,23 +248,17 @@ void Dispatcher::CompleteStores(const Replica& replica, Instant now) {
 }
 
 void Dispatcher::Respond(Reply reply) {
-  const auto request = in_flight_.extract(reply.id);
-  CORE_ASSERT(!request.empty());  // each accepted request gets exactly one reply
-  const ReplyCallback& done = request.mapped();
   ReplyResult result =
       std::visit([](auto& one) { return ReplyResult(std::move(one)); }, reply.result);
   const std::size_t bytes = PayloadBytes(result);
+  auto [done, hold] = scheduler_->Finish(reply.id, reply.is_counted ? 0 : bytes);
   if (reply.is_counted) {
-    AnswerBytes::Hold hold = *large_reads_.Take(bytes, std::numeric_limits<std::uint64_t>::max());
-    counted_.emplace_back(reply.id, hold.Observe());
-    return done(std::move(result), std::move(hold));
+    hold = large_reads_.Take(bytes);
+    counted_.emplace_back(reply.id, hold->Observe());
   }
-  const bool is_read = std::holds_alternative<ReadResult>(result);
-  AnswerBytes& kind =
-      is_read || bytes < limits_.large_response_bytes ? small_answers_ : large_results_;
-  std::optional<AnswerBytes::Hold> hold = kind.Take(bytes, limits_.answers_bytes_max / 4);
   if (!hold) {
     answers_refused_.fetch_add(1);
+    const bool is_read = std::holds_alternative<ReadResult>(result);
     // A command has been executed, and only its session can tell how: a retry gets the response.
     done(Refusal{.kind = is_read ? RefusalKind::kOverloaded : RefusalKind::kUnknown,
                  .leader = {},
@@ -283,13 +306,18 @@ void Dispatcher::AbandonInFlight() {
   for (const StoreQuery& query : std::exchange(store_queries_, {})) {
     query.done(false);
   }
-  for (const auto& [id, done] : std::exchange(in_flight_, {})) {
+  for (ClientRequest& request : scheduler_->TakeExpired(Instant::Never())) {
+    Reject(request);
+  }
+  for (const ReplyCallback& done : scheduler_->Abandon()) {
     done(Unserved::kOutcomeUnknown, {});
   }
 }
 
+std::uint64_t ClientOf(const std::string& peer) { return kv::ChecksumOf(peer) | 1U; }
+
 std::uint64_t ClientOf(const std::shared_ptr<const std::string>& peer) {
-  return peer == nullptr ? 1 : kv::ChecksumOf(*peer) | 1U;
+  return peer == nullptr ? 1 : ClientOf(*peer);
 }
 
 bool HasError(const ReplyResult& reply, kv::CommandError error) {

@@ -30,7 +30,7 @@ using RequestBody = decltype(Request::body);
 
 // Why a request got no reply of the replica's.
 enum class Unserved : std::uint8_t {
-  kQueueFull = 1,   // certainly not done: too many requests are queued
+  kQueueFull = 1,   // certainly not done: the queue is full, or the deadline passed in it
   kStopping,        // certainly not done: the node takes no new requests
   kOutcomeUnknown,  // the node stopped while the request was under way
 };
@@ -52,16 +52,21 @@ class WatchSink {
 };
 
 struct AdmissionLimits {
+  // Requests that are queued for the core thread, or wait there for capacity. More are refused, unless they are paced.
   std::uint64_t queued_requests_max = 10'000;
   std::uint64_t queued_peer_bytes_max = 256 << 20;
-  // In the keys and values of responses that clients do not have yet: half of it is for large reads,
-  // a quarter for large responses to commands, and a quarter for all small ones, so that none of
-  // these starves the others. Large reads wait in the replica (core/replica/read_budget.h). Of the other
-  // kinds, what does not fit is refused, but one always fits.
+  // In the keys and values of responses that clients do not have yet. Half of it is for large reads, which wait in
+  // the replica (core/replica/read_budget.h). All other requests wait for the other half (request_scheduler.h).
   std::uint64_t answers_bytes_max = 256 << 20;
   // In the keys and values of queued requests. One is always admitted.
   std::uint64_t queued_request_bytes_max = 64 << 20;
   std::uint64_t large_response_bytes = AnswerBytes::kLarge;
+  // The replica's limits. Requests wait, so that it need not refuse them.
+  std::uint64_t pending_requests_max = Limits().pending_requests_max;
+  std::uint64_t uncommitted_bytes_max = raft::Config().uncommitted_bytes_max;
+  // For paced requests. Only very many connections reach these, or closed ones whose requests still wait.
+  std::uint64_t paced_requests_max = 200'000;
+  std::uint64_t paced_request_bytes_max = 512 << 20;
 };
 
 struct AdmissionCounts {
@@ -69,8 +74,10 @@ struct AdmissionCounts {
   std::uint64_t request_bytes = 0;    // in them
   std::uint64_t answer_bytes = 0;     // in responses that clients do not have yet
   std::uint64_t answers_refused = 0;  // ever, because too many bytes of others were in flight
-  std::uint64_t refused = 0;          // requests, ever, because too many were queued
+  std::uint64_t refused = 0;  // requests, ever, with Unserved::kQueueFull or for their bytes
 };
+
+class RequestScheduler;
 
 class Dispatcher {
  public:
@@ -85,14 +92,16 @@ class Dispatcher {
     // No client waits for it. Such requests have a queue limit of their own, so that they displace no other.
     bool is_background = false;
     std::uint64_t client = 1;  // ClientOf(); the node itself is one client
-    std::size_t bytes = 0;     // set on admission
+    // Its sender has flow control, which holds back further requests while this one waits.
+    bool is_paced = false;
+    std::size_t bytes = 0;  // set on admission
   };
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
   // the sender or the observer takes: any of them may be called before it gets control back.
   enum class Caller : std::uint8_t { kOnlyHandsIn, kMayStandIn };
 
-  virtual ~Dispatcher() = default;
+  virtual ~Dispatcher();
   Dispatcher(const Dispatcher&) = delete;
   Dispatcher& operator=(const Dispatcher&) = delete;
 
@@ -171,8 +180,12 @@ class Dispatcher {
 
   // ---- On the core thread
 
-  // What to submit to the replica.
-  Request Accept(ClientRequest request);
+  // What to submit to the replica. Nullopt: the request waits for capacity.
+  std::optional<Request> Accept(ClientRequest request, const Replica& replica);
+  // Up to `max` waiting requests that are to be submitted now. Refuses those that have expired. To be called after
+  // responses, and polled while requests wait: nobody is woken when a client takes a response.
+  std::vector<Request> TakeWaiting(Instant now, std::size_t max);
+  bool has_waiting_requests() const;
   // To be called before the replica gets the same input.
   void Accept(const WatchInput& watch) { watch_sinks_[watch.stream] = watch.sink; }
   void Accept(const EndedWatch& ended) { watch_sinks_.erase(ended.stream); }
@@ -192,7 +205,8 @@ class Dispatcher {
   }
   void SetApplied(const kv::Machine& machine);
 
-  bool has_requests_in_flight() const { return !in_flight_.empty(); }
+  // Including those that wait.
+  bool has_requests_in_flight() const;
   // The replica will not reply any more.
   void AbandonInFlight();
 
@@ -200,16 +214,19 @@ class Dispatcher {
   // Refuses the request if it returns false.
   bool Admit(ClientRequest& request);
   void Dequeued(const ClientRequest& request);
-  std::atomic<std::size_t>& QueuedLike(const ClientRequest& request) {
-    return request.is_background ? queued_background_ : queued_requests_;
+  struct Queued {
+    std::atomic<std::size_t> requests = 0;
+    std::atomic<std::size_t> bytes = 0;
+  };
+  Queued& QueuedLike(const ClientRequest& request) {
+    return request.is_background ? background_ : request.is_paced ? paced_ : unpaced_;
   }
 
   const AdmissionLimits limits_;
   net::Environment& environment_;
 
   // Owned by the core thread.
-  std::map<RequestId, ReplyCallback> in_flight_;
-  RequestId last_request_;
+  std::unique_ptr<RequestScheduler> scheduler_;
   std::vector<std::pair<RequestId, std::weak_ptr<void>>> counted_;
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<StoreQuery> store_queries_;  // in the order of what they wait for
@@ -220,17 +237,17 @@ class Dispatcher {
   std::atomic<bool> has_leader_ = false;
   std::atomic<bool> auth_is_enabled_ = true;  // until the replica has told
   std::atomic<bool> admitting_ = true;
-  std::atomic<std::size_t> queued_requests_ = 0;
-  std::atomic<std::size_t> queued_background_ = 0;
-  std::atomic<std::size_t> queued_request_bytes_ = 0;
+  Queued paced_;
+  Queued unpaced_;
+  Queued background_;
   std::atomic<std::uint64_t> refused_ = 0;
   std::atomic<std::uint64_t> answers_refused_ = 0;
   AnswerBytes large_reads_;
-  AnswerBytes large_results_;  // of commands
-  AnswerBytes small_answers_;
+  AnswerBytes other_responses_;
 };
 
-// Identifies the connection from this address. Never 0.
+// Identifies the connection from this address. Always odd.
+std::uint64_t ClientOf(const std::string& peer);
 std::uint64_t ClientOf(const std::shared_ptr<const std::string>& peer);
 
 // Whether the replica has replied with this error.

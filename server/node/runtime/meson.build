@@ -4,5 +4,6 @@ node_runtime_src = files(
   'health_monitor.cc',
   'peer_directory.cc',
   'periodic_task.cc',
+  'request_scheduler.cc',
   'shutdown.cc',
 )

@@ -33,7 +33,7 @@ struct ServiceThresholds {
   Duration request_timeout = Seconds(7);
   // The TTL of a lock or campaign that names no lease.
   Duration default_lock_ttl = Seconds(60);
-  // Of a Range response, encoded at a time, until one more key is added.
+  // Of a large response, encoded at a time, until one more key or event is added.
   std::size_t encoded_piece_bytes = 64 << 10;
   // Of a watch response, for a client that accepts fragments.
   std::size_t watch_fragment_bytes = 2 << 20;

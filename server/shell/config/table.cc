@@ -198,7 +198,8 @@ std::vector<Setting> MakeSettings() {
              &R::appends_in_flight_max, "Appends that may be unanswered by one member."),
       Number("uncommitted-bytes-max", "Replication", kBytes, 1, 64 * kGiB,
              &R::uncommitted_bytes_max,
-             "A leader refuses writes while so much is appended and not committed."),
+             "Maximum size of uncommitted entries. Each member may fill an equal part; further "
+             "writes wait."),
       Number("entries-retained", "Replication", "ENTRIES", 0, 1'000'000'000, &R::entries_retained,
              "Applied entries that stay in the log after a checkpoint, so that members that lag a "
              "little need no snapshot."),
@@ -238,16 +239,17 @@ std::vector<Setting> MakeSettings() {
       Number("request-bytes-max", "Limits", kBytes, 1, kRequestBytesMaxMax, &L::request_bytes_max,
              "Size of a request, at most."),
       Number("pending-requests-max", "Limits", "REQUESTS", 1, 10'000'000, &L::pending_requests_max,
-             "Requests accepted and not yet answered; beyond it new ones are refused."),
+             "Maximum number of requests in flight in the replica; further ones wait."),
       Number("queued-requests-max", "Limits", "REQUESTS", 1, 10'000'000, &S::queued_requests_max,
-             "Requests waiting to be looked at; beyond it new ones are refused."),
+             "Maximum number of requests that wait for the replica. Beyond it, flow control holds "
+             "gRPC clients back, and JSON requests are refused."),
       Number("queued-peer-bytes-max", "Limits", kBytes, 1 << 20, 64 * kGiB,
              &S::queued_peer_bytes_max,
              "Messages of other members waiting to be looked at; beyond it they are dropped, to be "
              "sent again."),
       Number("answers-bytes-max", "Limits", kBytes, 1 << 20, 64 * kGiB, &S::answers_bytes_max,
-             "Responses that clients have not received yet. Beyond half of it, large reads wait. "
-             "Other requests are refused beyond the rest. One response is always allowed."),
+             "Responses that clients have not received yet. Large reads wait for one half of it, "
+             "other requests for the rest. One response is always allowed."),
       Number("open-files-max", "Limits", "FILES", 256, 1 << 20, &S::open_files_max,
              "Files and connections that may be open, as far as the system's hard limit allows. "
              "Each client takes one; the last of them are kept for members, monitors and data."),

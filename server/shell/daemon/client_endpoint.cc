@@ -16,6 +16,9 @@ constexpr int kGreedyToOthers = 7;
 
 constexpr std::size_t kDescriptorsOfHttpClient = 3;  // its connection, and the relay
 
+// What a connection can still send once its requests wait.
+constexpr std::int32_t kClientConnectionWindow = 4 << 20;
+
 // Room for all that our clients send, and for what is a little too large: what is beyond a limit
 // gets an answer that names the limit. What is far too large is not read.
 std::size_t RequestRoom(const Settings& settings) {
@@ -54,6 +57,10 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
       &options.methods);
   metrics->AddMethods(options.methods);
   options.message_bytes_max = RequestRoom(settings);
+  options.served = {
+      .calls = settings.queued_requests_max + settings.core.limits.pending_requests_max,
+      .bytes = settings.queued_request_bytes_max};
+  options.connection_window = kClientConnectionWindow;
   options.after_turn = [this, services] {
     gateway_->ExpireStreams();
     services->AfterTurn();

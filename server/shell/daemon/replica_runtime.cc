@@ -78,7 +78,12 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
   const AdmissionLimits limits{.queued_requests_max = settings_.queued_requests_max,
                                .queued_peer_bytes_max = settings_.queued_peer_bytes_max,
                                .answers_bytes_max = settings_.answers_bytes_max,
-                               .queued_request_bytes_max = settings_.queued_request_bytes_max};
+                               .queued_request_bytes_max = settings_.queued_request_bytes_max,
+                               .pending_requests_max = settings_.core.limits.pending_requests_max,
+                               .uncommitted_bytes_max = settings_.core.raft.uncommitted_bytes_max,
+                               .paced_requests_max = AdmissionLimits().paced_requests_max +
+                                                     4 * settings_.queued_requests_max,
+                               .paced_request_bytes_max = 8 * settings_.queued_request_bytes_max};
   PeerSender* const sender = this;
   driver_ =
       std::make_unique<Driver>(std::move(replica), limits, &disk_, sender, &surroundings.observer);

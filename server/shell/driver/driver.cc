@@ -23,7 +23,7 @@ constexpr std::size_t kInputsPerBatch = 512;
 // More inputs are worth waking the core thread for: their bringer can fetch the next ones meanwhile.
 constexpr std::size_t kInputsOfStandInMax = 32;
 
-// While large reads wait for clients to take other responses.
+// While requests wait for capacity, which clients free by taking responses.
 constexpr Duration kTakenPollInterval = Milliseconds(1);
 
 constexpr Duration kSampleInterval = Milliseconds(50);
@@ -197,9 +197,28 @@ void Driver::HandleAll(std::vector<Input> inputs) {
   }
   replica_.Advance(Now());
   CarryOut(replica_.TakeEffects());
+  if (!has_waiting_requests()) {
+    return;
+  }
+  std::vector<Request> started = TakeWaiting(Now(), kInputsPerBatch);
+  if (started.empty()) {
+    return;
+  }
+  for (Request& request : started) {
+    replica_.Submit(std::move(request), Now());
+  }
+  replica_.Advance(Now());
+  CarryOut(replica_.TakeEffects());
+  if (has_waiting_requests()) {
+    deadline_ = Now();  // more may fit, but the inbox comes first
+  }
 }
 
-void Driver::Handle(ClientRequest request) { replica_.Submit(Accept(std::move(request)), Now()); }
+void Driver::Handle(ClientRequest request) {
+  if (std::optional<Request> started = Accept(std::move(request), replica_)) {
+    replica_.Submit(*std::move(started), Now());
+  }
+}
 
 void Driver::Handle(Control control) {
   std::visit([this](auto& one) { Handle(std::move(one)); }, control);
@@ -283,7 +302,7 @@ void Driver::CarryOut(Effects effects) {
   } else if (!effects.values_wanted.empty()) {
     load_queue_.PutAll(&effects.values_wanted);
   }
-  deadline_ = replica_.awaits_taken_responses()
+  deadline_ = replica_.awaits_taken_responses() || has_waiting_requests()
                   ? std::min(effects.deadline, Now() + kTakenPollInterval)
                   : effects.deadline;
   Observe(effects.events);

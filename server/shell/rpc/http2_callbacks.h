@@ -142,9 +142,9 @@ class Http2Connection::Callbacks {
     return 0;
   }
 
-  static int OnData(nghttp2_session* session, std::uint8_t, std::int32_t id,
-                    const std::uint8_t* data, std::size_t length, void* self) {
-    nghttp2_session_consume_connection(session, length);
+  static int OnData(nghttp2_session*, std::uint8_t, std::int32_t id, const std::uint8_t* data,
+                    std::size_t length, void* self) {
+    Of(self).OpenWindow(length);
     if (Stream* const stream = Of(self).Find(id)) {
       Of(self).TakeData(*stream, {reinterpret_cast<const char*>(data), length});
     }

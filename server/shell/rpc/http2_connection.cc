@@ -17,7 +17,6 @@ namespace {
 // What is announced to the client. gRPC's clients let calls wait for a free stream, and hang when
 // long ones take all of them: memory is bounded by other means.
 constexpr std::uint32_t kStreamsMax = 100'000;
-constexpr std::int32_t kConnectionWindow = 64 << 20;
 constexpr std::size_t kHeaderBytesMax = 64 << 10;
 constexpr std::size_t kHeaderOverhead = 32;  // RFC 9113, 6.5.2
 constexpr std::size_t kPathMax = 256;        // of a page
@@ -34,6 +33,11 @@ constexpr std::size_t kOwnStreams = 100;
 constexpr int kOdditiesMax = 10'000;
 constexpr int kOdditiesEachSecond = 500;
 constexpr int kFramesOfCall = 2;  // that gRPC's clients send with each
+
+// See BeginLargeRequest(). A request is large if it exceeds a narrow window.
+constexpr std::uint32_t kNarrowWindow = 16 << 10;
+constexpr std::size_t kLargeRequestBytesMax = 32 << 20;
+constexpr std::size_t kGrantedBytes = 4 << 20;
 
 constexpr std::size_t kReserved = 16 << 10;
 
@@ -75,7 +79,8 @@ Http2Connection::Http2Connection(std::uint64_t id, std::string peer, Surrounding
        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderBytesMax},
        {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1}}};
   nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings.data(), settings.size());
-  nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kConnectionWindow);
+  nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0,
+                                        surroundings_.connection_window);
 }
 
 Http2Connection::~Http2Connection() {
@@ -83,6 +88,7 @@ Http2Connection::~Http2Connection() {
     ReleaseReceived(*stream, stream->receiving);
   }
   streams_.clear();
+  surroundings_.busy_connections -= serving_ > 0 ? 1 : 0;
   nghttp2_session_del(session_);
 }
 
@@ -138,7 +144,7 @@ void Http2Connection::Tick(Instant now) {
     } else if (!stream->answered && is_unfinished) {
       RespondError(*stream, Failure(absl::StatusCode::kDeadlineExceeded,
                                     "the rest of the request did not come"));
-    } else if (stream->finished && stream->waiting_bytes() != 0) {
+    } else if ((stream->finished || stream->is_continued()) && stream->waiting_bytes() != 0) {
       nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
     }
   }
@@ -148,7 +154,7 @@ void Http2Connection::Drain() {
   nghttp2_submit_shutdown_notice(session_);
   nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, kGoodbye.data());
   for (auto& [id, stream] : streams_) {
-    if (stream->exchange != nullptr && !stream->answered) {
+    if (stream->exchange != nullptr && !stream->is_continued() && !stream->answered) {
       RespondError(*stream, Failure(absl::StatusCode::kUnavailable, "the node is shutting down"));
     } else if (stream->api_answer != nullptr && stream->api_answer->ends_with_client()) {
       stream->api_answer.reset();
@@ -265,6 +271,7 @@ void Http2Connection::EndHeaders(Stream& stream) {
   stream.call->metadata = std::move(stream.metadata);
   stream.call->metadata.common_name = common_name_;
   stream.call->began = now_;
+  stream.call->has_flow_control = true;
   if (stream.timeout) {
     stream.call->deadline = now_ + *stream.timeout;
   }
@@ -297,6 +304,12 @@ void Http2Connection::TakeData(Stream& stream, std::string_view data) {
         break;
       }
       stream.prefix = Prefix::Read(stream.prefix_bytes);
+      if (const std::size_t max = stream.method->message_bytes_max;
+          max != 0 && stream.prefix.length > max) {
+        const absl::Status error = MessageTooLarge(stream.prefix.length, max);
+        RespondError(stream, Failure(error.code(), std::string(error.message())));
+        break;
+      }
       if (stream.prefix.length > surroundings_.message_bytes_max) {
         // Our clients look for these words (net/status.cc), as they are gRPC's own.
         RespondError(
@@ -304,6 +317,9 @@ void Http2Connection::TakeData(Stream& stream, std::string_view data) {
                             absl::StrCat("Received message larger than max (", stream.prefix.length,
                                          " vs. ", surroundings_.message_bytes_max, ")")));
         break;
+      }
+      if (stream.exchange == nullptr && Prefix::kBytes + stream.prefix.length > kNarrowWindow) {
+        BeginLargeRequest(stream);
       }
       // A client may claim what it never sends, so only what has arrived counts.
       stream.message.reserve(std::min<std::size_t>(stream.prefix.length, kReserved));
@@ -318,7 +334,51 @@ void Http2Connection::TakeData(Stream& stream, std::string_view data) {
       TakeMessage(stream);
     }
   }
-  nghttp2_session_consume_stream(session_, stream.id, length);
+  if (!has_narrow_windows_ || !stream.is_large) {
+    nghttp2_session_consume_stream(session_, stream.id, length);
+  }
+}
+
+void Http2Connection::BeginLargeRequest(Stream& stream) {
+  stream.is_large = true;
+  large_requests_.emplace(stream.id, &stream);
+  large_request_bytes_ += stream.prefix.length;
+  if (large_request_bytes_ > kLargeRequestBytesMax && !std::exchange(has_narrow_windows_, true)) {
+    SetStreamWindow(kNarrowWindow);
+  }
+  GrantWindows();
+}
+
+void Http2Connection::EndLargeRequest(Stream& stream) {
+  if (!std::exchange(stream.is_large, false)) {
+    return;
+  }
+  large_requests_.erase(stream.id);
+  large_request_bytes_ -= stream.prefix.length;
+  if (large_requests_.empty() && std::exchange(has_narrow_windows_, false)) {
+    SetStreamWindow(surroundings_.stream_window);
+  }
+  GrantWindows();
+}
+
+void Http2Connection::GrantWindows() {
+  std::size_t granted = 0;
+  for (const auto& [id, stream] : large_requests_) {
+    if (!has_narrow_windows_ || granted >= kGrantedBytes) {
+      return;
+    }
+    granted += stream->prefix.length;
+    if (!std::exchange(stream->is_granted, true)) {
+      stream->moved = now_;
+      nghttp2_submit_window_update(session_, NGHTTP2_FLAG_NONE, id,
+                                   static_cast<std::int32_t>(stream->prefix.length));
+    }
+  }
+}
+
+void Http2Connection::SetStreamWindow(std::uint32_t bytes) {
+  const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, bytes};
+  nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, &window, 1);
 }
 
 bool Http2Connection::Receiving(Stream& stream, std::size_t bytes) {
@@ -340,6 +400,7 @@ void Http2Connection::ReleaseReceived(Stream& stream, std::size_t bytes) {
 
 void Http2Connection::TakeMessage(Stream& stream) {
   stream.prefix_size = 0;
+  EndLargeRequest(stream);
   std::string message = std::exchange(stream.message, {});
   if (stream.prefix.compressed) {
     if (stream.encoding != Stream::Encoding::kKnown) {
@@ -372,6 +433,7 @@ void Http2Connection::TakeMessage(Stream& stream) {
     ReleaseReceived(stream, stream.prefix.length);
     if (Receiving(stream, message.size())) {
       stream.call->request = std::move(message);
+      stream.call->began = now_;  // flow control may have held it back
     }
   }
 }
@@ -393,7 +455,7 @@ void Http2Connection::EndRequest(Stream& stream) {
   } else if (stream.messages == 0) {
     RespondError(stream, Failure(absl::StatusCode::kUnimplemented,
                                  "this method takes one message, and there is none"));
-  } else if (CanServe()) {
+  } else if (waiting_.empty() && CanServe()) {
     Serve(stream);
   } else {
     waiting_.push_back(stream.id);
@@ -401,12 +463,24 @@ void Http2Connection::EndRequest(Stream& stream) {
 }
 
 bool Http2Connection::CanServe() const {
-  return serving_ < kServedMax && untaken_answers_ <= kUntakenAnswersMax;
+  const std::size_t shares = std::max<std::size_t>(surroundings_.busy_connections, 2);
+  const bool has_share = serving_ < kServedMax && serving_ * shares < surroundings_.served.calls &&
+                         serving_bytes_ * shares < surroundings_.served.bytes;
+  return (serving_ == 0 || has_share) && untaken_answers_ <= kUntakenAnswersMax;
+}
+
+void Http2Connection::OpenWindow(std::size_t bytes) {
+  withheld_window_ += bytes;
+  if (waiting_.empty() && withheld_window_ != 0) {
+    nghttp2_session_consume_connection(session_, std::exchange(withheld_window_, 0));
+  }
 }
 
 void Http2Connection::Serve(Stream& stream) {
   ReleaseReceived(stream, stream.receiving);
-  ++serving_;
+  surroundings_.busy_connections += serving_++ == 0 ? 1 : 0;
+  stream.call->request_bytes = stream.call->request.size();
+  serving_bytes_ += stream.call->request_bytes;
   // The stream may be gone before the call is back.
   const Method& method = *stream.method;
   stream.call->counted.emplace(method.counts);
@@ -415,14 +489,18 @@ void Http2Connection::Serve(Stream& stream) {
 
 bool Http2Connection::ServeWaiting() {
   bool served = false;
-  while (CanServe() && !waiting_.empty()) {
+  while (!waiting_.empty()) {
     Stream* const stream = Find(waiting_.front());
+    if (stream != nullptr && !CanServe()) {
+      break;
+    }
     waiting_.pop_front();  // it may be answered, and this called again, before Serve() returns
     if (stream != nullptr && !stream->answered) {
       Serve(*stream);
     }
     served = true;
   }
+  OpenWindow(0);
   while (page_ == 0 && untaken_answers_ <= kUntakenAnswersMax && !waiting_pages_.empty()) {
     Stream* const stream = Find(waiting_pages_.front());
     waiting_pages_.pop_front();
@@ -461,6 +539,7 @@ void Http2Connection::EndStream(std::int32_t id) {
     return;
   }
   ReleaseReceived(*found->second, found->second->receiving);
+  EndLargeRequest(*found->second);
   if (current_ == found->second.get()) {
     current_ = nullptr;
   }

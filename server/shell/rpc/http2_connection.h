@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -26,6 +27,13 @@
 #include "server/shell/rpc/page.h"
 
 namespace lockstep::server::rpc {
+
+// Unary calls that a port serves at the same time, and the bytes of their requests. The busy connections get equal
+// shares, each at most half and at least one call. Further requests wait, and flow control holds their client back.
+struct ServedLimits {
+  std::size_t calls = 20'000;
+  std::size_t bytes = 256 << 20;
+};
 
 // What all connections of a port have in common.
 struct Surroundings {
@@ -44,6 +52,11 @@ struct Surroundings {
   std::size_t receiving_bytes = 0;  // now
   // Bytes of a request that a client may send before any were taken in.
   std::uint32_t stream_window = 1 << 20;
+  // The same for all requests of a connection.
+  std::int32_t connection_window = 64 << 20;
+
+  ServedLimits served = {};
+  std::size_t busy_connections = 0;  // that have calls being served
 
   // Calls and exchanges that are open, all together. A connection always may have some.
   std::size_t streams_max = 100'000;
@@ -117,6 +130,14 @@ class Http2Connection {
   void TakeMessage(Stream& stream);
   void EndRequest(Stream& stream);
   bool CanServe() const;
+  // Lets the client send so many more bytes, once none of its requests waits.
+  void OpenWindow(std::size_t bytes);
+  // Clients send all their requests at once, a frame of each in turn. If too many large ones have begun, all
+  // streams get a narrow window, and only the oldest may send their rest.
+  void BeginLargeRequest(Stream& stream);
+  void EndLargeRequest(Stream& stream);
+  void GrantWindows();
+  void SetStreamWindow(std::uint32_t bytes);
   void Serve(Stream& stream);
   // What had to wait and need not any more: requests, and messages of exchanges. False if there was
   // none.
@@ -131,6 +152,7 @@ class Http2Connection {
   // False if the API has none yet.
   bool TakeApiPart(Stream& stream, int* status);
 
+  void Continue(Stream& stream, Call& call);
   void RespondPage(Stream& stream);
   // `length` is empty for a body in parts.
   void RespondHttp(Stream& stream, int status, std::string_view type,
@@ -154,6 +176,11 @@ class Http2Connection {
   std::int32_t page_ = 0;          // the stream whose page is being made
   std::deque<std::int32_t> held_;  // exchanges with messages that wait, but not for their client
   std::size_t serving_ = 0;        // calls that have not come back
+  std::size_t serving_bytes_ = 0;  // of their requests
+  std::size_t withheld_window_ = 0;
+  std::map<std::int32_t, Stream*> large_requests_;  // unary ones that have not arrived whole
+  std::size_t large_request_bytes_ = 0;             // by their prefixes
+  bool has_narrow_windows_ = false;
   std::size_t untaken_answers_ = 0;
   std::size_t untaken_messages_ = 0;  // of exchanges
   int oddities_ = 0;                  // what a client has no need to do often

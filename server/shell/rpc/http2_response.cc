@@ -68,7 +68,8 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
   if (call->origin.stream == page_) {
     page_ = 0;
   } else {
-    --serving_;
+    surroundings_.busy_connections -= --serving_ == 0 ? 1 : 0;
+    serving_bytes_ -= call->request_bytes;
   }
   if (Stream* const stream = Find(call->origin.stream)) {
     stream->answered = true;
@@ -83,18 +84,33 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
         stream->CountUntaken();
         RespondHttp(*stream, asked.page->code, asked.page->content_type, stream->out.size());
       }
+    } else if (call->continuation != nullptr) {
+      Continue(*stream, *call);
     } else if (!call->status.ok()) {
       RespondError(*stream, std::move(call->status));
     } else {
       stream->out = std::move(call->message);
       stream->finished = true;
       call->request = {};
+      if (call->tail != nullptr) {
+        stream->SendPart(std::move(call->tail));
+      }
       stream->call = std::move(call);  // with what it holds until the client has its answer
       stream->CountUntaken();
       StartResponse(*stream);
     }
   }
   ServeWaiting();
+}
+
+void Http2Connection::Continue(Stream& stream, Call& call) {
+  stream.answered = false;
+  stream.deadline = call.deadline;
+  if (call.counted) {
+    stream.in_counts.emplace(*std::move(call.counted));
+  }
+  stream.exchange = rpc::Continue(call, &stream);
+  StartResponse(stream);
 }
 
 void Http2Connection::RespondPage(Stream& stream) {
@@ -149,6 +165,7 @@ void Http2Connection::RespondError(Stream& stream, Status status) {
   stream.answered = true;
   // What counts no more must go: the stream stays for as long as the client keeps its half open.
   ReleaseReceived(stream, stream.receiving);
+  EndLargeRequest(stream);
   stream.call.reset();
   std::string().swap(stream.message);
   std::string().swap(stream.untaken);
@@ -192,11 +209,7 @@ std::size_t Http2Connection::FillData(Stream& stream, char* to, std::size_t leng
   const std::size_t filled = std::min(length, stream.out.size() - stream.sent);
   std::memcpy(to, stream.out.data() + stream.sent, filled);
   stream.sent += filled;
-  if (stream.sent == stream.out.size() && stream.has_tail()) {
-    stream.out.clear();
-    stream.sent = 0;
-    stream.call->ContinueMessage(&stream.out);
-  }
+  stream.Refill();
   stream.moved = now_;
   stream.CountUntaken();
   stream.HoldUntaken();

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -49,6 +50,19 @@ struct Http2Connection::Stream final : public Client {
 
   void Send(const google::protobuf::MessageLite& next) override { SendOne(next); }
   void SendBytes(std::string_view next) override { SendOne(next); }
+  void BeginMessage(std::size_t bytes) override {
+    std::string& to = End();
+    to.append(Prefix::kBytes, '\0');
+    Prefix{.compressed = false, .length = static_cast<std::uint32_t>(bytes)}.Write(
+        to.data() + to.size() - Prefix::kBytes);
+    unencoded_bytes += parts.empty() ? 0 : Prefix::kBytes;
+  }
+  void SendPart(std::unique_ptr<MessageTail> part) override {
+    unencoded_bytes += part->bytes();
+    parts.push_back({std::move(part), {}});
+    Refill();
+    Added();
+  }
   void Finish(Status end) override {
     if (finished) {
       return;
@@ -63,9 +77,7 @@ struct Http2Connection::Stream final : public Client {
     moved = connection.now_;
     Resume();
   }
-  std::size_t waiting_bytes() const override {
-    return out.size() - sent + (has_tail() ? call->tail->bytes() : 0);
-  }
+  std::size_t waiting_bytes() const override { return out.size() - sent + unencoded_bytes; }
   const std::string& peer() const override { return *connection.peer_; }
   std::shared_ptr<const std::string> common_name() const override {
     return connection.common_name_;
@@ -81,18 +93,43 @@ struct Http2Connection::Stream final : public Client {
 
   template <class Message>
   void SendOne(const Message& next) {
+    std::string& to = End();
+    const std::size_t before = to.size();
+    AppendMessage(next, &to);
+    unencoded_bytes += parts.empty() ? 0 : to.size() - before;
+    Added();
+  }
+  // Where bytes are added to the response.
+  std::string& End() {
     // A slow client never has all. What it has goes once that is as much as the rest, which moves.
     if (sent >= out.size() - sent) {
       out.erase(0, std::exchange(sent, 0));
     }
-    AppendMessage(next, &out);
+    return parts.empty() ? out : parts.back().after;
+  }
+  void Added() {
     CountUntaken();
     lacks_room = lacks_room || waiting_bytes() > kUntakenMax;
     Resume();
   }
+  // Encodes the next piece once `out` is sent.
+  void Refill() {
+    while (sent == out.size() && !parts.empty()) {
+      out.clear();
+      sent = 0;
+      if (Part& part = parts.front(); part.tail->bytes() > 0) {
+        part.tail->AppendPiece(&out);
+      } else {
+        out = std::move(part.after);
+        parts.pop_front();
+      }
+      unencoded_bytes -= out.size();
+    }
+  }
 
-  bool has_tail() const { return call != nullptr && call->tail != nullptr; }
   bool is_exchange() const { return method != nullptr && method->open != nullptr; }
+  // A unary call whose response an exchange sends.
+  bool is_continued() const { return exchange != nullptr && !is_exchange(); }
   std::size_t& untaken_total() {
     return is_exchange() ? connection.untaken_messages_ : connection.untaken_answers_;
   }
@@ -146,7 +183,9 @@ struct Http2Connection::Stream final : public Client {
   Prefix prefix;
   std::size_t receiving = 0;  // counted in Surroundings::receiving_bytes
   std::string message;
-  Instant moved;  // when something of the request came, or of the answer went
+  Instant moved;            // when something of the request came, or of the answer went
+  bool is_large = false;    // is in large_requests_
+  bool is_granted = false;  // its window has room for all of the message
   int messages = 0;
   bool ended = false;     // the client has sent all
   bool answered = false;  // what still comes is of no use
@@ -165,8 +204,14 @@ struct Http2Connection::Stream final : public Client {
   std::vector<std::pair<std::string, std::string>> response_headers;
   std::string out;
   std::size_t sent = 0;
-  std::size_t counted = 0;  // in untaken_total()
-  bool finished = false;    // nothing follows `out` and the call's tail but `status`
+  struct Part {
+    std::unique_ptr<MessageTail> tail;
+    std::string after;
+  };
+  std::list<Part> parts;            // follow `out`, which is not all sent while there are any
+  std::size_t unencoded_bytes = 0;  // of them
+  std::size_t counted = 0;          // in untaken_total()
+  bool finished = false;            // nothing follows `out` and `parts` but `status`
   bool deferred = false;
   bool is_page = false;        // or an answer of the API: it has no trailer
   bool has_responded = false;  // over plain HTTP

@@ -53,15 +53,15 @@ Instant Now() {
               .count()};
 }
 
-// As gRPC names a client.
-std::string PeerOf(int connection) {
+// As gRPC names a client. Those of a Unix socket have no address, and differ by `id`.
+std::string PeerOf(int connection, std::uint64_t id) {
   sockaddr_storage address{};
   socklen_t length = sizeof(address);
   if (getpeername(connection, reinterpret_cast<sockaddr*>(&address), &length) != 0) {
     return "unknown";
   }
   if (address.ss_family == AF_UNIX) {
-    return "unix:";
+    return absl::StrCat("unix:", id);
   }
   std::array<char, INET6_ADDRSTRLEN> text{};
   if (address.ss_family == AF_INET6) {
@@ -86,7 +86,7 @@ struct Port::Connection {
   Connection(std::uint64_t number, int descriptor, Socket::Tls tls, Instant now)
       : id(number),
         socket(descriptor, std::move(tls)),
-        peer(PeerOf(descriptor)),
+        peer(PeerOf(descriptor, number)),
         opened(now),
         heard(now) {}
 
@@ -124,6 +124,8 @@ Port::Port(PortOptions options)
   surroundings_.message_bytes_max = options_.message_bytes_max;
   surroundings_.receiving_bytes_max = options_.receiving_bytes_max;
   surroundings_.stream_window = options_.stream_window;
+  surroundings_.connection_window = options_.connection_window;
+  surroundings_.served = options_.served;
   surroundings_.pages = std::move(options_.pages);
   surroundings_.api = std::move(options_.api);
   surroundings_.wake = [this](std::uint64_t id, std::int32_t stream) {
@@ -248,6 +250,7 @@ void Port::Loop() {
         Write(*found->second);
       }
     }
+    options_.after_turn();  // writing may have made room for calls that waited
     const Duration rest =
         draining_ || !verifying_.empty() ? kPollTick : std::max(next_tick_ - now_, Duration{0});
     const int wait = unread_.empty() && touched_.empty() && MaySleep()

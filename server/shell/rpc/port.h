@@ -38,6 +38,9 @@ struct PortOptions {
   std::size_t receiving_bytes_max = 256 << 20;
   // Bytes of a request that a client may send before any were taken in.
   std::uint32_t stream_window = 1 << 20;
+  // The same for all requests of a connection.
+  std::int32_t connection_window = 64 << 20;
+  ServedLimits served = {};
   // A client that is silent for so long is asked whether it is there, and has so long to answer. 0: it is
   // never asked.
   Duration silence = Seconds(10);

@@ -395,5 +395,105 @@ TEST_F(Http2ConnectionTest, ATailIsEncodedAsTheClientTakesIt) {
   EXPECT_EQ(connection_->untaken_bytes(), 0u);
 }
 
+TEST_F(Http2ConnectionTest, AContinuationSendsPartsAndMessagesInTheirOrder) {
+  const std::int32_t stream = client_.Call(kUnary, "");
+  ASSERT_TRUE(Talk());
+  Client* sender = nullptr;
+  served_.front()->continuation = [&](Client* client) {
+    sender = client;
+    return std::make_unique<Echo>(client, &echoes_);
+  };
+  Return(std::move(served_.front()));
+  ASSERT_TRUE(Talk());
+  std::array<std::size_t, 3> pieces = {20, 10, 1};
+  sender->BeginMessage(300'000);
+  sender->SendPart(std::make_unique<CountedTail>(&pieces[0]));
+  sender->SendPart(std::make_unique<CountedTail>(&pieces[1]));
+  sender->SendBytes("between");
+  sender->BeginMessage(10'000);
+  sender->SendPart(std::make_unique<CountedTail>(&pieces[2]));
+  const std::string all =
+      Framed(std::string(300'000, 'x')) + Framed("between") + Framed(std::string(10'000, 'x'));
+  connection_->Drain();  // a unary call is served to its end
+  ASSERT_TRUE(Talk());
+  EXPECT_EQ(pieces, (std::array<std::size_t, 3>{13, 10, 1}));
+  EXPECT_EQ(sender->waiting_bytes(), all.size() - 65'535);
+  sender->Finish({});
+  client_.ReadOn(stream, 1'000'000);
+  ASSERT_TRUE(Talk());
+  EXPECT_TRUE(client_.response(stream).body == all);
+  EXPECT_EQ(StatusOf(stream), "0");
+  EXPECT_EQ(connection_->untaken_bytes(), 0u);
+  EXPECT_EQ(echoes_, 0);
+}
+
+TEST_F(Http2ConnectionTest, AMethodsLimitIsCheckedAtTheLengthPrefix) {
+  surroundings_.methods[kUnary].message_bytes_max = 100;
+  const std::int32_t stream = client_.Open(kUnary);
+  client_.Write(stream, Framed(std::string(101, 'x')).substr(0, Prefix::kBytes), false);
+  client_.Call(kUnary, std::string(100, 'x'));
+  ASSERT_TRUE(Talk());
+  EXPECT_EQ(StatusOf(stream), "8");
+  EXPECT_EQ(client_.response(stream).headers["grpc-message"],
+            "grpc: received message larger than max (101 vs. 100)");
+  EXPECT_EQ(served_.size(), 1u);
+}
+
+TEST_F(Http2ConnectionTest, FlowControlHoldsBackAClientWhoseRequestsWait) {
+  surroundings_.connection_window = 1 << 20;
+  surroundings_.served.bytes = 100'000;
+  connection_ = std::make_unique<Http2Connection>(7, "", &surroundings_);
+  std::vector<std::int32_t> streams;
+  for (int i = 0; i < 1000; ++i) {  // three times what may be received
+    streams.push_back(client_.Call(kUnary, std::string(10'000, 'x')));
+    ASSERT_TRUE(Talk());
+  }
+  EXPECT_EQ(served_.size(), 5u);
+  EXPECT_LE(surroundings_.receiving_bytes, 1u << 20);
+  EXPECT_EQ(StatusOf(streams.back()), "");
+  while (!served_.empty()) {
+    AnswerNext();
+    ASSERT_TRUE(Talk());
+  }
+  EXPECT_TRUE(std::all_of(streams.begin(), streams.end(),
+                          [this](std::int32_t stream) { return StatusOf(stream) == "0"; }));
+  EXPECT_EQ(surroundings_.busy_connections, 0u);
+}
+
+TEST_F(Http2ConnectionTest, ABurstOfLargeRequestsArrivesAFewAtATime) {
+  surroundings_.connection_window = 4 << 20;
+  surroundings_.receiving_bytes_max = 16 << 20;
+  connection_ = std::make_unique<Http2Connection>(7, "", &surroundings_);
+  ASSERT_TRUE(Talk());
+  const std::string request(500'000, 'x');
+  for (int burst = 0; burst < 2; ++burst) {
+    for (int i = 0; i < 100; ++i) {
+      client_.Call(kUnary, request);
+    }
+    ASSERT_TRUE(Talk());
+    ASSERT_EQ(served_.size(), 100u);
+    while (!served_.empty()) {
+      EXPECT_TRUE(served_.front()->request == request);
+      AnswerNext();
+    }
+    ASSERT_TRUE(Talk());
+    EXPECT_EQ(nghttp2_session_get_remote_settings(client_.session(),
+                                                  NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE),
+              surroundings_.stream_window);
+  }
+}
+
+TEST_F(Http2ConnectionTest, BusyConnectionsShareWhatIsServed) {
+  surroundings_.served.calls = 12;
+  surroundings_.busy_connections = 3;
+  for (int i = 0; i < 10; ++i) {
+    client_.Call(kUnary, "");
+  }
+  ASSERT_TRUE(Talk());
+  EXPECT_EQ(served_.size(), 3u);
+  connection_.reset();
+  EXPECT_EQ(surroundings_.busy_connections, 3u);
+}
+
 }  // namespace
 }  // namespace lockstep::server::rpc

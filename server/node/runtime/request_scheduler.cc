@@ -1,0 +1,230 @@
+#include "server/node/runtime/request_scheduler.h"
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "core/assert.h"
+
+namespace lockstep::server {
+namespace {
+
+// What a transaction's response may hold.
+enum class Returns : std::uint8_t { kNothing, kFewValues, kRange };
+
+Returns ReturnsOf(const kv::Transaction& transaction);
+
+Returns ReturnsOf(const kv::Operation& operation) {
+  constexpr std::uint64_t kFewKeys = 8;
+  if (const auto* put = std::get_if<kv::Put>(&operation)) {
+    return put->without_previous ? Returns::kNothing : Returns::kFewValues;
+  }
+  if (const auto* range = std::get_if<kv::Range>(&operation)) {
+    const bool is_short = range->keys.end.empty() || range->count_only ||
+                          (range->limit != 0 && range->limit <= kFewKeys);
+    return is_short ? Returns::kFewValues : Returns::kRange;
+  }
+  if (const auto* removal = std::get_if<kv::DeleteRange>(&operation)) {
+    return removal->without_previous   ? Returns::kNothing
+           : removal->keys.end.empty() ? Returns::kFewValues
+                                       : Returns::kRange;
+  }
+  const auto* nested = std::get_if<kv::Nested>(&operation);
+  return nested == nullptr ? Returns::kFewValues : ReturnsOf(nested->transaction.front());
+}
+
+Returns ReturnsOf(const kv::Transaction& transaction) {
+  Returns most = Returns::kNothing;
+  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+    for (const kv::Operation& operation : *branch) {
+      most = std::max(most, ReturnsOf(operation));
+    }
+  }
+  return most;
+}
+
+// These are rare, and may be what ends an overload.
+bool IsAdministrative(const RequestBody& body) {
+  return std::holds_alternative<raft::MembershipChange>(body) ||
+         std::holds_alternative<TransferLeadership>(body);
+}
+
+}  // namespace
+
+void RequestScheduler::SetMembers(std::size_t members) {
+  log_bytes_max_ = limits_.uncommitted_bytes_max / std::max<std::size_t>(members, 1);
+}
+
+RequestScheduler::Lane& RequestScheduler::LaneOf(const ClientRequest& request) {
+  const std::uint64_t key = request.client ^ (std::holds_alternative<Read>(request.body) ? 1 : 0);
+  if (const auto found = lanes_.find(key); found != lanes_.end()) {
+    return found->second;
+  }
+  constexpr std::size_t kIdleLanes = 256;
+  if (lanes_.size() >= 2 * lanes_kept_ + kIdleLanes) {
+    std::erase_if(lanes_, [](const auto& each) {
+      const Lane& lane = each.second;
+      return lane.waiting.empty() && lane.in_flight == 0 && lane.used_bytes() == 0;
+    });
+    lanes_kept_ = lanes_.size();
+  }
+  return lanes_.try_emplace(key, &responses_).first->second;
+}
+
+RequestScheduler::Cost RequestScheduler::CostOf(const ClientRequest& request,
+                                                const Lane& lane) const {
+  if (std::holds_alternative<Read>(request.body)) {
+    // A large read waits in the replica, and a few of them must not fill their lane.
+    return {.response_bytes = std::min(
+                {lane.expected_bytes, limits_.large_response_bytes, lane_bytes_max() / 8 + 1})};
+  }
+  if (IsAdministrative(request.body)) {
+    return {};
+  }
+  // With an allowance for the command's encoding and credentials.
+  Cost cost{.log_bytes = request.bytes + request.bytes / 16 + 256};
+  const auto* transact = std::get_if<kv::Transact>(&request.body);
+  const Returns returns =
+      transact == nullptr ? Returns::kNothing : ReturnsOf(transact->transaction);
+  if (returns == Returns::kRange) {
+    cost.response_bytes = lane_bytes_max() / 2 + 1;  // one at a time
+  } else if (returns == Returns::kFewValues) {
+    cost.response_bytes = std::min(lane.expected_bytes, lane_bytes_max());
+  }
+  return cost;
+}
+
+bool RequestScheduler::FitsLane(const Cost& cost, const Lane& lane) const {
+  if (4 * lane.in_flight >= limits_.pending_requests_max) {
+    return false;
+  }
+  const std::uint64_t used = lane.used_bytes();
+  const std::uint64_t used_by_all = responses_.counted() + total_.response_bytes;
+  return used == 0 || cost.response_bytes == 0 ||
+         (used + cost.response_bytes <= lane_bytes_max() &&
+          used_by_all + cost.response_bytes <= limits_.answers_bytes_max / 2);
+}
+
+bool RequestScheduler::FitsLog(const Cost& cost) const {
+  return cost.log_bytes == 0 || total_.log_bytes == 0 ||
+         total_.log_bytes + cost.log_bytes <= log_bytes_max_;
+}
+
+bool RequestScheduler::CanStart(const ClientRequest& request) {
+  if (IsAdministrative(request.body)) {
+    return true;
+  }
+  if (has_waiting() || in_flight_.size() >= limits_.pending_requests_max) {
+    return false;
+  }
+  const Lane& lane = LaneOf(request);
+  const Cost cost = CostOf(request, lane);
+  return FitsLane(cost, lane) && FitsLog(cost);
+}
+
+Request RequestScheduler::Start(ClientRequest& request) {
+  Lane& lane = LaneOf(request);
+  const Cost cost = CostOf(request, lane);
+  ++lane.in_flight;
+  lane.reserved_bytes += cost.response_bytes;
+  total_.response_bytes += cost.response_bytes;
+  total_.log_bytes += cost.log_bytes;
+  last_id_ = last_id_.Next();
+  in_flight_.emplace_hint(in_flight_.end(), last_id_,
+                          InFlight{std::move(request.done), &lane, cost});
+  return {last_id_,         request.deadline,         std::move(request.body),
+          request.forwards, request.waits_for_leader, std::move(request.credentials),
+          request.client};
+}
+
+void RequestScheduler::Wait(ClientRequest request) {
+  Lane& lane = LaneOf(request);
+  if (lane.waiting.empty()) {
+    turns_.push_back(&lane);
+  }
+  first_deadline_ = std::min(first_deadline_, request.deadline);
+  lane.waiting.push_back(std::move(request));
+}
+
+std::optional<RequestScheduler::ClientRequest> RequestScheduler::TakeNext() {
+  if (in_flight_.size() >= limits_.pending_requests_max) {
+    return std::nullopt;
+  }
+  bool log_is_full = false;  // small commands must not starve a large one whose turn it is
+  for (auto turn = turns_.begin(); turn != turns_.end(); ++turn) {
+    Lane& lane = **turn;
+    const Cost cost = CostOf(lane.waiting.front(), lane);
+    if (!FitsLane(cost, lane)) {
+      continue;
+    }
+    log_is_full = log_is_full || !FitsLog(cost);
+    if (log_is_full && cost.log_bytes != 0) {
+      continue;
+    }
+    std::optional<ClientRequest> next = std::move(lane.waiting.front());
+    lane.waiting.pop_front();
+    turns_.erase(turn);
+    if (!lane.waiting.empty()) {
+      turns_.push_back(&lane);
+    }
+    return next;
+  }
+  return std::nullopt;
+}
+
+std::vector<RequestScheduler::ClientRequest> RequestScheduler::TakeExpired(Instant now) {
+  std::vector<ClientRequest> expired;
+  if (now < first_deadline_) {
+    return expired;
+  }
+  first_deadline_ = Instant::Never();
+  for (Lane* const lane : turns_) {
+    for (auto request = lane->waiting.begin(); request != lane->waiting.end();) {
+      if (request->deadline <= now) {
+        expired.push_back(std::move(*request));
+        request = lane->waiting.erase(request);
+      } else {
+        first_deadline_ = std::min(first_deadline_, request->deadline);
+        ++request;
+      }
+    }
+  }
+  std::erase_if(turns_, [](const Lane* lane) { return lane->waiting.empty(); });
+  return expired;
+}
+
+RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t bytes) {
+  auto node = in_flight_.extract(id);
+  CORE_ASSERT(!node.empty());  // each started request gets exactly one reply
+  InFlight& request = node.mapped();
+  Lane& lane = *request.lane;
+  --lane.in_flight;
+  lane.reserved_bytes -= request.cost.response_bytes;
+  total_.response_bytes -= request.cost.response_bytes;
+  total_.log_bytes -= request.cost.log_bytes;
+  Finished finished{.done = std::move(request.done), .hold = AnswerBytes::Hold()};
+  if (request.cost.response_bytes != 0) {
+    // It falls slowly, and never to 0.
+    lane.expected_bytes = std::max(bytes, lane.expected_bytes - lane.expected_bytes / 4);
+  }
+  if (bytes == 0) {
+    return finished;
+  }
+  if (lane.responses.counted() > lane_bytes_max() &&
+      responses_.counted() > limits_.answers_bytes_max) {
+    finished.hold.reset();
+  } else {
+    finished.hold = lane.responses.Take(bytes);
+  }
+  return finished;
+}
+
+std::vector<ReplyCallback> RequestScheduler::Abandon() {
+  std::vector<ReplyCallback> callbacks;
+  for (auto& [id, request] : std::exchange(in_flight_, {})) {
+    callbacks.push_back(std::move(request.done));
+  }
+  return callbacks;
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,103 @@
+// Decides when each request goes to the replica. A request for which there is no capacity waits, and clients take turns.
+//
+// A client has two lanes, for reads and for commands, each served in order. A lane gets at most a quarter of the
+// requests in flight, and a quarter of the memory for responses. A response's size is unknown until the request is
+// executed, so a request reserves what its lane's recent responses took. A lane that uses no memory may always start one
+// request: clients that do not take their responses cannot stop others.
+
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_SCHEDULER_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_SCHEDULER_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <list>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "core/request.h"
+#include "server/node/runtime/answer_bytes.h"
+#include "server/node/runtime/dispatcher.h"
+
+namespace lockstep::server {
+
+// Belongs to the core thread.
+class RequestScheduler {
+ public:
+  using ClientRequest = Dispatcher::ClientRequest;
+
+  // Requests get IDs above `last_id`. Responses count in `responses`, which must outlive this.
+  RequestScheduler(const AdmissionLimits& limits, RequestId last_id, const AnswerBytes* responses)
+      : limits_(limits), responses_(*responses), last_id_(last_id) {}
+
+  // Each member may fill an equal part of the leader's uncommitted bytes.
+  void SetMembers(std::size_t members);
+
+  // Whether the request may start without waiting for its turn.
+  bool CanStart(const ClientRequest& request);
+  // What to submit to the replica. The request is in flight until Finish().
+  Request Start(ClientRequest& request);
+  void Wait(ClientRequest request);
+  // The waiting request whose turn it is, if it fits. It must be started next.
+  std::optional<ClientRequest> TakeNext();
+  // The waiting requests whose deadline is not after `now`.
+  std::vector<ClientRequest> TakeExpired(Instant now);
+
+  struct Finished {
+    ReplyCallback done;
+    // Nullopt: the reservations were far too small, and there is no memory for this client's response.
+    std::optional<AnswerBytes::Hold> hold;
+  };
+  // `bytes` is the response's size, or 0 if the replica has budgeted it.
+  Finished Finish(RequestId id, std::uint64_t bytes);
+  // The callbacks of all requests in flight. Nothing may start afterwards.
+  std::vector<ReplyCallback> Abandon();
+
+  bool has_waiting() const { return !turns_.empty(); }
+  bool has_in_flight() const { return !in_flight_.empty(); }
+
+ private:
+  struct Lane {
+    explicit Lane(const AnswerBytes* all) : responses(all) {}
+    std::uint64_t used_bytes() const { return responses.counted() + reserved_bytes; }
+
+    std::list<ClientRequest> waiting;
+    std::uint64_t in_flight = 0;
+    std::uint64_t reserved_bytes = 0;
+    std::uint64_t expected_bytes =
+        1 << 20;            // of a response; before the first, about the largest value
+    AnswerBytes responses;  // that the client has not taken
+  };
+  struct Cost {
+    std::uint64_t log_bytes = 0;
+    std::uint64_t response_bytes = 0;
+  };
+  struct InFlight {
+    ReplyCallback done;
+    Lane* lane = nullptr;
+    Cost cost;
+  };
+
+  Lane& LaneOf(const ClientRequest& request);
+  Cost CostOf(const ClientRequest& request, const Lane& lane) const;
+  bool FitsLane(const Cost& cost, const Lane& lane) const;
+  bool FitsLog(const Cost& cost) const;
+  std::uint64_t lane_bytes_max() const { return limits_.answers_bytes_max / 8; }
+
+  const AdmissionLimits limits_;
+  const AnswerBytes& responses_;
+  RequestId last_id_;
+  std::uint64_t log_bytes_max_ = limits_.uncommitted_bytes_max;
+
+  std::map<std::uint64_t, Lane> lanes_;
+  std::size_t lanes_kept_ = 0;                 // when idle ones were last removed
+  std::deque<Lane*> turns_;                    // the lanes with waiting requests
+  Instant first_deadline_ = Instant::Never();  // no waiting request has an earlier one
+  std::map<RequestId, InFlight> in_flight_;
+  Cost total_;  // of in_flight_
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_REQUEST_SCHEDULER_H_

@@ -1,0 +1,165 @@
+#include "server/node/runtime/request_scheduler.h"
+
+#include <gtest/gtest.h>
+
+#include <deque>
+#include <string>
+#include <vector>
+
+namespace lockstep::server {
+namespace {
+
+class RequestSchedulerTest : public ::testing::Test {
+ protected:
+  using Clients = std::vector<std::uint64_t>;
+
+  static RequestBody Command(kv::Operation operation) {
+    kv::Transact transact;
+    transact.transaction.then.push_back(std::move(operation));
+    return transact;
+  }
+  static RequestBody Write() { return Command(kv::Put{.key = "k", .without_previous = true}); }
+  static RequestBody Swap() { return Command(kv::Put{.key = "k"}); }
+  static RequestBody Get() { return Read{.keys = {"k"}}; }
+
+  RequestScheduler& scheduler() {
+    if (!scheduler_) {
+      scheduler_.emplace(limits_, RequestId(), &responses_);
+    }
+    return *scheduler_;
+  }
+
+  void Add(int count, std::uint64_t client, const RequestBody& body, std::size_t bytes = 0,
+           Instant deadline = Instant::Never()) {
+    for (int i = 0; i < count; ++i) {
+      Dispatcher::ClientRequest request{
+          .body = body, .deadline = deadline, .client = client, .bytes = bytes};
+      if (scheduler().CanStart(request)) {
+        started_.push_back(scheduler().Start(request));
+      } else {
+        scheduler().Wait(std::move(request));
+      }
+    }
+  }
+
+  // The clients whose requests start now.
+  Clients StartWaiting() {
+    Clients clients;
+    while (auto next = scheduler().TakeNext()) {
+      clients.push_back(next->client);
+      started_.push_back(scheduler().Start(*next));
+    }
+    return clients;
+  }
+
+  // Nobody takes the response. False if it is dropped.
+  bool FinishOldest(std::uint64_t bytes = 0) {
+    auto finished = scheduler().Finish(started_.front().id, bytes);
+    started_.pop_front();
+    if (finished.hold) {
+      untaken_.push_back(*std::move(finished.hold));
+    }
+    return finished.hold.has_value();
+  }
+
+  AdmissionLimits limits_;
+  AnswerBytes responses_;
+  std::optional<RequestScheduler> scheduler_;
+  std::deque<Request> started_;
+  std::vector<AnswerBytes::Hold> untaken_;
+};
+
+TEST_F(RequestSchedulerTest, OneClientLeavesCapacityToOthers) {
+  limits_.pending_requests_max = 8;
+  Add(100, 3, Write());
+  EXPECT_EQ(started_.size(), 2u);
+  Add(1, 5, Write());
+  Add(1, 3, Get());
+  EXPECT_EQ(StartWaiting(), (Clients{5, 3}));
+}
+
+TEST_F(RequestSchedulerTest, ClientsTakeTurns) {
+  limits_.pending_requests_max = 1;
+  Add(100, 3, Write());
+  Add(2, 5, Write());
+  Clients order;
+  for (int i = 0; i < 6; ++i) {
+    FinishOldest();
+    const Clients next = StartWaiting();
+    ASSERT_EQ(next.size(), 1u);
+    order.push_back(next.front());
+  }
+  EXPECT_EQ(order, (Clients{3, 5, 3, 5, 3, 3}));
+}
+
+TEST_F(RequestSchedulerTest, SmallCommandsDoNotStarveALargeOne) {
+  limits_.uncommitted_bytes_max = 30'000;
+  scheduler().SetMembers(3);
+  Add(1, 3, Write(), 100);
+  Add(1, 5, Write(), 20'000);
+  Add(5, 3, Write(), 100);
+  Add(1, 7, Get());
+  EXPECT_EQ(StartWaiting(), Clients{7}) << "reads need no room in the log";
+  FinishOldest();
+  EXPECT_EQ(StartWaiting(), Clients{5});
+  FinishOldest();
+  FinishOldest();
+  EXPECT_EQ(StartWaiting().size(), 5u);
+}
+
+TEST_F(RequestSchedulerTest, OnlyExpiredRequestsLeaveTheQueue) {
+  limits_.pending_requests_max = 1;
+  Add(1, 3, Write());
+  Add(1, 3, Write(), 0, Instant{20});
+  Add(1, 3, Write(), 0, Instant{10});
+  Add(1, 5, Write(), 0, Instant{10});
+  EXPECT_EQ(scheduler().TakeExpired(Instant{9}).size(), 0u);
+  EXPECT_EQ(scheduler().TakeExpired(Instant{10}).size(), 2u);
+  EXPECT_TRUE(scheduler().has_waiting());
+  EXPECT_EQ(scheduler().TakeExpired(Instant{20}).size(), 1u);
+  EXPECT_FALSE(scheduler().has_waiting());
+}
+
+TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndStopNobody) {
+  constexpr std::uint64_t kValue = 1'000'000;
+  for (std::uint64_t client = 3; client < 23; client += 2) {
+    Add(1000, client, Swap());
+    for (StartWaiting(); !started_.empty(); StartWaiting()) {
+      ASSERT_TRUE(FinishOldest(kValue));
+    }
+  }
+  EXPECT_GT(responses_.counted(), limits_.answers_bytes_max / 4);
+  EXPECT_LE(responses_.counted(), limits_.answers_bytes_max / 2 + 10 * kValue);
+  Add(1, 101, Swap());
+  EXPECT_EQ(StartWaiting(), Clients{101});
+  untaken_.clear();
+  EXPECT_GT(StartWaiting().size(), 100u);
+}
+
+TEST_F(RequestSchedulerTest, SmallResponsesLetMoreRequestsStart) {
+  Add(2000, 3, Swap());
+  EXPECT_EQ(started_.size(), 32u);
+  while (!started_.empty()) {
+    FinishOldest(100);
+  }
+  EXPECT_EQ(StartWaiting().size(), 2000u - 32);
+}
+
+TEST_F(RequestSchedulerTest, CommandsThatReturnARangeGoOneByOne) {
+  Add(3, 3, Command(kv::DeleteRange{.keys = {"a", "z"}}));
+  EXPECT_EQ(started_.size(), 1u);
+  FinishOldest();
+  EXPECT_EQ(StartWaiting(), Clients{3});
+}
+
+TEST_F(RequestSchedulerTest, ResponsesFarBeyondTheirReservationsAreDropped) {
+  Add(10, 3, Swap());
+  Add(1, 5, Swap());
+  for (int i = 0; i < 10; ++i) {
+    EXPECT_EQ(FinishOldest(100 << 20), i < 3) << i;
+  }
+  EXPECT_TRUE(FinishOldest(100 << 20)) << "another client's is not";
+}
+
+}  // namespace
+}  // namespace lockstep::server
