@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_STORAGE_DISK_H_
 #define LOCKSTEP_STORAGE_DISK_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <span>
 #include <vector>
@@ -17,7 +18,8 @@
 
 namespace lockstep::storage {
 
-// Save() is called by one thread, LoadValues() by a second, and the others, but for Space(), by a third, at the same time.
+// Save() is called by one thread, LoadValues() by one for each loader, and the others, but for Space(), by a further one,
+// at the same time.
 class Disk {
  public:
   virtual ~Disk() = default;
@@ -39,7 +41,8 @@ class Disk {
   virtual absl::Status CloseView() = 0;
 
   // The values of these rows, which ascend; empty for a row that is not there.
-  virtual absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows) = 0;
+  virtual absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
+                                                        std::size_t loader) = 0;
 
   virtual absl::Status Maintain(const Maintenance& maintenance) = 0;
 

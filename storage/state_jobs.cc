@@ -75,8 +75,8 @@ absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk) {
   return std::visit([&disk](auto& one) { return Do(one, disk); }, job);
 }
 
-absl::StatusOr<ValuesLoaded> Load(ValuesWanted wanted, Disk& disk) {
-  absl::StatusOr<std::vector<Bytes>> values = disk.LoadValues(wanted.rows);
+absl::StatusOr<ValuesLoaded> Load(ValuesWanted wanted, Disk& disk, std::size_t loader) {
+  absl::StatusOr<std::vector<Bytes>> values = disk.LoadValues(wanted.rows, loader);
   if (!values.ok()) {
     return values.status();
   }

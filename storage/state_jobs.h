@@ -43,7 +43,7 @@ using StateResult = std::variant<std::monostate, CheckpointId, PartStored, PartR
 absl::StatusOr<StateResult> Do(StateJob& job, Disk& disk);
 
 // Loads run beside these jobs. An error is final here too.
-absl::StatusOr<ValuesLoaded> Load(ValuesWanted wanted, Disk& disk);
+absl::StatusOr<ValuesLoaded> Load(ValuesWanted wanted, Disk& disk, std::size_t loader);
 // The error with which a node stops for Effects::has_lost_value.
 absl::Status LostValueError();
 

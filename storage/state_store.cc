@@ -1,6 +1,7 @@
 #include "storage/state_store.h"
 
 #include <algorithm>
+#include <array>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -91,7 +92,8 @@ class StateStore::Impl {
   absl::Status EmptyWal();
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted);
   absl::Status CloseView();
-  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows);
+  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
+                                                std::size_t loader);
   absl::Status Maintain(const Maintenance& maintenance);
   absl::Status ReadKeyRows(const TakeRow& take) const;
 
@@ -147,9 +149,12 @@ class StateStore::Impl {
   std::unique_ptr<StateView> view_;
   absl::Status view_failure_;
 
-  // The loading thread's own: opened by the first LoadValues().
-  std::unique_ptr<Connection> loader_;
-  std::optional<ValueReader> values_;
+  // A loading thread's own: opened by its first LoadValues().
+  struct Loader {
+    std::unique_ptr<Connection> connection;
+    std::optional<ValueReader> values;
+  };
+  std::array<Loader, kLoaders> loaders_;
 };
 
 absl::Status StateStore::Impl::Remember(absl::Status status, absl::Status* failure) const {
@@ -385,16 +390,17 @@ absl::Status StateStore::Impl::Scrub(std::uint64_t bytes) {
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::vector<Bytes>> StateStore::Impl::LoadValues(
-    std::span<const std::uint64_t> rows) {
+absl::StatusOr<std::vector<Bytes>> StateStore::Impl::LoadValues(std::span<const std::uint64_t> rows,
+                                                                std::size_t loader) {
   if (statements_ == nullptr) {
     return ValueReader(*writer_).Read(rows);  // no other connection can read yet
   }
-  if (!values_.has_value()) {
-    LOCKSTEP_ASSIGN_OR_RETURN(loader_, ConnectToRead(writer_->path(), vfs_));
-    values_.emplace(*loader_);
+  Loader& own = loaders_.at(loader);
+  if (!own.values.has_value()) {
+    LOCKSTEP_ASSIGN_OR_RETURN(own.connection, ConnectToRead(writer_->path(), vfs_));
+    own.values.emplace(*own.connection);
   }
-  return values_->Read(rows);
+  return own.values->Read(rows);
 }
 
 absl::Status StateStore::Impl::ReadKeyRows(const TakeRow& take) const {
@@ -573,8 +579,9 @@ absl::StatusOr<std::unique_ptr<kv::Machine>> StateStore::LoadMachine(
 absl::Status StateStore::MakeDurable() { return impl_->MakeDurable(); }
 absl::Status StateStore::StartWriting() { return impl_->StartWriting(); }
 absl::Status StateStore::Lower(Release release) { return impl_->Lower(release); }
-absl::StatusOr<std::vector<Bytes>> StateStore::LoadValues(std::span<const std::uint64_t> rows) {
-  return impl_->LoadValues(rows);
+absl::StatusOr<std::vector<Bytes>> StateStore::LoadValues(std::span<const std::uint64_t> rows,
+                                                          std::size_t loader) {
+  return impl_->LoadValues(rows, loader);
 }
 absl::Status StateStore::ReadKeyRows(const TakeRow& take) const { return impl_->ReadKeyRows(take); }
 absl::Status StateStore::Maintain(const Maintenance& maintenance) {

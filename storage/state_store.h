@@ -27,6 +27,7 @@
 #ifndef LOCKSTEP_STORAGE_STATE_STORE_H_
 #define LOCKSTEP_STORAGE_STATE_STORE_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <limits>
@@ -53,6 +54,9 @@ inline constexpr std::uint64_t kForeignLockMsMax = 60'000;
 // The format above: state.db's `user_version`.
 inline constexpr std::uint64_t kStateFormatVersion = 7;
 
+// So many loads of values can wait for the device at once.
+inline constexpr std::size_t kLoaders = 4;
+
 using TakeRow = std::function<absl::Status(kv::Row)>;
 
 enum class Release : std::uint8_t { k01, k02 };
@@ -64,7 +68,7 @@ enum class Release : std::uint8_t { k01, k02 };
 // (NodeStore does all of this for both files of a node.)
 //
 // THREADS  One thread at a time; but ReadPart() and CloseView() may be another thread's at the same
-// time, and LoadValues() a third one's, once StartWriting() has returned. Errors are those of storage/sqlite.h.
+// time, and LoadValues() that of one thread for each loader, once StartWriting() has returned. Errors are those of storage/sqlite.h.
 class StateStore {
  public:
   // Opens state.db at `path` in the SQLite VFS `vfs` (empty: the default one). If there is no such
@@ -147,8 +151,9 @@ class StateStore {
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted);
   absl::Status CloseView();
 
-  // As ValueReader::Read(). REQUIRES: the file has today's format.
-  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows);
+  // As ValueReader::Read(). REQUIRES: the file has today's format; loader < kLoaders.
+  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
+                                                std::size_t loader = 0);
 
   // Gives `take` the rows of all keys, in their order. REQUIRES: LoadMachine() has succeeded on a file of today's
   // format.

@@ -42,8 +42,9 @@ absl::StatusOr<raft::SnapshotPart> StoreDisk::ReadPart(const raft::PartWanted& w
   return store_.state().ReadPart(wanted);
 }
 
-absl::StatusOr<std::vector<Bytes>> StoreDisk::LoadValues(std::span<const std::uint64_t> rows) {
-  return store_.state().LoadValues(rows);
+absl::StatusOr<std::vector<Bytes>> StoreDisk::LoadValues(std::span<const std::uint64_t> rows,
+                                                         std::size_t loader) {
+  return store_.state().LoadValues(rows, loader);
 }
 
 absl::Status StoreDisk::Maintain(const Maintenance& maintenance) {

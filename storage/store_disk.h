@@ -23,7 +23,8 @@ class StoreDisk : public Disk {
   absl::Status ForgetParts() final;
   absl::StatusOr<raft::SnapshotPart> ReadPart(const raft::PartWanted& wanted) final;
   absl::Status CloseView() final;
-  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows) final;
+  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
+                                                std::size_t loader) final;
   absl::Status Maintain(const Maintenance& maintenance) final;
 
  protected:

@@ -160,7 +160,7 @@ void SimNode::BeginLoad(ValuesWanted wanted) {
 
 void SimNode::DoLoad(std::uint64_t number) {
   ValuesLoaded& load = loads_.at(number);
-  absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(load.wanted), *files_);
+  absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(load.wanted), *files_, number % 2);
   if (Stored(loaded.status(), "loading values")) {
     load = *std::move(loaded);
     if (std::find(load.values.begin(), load.values.end(), Bytes()) != load.values.end()) {

@@ -88,8 +88,9 @@ class FakeDisk final : public storage::Disk {
   absl::Status ForgetParts() override { return absl::OkStatus(); }
   absl::StatusOr<raft::SnapshotPart> ReadPart(const PartWanted&) override { return Nothing(); }
   absl::Status CloseView() override { return absl::OkStatus(); }
-  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t>) override {
-    return Nothing();
+  absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t>,
+                                                std::size_t) override {
+    return on_load();
   }
   absl::Status Maintain(const Maintenance&) override { return absl::OkStatus(); }
   DiskSpace Space() const override { return {.free_bytes = free_bytes}; }
@@ -98,6 +99,7 @@ class FakeDisk final : public storage::Disk {
   std::function<absl::Status(const std::vector<raft::Write>&)> on_save =
       [](const std::vector<raft::Write>&) { return absl::OkStatus(); };
   std::function<absl::Status()> on_store = [] { return absl::OkStatus(); };
+  std::function<absl::StatusOr<std::vector<Bytes>>()> on_load = [] { return Nothing(); };
   std::atomic<std::uint64_t> free_bytes = std::uint64_t{1} << 40;
 
  private:

@@ -207,6 +207,35 @@ TEST(DriverTest, WritesThatWaitShareOneTransaction) {
   EXPECT_LE(node.observer.syncs - syncs, 3);
 }
 
+TEST(DriverTest, ALoadThatWaitsForTheDeviceDoesNotDelayTheNext) {
+  auto disk = std::make_unique<FakeDisk>();
+  Gate gate;
+  std::atomic<int> loads = 0;
+  disk->on_load = [&] {
+    if (++loads == 1) {
+      gate.Pass();
+    }
+    return std::vector<Bytes>{"value"};
+  };
+  ReplicaConfig config = TestConfig(NodeId{1});
+  config.checkpoint_entries = 1;
+  config.cache_bytes = 0;
+  LoneNode node(std::move(disk), {}, config);
+  node.WaitUntilItLeads();
+  ASSERT_TRUE(Done(Ask(*node.driver, PutRequest("key", "value")).get()));
+  ASSERT_TRUE(Eventually([&] {
+    const Status status = node.driver->GetStatusNow(Seconds(30)).value();
+    return status.checkpoint_index == status.summary.applied_index;
+  }));
+  ASSERT_TRUE(node.driver->GetStatusNow(Seconds(30)).has_value());  // that step evicts the value
+
+  std::future<ReplyResult> first = Ask(*node.driver, GetRequest("key"));
+  EXPECT_TRUE(Eventually([&] { return loads == 1; }));
+  EXPECT_TRUE(Ready(Ask(*node.driver, GetRequest("key")), std::chrono::seconds(30)));
+  gate.Open();
+  EXPECT_EQ(std::get<ReadResult>(first.get()).keys.at(0).value().value, "value");
+}
+
 TEST(DriverTest, ACheckpointDoesNotStandInTheWayOfACommit) {
   auto disk = std::make_unique<FakeDisk>();
   Gate gate;

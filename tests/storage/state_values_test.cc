@@ -64,7 +64,9 @@ TEST_F(StateValuesTest, AreLoadedByRowAndEmptyIfTheRowIsNotThere) {
     values.emplace_back();
   }
   Checkpoint();
-  EXPECT_EQ(state().LoadValues(rows).value(), values);
+  for (std::size_t loader = 0; loader < kLoaders; ++loader) {
+    EXPECT_EQ(state().LoadValues(rows, loader).value(), values);
+  }
 }
 
 TEST_F(StateValuesTest, AreCompressed) {

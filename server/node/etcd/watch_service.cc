@@ -46,7 +46,7 @@ std::string ReasonOf(const WatchRefused& refused) {
     case WatchRefused::Reason::kNoSuchRevision:
       return "etcdserver: mvcc: required revision has been compacted";
     case WatchRefused::Reason::kTooMany:
-      return "etcdserver: too many watches on one stream";
+      return "etcdserver: too many watches on one stream or member";
   }
   return "";
 }

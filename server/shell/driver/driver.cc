@@ -65,15 +65,17 @@ Driver::Driver(Replica replica, const AdmissionLimits& limits, storage::Disk* di
       replica_(std::move(replica)),
       deadline_(Now()),
       last_sample_(Now()) {
-  const auto start = [this](const char* name, void (Driver::*run)()) {
-    return std::thread([this, name, run] {
+  const auto start = [this](const char* name, auto run, auto... arguments) {
+    return std::thread([this, name, run, arguments...] {
       pthread_setname_np(pthread_self(), name);
-      (this->*run)();
+      (this->*run)(arguments...);
     });
   };
   log_thread_ = start("log", &Driver::RunLog);
   state_thread_ = start("state", &Driver::RunState);
-  load_thread_ = start("load", &Driver::RunLoads);
+  for (std::size_t loader = 0; loader < load_queues_.size(); ++loader) {
+    load_threads_.push_back(start("load", &Driver::RunLoads, loader));
+  }
   core_thread_ = start("core", &Driver::RunCore);
 }
 
@@ -157,8 +159,10 @@ bool Driver::Stop(Duration timeout) {
   abandoned_ = !drained;
   log_queue_.Close();
   state_queue_.Close();
-  load_queue_.Close();
-  load_thread_.join();
+  for (std::size_t loader = 0; loader < load_queues_.size(); ++loader) {
+    load_queues_[loader].Close();
+    load_threads_[loader].join();
+  }
   log_thread_.join();
   state_thread_.join();
   joined_ = true;
@@ -246,7 +250,7 @@ void Driver::Handle(storage::StateResult result) {
   CompleteStores(replica_, Now());
 }
 
-void Driver::Handle(ValuesLoaded loaded) { replica_.ValuesRead(std::move(loaded), Now()); }
+void Driver::Handle(const ValuesLoaded& loaded) { replica_.ValuesRead(loaded, Now()); }
 
 void Driver::Handle(DiskSpace space) { replica_.DiskHas(space, Now()); }
 
@@ -300,7 +304,7 @@ void Driver::CarryOut(Effects effects) {
   if (effects.has_lost_value) {
     Fail(storage::LostValueError());
   } else if (!effects.values_wanted.empty()) {
-    load_queue_.PutAll(&effects.values_wanted);
+    QueueLoads(std::move(effects.values_wanted));
   }
   deadline_ = replica_.awaits_taken_responses() || has_waiting_requests()
                   ? std::min(effects.deadline, Now() + kTakenPollInterval)
@@ -424,19 +428,33 @@ void Driver::ObserveState(const storage::StateJob& job, const storage::StateResu
   }
 }
 
-// The load thread.
+// The load threads.
 
-void Driver::RunLoads() {
+// They take turns, a few jobs each: to wake one costs as much as a load from the page cache.
+void Driver::QueueLoads(std::vector<ValuesWanted> wanted) {
+  constexpr std::size_t kJobsAtOnce = 8;
+  std::vector<ValuesWanted> jobs;
+  for (ValuesWanted& job : wanted) {
+    const bool is_last = &job == &wanted.back();
+    jobs.push_back(std::move(job));
+    if (jobs.size() == kJobsAtOnce || is_last) {
+      load_queues_[next_loader_++ % load_queues_.size()].PutAll(&jobs);
+      jobs.clear();
+    }
+  }
+}
+
+void Driver::RunLoads(std::size_t loader) {
   // To wake the core thread costs about as much as one load of a small value.
   constexpr std::size_t kRowsAtOnce = 32;
   std::vector<ValuesWanted> jobs;
   std::vector<Input> results;
-  while (load_queue_.TakeAll(std::nullopt, &jobs) && !abandoned_) {
+  while (load_queues_[loader].TakeAll(std::nullopt, &jobs) && !abandoned_) {
     std::size_t rows = 0;
     for (ValuesWanted& job : jobs) {
       const bool is_last = &job == &jobs.back();
       rows += job.rows.size();
-      absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(job), *disk_);
+      absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(job), *disk_, loader);
       if (!loaded.ok()) {
         Fail(loaded.status());
         return;

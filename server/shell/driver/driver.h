@@ -21,6 +21,7 @@
 #ifndef LOCKSTEP_SERVER_SHELL_DRIVER_DRIVER_H_
 #define LOCKSTEP_SERVER_SHELL_DRIVER_DRIVER_H_
 
+#include <array>
 #include <atomic>
 #include <cstdint>
 #include <optional>
@@ -37,6 +38,7 @@
 #include "server/shell/os/mailbox.h"
 #include "storage/disk.h"
 #include "storage/state_jobs.h"
+#include "storage/state_store.h"
 
 namespace lockstep::server {
 
@@ -151,7 +153,7 @@ class Driver final : public Dispatcher {
   void Handle(RefusedConnection refused);
   void Handle(LogPersisted persisted);
   void Handle(storage::StateResult result);
-  void Handle(ValuesLoaded loaded);
+  void Handle(const ValuesLoaded& loaded);
   void Handle(DiskSpace space);
   void Handle(StatusQuery query);
   void Handle(StoreQuery query);
@@ -167,7 +169,8 @@ class Driver final : public Dispatcher {
 
   void RunLog();
   void RunState();
-  void RunLoads();
+  void QueueLoads(std::vector<ValuesWanted> wanted);
+  void RunLoads(std::size_t loader);
   void ObserveState(const storage::StateJob& job, const storage::StateResult& result,
                     Duration took);
   void Fail(const absl::Status& status);
@@ -192,13 +195,14 @@ class Driver final : public Dispatcher {
   Mailbox<Input> inbox_;
   Mailbox<raft::Write> log_queue_;
   Mailbox<storage::StateJob> state_queue_;
-  Mailbox<ValuesWanted> load_queue_;
+  std::array<Mailbox<ValuesWanted>, storage::kLoaders> load_queues_;
+  std::size_t next_loader_ = 0;  // owned by the core thread
 
   bool joined_ = false;
   std::thread core_thread_;
   std::thread log_thread_;
   std::thread state_thread_;
-  std::thread load_thread_;
+  std::vector<std::thread> load_threads_;
 };
 
 }  // namespace lockstep::server
