@@ -10,7 +10,9 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <utility>
 #include <variant>
+#include <vector>
 
 #include "sim/rules/rule.h"
 
@@ -25,19 +27,11 @@ class SnapshotRule : public NodeListener {
   void Started(const SimNode&) override { state_ = {}; }
 
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
-    const auto* reply = std::get_if<raft::InstallSnapshotReply>(&message.body);
-    const raft::Node& raft = RaftOf(node);
-    const raft::Progress* progress = raft.progress(message.from);
-    if (reply == nullptr || progress == nullptr) {
-      return;
-    }
-    Transfer& transfer = state_.transfers[message.from];
-    // A full window that takes longer shows a link that does not carry two parts in the time aimed at.
-    const Duration prompt = progress->window().Aim(raft.config()) * (kPartsInFlightMax / 2);
-    while (reply->last_included == transfer.snapshot && !transfer.in_flight.empty() &&
-           transfer.in_flight.front().offset < reply->next) {
-      transfer.was_prompt |= raft.now() - transfer.in_flight.front().sent <= prompt;
-      transfer.in_flight.pop_front();
+    if (const auto* reply = std::get_if<raft::InstallSnapshotReply>(&message.body)) {
+      Answered(RaftOf(node), message.from, *reply);
+      if (node.effects_wait()) {
+        state_.batched.emplace_back(message.from, *reply);
+      }
     }
   }
 
@@ -53,6 +47,10 @@ class SnapshotRule : public NodeListener {
         Note(raft, snapshot->part);
         CheckInFlight(node, message.to, snapshot->part);
       }
+    }
+    // A late response may have met a part that an earlier input of the same step has sent again.
+    for (const auto& [follower, reply] : std::exchange(state_.batched, {})) {
+      Answered(raft, follower, reply);
     }
     if (!effects.parts_wanted.empty()) {
       if (raft.now() < state_.paced_until) {
@@ -93,7 +91,23 @@ class SnapshotRule : public NodeListener {
     std::set<std::uint64_t> offsets;  // of its parts that were sent
     std::uint64_t bytes = 0;          // of these
     std::map<NodeId, Transfer> transfers;
+    std::vector<std::pair<NodeId, raft::InstallSnapshotReply>> batched;
   };
+
+  void Answered(const raft::Node& raft, NodeId follower, const raft::InstallSnapshotReply& reply) {
+    const raft::Progress* progress = raft.progress(follower);
+    if (progress == nullptr) {
+      return;
+    }
+    Transfer& transfer = state_.transfers[follower];
+    // A full window that takes longer shows a link that does not carry two parts in the time aimed at.
+    const Duration prompt = progress->window().Aim(raft.config()) * (kPartsInFlightMax / 2);
+    while (reply.last_included == transfer.snapshot && !transfer.in_flight.empty() &&
+           transfer.in_flight.front().offset < reply.next) {
+      transfer.was_prompt |= raft.now() - transfer.in_flight.front().sent <= prompt;
+      transfer.in_flight.pop_front();
+    }
+  }
 
   void Note(const raft::Node& raft, const raft::SnapshotPart& part) {
     const std::uint64_t takes =
