@@ -140,6 +140,7 @@ bool Replica::awaits_taken_responses() const { return impl_->awaits_taken_respon
 bool Replica::is_applying() const { return impl_->is_applying(); }
 void Replica::DiskHas(const DiskSpace& space, Instant now) { impl_->DiskHas(space, now); }
 void Replica::RequestCheckpoint(Instant now) { impl_->RequestCheckpoint(now); }
+bool Replica::defers_checkpoint() const { return impl_->defers_checkpoint(); }
 Effects Replica::TakeEffects() { return impl_->TakeEffects(); }
 Status Replica::GetStatus(Instant now) const { return impl_->GetStatus(now); }
 std::size_t Replica::pending_requests() const { return impl_->pending_requests(); }

@@ -254,6 +254,8 @@ class Replica {
 
   // Asks for a checkpoint of all that is applied, as a clean shutdown does before it stops.
   void RequestCheckpoint(Instant now);
+  // Whether that checkpoint waits for the end of an entry.
+  bool defers_checkpoint() const;
 
   // Moves out all work produced since the last call.
   [[nodiscard]] Effects TakeEffects();

@@ -40,6 +40,8 @@ struct Request {
   // Identifies the connection. If it is not 0, a large read counts against that client's share until
   // Replica::ResponseTaken().
   std::uint64_t client = 0;
+  // If this is later than `deadline`, it takes its place once a read has started.
+  Instant running_deadline = {};
 };
 
 // What vouches for the answer to a read.

@@ -99,6 +99,10 @@ struct WatchLimits {
   std::uint64_t event_bytes_max = 1 << 20;
   // A revision is sent whole. A watch that would have to load more values for one is canceled as compacted.
   std::uint64_t revision_bytes_max = 1 << 30;
+  // Watches that are behind get a response of more than `large_bytes` only while the unread ones of that size have
+  // less than `large_bytes_max` together. A stream counts with at most half of that.
+  std::uint64_t large_bytes = 8 << 20;
+  std::uint64_t large_bytes_max = 128 << 20;
   // Of all streams together. Each takes about 1 KiB.
   std::uint64_t watches_max = 1 << 24;
 };

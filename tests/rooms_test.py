@@ -47,7 +47,7 @@ REAL_NET = ('net/shell/', 'net/system_environment.h')
 # out; a pure one that is missing here can be added.
 CORE_MAY_INCLUDE = {
     'algorithm', 'array', 'bit', 'bitset', 'cassert', 'charconv', 'cinttypes', 'climits', 'compare',
-    'concepts', 'cstddef', 'cstdint', 'cstdlib', 'cstring', 'deque', 'exception', 'functional',
+    'concepts', 'coroutine', 'cstddef', 'cstdint', 'cstdlib', 'cstring', 'deque', 'exception', 'functional',
     'initializer_list', 'iterator', 'limits', 'list', 'map', 'memory', 'new', 'numeric', 'optional',
     'queue', 'ranges', 'set', 'span', 'stdexcept', 'string', 'string_view', 'system_error', 'tuple',
     'type_traits', 'typeinfo', 'utility', 'variant', 'vector',

@@ -114,7 +114,10 @@ Task<Choice> Choose(const History& history, const Range& range, Work& work) {
   Choice choice;
   choice.count = co_await history.Count(range.keys, revision, work);
   std::vector<const Key*>& keys = choice.keys;
-  keys.reserve(needs_all ? choice.count : std::min(choice.count, range.limit) + 1);
+  const std::uint64_t keys_max = needs_all ? choice.count : std::min(choice.count, range.limit) + 1;
+  constexpr std::uint64_t kChosenKeyBytes = 8;
+  co_await work.Reserve(keys_max * kChosenKeyBytes);
+  keys.reserve(keys_max);
   std::uint64_t value_bytes = 0;
   const auto choose = [&](const Version& version) {
     if (!Passes(version, range)) return true;
@@ -144,6 +147,7 @@ Task<Choice> Choose(const History& history, const Range& range, Work& work) {
       choice.bytes += BytesOf(*History::VersionAt(*key, revision, work), range);
     }
   }
+  work.Release(keys_max * kChosenKeyBytes);
   co_return std::move(choice);
 }
 

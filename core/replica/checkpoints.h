@@ -55,6 +55,7 @@ class Checkpoints {
   // What state.db durably holds, and the last row of a key in it.
   Index stored() const { return stored_; }
   std::uint64_t stored_row() const { return stored_row_; }
+  bool is_requested() const { return requested_; }
   bool is_installing() const { return installation_ != CheckpointId(); }
   // What was applied while the checkpoint in flight is written. It stays in memory.
   std::uint64_t backlog_bytes() const { return under_way_ ? bytes_ : 0; }

@@ -71,9 +71,9 @@ class Replica::Impl {
     requests_.Expire(now);
     LetTimePass(now);
     Maintain();
-    const Index before = applied();
+    const bool was_applying = is_applying();
     Proceed();
-    if (applied() != before) {
+    if (was_applying) {
       LetTimePass(now);  // an entry that has waited may have made a tick due
     }
   }
@@ -211,6 +211,8 @@ class Replica::Impl {
     node_.Advance(now);
     Proceed();
   }
+
+  bool defers_checkpoint() const { return checkpoints_.is_requested() && machine_.is_applying(); }
 
   Effects TakeEffects();
 

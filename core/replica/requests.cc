@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <utility>
 
 #include "core/assert.h"
 
@@ -121,6 +122,16 @@ bool Requests::Withdraw(RequestId id) {
   deadlines_.erase({found->second.deadline, id, Index()});
   pending_.erase(found);
   return true;
+}
+
+void Requests::Extend(RequestId id, Instant deadline) {
+  Pending& pending = pending_.at(id);
+  if (deadline > pending.deadline) {
+    deadlines_.erase({std::exchange(pending.deadline, deadline), id, Index()});
+    if (deadline != Instant::Never()) {
+      deadlines_.insert({deadline, id, Index()});
+    }
+  }
 }
 
 void Requests::Expire(Instant now) {

@@ -46,6 +46,7 @@ struct AwaitsRead {
   bool waits_for_leader = false;
   kv::Credentials credentials = {};
   std::uint64_t client = 0;
+  Instant running_deadline = {};
   bool was_overtaken = false;  // by an entry, so that it had to start over
   // Instead of an answer: this request goes on, now that the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
@@ -81,6 +82,8 @@ class Requests {
   // was answered already. REQUIRES: it awaits no entry.
   bool Withdraw(RequestId id);
 
+  // Gives a read a later deadline. An earlier one is ignored.
+  void Extend(RequestId id, Instant deadline);
   // Refuses the requests whose deadline has passed at `now`.
   void Expire(Instant now);
   // When Expire() next has something to do.

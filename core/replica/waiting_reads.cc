@@ -35,7 +35,7 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
                           "not answer"});
 }
 
-// Of the long reads, so many take turns. The others hold little memory until then.
+// Of a client's long reads, so many take turns. The others hold little memory until then.
 constexpr std::size_t kLongReadsAtOnce = 8;
 
 Revision OldestNeeded(const kv::Range& range, Revision oldest) {
@@ -145,7 +145,8 @@ void WaitingReads::Submit(Request request, raft::Node& node, std::optional<Index
   AwaitsRead awaited{.read = std::get<Read>(std::move(request.body)),
                      .waits_for_leader = request.waits_for_leader,
                      .credentials = std::move(request.credentials),
-                     .client = request.client};
+                     .client = request.client,
+                     .running_deadline = request.running_deadline};
   std::optional<Index> from;  // on which the state may answer, if that is known already
   switch (awaited.read.consistency) {
     case Consistency::kLinearizable:
@@ -260,8 +261,14 @@ void WaitingReads::Answer(const kv::Machine& machine, ClusterTime now, Requests&
     Serve(id, machine, now, requests, short_slice_);
   }
   while (long_slice_.left() > 0 && !long_.empty()) {
-    const RequestId id = long_.front();
-    long_.pop_front();
+    auto turn = long_.upper_bound(last_client_);
+    turn = turn == long_.end() ? long_.begin() : turn;
+    last_client_ = turn->first;
+    const RequestId id = turn->second.front();
+    turn->second.pop_front();
+    if (turn->second.empty()) {
+      long_.erase(turn);
+    }
     Serve(id, machine, now, requests, long_slice_);
   }
 }
@@ -299,9 +306,12 @@ void WaitingReads::Overtake(Revision compacted, Requests& requests) {
       overtaken.insert(id);
     }
   }
-  for (std::deque<RequestId>* queue : {&ready_, &long_}) {
-    std::erase_if(*queue, [&overtaken](RequestId id) { return overtaken.contains(id); });
+  const auto is_overtaken = [&overtaken](RequestId id) { return overtaken.contains(id); };
+  std::erase_if(ready_, is_overtaken);
+  for (auto& [client, queue] : long_) {
+    std::erase_if(queue, is_overtaken);
   }
+  std::erase_if(long_, [](const auto& each) { return each.second.empty(); });
   for (const RequestId id : overtaken) {
     Take(id);
     ready_.push_back(id);
@@ -360,14 +370,14 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
 
 bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& running,
                          Requests& requests) {
-  // Values that are only compared or sorted are not in the response.
+  // Values that are only sorted are not in the response.
   const std::uint64_t bytes_max = std::max(response_bytes_max_, kv::kReplyBytesMax);
   kv::Work& work = running.work;
   while (work.state() == kv::Work::State::kReserving || work.is_loading()) {
     if (work.bytes() > bytes_max) {
       Finish(id,
-             TooLarge("the request returns, compares or sorts more than " +
-                      std::to_string(bytes_max) + " bytes: use a limit or a smaller range"),
+             TooLarge("the request returns or sorts more than " + std::to_string(bytes_max) +
+                      " bytes: use a limit or a smaller range"),
              requests);
       return false;
     }
@@ -388,10 +398,12 @@ void WaitingReads::Settle(RequestId id, const AwaitsRead& awaited, std::unique_p
     if (running->work.is_loading()) {
       running->work.RequestValues();
     } else {
+      std::deque<RequestId>& queue = long_[awaited.client];
       const std::size_t turn =
-          std::exchange(running->has_paused, true) ? kLongReadsAtOnce - 1 : long_.size();
-      long_.insert(long_.begin() + static_cast<std::ptrdiff_t>(std::min(turn, long_.size())), id);
+          std::exchange(running->has_paused, true) ? kLongReadsAtOnce - 1 : queue.size();
+      queue.insert(queue.begin() + static_cast<std::ptrdiff_t>(std::min(turn, queue.size())), id);
     }
+    requests.Extend(id, awaited.running_deadline);
     without_history_ += running->oldest ? 0U : 1U;
     running_.emplace(id, std::move(running));
   } else if (const std::optional<kv::CommandError> error = running->task.Take()) {

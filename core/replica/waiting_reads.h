@@ -102,9 +102,11 @@ class WaitingReads {
   Slice short_slice_;
   Slice long_slice_;
   std::map<RequestId, std::unique_ptr<Running>> running_;  // started, and paused
-  std::size_t without_history_ = 0;         // of them, those that any entry overtakes
-  std::deque<RequestId> ready_;             // have their values, or start over
-  std::deque<RequestId> long_;              // have used up a slice
+  std::size_t without_history_ = 0;  // of them, those that any entry overtakes
+  std::deque<RequestId> ready_;      // have their values, or start over
+  // Reads that have used up a slice, by client; none is empty. Clients take turns.
+  std::map<std::uint64_t, std::deque<RequestId>> long_;
+  std::uint64_t last_client_ = 0;
   std::vector<RequestId> between_entries_;  // need a machine that is not in the middle of one
   std::vector<RequestId> leaderless_;
   std::vector<RequestId> resumed_;

@@ -84,7 +84,8 @@ struct Watches::Job {
   kv::Task<> task;
   Instant now;
   Watch* watch = nullptr;
-  Revision next;  // the first revision that is left for the watch's next response
+  Revision next;               // the first revision that is left for the watch's next response
+  bool awaits_memory = false;  // for that revision
 };
 
 Watches::Watches(Duration progress_interval, const WatchLimits& limits,
@@ -265,6 +266,7 @@ void Watches::Taken(WatchStreamId id, std::uint64_t bytes) {
     }
     behind_.insert(behind_.end(), stream.waiting.begin(), stream.waiting.end());
     stream.waiting.clear();
+    ReleaseLarge(stream);
   }
 }
 
@@ -277,7 +279,16 @@ void Watches::End(WatchStreamId id) {
   while (!found->second.watches.empty()) {
     Erase(*found->second.watches.begin()->second);
   }
+  ReleaseLarge(found->second);
   streams_.erase(found);
+}
+
+void Watches::ReleaseLarge(Stream& stream) {
+  if (stream.large_bytes != 0) {
+    large_bytes_ -= std::exchange(stream.large_bytes, 0);
+    behind_.insert(behind_.end(), awaiting_memory_.begin(), awaiting_memory_.end());
+    awaiting_memory_.clear();
+  }
 }
 
 // ---- Telling
@@ -382,6 +393,7 @@ kv::Task<> Watches::TellLive(const kv::History& history, Job& job) {
   kv::Work& work = job.work;
   std::map<std::uint64_t, News> news;  // by the watches' numbers
   std::vector<std::uint64_t> concerned;
+  std::uint64_t pointer_bytes = 0;  // all watches share the events, but each has its own list
   for (const Version* change = history.ChangeFrom({told_.Next(), 0});
        change != nullptr && change->revision() <= work.revision();
        change = Versions::Next(change)) {
@@ -415,14 +427,17 @@ kv::Task<> Watches::TellLive(const kv::History& history, Job& job) {
       News& found = news.try_emplace(number, News{change->revision(), {}}).first->second;
       const Version* const before = PreviousOf(*change, history, wants_previous);
       found.lacks_values = found.lacks_values || MissingBytesOf(*change, before) > 0;
-      found.falls_behind = found.falls_behind || found.lacks_values ||
-                           watch->second->stream->on_the_way >= limits_.unread_bytes_max;
+      found.falls_behind =
+          found.falls_behind || found.lacks_values ||
+          (found.payload > limits_.large_bytes && pointer_bytes > limits_.large_bytes_max) ||
+          watch->second->stream->on_the_way >= limits_.unread_bytes_max;
       if (!found.falls_behind) {
         auto& event = wants_previous ? with_previous : plain;
         if (event == nullptr) {
           event = EventOf(*change, before, work);
         }
         found.events.push_back(event);
+        pointer_bytes += sizeof(event);
         found.payload += PayloadOf(*change, before);
       }
     }
@@ -474,7 +489,11 @@ void Watches::ReadOn(const kv::Machine& machine, Instant now) {
       return;
     }
     reading_->task.Take();
-    if (reading_->watch->state == Watch::State::kBehind) {
+    if (reading_->awaits_memory && large_bytes_ >= limits_.large_bytes_max) {
+      // Other clients hold it up, and must not hold up writes through it.
+      awaiting_values_.erase(reading_->watch->number);
+      awaiting_memory_.push_back(reading_->watch->number);
+    } else if (reading_->watch->state == Watch::State::kBehind) {
       behind_.push_back(reading_->watch->number);
     }
     reading_.reset();
@@ -542,7 +561,8 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
       payload += PayloadOf(*change, before);
       missing += MissingBytesOf(*change, before);
     }
-    if (missing > limits_.revision_bytes_max) {
+    job.awaits_memory = payload > limits_.large_bytes && large_bytes_ >= limits_.large_bytes_max;
+    if (missing > limits_.revision_bytes_max || job.awaits_memory) {
       changes->resize(earlier_changes);
       job.next = last;
       break;
@@ -562,7 +582,7 @@ kv::Task<> Watches::ReadOn(Watch& watch, const kv::Machine& machine, Job& job) {
   }
   std::vector<const Version*> changes;
   co_await Collect(watch, history, job, &changes);
-  if (job.next == watch.next && job.next <= work.revision()) {
+  if (job.next == watch.next && job.next <= work.revision() && !job.awaits_memory) {
     Forget(watch, machine.revision(),
            job.next.Next());  // that revision has too many values to load
     co_return {};
@@ -586,6 +606,12 @@ kv::Task<> Watches::ReadOn(Watch& watch, const kv::Machine& machine, Job& job) {
     watch.resumes = news.events.back()->key_value.mod_revision.Next();
     // There may be more to tell of later revisions.
     const Revision told = std::min(watch.next.Previous(), machine.revision());
+    if (news.payload > limits_.large_bytes) {
+      const std::uint64_t share = limits_.large_bytes_max / 2 + 1;
+      const std::uint64_t counted = std::min(news.payload, share - watch.stream->large_bytes);
+      watch.stream->large_bytes += counted;
+      large_bytes_ += counted;
+    }
     Say(*watch.stream, WatchEvents{watch.id, told, std::move(news.events)}, news.payload);
   }
   if (watch.next > machine.revision()) {

@@ -88,6 +88,7 @@ class Watches {
     WatchStreamId id;
     std::map<WatchId, Watch*> watches;
     WatchId next_id = 0;
+    std::uint64_t large_bytes = 0;        // its part of large_bytes_
     std::uint64_t progress_requests = 0;  // that wait for the end of a fan-out
     std::uint64_t on_the_way = 0;         // bytes that the client does not have yet
     std::vector<std::uint64_t> waiting;  // watches that have more to read, once the client has room
@@ -101,6 +102,7 @@ class Watches {
   void Erase(Watch& watch);
   void TellProgress(Stream& stream, Revision revision);
 
+  void ReleaseLarge(Stream& stream);
   void AddToIndex(Watch& watch);
   void RemoveFromIndex(Watch& watch);
   void FallBehind(Watch& watch, Revision next);
@@ -132,7 +134,9 @@ class Watches {
   std::unique_ptr<Job> fan_out_;
   std::unique_ptr<Job> reading_;  // of one watch that is behind
   std::vector<WatchStreamId> awaiting_progress_;
-  std::set<std::uint64_t> awaiting_values_;  // by number
+  std::uint64_t large_bytes_ = 0;               // see WatchLimits::large_bytes_max
+  std::vector<std::uint64_t> awaiting_memory_;  // watches that are behind, and wait for it to fall
+  std::set<std::uint64_t> awaiting_values_;     // by number
   std::map<WatchStreamId, Stream> streams_;
   std::map<WatchStreamId, std::vector<WatchRequest>> held_;
   std::map<std::uint64_t, std::unique_ptr<Watch>> watches_;  // by number

@@ -166,7 +166,8 @@ void NodeServices::DrainStep(server::Drain drain, Index applied,
   if (node_.crash_is_due()) {
     return;
   }
-  if (!drain.IsOver(now, has_requests_in_flight(), node_.storing_state() != nullptr)) {
+  if (!drain.IsOver(now, has_requests_in_flight(),
+                    node_.storing_state() != nullptr || node_.replica().defers_checkpoint())) {
     process_.Post(settings_.core.raft.heartbeat_interval / 4,
                   [this, drain, applied, exit] { DrainStep(drain, applied, exit); });
     return;

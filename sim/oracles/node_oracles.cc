@@ -330,7 +330,7 @@ void NodeOracles::DidWhatWasDue(const SimNode& node) {
     check_quorum_.Leads(raft.current_term(), raft.membership().membership);
     stalled_disk_.Leads(raft);
   }
-  if (node.effects_wait()) {
+  if (node.effects_wait() || node.crash_is_due()) {
     return;
   }
   transfer_rule_.DoneWhatWasDue();

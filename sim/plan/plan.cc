@@ -207,6 +207,10 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   draw(&config->watch_limits.unread_bytes_max, {1'000, 10'000});
   draw(&config->watch_limits.versions_at_once, {4, 64});
   draw(&config->watch_limits.event_bytes_max, {200, 2'000});
+  if (config->watch_limits.unread_bytes_max == 1'000) {
+    config->watch_limits.large_bytes = 200;
+    config->watch_limits.large_bytes_max = 400;
+  }
 
   if (random.Child(0).Chance(1, 3)) {
     config->commit_notice_delay = raft.heartbeat_interval / 8;

@@ -124,6 +124,7 @@ TEST_F(SlicesTest, ARestartInTheMiddleOfAnEntryAppliesAllOfIt) {
   Start(kv::RevokeLease{{1}});
   RunUntilMidEntry();
   leader().RequestCheckpoint(cluster_.now());
+  EXPECT_TRUE(leader().defers_checkpoint());
   cluster_.Run(Milliseconds(20));
   cluster_.Restart(leader_);
   EXPECT_EQ(leader().machine().key_count(), kKeys);
@@ -142,6 +143,32 @@ TEST_F(SlicesTest, WritesAndShortReadsPassALongRead) {
   EXPECT_EQ(ResultOf(list).revision, filled_);
   EXPECT_EQ(ResultOf(list).range.found.at(0).key, "key1199");
   EXPECT_EQ(ResultOf(list).range.found.at(0).value, "1801");
+}
+
+TEST_F(SlicesTest, ClientsTakeTurnsWithLongReads) {
+  const auto list = [this](std::uint64_t client, std::uint64_t limit) {
+    return cluster_.Submit(leader_,
+                           Read{.keys = {}, .range = kv::Range{.keys = kAll, .limit = limit}},
+                           Seconds(600), false, false, {}, client);
+  };
+  const RequestId first = list(1, 0);
+  for (int i = 0; i < 20; ++i) list(1, 0);
+  Await(list(2, kKeys / 4));
+  EXPECT_FALSE(IsAnswered(first));
+}
+
+TEST_F(SlicesTest, AReadThatHasStartedMayOutlastItsFirstDeadline) {
+  const auto list = [this](std::uint64_t id, Duration running) {
+    leader().Submit({.id = {id},
+                     .deadline = cluster_.now() + Milliseconds(50),
+                     .body = Read{.keys = {}, .range = kv::Range{.keys = kAll}},
+                     .running_deadline = cluster_.now() + running},
+                    cluster_.now());
+    Await({id});
+    return std::holds_alternative<ReadResult>(cluster_.replies().at({id}));
+  };
+  EXPECT_FALSE(list(9001, Milliseconds(100)));
+  EXPECT_TRUE(list(9002, Seconds(10)));
 }
 
 TEST_F(SlicesTest, CompactionOvertakesAReadOnlyOnce) {

@@ -79,6 +79,33 @@ class Watched : public LoggedMachine {
 
 using Words = std::vector<std::string>;
 
+TEST(WatchesTest, LargeRevisionsWaitWhileTwoStreamsDoNotReadTheirs) {
+  Watched w;
+  w.Put("large", std::string(5000, 'v'));
+  w.Put("small");
+  Watches watches(Seconds(600),
+                  {.unread_bytes_max = 1000, .large_bytes = 1000, .large_bytes_max = 4000}, {},
+                  &w.loads);
+  const auto served = [&] {
+    watches.Proceed(w.machine, w.now);
+    std::vector<std::uint64_t> streams;
+    for (const WatchAnswer& answer : watches.TakeAnswers()) {
+      if (std::holds_alternative<WatchEvents>(answer.said)) streams.push_back(answer.stream.value);
+    }
+    return streams;
+  };
+  for (std::uint64_t stream = 1; stream <= 5; ++stream) {
+    const CreateWatch create{.keys = {stream == 5 ? "small" : "large"}, .start = {1}};
+    watches.Request({stream}, create, w.machine, w.now);
+  }
+  EXPECT_EQ(served(), (std::vector<std::uint64_t>{1, 2, 5}));
+  EXPECT_EQ(watches.next_deadline(), Instant::Never());
+  watches.Taken({1}, 10'000);
+  EXPECT_EQ(served(), std::vector<std::uint64_t>{3});
+  watches.End({2});
+  EXPECT_EQ(served(), std::vector<std::uint64_t>{4});
+}
+
 TEST(WatchesTest, AllStreamsTogetherHaveALimit) {
   Watched w;
   Watches watches(Seconds(600), {.watches_max = 2}, {}, &w.loads);

@@ -58,7 +58,10 @@ TEST(ClientTest, RetryIsRecognisedByANodeThatHasTheSessionFromASnapshot) {
   ASSERT_NE(again, nullptr);
   EXPECT_EQ(*again, original);
   cluster.RunUntilQuiet();
-  EXPECT_EQ(cluster.KeyValueAt(away, "x")->version, 1u);
+  // Its value is only on disk there.
+  const ReadResult* read = cluster.ReadOf(cluster.StartRead(away, "x"));
+  ASSERT_NE(read, nullptr);
+  EXPECT_EQ(read->keys.at(0).value().version, 1u);
 }
 
 // A deposed leader that does not know it yet must not answer reads from its old state (§6.4).

@@ -109,7 +109,7 @@ FIELDS(Limits, key_bytes_max, value_bytes_max, transaction_operations_max, reque
 FIELDS(kv::Bounds, sessions_max, unacknowledged_replies_max, unacknowledged_reply_bytes_max,
        kept_reply_bytes_max, kept_replies_bytes_max, reply_bytes_max)
 FIELDS(WatchLimits, unread_bytes_max, versions_at_once, event_bytes_max, revision_bytes_max,
-       watches_max)
+       large_bytes, large_bytes_max, watches_max)
 FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, digest_interval,
        history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
        index_bytes_max, cache_bytes, backlog_bytes_max, read_bytes_max, large_reads_bytes_max,
@@ -150,7 +150,8 @@ FIELDS(raft::StandingChange, id, standing)
 FIELDS(raft::MemberUpdate, id, peer_address, client_address, priority, promote_replacing)
 FIELDS(raft::MembershipChange, add, standings, updates)
 FIELDS(TransferLeadership, target)
-FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials, client)
+FIELDS(Request, id, deadline, body, forwards, waits_for_leader, credentials, client,
+       running_deadline)
 
 TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
   std::optional<std::set<std::string>> never_differ;

@@ -31,6 +31,7 @@ void ApplyMemoryCeiling(Settings* settings) {
   constexpr std::uint64_t kMessageBytesMax = std::uint64_t{1900} << 20;
   core.read_bytes_max = std::clamp(ceiling / 4, kv::kReplyBytesMax, kMessageBytesMax);
   core.watch_limits.revision_bytes_max = core.read_bytes_max;
+  core.watch_limits.large_bytes_max = std::min(core.watch_limits.large_bytes_max, ceiling / 8);
   constexpr std::uint64_t kWatchBytes = 1024;
   core.watch_limits.watches_max = ceiling / 8 / kWatchBytes;
 }

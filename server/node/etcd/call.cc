@@ -81,8 +81,8 @@ absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
 }
 
 void Batcher::Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
-                     bool waits_for_leader, ReplyCallback done, std::uint64_t client,
-                     bool is_paced) {
+                     bool waits_for_leader, ReplyCallback done, std::uint64_t client, bool is_paced,
+                     Instant running_deadline) {
   gathered_.push_back({.body = std::move(body),
                        .deadline = deadline,
                        .done = std::move(done),
@@ -90,7 +90,8 @@ void Batcher::Submit(RequestBody body, kv::Credentials credentials, Instant dead
                        .waits_for_leader = waits_for_leader,
                        .credentials = std::move(credentials),
                        .client = client,
-                       .is_paced = is_paced});
+                       .is_paced = is_paced,
+                       .running_deadline = running_deadline});
 }
 
 void Batcher::HandOn() {

@@ -68,7 +68,8 @@ class Batcher {
 
   const ServiceContext& context() const { return context_; }
   void Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
-              bool waits_for_leader, ReplyCallback done, std::uint64_t client, bool is_paced);
+              bool waits_for_leader, ReplyCallback done, std::uint64_t client, bool is_paced,
+              Instant running_deadline = {});
   void HandOn();
 
   // What the replica is to be asked for, what fills the answer, but for its header, and what says why
@@ -169,6 +170,7 @@ rpc::Method Batcher::Unary(Method method,
     const bool is_paced = call->has_flow_control;
     call->if_too_large = is_paced ? std::move(asked->if_too_large) : nullptr;
     const Instant deadline = call->ReplyDeadline();
+    const Instant running_deadline = call->deadline;  // etcd sets no limit on that
     const bool waits_for_leader = call->metadata.waits_for_leader();
     kv::Credentials credentials =
         call->if_too_large == nullptr ? std::move(call->credentials) : call->credentials;
@@ -182,7 +184,7 @@ rpc::Method Batcher::Unary(Method method,
           served->hold = std::move(hold);
           rpc::Call::Return(std::move(served));
         },
-        client, is_paced);
+        client, is_paced, running_deadline);
   });
 }
 

@@ -94,7 +94,8 @@ class Dispatcher {
     std::uint64_t client = 1;  // ClientOf(); the node itself is one client
     // Its sender has flow control, which holds back further requests while this one waits.
     bool is_paced = false;
-    std::size_t bytes = 0;  // set on admission
+    Instant running_deadline = {};  // Request::running_deadline
+    std::size_t bytes = 0;          // set on admission
   };
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,

@@ -134,7 +134,7 @@ Request RequestScheduler::Start(ClientRequest& request) {
                           InFlight{std::move(request.done), &lane, cost});
   return {last_id_,         request.deadline,         std::move(request.body),
           request.forwards, request.waits_for_leader, std::move(request.credentials),
-          request.client};
+          request.client,   request.running_deadline};
 }
 
 void RequestScheduler::Wait(ClientRequest request) {

@@ -348,7 +348,8 @@ bool Driver::Drained() {
     replica_.RequestCheckpoint(now);
     CarryOut(replica_.TakeEffects());
   }
-  return drain_->IsOver(now, has_requests_in_flight(), state_writes_under_way_ != 0);
+  return drain_->IsOver(now, has_requests_in_flight(),
+                        state_writes_under_way_ != 0 || replica_.defers_checkpoint());
 }
 
 void Driver::AnswerTheRest() {
