@@ -86,7 +86,7 @@ class Replica::Impl {
       if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
         ProposeFor(message.from, message.term, *forward, now);
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
-        forwarding_.Learned(*reply, node_, applied(), requests_);
+        forwarding_.Learned(*reply, node_, begun(), requests_);
       }
     }
     Proceed();
@@ -277,6 +277,8 @@ class Replica::Impl {
   };
 
   Index applied() const { return machine_.applied_index(); }
+  // No request can start to wait for this entry or an earlier one: its results are built only if one did at its start.
+  Index begun() const { return machine_.is_applying() ? applied().Next() : applied(); }
 
   std::uint64_t IndexBytes() const {
     constexpr std::uint64_t kLeaseBytes = 256;

@@ -170,7 +170,7 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
   const auto* transact = std::get_if<kv::Transact>(&command);
   if (const auto position = transact == nullptr
                                 ? std::nullopt
-                                : proposed_.Find(*transact, credentials, node_.log(), applied())) {
+                                : proposed_.Find(*transact, credentials, node_.log(), begun())) {
     return *position;
   }
   if (node_.LacksSpace() && kv::AddsData(kv::ViewOf(command))) {

@@ -134,6 +134,26 @@ TEST_F(SlicesTest, ARestartInTheMiddleOfAnEntryAppliesAllOfIt) {
   EXPECT_TRUE(cluster_.diverged().empty());
 }
 
+TEST_F(SlicesTest, AForwardedCommandWhoseEntryHasBegunWithoutItGetsNoEmptyResult) {
+  const std::uint64_t follower = leader_ % 3 + 1;
+  const RequestId id = cluster_.Submit(
+      follower, kv::Transact{.transaction = {{}, {kv::DeleteRange{kAll}}, {}}}, Seconds(600), true);
+  std::vector<raft::Message> late;
+  while (!cluster_.network().empty()) {
+    if (std::holds_alternative<raft::ForwardReply>(cluster_.network().front().body)) {
+      late.push_back(cluster_.network().front());
+      cluster_.network().pop_front();
+    }
+    cluster_.DeliverNext();
+  }
+  ASSERT_EQ(late.size(), 1U);
+  cluster_.Run(Milliseconds(150));
+  ASSERT_TRUE(cluster_.replica(follower).machine().is_applying());
+  cluster_.network().push_back(late.front());
+  Await(id);
+  EXPECT_EQ(std::get<Refusal>(cluster_.replies().at(id)).kind, RefusalKind::kUnknown);
+}
+
 TEST_F(SlicesTest, WritesAndShortReadsPassALongRead) {
   const RequestId list = StartRead(
       {.keys = kAll, .order = kv::SortOrder::kAscending, .target = kv::SortTarget::kValue});

@@ -13,6 +13,7 @@ import sys
 import threading
 import types
 from pathlib import Path
+from typing import cast
 
 import grpc  # type: ignore[import]
 
@@ -135,7 +136,7 @@ def a_range_beyond_the_ceiling_is_streamed_from_one_revision(programs):
         assert 'more than 268435456 bytes' in call.error('Range', **ALL_KEYS, sort_order='DESCEND')
 
         relay = PausingRelay(nodes.client[1])
-        slow = Calls(types.SimpleNamespace(client={1: relay.address}, wait=nodes.wait))
+        slow = Calls(cast(Nodes, types.SimpleNamespace(client={1: relay.address}, wait=nodes.wait)))
         listing = begin(slow, 'Range', **ALL_KEYS)
         assert relay.paused.wait(TIMEOUT_S)
         writer('Compact', revision=writer('Put', key=b'other').header.revision)
