@@ -235,7 +235,6 @@ void History::Compact(Revision revision) {
 // later one is visited. What was changed at the compacted revision itself stays until the next time:
 // who follows the changes may begin there.
 std::size_t History::Sweep(std::size_t versions) {
-  constexpr std::size_t kVersionsOfSparseSegment = 1024;
   const std::size_t versions_max = versions;
   if (sweep_ != 0) {
     if (sweep_at_ == nullptr) sweep_at_ = versions_.First(sweep_);
@@ -250,9 +249,11 @@ std::size_t History::Sweep(std::size_t versions) {
     sweep_ = is_due() ? sweep_at_->row_id() : 0;
     if (sweep_ == 0) sweep_at_ = nullptr;
   }
-  const bool has_moved = versions_.Tidy(SettledBefore());
-  moves_ += has_moved ? 1 : 0;
-  return versions_max - versions + (has_moved ? kVersionsOfSparseSegment : 0);
+  const std::size_t bytes = versions_.bytes();
+  moves_ += versions_.Tidy(SettledBefore()) ? 1U : 0U;
+  // A segment that is given back was mostly empty.
+  const std::size_t freed = bytes - std::min(bytes, versions_.bytes());
+  return versions_max - versions + freed / sizeof(Version) / 4;
 }
 
 std::uint64_t History::SettledBefore() const {
