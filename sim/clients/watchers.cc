@@ -137,6 +137,21 @@ void Watchers::Handle(const Event& event) {
     Watcher& watcher = watchers_[event.payload];
     Turn(watcher);
     const std::int64_t timeout = plan_.settings.election_timeout_us;
+    // Keepalive closes the streams of broken connections. Until then they hold their part of a tiny budget for large
+    // responses, and other watches wait for it.
+    const SimTime keepalive =
+        SimTime{} + Microseconds(plan_.settings.fault_phase_us + 60 * timeout);
+    if (scheduler_.now() >= keepalive &&
+        scheduler_.now() <= keepalive + Microseconds(timeout + 1)) {
+      for (const auto& node : nodes_) {
+        const bool is_tiny = node->config().watch_limits.large_bytes < WatchLimits().large_bytes;
+        for (WatchStreamId stream{1}; is_tiny && stream <= last_stream_; stream = stream.Next()) {
+          if (!by_stream_.contains(stream) && !node->crash_is_due() && !node->is_another()) {
+            node->EndWatch(stream);
+          }
+        }
+      }
+    }
     scheduler_.After(Microseconds(1 + watcher.random.Between(timeout / 4, timeout)),
                      EventKind::kWatcherTimer, 0, 0, event.payload);
     return;
