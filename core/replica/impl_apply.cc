@@ -112,7 +112,8 @@ bool Replica::Impl::MayStart(const raft::Entry& entry) {
   }
   const kv::CommandView* const command = machine_.CommandOf(entry);
   const auto* compact = command == nullptr ? nullptr : std::get_if<kv::Compact>(command);
-  if (compact != nullptr && watches_.size() > 0 && !machine_.cache().has_all()) {
+  // Also while all values are in memory: that may change between the slices of a watch.
+  if (compact != nullptr && watches_.size() > 0) {
     watches_.Proceed(machine_, node_.now());
     if (watches_.is_fanning_out() || watches_.AwaitedRevision().has_value()) {
       return false;

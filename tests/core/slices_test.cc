@@ -165,6 +165,20 @@ TEST_F(SlicesTest, WritesAndShortReadsPassALongRead) {
   EXPECT_EQ(ResultOf(list).range.found.at(0).value, "1801");
 }
 
+TEST_F(SlicesTest, AComparisonOfARangeSeesOneRevision) {
+  const kv::Condition unchanged{
+      .key = kAll.key, .target = kv::Target::kVersion, .value = {}, .number = 1, .end = kAll.end};
+  const RequestId read = Start(Read{.keys = {},
+                                    .consistency = Consistency::kSerializable,
+                                    .transaction = kv::Transaction{{unchanged}, {}, {}}});
+  const RequestId put = Start(PutCommand("key1199", "again"));
+  while (!IsAnswered(put) && cluster_.DeliverNext()) {
+  }
+  ASSERT_TRUE(IsAnswered(put));
+  ASSERT_FALSE(IsAnswered(read));
+  EXPECT_TRUE(ResultOf(read).transaction.succeeded);
+}
+
 TEST_F(SlicesTest, ClientsTakeTurnsWithLongReads) {
   const auto list = [this](std::uint64_t client, std::uint64_t limit) {
     return cluster_.Submit(leader_,
