@@ -174,7 +174,7 @@ class History {
     std::uint64_t operator()(std::string_view key) const { return HashOf(key); }
   };
 
-  // Of a range that has `now` keys.
+  // `now` is the range's current number of keys.
   Task<std::uint64_t> CountPast(const KeyRange& keys, Revision revision, std::uint64_t now,
                                 Work& work) const;
   const Key* FindKey(const Place& at) const;

@@ -100,7 +100,7 @@ class Machine {
   // Alone it costs nothing: the rest of the summary has to be hashed.
   Index applied_index() const { return before_ ? before_->applied_index : applied_index_; }
   Revision revision() const { return before_ ? before_->revision : store_.revision(); }
-  // Of the last entry that was applied.
+  // The cluster time of the last applied entry.
   ClusterTime time() const { return before_ ? before_->time : time_; }
   const raft::MembershipAt& membership() const { return membership_; }
 
@@ -158,7 +158,7 @@ class Machine {
   const TransactionView* TransactionAhead(std::size_t entries);
 
   std::array<Expected, kExpectedMax> expected_;
-  // Of the state before the entry that is being applied, if that may pause.
+  // The summary before the entry in progress, if that entry may pause.
   std::optional<Summary> before_;
   std::size_t keys_before_ = 0;
   // Of the last entry applied.

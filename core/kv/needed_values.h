@@ -16,7 +16,7 @@ void PrefetchValues(const Store& store, const TransactionView& transaction, bool
                     Work& work);
 
 // A sort by value holds all its values in memory. Whether one in either branch may have more than `bytes_max`: that is
-// assumed if the store has so many, and the sorts have too many keys to add them up.
+// assumed if the store exceeds it, and the sorts have too many keys to add them up.
 bool SortsTooManyValues(const Store& store, const TransactionView& transaction,
                         std::uint64_t bytes_max);
 inline constexpr std::uint64_t kSortedKeysMax = 65'536;

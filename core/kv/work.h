@@ -76,7 +76,7 @@ class Work {
 
   void CountItem() { effort_ += {1, 1}; }
   void Spend(std::uint64_t units) { effort_.units += units; }
-  // For copying, hashing or comparing so many bytes.
+  // Counts the cost of copying, hashing or comparing `bytes`.
   void SpendBytes(std::uint64_t bytes) { Spend(bytes / 512); }
   bool is_out_of_time() const { return effort_.units >= slice_; }
   Suspension Pause() { return {this, is_out_of_time() ? State::kOutOfTime : State::kRunning}; }

@@ -108,8 +108,8 @@ class Progress {
   }
   // What the follower last said that it has of a snapshot.
   const ReceivedParts& received() const { return received_; }
-  // Of the next part of this snapshot that the follower needs after those in flight, as far as is
-  // known.
+  // The offset of the next part of this snapshot that the follower needs after those in flight, as
+  // far as is known.
   std::uint64_t OffsetIn(LogPosition last_included) const {
     return parts_.NextIn(last_included)
         .value_or(last_included == received_.last_included ? received_.next : 0);

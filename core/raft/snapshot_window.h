@@ -22,9 +22,9 @@ namespace lockstep::raft {
 
 class SnapshotWindow {
  public:
-  // Followers of all releases queue so many parts for their disk, and drop further ones.
+  // Followers of all releases queue this number of parts for their disk, and drop further ones.
   static constexpr std::size_t kPartsMax = 4;
-  // No further part is read while so many bytes are in flight.
+  // No further part is read while the bytes in flight reach this limit.
   static constexpr std::uint64_t kBytesMax = 16 << 20;
 
   struct Part {

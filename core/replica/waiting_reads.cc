@@ -35,7 +35,7 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
                           "not answer"});
 }
 
-// Of a client's long reads, so many take turns. The others hold little memory until then.
+// The number of a client's long reads that take turns. The others hold little memory until then.
 constexpr std::size_t kLongReadsAtOnce = 8;
 
 Revision OldestNeeded(const kv::Range& range, Revision oldest) {
