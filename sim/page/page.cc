@@ -251,7 +251,8 @@ std::string KindsJson() {
 
 }  // namespace
 
-std::string PageData(const Plan& plan, const std::vector<Event>& events) {
+std::string PageData(const Plan& plan, const std::vector<Event>& events,
+                     const Provenance& provenance) {
   Packer packer;
   for (const Event& event : events) {
     packer.Add(event);
@@ -266,7 +267,11 @@ std::string PageData(const Plan& plan, const std::vector<Event>& events) {
       about = std::max(about, evidence.index);
     }
   }
-  return "{\"version\":1,\"seed\":" + Quoted(std::to_string(plan.seed)) +
+  return "{\"version\":1,\"seed\":" +
+         Quoted(provenance.seed.has_value() ? std::to_string(*provenance.seed) : "") +
+         ",\"program\":" + Quoted(provenance.program) +
+         ",\"release\":" + Quoted(provenance.version) +
+         ",\"command\":" + Quoted(provenance.command) +
          ",\"nodes\":" + std::to_string(plan.settings.nodes) +
          ",\"clients\":" + std::to_string(plan.settings.clients) +
          ",\"drawn\":" + (plan == DrawPlan(plan.seed) ? "true" : "false") +
@@ -276,8 +281,9 @@ std::string PageData(const Plan& plan, const std::vector<Event>& events) {
          ",\"about\":" + std::to_string(about.value) + "}";
 }
 
-void WritePage(const Plan& plan, const std::vector<Event>& events, std::FILE* out) {
-  const std::string data = PageData(plan, events);
+void WritePage(const Plan& plan, const std::vector<Event>& events, const Provenance& provenance,
+               std::FILE* out) {
+  const std::string data = PageData(plan, events, provenance);
   for (const std::string_view part : {kPageHead, std::string_view(data), kPageTail}) {
     std::fwrite(part.data(), 1, part.size(), out);
   }

@@ -29,6 +29,8 @@ Json EvidenceJson(const Evidence& evidence) {
   add("index", evidence.index.value);
   if (evidence.kind == Evidence::Kind::kOperation) {
     json["operation"] = evidence.operation;
+  } else {
+    add(Name(evidence.kind), evidence.operation);
   }
   return json;
 }
@@ -57,6 +59,14 @@ const char* Name(Evidence::Kind kind) {
       return "answered";
     case Evidence::Kind::kOperation:
       return "operation";
+    case Evidence::Kind::kCall:
+      return "call";
+    case Evidence::Kind::kNote:
+      return "note";
+    case Evidence::Kind::kRevision:
+      return "revision";
+    case Evidence::Kind::kExecuted:
+      return "executed";
   }
   return "?";
 }

@@ -122,6 +122,23 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
         return (event.kind == Kind::kInvoke || event.kind == Kind::kReturn) &&
                event.number == evidence.operation;
       });
+    case Evidence::Kind::kCall:
+    case Evidence::Kind::kNote:
+      // Calls and notes are numbered together.
+      return All(events, [&](const Event& event) {
+        return (event.kind == Kind::kCall || event.kind == Kind::kCallEnd ||
+                event.kind == Kind::kNote) &&
+               event.number == evidence.operation;
+      });
+    case Evidence::Kind::kRevision:
+      return Last(events, [&](const Event& event) {
+        return event.kind == Kind::kExecute && event.number != 0 &&
+               event.number == evidence.operation;
+      });
+    case Evidence::Kind::kExecuted:
+      return Last(events, [&](const Event& event) {
+        return event.kind == Kind::kExecute && event.index == evidence.index;
+      });
   }
   return {};
 }

@@ -63,6 +63,11 @@ class Teller : public NodeListener, public NetworkListener {
   void Replied(std::size_t client, NodeId node, RequestId request);
   void RequestLost(std::size_t client, NodeId node, RequestId request, bool is_reply);
 
+  // ---- Calls outside the history, and notes
+
+  // The number of the next call or note, from 1. It does not depend on whether anybody listens.
+  std::uint64_t NextCall() { return ++calls_; }
+
   // ---- Faults
 
   void Healed();
@@ -90,6 +95,7 @@ class Teller : public NodeListener, public NetworkListener {
   const Scheduler& scheduler_;
   const ClusterId cluster_;
   std::vector<Node> nodes_;  // by id - 1
+  std::uint64_t calls_ = 0;
 };
 
 }  // namespace lockstep::sim::story

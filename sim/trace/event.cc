@@ -52,6 +52,14 @@ const char* Name(Kind kind) {
       return "answer";
     case Kind::kReply:
       return "reply";
+    case Kind::kCall:
+      return "call";
+    case Kind::kCallEnd:
+      return "call-end";
+    case Kind::kNote:
+      return "note";
+    case Kind::kExecute:
+      return "execute";
     case Kind::kFault:
       return "fault";
     case Kind::kFaultEnd:
@@ -89,6 +97,13 @@ const char* NumberName(Kind kind) {
     case Kind::kAnswer:
     case Kind::kReply:
       return "request";
+    case Kind::kCall:
+    case Kind::kCallEnd:
+      return "call";
+    case Kind::kNote:
+      return "note";
+    case Kind::kExecute:
+      return "revision";
     case Kind::kFault:
     case Kind::kFaultEnd:
       return "fault";
@@ -112,6 +127,12 @@ std::string Who(const Event& event) {
     case Kind::kRequest:
     case Kind::kReply:
       return "c" + std::to_string(event.client.value_or(0));
+    case Kind::kCall:
+    case Kind::kCallEnd:
+    case Kind::kNote:
+      return event.client.has_value() ? "c" + std::to_string(*event.client) : "OPS";
+    case Kind::kExecute:
+      return "DATA";
     case Kind::kFault:
     case Kind::kFaultEnd:
     case Kind::kHeal:

@@ -51,6 +51,13 @@ enum class Kind : std::uint8_t {
   kArrive,   // the same: it has reached the node
   kAnswer,   // the same: the node has answered, and the answer is on its way
   kReply,    // the same: the answer has reached the client
+  // ---- Calls outside the history, and notes: number: from Teller::NextCall(); node: the member
+  // that is called, if it is one
+  kCall,     // client (none: an operator); what: the action
+  kCallEnd,  // the same; what: "ok", "fail" (certainly not done) or "unknown"
+  kNote,     // client, if it has one: a response on a stream, or a remark of application code
+  // ---- The committed data
+  kExecute,  // index, term: a committed entry took effect; number: the revision it made, or 0
   // ---- Faults: number: counts faults as they begin; what: the kind's name in plans
   kFault,     // node, peer, group, client: as far as the kind has them
   kFaultEnd,  // the same

@@ -26,6 +26,7 @@
 #include "sim/oracles/etcd_model.h"
 #include "sim/oracles/judge.h"
 #include "sim/plan/plan.h"
+#include "sim/story/teller.h"
 #include "sim/users/calm.h"
 
 namespace lockstep::sim {
@@ -39,6 +40,7 @@ struct UserWorld {
   const Calm& calm;
   const Judge& judge;
   ProbeCounts& probes;
+  story::Teller& story;
 
   std::vector<LeaseId> leases = {};                   // that users were granted
   std::set<std::string> refused_values = {};          // of puts that certainly had no effect

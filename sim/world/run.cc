@@ -86,7 +86,7 @@ RunResult RunPlan(const Plan& plan, const RunOptions& options) {
   }
   result.work = ProcessorTime() - begin;
   if (options.page != nullptr) {
-    story::WritePage(plan, recorder.events(), options.page);
+    story::WritePage(plan, recorder.events(), {}, options.page);
   }
   return result;
 }

@@ -72,7 +72,7 @@ World::World(const Plan& plan, Trace& trace)
                }),
       watchers_(plan, Random(plan.seed).Child(kWatchers), scheduler_, network_, nodes_, trace_,
                 probes_),
-      users_({plan, nodes_, scheduler_, quiet_, calm_, judge_, probes_}, scheduler_, calls_,
+      users_({plan, nodes_, scheduler_, quiet_, calm_, judge_, probes_, story_}, scheduler_, calls_,
              Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
       operators_(plan.settings, nodes_, judge_, identities_, Random(plan.seed).Child(kOperators),

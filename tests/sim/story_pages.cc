@@ -37,7 +37,7 @@ void Write(const std::string& path, const Plan& plan, const std::vector<story::E
     std::perror(path.c_str());
     std::exit(1);
   }
-  story::WritePage(plan, events, file);
+  story::WritePage(plan, events, {}, file);
   const long bytes = std::ftell(file);
   std::fclose(file);
   std::printf("%s: %zu events, %ld bytes\n", path.c_str(), events.size(), bytes);

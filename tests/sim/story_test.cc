@@ -183,7 +183,7 @@ TEST_P(StoryTest, JsonLinesHoldTheSameEvents) {
 }
 
 TEST_P(StoryTest, ThePagesDataHoldsAllOfThemAndEveryText) {
-  const nlohmann::json data = nlohmann::json::parse(PageData(plan_, events()));
+  const nlohmann::json data = nlohmann::json::parse(PageData(plan_, events(), {}));
   ASSERT_EQ(data["t"].size(), events().size());
   std::size_t number = 0;
   std::int64_t time = 0;
@@ -206,7 +206,7 @@ INSTANTIATE_TEST_SUITE_P(Seeds, StoryTest, testing::Values(14, 15, 16));
 
 std::string PageOf(const Plan& plan, const std::vector<Event>& events) {
   std::FILE* file = std::tmpfile();
-  WritePage(plan, events, file);
+  WritePage(plan, events, {}, file);
   std::string page(static_cast<std::size_t>(std::ftell(file)), '\0');
   std::rewind(file);
   EXPECT_EQ(std::fread(page.data(), 1, page.size(), file), page.size());
@@ -229,7 +229,7 @@ TEST(PageTest, NoTextCanLeaveItsPlace) {
   const std::string page = PageOf(DrawPlan(1), {event});
   EXPECT_EQ(page.find("alert(1)</script>"), std::string::npos);
   EXPECT_EQ(page.find("<!-- <script>"), std::string::npos);
-  const nlohmann::json data = nlohmann::json::parse(PageData(DrawPlan(1), {event}));
+  const nlohmann::json data = nlohmann::json::parse(PageData(DrawPlan(1), {event}, {}));
   EXPECT_EQ(data["strings"][0], event.what);
   EXPECT_EQ(data["templates"][0], "<!-- <script> \xef\xbf\xbd? 00017 12345678901234567890");
 }
