@@ -38,6 +38,7 @@ Effects Replica::Impl::TakeEffects() {
                   applying.units + reading.units + watching.units};
   effects.values_wanted = loads_.TakeWanted();
   effects.has_lost_value = loads_.has_lost_value();
+  effects.cannot_apply = cannot_apply_;
   effects.replies = requests_.TakeReplies();
   effects.watch_answers = watches_.TakeAnswers();
   if (!diverged_) {

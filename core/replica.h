@@ -32,6 +32,8 @@
 
 namespace lockstep {
 
+struct StateMachineType;
+
 namespace kv {
 class Machine;
 }
@@ -87,6 +89,9 @@ struct ReplicaConfig {
   // A leader that has been idle for so long after a commit tells its followers of it. Under load the next
   // append does that. 0: the next heartbeat does.
   Duration commit_notice_delay = Milliseconds(1);
+
+  // The user's (core/state_machine.h), or null. The same on all members; it must outlive the replica.
+  const StateMachineType* state_machine = nullptr;
 };
 
 using raft::Event;
@@ -137,6 +142,8 @@ struct Effects {
   // Call Advance() no later than this local time, even if nothing else happens.
   Instant deadline = Instant::Never();
   StepWork work;
+  // Why this program cannot apply the next entry. The node is to stop; its files are intact.
+  std::optional<std::string> cannot_apply;
 };
 
 struct PeerStatus {

@@ -4,6 +4,7 @@
 
 #include "core/kv/codec.h"
 #include "core/kv/requests.h"
+#include "core/state_machine.h"
 
 namespace lockstep {
 namespace {
@@ -90,6 +91,13 @@ class Checker {
       for (const kv::Operation& operation : *branch) {
         std::visit(*this, operation);
       }
+    }
+  }
+
+  void operator()(const kv::Invocation& invocation) {
+    bytes_ += invocation.input.size();
+    if (!IsValidName(invocation.machine)) {
+      Fail("the name of a state machine is 1 to 64 lowercase letters, digits, '-' and '_'");
     }
   }
 
@@ -210,13 +218,20 @@ std::string Check(const kv::Transact& request, const Limits& limits) {
   }
   Checker checker(limits);
   checker(request.transaction);
+  if (request.invocation) {
+    if (request.transaction != kv::Transaction()) {
+      return "a command for a state machine has no conditions and no operations";
+    }
+    checker(*request.invocation);
+  }
   return checker.Result();
 }
 
 std::string Check(const Read& request, const Limits& limits) {
   const int kinds = (request.keys.empty() ? 0 : 1) + (request.sessions ? 1 : 0) +
                     (request.range ? 1 : 0) + (request.transaction ? 1 : 0) +
-                    (request.leases ? 1 : 0) + (request.lease ? 1 : 0) + (request.auth ? 1 : 0);
+                    (request.leases ? 1 : 0) + (request.lease ? 1 : 0) + (request.auth ? 1 : 0) +
+                    (request.query ? 1 : 0);
   if (kinds != 1) {
     return kinds == 0 ? "a read names at least one key" : "a read is of one kind of things";
   }
@@ -232,6 +247,9 @@ std::string Check(const Read& request, const Limits& limits) {
   }
   if (request.range) {
     checker(*request.range);
+  }
+  if (request.query) {
+    checker(*request.query);
   }
   if (request.transaction) {
     if (kv::CanWrite(*request.transaction)) {

@@ -48,7 +48,8 @@ struct Read {
   bool leases = false;
   std::optional<LeaseId> lease = {};  // with its keys
   std::optional<kv::AuthQuery> auth = {};
-  bool without_keys = false;  // of `lease`
+  bool without_keys = false;                 // of `lease`
+  std::optional<kv::Invocation> query = {};  // also instead of keys; its result is a transaction's
 };
 
 // Checked before a command enters the log, so that nodes whose limits differ still apply the same

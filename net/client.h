@@ -195,6 +195,12 @@ struct ConditionalReply {
   std::optional<kv::KeyValue> current;  // what is there instead, if it did not succeed
 };
 
+// Of Apply and Query.
+struct MachineReply {
+  Revision revision;
+  std::string response;
+};
+
 class Client {
  public:
   // Checks the options; connections are made by the first call. InvalidArgument names the option.
@@ -231,6 +237,16 @@ class Client {
   // lease, `keeps_value`, `keeps_lease` or a nested transaction is not done (kInvalid): Txn() takes those.
   Outcome<kv::TransactionResult> Transact(const kv::Transaction& transaction,
                                           CallOptions options = {});
+
+  // ---- A state machine that was built into the nodes (docs/library.md), by its name
+  //
+  // If it throws an exception, the outcome is not done (kInvalid).
+
+  // Executes a command exactly once.
+  Outcome<MachineReply> Apply(const std::string& machine, const std::string& command,
+                              CallOptions options = {});
+  Outcome<MachineReply> Query(const std::string& machine, const std::string& query,
+                              CallOptions options = {}, ReadOptions read = {});
 
   // ---- Ranges and transactions, in the messages of etcd's API (net/proto/etcd/rpc.proto)
   //

@@ -369,6 +369,25 @@ absl::StatusOr<kv::Transact> DecodeRequest(v1::TxnRequest request) {
   return Command(request, std::move(transaction));
 }
 
+absl::StatusOr<kv::Transact> DecodeRequest(v1::ApplyRequest request) {
+  absl::StatusOr<kv::Transact> command = Command(request, {});
+  if (command.ok()) {
+    command->invocation = {request.machine(), std::move(*request.mutable_command())};
+  }
+  return command;
+}
+
+absl::StatusOr<Read> DecodeRequest(v1::QueryRequest request) {
+  v1::GetRequest get;
+  get.set_consistency(request.consistency());
+  get.set_max_age_ms(request.max_age_ms());
+  absl::StatusOr<Read> read = DecodeRequest(std::move(get));
+  if (read.ok()) {
+    read->query = {request.machine(), std::move(*request.mutable_query())};
+  }
+  return read;
+}
+
 absl::StatusOr<kv::OpenSession> DecodeRequest(const v1::OpenSessionRequest& request) {
   if (request.time_to_live_ms() <= 0 || request.time_to_live_ms() > kMillisecondsMax) {
     return absl::InvalidArgumentError(absl::StrFormat("time_to_live_ms, %d, is not from 1 to %d",
@@ -478,6 +497,16 @@ void EncodeResponse(const kv::TransactionResult& result, v1::TxnResponse* respon
   for (const kv::OperationResult& one : result.results) {
     std::visit(ResultEncoder{response->add_results()}, one);
   }
+}
+
+void EncodeResponse(const kv::TransactionResult& result, v1::ApplyResponse* response) {
+  response->mutable_header()->set_revision(result.revision.value);
+  response->set_response(std::string(*kv::OutputOf(result)));
+}
+
+void EncodeResponse(const ReadResult& result, v1::QueryResponse* response) {
+  response->mutable_header()->set_revision(result.revision.value);
+  response->set_response(std::string(*kv::OutputOf(result.transaction)));
 }
 
 void EncodeResponse(const kv::SessionOpened& result, v1::OpenSessionResponse* response) {

@@ -33,10 +33,12 @@ absl::StatusOr<kv::Transact> DecodeRequest(v1::DeleteRequest request);
 absl::StatusOr<kv::Transact> DecodeRequest(v1::PutIfAbsentRequest request);
 absl::StatusOr<kv::Transact> DecodeRequest(v1::CompareAndSetRequest request);
 absl::StatusOr<kv::Transact> DecodeRequest(v1::TxnRequest request);
+absl::StatusOr<kv::Transact> DecodeRequest(v1::ApplyRequest request);
 absl::StatusOr<kv::OpenSession> DecodeRequest(const v1::OpenSessionRequest& request);
 absl::StatusOr<kv::CloseSession> DecodeRequest(const v1::CloseSessionRequest& request);
 absl::StatusOr<kv::Compact> DecodeRequest(const v1::AdvanceRevisionRequest& request);
 absl::StatusOr<Read> DecodeRequest(v1::GetRequest request);
+absl::StatusOr<Read> DecodeRequest(v1::QueryRequest request);
 absl::StatusOr<Read> DecodeRequest(const v1::SessionsRequest& request);
 
 // The server's side: a reply as the client gets it. Sets everything but the header's cluster, node
@@ -47,11 +49,13 @@ void EncodeResponse(const kv::TransactionResult& result, v1::DeleteResponse* res
 void EncodeResponse(const kv::TransactionResult& result, v1::PutIfAbsentResponse* response);
 void EncodeResponse(const kv::TransactionResult& result, v1::CompareAndSetResponse* response);
 void EncodeResponse(const kv::TransactionResult& result, v1::TxnResponse* response);
+void EncodeResponse(const kv::TransactionResult& result, v1::ApplyResponse* response);
 void EncodeResponse(const kv::SessionOpened& result, v1::OpenSessionResponse* response);
 void EncodeResponse(const kv::SessionClosed& result, v1::CloseSessionResponse* response);
 void EncodeResponse(const kv::Compacted& result, v1::AdvanceRevisionResponse* response);
 void EncodeResponse(const ReadResult& result, v1::GetResponse* response);
 void EncodeResponse(const ReadResult& result, v1::SessionsResponse* response);
+void EncodeResponse(const ReadResult& result, v1::QueryResponse* response);
 
 // Fills what lockstep::Status knows. Addresses, versions, file sizes and uptime are the driver's.
 void EncodeStatus(const Status& status, v1::StatusResponse* response);

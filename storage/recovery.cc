@@ -32,6 +32,9 @@ bool LogContinuesData(const raft::DurableState& log, const kv::Summary& data) {
 
 // As a replica applies it, but waits for the values.
 absl::Status Apply(const raft::Entry& entry, kv::Machine& machine, StateStore& state) {
+  if (const std::optional<std::string> why = machine.WhyNotAppliable(entry)) {
+    return absl::FailedPreconditionError(*why);
+  }
   kv::Work work(machine.store().history());
   auto task = machine.Apply(entry, /*is_awaited=*/false, /*audit=*/nullptr, work);
   while (!task.is_done()) {
@@ -88,7 +91,8 @@ absl::Status CopyStoredRows(const LastState& old, const kv::Image& beginning, St
 
 }  // namespace
 
-absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& folder) {
+absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& folder,
+                                        const StateMachineType* state_machine) {
   if (!files->state.made()) {
     return absl::FailedPreconditionError(
         absl::StrCat(folder, ": of a node that has never run: there is nothing to recover"));
@@ -115,6 +119,7 @@ absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& fol
   if (!machine) {
     return absl::DataLossError(absl::StrCat(folder, "/state.db: ", problem));
   }
+  machine->Host(state_machine);
   for (const raft::Entry& entry : stored.log.entries) {
     if (entry.index > old.applied) {
       LOCKSTEP_RETURN_IF_ERROR(Apply(entry, *machine, files->state));

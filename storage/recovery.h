@@ -13,6 +13,7 @@
 #include "core/kv/rows.h"
 #include "core/raft/membership.h"
 #include "core/raft/message.h"
+#include "core/state_machine.h"
 #include "core/stored_state.h"
 #include "core/types.h"
 #include "storage/identity.h"
@@ -42,8 +43,10 @@ struct LastState {
 };
 
 // Takes what `files`, those in `folder`, held when they were locked; they must outlive the result. DataLoss, which names the
-// folder, if they do not fit each other; FailedPrecondition if the node has never run.
-absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& folder);
+// folder, if they do not fit each other; FailedPrecondition if the node has never run, or if its log has commands for
+// another state machine than `state_machine`.
+absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& folder,
+                                        const StateMachineType* state_machine = nullptr);
 
 // What a cluster begins with that goes on where `old` has ended, and has one voter: `node`, which
 // is `member`. It is founded anew, with that member's incarnation for its origin. Numbers that the

@@ -4,6 +4,8 @@
 #include <string>
 #include <variant>
 
+#include "core/state_machine.h"
+
 namespace lockstep::kv {
 namespace {
 
@@ -75,6 +77,12 @@ Denial Authorizer::Check(const TransactionView& transaction) const {
 Denial Authorizer::Check(const CommandView& command) const {
   if (std::holds_alternative<LogIn>(command)) return RequireMember();
   if (sender_.is_root && !sender_.has_old_revision) return std::nullopt;
+  if (const InvocationView* const invocation = InvocationOf(command)) {
+    const std::string rows = RowPrefixOf(invocation->machine);
+    const std::string end = RowsEndOf(invocation->machine);
+    const Denial denial = Check(kWrite, rows, end);
+    return denial ? denial : Check(kRead, rows, end);
+  }
   if (const auto* transact = std::get_if<TransactView>(&command)) {
     const Denial denial = transact->session == SessionId() ? Denial() : RequireUser();
     return denial ? denial : Check(transact->transaction);
@@ -104,6 +112,8 @@ Denial Authorizer::Check(const Read& read) const {
   if (sender_.is_root && !sender_.has_old_revision) return std::nullopt;
   if (read.range) return Check(kRead, read.range->keys.key, read.range->keys.end);
   if (read.transaction) return Check(TransactionView(*read.transaction));
+  if (read.query)
+    return Check(kRead, RowPrefixOf(read.query->machine), RowsEndOf(read.query->machine));
   if (read.sessions) return RequireRoot();
   if (read.lease) return read.without_keys ? RequireUser() : Check(kRead, *read.lease);
   if (read.leases) {

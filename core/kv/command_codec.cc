@@ -65,6 +65,7 @@ std::uint32_t VersionOf(const Operation& operation) {
 
 template <class AnyTransact>
 std::uint32_t VersionOfBody(const AnyTransact& transact) {
+  if (transact.invocation.has_value()) return raft::kRulesWithInvocations;
   const auto& transaction = transact.transaction;
   std::uint32_t version = 1;
   for (const auto& condition : transaction.conditions) {
@@ -199,6 +200,13 @@ class CommandWriter {
     WriteMessages(Fields::kConditionsFieldNumber, transaction.conditions);
     WriteMessages(Fields::kThenFieldNumber, transaction.then);
     WriteMessages(Fields::kOtherwiseFieldNumber, transaction.otherwise);
+    if (transact.invocation.has_value())
+      WriteMessage(Fields::kInvocationFieldNumber, *transact.invocation);
+  }
+
+  void Write(const Invocation& invocation) {
+    out_.Bytes(format::Invocation::kMachineFieldNumber, invocation.machine)
+        .Bytes(format::Invocation::kInputFieldNumber, invocation.input);
   }
 
   void Write(const Condition& condition) {
@@ -419,11 +427,20 @@ bool ReadNested(CanonicalReader in, TransactionView& transaction, int depth) {
          in.Done();
 }
 
+bool Read(CanonicalReader in, InvocationView& invocation) {
+  invocation.machine = in.Bytes(format::Invocation::kMachineFieldNumber);
+  invocation.input = in.Bytes(format::Invocation::kInputFieldNumber);
+  return in.Done();
+}
+
 bool Read(CanonicalReader in, TransactView& transact) {
   using Fields = format::Transact;
   transact.session = SessionId{in.Number(Fields::kSessionFieldNumber)};
   transact.sequence = in.Number(Fields::kSequenceFieldNumber);
   transact.acknowledged = in.Number(Fields::kAcknowledgedFieldNumber);
+  if (const auto invocation = in.Present(Fields::kInvocationFieldNumber)) {
+    return Read(CanonicalReader(*invocation), transact.invocation.emplace()) && in.Done();
+  }
   TransactionView& transaction = transact.transaction;
   return ReadConditions(in, Fields::kConditionsFieldNumber, transaction) &&
          ReadOperations(in, Fields::kThenFieldNumber, transaction.then, transaction, 0) &&
@@ -588,8 +605,13 @@ Command ToCommand(const CommandView& view) {
   return std::visit(
       [](const auto& body) -> Command {
         if constexpr (std::is_same_v<std::decay_t<decltype(body)>, TransactView>) {
-          return Transact{body.session, body.sequence, body.acknowledged,
-                          ToTransaction(body.transaction)};
+          Transact transact{body.session, body.sequence, body.acknowledged,
+                            ToTransaction(body.transaction)};
+          if (body.invocation.has_value()) {
+            transact.invocation = {std::string(body.invocation->machine),
+                                   std::string(body.invocation->input)};
+          }
+          return transact;
         } else {
           return body;
         }
@@ -685,11 +707,23 @@ bool CanWrite(const TransactionView& transaction) {
          std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), writes);
 }
 
+bool CanWrite(const TransactView& command) {
+  return command.invocation.has_value() || CanWrite(command.transaction);
+}
+
+const InvocationView* InvocationOf(const CommandView& command) {
+  const auto* transact = std::get_if<TransactView>(&command);
+  return transact != nullptr && transact->invocation.has_value() ? &*transact->invocation : nullptr;
+}
+
 CommandView ViewOf(const Command& command) {
   return std::visit(
       [](const auto& body) -> CommandView {
         if constexpr (std::is_same_v<std::decay_t<decltype(body)>, Transact>) {
-          return TransactView{body.session, body.sequence, body.acknowledged, body.transaction};
+          TransactView view{body.session, body.sequence, body.acknowledged, body.transaction};
+          if (body.invocation.has_value())
+            view.invocation = {body.invocation->machine, body.invocation->input};
+          return view;
         } else {
           return body;
         }
@@ -700,7 +734,7 @@ CommandView ViewOf(const Command& command) {
 bool AddsData(const CommandView& command) {
   const auto* transact = std::get_if<TransactView>(&command);
   return std::holds_alternative<GrantLease>(command) ||
-         (transact != nullptr && Puts(transact->transaction));
+         (transact != nullptr && (transact->invocation.has_value() || Puts(transact->transaction)));
 }
 
 }  // namespace lockstep::kv

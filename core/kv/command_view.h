@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string_view>
 #include <variant>
 #include <vector>
@@ -57,11 +58,17 @@ struct TransactionView {
   const Bytes* source = nullptr;
 };
 
+struct InvocationView {
+  std::string_view machine;
+  std::string_view input;
+};
+
 struct TransactView {
   SessionId session;
   std::uint64_t sequence = 0;
   std::uint64_t acknowledged = 0;
   TransactionView transaction;
+  std::optional<InvocationView> invocation = {};
 };
 
 using CommandView = std::variant<OpenSession, TransactView, CloseSession, Compact, GrantLease,
@@ -75,6 +82,10 @@ std::uint32_t VersionOf(const CommandView& command);
 // Whether executing it can change a key, whatever its conditions say. What cannot may be executed
 // again without harm.
 bool CanWrite(const TransactionView& transaction);
+bool CanWrite(const TransactView& command);
+
+// Null unless it is a command for a state machine.
+const InvocationView* InvocationOf(const CommandView& command);
 
 // The same command, which must outlive the view.
 CommandView ViewOf(const Command& command);

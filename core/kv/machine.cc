@@ -6,11 +6,13 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/escaping.h"
 #include "core/assert.h"
 #include "core/kv/audit.h"
 #include "core/kv/command_view.h"
 #include "core/kv/digest.h"
 #include "core/kv/needed_values.h"
+#include "core/kv/requests.h"
 #include "core/kv/tables.h"
 
 namespace lockstep::kv {
@@ -108,6 +110,15 @@ const CommandView* Machine::CommandOf(const raft::Entry& entry) {
   return expected.is_read ? &expected.command : nullptr;
 }
 
+std::optional<std::string> Machine::WhyNotAppliable(const raft::Entry& entry) {
+  const CommandView* const command = CommandOf(entry);
+  const InvocationView* const invocation = command == nullptr ? nullptr : InvocationOf(*command);
+  if (invocation == nullptr || hosted_.Is(invocation->machine)) return std::nullopt;
+  return "log entry " + std::to_string(entry.index.value) + " is a command for state machine \"" +
+         absl::CEscape(std::string(invocation->machine)) +
+         "\", which this program does not have: use the program that was built with it";
+}
+
 void Machine::PrefetchValues(const CommandView& command, bool is_awaited, Work& work) const {
   if (const auto* transact = std::get_if<TransactView>(&command)) {
     kv::PrefetchValues(store_, transact->transaction, is_awaited || Remembers(*transact), work);
@@ -132,8 +143,8 @@ bool Machine::MayPause(const CommandView* command, ClusterTime time) const {
   const auto* transact = std::get_if<TransactView>(command);
   if (transact == nullptr) return std::holds_alternative<RevokeLease>(*command);
   const TransactionView& transaction = transact->transaction;
-  return !transaction.is_plain || transaction.then.size() > 1 || transaction.otherwise.size() > 1 ||
-         !cache().has_all() ||
+  return transact->invocation.has_value() || !transaction.is_plain || transaction.then.size() > 1 ||
+         transaction.otherwise.size() > 1 || !cache().has_all() ||
          std::any_of(transaction.conditions.begin(), transaction.conditions.end(),
                      [](const ConditionView& condition) { return !condition.end.empty(); });
 }
@@ -232,8 +243,8 @@ std::optional<CommandError> Machine::Refuses(const CommandView& command,
       return CommandError::kUnknownSession;
   }
   if (auth_.HasAlarm(Alarm::Type::kCorrupt) &&
-      ((transact != nullptr && CanWrite(transact->transaction)) ||
-       std::holds_alternative<Compact>(command) || std::holds_alternative<GrantLease>(command) ||
+      ((transact != nullptr && CanWrite(*transact)) || std::holds_alternative<Compact>(command) ||
+       std::holds_alternative<GrantLease>(command) ||
        std::holds_alternative<RevokeLease>(command))) {
     return CommandError::kCorruptAlarm;
   }
@@ -309,7 +320,7 @@ Image Machine::ToImage(std::uint64_t after) const {
 Task<CommandResult> Machine::Execute(const CommandView& command, const Credentials& credentials,
                                      std::string_view user, bool is_awaited, Work& work) {
   if (const auto* transact = std::get_if<TransactView>(&command)) {
-    return Execute(*transact, is_awaited, work);
+    return transact->invocation ? Invoke(*transact, work) : Execute(*transact, is_awaited, work);
   }
   if (const auto* open = std::get_if<OpenSession>(&command)) return Execute(*open, user);
   if (const auto* close = std::get_if<CloseSession>(&command)) return Execute(*close);
@@ -354,8 +365,7 @@ CommandResult Machine::Execute(const CloseSession& command) {
 
 // What writes nothing may be executed again: nobody needs to remember what it has read.
 bool Machine::Remembers(const TransactView& command) const {
-  return command.session != SessionId() &&
-         (rules() < raft::kRulesWithOwners || CanWrite(command.transaction));
+  return command.session != SessionId() && (rules() < raft::kRulesWithOwners || CanWrite(command));
 }
 
 Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaited, Work& work) {
@@ -365,6 +375,8 @@ Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaite
         sessions_.Admit(command.session, command.sequence, command.acknowledged, remembered, time_);
     if (answer.has_value()) co_return *std::move(answer);
   }
+  // Only a leader without the state machine accepts such a transaction.
+  if (hosted_.IsWrittenBy(command.transaction)) hosted_.Discard();
   const Store::Mode mode{.may_refuse = rules() >= raft::kRulesWithOwners,
                          .wants_results = is_awaited || remembered};
   TransactionResult result;
@@ -372,6 +384,24 @@ Task<CommandResult> Machine::Execute(const TransactView& command, bool is_awaite
       co_await store_.Execute(command.transaction, mode, work, &result);
   if (error.has_value()) co_return *error;
   if (remembered) sessions_.Save(command.session, command.sequence, result);
+  co_return std::move(result);
+}
+
+Task<CommandResult> Machine::Invoke(const TransactView& command, Work& work) {
+  CORE_ASSERT(hosted_.Is(command.invocation->machine));
+  const bool remembered = Remembers(command);
+  if (remembered) {
+    std::optional<CommandResult> answer =
+        sessions_.Admit(command.session, command.sequence, command.acknowledged, remembered, time_);
+    if (answer.has_value()) co_return *std::move(answer);
+  }
+  TransactionResult result = co_await hosted_.Apply(command.invocation->input, store_, work);
+  if (remembered) {
+    // The text of an exception may differ between builds, so it must not become part of the state.
+    TransactionResult saved = result.succeeded ? result : InvocationResult(false, "");
+    saved.revision = result.revision;
+    sessions_.Save(command.session, command.sequence, saved);
+  }
   co_return std::move(result);
 }
 

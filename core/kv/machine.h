@@ -17,6 +17,7 @@
 #include "core/kv/authorize.h"
 #include "core/kv/bounds.h"
 #include "core/kv/command_view.h"
+#include "core/kv/hosted_machine.h"
 #include "core/kv/rows.h"
 #include "core/kv/sessions.h"
 #include "core/kv/store.h"
@@ -50,12 +51,18 @@ class Machine {
     store_.SetSegmentBytes(segment_bytes);
   }
 
+  // The user's state machine, or null. It must outlive this.
+  void Host(const StateMachineType* type) { hosted_.SetType(type); }
+  const HostedMachine& hosted() const { return hosted_; }
+  // Why this program cannot apply the entry, which is to be applied next; nullopt if it can.
+  std::optional<std::string> WhyNotAppliable(const raft::Entry& entry);
+
   // Ends the sessions and leases whose time has come, applies one entry, and returns what its proposer is to
   // be told (nullopt for a no-op). A command that cannot be decoded passes like a no-op and is
   // answered with kUndecodable: identically on every replica. Nobody may look at the results of a
   // transaction unless `is_awaited`: they cost time. What it changes is appended to `audit`, if given.
   // REQUIRES: entry.index follows summary().applied_index; term and time do not decrease; the
-  // payload of a membership entry can be decoded.
+  // payload of a membership entry can be decoded; WhyNotAppliable() is nullopt.
   // While it is paused, is_applying(): no other entry may be applied or expected, and the machine must not move.
   Task<std::optional<CommandResult>> Apply(const raft::Entry& entry, bool is_awaited,
                                            std::vector<AuditRecord>* audit, Work& work);
@@ -141,6 +148,7 @@ class Machine {
   CommandResult Execute(const OpenSession& command, std::string_view user);
   CommandResult Execute(const CloseSession& command);
   Task<CommandResult> Execute(const TransactView& command, bool is_awaited, Work& work);
+  Task<CommandResult> Invoke(const TransactView& command, Work& work);
   Task<CommandResult> Execute(const CommandView& command, const Credentials& credentials,
                               std::string_view user, bool is_awaited, Work& work);
   void ApplyMembership(Index index, const Bytes& payload);
@@ -168,6 +176,7 @@ class Machine {
   raft::MembershipAt membership_;
   std::uint64_t membership_digest_ = 0;
   Store store_;
+  HostedMachine hosted_;
   Sessions sessions_;
   Auth auth_;
 };

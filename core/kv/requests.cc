@@ -60,4 +60,22 @@ bool CanWrite(const Transaction& transaction) {
          std::any_of(transaction.otherwise.begin(), transaction.otherwise.end(), writes);
 }
 
+bool CanWrite(const Transact& command) {
+  return command.invocation.has_value() || CanWrite(command.transaction);
+}
+
+TransactionResult InvocationResult(bool succeeded, std::string output) {
+  TransactionResult result;
+  result.succeeded = succeeded;
+  result.results.emplace_back(GetResult{KeyValue{.key = {}, .value = std::move(output)}});
+  return result;
+}
+
+const Bytes* OutputOf(const TransactionResult& result) {
+  const auto* get =
+      result.results.size() == 1 ? std::get_if<GetResult>(&result.results.front()) : nullptr;
+  return get != nullptr && get->found.has_value() && get->found->key.empty() ? &get->found->value
+                                                                             : nullptr;
+}
+
 }  // namespace lockstep::kv

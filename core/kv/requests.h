@@ -28,6 +28,13 @@ void FitFirstRelease(Transaction& transaction);
 // Whether executing it can change a key, whatever its conditions say. What cannot may be executed
 // again without harm.
 bool CanWrite(const Transaction& transaction);
+bool CanWrite(const Transact& command);
+
+// The result of an Invocation, in a form that sessions store already: a get of the empty key, which no transaction
+// has. `output` is the state machine's response or, if it has failed, the reason.
+TransactionResult InvocationResult(bool succeeded, std::string output);
+// Null for any other result.
+const Bytes* OutputOf(const TransactionResult& result);
 
 }  // namespace lockstep::kv
 

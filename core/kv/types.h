@@ -182,12 +182,21 @@ struct CloseSession {
   friend bool operator==(const CloseSession&, const CloseSession&) = default;
 };
 
+// A command or a query for a state machine of the user's (core/state_machine.h).
+struct Invocation {
+  std::string machine;  // its name
+  std::string input;
+  friend bool operator==(const Invocation&, const Invocation&) = default;
+};
+
 // A transaction within a session, or outside any (session 0), where a retry may execute again.
 struct Transact {
   SessionId session;
   std::uint64_t sequence = 0;      // unique in the session; the first is 1
   std::uint64_t acknowledged = 0;  // the client has the replies of all sequences up to this one
   Transaction transaction;
+  // In place of the transaction, which is empty then. Its result: InvocationResult() in core/kv/requests.h.
+  std::optional<Invocation> invocation = {};
   friend bool operator==(const Transact&, const Transact&) = default;
 };
 

@@ -65,6 +65,8 @@ inline constexpr std::uint32_t kRulesWithCompressedSnapshots = 5;
 inline constexpr std::uint32_t kRulesWithSelectedSize = 5;
 // Commands carry credentials, and the state has users, roles, tokens and alarms.
 inline constexpr std::uint32_t kRulesWithAuth = 5;
+// Commands for a state machine of the user's.
+inline constexpr std::uint32_t kRulesWithInvocations = 5;
 
 // Bounds of what a membership may hold; larger ones are refused where they enter.
 inline constexpr std::size_t kMembersMax = 64;

@@ -57,7 +57,7 @@ class Replica::Impl {
         watches_(config.watch_progress_interval, config.watch_limits,
                  {config.slice_units, config.load_bytes}, &loads_),
         replay_(replay) {
-    machine_.Configure(config.bounds, config.segment_bytes);
+    ConfigureMachine();
     // Nobody waits for a replica that has not started.
     do {
       applier_.slice().Renew();
@@ -267,7 +267,8 @@ class Replica::Impl {
   struct Marks {
     static Marks Of(const kv::Machine& machine) {
       const kv::History& history = machine.store().history();
-      return {history.compacted(), history.erased_bytes(), machine.store().kept_value_bytes(),
+      return {history.compacted(), history.erased_bytes(),
+              machine.store().kept_value_bytes() + machine.hosted().saved_bytes(),
               machine.auth().state()};
     }
     Revision compacted;
@@ -275,6 +276,11 @@ class Replica::Impl {
     std::uint64_t kept_value_bytes = 0;
     kv::AuthRow auth;
   };
+
+  void ConfigureMachine() {
+    machine_.Configure(config_.bounds, config_.segment_bytes);
+    machine_.Host(config_.state_machine);
+  }
 
   Index applied() const { return machine_.applied_index(); }
   // No request can start to wait for this entry or an earlier one: its results are built only if one did at its start.
@@ -326,6 +332,9 @@ class Replica::Impl {
   std::variant<raft::LogPosition, Refusal> Propose(const kv::Command& command,
                                                    const kv::Credentials& credentials, Instant now);
   Refusal NotLeader() const;
+  // Why the state machine that this node has, or lacks, rules out the request; empty if it does not.
+  std::string ConflictWithMachine(const kv::Invocation& invocation) const;
+  std::string ConflictWithMachine(const kv::Transact& command) const;
   // A command that has come to another member.
   void ProposeFor(NodeId from, Term term, const raft::Forward& forward, Instant now);
   // What was to be passed on, and is this node's to propose now that it leads.
@@ -339,7 +348,7 @@ class Replica::Impl {
   void Apply();
   // `awaited` is Watches::AwaitedRevision().
   bool MayApply(std::optional<Revision> awaited) const;
-  // Whether no watch and no read needs what the entry would remove.
+  // Whether this program can apply the entry, and no watch and no read needs what it would remove.
   bool MayStart(const raft::Entry& entry);
   // Whether applying would go on in the next slice without another input.
   bool CanApply();
@@ -394,6 +403,7 @@ class Replica::Impl {
   Replay replay_;
   HeldCommands held_;
 
+  std::optional<std::string> cannot_apply_;
   std::optional<std::string> diverged_;  // why nothing here can be trusted
   bool told_divergence_ = false;
 

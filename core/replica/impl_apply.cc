@@ -107,6 +107,11 @@ bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
 }
 
 bool Replica::Impl::MayStart(const raft::Entry& entry) {
+  // To skip it would be to diverge from the other members.
+  if (std::optional<std::string> why = machine_.WhyNotAppliable(entry)) {
+    cannot_apply_ = std::move(why);
+    return false;
+  }
   if (watches_.size() == 0 && !reads_.has_running()) {
     return true;
   }
@@ -180,7 +185,7 @@ void Replica::Impl::Installed(kv::Machine machine, Instant now) {
   applier_.Abandon();
   reads_.Overtake({kv::kUnlimited}, requests_);
   machine_ = std::move(machine);
-  machine_.Configure(config_.bounds, config_.segment_bytes);
+  ConfigureMachine();
   watches_.Installed(machine_);
   digests_.SnapshotApplied();
   checkpoints_.Installed(applied());

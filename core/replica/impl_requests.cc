@@ -60,7 +60,11 @@ kv::Command TakeCommand(Request& request) {
 void Replica::Impl::Submit(Request request, Instant now) {
   CORE_ASSERT(!requests_.Holds(request.id));
   node_.TimeIs(now);
-  if (std::string problem = Problem(request, config_.limits); !problem.empty()) {
+  std::string problem = Problem(request, config_.limits);
+  if (const auto* read = std::get_if<Read>(&request.body); read && read->query && problem.empty()) {
+    problem = ConflictWithMachine(*read->query);
+  }
+  if (!problem.empty()) {
     requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(problem));
   } else if (requests_.size() >= config_.limits.pending_requests_max) {
     requests_.Refuse(request.id, RefusalKind::kOverloaded,
@@ -173,6 +177,10 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
                                 : proposed_.Find(*transact, credentials, node_.log(), begun())) {
     return *position;
   }
+  if (std::string conflict = transact == nullptr ? "" : ConflictWithMachine(*transact);
+      !conflict.empty()) {
+    return refuse(RefusalKind::kInvalid, std::move(conflict));
+  }
   if (node_.LacksSpace() && kv::AddsData(kv::ViewOf(command))) {
     return refuse(RefusalKind::kNoSpace,
                   "no space for more data: only deletes and reads are served");
@@ -217,6 +225,25 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
     proposed_.Add(*transact, credentials, position);
   }
   return position;
+}
+
+std::string Replica::Impl::ConflictWithMachine(const kv::Invocation& invocation) const {
+  if (machine_.hosted().Is(invocation.machine)) {
+    return {};
+  }
+  return "this cluster does not run state machine \"" + invocation.machine + "\": it runs " +
+         (config_.state_machine == nullptr ? "none" : "\"" + config_.state_machine->name + "\"");
+}
+
+std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) const {
+  if (command.invocation.has_value()) {
+    return ConflictWithMachine(*command.invocation);
+  }
+  if (config_.state_machine == nullptr || !machine_.hosted().IsWrittenBy(command.transaction)) {
+    return {};
+  }
+  return "the keys with the prefix " + machine_.hosted().rows().key +
+         " are the rows of a state machine: only its commands can change them";
 }
 
 Refusal Replica::Impl::NotLeader() const {

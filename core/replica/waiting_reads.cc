@@ -54,7 +54,8 @@ Revision OldestNeeded(const kv::TransactionView& transaction, Revision oldest) {
 
 // The oldest revision that the read needs. Nullopt if it needs the machine as it is now.
 std::optional<Revision> OldestNeeded(const Read& read, const kv::Machine& machine) {
-  if (read.sessions || read.leases || read.lease || !machine.store().history().keeps_history()) {
+  if (read.sessions || read.leases || read.lease || read.query ||
+      !machine.store().history().keeps_history()) {
     return std::nullopt;
   }
   const Revision oldest =
@@ -86,6 +87,9 @@ kv::Task<std::optional<kv::CommandError>> Carry(const Read& read, const kv::Mach
   } else if (read.transaction) {
     const kv::TransactionView transaction(*read.transaction);
     error = co_await store.Read(transaction, work, &result->transaction);
+  } else if (read.query) {
+    kv::TransactionResult queried = co_await machine.hosted().Query(read.query->input, store, work);
+    result->transaction = std::move(queried);
   } else if (read.sessions) {
     result->sessions = machine.ListSessions();
     work.Spend(result->sessions.size());

@@ -113,6 +113,16 @@ ConditionalReply DecodeConditional(const Response& response) {
           DecodeOptional(response.has_current(), response.current())};
 }
 
+template <class Response>
+MachineReply DecodeMachineReply(const Response& response) {
+  return {{response.header().revision()}, response.response()};
+}
+
+// It would be sent as none.
+bool HasTinyAge(const ReadOptions& read) {
+  return read.max_age != Duration() && read.max_age < Milliseconds(1);
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Client>> Client::Create(
@@ -148,8 +158,8 @@ Outcome<GetReply> Client::Get(const std::string& key, CallOptions options, ReadO
 
 Outcome<GetReply> Client::Get(const std::vector<std::string>& keys, CallOptions options,
                               ReadOptions read) {
-  if (read.max_age != Duration() && read.max_age < Milliseconds(1)) {
-    return NotDone{ErrorKind::kInvalid, "max_age is below 1 ms"};  // it would be sent as none
+  if (HasTinyAge(read)) {
+    return NotDone{ErrorKind::kInvalid, "max_age is below 1 ms"};
   }
   const v1::GetRequest request =
       EncodeRead({.keys = keys, .consistency = read.consistency, .max_age = read.max_age});
@@ -233,6 +243,33 @@ Outcome<kv::TransactionResult> Client::Transact(const kv::Transaction& transacti
     return Unknown{ErrorKind::kUnknown, std::string(result.status().message())};
   }
   return *std::move(result);
+}
+
+Outcome<MachineReply> Client::Apply(const std::string& machine, const std::string& command,
+                                    CallOptions options) {
+  v1::ApplyRequest request;
+  request.set_machine(machine);
+  request.set_command(command);
+  const auto outcome = Write<v1::ApplyResponse>(*caller_, *writer_, "/lockstep.v1.Kv/Apply",
+                                                std::move(request), options);
+  return Mapped<MachineReply>(outcome, DecodeMachineReply<v1::ApplyResponse>);
+}
+
+Outcome<MachineReply> Client::Query(const std::string& machine, const std::string& query,
+                                    CallOptions options, ReadOptions read) {
+  if (HasTinyAge(read)) {
+    return NotDone{ErrorKind::kInvalid, "max_age is below 1 ms"};
+  }
+  const v1::GetRequest get =
+      EncodeRead({.keys = {}, .consistency = read.consistency, .max_age = read.max_age});
+  v1::QueryRequest request;
+  request.set_machine(machine);
+  request.set_query(query);
+  request.set_consistency(get.consistency());
+  request.set_max_age_ms(get.max_age_ms());
+  const auto outcome = Ask<v1::QueryResponse>(
+      *caller_, {"/lockstep.v1.Kv/Query", Repeated::kHasNoEffect}, request, options);
+  return Mapped<MachineReply>(outcome, DecodeMachineReply<v1::QueryResponse>);
 }
 
 Outcome<Revision> Client::AdvanceRevision(Revision at_least, CallOptions options) {

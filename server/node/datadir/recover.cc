@@ -220,8 +220,9 @@ absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(files, options));
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles databases, LockOld(files, options, identity));
-  LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
-                            storage::ReadLastState(&databases, options.data_dir.string()));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const storage::LastState old,
+      storage::ReadLastState(&databases, options.data_dir.string(), options.state_machine));
   plan.node = identity.node;
   plan.had_joined = HadJoined(files, options.data_dir);
   plan.members = old.members;
@@ -256,8 +257,9 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   LOCKSTEP_ASSIGN_OR_RETURN(
       storage::NodeFiles databases,
       LockAndRecallLog(files, directory, {}, [&] { return LockOld(files, options, identity); }));
-  LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
-                            storage::ReadLastState(&databases, directory.string()));
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      const storage::LastState old,
+      storage::ReadLastState(&databases, directory.string(), options.state_machine));
   // What an interrupted run has left goes first: the disk may need its space.
   const fs::path fresh = directory / kNewDirectory;
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, fresh));

@@ -20,6 +20,7 @@
 #include "core/kv/types.h"
 #include "core/raft/membership.h"
 #include "core/raft/message.h"
+#include "core/state_machine.h"
 #include "core/types.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/host.h"
@@ -38,6 +39,7 @@ struct RecoverOptions {
   std::string client_address;
   // Told what comes next, for people.
   std::function<void(const std::string& doing)> progress = nullptr;
+  const StateMachineType* state_machine = nullptr;  // applies its commands in the log
 };
 
 // What the directory holds, looked at without a change.

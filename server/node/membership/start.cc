@@ -91,6 +91,7 @@ absl::Status ForceNewCluster(const Host& host, const Settings& settings, EventLo
   }
   RecoverOptions options;
   options.data_dir = directory;
+  options.state_machine = settings.core.state_machine;
   options.new_cluster_name = absl::StrCat("forced-", DrawIncarnation(host.environment).value);
   options.peer_address = settings.advertised_peer_address().ToString();
   options.client_address = ToText(Contact{settings.etcd->name, settings.etcd->client_urls});

@@ -7,8 +7,10 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
+#include "core/kv/requests.h"
 #include "net/error.h"
 #include "net/kv_codec.h"
 #include "server/node/native/call.h"
@@ -30,6 +32,10 @@ bool IsOnly(const kv::TransactionResult& result) {
 // False for the saved result of another method, which a client gets that reuses a sequence number.
 template <class Response>
 bool Fits(const kv::TransactionResult& result) {
+  constexpr bool kIsApply = std::is_same_v<Response, v1::ApplyResponse>;
+  if (const bool is_of_machine = kv::OutputOf(result) != nullptr; is_of_machine || kIsApply) {
+    return is_of_machine && kIsApply;
+  }
   if constexpr (std::is_same_v<Response, v1::TxnResponse>) {
     return std::all_of(result.results.begin(), result.results.end(),
                        [](const kv::OperationResult& one) {
@@ -44,6 +50,20 @@ bool Fits(const kv::TransactionResult& result) {
   } else {
     return result.succeeded ? IsOnly<kv::PutResult>(result) : IsOnly<kv::GetResult>(result);
   }
+}
+
+// For a command or a query at which the state machine has thrown an exception.
+std::optional<net::Error> FailureOf(const kv::TransactionResult& result) {
+  const Bytes* const reason = result.succeeded ? nullptr : kv::OutputOf(result);
+  if (reason == nullptr) {
+    return std::nullopt;
+  }
+  return net::InvalidError(absl::StrCat("the state machine rejected the request",
+                                        reason->empty() ? "" : ": ",
+                                        absl::CEscape(std::string(*reason))));
+}
+std::optional<net::Error> FailureOf(const ReadResult& result) {
+  return FailureOf(result.transaction);
 }
 
 template <class Request>
@@ -93,6 +113,12 @@ class KvCall final : public NodeCall {
     if constexpr (std::is_same_v<Result, kv::TransactionResult>) {
       if (!Fits<Response>(result)) {
         Fail(SequenceReusedError());
+        return;
+      }
+    }
+    if constexpr (requires { FailureOf(result); }) {
+      if (const std::optional<net::Error> failure = FailureOf(result)) {
+        Fail(*failure);
         return;
       }
     }
@@ -166,6 +192,8 @@ void KvService::AddTo(rpc::Methods* methods) {
       "AdvanceRevision", Method::kCompact, methods);
   Add<ReadResult, v1::SessionsRequest, v1::SessionsResponse>("Sessions", Method::kSessions,
                                                              methods);
+  Add<TransactionResult, v1::ApplyRequest, v1::ApplyResponse>("Apply", Method::kApply, methods);
+  Add<ReadResult, v1::QueryRequest, v1::QueryResponse>("Query", Method::kQuery, methods);
 }
 
 void KvService::HandOn() {

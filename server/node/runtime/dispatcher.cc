@@ -19,8 +19,10 @@ namespace {
 std::size_t PayloadBytes(const RequestBody& request) {
   std::size_t bytes = 0;
   if (const auto* transact = std::get_if<kv::Transact>(&request)) {
-    bytes = kv::PayloadOf(transact->transaction);
+    bytes = transact->invocation ? transact->invocation->input.size()
+                                 : kv::PayloadOf(transact->transaction);
   } else if (const auto* read = std::get_if<Read>(&request)) {
+    bytes = read->query ? read->query->input.size() : 0;
     for (const std::string& key : read->keys) {
       bytes += key.size();
     }

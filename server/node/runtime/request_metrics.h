@@ -40,6 +40,8 @@ enum class Method : std::uint8_t {
   kAuthenticate,
   kAuth,  // the other methods of that service
   kAlarm,
+  kApply,
+  kQuery,
 };
 
 // Thread-safe. Does not block.

@@ -84,8 +84,9 @@ RequestScheduler::Cost RequestScheduler::CostOf(const ClientRequest& request,
   // With an allowance for the command's encoding and credentials.
   Cost cost{.log_bytes = request.bytes + request.bytes / 16 + 256};
   const auto* transact = std::get_if<kv::Transact>(&request.body);
-  const Returns returns =
-      transact == nullptr ? Returns::kNothing : ReturnsOf(transact->transaction);
+  const Returns returns = transact == nullptr    ? Returns::kNothing
+                          : transact->invocation ? Returns::kFewValues
+                                                 : ReturnsOf(transact->transaction);
   if (returns == Returns::kRange) {
     cost.response_bytes = lane_bytes_max() / 2 + 1;  // one at a time
   } else if (returns == Returns::kFewValues) {

@@ -301,7 +301,9 @@ void Driver::CarryOut(Effects effects) {
     state_writes_under_way_ += std::holds_alternative<StateWrite>(job) ? 1 : 0;
     state_queue_.Put(std::move(job));
   }
-  if (effects.has_lost_value) {
+  if (effects.cannot_apply) {
+    Fail(absl::UnimplementedError(*effects.cannot_apply));
+  } else if (effects.has_lost_value) {
     Fail(storage::LostValueError());
   } else if (!effects.values_wanted.empty()) {
     QueueLoads(std::move(effects.values_wanted));

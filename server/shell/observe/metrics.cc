@@ -27,14 +27,15 @@ using prometheus::MetricFamily;
 using prometheus::MetricType;
 using Labels = Scrape::Labels;
 
-constexpr std::array<const char*, 28> kMethods = {
+constexpr std::array<const char*, 30> kMethods = {
     "Put",           "Get",          "Delete",       "PutIfAbsent",
     "CompareAndSet", "Txn",          "OpenSession",  "Status",
     "Members",       "JoinCluster",  "LeaveCluster", "Promote",
     "Demote",        "Replace",      "UpdateMember", "TransferLeadership",
     "CloseSession",  "Sessions",     "Range",        "DeleteRange",
     "Compact",       "LeaseGrant",   "LeaseRevoke",  "LeaseTimeToLive",
-    "Leases",        "Authenticate", "Auth",         "Alarm"};
+    "Leases",        "Authenticate", "Auth",         "Alarm",
+    "Apply",         "Query"};
 
 // In the order of ReadPath.
 constexpr std::array<const char*, 4> kReadPaths = {"quorum", "forwarded", "lease", "local"};

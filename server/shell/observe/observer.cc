@@ -139,6 +139,13 @@ void NodeObserver::OnPartRead(Duration took, std::size_t bytes) {
 }
 
 void NodeObserver::OnDiskFailure(const absl::Status& status) {
+  if (absl::IsUnimplemented(status)) {  // Effects::cannot_apply
+    log_->Write(LogLevel::kError, "cannot-apply",
+                {Field("error", std::string(status.message())),
+                 Field("consequence", "the node stops: its files are intact")});
+    on_disk_failure_(false);
+    return;
+  }
   log_->Write(
       LogLevel::kError, "disk-failed",
       {Field("error", std::string(status.message())),
