@@ -80,6 +80,10 @@ endif
 
 # The layers, lowest first. `core` and `sim` build without gRPC.
 with_grpc = get_option('grpc')
+is_subproject = meson.is_subproject()
+# Beside the client. A subproject has no programs, and needs only the packages of the libraries that it asks for.
+libraries = is_subproject ? get_option('libraries') : ['sim', 'node']
+pkgconfig = import('pkgconfig')
 subdir('core')
 subdir('net')
 if with_grpc
@@ -88,22 +92,27 @@ if with_grpc
     'net/client/watcher.h', 'net/environment.h', 'net/transport.h',
     'net/error.h', 'net/srv.h', 'net/tls.h', 'core/assert.h', 'core/bytes.h',
     'core/disk_space.h', 'core/random.h', 'core/replica.h', 'core/request.h', 'core/request_limits.h',
-    'core/sizes.h', 'core/stored_state.h', 'core/types.h', 'core/watch.h',
+    'core/sizes.h', 'core/state_machine.h', 'core/stored_state.h', 'core/types.h', 'core/watch.h',
     'core/kv/auth_types.h', 'core/kv/bounds.h',
     'core/kv/codec.h', 'core/kv/rows.h', 'core/kv/types.h', 'core/raft/config.h', 'core/raft/event.h',
     'core/raft/membership.h', 'core/raft/membership_change.h', 'core/raft/membership_claims.h',
     'core/raft/message.h', 'core/raft/quorum.h', subdir : 'lockstep', preserve_path : true)
   meson.override_dependency('lockstep', net_dep)
 endif
-if meson.is_subproject()
-  subdir_done()  # who takes Lockstep as a library needs no programs
+if libraries.length() == 0
+  subdir_done()
 endif
 sqlite_dep = dependency('sqlite3')
 deflate_dep = dependency('libdeflate')
 zstd_dep = dependency('libzstd')
 subdir('storage')
 subdir('server')
-subdir('sim')
+if 'sim' in libraries
+  subdir('sim')
+endif
+if is_subproject
+  subdir_done()
+endif
 subdir('server/packaging')
 if get_option('tests')
   subdir('tests')

@@ -98,7 +98,7 @@ if with_grpc
   client_lib = static_library('lockstep', install : true,
     link_whole : [net_lib, net_client_lib, net_api_lib, net_proto_lib, etcd_proto_lib, net_threads_lib, net_codec_lib,
       peer_proto_lib, core_lib, core_proto_lib])
-  import('pkgconfig').generate(name : 'lockstep', filebase : 'lockstep', subdirs : 'lockstep',
+  pkgconfig.generate(name : 'lockstep', filebase : 'lockstep', subdirs : 'lockstep',
     description : 'client of a replicated, linearizable key-value store',
     libraries : [client_lib, grpcpp_dep, protobuf_dep, cares_dep, openssl_dep, absl_dep])
 endif

@@ -2,24 +2,24 @@
 
 # The real file system, for nodes and for tools.
 system_host_deps = [net_threads_dep, sqlite_dep, absl_dep]
-system_host_dep = declare_dependency(dependencies : system_host_deps,
-  link_with : static_library('system_host', files('os/memory_limit.cc', 'os/system_host.cc', 'os/write_back.cc'),
-    include_directories : root_inc, dependencies : system_host_deps))
+system_host_lib = static_library('system_host', files('os/memory_limit.cc', 'os/system_host.cc', 'os/write_back.cc'),
+  include_directories : root_inc, dependencies : system_host_deps)
+system_host_dep = declare_dependency(link_with : system_host_lib, dependencies : system_host_deps)
 
 # The threads that run a replica. Also built with -Dgrpc=false, for ThreadSanitizer.
 server_driver_deps = [node_runtime_dep, system_host_dep]
-server_driver_dep = declare_dependency(dependencies : server_driver_deps,
-  link_with : static_library('server_driver', files('driver/driver.cc', 'os/sqlite_disk.cc'),
-    include_directories : root_inc, dependencies : server_driver_deps))
+server_driver_lib = static_library('server_driver', files('driver/driver.cc', 'os/sqlite_disk.cc'),
+  include_directories : root_inc, dependencies : server_driver_deps)
+server_driver_dep = declare_dependency(link_with : server_driver_lib, dependencies : server_driver_deps)
 
 if not with_grpc
   subdir_done()
 endif
 
 # Signals and input files, for all programs.
-process_dep = declare_dependency(dependencies : node_base_dep,
-  link_with : static_library('process', files('os/interrupt.cc', 'os/read_file.cc'), include_directories : root_inc,
-    dependencies : node_base_dep))
+process_lib = static_library('process', files('os/interrupt.cc', 'os/read_file.cc'), include_directories : root_inc,
+  dependencies : node_base_dep)
+process_dep = declare_dependency(link_with : process_lib, dependencies : node_base_dep)
 
 # gRPC without its library: a port for all clients, and a client for peers and for benchmarks.
 nghttp2_dep = dependency('libnghttp2')
@@ -50,7 +50,8 @@ rpc_src = files(
 if grouped
   rpc_src = custom_target('rpc_groups', input : rpc_src, kwargs : few_in_groups)
 endif
-rpc_deps = [node_base_dep, process_dep, nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
+rpc_system_deps = [nghttp2_dep, openssl_dep, dependency('zlib'), threads_dep]
+rpc_deps = [node_base_dep, process_dep] + rpc_system_deps
 rpc_lib = static_library('rpc', rpc_src, reflection_pb, cpp_args : rpc_args, include_directories : root_inc,
   dependencies : rpc_deps)
 rpc_dep = declare_dependency(link_with : rpc_lib, sources : reflection_headers, dependencies : rpc_deps)
@@ -61,8 +62,8 @@ if grouped
   peers_src = custom_target('peers_groups', input : peers_src, kwargs : named_groups['transport'])
 endif
 peers_deps = [rpc_dep, net_codec_dep, net_threads_dep]
-peers_dep = declare_dependency(dependencies : peers_deps,
-  link_with : static_library('peers', peers_src, include_directories : root_inc, dependencies : peers_deps))
+peers_lib = static_library('peers', peers_src, include_directories : root_inc, dependencies : peers_deps)
+peers_dep = declare_dependency(link_with : peers_lib, dependencies : peers_deps)
 
 # The table of settings, by which lockstepctl reads some flags too.
 settings_src = files('config/lapsed.cc', 'config/plain_value.cc', 'config/rows.cc', 'config/table.cc')
@@ -70,8 +71,8 @@ if grouped
   settings_src = custom_target('settings_groups', input : settings_src, kwargs : named_groups['settings'])
 endif
 settings_deps = [node_base_dep, net_dep]
-settings_dep = declare_dependency(dependencies : settings_deps,
-  link_with : static_library('settings', settings_src, include_directories : root_inc, dependencies : settings_deps))
+settings_lib = static_library('settings', settings_src, include_directories : root_inc, dependencies : settings_deps)
+settings_dep = declare_dependency(link_with : settings_lib, dependencies : settings_deps)
 
 cli11_dep = dependency('CLI11')
 server_src = files(
@@ -86,6 +87,7 @@ server_src = files(
   'config/file.cc',
   'config/flags.cc',
   'daemon/client_endpoint.cc',
+  'daemon/daemon.cc',
   'daemon/launcher.cc',
   'daemon/listeners.cc',
   'daemon/node.cc',
@@ -111,9 +113,10 @@ server_src = files(
 if grouped
   server_src = custom_target('server_groups', input : server_src, kwargs : in_groups)
 endif
+server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohttpd'), dependency('libxcrypt'),
+  dependency('librhonabwy'), dependency('tomlplusplus'), dependency('yaml-0.1')]
 server_deps = [node_services_dep, server_driver_dep, node_files_dep, peers_dep, settings_dep,
-  dependency('prometheus-cpp-core'),
-  dependency('libmicrohttpd'), cpp.find_library('wslay'), dependency('libxcrypt'), dependency('librhonabwy')]
+  cpp.find_library('wslay')] + server_system_deps
 server_lib = static_library('server', server_src, include_directories : root_inc,
-  dependencies : server_deps + [cli11_dep, dependency('tomlplusplus'), dependency('yaml-0.1')])
+  dependencies : server_deps + [cli11_dep])
 server_dep = declare_dependency(link_with : server_lib, dependencies : server_deps)

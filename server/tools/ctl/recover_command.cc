@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <cerrno>
 #include <filesystem>
 #include <iostream>
 #include <string>
@@ -58,9 +59,10 @@ bool Confirmed(const RecoverCommand& command) {
 std::string HowToGoOn(const RecoverOptions& options, const RecoverPlan& plan) {
   const std::string node = plan.node == NodeId() ? "N" : absl::StrCat(plan.node.value);
   std::string text = absl::StrCat(
-      "start it with: lockstepd --cluster-name ", options.new_cluster_name, " --node-id ", node,
-      " --data-dir ", options.data_dir.string(), " --initial-cluster-state existing --peer ", node,
-      "=", options.peer_address, ",", options.client_address, "\n");
+      "start it with: ", options.state_machine == nullptr ? "lockstepd" : program_invocation_name,
+      " --cluster-name ", options.new_cluster_name, " --node-id ", node, " --data-dir ",
+      options.data_dir.string(), " --initial-cluster-state existing --peer ", node, "=",
+      options.peer_address, ",", options.client_address, "\n");
   if (plan.had_joined) {
     absl::StrAppend(&text, "or as it was last started, with the cluster-name ",
                     options.new_cluster_name, "\n");
