@@ -22,6 +22,31 @@ sim_dep = declare_dependency(link_with : sim_lib, include_directories : root_inc
 
 subdir('search')
 
+# CLI11 is heavy to compile: it is in program.cc alone.
+sim_cli_src = files('cli/explore_command.cc', 'cli/program.cc', 'cli/run_command.cc', 'cli/shrink_command.cc',
+  'cli/stop_at.cc')
+if grouped
+  sim_cli_src = custom_target('sim_cli_groups', input : sim_cli_src, kwargs : few_in_groups)
+endif
+sim_cli_lib = static_library('sim_cli', sim_cli_src,
+  include_directories : root_inc, implicit_include_directories : false,
+  dependencies : [sim_search_dep, dependency('CLI11')])
+sim_cli_dep = declare_dependency(link_with : sim_cli_lib, dependencies : sim_search_dep)
+meson.override_dependency('lockstep-sim', sim_cli_dep)
+if is_subproject
+  subdir_done()
+endif
+
+if with_grpc
+  install_headers('application.h', 'gtest.h', 'rapidcheck.h', 'simulator.h', subdir : 'lockstep/sim')
+  static_library('lockstep-sim', install : true,
+    link_whole : [sim_cli_lib, sim_search_lib, sim_lib, sim_disk_lib, sim_check_lib])
+  pkgconfig.generate(name : 'lockstep-sim', filebase : 'lockstep-sim', subdirs : 'lockstep',
+    description : 'the deterministic simulator of Lockstep, for applications and state machines of your own',
+    libraries : ['-L${libdir}', '-llockstep-sim', '-llockstep-common'] + common_system_deps,
+    requires : 'lockstep')
+endif
+
 # Half of a run's time is SQLite's and the allocator's. Without sanitizers, which bring their own
 # allocator, the program has a quicker one if it is there, and it has the libraries that it calls
 # most in itself: a shared library calls even its own functions by way of a table.
@@ -32,14 +57,7 @@ if get_option('b_sanitize') == 'none'
   endforeach
 endif
 
-# CLI11 is heavy to compile: it is in main.cc alone.
-sim_program_src = files('cli/explore_command.cc', 'cli/main.cc', 'cli/run_command.cc',
-  'cli/shrink_command.cc')
-if grouped
-  sim_program_src = custom_target('sim_program_groups', input : sim_program_src, kwargs : few_in_groups)
-endif
-lockstep_sim = executable('lockstep-sim', sim_program_src,
-  cpp_args : '-DLOCKSTEP_VERSION="@0@"'.format(meson.project_version()),
+lockstep_sim = executable('lockstep-sim', files('cli/main.cc'),
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : quick_deps + [sim_search_dep, sim_check_dep, dependency('CLI11')],
+  dependencies : quick_deps + [sim_cli_dep],
   install : true, install_tag : 'tools')

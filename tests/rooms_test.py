@@ -36,7 +36,7 @@ LAYERS = {
                'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
                'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/auth', 'shell/config',
-               'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl', 'tools/bench'),
+               'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl', 'tools/node', 'tools/bench'),
 }
 
 # What runs in a simulation, but for the real implementations of net's interfaces.
@@ -81,7 +81,8 @@ INCLUDE_EXCEPTIONS = {
     ('sim/search/worker_pool.cc', 'unistd.h'): 'forks a process for each job',
     ('sim/search/hunt.cc', 'unistd.h'): 'asks whether people see the progress',
     ('sim/cli/explore_command.cc', 'unistd.h'): 'asks whether a person watches the progress',
-    ('sim/cli/main.cc', 'thread'): 'asks how many processors there are; starts none',
+    ('sim/cli/stop_at.cc', 'unistd.h'): 'names the process for a debugger',
+    ('sim/cli/program.cc', 'thread'): 'asks how many processors there are; starts none',
 }
 
 # What core's object files may import from C: memory, exceptions, and what compilers add.

@@ -5,17 +5,17 @@
 #include <cinttypes>
 #include <cstdio>
 #include <cstring>
-#include <fstream>
 #include <map>
-#include <sstream>
 #include <utility>
 
-#include "core/tools/spelling.h"
+#include "sim/cli/stop_at.h"
 #include "sim/faults/faults.h"
 #include "sim/history/file.h"
 #include "sim/planner/draw.h"
 #include "sim/planner/text.h"
 #include "sim/search/hunt.h"
+#include "sim/search/subject.h"
+#include "sim/trace/user_text.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {
@@ -43,9 +43,12 @@ void PrintPlanInBrief(const Plan& plan) {
               faults.empty() ? "none" : faults.c_str());
 }
 
-void PrintResult(const RunResult& result) {
+void PrintOperations(const ClientCounts& operations) {
   std::printf("operations  %" PRIu64 " ok, %" PRIu64 " certainly not done, %" PRIu64 " unknown\n",
-              result.operations.ok, result.operations.failed, result.operations.unknown);
+              operations.ok, operations.failed, operations.unknown);
+}
+
+void PrintResult(const RunResult& result) {
   std::printf("consensus   %" PRIu64 " elections, %" PRIu64 " terms with a leader, %" PRIu64
               " entries committed, %" PRIu64 " messages\n",
               result.probes.Of(Probe::kElectionStarted), result.terms_led, result.committed,
@@ -107,18 +110,11 @@ class OutputFile {
 
 }  // namespace
 
-std::optional<Plan> LoadPlan(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  std::ostringstream text;
-  const bool is_empty = file.peek() == std::ifstream::traits_type::eof() && !file.bad();
-  if (!file.is_open() || (!is_empty && !(text << file.rdbuf()))) {
-    std::fprintf(stderr, "lockstep-sim: cannot read the plan %s\n", path.c_str());
-    return std::nullopt;
-  }
+std::optional<Plan> LoadPlan(const std::string& path, const Application* application) {
   std::string error;
-  std::optional<Plan> plan = ReadPlan(DecodeText(text.str()), &error);
+  std::optional<Plan> plan = ReadPlanFile(path, application, &error);
   if (!plan.has_value()) {
-    std::fprintf(stderr, "lockstep-sim: %s is no plan: %s\n", path.c_str(), error.c_str());
+    std::fprintf(stderr, "lockstep-sim: %s\n", error.c_str());
   }
   return plan;
 }
@@ -126,22 +122,24 @@ std::optional<Plan> LoadPlan(const std::string& path) {
 int Run(const RunCommand& command, const std::string& program) {
   std::optional<Plan> plan;
   if (command.plan_file.has_value()) {
-    plan = LoadPlan(*command.plan_file);
+    plan = LoadPlan(*command.plan_file, command.application);
     if (!plan.has_value()) {
       return kExitUsage;
     }
   } else {
-    plan = DrawPlan(*command.seed, command.budget);
+    plan = DrawPlan(*command.seed, command.budget, command.application);
   }
   if (command.show_plan) {
     std::fputs(WritePlan(*plan).c_str(), stdout);
     return kExitClean;
   }
-  const std::string what = command.plan_file.has_value()
-                               ? "--plan " + *command.plan_file
-                               : "--seed " + std::to_string(*command.seed) +
-                                     (command.budget == Budget::kBeyond ? " --beyond" : "");
-  std::printf("%s run %s\n", program.c_str(), what.c_str());
+  const std::string what = command.plan_file.has_value() ? "--plan " + ShellWord(*command.plan_file)
+                                                         : "--" + NameOf(*plan->origin);
+  const Provenance provenance = ProvenanceOf(*plan, program + " run " + what);
+  std::printf("%s\nversion     %s\n", provenance.command.c_str(), provenance.version.c_str());
+  if (command.plan_file.has_value() && plan->origin.has_value()) {
+    std::printf("origin      %s\n", NameOf(*plan->origin).c_str());
+  }
   PrintPlanInBrief(*plan);
 
   OutputFile trace_json;
@@ -150,24 +148,32 @@ int Run(const RunCommand& command, const std::string& program) {
     return kExitUsage;
   }
   history::History history;
-  RunResult result = RunPlan(*plan, {.trace = command.trace ? stdout : nullptr,
-                                     .trace_json = trace_json.get(),
-                                     .page = page.get(),
-                                     .history = &history});
+  StopAt stop(command.stop_at.value_or(0));
+  // An application's code may not be deterministic.
+  const bool runs_twice =
+      command.double_check || (command.application != nullptr && !command.stop_at.has_value());
+  const RunResult result = (runs_twice ? RunPlanTwice : RunPlan)(
+      *plan, {.trace = command.trace ? stdout : nullptr,
+              .trace_json = trace_json.get(),
+              .page = page.get(),
+              .history = &history,
+              .listener = command.stop_at.has_value() ? &stop : nullptr,
+              .provenance = provenance});
   if (!trace_json.Close() || !page.Close()) {
     return kExitUsage;
   }
-  if (command.double_check && !result.failure.has_value()) {
-    const RunResult again = RunPlan(*plan);
-    if (again.fingerprint != result.fingerprint) {
-      result.failure =
-          Failure{kDeterminism, "the second run left the trace " + again.fingerprint.ToString()};
-    }
+  if (command.stop_at.has_value() && stop.events() <= *command.stop_at) {
+    std::fprintf(stderr, "lockstep-sim: --stop-at: the last event of this run is %" PRIu64 "\n",
+                 stop.events() - 1);
+    return kExitUsage;
+  }
+  if (command.application == nullptr) {
+    PrintOperations(result.operations);
   }
   PrintResult(result);
   PrintProbes(result.probes);
   std::printf("trace hash  %s%s\n", result.fingerprint.ToString().c_str(),
-              command.double_check && !result.failure.has_value() ? ", twice" : "");
+              runs_twice && !result.failure.has_value() ? ", twice" : "");
   if (command.history_file.has_value()) {
     if (const absl::Status status = history::WriteHistoryFile(history, *command.history_file);
         !status.ok()) {
@@ -181,9 +187,9 @@ int Run(const RunCommand& command, const std::string& program) {
     std::printf("story       %s\n", command.html->c_str());
   }
   if (result.failure.has_value()) {
-    std::printf("FAILED      %s: %s\nto repeat   %s run %s --trace\n",
-                result.failure->property.c_str(), result.failure->text.c_str(), program.c_str(),
-                what.c_str());
+    std::printf("FAILED      %s: %s\nto repeat   %s %s\n", result.failure->property.c_str(),
+                result.failure->text.c_str(), provenance.command.c_str(),
+                result.failure->property == kDeterminism ? "--double-check" : "--trace");
     return kExitFailure;
   }
   if (result.excused.has_value()) {
@@ -220,8 +226,7 @@ int Benchmark(const BenchmarkCommand& command) {
               ": five nodes, settings and faults as hunts draw them, %" PRId64
               " client operations a second\n",
               seeds, command.seed, command.operations_per_second);
-  std::printf("operations  %" PRIu64 " ok, %" PRIu64 " certainly not done, %" PRIu64 " unknown\n",
-              operations.ok, operations.failed, operations.unknown);
+  PrintOperations(operations);
   std::printf("time        %.0f s simulated in %.3f s of one processor: %.0f x real time\n",
               InSeconds(simulated), seconds, InSeconds(simulated) / seconds);
   std::printf("events      %" PRIu64 ", %.0f a second\n", events,

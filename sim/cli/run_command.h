@@ -22,10 +22,12 @@ struct RunCommand {
   std::optional<std::string> history_file;  // to write the history to
   std::optional<std::string> trace_json;    // file for the trace as JSON lines; "-" is stdout
   std::optional<std::string> html;          // file for the story of the run, as a page
+  std::optional<std::uint64_t> stop_at;
+  const Application* application = nullptr;
 };
 
 // The plan in a file; what is wrong with it goes to the standard error.
-std::optional<Plan> LoadPlan(const std::string& path);
+std::optional<Plan> LoadPlan(const std::string& path, const Application* application);
 
 // Prints what the run was and what it did. Returns an ExitCode (sim/search/hunt.h).
 int Run(const RunCommand& command, const std::string& program);

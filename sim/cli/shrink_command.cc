@@ -8,20 +8,19 @@
 #include "sim/search/hunt.h"
 #include "sim/search/interrupt.h"
 #include "sim/search/shrink_report.h"
+#include "sim/search/subject.h"
 
 namespace lockstep::sim {
 
 int ShrinkAndTell(const ShrinkCommand& command, const std::string& program) {
-  const std::optional<Plan> plan = command.plan_file.has_value()
-                                       ? LoadPlan(*command.plan_file)
-                                       : DrawPlan(*command.seed, command.budget);
+  const std::optional<Plan> plan =
+      command.plan_file.has_value() ? LoadPlan(*command.plan_file, command.application)
+                                    : DrawPlan(*command.seed, command.budget, command.application);
   if (!plan.has_value()) {
     return kExitUsage;
   }
-  const std::string origin = command.plan_file.has_value()
-                                 ? *command.plan_file
-                                 : "seed " + std::to_string(*command.seed) +
-                                       (command.budget == Budget::kBeyond ? " --beyond" : "");
+  const std::string origin =
+      command.plan_file.has_value() ? *command.plan_file : NameOf(*plan->origin);
   CatchInterrupts();
   ShrinkOptions options{.jobs = command.jobs, .time = command.time};
   if (command.double_check) {
@@ -38,7 +37,9 @@ int ShrinkAndTell(const ShrinkCommand& command, const std::string& program) {
                  origin.c_str());
     return kExitUsage;
   }
-  const std::string text = DescribeShrunkPlan(*result, origin);
+  const std::string to_repeat =
+      ToRepeat(command.out_file.value_or("FILE"), result->failure, program);
+  const std::string text = DescribeShrunkPlan(*result, origin, to_repeat);
   if (command.out_file.has_value()) {
     std::ofstream file(*command.out_file, std::ios::binary);
     file << text;
@@ -51,9 +52,8 @@ int ShrinkAndTell(const ShrinkCommand& command, const std::string& program) {
   if (command.json) {
     std::printf("%s\n", ToJson(*result).c_str());
   } else if (command.out_file.has_value()) {
-    std::printf("breaks: %s\n%s\nto repeat: %s run --plan %s --trace\n",
-                result->failure.property.c_str(), Describe(*result).c_str(), program.c_str(),
-                command.out_file->c_str());
+    std::printf("breaks: %s\n%s\nto repeat: %s\n", result->failure.property.c_str(),
+                Describe(*result).c_str(), to_repeat.c_str());
   } else {
     std::fputs(text.c_str(), stdout);
     std::fprintf(stderr, "breaks: %s\n%s\n", result->failure.property.c_str(),

@@ -21,6 +21,7 @@ struct ShrinkCommand {
   bool double_check = false;            // the failure is that two runs differ
   std::optional<std::string> out_file;  // for the plan; else it is printed
   bool json = false;                    // prints the result as one JSON object instead
+  const Application* application = nullptr;
 };
 
 // Progress goes to the standard error. Returns an ExitCode (sim/search/hunt.h): clean if a plan was found

@@ -153,6 +153,7 @@ class RecoveryDrill {
 
   void RecoverUntilDone(const storage::LastState& old) {
     server::RecoverOptions options;
+    options.state_machine = StateMachineOf(settings_);
     options.data_dir = kDirectory;
     options.new_cluster_name = kNewCluster;
     options.node = machine_.random().Chance(1, 2) ? node_ : NodeId();
@@ -260,7 +261,7 @@ class RecoveryDrill {
     if (!stored.log.entries.empty() && !is_superseded) {
       ends_at_ = std::max(ends_at_, stored.log.entries.back().index);
     }
-    return storage::ReadLastState(&*files, kDirectory);
+    return storage::ReadLastState(&*files, kDirectory, StateMachineOf(settings_));
   }
 
   // The new cluster of one holds what `old` amounts to, elects its only voter, and commits. Clients

@@ -109,6 +109,7 @@ class RestoreDrill {
       machine_.Fail(
           absl::StrCat("the snapshot is of index ", index.value, ", which is not committed"));
     }
+    model_.Host(StateMachineOf(settings_));
     while (model_.last_index() < index) {
       model_.Apply(judge_.canonical().At(model_.last_index().Next()).entry);
     }

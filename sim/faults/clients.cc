@@ -8,9 +8,9 @@ namespace lockstep::sim {
 
 std::vector<FaultRow> ClientFaults() {
   return {
-      // `client` stands still.
       {.kind = FaultKind::kClientPause,
        .name = "client-pause",
+       .help = "The client's process stops.",
        .client = true,
        .lasts = true,
        .begin =
@@ -24,9 +24,9 @@ std::vector<FaultRow> ClientFaults() {
              strike.at.clients.Resume(strike.fault.client);
              strike.at.users.Resume(strike.fault.client);
            }},
-      // `client` reaches no node, and no answer reaches it.
       {.kind = FaultKind::kClientCut,
        .name = "client-cut",
+       .help = "The client and the nodes cannot reach each other.",
        .client = true,
        .lasts = true,
        .begin =
@@ -35,21 +35,23 @@ std::vector<FaultRow> ClientFaults() {
              strike.at.network.CutClient(strike.fault.client);
            },
        .end = [](Strike& strike) { strike.at.network.MendClient(strike.fault.client); }},
-      // `client` sends each request twice, to two nodes.
       {.kind = FaultKind::kClientDuplicate,
        .name = "client-duplicate",
+       .help =
+           "The client sends each request to two nodes. Scripts and applications are not affected.",
        .client = true,
        .lasts = true,
        .begin = [](Strike& strike) { strike.at.clients.Duplicate(strike.fault.client, true); },
        .end = [](Strike& strike) { strike.at.clients.Duplicate(strike.fault.client, false); }},
-      // `client` gives up what it waits for and goes on.
       {.kind = FaultKind::kClientAbandon,
        .name = "client-abandon",
+       .help = "The client gives up its operations in flight. Scripts and applications are not "
+               "affected.",
        .client = true,
        .begin = [](Strike& strike) { strike.at.clients.Abandon(strike.fault.client); }},
-      // The same, and it forgets its session and what it has read.
       {.kind = FaultKind::kClientRestart,
        .name = "client-restart",
+       .help = "The client's process is killed, and a new one starts without its session.",
        .client = true,
        .begin =
            [](Strike& strike) {

@@ -9,9 +9,9 @@ namespace lockstep::sim {
 
 std::vector<FaultRow> ClockFaults() {
   return {
-      // The clock of `node` jumps `amount` microseconds forward.
       {.kind = FaultKind::kClockJump,
        .name = "clock-jump",
+       .help = "The node's clock jumps forward.",
        .node = true,
        .amount = "by_us",
        .amount_min = 1,
@@ -28,9 +28,9 @@ std::vector<FaultRow> ClockFaults() {
              strike.node().clock().Jump(strike.Time(), strike.now());
              strike.node().ClockChanged();
            }},
-      // The clock of `node` stands still.
       {.kind = FaultKind::kClockStall,
        .name = "clock-stall",
+       .help = "The node's clock stops.",
        .node = true,
        .lasts = true,
        .harms_node = true,
@@ -45,9 +45,9 @@ std::vector<FaultRow> ClockFaults() {
              strike.node().clock().Resume(strike.now());
              strike.node().ClockChanged();
            }},
-      // The clock of `node` gains `amount` millionths instead of what it does otherwise.
       {.kind = FaultKind::kClockDrift,
        .name = "clock-drift",
+       .help = "The node's clock runs at another rate.",
        .node = true,
        .lasts = true,
        .amount = "ppm",
@@ -67,9 +67,9 @@ std::vector<FaultRow> ClockFaults() {
                                             strike.now());
              strike.node().ClockChanged();
            }},
-      // The clock of `node` shows `amount` microseconds less.
       {.kind = FaultKind::kClockStepBack,
        .name = "clock-step-back",
+       .help = "The node's clock jumps back.",
        .node = true,
        .amount = "by_us",
        .amount_min = 1,

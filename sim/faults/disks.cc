@@ -81,9 +81,10 @@ std::int64_t DrawRead(Random& random, const Settings&) { return random.Between(1
 
 // `node` crashes, and the sector in which its `amount`-th most recent write ended is corrupted.
 template <Corruption how>
-FaultRow CorruptionRow(FaultKind kind, const char* name) {
+FaultRow CorruptionRow(FaultKind kind, const char* name, const char* help) {
   return {.kind = kind,
           .name = name,
+          .help = help,
           .node = true,
           .lasts = true,
           .amount = "write",
@@ -108,9 +109,9 @@ FaultRow CorruptionRow(FaultKind kind, const char* name) {
 
 std::vector<FaultRow> DiskFaults() {
   return {
-      // Writes of `node` take `amount` microseconds more.
       {.kind = FaultKind::kSlowDisk,
        .name = "slow-disk",
+       .help = "Every write of the node takes longer.",
        .node = true,
        .lasts = true,
        .amount = "by_us",
@@ -124,9 +125,9 @@ std::vector<FaultRow> DiskFaults() {
            },
        .begin = [](Strike& strike) { strike.node().SlowDiskDown(strike.Time()); },
        .end = [](Strike& strike) { strike.node().SlowDiskDown(Duration{} - strike.Time()); }},
-      // The `amount`-th operation from now fails.
       {.kind = FaultKind::kDiskError,
        .name = "disk-error",
+       .help = "The n-th disk operation from now fails, and the node stops.",
        .node = true,
        .lasts = true,
        .amount = "operation",
@@ -138,9 +139,9 @@ std::vector<FaultRow> DiskFaults() {
            [](Strike& strike) {
              Arm(strike, {.kinds = OperationKinds::All(), .nth = strike.Count()});
            }},
-      // The power is cut, and the `amount`-th read of the next start fails.
       {.kind = FaultKind::kReadError,
        .name = "read-error",
+       .help = "A crash; the n-th read of the next start fails.",
        .node = true,
        .lasts = true,
        .amount = "read",
@@ -152,9 +153,9 @@ std::vector<FaultRow> DiskFaults() {
            [](Strike& strike) {
              FailInStart(strike, {.kinds = {OperationKind::kRead}, .nth = strike.Count()});
            }},
-      // The `amount`-th sync from now fails: what it should have covered is at risk.
       {.kind = FaultKind::kSyncError,
        .name = "sync-error",
+       .help = "The n-th sync from now fails, and the node stops.",
        .node = true,
        .lasts = true,
        .amount = "sync",
@@ -169,9 +170,10 @@ std::vector<FaultRow> DiskFaults() {
            [](Strike& strike) {
              Arm(strike, {.kinds = {OperationKind::kSync}, .nth = strike.Count()});
            }},
-      // The `amount`-th write or sync from now reports, once, that the unsynced data of its file is lost.
       {.kind = FaultKind::kWriteBackError,
        .name = "write-back-error",
+       .help = "The n-th write or sync fails once, and the file's unsynced data is lost. Later "
+               "syncs succeed.",
        .node = true,
        .lasts = true,
        .amount = "operation",
@@ -185,17 +187,17 @@ std::vector<FaultRow> DiskFaults() {
                           .nth = strike.Count(),
                           .evicts = true});
            }},
-      // There is no room while it lasts.
       {.kind = FaultKind::kDiskFull,
        .name = "disk-full",
+       .help = "No file can be created or grow.",
        .node = true,
        .lasts = true,
        .harms_node = true,
        .begin = [](Strike& strike) { LimitRoom(strike, 0); },
        .end = GiveRoom},
-      // There is room for `amount` KiB while it lasts, and the node knows.
       {.kind = FaultKind::kDiskShort,
        .name = "disk-short",
+       .help = "The disk has only so much free space, and the node knows it.",
        .node = true,
        .lasts = true,
        .amount = "kib",
@@ -214,9 +216,9 @@ std::vector<FaultRow> DiskFaults() {
              strike.node().LookAtDisk();
            },
        .end = GiveRoom},
-      // No write to the files of `node` is done before it ends.
       {.kind = FaultKind::kDiskStall,
        .name = "disk-stall",
+       .help = "No write of the node completes until the fault ends.",
        .node = true,
        .lasts = true,
        .harms_node = true,
@@ -225,10 +227,9 @@ std::vector<FaultRow> DiskFaults() {
              strike.at.probes.Count(Probe::kDiskStalled);
              strike.node().StallDisk(strike.now() + strike.fault.lasts);
            }},
-      // The power is cut, and the `amount`-th read of the next start has one wrong bit. Which bit it
-      // is depends on the fault alone.
       {.kind = FaultKind::kReadRot,
        .name = "read-rot",
+       .help = "A crash; the n-th read of the next start has a flipped bit.",
        .node = true,
        .lasts = true,
        .amount = "read",
@@ -243,9 +244,9 @@ std::vector<FaultRow> DiskFaults() {
                                   .nth = strike.Count(),
                                   .wrong_bit = Random(strike.Count()).Next()});
            }},
-      // The same, the `amount`-th bit of the pages that SQLite then reads, which it trusts.
       {.kind = FaultKind::kPageRot,
        .name = "page-rot",
+       .help = "A crash; the n-th bit of the pages that SQLite reads in the next start is flipped.",
        .node = true,
        .lasts = true,
        .amount = "bit",
@@ -258,9 +259,9 @@ std::vector<FaultRow> DiskFaults() {
              return random.Between(0, 20 * 8 * 4096 - 1);  // of twenty to 160 pages
            },
        .begin = RotPage},
-      // One bit of the node's files turns over: at `amount` millionths of their length.
       {.kind = FaultKind::kBitRot,
        .name = "bit-rot",
+       .help = "One bit of the node's files flips, at this fraction of their length.",
        .node = true,
        .amount = "millionth",
        .amount_min = 0,
@@ -278,38 +279,44 @@ std::vector<FaultRow> DiskFaults() {
                strike.at.probes.Count(Probe::kBitRotted);
              }
            }},
-      CorruptionRow<Corruption::kGarbage>(FaultKind::kGarbageSector, "garbage-sector"),
-      CorruptionRow<Corruption::kZeros>(FaultKind::kZeroedSector, "zeroed-sector"),
-      CorruptionRow<Corruption::kTruncation>(FaultKind::kTruncatedFile, "truncated-file"),
-      // `node` crashes, and somebody puts back the log.db of another installation of the same member.
+      CorruptionRow<Corruption::kGarbage>(
+          FaultKind::kGarbageSector, "garbage-sector",
+          "A crash; the sector of the n-th most recent write gets random bytes."),
+      CorruptionRow<Corruption::kZeros>(
+          FaultKind::kZeroedSector, "zeroed-sector",
+          "A crash; the sector of the n-th most recent write gets zeros."),
+      CorruptionRow<Corruption::kTruncation>(
+          FaultKind::kTruncatedFile, "truncated-file",
+          "A crash; the file of the n-th most recent write is truncated there."),
       {.kind = FaultKind::kForeignLog,
        .name = "foreign-log",
+       .help = "A crash; `log.db` is replaced by that of another installation of the same member.",
        .node = true,
        .lasts = true,
        .harms_node = true,
        .damages_files = true,
        .begin = PutForeignLog},
-      // Syncs are reported and not done while it lasts (docs/fault-model.md).
       {.kind = FaultKind::kLyingDisk,
        .name = "lying-disk",
+       .help = "Syncs are acknowledged and not done.",
        .node = true,
        .lasts = true,
        .harms_node = true,
        .is_beyond_model = true,
        .begin = [](Strike& strike) { strike.node().disk().LieAboutSyncs(true); },
        .end = [](Strike& strike) { strike.node().disk().LieAboutSyncs(false); }},
-      // `node` loses its disk for good, and finds an empty one when it starts.
       {.kind = FaultKind::kWipe,
        .name = "wipe",
+       .help = "The disk is replaced by an empty one.",
        .node = true,
        .lasts = true,
        .harms_node = true,
        .damages_files = true,
        .begin = [](Strike& strike) { strike.Crash(&SimNode::Wipe); }},
-      // The same, and somebody starts `node` as if it had never been there; not before all others
-      // know which files are its own, and only a minority of the first members.
       {.kind = FaultKind::kStartAnew,
        .name = "start-anew",
+       .help = "A wipe, after which the node is started as a new one under its old ID. It waits "
+               "until all others know the member's files.",
        .node = true,
        .lasts = true,
        .harms_node = true,
@@ -320,10 +327,10 @@ std::vector<FaultRow> DiskFaults() {
                strike.Crash(&SimNode::WipeAndForget);
              }
            }},
-      // The power of `node` is cut, and what it then reads has, from there to its memory, got a key
-      // that nobody wrote.
       {.kind = FaultKind::kAlterMemory,
        .name = "alter-memory",
+       .help = "A crash; in the next start the node's memory gets a key that nobody wrote. The "
+               "checksums of its files are right.",
        .node = true,
        .lasts = true,
        .harms_node = true,

@@ -67,11 +67,12 @@ void CorruptCopy(Strike& strike) {
   }
 }
 
-FaultRow DrillRow(FaultKind kind, const char* name, bool of_node, const char* amount,
-                  void (*begin)(Strike&)) {
+FaultRow DrillRow(FaultKind kind, const char* name, const char* help, bool of_node,
+                  const char* amount, void (*begin)(Strike&)) {
   return {
       .kind = kind,
       .name = name,
+      .help = help,
       .node = of_node,
       .amount = amount,
       .amount_min = 1,
@@ -86,12 +87,22 @@ FaultRow DrillRow(FaultKind kind, const char* name, bool of_node, const char* am
 std::vector<FaultRow> DrillFaults() {
   return {
       // Plans of format 1 call this amount "change".
-      DrillRow(FaultKind::kRecover, "recover", true, "change", RecoverCopy),
-      DrillRow(FaultKind::kRestore, "restore", true, "variant", BackUpAndRestore),
-      DrillRow(FaultKind::kReplaceMember, "replace-member-directory", false, "variant",
-               ReplaceMemberDirectory),
-      DrillRow(FaultKind::kCleanStop, "clean-stop", true, "variant", StopCopyCleanly),
-      DrillRow(FaultKind::kCorruptCopy, "corrupt-copy", true, "variant", CorruptCopy),
+      DrillRow(FaultKind::kRecover, "recover",
+               "`lockstepctl recover` on a copy of the node's files.", true, "change", RecoverCopy),
+      DrillRow(FaultKind::kRestore, "restore",
+               "a snapshot of the node's state is restored, with drawn options.", true, "variant",
+               BackUpAndRestore),
+      DrillRow(FaultKind::kReplaceMember, "replace-member-directory",
+               "`member/` is deleted, restored by `etcdutl` or put back, and `wal-dir` is changed, "
+               "lost or moved, also during a start.",
+               false, "variant", ReplaceMemberDirectory),
+      DrillRow(FaultKind::kCleanStop, "clean-stop",
+               "a copy of the node stops cleanly, and starts without a leader.", true, "variant",
+               StopCopyCleanly),
+      DrillRow(FaultKind::kCorruptCopy, "corrupt-copy",
+               "copies of the node start with a flipped bit, a missing file, a wrong row or "
+               "another node's flags.",
+               true, "variant", CorruptCopy),
   };
 }
 

@@ -1,6 +1,6 @@
 // All kinds of faults, a row for each: its name, which fields of a Fault it uses and within which
-// bounds, how seeds draw it, how it begins and how it ends. A new kind is a FaultKind, a row in the
-// file of its subject, and a line in docs/simulator.md.
+// bounds, how seeds draw it, how it begins and how it ends. A new kind is a FaultKind and a row in the
+// file of its subject.
 
 #ifndef LOCKSTEP_SIM_FAULTS_FAULTS_H_
 #define LOCKSTEP_SIM_FAULTS_FAULTS_H_
@@ -20,6 +20,7 @@ struct Strike;
 struct FaultRow {
   FaultKind kind;
   const char* name;  // in plans
+  const char* help;  // for docs/plans.md
 
   // ---- The fields of a Fault that it uses
 

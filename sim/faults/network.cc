@@ -107,16 +107,16 @@ std::int64_t DrawLateness(Random& random, const Settings& settings) {
 
 std::vector<FaultRow> NetworkFaults() {
   return {
-      // Nodes in `group` and the others cannot reach each other.
       {.kind = FaultKind::kPartition,
        .name = "partition",
+       .help = "The group and the other nodes cannot reach each other.",
        .group = true,
        .lasts = true,
        .begin = Partition,
        .end = MendCuts},
-      // What nodes in `group` send does not reach the others.
       {.kind = FaultKind::kOneWay,
        .name = "one-way",
+       .help = "What the group sends does not reach the other nodes.",
        .group = true,
        .lasts = true,
        .begin =
@@ -125,24 +125,24 @@ std::vector<FaultRow> NetworkFaults() {
              strike.at.probes.Count(Probe::kOneWayCut);
            },
        .end = MendCuts},
-      // `node` and `peer` cannot reach each other: a partial partition.
       {.kind = FaultKind::kCutLink,
        .name = "cut-link",
+       .help = "The two nodes cannot reach each other.",
        .node = true,
        .peer = true,
        .lasts = true,
        .begin = CutLink,
        .end = MendCuts},
-      // `node` and all others cannot reach each other.
       {.kind = FaultKind::kIsolate,
        .name = "isolate",
+       .help = "The node and all others cannot reach each other.",
        .node = true,
        .lasts = true,
        .begin = Isolate,
        .end = MendCuts},
-      // Messages from `node` to `peer` take `amount` microseconds more.
       {.kind = FaultKind::kSlowLink,
        .name = "slow-link",
+       .help = "Messages from the node to the peer take longer.",
        .node = true,
        .peer = true,
        .lasts = true,
@@ -159,9 +159,9 @@ std::vector<FaultRow> NetworkFaults() {
              strike.at.network.SlowDown(strike.id, NodeId{strike.fault.peer},
                                         Duration{} - strike.Time());
            }},
-      // `amount` more messages in a thousand are lost.
       {.kind = FaultKind::kLoss,
        .name = "loss",
+       .help = "More messages are lost on all links.",
        .lasts = true,
        .amount = "permille",
        .amount_min = 1,
@@ -172,9 +172,9 @@ std::vector<FaultRow> NetworkFaults() {
            },
        .begin = [](Strike& strike) { strike.at.network.AddLoss(strike.fault.amount); },
        .end = [](Strike& strike) { strike.at.network.AddLoss(-strike.fault.amount); }},
-      // Every message takes up to `amount` microseconds more.
       {.kind = FaultKind::kDelay,
        .name = "delay",
+       .help = "Every message takes longer.",
        .lasts = true,
        .amount = "up_to_us",
        .amount_min = 1,
@@ -182,9 +182,9 @@ std::vector<FaultRow> NetworkFaults() {
        .draw_amount = DrawLateness,
        .begin = [](Strike& strike) { strike.at.network.AddDelay(strike.Time()); },
        .end = [](Strike& strike) { strike.at.network.AddDelay(Duration{} - strike.Time()); }},
-      // As cut-link, on and off again every `amount` microseconds.
       {.kind = FaultKind::kFlapLink,
        .name = "flap-link",
+       .help = "The link between the two nodes goes down and up repeatedly.",
        .node = true,
        .peer = true,
        .lasts = true,
@@ -203,23 +203,23 @@ std::vector<FaultRow> NetworkFaults() {
            },
        .turn = Flap,
        .end = MendCuts},
-      // What `node` sends and is sent waits until the fault ends.
       {.kind = FaultKind::kClog,
        .name = "clog",
+       .help = "Messages from and to the node are held until the fault ends.",
        .node = true,
        .lasts = true,
        .begin = [](Strike& strike) { ForLinksOf(strike, &Network::Clog); },
        .end = [](Strike& strike) { ForLinksOf(strike, &Network::Unclog); }},
-      // The next part of a snapshot that `node` sends is lost, and the link is cut.
       {.kind = FaultKind::kCutSnapshot,
        .name = "cut-snapshot",
+       .help = "The next part of a snapshot that the node sends is lost, and that link is cut.",
        .node = true,
        .lasts = true,
        .harms_node = true,
        .begin = CutNextSnapshot},
-      // The link from `node` to `peer` carries `amount` bytes in a second.
       {.kind = FaultKind::kNarrowLink,
        .name = "narrow-link",
+       .help = "The link from the node to the peer has a low bandwidth.",
        .node = true,
        .peer = true,
        .lasts = true,

@@ -16,60 +16,72 @@ void Ask(Strike& strike) {
 
 std::vector<FaultRow> OperatorFaults() {
   return {
-      // `node` is asked for a checkpoint.
       {.kind = FaultKind::kCheckpoint,
        .name = "checkpoint",
+       .help = "The node is asked for a checkpoint.",
        .node = true,
        .begin = [](Strike& strike) { strike.node().RequestCheckpoint(); }},
-      // The next spare machine is added.
-      {.kind = FaultKind::kJoin, .name = "join", .in_company = true, .begin = Ask},
-      // The same, in the place of `node`.
+      {.kind = FaultKind::kJoin,
+       .name = "join",
+       .help = "An operator adds the next spare machine, by `--join` or by etcd's `MemberAdd`.",
+       .in_company = true,
+       .begin = Ask},
       {.kind = FaultKind::kReplace,
        .name = "replace",
+       .help = "An operator replaces the node with the next spare machine.",
        .node = true,
        .in_company = true,
        .begin = Ask},
-      // `node` is removed.
-      {.kind = FaultKind::kLeave, .name = "leave", .node = true, .in_company = true, .begin = Ask},
-      // `node` is to be a learner.
+      {.kind = FaultKind::kLeave,
+       .name = "leave",
+       .help = "An operator removes the node.",
+       .node = true,
+       .in_company = true,
+       .begin = Ask},
       {.kind = FaultKind::kDemote,
        .name = "demote",
+       .help = "An operator makes the node a learner.",
        .node = true,
        .in_company = true,
        .begin = Ask},
-      // `node` is to be a voter.
       {.kind = FaultKind::kPromote,
        .name = "promote",
+       .help = "An operator makes the node a voter.",
        .node = true,
        .in_company = true,
        .begin = Ask},
-      // `node` is to lead; whoever leads: the best other one.
       {.kind = FaultKind::kTransfer,
        .name = "transfer",
+       .help = "An operator transfers leadership to the node; with `node=leader`, to the best "
+               "other one.",
        .node = true,
        .in_company = true,
        .begin =
            [](Strike& strike) {
              strike.at.operators.Ask(strike.fault.kind, NodeId{strike.fault.node}, 0);
            }},
-      // `node` gets another priority.
       {.kind = FaultKind::kPrefer,
        .name = "prefer",
+       .help = "An operator gives the node another priority.",
        .node = true,
        .in_company = true,
        .begin = Ask},
-      // `node` is restarted with another peer port.
-      {.kind = FaultKind::kMove, .name = "move", .node = true, .in_company = true, .begin = Ask},
-      // The members in `group` are to be voters, all others learners.
+      {.kind = FaultKind::kMove,
+       .name = "move",
+       .help = "An operator restarts the node with another peer port.",
+       .node = true,
+       .in_company = true,
+       .begin = Ask},
       {.kind = FaultKind::kReshape,
        .name = "reshape",
+       .help = "An operator makes the group voters and all other members learners, in one step.",
        .group = true,
        .in_company = true,
        .begin = Ask},
-      // `node` was a cluster by itself before it first started here, and got `amount` writes; its
-      // disk is emptied when the fault ends.
       {.kind = FaultKind::kTriedAlone,
        .name = "tried-alone",
+       .help = "The node was a cluster by itself, with so many writes, and starts here with that "
+               "data. Its disk is emptied when the fault ends.",
        .node = true,
        .lasts = true,
        .amount = "writes",

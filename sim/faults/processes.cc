@@ -23,17 +23,16 @@ void CrashAll(Strike& strike) {
 
 std::vector<FaultRow> ProcessFaults() {
   return {
-      // The power of `node` is cut; it starts again after `lasts`.
       {.kind = FaultKind::kCrash,
        .name = "crash",
+       .help = "The node loses power or its process is killed, and it restarts.",
        .node = true,
        .lasts = true,
        .harms_node = true,
        .begin = [](Strike& strike) { strike.Crash(); }},
-      // The same in the middle of a storage operation: at the `amount`-th change that its disk is
-      // asked for from then on.
       {.kind = FaultKind::kCrashInStorage,
        .name = "crash-in-storage",
+       .help = "A crash at the n-th change of the node's disk from now.",
        .node = true,
        .lasts = true,
        .amount = "change",
@@ -48,9 +47,9 @@ std::vector<FaultRow> ProcessFaults() {
                strike.node().CutPowerAtChange(strike.Count());
              }
            }},
-      // The same with a write to log.db under way, when there next is one.
       {.kind = FaultKind::kCrashInWrite,
        .name = "crash-in-write",
+       .help = "A crash just before or just after the next write to `log.db` is stored.",
        .node = true,
        .lasts = true,
        .harms_node = true,
@@ -60,9 +59,10 @@ std::vector<FaultRow> ProcessFaults() {
              strike.node().CrashAt(strike.number % 2 == 0 ? CrashPoint::kBeforeStoring
                                                           : CrashPoint::kAfterStoring);
            }},
-      // `node` gets SIGTERM, with a shutdown timeout of `amount` milliseconds.
       {.kind = FaultKind::kStop,
        .name = "stop",
+       .help = "SIGTERM: the node transfers its leadership, drains, stores a checkpoint and "
+               "records the clean stop.",
        .node = true,
        .lasts = true,
        .amount = "timeout_ms",
@@ -79,11 +79,15 @@ std::vector<FaultRow> ProcessFaults() {
              strike.node().Stop(Milliseconds(strike.fault.amount));
            }},
 
-      // The power of every node is cut; each starts after up to `lasts`.
-      {.kind = FaultKind::kCrashAll, .name = "crash-all", .lasts = true, .begin = CrashAll},
-      // The process of `node` stands still while its clock runs.
+      {.kind = FaultKind::kCrashAll,
+       .name = "crash-all",
+       .help = "All nodes lose power. Each restarts within the given time.",
+       .lasts = true,
+       .begin = CrashAll},
       {.kind = FaultKind::kPause,
        .name = "pause",
+       .help = "The process stops while its clock runs. It then handles all waiting input as one "
+               "batch.",
        .node = true,
        .lasts = true,
        .harms_node = true,
@@ -95,10 +99,9 @@ std::vector<FaultRow> ProcessFaults() {
              strike.node().Pause();
            },
        .end = [](Strike& strike) { strike.node().Resume(); }},
-      // The power of `node` is cut, and once more in its next start, at the `amount`-th change that
-      // its disk is asked for.
       {.kind = FaultKind::kCrashInStart,
        .name = "crash-in-start",
+       .help = "A crash, and another one at the n-th change of the disk in the next start.",
        .node = true,
        .lasts = true,
        .amount = "change",
@@ -112,10 +115,10 @@ std::vector<FaultRow> ProcessFaults() {
              strike.node().CutPowerInStart(strike.Count());
              strike.Crash();
            }},
-      // The power of `node` is cut at the `amount`-th change of its next write to state.db: a
-      // checkpoint, or a part of a snapshot.
       {.kind = FaultKind::kCrashInState,
        .name = "crash-in-state",
+       .help = "A crash at the n-th change of the next write to `state.db`: a checkpoint, or a "
+               "part of a snapshot.",
        .node = true,
        .lasts = true,
        .amount = "change",

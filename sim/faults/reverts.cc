@@ -58,6 +58,8 @@ void RevertWhenHarmless(Strike& strike) {
 std::vector<FaultRow> RevertFaults() {
   return {{.kind = FaultKind::kRevertDisk,
            .name = "revert-disk",
+           .help = "A follower crashes, and its disk is replaced by an earlier copy. It waits "
+                   "until that loses no vote, and no entry that another member lacks.",
            .node = true,
            .lasts = true,
            .harms_node = true,

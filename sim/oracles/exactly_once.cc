@@ -142,7 +142,7 @@ void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
   const auto* done = std::get_if<kv::TransactionResult>(&result);
   // What only reads may be executed again: then any of its executions gave the answer.
   if (transact != nullptr && transact->session != SessionId() && done != nullptr &&
-      kv::CanWrite(transact->transaction)) {
+      kv::CanWrite(*transact)) {
     const Reference::Execution* executed =
         reference_.ExecutedInSession(transact->session, transact->sequence);
     if (executed == nullptr || executed->result != *done) {

@@ -24,6 +24,7 @@ namespace lockstep::sim {
 class ExactlyOnce {
  public:
   void SetBounds(const kv::Bounds& bounds) { reference_.SetBounds(bounds); }
+  void Host(const StateMachineType* type) { reference_.Host(type); }
 
   // `canonical` has grown, at this time: executes what is new in the reference.
   void Committed(const CanonicalLog& canonical, SimTime now);

@@ -126,6 +126,8 @@ class Judge {
 
   // The bounds that all members apply.
   void SetBounds(const kv::Bounds& bounds) { exactly_once_.SetBounds(bounds); }
+  // The state machine that all members run, or null.
+  void Host(const StateMachineType* type) { exactly_once_.Host(type); }
 
   // The configuration that the cluster begins with.
   void Begin(const raft::Membership& membership);

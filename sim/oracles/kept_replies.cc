@@ -165,7 +165,7 @@ std::vector<kv::SessionInfo> KeptReplies::List() const {
 
 // What only reads may be executed again.
 bool KeptReplies::IsKept(const kv::Transact& command) const {
-  return rules_ < 2 || kv::CanWrite(command.transaction);
+  return rules_ < 2 || kv::CanWrite(command);
 }
 
 void KeptReplies::Acknowledge(Session& session, std::uint64_t acknowledged) {

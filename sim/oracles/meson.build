@@ -28,6 +28,7 @@ sim_src += files(
   'node_oracles.cc',
   'overdue_requests.cc',
   'plain_auth.cc',
+  'plain_machine.cc',
   'plain_store.cc',
   'preference.cc',
   'promises.cc',

@@ -53,7 +53,7 @@ bool AddsDataAfter(const raft::Log& log, Index last) {
   for (Index index = last.Next(); index <= log.last_index(); index = index.Next()) {
     const std::optional<kv::Command> command = kv::DecodeCommand(log.At(index).payload.view());
     const auto* transact = command ? std::get_if<kv::Transact>(&*command) : nullptr;
-    if ((transact != nullptr && AddsData(transact->transaction)) ||
+    if ((transact != nullptr && AddsData(*transact)) ||
         (command && std::holds_alternative<kv::GrantLease>(*command))) {
       return true;
     }
@@ -286,7 +286,7 @@ void NodeOracles::RequestArrives(const SimNode& node, const Request& request) {
   }
   std::optional<bool> adds_data;
   if (const auto* transact = std::get_if<kv::Transact>(&request.body)) {
-    adds_data = AddsData(transact->transaction);
+    adds_data = AddsData(*transact);
   } else if (std::holds_alternative<kv::GrantLease>(request.body)) {
     adds_data = true;
   }

@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "core/kv/requests.h"
+#include "core/state_machine.h"
 #include "sim/oracles/space_rule.h"
 
 namespace lockstep::sim {
@@ -58,6 +59,11 @@ Needs NeedsOf(const kv::Command& command, const PlainStore& store) {
   if (const auto* transact = std::get_if<kv::Transact>(&command)) {
     needs.front().kind = transact->session == SessionId() ? Need::kValidToken : Need::kUser;
     AddNeeds(transact->transaction, store, needs);
+    if (transact->invocation.has_value()) {
+      const std::string& name = transact->invocation->machine;
+      needs.push_back({Need::kWrite, {RowPrefixOf(name), RowsEndOf(name)}});
+      needs.push_back({Need::kRead, {RowPrefixOf(name), RowsEndOf(name)}});
+    }
   } else if (const auto* revoke = std::get_if<kv::RevokeLease>(&command)) {
     AddLease(revoke->lease, store, needs);
   } else if (const auto* renew = std::get_if<kv::RenewLease>(&command)) {
@@ -154,7 +160,7 @@ PlainAuth::Error PlainAuth::AlarmRefuses(const kv::Command& command) const {
   const auto* transact = std::get_if<kv::Transact>(&command);
   const bool grants = std::holds_alternative<kv::GrantLease>(command);
   const bool writes = transact != nullptr
-                          ? kv::CanWrite(transact->transaction)
+                          ? kv::CanWrite(*transact)
                           : grants || std::holds_alternative<kv::RevokeLease>(command) ||
                                 std::holds_alternative<kv::Compact>(command);
   Error error;
@@ -163,7 +169,7 @@ PlainAuth::Error PlainAuth::AlarmRefuses(const kv::Command& command) const {
       return CommandError::kCorruptAlarm;
     }
     if (alarm.type == kv::Alarm::Type::kNoSpace &&
-        (grants || (transact != nullptr && AddsData(transact->transaction)))) {
+        (grants || (transact != nullptr && AddsData(*transact)))) {
       error = CommandError::kNoSpaceAlarm;
     }
   }

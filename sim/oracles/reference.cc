@@ -6,6 +6,8 @@
 #include "core/assert.h"
 #include "core/kv/codec.h"
 #include "core/kv/requests.h"
+#include "sim/base/violation.h"
+#include "sim/trace/user_text.h"
 
 namespace lockstep::sim {
 namespace {
@@ -150,6 +152,34 @@ kv::CommandResult Reference::Execute(const kv::RenewLease& command, Index index)
   return store_.Execute(command, index, now_);
 }
 
+kv::CommandResult Reference::Invoke(const kv::Invocation& invocation, Index index) {
+  if (!machine_.has_value() || !machine_->IsRow(RowPrefixOf(invocation.machine))) {
+    throw Violation("the state machine is protected",
+                    "entry " + std::to_string(index.value) +
+                        " is a command for the state machine " + Quoted(invocation.machine) +
+                        ", which no node runs",
+                    {{.kind = Evidence::Kind::kAppended, .index = index}});
+  }
+  return machine_->Apply(invocation.input, index, store_);
+}
+
+kv::CommandResult Reference::Transact(const kv::Transaction& transaction, Index index) {
+  const Revision before = store_.revision();
+  kv::CommandResult result = store_.Execute(transaction);
+  if (!machine_.has_value()) {
+    return result;
+  }
+  for (const PlainStore::Change& change : store_.ChangesBetween(before, store_.revision())) {
+    if (machine_->IsRow(change.key)) {
+      throw Violation("the state machine is protected",
+                      "only the state machine may change its row " + Quoted(change.key) +
+                          ", but the transaction in entry " + std::to_string(index.value) + " did",
+                      {{.kind = Evidence::Kind::kAppended, .index = index}});
+    }
+  }
+  return result;
+}
+
 // What is refused is not remembered: sent again, it may be executed.
 kv::CommandResult Reference::Execute(const kv::Transact& command, Index index) {
   const bool is_in_session = command.session != SessionId();
@@ -158,7 +188,8 @@ kv::CommandResult Reference::Execute(const kv::Transact& command, Index index) {
       return *std::move(answer);
     }
   }
-  kv::CommandResult result = store_.Execute(command.transaction);
+  kv::CommandResult result = command.invocation.has_value() ? Invoke(*command.invocation, index)
+                                                            : Transact(command.transaction, index);
   if (const auto* done = std::get_if<kv::TransactionResult>(&result); done && is_in_session) {
     kept_replies_.Keep(command, *done);
     executed_.emplace(std::pair(command.session, command.sequence), Execution{index, *done});

@@ -18,6 +18,7 @@
 #include "core/types.h"
 #include "sim/oracles/kept_replies.h"
 #include "sim/oracles/plain_auth.h"
+#include "sim/oracles/plain_machine.h"
 #include "sim/oracles/plain_store.h"
 
 namespace lockstep::sim {
@@ -29,6 +30,15 @@ class Reference {
     kept_replies_.SetBounds(bounds);
     store_.SetReplyBytesMax(bounds.reply_bytes_max);
   }
+
+  // The same for the user's state machine, or null.
+  void Host(const StateMachineType* type) {
+    if (type != nullptr) {
+      machine_.emplace(*type);
+    }
+  }
+  bool has_machine() const { return machine_.has_value(); }
+  const PlainMachine& machine() const { return *machine_; }
 
   // Executes the next committed entry. REQUIRES: entry.index follows the last one.
   void Apply(const raft::Entry& entry);
@@ -81,6 +91,8 @@ class Reference {
 
  private:
   kv::CommandResult ExecuteIfPermitted(const kv::Command& command, Index index);
+  kv::CommandResult Invoke(const kv::Invocation& invocation, Index index);
+  kv::CommandResult Transact(const kv::Transaction& transaction, Index index);
   kv::CommandResult Execute(const kv::AuthChange& command, Index index);
   kv::CommandResult Execute(const kv::LogIn& command, Index index);
   kv::CommandResult Execute(const kv::RenewToken& command, Index index);
@@ -96,6 +108,7 @@ class Reference {
   std::uint32_t rules_ = 1;  // raft::Membership::rules
   ClusterTime now_;          // of the last entry
   PlainStore store_;
+  std::optional<PlainMachine> machine_;
   KeptReplies kept_replies_;
   PlainAuth auth_;
   std::map<Index, PlainAuth> auth_history_{{Index(), PlainAuth()}};

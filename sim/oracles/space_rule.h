@@ -17,6 +17,9 @@ namespace lockstep::sim {
 
 // Whether a branch of it puts something.
 bool AddsData(const kv::Transaction& transaction);
+inline bool AddsData(const kv::Transact& command) {
+  return command.invocation.has_value() || AddsData(command.transaction);
+}
 
 // Checks one node.
 class SpaceRule {

@@ -1,3 +1,4 @@
 sim_src += files(
   'plan.cc',
+  'setting_fields.cc',
 )

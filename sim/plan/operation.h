@@ -4,6 +4,7 @@
 #define LOCKSTEP_SIM_PLAN_OPERATION_H_
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "core/replica.h"
@@ -54,6 +55,7 @@ enum class ClientAction : std::uint8_t {
   kAuthAdmin,
   kAuthUser,
   kAlarm,
+  kApplication,
 };
 
 // A client that is busy starts it when it is free.
@@ -65,6 +67,9 @@ struct PlannedOperation {
   // Of kGet and kRange, as in lockstep::Read.
   Consistency consistency = Consistency::kLinearizable;
   Duration max_age{};
+  // Of kApplication: its action, and the seed of what that draws.
+  std::string name{};
+  std::uint64_t variant = 0;
 
   friend bool operator==(const PlannedOperation&, const PlannedOperation&) = default;
 };

@@ -20,6 +20,8 @@
 
 namespace lockstep::sim {
 
+struct Application;
+
 // The cluster of a plan: the one with lockstepd's default name. With kBootstrapAsEtcd it has another ID, so
 // code that may run in any plan takes it from SimNode::config().
 inline constexpr ClusterId kCluster{0x314d3b508dc24d60};
@@ -34,7 +36,7 @@ inline constexpr std::int64_t kBootstrapAsEtcd = 3;  // etcd's --initial-cluster
 inline constexpr ReplicaConfig kCoreDefaults;
 
 // Every number that a run depends on besides its faults and operations. Times are microseconds:
-// what a plan's text can hold exactly. The fields' bounds are in plan.cc.
+// what a plan's text can hold exactly. The fields' bounds are in setting_fields.cc.
 struct Settings {
   // The cluster and its clients.
   std::int64_t nodes = 3;
@@ -155,12 +157,16 @@ struct Settings {
   // them beyond the bound.
   std::int64_t trust_clocks = 0;
 
+  // Whose actions the plan may have, and whose state machine the nodes run. It must outlive the plan.
+  const Application* application = nullptr;
+
   friend bool operator==(const Settings&, const Settings&) = default;
 };
 
 // A field of Settings, by name.
 struct SettingField {
   const char* name;
+  const char* help;  // for docs/plans.md
   std::int64_t Settings::*field;
   std::int64_t min;
   std::int64_t max;
@@ -177,18 +183,30 @@ struct ClockError {
   friend bool operator==(const ClockError&, const ClockError&) = default;
 };
 
+// What a plan was drawn from, before it was edited or shrunk. It has no effect on a run.
+struct Origin {
+  std::uint64_t seed = 0;
+  bool is_beyond = false;  // the fault model
+
+  friend bool operator==(const Origin&, const Origin&) = default;
+};
+
 struct Plan {
   std::uint64_t seed = 0;  // of what is drawn while the plan runs: delays, losses, timeouts
   Settings settings;
   std::vector<ClockError> clocks;            // one for each node
   std::vector<Fault> faults;                 // by time
   std::vector<PlannedOperation> operations;  // by time
+  std::optional<Origin> origin = {};
 
   friend bool operator==(const Plan&, const Plan&) = default;
 };
 
 // The settings as those who need them speak.
 ReplicaConfig ReplicaConfigOf(const Settings& settings, NodeId id);
+
+// That of the plan's application; null if there is none.
+const StateMachineType* StateMachineOf(const Settings& settings);
 
 // Whether the cluster has other kv::Bounds than a server.
 bool HasOwnBounds(const Settings& settings);

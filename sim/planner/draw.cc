@@ -6,6 +6,7 @@
 #include "core/random.h"
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"
+#include "sim/planner/application.h"
 #include "sim/planner/membership.h"
 #include "sim/planner/scenarios.h"
 #include "sim/workloads/draw.h"
@@ -47,6 +48,7 @@ enum Stream : std::uint64_t {
   kInspections,
   kCutsAfterFailedSyncs = 90,
   kUsers,
+  kApplication,
   kFaults = 100,  // plus the kind
 };
 
@@ -409,7 +411,8 @@ void SortByTime(std::vector<Planned>& planned) {
                    [](const Planned& a, const Planned& b) { return a.at < b.at; });
 }
 
-Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& measured) {
+Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& measured,
+          const Application* application) {
   const Random parent(seed);
   Plan plan;
   plan.seed = seed;
@@ -481,6 +484,11 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
     ShrinkBounds(parent.Child(kBounds), plan);
     ShortenQueues(parent.Child(kLastingFaults).Child(1), plan);
   }
+  if (application != nullptr) {
+    TurnIntoPlanOf(*application, parent.Child(kApplication), plan);
+  } else if (!measured.has_value()) {
+    AddCounters(parent.Child(kApplication), plan);
+  }
   SortByTime(plan.faults);
   SortByTime(plan.operations);
   return plan;
@@ -488,11 +496,15 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
 
 }  // namespace
 
-Plan DrawPlan(std::uint64_t seed, Budget budget) { return Draw(seed, budget, std::nullopt); }
+Plan DrawPlan(std::uint64_t seed, Budget budget, const Application* application) {
+  Plan plan = Draw(seed, budget, std::nullopt, application);
+  plan.origin = {.seed = seed, .is_beyond = budget == Budget::kBeyond};
+  return plan;
+}
 
 Plan DrawBenchmarkPlan(std::uint64_t seed, std::int64_t operations_per_second) {
   return Draw(seed, Budget::kWithin,
-              Measured{.nodes = 5, .operations_per_second = operations_per_second});
+              Measured{.nodes = 5, .operations_per_second = operations_per_second}, nullptr);
 }
 
 }  // namespace lockstep::sim

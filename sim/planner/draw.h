@@ -21,8 +21,9 @@ enum class Budget : std::uint8_t {
   kBeyond,  // anything goes, disks that lie about syncs too: safety must hold, or nodes stop
 };
 
-// The plan of this seed. Always valid.
-Plan DrawPlan(std::uint64_t seed, Budget budget = Budget::kWithin);
+// The plan of this seed, for the store itself or for an application. Always valid.
+Plan DrawPlan(std::uint64_t seed, Budget budget = Budget::kWithin,
+              const Application* application = nullptr);
 
 // The plan of this seed with five nodes and so many client operations a second, the rest as
 // DrawPlan() draws it: for measuring.

@@ -10,6 +10,7 @@
 #include "sim/faults/faults.h"
 #include "sim/planner/validate.h"
 #include "sim/trace/trace.h"
+#include "sim/users/counters.h"
 #include "sim/workloads/actions.h"
 
 namespace lockstep::sim {
@@ -189,7 +190,12 @@ PlannedOperation ReadOperation(const std::vector<std::string_view>& words) {
   Arguments arguments(rest, 2);
   PlannedOperation operation{.at = SimTime{} + ReadDuration(words[1]), .action = row->action};
   operation.client = ReadNumber<std::uint64_t>(arguments.Take("client"));
-  operation.keys = ReadNumbers(arguments.Take("keys"));
+  if (operation.action == ClientAction::kApplication) {
+    operation.name = arguments.Take("action");
+    operation.variant = ReadNumber<std::uint64_t>(arguments.Take("variant"));
+  } else {
+    operation.keys = ReadNumbers(arguments.Take("keys"));
+  }
   if (arguments.Has("consistency")) {
     const std::string_view name = arguments.Take("consistency");
     const std::optional<Consistency> consistency = ConsistencyNamed(name);
@@ -228,6 +234,26 @@ void ReadClock(const std::vector<std::string_view>& words,
   arguments.ExpectNoMore();
 }
 
+Origin ReadOrigin(const std::vector<std::string_view>& words) {
+  Arguments arguments(words, 1);
+  const Origin origin{.seed = ReadNumber<std::uint64_t>(arguments.Take("seed")),
+                      .is_beyond = ReadNumber<std::uint64_t>(arguments.Take("beyond")) != 0};
+  arguments.ExpectNoMore();
+  return origin;
+}
+
+const Application* ReadApplication(const std::vector<std::string_view>& words,
+                                   const Application& known) {
+  if (words.size() != 2) {
+    throw BadLine{"an application is one name"};
+  }
+  if (words[1] != known.name) {
+    throw BadLine{"the plan is for the application \"" + std::string(words[1]) +
+                  "\": run it with the simulator that was built with it"};
+  }
+  return &known;
+}
+
 // Up to a comment, which begins a word.
 std::vector<std::string_view> WordsOf(std::string_view line) {
   std::vector<std::string_view> words = Split(line, " \t\r");
@@ -237,13 +263,17 @@ std::vector<std::string_view> WordsOf(std::string_view line) {
   return words;
 }
 
-void ReadLine(const std::vector<std::string_view>& words, Plan& plan,
+void ReadLine(const std::vector<std::string_view>& words, const Application& known, Plan& plan,
               std::map<std::uint64_t, ClockError>& clocks) {
   if (words[0] == "seed") {
     if (words.size() != 2) {
       throw BadLine{"a seed is one number"};
     }
     plan.seed = ReadNumber<std::uint64_t>(words[1]);
+  } else if (words[0] == "origin") {
+    plan.origin = ReadOrigin(words);
+  } else if (words[0] == "application") {
+    plan.settings.application = ReadApplication(words, known);
   } else if (words[0] == "set") {
     ReadSetting(words, plan.settings);
   } else if (words[0] == "clock") {
@@ -280,7 +310,15 @@ void Complete(Plan& plan, const std::map<std::uint64_t, ClockError>& clocks) {
 }  // namespace
 
 std::string WritePlan(const Plan& plan) {
-  std::string text = std::string(kFirstLine) + "\nseed " + std::to_string(plan.seed) + "\n";
+  std::string text = std::string(kFirstLine) + "\n";
+  if (plan.origin.has_value()) {
+    text += "origin seed=" + std::to_string(plan.origin->seed) +
+            (plan.origin->is_beyond ? " beyond=1\n" : " beyond=0\n");
+  }
+  if (plan.settings.application != nullptr) {
+    text += "application " + plan.settings.application->name + "\n";
+  }
+  text += "seed " + std::to_string(plan.seed) + "\n";
   for (const SettingField& field : SettingFields()) {
     text +=
         std::string("set ") + field.name + " " + std::to_string(plan.settings.*field.field) + "\n";
@@ -299,7 +337,8 @@ std::string WritePlan(const Plan& plan) {
   return text;
 }
 
-std::optional<Plan> ReadPlan(std::string_view text, std::string* error) {
+std::optional<Plan> ReadPlan(std::string_view text, std::string* error,
+                             const Application* application) {
   Plan plan;
   std::map<std::uint64_t, ClockError> clocks;
   std::size_t number = 0;
@@ -323,10 +362,14 @@ std::optional<Plan> ReadPlan(std::string_view text, std::string* error) {
           throw BadLine{"\"" + std::string(words[words[0] == "seed" ? 0 : 1]) +
                         "\" is given twice"};
         }
-        ReadLine(words, plan, clocks);
+        ReadLine(words, application != nullptr ? *application : CountersApplication(), plan,
+                 clocks);
       }
     } while (!text.empty());
     where.clear();
+    if (application != nullptr && plan.settings.application == nullptr) {
+      throw BadLine{"the line \"application " + application->name + "\" is missing"};
+    }
     Complete(plan, clocks);
   } catch (const BadLine& bad) {
     *error = where + bad.why;

@@ -1,8 +1,10 @@
 #include "sim/planner/validate.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
+#include "sim/application.h"
 #include "sim/faults/faults.h"
 #include "sim/workloads/actions.h"
 #include "storage/page_size.h"
@@ -46,6 +48,12 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   return "";
 }
 
+bool HasAction(const Application* application, const std::string& name) {
+  return application != nullptr &&
+         std::any_of(application->actions.begin(), application->actions.end(),
+                     [&name](const ApplicationAction& each) { return each.name == name; });
+}
+
 std::string ValidateOperation(const Plan& plan, const PlannedOperation& operation) {
   const ActionRow& row = RowOf(operation.action);
   const std::string name = row.name;
@@ -54,6 +62,10 @@ std::string ValidateOperation(const Plan& plan, const PlannedOperation& operatio
   }
   if (operation.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
     return name + ": there is no client " + std::to_string(operation.client);
+  }
+  if (operation.action == ClientAction::kApplication &&
+      !HasAction(plan.settings.application, operation.name)) {
+    return name + ": there is no action \"" + operation.name + "\"";
   }
   if (operation.keys.size() < row.keys_min || operation.keys.size() > row.keys_max) {
     return name + ": " + std::to_string(operation.keys.size()) + " keys";
@@ -101,6 +113,9 @@ std::string Validate(const Plan& plan) {
   if (plan.settings.upgrade != 0 &&
       (plan.settings.bootstrap != kMembersGiven || plan.settings.member_api_etcd_permille != 0)) {
     return "earlier releases are simulated only with given members and the native API";
+  }
+  if (plan.settings.upgrade != 0 && StateMachineOf(plan.settings) != nullptr) {
+    return "earlier releases cannot run a state machine";
   }
   if (plan.settings.spares >= plan.settings.nodes) {
     return "no member is left beside " + std::to_string(plan.settings.spares) + " spares";

@@ -18,6 +18,7 @@ sim_src += files(
   'rules.cc',
   'sizes.cc',
   'snapshots.cc',
+  'state_machine.cc',
   'terms.cc',
   'votes.cc',
   'waiters.cc',

@@ -80,7 +80,8 @@ class ReadResultRule : public NodeListener {
       return a.ends < b.ends;
     };
     // Only a read of keys may see an earlier state than that of its response.
-    const bool is_of_keys = !read.sessions && !read.leases && !read.lease.has_value();
+    const bool is_of_keys =
+        !read.sessions && !read.leases && !read.lease.has_value() && !read.query.has_value();
     if (revision < (is_of_keys ? asked.revision : machine.revision()) ||
         revision > machine.revision() || (!is_of_keys && machine.is_applying()) ||
         (!read.range.has_value() && range != kv::RangeResult()) ||
@@ -88,9 +89,10 @@ class ReadResultRule : public NodeListener {
         leases != LeasesFor(read, machine) ||
         (read.leases && leases.size() != machine.store().leases().size()) ||
         !std::is_sorted(leases.begin(), leases.end(), by_end) ||
-        transaction != (read.transaction.has_value()
-                            ? store.Select(*read.transaction, revision, machine.rules())
-                            : kv::TransactionResult())) {
+        (!read.query.has_value() &&  // state_machine.cc judges that
+         transaction != (read.transaction.has_value()
+                             ? store.Select(*read.transaction, revision, machine.rules())
+                             : kv::TransactionResult()))) {
       Break("reads show what is committed", node,
             "answers a read with what it has not applied, or was not asked for");
     }

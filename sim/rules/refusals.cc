@@ -13,6 +13,8 @@
 
 #include "core/kv/codec.h"
 #include "core/kv/machine.h"
+#include "core/kv/requests.h"
+#include "core/state_machine.h"
 #include "sim/oracles/majorities.h"
 #include "sim/oracles/space_rule.h"
 #include "sim/rules/rule.h"
@@ -93,8 +95,10 @@ bool IsInvalid(const Request& request, const Limits& limits) {
   Extent extent;
   if (const auto* read = std::get_if<Read>(&request.body)) {
     extent.Add(*read);
+    extent.bytes += read->query.has_value() ? read->query->input.size() : 0;
   } else if (const auto* transact = std::get_if<kv::Transact>(&request.body)) {
     extent.Add(transact->transaction);
+    extent.bytes += transact->invocation.has_value() ? transact->invocation->input.size() : 0;
   }
   return extent.key_bytes > limits.key_bytes_max || extent.value_bytes > limits.value_bytes_max ||
          extent.operations > limits.transaction_operations_max ||
@@ -132,7 +136,21 @@ std::uint32_t VersionNeededBy(kv::Command command) {
 bool NeedsRoom(const kv::Command& command) {
   const auto* transact = std::get_if<kv::Transact>(&command);
   return std::holds_alternative<kv::GrantLease>(command) ||
-         (transact != nullptr && AddsData(transact->transaction));
+         (transact != nullptr && AddsData(*transact));
+}
+
+// Whether it is for another state machine than the node's, or may change the rows of that. Users judge the refusals
+// of writes to their own keys.
+bool MayConflict(const Request& request, const StateMachineType* type) {
+  const auto is_foreign = [type](const std::optional<kv::Invocation>& invocation) {
+    return invocation.has_value() && (type == nullptr || type->name != invocation->machine);
+  };
+  if (const auto* read = std::get_if<Read>(&request.body)) {
+    return is_foreign(read->query);
+  }
+  const auto* transact = std::get_if<kv::Transact>(&request.body);
+  return transact != nullptr && (is_foreign(transact->invocation) ||
+                                 (type != nullptr && kv::CanWrite(transact->transaction)));
 }
 
 bool QuorumLacksSpace(const raft::Node& leader) {
@@ -295,7 +313,8 @@ class RefusalRule : public NodeListener {
                  (held(state_.transferred) && !pending.request.waits_for_leader) ||
                  HasTooMuchUncommitted(node, *command, pending.request.credentials)));
       case RefusalKind::kInvalid:
-        return pending.is_invalid || administers;
+        return pending.is_invalid || administers ||
+               MayConflict(pending.request, node.config().state_machine);
       case RefusalKind::kDropped:
         return !is_read && (is_forwarded || held(state_.leader_changed));
       case RefusalKind::kUnknown:

@@ -50,6 +50,7 @@ Rule MakeDigestRule(const RuleContext& context);
 Rule MakeRefusalRule();
 Rule MakeMemberChangeRule();
 Rule MakeReadResultRule(const RuleContext& context);
+Rule MakeStateMachineRule(const RuleContext& context);
 Rule MakeWaiterRule(const RuleContext& context);
 Rule MakeSizeRule(const RuleContext& context);
 Rule MakeMemberProgressRule(const RuleContext& context);

@@ -28,6 +28,9 @@ void Rules::Watch(SimNode& node, const RuleContext& context) {
   add(MakeRefusalRule());
   add(MakeMemberChangeRule());
   add(MakeReadResultRule(context));
+  if (StateMachineOf(context.settings) != nullptr) {
+    add(MakeStateMachineRule(context));
+  }
   add(MakeWaiterRule(context));
   add(MakeSizeRule(context));
   add(MakeBoundedWorkRule());

@@ -150,8 +150,11 @@ class Hunter {
 
   // In a worker.
   std::string RunSeed(std::string_view order) const {
-    const Plan plan = DrawPlan(std::stoull(std::string(order)), options_.budget);
-    return WriteReport(RunGuarded(options_.run, plan, {}));
+    const std::uint64_t seed = std::stoull(std::string(order));
+    const RunFunction run = options_.application == nullptr || options_.double_check
+                                ? options_.run
+                                : RunOfApplicationSeed(seed - options_.first_seed);
+    return WriteReport(RunGuarded(run, DrawPlan(seed, options_.budget, options_.application), {}));
   }
 
   bool MaySendMore() const {
@@ -217,23 +220,26 @@ class Hunter {
 
   void Shrink(Finding& finding) {
     const std::uint64_t seed = finding.quickest().seed;
-    ShrinkOptions shrink{.jobs = options_.jobs, .time = options_.shrink_time, .run = options_.run};
+    ShrinkOptions shrink{.jobs = options_.jobs,
+                         .time = options_.shrink_time,
+                         .run = RunThatRepeats(finding.quickest().failure, options_.run)};
     shrink.progress = [&](const std::string& line) {
       if (show_progress_) {
         std::fprintf(stderr, "\r\033[Kshrinking seed %" PRIu64 ": %s", seed, line.c_str());
       }
     };
     shrink.stop = Interrupted;
-    finding.shrunk = sim::Shrink(DrawPlan(seed, options_.budget), shrink);
+    finding.shrunk = sim::Shrink(DrawPlan(seed, options_.budget, options_.application), shrink);
     ClearProgress();
     if (finding.shrunk.has_value() && !options_.folder.has_value()) {
-      Say(DescribeShrunkPlan(*finding.shrunk, NameOf(finding.quickest(), options_)));
+      Say(DescribeShrunkPlan(*finding.shrunk, NameOf(finding.quickest(), options_),
+                             program_ + " run --plan FILE"));
     }
   }
 
   void Tell(const std::vector<Finding>& findings, bool interrupted) {
-    const std::string text = SummaryText(record_, findings, options_, interrupted);
-    const std::string json = SummaryJson(record_, findings, options_, interrupted) + "\n";
+    const std::string text = SummaryText(record_, findings, options_, program_, interrupted);
+    const std::string json = SummaryJson(record_, findings, options_, program_, interrupted) + "\n";
     if (options_.folder.has_value()) {
       ReplaceFile(*options_.folder + "/summary.txt", text);
       ReplaceFile(*options_.folder + "/summary.json", json);

@@ -37,6 +37,7 @@ struct HuntOptions {
   // A run that takes this long in real time does not end by itself: the longest take seconds.
   Duration seed_time_max = Seconds(300);
   RunFunction run = RunPlan;
+  const Application* application = nullptr;  // null: the store itself
 };
 
 // How a program of this simulator ends.

@@ -15,7 +15,9 @@
 #include "sim/planner/draw.h"
 #include "sim/planner/text.h"
 #include "sim/search/shrink_report.h"
+#include "sim/search/subject.h"
 #include "sim/search/worker_pool.h"
+#include "sim/trace/user_text.h"
 #include "sim/workloads/actions.h"
 
 namespace lockstep::sim {
@@ -72,12 +74,30 @@ void PrintProbes(const HuntRecord& record, std::string& text) {
   }
 }
 
-void PrintFinding(const Finding& finding, std::string& text) {
+// What the hunt has tested of the store.
+void PrintCoverage(const HuntRecord& record, bool with_probes, std::string& text) {
+  text += "faults struck: " + Counts(record.faults) + "\n";
+  text += "operations: " + Counts(record.actions) + "\n";
+  Print(text,
+        "answers: %" PRIu64 " ok, %" PRIu64 " certainly not done, %" PRIu64 " unknown; %" PRIu64
+        " entries committed, %" PRIu64 " terms with a leader\n",
+        record.operations.ok, record.operations.failed, record.operations.unknown, record.committed,
+        record.terms_led);
+  if (with_probes) {
+    PrintProbes(record, text);
+  }
+}
+
+void PrintFinding(const Finding& finding, const std::string& to_repeat, std::string& text) {
   const HuntFailure& quickest = finding.quickest();
-  Print(text, "broken: %s, %zu times\n", quickest.failure.property.c_str(),
-        finding.cause.failures.size());
+  const std::size_t times = finding.cause.failures.size();
+  Print(text, "broken: %s, %zu time%s\n", quickest.failure.property.c_str(), times,
+        times == 1 ? "" : "s");
+  const std::string& verdict = (finding.shrunk ? finding.shrunk->failure : quickest.failure).text;
+  text += "  " + verdict.substr(0, verdict.find('\n')) + "\n";
   Print(text, "  quickest with seed %" PRIu64 ", after %" PRIu64 " events\n", quickest.seed,
         quickest.events);
+  text += "  to repeat: " + to_repeat + "\n";
   if (finding.shrunk.has_value()) {
     text += "  shrunk: " + Describe(*finding.shrunk) + "\n";
   }
@@ -118,8 +138,7 @@ bool Close(File file) {
 }  // namespace
 
 std::string NameOf(const HuntFailure& failure, const HuntOptions& options) {
-  return "seed " + std::to_string(failure.seed) +
-         (options.budget == Budget::kBeyond ? " --beyond" : "");
+  return NameOf(Origin{failure.seed, options.budget == Budget::kBeyond});
 }
 
 std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,
@@ -129,8 +148,11 @@ std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,
 }
 
 std::string SummaryText(const HuntRecord& record, const std::vector<Finding>& findings,
-                        const HuntOptions& options, bool interrupted) {
-  std::string text;
+                        const HuntOptions& options, const std::string& program, bool interrupted) {
+  std::string text = VersionOf(options.application) + "\n";
+  for (const Finding& finding : findings) {
+    PrintFinding(finding, ToRepeat(finding.quickest(), options, program), text);
+  }
   const double took = std::max(1e-9, InSeconds(record.took));
   const double work = std::max(1e-9, InSeconds(record.work));
   Print(text, "%" PRIu64 " seeds from %" PRIu64 "%s in %.1f s: %.0f a minute with %u %s\n",
@@ -142,23 +164,15 @@ std::string SummaryText(const HuntRecord& record, const std::vector<Finding>& fi
         " events, %" PRIu64 " messages\n",
         InSeconds(record.simulated), InSeconds(record.simulated) / work,
         static_cast<double>(record.events) / work, record.events, record.messages);
-  text += "faults struck: " + Counts(record.faults) + "\n";
-  text += "operations: " + Counts(record.actions) + "\n";
-  Print(text,
-        "answers: %" PRIu64 " ok, %" PRIu64 " certainly not done, %" PRIu64 " unknown; %" PRIu64
-        " entries committed, %" PRIu64 " terms with a leader\n",
-        record.operations.ok, record.operations.failed, record.operations.unknown, record.committed,
-        record.terms_led);
-  PrintProbes(record, text);
+  if (options.application == nullptr) {
+    PrintCoverage(record, /*with_probes=*/record.failures.empty() || options.keep_going, text);
+  }
   if (record.excused > 0) {
     Print(text, "ended by what a lying disk had lost, which is excused: %" PRIu64 "\n",
           record.excused);
   }
   if (interrupted) {
     text += "interrupted\n";
-  }
-  for (const Finding& finding : findings) {
-    PrintFinding(finding, text);
   }
   if (record.failures.empty() && record.seeds >= 3) {
     Print(text,
@@ -172,7 +186,7 @@ std::string SummaryText(const HuntRecord& record, const std::vector<Finding>& fi
 }
 
 std::string SummaryJson(const HuntRecord& record, const std::vector<Finding>& findings,
-                        const HuntOptions& options, bool interrupted) {
+                        const HuntOptions& options, const std::string& program, bool interrupted) {
   Json causes = Json::array();
   for (const Finding& finding : findings) {
     const HuntFailure& quickest = finding.quickest();
@@ -180,9 +194,13 @@ std::string SummaryJson(const HuntRecord& record, const std::vector<Finding>& fi
     for (const HuntFailure& failure : finding.cause.failures) {
       seeds.push_back(failure.seed);
     }
-    Json cause = {{"cause", finding.cause.text},   {"property", quickest.failure.property},
-                  {"text", quickest.failure.text}, {"seed", quickest.seed},
-                  {"events", quickest.events},     {"seeds", seeds}};
+    Json cause = {{"cause", finding.cause.text},
+                  {"property", quickest.failure.property},
+                  {"text", quickest.failure.text},
+                  {"seed", quickest.seed},
+                  {"events", quickest.events},
+                  {"seeds", seeds},
+                  {"to_repeat", ToRepeat(quickest, options, program)}};
     if (finding.shrunk.has_value()) {
       cause["shrunk"] = Json::parse(ToJson(*finding.shrunk));
     }
@@ -226,7 +244,8 @@ std::string SummaryJson(const HuntRecord& record, const std::vector<Finding>& fi
                {"faults", faults},
                {"operations", actions},
                {"probes", probes},
-               {"never_reached", never}};
+               {"never_reached", never},
+               {"version", VersionOf(options.application)}};
   if (!record.failures.empty()) {  // the one that was found first
     json["property"] = record.failures.front().failure.property;
     json["seed"] = record.failures.front().seed;
@@ -238,26 +257,30 @@ void WriteArtifacts(const Finding& finding, const HuntOptions& options,
                     const std::string& program) {
   std::filesystem::create_directories(finding.folder);
   const HuntFailure& quickest = finding.quickest();
-  const Plan plan = DrawPlan(quickest.seed, options.budget);
-  ReplaceFile(finding.folder + "/plan.txt", WritePlan(plan));
-  std::string repeat = ToRepeat(quickest, options, program) + "\n";
+  const Plan plan = DrawPlan(quickest.seed, options.budget, options.application);
+  std::string command = ToRepeat(quickest, options, program);
+  ReplaceFile(finding.folder + "/plan.txt",
+              DescribeFailedPlan(plan, quickest.failure, "", command));
+  std::string repeat = command + "\n";
   if (finding.shrunk.has_value()) {
-    ReplaceFile(finding.folder + "/shrunk.txt",
-                DescribeShrunkPlan(*finding.shrunk, NameOf(quickest, options)));
-    repeat += program + " run --plan " + finding.folder + "/shrunk.txt --trace\n";
+    const std::string path = finding.folder + "/shrunk.txt";
+    command = ToRepeat(path, finding.shrunk->failure, program);
+    ReplaceFile(path, DescribeShrunkPlan(*finding.shrunk, NameOf(quickest, options), command));
+    repeat += command + "\n";
   }
-  ReplaceFile(finding.folder + "/repeat.txt", repeat);
+  ReplaceFile(finding.folder + "/repeat.txt",
+              repeat + "# " + VersionOf(options.application) + "\n");
   const Failure& failure = finding.shrunk ? finding.shrunk->failure : quickest.failure;
   ReplaceFile(finding.folder + "/output.txt",
               "breaks: " + failure.property + "\n" + failure.text + "\n\n");
 
-  // Two runs would be told one after the other.
-  const RunFunction run = options.double_check ? RunFunction(RunPlan) : options.run;
+  const RunFunction run = RunThatRepeats(failure, options.run);
   WorkerPool pool(1, options.seed_time_max, [&](std::string_view) {
     File output = Open(finding.folder + "/output.txt", "a");
     File page = Open(finding.folder + "/story.html", "w");
-    (void)RunGuarded(run, finding.shrunk ? finding.shrunk->plan : plan,
-                     {.trace = output.get(), .page = page.get()});
+    (void)RunGuarded(
+        run, finding.shrunk ? finding.shrunk->plan : plan,
+        {.trace = output.get(), .page = page.get(), .provenance = ProvenanceOf(plan, command)});
     return std::string(Close(std::move(output)) && Close(std::move(page)) ? "" : "cannot write");
   });
   pool.Order(0, "");

@@ -27,13 +27,13 @@ std::string NameOf(const HuntFailure& failure, const HuntOptions& options);
 std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,
                      const std::string& program);
 
-// The figures, a line each, ending with the verdict.
+// What was found and the figures, ending with the verdict.
 std::string SummaryText(const HuntRecord& record, const std::vector<Finding>& findings,
-                        const HuntOptions& options, bool interrupted);
+                        const HuntOptions& options, const std::string& program, bool interrupted);
 
 // The same as one JSON object on one line.
 std::string SummaryJson(const HuntRecord& record, const std::vector<Finding>& findings,
-                        const HuntOptions& options, bool interrupted);
+                        const HuntOptions& options, const std::string& program, bool interrupted);
 
 // Writes the artifacts of a finding to its folder, which is made if need be:
 //   plan.txt     the plan of the quickest seed

@@ -1,10 +1,13 @@
 # What searches among runs: real time and processes are around the simulation, not in it.
 sim_search_src = files('hunt.cc', 'hunt_record.cc', 'hunt_report.cc', 'interrupt.cc', 'run_report.cc',
-  'shrink.cc', 'shrink_report.cc', 'worker_pool.cc')
+  'shrink.cc', 'shrink_report.cc', 'simulator.cc', 'subject.cc', 'worker_pool.cc')
 if grouped
   sim_search_src = custom_target('sim_search_groups', input : sim_search_src, kwargs : in_groups)
 endif
-sim_search_lib = static_library('sim_search', sim_search_src,
+# --git-dir: a copy of the sources inside another repository has no commit.
+sim_version = vcs_tag(input : 'version.cc.in', output : 'version.cc', fallback : '',
+  command : ['git', '-C', meson.project_source_root(), '--git-dir=.git', 'describe', '--always', '--dirty'])
+sim_search_lib = static_library('sim_search', sim_search_src, sim_version,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [sim_dep, dependency('nlohmann_json')])
 sim_search_dep = declare_dependency(link_with : sim_search_lib, dependencies : sim_dep)

@@ -32,6 +32,14 @@ static_assert(std::is_trivially_copyable_v<Figures>);
 
 }  // namespace
 
+RunFunction RunOfApplicationSeed(std::uint64_t position) {
+  return position % 8 == 0 ? RunPlanTwice : RunPlanAndConfirm;
+}
+
+RunFunction RunThatRepeats(const Failure& failure, const RunFunction& run) {
+  return failure.property == kDeterminism ? RunPlanTwice : run;
+}
+
 std::string WriteReport(const RunResult& result) {
   const Figures figures{.fingerprint = result.fingerprint,
                         .simulated = result.simulated,

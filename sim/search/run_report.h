@@ -17,6 +17,12 @@ namespace lockstep::sim {
 // How a search runs plans; tests put something else in RunPlan()'s place.
 using RunFunction = std::function<RunResult(const Plan&, const RunOptions&)>;
 
+// How a hunt runs the seed at this position for an application, whose code may not be deterministic: one in eight
+// twice, and each that fails.
+RunFunction RunOfApplicationSeed(std::uint64_t position);
+// What shows the failure again, which `run` has found.
+RunFunction RunThatRepeats(const Failure& failure, const RunFunction& run);
+
 // `result` as bytes for another process of this program, and back.
 std::string WriteReport(const RunResult& result);
 RunResult ReadReport(std::string_view report);

@@ -123,7 +123,8 @@ class Shrinker {
       options.events_max = std::stoull(std::string(order.substr(0, end)));
     }
     std::string error;
-    const std::optional<Plan> plan = ReadPlan(order.substr(end + 1), &error);
+    const std::optional<Plan> plan =
+        ReadPlan(order.substr(end + 1), &error, original_.settings.application);
     RunResult result;
     if (plan.has_value()) {
       result = RunGuarded(options_.run, *plan, options);
@@ -401,7 +402,7 @@ class Shrinker {
     for (const ClientAction action : {ClientAction::kGet, ClientAction::kPut}) {
       const auto simplified = [&](const PlannedOperation& operation) {
         PlannedOperation simpler = operation;
-        if (simpler.action > action) {
+        if (simpler.action > action && simpler.action != ClientAction::kApplication) {
           simpler.action = action;
           simpler.keys.resize(1);
         }

@@ -6,6 +6,8 @@
 #include <sstream>
 
 #include "sim/planner/text.h"
+#include "sim/search/subject.h"
+#include "sim/trace/user_text.h"
 
 namespace lockstep::sim {
 namespace {
@@ -52,18 +54,32 @@ std::string ToJson(const ShrinkResult& result) {
       {"runs", result.runs},
       {"finished", result.finished},
       {"plan", WritePlan(result.plan)},
+      {"version", VersionOf(OwnApplicationOf(result.plan))},
   };
   // What a failure says may hold bytes that are no text.
   return json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
 }
 
-std::string DescribeShrunkPlan(const ShrinkResult& result, const std::string& origin) {
-  std::istringstream lines(WritePlan(result.plan));
+std::string ToRepeat(const std::string& path, const Failure& failure, const std::string& program) {
+  return program + " run --plan " + ShellWord(path) +
+         (failure.property == kDeterminism ? " --double-check" : " --trace");
+}
+
+std::string DescribeShrunkPlan(const ShrinkResult& result, const std::string& origin,
+                               const std::string& command) {
+  return DescribeFailedPlan(result.plan, result.failure,
+                            "shrunk from " + origin + ": " + Describe(result), command);
+}
+
+std::string DescribeFailedPlan(const Plan& plan, const Failure& failure, const std::string& remark,
+                               const std::string& command) {
+  std::istringstream lines(WritePlan(plan));
   std::string first_line;
   std::getline(lines, first_line);
-  std::string text = first_line + "\n" + AsRemark("breaks: " + result.failure.property) +
-                     AsRemark(result.failure.text) +
-                     AsRemark("shrunk from " + origin + ": " + Describe(result)) + "\n";
+  std::string text = first_line + "\n" + AsRemark("breaks: " + failure.property) +
+                     AsRemark(failure.text) + AsRemark(remark) +
+                     AsRemark("version: " + VersionOf(OwnApplicationOf(plan))) +
+                     AsRemark("to repeat: " + command) + "\n";
   std::string as_by_default;
   const Settings defaults;
   for (std::string line; std::getline(lines, line);) {

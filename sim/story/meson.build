@@ -1,4 +1,5 @@
 sim_src += files(
+  'difference.cc',
   'lines.cc',
   'proof.cc',
   'teller.cc',

@@ -2,4 +2,5 @@ sim_src += files(
   'describe.cc',
   'event.cc',
   'trace.cc',
+  'user_text.cc',
 )

@@ -1,8 +1,10 @@
 sim_src += files(
+  'application_run.cc',
   'auth_admin_scripts.cc',
   'auth_judge.cc',
   'auth_scripts.cc',
   'calm.cc',
+  'counters.cc',
   'import_script.cc',
   'invalid_requests.cc',
   'kv_scripts.cc',

@@ -62,19 +62,36 @@ Script ScriptOf(ClientAction action) {
 
 }  // namespace
 
-Users::Users(UserWorld world, Scheduler& scheduler, RpcNetwork& calls, const Random& random)
+Users::Users(UserWorld world, Scheduler& scheduler, RpcNetwork& calls, Trace& trace,
+             const Random& random)
     : world_(std::move(world)),
       scheduler_(scheduler),
       calls_(calls),
       random_(random),
       clients_(static_cast<std::size_t>(world_.plan.settings.clients)) {
+  if (world_.plan.settings.application != nullptr) {
+    application_.emplace(world_, calls, trace);
+  }
   for (Client& client : clients_) {
     StartProcess(client);
   }
 }
 
+Users::~Users() {
+  for (std::size_t client = 0; client < clients_.size(); ++client) {
+    Kill(client);
+  }
+}
+
+// An application's client is used by the tasks of a process, and uses that process.
+void Users::Kill(std::size_t client) {
+  clients_[client].process->Kill();
+  if (application_.has_value()) {
+    application_->ForgetClient(client);
+  }
+}
+
 void Users::StartProcess(Client& client) {
-  client.process.reset();
   client.process =
       std::make_unique<Process>(scheduler_, nullptr, random_.Child(0).Child(++processes_));
   for (int i = 0; i < client.pauses; ++i) {
@@ -88,7 +105,13 @@ void Users::Begin(const PlannedOperation& operation) {
     // By its time, so that removing one operation from a plan does not change another.
     User user(world_, process, calls_, operation, number,
               random_.Child(1).Child(static_cast<std::uint64_t>(operation.at.ns)));
-    user.RunTask([&] { ScriptOf(operation.action)(user); });
+    user.RunTask([&] {
+      if (operation.action == ClientAction::kApplication) {
+        application_->Perform(operation, process);
+      } else {
+        ScriptOf(operation.action)(user);
+      }
+    });
     idle_since_ = scheduler_.now();
   });
 }
@@ -103,14 +126,20 @@ void Users::Resume(std::size_t client) {
   clients_[client].process->Resume();
 }
 
-void Users::Restart(std::size_t client) { StartProcess(clients_[client]); }
+void Users::Restart(std::size_t client) {
+  Kill(client);
+  StartProcess(clients_[client]);
+}
 
 bool Users::idle() const {
   return std::all_of(clients_.begin(), clients_.end(),
                      [](const Client& client) { return client.process->task_count() == 0; });
 }
 
-void Users::CheckEnd() const {
+void Users::CheckEnd() {
+  if (application_.has_value() && idle()) {
+    application_->CheckEnd();
+  }
   if (world_.refused_values.empty() && world_.values_put_once.empty()) {
     return;
   }

@@ -6,8 +6,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <vector>
 
+#include "sim/users/application_run.h"
 #include "sim/users/user.h"
 
 namespace lockstep::sim {
@@ -15,7 +17,11 @@ namespace lockstep::sim {
 class Users {
  public:
   // REQUIRES: everything named outlives this.
-  Users(UserWorld world, Scheduler& scheduler, RpcNetwork& calls, const Random& random);
+  Users(UserWorld world, Scheduler& scheduler, RpcNetwork& calls, Trace& trace,
+        const Random& random);
+  ~Users();
+  Users(const Users&) = delete;
+  Users& operator=(const Users&) = delete;
 
   // The time of this operation of the plan has come.
   void Begin(const PlannedOperation& operation);
@@ -31,8 +37,14 @@ class Users {
   // When the last one ended.
   SimTime idle_since() const { return idle_since_; }
 
-  // Throws Violation if a put that was refused has been executed, or one of the library twice.
-  void CheckEnd() const;
+  // To be called after each event. Throws Violation if an invariant of the application is broken.
+  void Check() {
+    if (application_.has_value()) {
+      application_->Check();
+    }
+  }
+  // The same at the end; and if a put that was refused has been executed, or one of the library twice.
+  void CheckEnd();
 
  private:
   struct Client {
@@ -41,6 +53,7 @@ class Users {
   };
 
   void StartProcess(Client& client);
+  void Kill(std::size_t client);
 
   UserWorld world_;
   Scheduler& scheduler_;
@@ -49,7 +62,8 @@ class Users {
   std::uint64_t users_ = 0;
   std::uint64_t processes_ = 0;
   SimTime idle_since_;
-  std::vector<Client> clients_;  // last: their tasks use all else
+  std::optional<ApplicationRun> application_;
+  std::vector<Client> clients_;
 };
 
 }  // namespace lockstep::sim

@@ -58,6 +58,10 @@ void BelieveWhatWasRead(const Learning& learning) {
 }
 
 std::string Describe(const PlannedOperation& operation) {
+  if (operation.action == ClientAction::kApplication) {
+    return "client=" + std::to_string(operation.client) + " application action=" + operation.name +
+           " variant=" + std::to_string(operation.variant);
+  }
   std::string text = "client=" + std::to_string(operation.client) + " " +
                      RowOf(operation.action).name + " keys=" + absl::StrJoin(operation.keys, ",");
   if (operation.consistency != Consistency::kLinearizable) {

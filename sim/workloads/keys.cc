@@ -78,15 +78,16 @@ void LearnWhetherItWasPut(const Learning& learning) {
 
 std::vector<ActionRow> KeyActions() {
   return {
-      // One key, or several at one moment.
       {.action = ClientAction::kGet,
        .name = "get",
+       .help = "Reads its keys at one revision.",
        .keys_max = kKeysMax,
        .writes = false,
        .ask = Get,
        .learn = LearnWhatIsThere},
       {.action = ClientAction::kPut,
        .name = "put",
+       .help = "Puts a unique value.",
        .ask = [](const Asking& asking) -> std::variant<Read, kv::Transaction> {
          const std::string key = Write(asking, Action::kPut);
          return kv::PutTransaction(key, *asking.record.value);
@@ -94,6 +95,7 @@ std::vector<ActionRow> KeyActions() {
        .learn = BelieveWhatWasWritten},
       {.action = ClientAction::kDelete,
        .name = "delete",
+       .help = "Deletes the key.",
        .ask = [](const Asking& asking) -> std::variant<Read, kv::Transaction> {
          return kv::DeleteTransaction(Change(asking, Action::kDelete));
        },
@@ -105,14 +107,15 @@ std::vector<ActionRow> KeyActions() {
            }},
       {.action = ClientAction::kPutIfAbsent,
        .name = "put-if-absent",
+       .help = "Puts if the key is absent.",
        .ask = [](const Asking& asking) -> std::variant<Read, kv::Transaction> {
          const std::string key = Write(asking, Action::kCas);
          return kv::PutIfAbsentTransaction(key, *asking.record.value);
        },
        .learn = LearnWhetherItWasPut},
-      // From what this client believes that the key holds.
       {.action = ClientAction::kCompareAndSet,
        .name = "cas",
+       .help = "Compare-and-set, from the value that the client last saw.",
        .ask = CompareAndSet,
        .learn = LearnWhetherItWasPut},
   };

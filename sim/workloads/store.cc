@@ -229,11 +229,13 @@ std::vector<ActionRow> StoreActions() {
   return {
       {.action = ClientAction::kRange,
        .name = "range",
+       .help = "Reads a range, perhaps sorted, filtered or at an earlier revision.",
        .keys_max = kKeysMax,
        .writes = false,
        .ask_store = ReadRange},
       {.action = ClientAction::kDeleteRange,
        .name = "delete-range",
+       .help = "Deletes a range.",
        .keys_max = kKeysMax,
        .ask_store = [](const StoreAsking& asking) -> StoreRequest {
          kv::Transaction transaction;
@@ -243,6 +245,7 @@ std::vector<ActionRow> StoreActions() {
        }},
       {.action = ClientAction::kPutOnLease,
        .name = "put-on-lease",
+       .help = "Puts a key with a lease.",
        .keys_max = kKeysMax,
        .ask_store = [](const StoreAsking& asking) -> StoreRequest {
          kv::Transaction transaction;
@@ -250,33 +253,43 @@ std::vector<ActionRow> StoreActions() {
              .key = KeyOf(asking), .value = asking.values.At(0), .lease = SomeLease(asking)});
          return transaction;
        }},
-      // Any operations, on any of the keys.
       {.action = ClientAction::kMixedTransaction,
        .name = "mixed-txn",
+       .help = "A transaction with any conditions and operations, perhaps nested.",
        .keys_max = kKeysMax,
        .ask_store = [](const StoreAsking& asking) -> StoreRequest {
          return SomeTransaction(asking, 1, 2);
        }},
-      {.action = ClientAction::kGrantLease, .name = "grant", .ask_store = Grant},
+      {.action = ClientAction::kGrantLease,
+       .name = "grant",
+       .help = "Grants a lease.",
+       .ask_store = Grant},
       {.action = ClientAction::kRenewLease,
        .name = "renew",
+       .help = "Renews a lease.",
        .ask_store = [](const StoreAsking& asking) -> StoreRequest {
          return kv::RenewLease{SomeLease(asking)};
        }},
       {.action = ClientAction::kRevokeLease,
        .name = "revoke",
+       .help = "Revokes a lease.",
        .ask_store = [](const StoreAsking& asking) -> StoreRequest {
          return kv::RevokeLease{SomeLease(asking)};
        }},
       {.action = ClientAction::kCompact,
        .name = "compact",
+       .help = "Compacts the history.",
        .ask_store = [](const StoreAsking& asking) -> StoreRequest {
          return kv::Compact{SomeRevision(asking)};
        }},
-      {.action = ClientAction::kWatch, .name = "watch", .writes = false, .watches = true},
-      // So many that to forget them takes more than a few entries.
+      {.action = ClientAction::kWatch,
+       .name = "watch",
+       .help = "Watches until the end of the run, and resumes at other nodes.",
+       .writes = false,
+       .watches = true},
       {.action = ClientAction::kManyPuts,
        .name = "many-puts",
+       .help = "Puts so many versions that their compaction takes several entries.",
        .keys_max = kKeysMax,
        .ask_store = [](const StoreAsking& asking) -> StoreRequest {
          const UniqueValues values = {.operation = asking.values.operation};  // short ones
@@ -289,15 +302,21 @@ std::vector<ActionRow> StoreActions() {
        }},
       {.action = ClientAction::kAdvanceRevision,
        .name = "advance",
+       .help = "Advances the revision.",
        .ask_store = [](const StoreAsking& asking) -> StoreRequest {
          const std::uint64_t ahead = asking.random.Chance(1, 2) ? asking.random.Below(1000) : 0;
          return kv::Compact{.revision = {SomeRevision(asking).value + ahead}, .advances = true};
        }},
       {.action = ClientAction::kLargeRevision,
        .name = "large-revision",
+       .help = "A transaction of more than 65,536 changes.",
        .keys_max = kKeysMax,
        .ask_store = LargeRevision},
-      {.action = ClientAction::kInspect, .name = "inspect", .writes = false, .ask_store = Inspect},
+      {.action = ClientAction::kInspect,
+       .name = "inspect",
+       .help = "Reads leases or sessions, or with a read-only transaction.",
+       .writes = false,
+       .ask_store = Inspect},
   };
 }
 

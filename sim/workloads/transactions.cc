@@ -87,16 +87,17 @@ void LearnTransfer(const Learning& learning) {
 
 std::vector<ActionRow> TransactionActions() {
   return {
-      // Reads the first key and writes the others, atomically.
       {.action = ClientAction::kTransaction,
        .name = "txn",
+       .help = "Reads the first key and writes the others, atomically.",
        .keys_min = 2,
        .keys_max = kKeysMax,
        .ask = Transaction,
        .learn = LearnResults},
-      // If the first key is what this client believes: writes all; else reads all.
       {.action = ClientAction::kTransfer,
        .name = "transfer",
+       .help = "Writes all keys if the first has the value that the client last saw; otherwise "
+               "reads all.",
        .keys_min = 2,
        .keys_max = kKeysMax,
        .ask = Transfer,

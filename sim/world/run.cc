@@ -4,10 +4,14 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/base/violation.h"
 #include "sim/page/page.h"
+#include "sim/story/difference.h"
 #include "sim/story/lines.h"
+#include "sim/trace/user_text.h"
+#include "sim/users/counters.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {
@@ -21,13 +25,19 @@ Duration ProcessorTime() {
   return Seconds(time.tv_sec) + Duration{time.tv_nsec};
 }
 
-}  // namespace
+std::string FirstNote(const Provenance& provenance) {
+  return absl::StrCat(
+      "the run begins",
+      provenance.seed.has_value() ? absl::StrCat("; drawn from seed ", *provenance.seed) : "",
+      provenance.version.empty() ? "" : "; ", provenance.version,
+      provenance.command.empty() ? "" : "; to repeat: ", Printable(provenance.command));
+}
 
-RunResult RunPlan(const Plan& plan, const RunOptions& options) {
+// `recorder` may be null. Writes no page.
+RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* recorder) {
   const Duration begin = ProcessorTime();
   story::TextLines text(options.trace);
   story::JsonLines json(options.trace_json);
-  story::Recorder recorder;
   std::vector<story::Listener*> listeners;
   if (options.trace != nullptr) {
     listeners.push_back(&text);
@@ -35,12 +45,18 @@ RunResult RunPlan(const Plan& plan, const RunOptions& options) {
   if (options.trace_json != nullptr) {
     listeners.push_back(&json);
   }
-  if (options.page != nullptr) {
-    listeners.push_back(&recorder);
+  if (recorder != nullptr) {
+    listeners.push_back(recorder);
+  }
+  if (options.listener != nullptr) {
+    listeners.push_back(options.listener);
   }
   Trace trace(std::move(listeners));
   RunResult result;
   World world(plan, trace);
+  if (world.story().on()) {
+    world.story().Tell({.kind = story::Kind::kNote, .text = FirstNote(options.provenance)});
+  }
   std::vector<Evidence> evidence;
   try {
     world.Start();
@@ -85,22 +101,81 @@ RunResult RunPlan(const Plan& plan, const RunOptions& options) {
     *options.history = world.clients().history();
   }
   result.work = ProcessorTime() - begin;
+  return result;
+}
+
+// Cuts the first run off at the event that differs.
+std::string DescribeDifference(const std::vector<story::Event>& second,
+                               std::vector<story::Event>* first) {
+  const std::optional<story::Divergence> difference = story::FirstDifference(*first, second);
+  if (!difference.has_value()) {
+    return "two runs of the same plan have different trace hashes, but no event of the trace "
+           "differs";
+  }
+  first->resize(difference->position + 1);
+  return difference->text;
+}
+
+}  // namespace
+
+RunResult RunPlan(const Plan& plan, const RunOptions& options) {
+  story::Recorder recorder;
+  RunResult result = Execute(plan, options, options.page != nullptr ? &recorder : nullptr);
   if (options.page != nullptr) {
-    story::WritePage(plan, recorder.events(), {}, options.page);
+    story::WritePage(plan, recorder.events(), options.provenance, options.page);
   }
   return result;
 }
 
 RunResult RunPlanTwice(const Plan& plan, const RunOptions& options) {
-  RunResult first = RunPlan(plan, options);
-  const RunResult second = RunPlan(plan, options);
+  // Recording costs more than a run, so the store's own plans are recorded only once they have differed. An
+  // application's may differ only the first time.
+  const Application* const application = plan.settings.application;
+  const bool records =
+      options.page != nullptr || (application != nullptr && application != &CountersApplication());
+  const RunOptions silent{.events_max = options.events_max, .provenance = options.provenance};
+  story::Recorder one;
+  story::Recorder other;
+  RunResult first = Execute(plan, options, records ? &one : nullptr);
+  const RunResult second = Execute(plan, silent, records ? &other : nullptr);
   first.work = first.work + second.work;
-  if (!first.failure.has_value() && first.fingerprint != second.fingerprint) {
-    first.failure = Failure{kDeterminism, "the same plan ran twice left the traces " +
-                                              first.fingerprint.ToString() + " and " +
-                                              second.fingerprint.ToString()};
+  const auto property = [](const RunResult& result) {
+    return result.failure.has_value() ? result.failure->property : "";
+  };
+  const bool differ = property(first) != property(second) ||
+                      (!first.failure.has_value() && first.fingerprint != second.fingerprint);
+  if (differ && !records) {
+    Execute(plan, silent, &one);
+    Execute(plan, silent, &other);
+  }
+  std::vector<story::Event> events = one.TakeEvents();
+  if (differ) {
+    first.failure = Failure{kDeterminism, DescribeDifference(other.events(), &events)};
+    std::erase_if(events,
+                  [](const story::Event& event) { return event.kind == story::Kind::kVerdict; });
+    events.push_back({.at = events.back().at,
+                      .kind = story::Kind::kVerdict,
+                      .what = kDeterminism,
+                      .text = first.failure->text});
+  }
+  if (options.page != nullptr) {
+    story::WritePage(plan, events, options.provenance, options.page);
   }
   return first;
+}
+
+RunResult RunPlanAndConfirm(const Plan& plan, const RunOptions& options) {
+  const RunResult first = RunPlan(plan, options);
+  if (!first.failure.has_value()) {
+    return first;
+  }
+  RunResult again = RunPlanTwice(plan, {.events_max = options.events_max});
+  if (!again.failure.has_value()) {
+    again.failure =
+        Failure{kDeterminism, "the plan passed twice, but its first run broke \"" +
+                                  first.failure->property + "\": " + first.failure->text};
+  }
+  return again;
 }
 
 }  // namespace lockstep::sim

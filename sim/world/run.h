@@ -14,6 +14,7 @@
 #include "sim/clients/client.h"
 #include "sim/history/history.h"
 #include "sim/plan/plan.h"
+#include "sim/trace/provenance.h"
 #include "sim/trace/trace.h"
 
 namespace lockstep::sim {
@@ -59,13 +60,18 @@ struct RunOptions {
   std::FILE* page = nullptr;                // the story of the run as an HTML page goes here
   history::History* history = nullptr;      // filled in, also if the run fails
   std::optional<std::uint64_t> events_max;  // the run is cut off after so many
+  story::Listener* listener = nullptr;      // gets every event
+  Provenance provenance = {};               // for the first event, and for the page
 };
 
 // Runs a valid plan from its beginning in this process, whatever ran before.
 RunResult RunPlan(const Plan& plan, const RunOptions& options = {});
 
-// Runs it twice; a difference between the two is a failure too.
+// Runs it twice. A difference is a failure that names the first event which differs, unless both runs break the same
+// property. The outputs of `options` are those of the first run.
 RunResult RunPlanTwice(const Plan& plan, const RunOptions& options = {});
+// The same, but a plan that passes is run only once.
+RunResult RunPlanAndConfirm(const Plan& plan, const RunOptions& options = {});
 
 }  // namespace lockstep::sim
 

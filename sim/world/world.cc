@@ -73,7 +73,7 @@ World::World(const Plan& plan, Trace& trace)
       watchers_(plan, Random(plan.seed).Child(kWatchers), scheduler_, network_, nodes_, trace_,
                 probes_),
       users_({plan, nodes_, scheduler_, quiet_, calm_, judge_, probes_, story_}, scheduler_, calls_,
-             Random(plan.seed).Child(kUsers)),
+             trace_, Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
       operators_(plan.settings, nodes_, judge_, identities_, Random(plan.seed).Child(kOperators),
                  Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}),
@@ -85,6 +85,7 @@ World::World(const Plan& plan, Trace& trace)
       leadership_(static_cast<std::size_t>(plan.settings.nodes)) {
   judge_.Begin(BeginningOf(plan.settings));
   judge_.SetBounds(ReplicaConfigOf(plan.settings, NodeId{1}).bounds);
+  judge_.Host(StateMachineOf(plan.settings));
   judge_.clocks().SetDrift(plan.settings.clock_drift_ppm);
   if (plan.settings.trust_clocks != 0) {
     judge_.clocks().Trust();
@@ -213,6 +214,7 @@ void World::Step() {
   trace_.Add(static_cast<std::uint64_t>(event.time.ns));
   trace_.Add(static_cast<std::uint64_t>(event.kind) << 32 | event.target);
   Dispatch(event);
+  users_.Check();
   nemesis_.CrashWhatIsDue();
   BeginTriggeredFaults();
   if (judges_service_) {

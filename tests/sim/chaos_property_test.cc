@@ -165,7 +165,8 @@ std::string Complaint(const Plan& plan, const RunFunction& run) {
   if (!shrunk.has_value()) {
     return "fails only after other plans ran in the same process:\n" + WritePlan(plan);
   }
-  const std::string text = DescribeShrunkPlan(*shrunk, "a plan of RapidCheck's");
+  const std::string text =
+      DescribeShrunkPlan(*shrunk, "a plan of RapidCheck's", "lockstep-sim run --plan FILE");
   const char* wanted = std::getenv("LOCKSTEP_ARTIFACTS");
   const std::filesystem::path folder = wanted != nullptr ? wanted : testing::TempDir();
   std::error_code ignored;  // the text says it all, too

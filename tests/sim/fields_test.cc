@@ -80,6 +80,8 @@ class Values {
   void Add(const std::string& name, const T& value) {
     if constexpr (std::is_integral_v<T> || std::is_enum_v<T>) {
       Add(name, std::to_string(static_cast<std::uint64_t>(value)));
+    } else if constexpr (std::is_pointer_v<T>) {
+      Add(name, value != nullptr);
     } else if constexpr (requires { value.ns; }) {
       Add(name, value.ns);
     } else if constexpr (requires { value.Next(); }) {
@@ -114,7 +116,7 @@ FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, d
        history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
        index_bytes_max, cache_bytes, backlog_bytes_max, read_bytes_max, large_reads_bytes_max,
        scrub_bytes_per_second, audits, bounds, watch_limits, large_read_bytes, load_bytes,
-       slice_units, maintenance_interval, segment_bytes, commit_notice_delay)
+       slice_units, maintenance_interval, segment_bytes, commit_notice_delay, state_machine)
 
 void Note(Values& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)
@@ -129,7 +131,8 @@ FIELDS(kv::Nested, transaction)
 FIELDS(kv::Transaction, conditions, then, otherwise)
 FIELDS(kv::OpenSession, time_to_live, owner)
 FIELDS(kv::CloseSession, session)
-FIELDS(kv::Transact, session, sequence, acknowledged, transaction)
+FIELDS(kv::Invocation, machine, input)
+FIELDS(kv::Transact, session, sequence, acknowledged, transaction, invocation)
 FIELDS(kv::Compact, revision, advances)
 FIELDS(kv::GrantLease, lease, time_to_live)
 FIELDS(kv::RevokeLease, lease)
@@ -143,7 +146,7 @@ FIELDS(kv::SetAlarm, alarm, is_active)
 FIELDS(kv::AuthQuery, kind, name)
 void Note(Values&, const kv::RenewToken&) {}
 FIELDS(Read, keys, consistency, max_age, sessions, range, transaction, leases, lease, auth,
-       without_keys)
+       without_keys, query)
 FIELDS(raft::NewMember, incarnation, peer_address, client_address, priority, promote, replaces,
        keeps_standing, rules_known, origin)
 FIELDS(raft::StandingChange, id, standing)
@@ -173,8 +176,9 @@ TEST(FieldsTest, TheNodesOfAClusterDifferInEverySettingThatMayDiffer) {
     std::erase_if(*never_differ, [&](const std::string& name) { return !constant.contains(name); });
   }
   const std::set<std::string> identity = {"raft::Config.cluster", "raft::Config.incarnation"};
-  std::erase_if(*never_differ,
-                [](const std::string& name) { return name.starts_with("kv::Bounds."); });
+  std::erase_if(*never_differ, [](const std::string& name) {
+    return name.starts_with("kv::Bounds.") || name == "ReplicaConfig.state_machine";
+  });
   EXPECT_EQ(*never_differ, identity);
   EXPECT_EQ(of_all_clusters.Constant(), identity);
 }

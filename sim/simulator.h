@@ -1,0 +1,42 @@
+// Runs an Application in the simulator: as a program, or from a test (docs/library.md).
+//
+// A process can have one run at a time. Shrinking forks, so it must have no other thread then. The functions for
+// tests throw std::invalid_argument for an application or a plan that is not valid.
+
+#ifndef LOCKSTEP_SIM_SIMULATOR_H_
+#define LOCKSTEP_SIM_SIMULATOR_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/types.h"
+#include "sim/application.h"
+
+namespace lockstep::sim {
+
+// The body of main(): the commands `run`, `hunt`, `shrink` and `plan-format` of lockstep-sim.
+int SimulatorMain(int argc, char** argv, const Application& application);
+
+// ---- For tests. sim/gtest.h and sim/rapidcheck.h wrap these. Plans are text (docs/plans.md).
+
+struct ChaosOptions {
+  std::uint64_t first_seed = 1;
+  std::uint64_t seeds = 20;
+  Duration shrink_time = Seconds(30);
+  std::string page = {};  // the file for the HTML report of a failure; empty: none
+};
+
+// Each returns the report of a failure, which is itself a plan: the verdict is in its comments.
+std::optional<std::string> FindFailure(const Application& application, const ChaosOptions& options);
+std::optional<std::string> ReplayPlan(const Application& application, const std::string& plan);
+std::optional<std::string> ReplayPlanFile(const Application& application, const std::string& path);
+
+std::string PlanOfSeed(const Application& application, std::uint64_t seed);
+// Some plans with fewer faults or operations, the smallest first.
+std::vector<std::string> SmallerPlans(const Application& application, const std::string& plan);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_SIMULATOR_H_
