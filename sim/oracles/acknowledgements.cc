@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -14,10 +15,10 @@ void CheckAcknowledged(NodeId leader, Term term, NodeId follower, raft::LogPosit
                     durable.TermAt(entry.index) == entry.term;
   if (follows && !held) {
     throw Violation("leaders count what is stored",
-                    "node " + std::to_string(leader.value) + ", which leads term " +
-                        std::to_string(term.value) + ", counts index " +
-                        std::to_string(entry.index.value) + " as stored by node " +
-                        std::to_string(follower.value) + ", whose disk does not hold that entry",
+                    absl::StrCat("node ", leader.value, ", the leader of term ", term.value,
+                                 ", counted index ", entry.index.value, " of term ",
+                                 entry.term.value, " as stored on node ", follower.value,
+                                 ", but that entry is not on the disk of node ", follower.value),
                     {{.kind = Evidence::Kind::kLed, .node = leader, .term = term},
                      {.kind = Evidence::Kind::kStored, .node = follower}});
   }
@@ -39,11 +40,14 @@ void Matches::Configured(const raft::Node& leader) const {
     const raft::Progress* progress = leader.progress(follower);
     if (progress != nullptr && progress->match_index() < match) {
       const NodeId id = leader.config().id;
-      throw Violation("leaders count what is stored",
-                      "node " + std::to_string(id.value) + " has changed its configuration, and " +
-                          "forgotten that node " + std::to_string(follower.value) +
-                          " has stored index " + std::to_string(match.value),
-                      {{.kind = Evidence::Kind::kLed, .node = id, .term = term_}});
+      throw Violation(
+          "leaders count what is stored",
+          absl::StrCat(
+              "node ", id.value, " lowered the match index of node ", follower.value, " from ",
+              match.value, " to ", progress->match_index().value,
+              " at a configuration change, but a match index must not decrease within term ",
+              term_.value),
+          {{.kind = Evidence::Kind::kLed, .node = id, .term = term_}});
     }
   }
 }

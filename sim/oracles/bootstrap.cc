@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "core/raft/event.h"
 #include "core/raft/log.h"
 #include "core/raft/membership.h"
@@ -23,18 +24,20 @@ void Bootstrap::Stepped(const raft::Node& node) {
   }
   const auto fail = [&](const std::string& what) {
     const NodeId id = node.config().id;
-    throw Violation("new clusters are fully capable",
-                    "node " + std::to_string(id.value) + " " + what + " at cluster version " +
-                        std::to_string(node.membership().membership.rules),
-                    {{.kind = Evidence::Kind::kLed, .node = id, .term = led_}});
+    throw Violation(
+        "new clusters are fully capable",
+        absl::StrCat("node ", id.value, " ", what, " at cluster version ",
+                     node.membership().membership.rules,
+                     ", but a new cluster must first be raised to version ", raft::kRulesKnown),
+        {{.kind = Evidence::Kind::kLed, .node = id, .term = led_}});
   };
   const raft::Log& log = node.log();
   if (node.commit_index() < log.last_index()) {
     if (log.At(log.last_index()).kind == raft::EntryKind::kCommand) {
-      fail("has appended a command");
+      fail(absl::StrCat("appended a command at index ", log.last_index().value));
     }
   } else if (node.now() > since_ + node.config().election_timeout) {
-    fail("has led for an election timeout and stays");
+    fail(absl::StrCat("led term ", led_.value, " for more than an election timeout"));
   }
 }
 

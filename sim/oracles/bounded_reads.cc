@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/base/violation.h"
 
@@ -29,11 +30,10 @@ bool CheckBoundedRead(NodeId node, const AskedRead& asked, Revision revision,
   }
   if (clocks.AgesHold(node)) {
     throw Violation("data is no older than allowed",
-                    "node " + std::to_string(node.value) +
-                        " has answered a read of data that is at most " +
-                        std::to_string(asked.read.max_age.ns / 1000) + " us old with revision " +
-                        std::to_string(revision.value) + ", and revision " +
-                        std::to_string(asked.committed_at_age.value) + " was committed before that",
+                    absl::StrCat("node ", node.value, " served a read with a maximum age of ",
+                                 asked.read.max_age.ns / 1000, " us at revision ", revision.value,
+                                 ", but revision ", asked.committed_at_age.value,
+                                 " had been committed for longer than that"),
                     {{.kind = Evidence::Kind::kAnswered, .node = node}});
   }
   return true;

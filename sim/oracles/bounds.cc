@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
@@ -11,10 +12,10 @@ namespace {
 
 void Check(NodeId node, const char* what, std::uint64_t is, std::uint64_t max) {
   if (is > max) {
-    throw Violation("resource bounds",
-                    "node " + std::to_string(node.value) + " has " + std::to_string(is) + " " +
-                        what + ", and may have " + std::to_string(max),
-                    {{.kind = Evidence::Kind::kSent, .node = node}});
+    throw Violation(
+        "resource bounds",
+        absl::StrCat("node ", node.value, " has ", is, " ", what, ", but the limit is ", max),
+        {{.kind = Evidence::Kind::kSent, .node = node}});
   }
 }
 
@@ -32,7 +33,7 @@ void CheckUncommitted(NodeId id, const raft::Node& node, std::uint64_t bytes_max
     }
   }
   if (commands > 1) {
-    Check(id, "bytes of commands that are not committed", bytes, bytes_max);
+    Check(id, "bytes of uncommitted commands", bytes, bytes_max);
   }
 }
 
@@ -48,14 +49,14 @@ void CheckCovered(NodeId id, const raft::Config& config, const raft::Node& node,
   }
   const std::uint64_t covered = checkpoint > base ? checkpoint.value - base.value : 0;
   if (covered <= config.entries_retained || node.keeps_log_after() != node.log().base().index) {
-    return Check(id, "entries in its log that its checkpoint covers", covered,
+    return Check(id, "log entries that its checkpoint already covers", covered,
                  config.entries_retained);
   }
   std::uint64_t bytes = 0;
   for (Index index = base.Next(); index <= checkpoint; index = index.Next()) {
     bytes += node.log().At(index).payload.size();
   }
-  Check(id, "bytes in its log that only who gets a snapshot needs", bytes, node.log_bytes_max());
+  Check(id, "bytes of log retained only for snapshot recipients", bytes, node.log_bytes_max());
 }
 
 }  // namespace
@@ -63,12 +64,12 @@ void CheckCovered(NodeId id, const raft::Config& config, const raft::Node& node,
 void CheckBounds(NodeId id, const ReplicaConfig& config, const Replica& replica, Index checkpoint,
                  bool storing_state) {
   const raft::Node& node = replica.node();
-  Check(id, "requests that wait", replica.pending_requests(), config.limits.pending_requests_max);
-  Check(id, "parts of a snapshot that wait to be stored", node.parts_storing(), 4);
+  Check(id, "pending requests", replica.pending_requests(), config.limits.pending_requests_max);
+  Check(id, "snapshot chunks waiting to be stored", node.parts_storing(), 4);
   if (node.role() == Role::kLeader) {
     for (const auto& [member, standing] : node.membership().membership.members) {
       if (const raft::Progress* progress = node.progress(member); progress != nullptr) {
-        Check(id, "appends under way to one follower", progress->in_flight(),
+        Check(id, "appends in flight to one follower", progress->in_flight(),
               config.raft.appends_in_flight_max);
       }
     }
@@ -85,7 +86,7 @@ void CheckBounds(NodeId id, const ReplicaConfig& config, const Replica& replica,
     return;  // a start after a clean stop applies entries, and leaves their checkpoint to the first input
   }
   const Index applied = replica.machine().applied_index();
-  Check(id, "entries applied since its checkpoint and none under way",
+  Check(id, "entries applied since its last checkpoint with no checkpoint in progress",
         applied > checkpoint ? applied.value - checkpoint.value : 0, config.checkpoint_entries);
 }
 

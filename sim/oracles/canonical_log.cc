@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -42,8 +43,8 @@ void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, In
     const ShadowEntry* found = log.At(index);
     if (found == nullptr) {
       throw Violation(kProperty,
-                      NodeText(node) + " has committed index " + std::to_string(index.value) +
-                          ", which its log does not hold",
+                      absl::StrCat(NodeText(node), " committed index ", index.value,
+                                   ", but its log ends at index ", log.last_index().value),
                       {{.kind = Evidence::Kind::kCommitted, .node = node, .index = index}});
     }
     if (index > last_index()) {
@@ -57,10 +58,9 @@ void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, In
     if (known.entry.term != found->entry.term || known.hash != found->hash) {
       throw Violation(
           kProperty,
-          NodeText(node) + " has committed " + EntryText(found->entry) + ", but " +
-              EntryText(known.entry) +
-              (known.entry.term == found->entry.term ? " with other contents was committed before"
-                                                     : " was committed before"),
+          absl::StrCat(NodeText(node), " committed ", EntryText(found->entry), ", but ",
+                       NodeText(FirstToCommit(index)), " had committed ", EntryText(known.entry),
+                       known.entry.term == found->entry.term ? " with different contents" : ""),
           {{.kind = Evidence::Kind::kCommitted, .node = node, .index = index},
            {.kind = Evidence::Kind::kCommitted, .node = FirstToCommit(index), .index = index},
            {.kind = Evidence::Kind::kAppended,
@@ -74,20 +74,20 @@ void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, In
 void CanonicalLog::Covered(NodeId node, raft::LogPosition position) const {
   if (position.index > last_index()) {
     throw Violation(kProperty,
-                    NodeText(node) + " has applied index " + std::to_string(position.index.value) +
-                        ", but only " + std::to_string(last_index().value) +
-                        " entries are committed",
+                    absl::StrCat(NodeText(node), " applied index ", position.index.value,
+                                 ", but the highest committed index is ", last_index().value),
                     {{.kind = Evidence::Kind::kApplied, .node = node, .index = position.index}});
   }
   if (position.term != TermAt(position.index)) {
-    throw Violation(kProperty,
-                    NodeText(node) + " has applied index " + std::to_string(position.index.value) +
-                        " of term " + std::to_string(position.term.value) + ", but term " +
-                        std::to_string(TermAt(position.index).value) + " was committed there",
-                    {{.kind = Evidence::Kind::kApplied, .node = node, .index = position.index},
-                     {.kind = Evidence::Kind::kCommitted,
-                      .node = FirstToCommit(position.index),
-                      .index = position.index}});
+    throw Violation(
+        kProperty,
+        absl::StrCat(NodeText(node), " applied index ", position.index.value, " of term ",
+                     position.term.value, ", but the entry committed at that index is of term ",
+                     TermAt(position.index).value),
+        {{.kind = Evidence::Kind::kApplied, .node = node, .index = position.index},
+         {.kind = Evidence::Kind::kCommitted,
+          .node = FirstToCommit(position.index),
+          .index = position.index}});
   }
 }
 

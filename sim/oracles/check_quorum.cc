@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
 
@@ -18,10 +19,9 @@ void CheckQuorum::Leads(Term term, const raft::Membership& membership) {
   };
   if (const std::string lacks = LacksMajority(membership, hears); !lacks.empty()) {
     throw Violation("leaders are heard",
-                    "node " + std::to_string(node_.value) + " leads term " +
-                        std::to_string(term.value) + " and has heard for " +
-                        std::to_string(election_timeout_.ns / 1000) + " us of its clock from " +
-                        lacks,
+                    absl::StrCat("node ", node_.value, " still leads term ", term.value,
+                                 ", but must step down because it heard from only ", lacks,
+                                 " in the last ", election_timeout_.ns / 1000, " us"),
                     {{.kind = Evidence::Kind::kLed, .node = node_, .term = term}});
   }
 }

@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -45,8 +46,11 @@ void CommitNews::Sends(const Replica& replica, const raft::Message& message) {
   const auto* reply = std::get_if<raft::AppendEntriesReply>(&message.body);
   if (reply != nullptr && reply->success && !reply->awaits_commit &&
       reply->match > replica.node().commit_index() && replica.pending_requests() > 0) {
-    throw CommitUntold(message.from, "holds requests, and does not ask to hear when entry " +
-                                         std::to_string(reply->match.value) + " is committed");
+    throw CommitUntold(
+        message.from,
+        absl::StrCat("acknowledged index ", reply->match.value,
+                     " without requesting a commit notification, but needs one for its ",
+                     replica.pending_requests(), " pending requests"));
   }
 }
 
@@ -62,9 +66,11 @@ void CommitNews::Rested(const raft::Node& node, Duration notice_delay) {
   for (const auto& [id, follower] : followers_) {
     const Index owed = is_idle ? committed_ : std::min(follower.awaited, committed_);
     if (follower.told < owed && node.progress(id) != nullptr) {
-      throw CommitUntold(node.config().id, "has committed entry " + std::to_string(owed.value) +
-                                               ", and does not tell node " +
-                                               std::to_string(id.value));
+      throw CommitUntold(
+          node.config().id,
+          absl::StrCat("committed index ", owed.value, " and must notify node ", id.value,
+                       ", but the last commit index that it sent to that node is ",
+                       follower.told.value));
     }
   }
 }

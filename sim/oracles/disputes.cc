@@ -3,6 +3,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "core/raft/event.h"
 #include "core/raft/message.h"
@@ -18,7 +19,7 @@ namespace {
 [[noreturn]] void Fail(NodeId node, const std::string& what) {
   throw Violation("differing digests are reported",
                   "node " + std::to_string(node.value) + " " + what,
-                  {{.kind = Evidence::Kind::kApplied, .node = node}});
+                  {{.kind = Evidence::Kind::kSent, .node = node}});
 }
 
 bool NamesDispute(const raft::Message& message) {
@@ -52,13 +53,16 @@ void CheckDisputeIsReported(const Replica& replica, const ReplicaConfig& config,
   const bool is_told = NamesDispute(message) && replica.node().leader() == message.from;
   if ((is_told || ShowsDispute(replica, config, message)) &&
       replica.GetStatus(Instant{}).inconsistency.empty()) {
-    Fail(message.to, "knows that digests differ, and does not report it");
+    Fail(message.to, absl::StrCat("learned of a digest mismatch from node ", message.from.value,
+                                  ", but its status reports no inconsistency"));
   }
 }
 
 void CheckNoDispute(const raft::Message& message) {
   if (NamesDispute(message)) {
-    Fail(message.from, "reports that digests differ, and no data was altered");
+    Fail(message.from, absl::StrCat("reported a digest mismatch at index ",
+                                    std::get<raft::AppendEntries>(message.body).disputed.value,
+                                    ", but no node's data was altered"));
   }
 }
 

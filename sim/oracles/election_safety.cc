@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
 
@@ -10,11 +11,12 @@ namespace lockstep::sim {
 void ElectionSafety::Elected(NodeId node, Term term, const raft::Membership& membership) {
   const auto [leader, is_new] = leaders_.emplace(term, node);
   if (leader->second != node) {
-    throw Violation("election safety",
-                    "nodes " + std::to_string(leader->second.value) + " and " +
-                        std::to_string(node.value) + " both led term " + std::to_string(term.value),
-                    {{.kind = Evidence::Kind::kLed, .node = leader->second, .term = term},
-                     {.kind = Evidence::Kind::kLed, .node = node, .term = term}});
+    throw Violation(
+        "election safety",
+        absl::StrCat("node ", node.value, " became leader of term ", term.value, ", but node ",
+                     leader->second.value, " had already been elected in that term"),
+        {{.kind = Evidence::Kind::kLed, .node = leader->second, .term = term},
+         {.kind = Evidence::Kind::kLed, .node = node, .term = term}});
   }
   if (!is_new) {
     return;
@@ -34,11 +36,11 @@ void ElectionSafety::Elected(NodeId node, Term term, const raft::Membership& mem
       evidence.push_back({.kind = Evidence::Kind::kVoted, .node = {i + 1}, .term = term});
     }
   }
-  throw Violation("votes are durable",
-                  "node " + std::to_string(node.value) + " leads term " +
-                      std::to_string(term.value) + ", and the vote for it is on the disks of " +
-                      lacks,
-                  evidence);
+  throw Violation(
+      "votes are durable",
+      absl::StrCat("node ", node.value, " became leader of term ", term.value, ", but only ", lacks,
+                   " had stored a vote for it, which is no majority"),
+      evidence);
 }
 
 void ElectionSafety::HardStateDurable(NodeId node, const raft::HardState& state) {
@@ -50,14 +52,16 @@ void ElectionSafety::HardStateDurable(NodeId node, const raft::HardState& state)
                      {.kind = Evidence::Kind::kStored, .node = node}});
   };
   if (state.current_term < voter.durable.current_term) {
-    fail("went back from term " + std::to_string(voter.durable.current_term.value) + " to " +
-         std::to_string(state.current_term.value));
+    fail(absl::StrCat("has term ", state.current_term.value,
+                      " on disk, but had already stored term ", voter.durable.current_term.value));
   }
   const auto vote = voter.votes.find(state.current_term);
   if (vote != voter.votes.end() && vote->second != state.voted_for) {
-    fail("voted for " + std::to_string(vote->second.value) + " in term " +
-         std::to_string(state.current_term.value) + " and now says " +
-         std::to_string(state.voted_for.value));
+    fail(absl::StrCat(state.voted_for == NodeId()
+                          ? "has no vote on disk"
+                          : "voted for node " + std::to_string(state.voted_for.value),
+                      " in term ", state.current_term.value, ", but had already voted for node ",
+                      vote->second.value, " in that term"));
   }
   voter.durable = state;
   if (state.voted_for != NodeId()) {

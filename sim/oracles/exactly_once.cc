@@ -3,36 +3,41 @@
 #include <algorithm>
 #include <optional>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/requests.h"
 #include "sim/base/violation.h"
+#include "sim/oracles/key_value_text.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
 
-std::string Words(const std::optional<kv::KeyValue>& key_value) {
-  if (!key_value.has_value()) {
-    return "absent";
-  }
-  return "\"" + std::string(key_value->value) + "\" of revision " +
-         std::to_string(key_value->mod_revision.value) + ", version " +
-         std::to_string(key_value->version);
+std::string Words(const std::optional<kv::LeaseInfo>& lease) {
+  return !lease.has_value()
+             ? "no such lease"
+             : absl::StrCat("lease ", lease->lease.value, " (TTL ",
+                            lease->time_to_live.ns / 1'000'000, " ms, ", lease->keys.size(),
+                            " keys, expiry at ", lease->ends.value, " ns)");
 }
 
-std::string Words(const std::optional<kv::LeaseInfo>& lease) {
-  return !lease.has_value() ? "no such lease"
-                            : "lease " + std::to_string(lease->lease.value) + " with " +
-                                  std::to_string(lease->keys.size()) + " keys, which ends at " +
-                                  std::to_string(lease->ends.value) + " ns";
+// The first of `sessions` that differs from `others`.
+std::string FirstDifferent(const std::vector<kv::SessionInfo>& sessions,
+                           const std::vector<kv::SessionInfo>& others) {
+  const auto session =
+      std::mismatch(sessions.begin(), sessions.end(), others.begin(), others.end()).first;
+  if (session == sessions.end()) {
+    return absl::StrCat("only ", sessions.size(), " sessions");
+  }
+  return absl::StrCat("session ", session->id.value, " (owner '", session->owner, "', TTL ",
+                      session->time_to_live.ns, " ns, idle for ", session->idle.ns, " ns, ",
+                      session->replies, " kept replies of ", session->reply_bytes, " bytes)");
 }
 
 std::string Words(const kv::Command& command) {
   const auto* transact = std::get_if<kv::Transact>(&command);
-  if (transact == nullptr) {
-    return "a command of a session, of a lease or of history";
-  }
-  if (transact->session == SessionId()) {
-    return "a command outside any session";
+  if (transact == nullptr || transact->session == SessionId()) {
+    return "the command '" + Describe(command) + "'";
   }
   return "sequence " + std::to_string(transact->sequence) + " of session " +
          std::to_string(transact->session.value);
@@ -42,9 +47,8 @@ std::string Words(const kv::Command& command) {
 Violation Differs(NodeId node, Index index, Index applied, const std::string& held,
                   const std::string& expected) {
   return Violation("state is what was committed",
-                   "node " + std::to_string(node.value) + " holds " + held + " after index " +
-                       std::to_string(applied.value) + ", where executing each entry once gives " +
-                       expected,
+                   absl::StrCat("node ", node.value, " has ", held, " after index ", applied.value,
+                                ", but executing each committed entry once gives ", expected),
                    {{.kind = Evidence::Kind::kApplied, .node = node, .index = applied},
                     {.kind = Evidence::Kind::kAppended, .node = node, .index = index}});
 }
@@ -76,14 +80,13 @@ void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine)
         }
       }
       if (held != expected) {
-        throw Differs(node, index, applied, "key \"" + key + "\" as " + Words(held),
-                      Words(expected));
+        throw Differs(node, index, applied, KeyValueText(key, held), KeyValueText(key, expected));
       }
     }
   }
   if (machine.revision() != reference_.RevisionAt(applied)) {
     throw Differs(node, applied, applied, "revision " + std::to_string(machine.revision().value),
-                  std::to_string(reference_.RevisionAt(applied).value));
+                  "revision " + std::to_string(reference_.RevisionAt(applied).value));
   }
   // Whoever commits an entry first has applied no more than the reference.
   if (applied == reference_.last_index()) {
@@ -97,22 +100,22 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
   const PlainStore& store = reference_.store();
   const Revision compacted = machine.store().history().compacted();
   if (compacted != store.compacted()) {
-    throw Differs(node, applied, applied,
-                  "a history from revision " + std::to_string(compacted.value) + " on",
-                  std::to_string(store.compacted().value));
+    throw Differs(node, applied, applied, absl::StrCat("compaction revision ", compacted.value),
+                  absl::StrCat("compaction revision ", store.compacted().value));
   }
   if (machine.store().leases().size() != store.leases().size()) {
     throw Differs(node, applied, applied,
                   std::to_string(machine.store().leases().size()) + " leases",
-                  std::to_string(store.leases().size()));
+                  absl::StrCat(store.leases().size(), " leases"));
   }
   if (const std::string held = reference_.auth().DifferenceFrom(machine.auth(), true);
       !held.empty()) {
-    throw Differs(node, applied, applied, held, "those of the model");
+    throw Differs(node, applied, applied, held, "the auth state of the reference model");
   }
   if (machine.ListSessions() != reference_.sessions()) {
-    throw Differs(node, applied, applied, std::to_string(machine.session_count()) + " sessions",
-                  "others");
+    throw Differs(node, applied, applied,
+                  FirstDifferent(machine.ListSessions(), reference_.sessions()),
+                  FirstDifferent(reference_.sessions(), machine.ListSessions()));
   }
   for (const auto& [id, lease] : store.leases()) {
     const kv::LeaseInfo expected{.lease = id,
@@ -146,11 +149,16 @@ void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
     const Reference::Execution* executed =
         reference_.ExecutedInSession(transact->session, transact->sequence);
     if (executed == nullptr || executed->result != *done) {
-      throw Violation("exactly once",
-                      "node " + std::to_string(node.value) + " has answered " + Words(command) +
-                          (executed == nullptr ? ", which no committed entry has executed"
-                                               : " differently from its one execution"),
-                      AnswerEvidence(node, command));
+      throw Violation(
+          "exactly once",
+          absl::StrCat("node ", node.value, " returned a result at revision ", done->revision.value,
+                       " for ", Words(command), ", but ",
+                       executed == nullptr
+                           ? "no committed entry executed that command"
+                           : absl::StrCat("its only execution, at index ", executed->index.value,
+                                          ", gave a different result at revision ",
+                                          executed->result.revision.value)),
+          AnswerEvidence(node, command));
     }
     return;
   }
@@ -159,10 +167,12 @@ void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
                      std::any_of(entries->begin(), entries->end(),
                                  [&](Index index) { return reference_.ResultAt(index) == result; });
   if (!known) {
-    throw Violation("answers are committed",
-                    "node " + std::to_string(node.value) + " has answered " + Words(command) +
-                        " with a result that no committed entry has given",
-                    AnswerEvidence(node, command));
+    throw Violation(
+        "answers are committed",
+        absl::StrCat("node ", node.value, " returned a result for ", Words(command), ", but ",
+                     entries == nullptr ? "no committed entry holds that command"
+                                        : "no committed entry with that command gave this result"),
+        AnswerEvidence(node, command));
   }
 }
 
@@ -193,9 +203,12 @@ void ExactlyOnce::CheckRefused() const {
       if (operation.has_value()) {
         evidence.front() = {.kind = Evidence::Kind::kOperation, .operation = *operation};
       }
-      throw Violation("refusals are certain",
-                      Words(command) + " was reported as certainly not done, and was executed",
-                      evidence);
+      throw Violation(
+          "refusals are certain",
+          absl::StrCat(Words(command),
+                       " was reported as certainly not done, but was executed at index ",
+                       ExecutionOf(command).value),
+          evidence);
     }
   }
 }

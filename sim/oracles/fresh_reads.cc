@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -9,10 +10,9 @@ namespace lockstep::sim {
 void CheckFresh(NodeId node, const AskedRead& asked, Revision revision) {
   if (revision < asked.committed) {
     throw Violation("reads are fresh",
-                    "node " + std::to_string(node.value) + " has answered a read with revision " +
-                        std::to_string(revision.value) + ", and revision " +
-                        std::to_string(asked.committed.value) +
-                        " was committed before it was asked",
+                    absl::StrCat("node ", node.value, " served a read at revision ", revision.value,
+                                 ", but revision ", asked.committed.value,
+                                 " was committed before the read began"),
                     {{.kind = Evidence::Kind::kAnswered, .node = node}});
   }
 }
@@ -21,10 +21,9 @@ void CheckNotCompacted(NodeId node, const AskedRead& asked, Revision revision) {
   const Revision wanted = asked.read.range.has_value() ? asked.read.range->revision : Revision();
   if (wanted != Revision() && wanted != revision && wanted < asked.compacted) {
     throw Violation("reads are fresh",
-                    "node " + std::to_string(node.value) + " has read revision " +
-                        std::to_string(wanted.value) + ", and the history before revision " +
-                        std::to_string(asked.compacted.value) +
-                        " was compacted before it was asked",
+                    absl::StrCat("node ", node.value, " served a read of revision ", wanted.value,
+                                 ", but the history was compacted at revision ",
+                                 asked.compacted.value, " before the read began"),
                     {{.kind = Evidence::Kind::kAnswered, .node = node}});
   }
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
 #include "server/node/datadir/member_file.h"
 #include "sim/base/violation.h"
 #include "sim/machine/node.h"
@@ -44,13 +45,15 @@ void Identities::Expect(NodeId machine, NodeId id) {
 
 void Identities::Identified(const SimNode& node, const server::Settings& server) {
   if (server.cluster_id() != cluster_) {
-    Fail(kOneCluster, node, "starts in cluster " + std::to_string(server.cluster_id().value));
+    Fail(kOneCluster, node,
+         absl::StrCat("started with cluster ID ", server.cluster_id().value,
+                      ", but the cluster's ID is ", cluster_.value));
   }
   const NodeId expected = node.repairs() ? machines_[node.id()].expected : node.id();
   if (server.node_id != expected) {
     Fail(kOneId, node,
-         "starts as node " + std::to_string(server.node_id.value) + " instead of " +
-             std::to_string(expected.value));
+         absl::StrCat("started as node ", server.node_id.value, ", but was assigned node ID ",
+                      expected.value));
   }
   if (node.repairs()) {
     CheckFilesKept(node);
@@ -70,7 +73,9 @@ void Identities::CheckFilesKept(const SimNode& node) const {
         std::none_of(present.begin(), present.end(), [&](const std::string& path) {
           return path.starts_with("damaged-") && path.ends_with("/" + name);
         })) {
-      Fail("a repair deletes nothing", node, "has not kept its corrupt " + name);
+      Fail("a repair deletes nothing", node,
+           absl::StrCat("deleted its corrupt ", name,
+                        " in a repair, but must keep it in a damaged-* directory"));
     }
   }
 }
@@ -91,11 +96,17 @@ void Identities::CheckBeginning(const SimNode& node, const raft::Membership& beg
   const raft::Member* const self = beginning.Find(node.id());
   if (self == nullptr || beginning.members.size() != Founders(settings_) ||
       (node.flags().bootstraps() && self->incarnation != node.config().raft.incarnation)) {
-    Fail(kOneCluster, node, "begins with the wrong members: " + raft::ToText(beginning));
+    Fail(kOneCluster, node,
+         absl::StrCat("bootstrapped with the configuration (", raft::ToText(beginning),
+                      "), but that must have ", Founders(settings_),
+                      " members and include this machine's incarnation"));
   }
   for (const auto& [id, other] : machines_) {
     if (other.beginning.has_value() && *other.beginning != beginning) {
-      Fail(kOneCluster, node, "begins with other members than machine " + std::to_string(id.value));
+      Fail(kOneCluster, node,
+           absl::StrCat("bootstrapped with the configuration (", raft::ToText(beginning),
+                        "), but machine ", id.value, " bootstrapped with a different one (",
+                        raft::ToText(*other.beginning), ")"));
     }
   }
   machines_[node.id()].beginning = beginning;
@@ -110,13 +121,15 @@ void Identities::CheckAdded(const SimNode& node) const {
       const bool is_unknown = member.incarnation == Incarnation();
       if (!is_unknown && (id == node.id()) != (member.incarnation == incarnation)) {
         Fail(kOneId, node,
-             "has files that do not fit node " + std::to_string(id.value) + " of entry " +
-                 std::to_string(committed.index.value));
+             absl::StrCat("started as node ", node.id().value, " with incarnation ",
+                          incarnation.value, ", but the configuration at index ",
+                          committed.index.value, " has node ", id.value, " with incarnation ",
+                          member.incarnation.value));
       }
     }
   }
   if (!was_added) {
-    Fail(kOneId, node, "starts before its addition is committed");
+    Fail(kOneId, node, "started as a member, but no committed configuration has added it");
   }
 }
 
@@ -135,14 +148,16 @@ void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
       effects.membership->membership.next_id > last_id_.Next() &&
       std::none_of(machines_.begin(), machines_.end(), may_have_asked_twice)) {
     Fail(kOneId, node,
-         "has a member for which there is no machine: " +
-             raft::ToText(effects.membership->membership));
+         absl::StrCat("has a configuration that assigned node IDs up to ",
+                      effects.membership->membership.next_id.value - 1,
+                      ", but machines exist only for IDs up to ", last_id_.value));
   }
 }
 
 void Identities::NotJoined(const SimNode& node) {
   if (!node.disk().has_failed() && !MayBeRefused(node)) {
-    Fail("a machine that belongs to the cluster joins it", node, "exits: " + node.stop_reason());
+    Fail("a machine that belongs to the cluster joins it", node,
+         absl::StrCat("should have joined the cluster, but exited: ", node.stop_reason()));
   }
 }
 
@@ -173,7 +188,8 @@ void Identities::GivenUp(const SimNode& node) {
       !disk.may_have_forgotten() && machines_[node.id()].corrupt_files.empty() && !node.running() &&
       !disk.MayBeCorrupt("log.db") && !disk.MayBeCorrupt("state.db") && HasMemberFile(disk) &&
       !disk.MayBeCorrupt("lockstep")) {
-    Fail("a node with intact data starts", node, "is given up: " + node.stop_reason());
+    Fail("a node with intact data starts", node,
+         absl::StrCat("has intact data, but failed to start permanently: ", node.stop_reason()));
   }
 }
 

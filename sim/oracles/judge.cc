@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
@@ -19,6 +20,27 @@ namespace lockstep::sim {
 namespace {
 
 std::string NodeText(NodeId node) { return "node " + std::to_string(node.value); }
+
+std::string RevisionsText(const std::vector<Revision>& revisions) {
+  std::string text;
+  for (const Revision revision : revisions) {
+    if (revision != Revision()) {
+      absl::StrAppend(&text, text.empty() ? "revision " : " and ", revision.value);
+    }
+  }
+  return text.empty() ? "the current revision" : text;
+}
+
+std::string ReadErrorText(kv::CommandError error) {
+  switch (error) {
+    case kv::CommandError::kCompacted:
+      return "as compacted";
+    case kv::CommandError::kFutureRevision:
+      return "as a future revision";
+    default:
+      return absl::StrCat("with error ", static_cast<int>(error));
+  }
+}
 
 // Those that the ranges of either branch name.
 void AddRevisions(const kv::Transaction& transaction, std::vector<Revision>& revisions) {
@@ -110,10 +132,13 @@ void Judge::CheckLogLoaded(NodeId id, const raft::DurableState& log) {
     probes_.Count(Probe::kUnacknowledgedWriteLost);
   }
   if (!difference.empty()) {
-    throw Violation("disks keep what was synced",
-                    NodeText(id) + " has read from log.db " + difference,
-                    {{.kind = Evidence::Kind::kStarted, .node = id},
-                     {.kind = Evidence::Kind::kStored, .node = id}});
+    throw Violation(
+        "disks keep what was synced",
+        absl::StrCat(NodeText(id),
+                     " restarted with a log that differs from what it had synced: log.db has ",
+                     difference),
+        {{.kind = Evidence::Kind::kStarted, .node = id},
+         {.kind = Evidence::Kind::kStored, .node = id}});
   }
 }
 
@@ -124,12 +149,14 @@ void Judge::CheckStateLoaded(NodeId id, const kv::Summary& summary) {
   }
   node.storing_state.reset();
   if (summary != node.state) {
-    throw Violation("disks keep what was synced",
-                    NodeText(id) + " has read from state.db the state of index " +
-                        std::to_string(summary.applied_index.value) + " instead of " +
-                        std::to_string(node.state.applied_index.value),
-                    {{.kind = Evidence::Kind::kStarted, .node = id},
-                     {.kind = Evidence::Kind::kStored, .node = id}});
+    throw Violation(
+        "disks keep what was synced",
+        absl::StrCat(
+            NodeText(id), " loaded the state of index ", summary.applied_index.value, " (digest ",
+            absl::Hex(summary.digest), ") from state.db, but had synced that of index ",
+            node.state.applied_index.value, " (digest ", absl::Hex(node.state.digest), ")"),
+        {{.kind = Evidence::Kind::kStarted, .node = id},
+         {.kind = Evidence::Kind::kStored, .node = id}});
   }
 }
 
@@ -204,9 +231,10 @@ void Judge::NoteVoters(const raft::Membership& membership) {
 // that never voted anywhere.
 void Judge::Campaigns(NodeId id) const {
   if (!At(id).has_been_voter && !At(id).is_lost) {
-    throw Violation("only voters campaign",
-                    NodeText(id) + " wants to lead, and never was a voter in any configuration",
-                    {{.kind = Evidence::Kind::kSent, .node = id}});
+    throw Violation(
+        "only voters campaign",
+        absl::StrCat(NodeText(id), " campaigned, but was never a voter in any configuration"),
+        {{.kind = Evidence::Kind::kSent, .node = id}});
   }
 }
 
@@ -243,18 +271,24 @@ void Judge::CheckShadow(const Node& node, const raft::View& view) const {
   const raft::HardState hard_state{view.current_term, view.voted_for};
   if (node.memory.hard_state() != hard_state || node.memory.last() != view.last ||
       node.memory.base() != view.base) {
-    throw Violation("changes are written",
-                    NodeText(view.id) +
-                        " has changed its term, vote or log without "
-                        "handing out a write that says so",
-                    {{.kind = Evidence::Kind::kVoted, .node = view.id}});
+    throw Violation(
+        "changes are written",
+        absl::StrCat(NodeText(view.id), " has term ", view.current_term.value, ", vote ",
+                     view.voted_for.value, " and log (", view.base.index.value, ", ",
+                     view.last.index.value, "] ending in term ", view.last.term.value,
+                     " in memory, but its writes give term ",
+                     node.memory.hard_state().current_term.value, ", vote ",
+                     node.memory.hard_state().voted_for.value, " and log (",
+                     node.memory.base().index.value, ", ", node.memory.last().index.value,
+                     "] ending in term ", node.memory.last().term.value),
+        {{.kind = Evidence::Kind::kVoted, .node = view.id}});
   }
   const Index believed = view.durable_index;
   if (believed > node.durable.base().index && believed > node.state.applied_index &&
       node.durable.TermAt(believed) != node.memory.TermAt(believed)) {
     throw Violation("what counts as durable is",
-                    NodeText(view.id) + " takes index " + std::to_string(believed.value) +
-                        " for durable, and its disk does not hold that entry",
+                    absl::StrCat(NodeText(view.id), " treats index ", believed.value,
+                                 " as durable, but that entry is not on its disk"),
                     {{.kind = Evidence::Kind::kAppended, .node = view.id, .index = believed},
                      {.kind = Evidence::Kind::kStored, .node = view.id}});
   }
@@ -312,8 +346,8 @@ void Judge::CheckApplied(Node& node, NodeId id, const Replica& replica) {
   if (summary.applied_index < node.applied) {
     throw Violation(
         "state machine safety",
-        NodeText(id) + " has gone back from index " + std::to_string(node.applied.value) + " to " +
-            std::to_string(summary.applied_index.value),
+        absl::StrCat(NodeText(id), " has applied index ", summary.applied_index.value,
+                     ", but had already applied index ", node.applied.value),
         {{.kind = Evidence::Kind::kApplied, .node = id, .index = node.applied},
          {.kind = Evidence::Kind::kApplied, .node = id, .index = summary.applied_index}});
   }
@@ -407,10 +441,9 @@ void Judge::CheckReadRefused(NodeId id, const AskedRead& asked, kv::CommandError
   };
   if (std::none_of(wanted.begin(), wanted.end(), explains)) {
     throw Violation("refusals are right",
-                    NodeText(id) + " has refused a read with error " +
-                        std::to_string(static_cast<int>(error)) + ", and revisions " +
-                        std::to_string(store.compacted().value) + " to " +
-                        std::to_string(asked.committed.value) + " can be read",
+                    absl::StrCat(NodeText(id), " refused a read of ", RevisionsText(wanted), " ",
+                                 ReadErrorText(error), ", but revisions ", store.compacted().value,
+                                 " to ", asked.committed.value, " are readable"),
                     {{.kind = Evidence::Kind::kAnswered, .node = id}});
   }
   probes_.Count(error == kv::CommandError::kCompacted ? Probe::kReadOfCompacted
@@ -448,9 +481,12 @@ void Judge::CheckRead(NodeId id, const AskedRead& asked, const ReadResult& resul
         probes_.Count(result.revision < asked.committed ? Probe::kSerializableReadOfThePast
                                                         : Probe::kSerializableReadServed);
       } else {
-        throw Violation("reads are fresh",
-                        NodeText(id) + " has answered a read by itself that it may not",
-                        {{.kind = Evidence::Kind::kAnswered, .node = id}});
+        throw Violation(
+            "reads are fresh",
+            absl::StrCat(NodeText(id), " served a read at revision ", result.revision.value,
+                         " from its local state, but consistency '", Name(asked.read.consistency),
+                         "' requires a quorum or a leader lease"),
+            {{.kind = Evidence::Kind::kAnswered, .node = id}});
       }
       break;
   }
@@ -482,12 +518,12 @@ void Judge::LogStored(NodeId id) {
   node.storing_log.clear();
   election_safety_.HardStateDurable(id, node.durable.hard_state());
   if (node.durable.base().index > node.state.applied_index) {
-    throw Violation("compaction keeps the data",
-                    NodeText(id) + " has dropped its log up to index " +
-                        std::to_string(node.durable.base().index.value) +
-                        ", and its state.db only covers " +
-                        std::to_string(node.state.applied_index.value),
-                    {{.kind = Evidence::Kind::kStored, .node = id}});
+    throw Violation(
+        "compaction keeps the data",
+        absl::StrCat(NodeText(id), " compacted its log up to index ",
+                     node.durable.base().index.value, ", but its checkpoint covers only index ",
+                     node.state.applied_index.value),
+        {{.kind = Evidence::Kind::kStored, .node = id}});
   }
 }
 

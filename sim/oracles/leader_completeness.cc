@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
 
@@ -23,10 +24,9 @@ void CheckLeaderIsComplete(NodeId node, Term term, const LogShadow& log,
   // Given Log Matching, the last entry stands for all before it.
   if (!Holds(log, last, canonical.TermAt(last))) {
     throw Violation("leader completeness",
-                    "node " + std::to_string(node.value) + " leads term " +
-                        std::to_string(term.value) + " without the entry at index " +
-                        std::to_string(last.value) + " of term " +
-                        std::to_string(canonical.TermAt(last).value) + ", which is committed",
+                    absl::StrCat("node ", node.value, " became leader of term ", term.value,
+                                 ", but its log lacks the committed entry at index ", last.value,
+                                 " of term ", canonical.TermAt(last).value),
                     {{.kind = Evidence::Kind::kLed, .node = node, .term = term},
                      {.kind = Evidence::Kind::kCommitted,
                       .node = canonical.FirstToCommit(last),
@@ -37,20 +37,20 @@ void CheckLeaderIsComplete(NodeId node, Term term, const LogShadow& log,
 void CheckCommitIsOnAQuorum(NodeId node, bool leads, Term term, Index before,
                             const CanonicalLog& canonical, const raft::Membership& membership,
                             const std::vector<const LogShadow*>& durable) {
-  const std::string who = "node " + std::to_string(node.value);
   if (!leads) {
     throw Violation(
         "only leaders commit",
-        who + " has committed index " + std::to_string(canonical.last_index().value) +
-            " first, and does not lead",
+        absl::StrCat("node ", node.value, " was the first to commit index ",
+                     canonical.last_index().value, ", but is not the leader of term ", term.value),
         {{.kind = Evidence::Kind::kCommitted, .node = node, .index = canonical.last_index()}});
   }
   if (canonical.TermAt(canonical.last_index()) != term) {
     throw Violation(
         "commit rule",
-        who + " leads term " + std::to_string(term.value) + " and has committed index " +
-            std::to_string(canonical.last_index().value) + " of term " +
-            std::to_string(canonical.TermAt(canonical.last_index()).value) + " by counting",
+        absl::StrCat("node ", node.value, " committed index ", canonical.last_index().value,
+                     " of term ", canonical.TermAt(canonical.last_index()).value,
+                     " by counting replicas, but may do so only for entries of its own term ",
+                     term.value),
         {{.kind = Evidence::Kind::kCommitted, .node = node, .index = canonical.last_index()},
          {.kind = Evidence::Kind::kLed, .node = node, .term = term},
          {.kind = Evidence::Kind::kAppended,
@@ -71,8 +71,8 @@ void CheckCommitIsOnAQuorum(NodeId node, bool leads, Term term, Index before,
         }
       }
       throw Violation("committed entries are durable",
-                      who + " has committed index " + std::to_string(index.value) +
-                          ", which is on the disks of " + lacks,
+                      absl::StrCat("node ", node.value, " committed index ", index.value,
+                                   ", but only ", lacks, " had stored it, which is no majority"),
                       evidence);
     }
   }

@@ -4,6 +4,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
 #include "core/raft/progress.h"
 #include "sim/base/violation.h"
@@ -17,7 +18,9 @@ std::string Name(NodeId node) { return "node " + std::to_string(node.value); }
 
 [[noreturn]] void Fail(const char* property, const raft::Node& leader, const std::string& what) {
   throw Violation(
-      property, Name(leader.config().id) + " leads, and " + what,
+      property,
+      absl::StrCat(Name(leader.config().id), ", the leader of term ", leader.current_term().value,
+                   ", ", what),
       {{.kind = Evidence::Kind::kLed, .node = leader.config().id, .term = leader.current_term()}});
 }
 
@@ -39,7 +42,8 @@ void CheckLease(SimNode& node, SimTime now) {
     return has || id == node.id();
   };
   if (LacksMajority(raft.membership().membership, has_promised).empty() && is_promised) {
-    Fail("a majority's promises are a lease", raft, "has them, and no lease");
+    Fail("a majority's promises are a lease", raft,
+         "holds no leader lease, but a majority of voters has granted one that has not expired");
   }
 }
 
@@ -92,7 +96,9 @@ void Leadership::Look(SimNode& node, const std::vector<std::unique_ptr<SimNode>>
     }
     if (wronged.long_ago && progress->last_contact() > *wronged.long_ago) {
       Fail("data is taken where there is space", raft,
-           "takes the disk of " + Name(other->id()) + " for full, which has long said otherwise");
+           absl::StrCat("treats the disk of ", Name(other->id()),
+                        " as full, but that node has had free space for ",
+                        (now - wronged.since).ns / 1'000'000, " ms"));
     }
   }
 }
@@ -100,9 +106,12 @@ void Leadership::Look(SimNode& node, const std::vector<std::unique_ptr<SimNode>>
 void Leadership::CheckAnswer(NodeId node, const Reply& reply) {
   const auto* changed = std::get_if<MembershipChanged>(&reply.result);
   if (changed != nullptr && changed->membership.membership.IsJoint()) {
-    throw Violation("changes of members are over when they are said to be",
-                    Name(node) + " tells of a change of members that is under way",
-                    {{.kind = Evidence::Kind::kAnswered, .node = node}});
+    throw Violation(
+        "changes of members are over when they are said to be",
+        absl::StrCat(Name(node),
+                     " reported a membership change as complete, but the configuration at index ",
+                     changed->membership.index.value, " is still joint"),
+        {{.kind = Evidence::Kind::kAnswered, .node = node}});
   }
 }
 

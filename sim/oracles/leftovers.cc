@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -9,9 +10,9 @@ namespace lockstep::sim {
 void Leftovers::PartStored(const raft::SnapshotPart& part, bool is_kept) {
   if (part.last_included == snapshot_ && part.offset < end_) {
     throw Violation("nothing is sent in vain",
-                    "node " + std::to_string(node_.value) + " stores the part at offset " +
-                        std::to_string(part.offset) + " of a snapshot that it has up to " +
-                        std::to_string(end_),
+                    absl::StrCat("node ", node_.value, " stored the chunk at offset ", part.offset,
+                                 " of the snapshot at index ", snapshot_.index.value,
+                                 ", but already had that snapshot up to offset ", end_),
                     {{.kind = Evidence::Kind::kStored, .node = node_}});
   }
   snapshot_ = is_kept ? part.last_included : raft::LogPosition();
@@ -25,11 +26,11 @@ void Leftovers::Rested(raft::Role role, Index commit, bool reads, bool stores) c
                     {{.kind = Evidence::Kind::kStored, .node = node_}});
   };
   if (has_view_ && !reads && role != raft::Role::kLeader) {
-    fail("what snapshots were read from, and sends none");
+    fail("its snapshot view open, but is not the leader and sends no snapshot");
   }
   if (end_ > 0 && !stores && snapshot_.index <= commit) {
-    fail("parts of a snapshot that ends at index " + std::to_string(snapshot_.index.value) +
-         ", and has all of it");
+    fail(absl::StrCat("chunks of the snapshot at index ", snapshot_.index.value,
+                      ", but no longer needs them with commit index ", commit.value));
   }
 }
 

@@ -4,12 +4,13 @@
 #include <optional>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
 
 void LogMatching::Appended(NodeId node, const LogShadow& log, Index first) {
-  const auto fail = [&](Index index, const char* what, NodeId other = {}) {
+  const auto fail = [&](Index index, const std::string& what, NodeId other = {}) {
     std::vector<Evidence> evidence = {
         {.kind = Evidence::Kind::kAppended, .node = node, .index = index}};
     if (other != NodeId()) {
@@ -19,8 +20,8 @@ void LogMatching::Appended(NodeId node, const LogShadow& log, Index first) {
                           .index = index});
     }
     throw Violation("log matching",
-                    "node " + std::to_string(node.value) + " has appended index " +
-                        std::to_string(index.value) + " with " + what,
+                    absl::StrCat("node ", node.value, " appended index ", index.value, " of term ",
+                                 log.At(index)->entry.term.value, what),
                     evidence);
   };
   if (seen_.size() <= log.last_index().value) {
@@ -31,7 +32,7 @@ void LogMatching::Appended(NodeId node, const LogShadow& log, Index first) {
     const Term term = appended.entry.term;
     const std::optional<Term> previous = log.TermAt(index.Previous());
     if (!previous.has_value()) {
-      fail(index, "nothing before it");
+      fail(index, absl::StrCat(", but its log has no entry at index ", index.Previous().value));
     }
     std::vector<Seen>& seen = seen_[index.value];
     const auto same = std::find_if(seen.begin(), seen.end(),
@@ -41,10 +42,17 @@ void LogMatching::Appended(NodeId node, const LogShadow& log, Index first) {
       continue;
     }
     if (same->hash != appended.hash) {
-      fail(index, "contents that differ from those of the same index and term before", same->node);
+      fail(index,
+           absl::StrCat(", but node ", same->node.value,
+                        " had appended different contents at that index and term"),
+           same->node);
     }
     if (same->previous_term != *previous) {
-      fail(index, "another entry before it than the same index and term had before", same->node);
+      fail(
+          index,
+          absl::StrCat(" after an entry of term ", previous->value, ", but node ", same->node.value,
+                       " had appended it after an entry of term ", same->previous_term.value),
+          same->node);
     }
   }
 }

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -56,14 +57,19 @@ void MemberResponses::Succeeded(const v1::MembersResponse& response) const {
     return each.index.value == response.membership_index();
   });
   if (named == since.end()) {
-    Fail("names entry " + std::to_string(response.membership_index()) +
-         ", which is no configuration that was committed since");
+    Fail(absl::StrCat(
+        "names index ", response.membership_index(),
+        ", but no configuration was committed at that index since the request began at index ",
+        begun_at_.value));
   }
   if (!Lists(response.members(), named->membership)) {
-    Fail("lists other members than " + raft::ToText(named->membership));
+    Fail(absl::StrCat("lists ", response.members_size(), " members for index ", named->index.value,
+                      ", but they differ from the configuration committed there (",
+                      raft::ToText(named->membership), ")"));
   }
   if (!is_done_(named->membership)) {
-    Fail("succeeds without its change: " + raft::ToText(named->membership));
+    Fail(absl::StrCat("reports success, but the configuration at index ", named->index.value, " (",
+                      raft::ToText(named->membership), ") lacks the requested change"));
   }
 }
 
@@ -74,7 +80,9 @@ void MemberResponses::Succeeded(
   if (std::none_of(all.begin(), all.end(), [&](const raft::MembershipAt& each) {
         return Lists(members, each.membership) && is_done_(each.membership);
       })) {
-    Fail("succeeds, and no committed configuration has its change and the members that it lists");
+    Fail(absl::StrCat("reports success with ", members.size(),
+                      " members, but no committed configuration has both these members and the "
+                      "requested change"));
   }
 }
 
@@ -86,7 +94,8 @@ void MemberResponses::NotFound(NodeId id) const {
   };
   if (judge_.committed_membership().Find(id) != nullptr &&
       std::none_of(all.begin(), all.end(), lacks)) {
-    Fail("does not find node " + std::to_string(id.value) + ", whose removal is not committed");
+    Fail(absl::StrCat("reports node ", id.value,
+                      " as not found, but it is a member of every committed configuration"));
   }
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
@@ -110,17 +111,21 @@ void NodeOracles::Loaded(const SimNode& node, const StoredState& stored) {
 void NodeOracles::Started(const SimNode& node) {
   if (must_not_start_) {
     throw Violation("disks keep what was synced",
-                    NodeText(id_) + " has started with a gap between its state and its log",
+                    absl::StrCat(NodeText(id_),
+                                 " started, but must refuse to because its log begins after the "
+                                 "last index of its checkpoint"),
                     {{.kind = Evidence::Kind::kStarted, .node = id_}});
   }
   const raft::Node& raft = node.replica().node();
   membership_before_ = raft.membership();
   if (membership_before_ != stored_membership_) {
     throw Violation("members are those of the log",
-                    NodeText(id_) + " goes by the members of entry " +
-                        std::to_string(membership_before_.index.value) +
-                        " after a start on files whose last ones are of entry " +
-                        std::to_string(stored_membership_.index.value),
+                    absl::StrCat(NodeText(id_), " started with the configuration of index ",
+                                 membership_before_.index.value, " (",
+                                 raft::ToText(membership_before_.membership),
+                                 "), but the latest one in its files is that of index ",
+                                 stored_membership_.index.value, " (",
+                                 raft::ToText(stored_membership_.membership), ")"),
                     {{.kind = Evidence::Kind::kStarted, .node = id_}});
   }
   judge_.Configured(id_, raft);
@@ -179,11 +184,17 @@ void NodeOracles::TrialEnds(const SimNode& node) {
   const NodeId leader = node.replica().node().leader();
   const Revision revision = node.replica().machine().summary().revision;
   if ((leader != NodeId() && leader != id_) || revision > node.trial_revision()) {
-    throw Violation("clusters founded apart stay apart",
-                    NodeText(id_) + " was tried alone up to revision " +
-                        std::to_string(node.trial_revision().value) + ", and is now at " +
-                        std::to_string(revision.value) + " under " + NodeText(leader),
-                    {{.kind = Evidence::Kind::kApplied, .node = id_}});
+    throw Violation(
+        "clusters founded apart stay apart",
+        absl::StrCat(NodeText(id_),
+                     " was bootstrapped as a separate cluster and must stay at revision ",
+                     node.trial_revision().value,
+                     " without following another node, but is at revision ", revision.value,
+                     " with ", leader == NodeId() ? "no leader" : NodeText(leader) + " as leader"),
+        {{.kind = Evidence::Kind::kApplied,
+          .node = id_,
+          .index = node.replica().machine().applied_index()},
+         {.kind = Evidence::Kind::kStarted, .node = id_}});
   }
 }
 
@@ -336,7 +347,10 @@ void NodeOracles::DidWhatWasDue(const SimNode& node) {
   transfer_rule_.DoneWhatWasDue();
   if (node.deadline() <= node.LocalTime()) {
     throw Violation("deadlines move",
-                    NodeText(id_) + " wants to be told of a time that has passed");
+                    absl::StrCat(NodeText(id_), " handled its timers, but its next deadline is ",
+                                 (node.LocalTime() - node.deadline()).ns / 1000,
+                                 " us in the past instead of in the future"),
+                    {{.kind = Evidence::Kind::kSent, .node = id_}});
   }
 }
 
@@ -431,14 +445,19 @@ void NodeOracles::Notice(const SimNode& node, const raft::Event& event) {
       }
       throw Violation(
           "members know each other",
-          NodeText(id_) + " takes " + NodeText(event.peer) + " for a stranger: " + event.text,
+          absl::StrCat(
+              NodeText(id_), " treats ", NodeText(event.peer),
+              " as a node of another cluster, but both belong to the same one: ", event.text),
           {{.kind = Evidence::Kind::kSent, .node = event.peer}});
     case raft::Event::Kind::kSnapshotRejected:
       if (judge_.HasSeenAlteredData()) {
         return;
       }
-      throw Violation("snapshots fit",
-                      NodeText(id_) + " has rejected a part of a snapshot: " + event.text);
+      throw Violation(
+          "snapshots fit",
+          absl::StrCat(NodeText(id_),
+                       " rejected a snapshot chunk, but no node's data was altered: ", event.text),
+          {{.kind = Evidence::Kind::kStored, .node = id_}});
     case raft::Event::Kind::kTransferBegan:
       reign_.HandsOver();
       preference_.Began(event.term,
@@ -522,8 +541,11 @@ void NodeOracles::Rested(const SimNode& node) {
 void NodeOracles::Diverged(const SimNode& node, const std::string& why) {
   if (!node.has_altered_data() && !node.disk().may_have_forgotten() &&
       !judge_.AlteredDataMayCount()) {
-    throw Violation("replicas hold the same", NodeText(id_) + " has " + why,
-                    {{.kind = Evidence::Kind::kStarted, .node = id_}});
+    throw Violation(
+        "replicas hold the same",
+        absl::StrCat(NodeText(id_),
+                     " stopped as diverged, but its data was neither altered nor lost: ", why),
+        {{.kind = Evidence::Kind::kStarted, .node = id_}});
   }
 }
 
@@ -535,7 +557,9 @@ void NodeOracles::Expelled(const SimNode& node) {
        member->incarnation == node.config().raft.incarnation)) {
     throw Violation(
         "members stay until they are removed",
-        NodeText(id_) + " is a member, and ends for it was told otherwise: " + node.stop_reason(),
+        absl::StrCat(NodeText(id_),
+                     " exited as a removed member, but is in the committed configuration: ",
+                     node.stop_reason()),
         {{.kind = Evidence::Kind::kStarted, .node = id_}});
   }
 }
@@ -545,7 +569,9 @@ void NodeOracles::Expelled(const SimNode& node) {
 void NodeOracles::CheckNoErrorWasSwallowed(const SimNode& node) const {
   if (node.disk().counters().write_errors != write_errors_) {
     throw Violation("no I/O error is swallowed",
-                    NodeText(id_) + " reports success for a save in which a write or sync failed",
+                    absl::StrCat(NodeText(id_), " reported a save as successful, but ",
+                                 node.disk().counters().write_errors - write_errors_,
+                                 " of its writes or syncs failed"),
                     {{.kind = Evidence::Kind::kStored, .node = id_}});
   }
 }
@@ -600,7 +626,8 @@ void NodeOracles::StorageFailed(const SimNode& node, const absl::Status& status,
   const bool is_gone = node.disk_is_gone() && absl::IsFailedPrecondition(status);
   if (!is_gone && !node.disk().Explains(std::string(status.message()))) {
     throw Violation("storage works on a good disk",
-                    NodeText(id_) + ", " + what + ": " + status.ToString(),
+                    absl::StrCat(NodeText(id_), " got a storage error (", what,
+                                 "), but no disk fault explains it: ", status.ToString()),
                     {{.kind = Evidence::Kind::kStored, .node = id_}});
   }
 }

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -27,12 +28,13 @@ void OverdueRequests::Answered(RequestId request) {
 void OverdueRequests::Rested(NodeId node, Index applied) const {
   if (!by_index_.empty() && by_index_.begin()->first <= applied) {
     const Index index = by_index_.begin()->first;
-    throw Violation("nobody waits for what has happened",
-                    "on node " + std::to_string(node.value) + " a request waits for index " +
-                        std::to_string(index.value) + ", and index " +
-                        std::to_string(applied.value) + " is applied",
-                    {{.kind = Evidence::Kind::kAppended, .node = node, .index = index},
-                     {.kind = Evidence::Kind::kApplied, .node = node, .index = applied}});
+    throw Violation(
+        "nobody waits for what has happened",
+        absl::StrCat("node ", node.value, " has applied index ", applied.value,
+                     ", but has not responded to request ", by_index_.begin()->second.value,
+                     ", which waits for index ", index.value),
+        {{.kind = Evidence::Kind::kAppended, .node = node, .index = index},
+         {.kind = Evidence::Kind::kApplied, .node = node, .index = applied}});
   }
 }
 

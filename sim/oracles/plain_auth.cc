@@ -303,7 +303,7 @@ std::string PlainAuth::DifferenceFrom(const kv::Auth& auth, bool with_tokens_and
   PlainAuth held{.is_enabled = auth.is_enabled(), .revision = auth.state().revision};
   for (const kv::Row& row : stored) {
     if (!kv::ReadAuthRow(row, rows)) {
-      return "a row of users or roles that cannot be read";
+      return "an unreadable user or role row";
     }
   }
   for (const kv::UserRow& row : rows.users) {
@@ -329,12 +329,12 @@ std::string PlainAuth::DifferenceFrom(const kv::Auth& auth, bool with_tokens_and
   }
   if (held.tokens != (with_tokens_and_alarms ? tokens : decltype(tokens)()) ||
       held.alarms != (with_tokens_and_alarms ? alarms : decltype(alarms)())) {
-    return "other tokens or alarms";
+    return "unexpected tokens or alarms";
   }
   return held.is_enabled == is_enabled && held.revision == revision && held.users == users &&
                  held.roles == roles && rows.state.value_or(kv::AuthRow()) == auth.state()
              ? ""
-             : "other users or roles";
+             : "unexpected users or roles";
 }
 
 }  // namespace lockstep::sim

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
 
@@ -49,27 +50,30 @@ void Preference::Began(Term term, const Successor& successor) {
     return;
   }
   const auto fail = [&](const std::string& why) {
-    throw Violation(
-        "leaders give way to who can lead",
-        NodeText(node_) + " hands leadership to " + NodeText(successor.node) + " by itself, " + why,
-        {{.kind = Evidence::Kind::kLed, .node = node_, .term = term}});
+    throw Violation("leaders give way to who can lead",
+                    absl::StrCat(NodeText(node_), " began an automatic leadership transfer to ",
+                                 NodeText(successor.node), " in term ", term.value, ", but ", why),
+                    {{.kind = Evidence::Kind::kLed, .node = node_, .term = term}});
   };
   if (!successor.has_all) {
-    fail("which lacks what is committed");
+    fail("that node lacks committed entries");
   }
   if (successor.is_short) {
-    fail("which has said that its disk is short of space");
+    fail("that node has reported low disk space");
   }
   if (!successor.is_preferred && had_plenty_) {
-    fail("which is not preferred, although its own disk has room");
+    fail("that node has no higher priority and the leader's own disk has space");
   }
   if (term == term_ && latest_ < gave_way_ + election_timeout_ * kPause) {
-    fail("and has tried the same just before");
+    fail(absl::StrCat("must wait ", kPause, " election timeouts after its previous attempt ",
+                      (latest_ - gave_way_).ns / 1'000'000, " ms ago"));
   }
   const auto lost = lost_.find(successor.node);
   if (!said_short_ && lost != lost_.end() &&
       latest_ < lost->second + election_timeout_ * kLongPause) {
-    fail("which led, and lost leadership to a less preferred one not long ago");
+    fail(absl::StrCat("must wait ", kLongPause,
+                      " election timeouts after that node lost leadership ",
+                      (latest_ - lost->second).ns / 1'000'000, " ms ago"));
   }
   term_ = term;
   gave_way_ = latest_;
@@ -90,7 +94,9 @@ void Preference::Sends(const raft::RequestVote& request, const raft::Membership&
   });
   if (!lacks.empty()) {
     throw Violation("leaders give way to who can lead",
-                    NodeText(node_) + " asks for leadership, and has heard from " + lacks,
+                    absl::StrCat(NodeText(node_),
+                                 " requested leadership for its priority, but had heard from only ",
+                                 lacks, ", which is no majority"),
                     {{.kind = Evidence::Kind::kSent, .node = node_}});
   }
 }

@@ -4,16 +4,14 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
 namespace {
 
 [[noreturn]] void Fail(const raft::Message& message, const std::string& what) {
-  throw Violation("promises are durable",
-                  "node " + std::to_string(message.from.value) + " has told node " +
-                      std::to_string(message.to.value) + " in term " +
-                      std::to_string(message.term.value) + " that it " + what,
+  throw Violation("promises are durable", absl::StrCat("node ", message.from.value, " ", what),
                   {{.kind = Evidence::Kind::kSent, .node = message.from},
                    {.kind = Evidence::Kind::kStored, .node = message.from}});
 }
@@ -21,13 +19,15 @@ namespace {
 void CheckAcknowledgement(const raft::Message& message, Index match, const LogShadow& durable,
                           Index checkpoint) {
   if (durable.hard_state().current_term < message.term) {
-    Fail(message, "holds index " + std::to_string(match.value) + ", with only term " +
-                      std::to_string(durable.hard_state().current_term.value) + " on disk");
+    Fail(message, absl::StrCat("acknowledged index ", match.value, " to node ", message.to.value,
+                               " in term ", message.term.value, ", but its disk has only term ",
+                               durable.hard_state().current_term.value));
   }
   const Index held = std::max(durable.last_index(), checkpoint);
   if (match > held) {
-    Fail(message, "holds index " + std::to_string(match.value) + ", with only index " +
-                      std::to_string(held.value) + " on disk");
+    Fail(message, absl::StrCat("acknowledged index ", match.value, " to node ", message.to.value,
+                               " in term ", message.term.value,
+                               ", but its disk has entries only up to index ", held.value));
   }
 }
 
@@ -39,9 +39,13 @@ void CheckPromise(const raft::Message& message, const LogShadow& durable, Index 
     // A later term on disk keeps the promise too: no vote can be given in the earlier one.
     if (vote->granted && !vote->pre_vote && durable.hard_state() != promised &&
         durable.hard_state().current_term <= message.term) {
-      Fail(message, "votes for it, with term " +
-                        std::to_string(durable.hard_state().current_term.value) + " and vote " +
-                        std::to_string(durable.hard_state().voted_for.value) + " on disk");
+      Fail(message,
+           absl::StrCat(
+               "granted its vote to node ", message.to.value, " in term ", message.term.value,
+               ", but its disk has term ", durable.hard_state().current_term.value, " and ",
+               durable.hard_state().voted_for == NodeId()
+                   ? "no vote"
+                   : absl::StrCat("a vote for node ", durable.hard_state().voted_for.value)));
     }
   } else if (const auto* append = std::get_if<raft::AppendEntriesReply>(&message.body)) {
     if (append->success) {

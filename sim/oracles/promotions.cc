@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -23,10 +24,10 @@ void Promotions::MadeVoter(NodeId learner, Index match, Instant now) const {
     return;
   }
   throw Violation("new voters are ready",
-                  "node " + std::to_string(node_.value) + " has made node " +
-                      std::to_string(learner.value) + " a voter, which has its log up to index " +
-                      std::to_string(match.value) + ": it ended at " +
-                      std::to_string(ends_.front().last.value) + " two election timeouts ago",
+                  absl::StrCat("node ", node_.value, " promoted node ", learner.value,
+                               " to voter at match index ", match.value,
+                               ", but the leader's log had reached index ",
+                               ends_.front().last.value, " two election timeouts earlier"),
                   {{.kind = Evidence::Kind::kSent, .node = node_}});
 }
 

@@ -4,6 +4,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "core/kv/types.h"
 #include "core/replica.h"
@@ -28,14 +29,15 @@ void CheckQuota(const Replica& replica, std::uint64_t quota) {
   const bool has_space = values + keys * kOverheadMax < quota - quota / 16;
   const Status status = replica.GetStatus(Instant{});
   if (status.short_of_space ? has_space : is_full) {
-    throw Violation("the quota follows the data",
-                    "node " + std::to_string(status.id.value) +
-                        (status.short_of_space ? " refuses" : " accepts") + " more data with " +
-                        std::to_string(keys) + " keys, " + std::to_string(values) +
-                        " bytes of values and a quota of " + std::to_string(quota),
-                    {{.kind = Evidence::Kind::kApplied,
-                      .node = status.id,
-                      .index = status.summary.applied_index}});
+    throw Violation(
+        "the quota follows the data",
+        absl::StrCat("node ", status.id.value, " ", status.short_of_space ? "refuses" : "accepts",
+                     " more data, but its ", keys, " keys with ", values, " bytes of values ",
+                     status.short_of_space ? "are well below" : "reach", " its quota of ", quota,
+                     " bytes"),
+        {{.kind = Evidence::Kind::kApplied,
+          .node = status.id,
+          .index = status.summary.applied_index}});
   }
 }
 

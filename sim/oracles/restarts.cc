@@ -4,6 +4,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "core/replica.h"
 #include "core/request.h"
@@ -21,21 +22,20 @@ void Restarts::Stepped(const Replica& replica, const Effects& effects) {
   const Status status = replica.GetStatus(Instant{});
   const auto fail = [&](const std::string& what) {
     throw Violation("restarts never go back",
-                    "node " + std::to_string(status.id.value) + " " + what + " at index " +
-                        std::to_string(applied.value) + ", and had applied index " +
-                        std::to_string(applied_.value),
+                    absl::StrCat("node ", status.id.value, " ", what, " at index ", applied.value,
+                                 ", but had applied index ", applied_.value, " before its restart"),
                     {{.kind = Evidence::Kind::kStarted, .node = status.id}});
   };
   if (std::any_of(effects.replies.begin(), effects.replies.end(), [](const Reply& reply) {
         return std::holds_alternative<ReadResult>(reply.result);
       })) {
-    fail("serves a read");
+    fail("served a read");
   }
   if (!effects.watch_answers.empty()) {
-    fail("serves a watch");
+    fail("served a watch");
   }
   if (!status.is_replaying) {
-    fail("reports its replay as done");
+    fail("reported its replay as complete");
   }
 }
 

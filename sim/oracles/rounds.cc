@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -20,12 +21,13 @@ void HeardRounds::CheckCounted(NodeId leader, Term term, NodeId follower,
                                std::uint64_t round) const {
   // One that follows another by now may have answered before.
   if (round > 0 && (term_ < term || (term_ == term && round_ < round))) {
-    throw Violation("rounds are heard",
-                    "node " + std::to_string(leader.value) + ", which leads term " +
-                        std::to_string(term.value) + ", counts its round " + std::to_string(round) +
-                        " as answered by node " + std::to_string(follower.value) +
-                        ", which has not heard of it",
-                    {{.kind = Evidence::Kind::kLed, .node = leader, .term = term}});
+    throw Violation(
+        "rounds are heard",
+        absl::StrCat("node ", leader.value, ", the leader of term ", term.value,
+                     ", counted heartbeat round ", round, " as acknowledged by node ",
+                     follower.value, ", but the latest round that this node received is ", round_,
+                     " of term ", term_.value),
+        {{.kind = Evidence::Kind::kLed, .node = leader, .term = term}});
   }
 }
 

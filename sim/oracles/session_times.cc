@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
@@ -66,9 +67,9 @@ void SessionTimes::CheckClusterTime(const raft::Node& node, SimTime now) {
     const NodeId id = node.config().id;
     throw Violation(
         "sessions live as long as promised",
-        "node " + std::to_string(id.value) + " leads, and its log says that " +
-            std::to_string(time.value / kMillion) + " ms have passed in the cluster, after " +
-            std::to_string(now.ns / kMillion) + " ms",
+        absl::StrCat("node ", id.value, " stamped index ", node.log().last_index().value,
+                     " with cluster time ", time.value / kMillion, " ms, but only ",
+                     now.ns / kMillion, " ms have passed"),
         {{.kind = Evidence::Kind::kAppended, .node = id, .index = node.log().last_index()}});
   }
 }
@@ -103,10 +104,13 @@ void SessionTimes::Leads(const Replica& replica, const raft::Config& config, Sim
   // A process that stood still may be told of the time after other things.
   overdue_ = std::min(overdue_, now);
   if (now > overdue_ + config.election_timeout) {
-    throw Violation("sessions live as long as promised",
-                    "node " + std::to_string(config.id.value) +
-                        " leads, and writes nothing for over a second though something can expire",
-                    {{.kind = Evidence::Kind::kLed, .node = config.id, .term = term_}});
+    throw Violation(
+        "sessions live as long as promised",
+        absl::StrCat(
+            "node ", config.id.value, ", the leader of term ", term_.value,
+            ", appended nothing for ", (now - silent_).ns / 1'000'000,
+            " ms, but must advance the cluster time every second while something can expire"),
+        {{.kind = Evidence::Kind::kLed, .node = config.id, .term = term_}});
   }
 }
 
@@ -121,8 +125,10 @@ void SessionTimes::LookAtEntries(const Replica& replica) {
         std::min(UntilFirstEnd(replica.machine()), SilenceMax(replica.machine()) / 2).ns >
             static_cast<std::int64_t>(passed)) {
       throw Violation("sessions live as long as promised",
-                      "node " + std::to_string(replica.node().config().id.value) +
-                          " writes an entry without effect, and nothing is due to end",
+                      absl::StrCat("node ", replica.node().config().id.value,
+                                   " appended an entry at index ", index.value,
+                                   " only to advance the cluster time, but no session, lease or "
+                                   "token was due to expire"),
                       {{.kind = Evidence::Kind::kAppended,
                         .node = replica.node().config().id,
                         .index = index}});

@@ -4,6 +4,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
 
@@ -41,11 +42,13 @@ void SpaceRule::TookData(Term term, const raft::Membership& membership) const {
   };
   const std::string lacks = LacksMajority(membership, has_space);
   if (is_short_ || !lacks.empty()) {
-    throw Violation("data is added where there is space",
-                    "node " + std::to_string(node_.value) +
-                        " takes a command that adds data, and " +
-                        (is_short_ ? "its disk is short of space" : "there is space on " + lacks),
-                    {{.kind = Evidence::Kind::kLed, .node = node_, .term = term}});
+    throw Violation(
+        "data is added where there is space",
+        absl::StrCat("node ", node_.value, " accepted a command that adds data in term ",
+                     term.value, ", but ",
+                     is_short_ ? "its own disk is low on space"
+                               : "only " + lacks + " have disk space, which is no majority"),
+        {{.kind = Evidence::Kind::kLed, .node = node_, .term = term}});
   }
 }
 

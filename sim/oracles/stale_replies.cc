@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -22,9 +23,10 @@ void StaleReplies::Check(const raft::Node& node) const {
   if (before_.has_value() && after != before_) {
     throw Violation(
         "the past counts for nothing",
-        "node " + std::to_string(node.config().id.value) + ", which leads term " +
-            std::to_string(node.current_term().value) + ", goes by what node " +
-            std::to_string(from_.value) + " said in term " + std::to_string(term_.value),
+        absl::StrCat("node ", node.config().id.value, ", the leader of term ",
+                     node.current_term().value, ", updated the progress of node ", from_.value,
+                     " from a message of term ", term_.value,
+                     ", but must ignore messages of earlier terms"),
         {{.kind = Evidence::Kind::kLed, .node = node.config().id, .term = node.current_term()}});
   }
 }

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim {
@@ -30,9 +31,10 @@ void StalledDisk::Leads(const raft::Node& node) const {
     }
     throw Violation(
         "leaders can store",
-        "node " + std::to_string(config.id.value) + " leads, and has stored nothing for " +
-            std::to_string((now_ - storing_.front().second).ns / 1000) +
-            " us of its clock, though node " + std::to_string(id.value) + " can be heard",
+        absl::StrCat("node ", config.id.value, " still leads term ", node.current_term().value,
+                     " after its disk stalled for ", (now_ - storing_.front().second).ns / 1000,
+                     " us, but must step down after ", config.disk_stall_timeout.ns / 1000,
+                     " us because voter ", id.value, " is reachable"),
         {{.kind = Evidence::Kind::kLed, .node = config.id, .term = node.current_term()}});
   }
 }

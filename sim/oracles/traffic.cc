@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/part.h"
 #include "sim/base/violation.h"
 #include "storage/compression.h"
@@ -77,8 +78,10 @@ Traffic::Follower& Traffic::At(NodeId follower, Term term) {
 void Traffic::Sent(const raft::Message& message, const raft::Config& config, bool quiet) {
   if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
     if (IsOverLimit(snapshot->part, config.snapshot_part_bytes)) {
-      Waste(node_, "sends a part of a snapshot with " + std::to_string(snapshot->part.data.size()) +
-                       " bytes, and may send " + std::to_string(config.snapshot_part_bytes));
+      Waste(node_,
+            absl::StrCat("sent node ", message.to.value, " a snapshot chunk of ",
+                         snapshot->part.data.size(), " bytes, but the configured chunk size is ",
+                         config.snapshot_part_bytes, " bytes"));
     }
     return;
   }
@@ -88,8 +91,10 @@ void Traffic::Sent(const raft::Message& message, const raft::Config& config, boo
   }
   if (append->entries.size() > 1 && (append->entries.size() > config.append_entries_max ||
                                      PayloadBytes(*append) > config.append_bytes_max)) {
-    Waste(node_, "sends an append of " + std::to_string(append->entries.size()) + " entries with " +
-                     std::to_string(PayloadBytes(*append)) + " bytes, which is over a limit");
+    Waste(node_, absl::StrCat("sent node ", message.to.value, " an append of ",
+                              append->entries.size(), " entries and ", PayloadBytes(*append),
+                              " bytes, but the limits are ", config.append_entries_max,
+                              " entries and ", config.append_bytes_max, " bytes"));
   }
   Follower& follower = At(message.to, message.term);
   if (!quiet) {
@@ -101,9 +106,9 @@ void Traffic::Sent(const raft::Message& message, const raft::Config& config, boo
   (follower.HasBeenSent(first) ? follower.old_appends : follower.new_appends)++;
   follower.NoteSent(first, append->entries.back().index);
   if (follower.old_appends > kOldAppends + follower.new_appends / 4) {
-    Waste(node_, "has sent node " + std::to_string(message.to.value) + " " +
-                     std::to_string(follower.old_appends) + " appends again, beside " +
-                     std::to_string(follower.new_appends) + " new ones, and nothing was lost");
+    Waste(node_, absl::StrCat("retransmitted ", follower.old_appends, " appends to node ",
+                              message.to.value, " while it sent ", follower.new_appends,
+                              " new ones, but no message was lost"));
   }
 }
 
@@ -125,9 +130,10 @@ void Traffic::WantsPart(const raft::PartWanted& part, const raft::Node& leader) 
   const raft::Log& log = leader.log();
   const std::optional<Term> term = log.TermAt(has.index);
   if (has.index > Index() && term.has_value() && (has.term == Term() || term == has.term)) {
-    Waste(node_, "wants a snapshot for node " + std::to_string(part.peer.value) +
-                     ", which lacks only what follows index " + std::to_string(has.index.value) +
-                     ": the log has that");
+    Waste(node_,
+          absl::StrCat("began a snapshot for node ", part.peer.value,
+                       ", but its log holds all the entries that this node lacks after index ",
+                       has.index.value));
   }
 }
 
