@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/membership/bootstrap_protocol.h"
 #include "sim/rules/rule.h"
@@ -36,8 +37,8 @@ class BootstrapDecisionRule : public NodeListener {
       if (own.has_value() && theirs.has_value() && own->proposal != theirs->proposal &&
           !other->disk().may_have_forgotten()) {
         Break("one cluster is bootstrapped", node,
-              "has decided a proposal that machine " + std::to_string(other->id().value) +
-                  " has not stored");
+              absl::StrCat("treated the bootstrap as decided, but machine ", other->id().value,
+                           " has not stored the same proposal"));
       }
     }
   }

@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "sim/rules/rule.h"
 
@@ -19,12 +20,15 @@ class BoundedWorkRule : public NodeListener {
     const std::uint64_t slice = node.config().slice_units;
     // A new kind of work must get a bound here.
     const auto [applied, read, watched, units] = effects.work;
-    Bound(node, "entries and their keys", applied, slice);
+    Bound(node, "applied entries and keys", applied, slice);
     // A read may start with a slice of its own while anything is left of that of the short reads, or of the long ones.
-    Bound(node, "reads and their keys", read, 4 * slice - 2);
-    Bound(node, "changes for watches", watched, 2 * slice);
+    Bound(node, "reads and keys", read, 4 * slice - 2);
+    Bound(node, "watch events", watched, 2 * slice);
     if (node.replica().machine().store().history().untaken_rows() >= slice) {
-      Break("work is bounded", node, "leaves more than a slice of rows to the next checkpoint");
+      Break("work is bounded", node,
+            absl::StrCat("left ", node.replica().machine().store().history().untaken_rows(),
+                         " rows to the next checkpoint, but must leave fewer than one slice of ",
+                         slice));
     }
   }
 
@@ -42,7 +46,10 @@ class BoundedWorkRule : public NodeListener {
     if (applied.value - stored.value > node.config().checkpoint_entries &&
         std::exchange(overdue_at_, applied).value_or(applied) != applied) {
       Break("resource bounds", node,
-            "starts one entry after another, and no checkpoint between them");
+            absl::StrCat("began another entry after index ", applied.value,
+                         " with its last checkpoint at index ", stored.value,
+                         ", but must start a checkpoint every ", node.config().checkpoint_entries,
+                         " entries"));
     }
   }
 
@@ -50,8 +57,7 @@ class BoundedWorkRule : public NodeListener {
   static void Bound(const SimNode& node, const char* what, std::uint64_t done, std::uint64_t max) {
     if (done > max) {
       Break("work is bounded", node,
-            "has worked on " + std::to_string(done) + " " + what + " in one step, and may on " +
-                std::to_string(max));
+            absl::StrCat("processed ", done, " ", what, " in one step, but the limit is ", max));
     }
   }
 

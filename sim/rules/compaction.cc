@@ -9,6 +9,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -83,19 +84,21 @@ class CompactionRule : public NodeListener {
     const Index base = raft.log().base().index;
     const auto fail = [&](const std::string& why) {
       Break("who lags a little gets entries", node,
-            "compacts its log up to index " + std::to_string(base.value) + ", " + why);
+            absl::StrCat("compacted its log up to index ", base.value, ", but ", why));
     };
     const bool is_small = bytes_ <= config.snapshot_log_bytes_max;
     if (has_room_ && is_small && last_part_.has_value() && snapshot_ == last_part_->snapshot &&
         base > *snapshot_ && raft.now() < last_part_->sent + config.snapshot_kept) {
-      fail("past a snapshot that it is sending");
+      fail(absl::StrCat("is still sending the snapshot at index ", snapshot_->value,
+                        " and must keep the entries after it"));
     }
     const Index checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index;
     if (base.value + config.entries_retained <= checkpoint.value) {
       return;
     }
     if (has_room_ && bytes_ <= config.entries_retained_bytes) {
-      fail("and its checkpoint is of " + std::to_string(checkpoint.value));
+      fail(absl::StrCat("must retain ", config.entries_retained,
+                        " entries before its checkpoint at index ", checkpoint.value));
     }
     for (const Follower& follower : followers_) {
       const raft::Progress* progress = raft.progress(follower.id);
@@ -103,7 +106,8 @@ class CompactionRule : public NodeListener {
           !raft.IsOutdated(follower.id) &&
           raft.now() < follower.contact + config.election_timeout &&
           progress->match_index() < base) {
-        fail("which node " + std::to_string(follower.id.value) + " lacks");
+        fail(absl::StrCat("live follower ", follower.id.value, " has entries only up to index ",
+                          progress->match_index().value));
       }
     }
   }

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "sim/rules/rule.h"
 
@@ -37,7 +38,9 @@ class ConfigurationRule : public NodeListener {
         !raft.expelled() && !std::holds_alternative<raft::Refused>(message.body) &&
         raft.claims().Find(message.from, message.incarnation) == nullptr) {
       Break("clusters founded apart stay apart", node,
-            "overlooks that node " + std::to_string(message.from.value) + " has another origin");
+            absl::StrCat("did not treat node ", message.from.value,
+                         " as a node of another cluster, but its message has origin ",
+                         message.origin.value, " instead of ", own.value));
     }
   }
 
@@ -51,8 +54,12 @@ class ConfigurationRule : public NodeListener {
     if (latest != LastConfiguration(node.replica(), raft.log().last_index()) ||
         raft.committed_membership() != LastConfiguration(node.replica(), raft.commit_index())) {
       Break("members are those of the log", node,
-            "goes by a configuration of index " + std::to_string(latest.index.value) +
-                " that is not the last in its log");
+            absl::StrCat("uses the configurations of index ", latest.index.value, " (latest) and ",
+                         raft.committed_membership().index.value,
+                         " (committed), but its log gives different ones, of index ",
+                         LastConfiguration(node.replica(), raft.log().last_index()).index.value,
+                         " and ",
+                         LastConfiguration(node.replica(), raft.commit_index()).index.value));
     }
     if (latest.index == before_.index) {
       return;
@@ -62,7 +69,8 @@ class ConfigurationRule : public NodeListener {
     if (raft.role() == Role::kLeader && origin != before.membership.origin &&
         (origin != before.membership.proposed_origin || before.index > raft.commit_index())) {
       Break("a cluster has one origin", node,
-            "writes an origin that no committed configuration has proposed");
+            absl::StrCat("set the cluster's origin to ", origin.value, " at index ",
+                         latest.index.value, ", but no committed configuration had proposed it"));
     }
   }
 

@@ -8,6 +8,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "sim/oracles/majorities.h"
 #include "sim/rules/rule.h"
@@ -75,8 +76,10 @@ class DigestRule : public NodeListener {
     if (!context_.judge.HasSeenAlteredData() && !context_.judge.promises_are_void()) {
       if (message.state.index < state_.agreed) {
         Break("digests are compared", node,
-              "does not tell what a quorum has reported of index " +
-                  std::to_string(state_.agreed.value));
+              absl::StrCat("sent node ", message.to.value, " the agreed digest of index ",
+                           message.state.index.value,
+                           ", but a quorum has already reported that of index ",
+                           state_.agreed.value));
       }
       return;
     }
@@ -89,7 +92,10 @@ class DigestRule : public NodeListener {
       for (const auto& [id, digest] : reports) {
         if (digest != own->second && RaftOf(node).progress(id) != nullptr) {
           Break("differing digests are reported", node,
-                "does not tell that digests differ at index " + std::to_string(index.value));
+                absl::StrCat("sent node ", message.to.value,
+                             " an append that reports no digest mismatch, but node ", id.value,
+                             " applied index ", index.value, " with digest ", absl::Hex(digest),
+                             " and the leader with digest ", absl::Hex(own->second)));
         }
       }
     }

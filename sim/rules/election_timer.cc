@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -35,7 +36,8 @@ class ElectionTimerRule : public NodeListener {
     const raft::Node& raft = RaftOf(node);
     if (!raft.WhyItWaits().empty() && HoldsData(raft.log())) {
       Break("voters campaign in time", node,
-            "holds data, and waits for a member of another cluster");
+            absl::StrCat("holds data up to index ", raft.log().last_index().value,
+                         " and must campaign, but waits instead: ", raft.WhyItWaits()));
     }
     state_.restarts |=
         raft.role() == Role::kLeader || state_.written != state_.stored || MayWait(raft);
@@ -73,7 +75,10 @@ class ElectionTimerRule : public NodeListener {
     }
     if (raft.role() != Role::kLeader && !raft.expelled() && effects.deadline > state_.due) {
       Break("voters campaign in time", node,
-            "puts its campaign off, and has neither a leader nor a new vote");
+            absl::StrCat("postponed its election in term ", raft.current_term().value, " to ",
+                         (effects.deadline - state_.due).ns / 1000,
+                         " us past the latest allowed time, but neither heard from a leader nor "
+                         "granted a vote"));
     }
   }
 

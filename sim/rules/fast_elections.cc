@@ -8,6 +8,7 @@
 #include <optional>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/oracles/failover.h"
 #include "sim/rules/rule.h"
 
@@ -75,7 +76,9 @@ class FastElectionRule : public NodeListener {
     hurry_->deadline = effects.deadline;
     if (!raft.expelled() && effects.deadline > due) {
       Break("elections start early", node,
-            "waits for its election timeout, though no leader is alive");
+            absl::StrCat("knows of no live leader in term ", raft.current_term().value,
+                         " and must campaign early, but its next deadline is ",
+                         (effects.deadline - due).ns / 1000, " us too late for that"));
     }
   }
 
@@ -83,7 +86,8 @@ class FastElectionRule : public NodeListener {
     if (message.to == refusing_before_step_ &&
         std::holds_alternative<raft::Forward>(message.body)) {
       Break("commands wait for a live leader", node,
-            "forwards one to a leader that refuses connections");
+            absl::StrCat("forwarded a command to node ", message.to.value,
+                         ", but must hold it because that leader refuses connections"));
     }
   }
   void Rested(const SimNode&) override { refusing_before_step_ = refusing_; }

@@ -10,6 +10,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -25,7 +26,7 @@ bool Replicates(const raft::Progress* progress) {
   return progress != nullptr && progress->state() == raft::Progress::State::kReplicate;
 }
 
-void CheckWindowIsUsed(const SimNode& node, const raft::Progress& progress) {
+void CheckWindowIsUsed(const SimNode& node, NodeId follower, const raft::Progress& progress) {
   const raft::Node& raft = RaftOf(node);
   if (progress.next_index() > raft.log().last_index()) {
     return;
@@ -38,13 +39,14 @@ void CheckWindowIsUsed(const SimNode& node, const raft::Progress& progress) {
   if (window.empty() || (!window.measures() && in_flight < window.bytes_max() &&
                          window.appends().size() < raft.config().appends_in_flight_max)) {
     Break(kWindow, node,
-          "holds entries back with " + std::to_string(in_flight) +
-              " bytes in flight and a window of " + std::to_string(window.bytes_max()));
+          absl::StrCat("has not sent index ", progress.next_index().value, " to node ",
+                       follower.value, ", but only ", in_flight, " bytes of a window of ",
+                       window.bytes_max(), " bytes are in flight"));
   }
 }
 
 // An acknowledgement has just come, and more is in flight.
-void CheckLossDeadline(const SimNode& node, const raft::Progress& progress) {
+void CheckLossDeadline(const SimNode& node, NodeId follower, const raft::Progress& progress) {
   const raft::Config& config = RaftOf(node).config();
   const raft::Window& window = progress.window();
   const std::uint64_t carried_us =
@@ -54,8 +56,10 @@ void CheckLossDeadline(const SimNode& node, const raft::Progress& progress) {
   if (patience < config.retransmit_timeout + carried ||
       patience > window.LossTimeout(config) + carried * 4) {
     Break(kLoss, node,
-          "counts an append as lost " + std::to_string(patience.ns / 1000) +
-              " us after an acknowledgement");
+          absl::StrCat("set the retransmission timeout for node ", follower.value, " to ",
+                       patience.ns / 1000, " us, but it must be between ",
+                       (config.retransmit_timeout + carried).ns / 1000, " and ",
+                       (window.LossTimeout(config) + carried * 4).ns / 1000, " us"));
   }
 }
 
@@ -84,10 +88,10 @@ class FlowControlRule : public NodeListener {
       return;
     }
     if (progress->in_flight() + 1 == before_->in_flight && !before_->first.again) {
-      CheckWindowAdapts(node, progress->window());
+      CheckWindowAdapts(node, message.from, progress->window());
     }
     if (progress->in_flight() > 0) {
-      CheckLossDeadline(node, *progress);
+      CheckLossDeadline(node, message.from, *progress);
     }
   }
 
@@ -96,7 +100,7 @@ class FlowControlRule : public NodeListener {
     for (const auto& [id, member] : raft.membership().membership.members) {
       if (const raft::Progress* progress = raft.progress(id);
           Replicates(progress) && IsLive(raft, id)) {
-        CheckWindowIsUsed(node, *progress);
+        CheckWindowIsUsed(node, id, *progress);
       }
     }
   }
@@ -116,8 +120,10 @@ class FlowControlRule : public NodeListener {
     // The first repetition needs no pause: it follows the first word of a loss.
     if (++repeats.count > 2 && raft.now() < repeats.last + pause) {
       Break("nothing is sent in vain", node,
-            "sends node " + std::to_string(message.to.value) +
-                " the same entries again and again without a pause");
+            absl::StrCat("retransmitted the entries after index ", repeats.previous.value,
+                         " to node ", message.to.value, " after ",
+                         (raft.now() - repeats.last).ns / 1000, " us, but must wait ",
+                         pause.ns / 1000, " us"));
     }
     repeats.last = raft.now();
   }
@@ -137,7 +143,7 @@ class FlowControlRule : public NodeListener {
   };
 
   // All that was in flight with the acknowledged append has been carried since it left.
-  void CheckWindowAdapts(const SimNode& node, const raft::Window& window) const {
+  void CheckWindowAdapts(const SimNode& node, NodeId follower, const raft::Window& window) const {
     const raft::Config& config = RaftOf(node).config();
     const raft::Window::Append& first = before_->first;
     if (first.with_it < config.window_bytes_min) {
@@ -154,9 +160,10 @@ class FlowControlRule : public NodeListener {
         std::max({carries, config.window_bytes_min, first.bytes}) + 8 < before_->window;
     if (is_too_small || is_too_large) {
       Break(kWindow, node,
-            "has a window of " + std::to_string(window.bytes_max()) + " bytes after one of " +
-                std::to_string(before_->window) + ", for a link that carries " +
-                std::to_string(carries));
+            absl::StrCat("went from a window of ", before_->window, " bytes to one of ",
+                         window.bytes_max(), " for node ", follower.value, ", but must ",
+                         is_too_small ? "grow" : "shrink", " it toward the ", carries,
+                         " bytes that the link carries"));
     }
   }
 

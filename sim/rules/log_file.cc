@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "core/raft/message.h"
 #include "core/raft/node.h"
 #include "core/types.h"
@@ -73,8 +74,8 @@ class LogFileRule : public NodeListener {
     // The file grows by a quarter at a time.
     if (const std::uint64_t blocks = FileBlocks(node); blocks > peak_ + peak_ / 4 + 12) {
       Break("resource bounds", node,
-            "has " + std::to_string(blocks) +
-                " blocks in its log's file, and never needed more than " + std::to_string(peak_));
+            absl::StrCat("has a log file of ", blocks, " blocks, but never needed more than ",
+                         peak_));
     }
   }
 

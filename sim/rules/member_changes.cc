@@ -11,6 +11,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -222,12 +223,19 @@ class MemberChangeRule : public NodeListener {
     const Membership& result = raft.membership().membership;
     if (!asked.has_value() || !Matches(before, *asked, result)) {
       Break("changes of members do what is asked", node,
-            "makes " + ToText(result) + " of " + ToText(before) +
-                ", which is not what it was asked for");
+            absl::StrCat("changed the configuration from (", ToText(before), ") to (",
+                         ToText(result), ") at index ", raft.membership().index.value, ", but ",
+                         asked.has_value()
+                             ? "the request was for a different one (" + ToText(*asked) + ")"
+                             : "the request is invalid"));
     }
     if (is_changing || !HasLiveQuorum(raft, result)) {
       Break("changes of members do what is asked", node,
-            "begins a change beside another one, or without a live quorum");
+            absl::StrCat(
+                "began a membership change at index ", raft.membership().index.value, ", but ",
+                is_changing
+                    ? "the previous change or the first entry of its term is not committed yet"
+                    : "no quorum of the new configuration (" + ToText(result) + ") is live"));
     }
     pending.asked = asked;
   }
@@ -246,8 +254,11 @@ class MemberChangeRule : public NodeListener {
     if (!pending.is_deferred && ((refusal.kind == RefusalKind::kInvalid && !pending.is_invalid) ||
                                  (refusal.kind == RefusalKind::kNotReady && !pending.is_busy))) {
       Break("refusals have true reasons", node,
-            "refuses a change of " + ToText(pending.before.membership) + " with \"" + refusal.text +
-                "\", which is not so");
+            absl::StrCat("refused a membership change or leadership transfer with \"", refusal.text,
+                         "\", but ",
+                         refusal.kind == RefusalKind::kInvalid ? "the request is valid for"
+                                                               : "nothing blocks it in",
+                         " the configuration (", ToText(pending.before.membership), ")"));
     }
   }
 
@@ -266,7 +277,10 @@ class MemberChangeRule : public NodeListener {
                              : incarnation != Incarnation() || pending.is_deferred;
     if (change == nullptr || !is_added || !is_done) {
       Break("changes of members do what is asked", node,
-            "reports " + ToText(result.membership) + ", which is not what it was asked for");
+            absl::StrCat("responded to request ", pending.request.id.value,
+                         " with the configuration (", ToText(result.membership),
+                         "), but that is not the requested change of (",
+                         ToText(pending.before.membership), ")"));
     }
   }
 
@@ -278,8 +292,11 @@ class MemberChangeRule : public NodeListener {
     if (transfer == nullptr || (transfer->target != NodeId() && transfer->target != target) ||
         (leads && target != RaftOf(node).config().id)) {
       Break("leadership is handed over in order", node,
-            "reports a transfer to node " + std::to_string(target.value) +
-                " that was not asked for, or not made");
+            absl::StrCat(
+                "reported a leadership transfer to node ", target.value, ", but ",
+                transfer == nullptr || (transfer->target != NodeId() && transfer->target != target)
+                    ? "that transfer was not requested"
+                    : "is still the leader itself"));
     }
   }
 
@@ -288,14 +305,18 @@ class MemberChangeRule : public NodeListener {
     if (!std::holds_alternative<kv::CommandError>(result) || pending.asked.has_value() ||
         pending.request.credentials == kv::Credentials::Member()) {
       Break("answers fit their requests", node,
-            "denies a change of members that it has begun, or a member's own");
+            absl::StrCat("responded to membership or transfer request ", pending.request.id.value,
+                         " with a command result, but that is allowed only to deny a client "
+                         "permission before the change begins"));
     }
   }
 
   template <class Result>
-  static void Check(const SimNode& node, const Pending&, const Result&) {
-    Break("answers fit their requests", node,
-          "answers a change of members or of the leader with data");
+  static void Check(const SimNode& node, const Pending& pending, const Result&) {
+    Break(
+        "answers fit their requests", node,
+        absl::StrCat("responded to request ", pending.request.id.value,
+                     " with data, but it requested a membership change or a leadership transfer"));
   }
 
   std::map<RequestId, Pending> pending_;

@@ -8,6 +8,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -96,10 +97,12 @@ class MemberProgressRule : public NodeListener {
                      (wait.got_snapshot ? 5 * settings.snapshot_timeout_us : 0)) +
         wait.disks * 10;
     if (leader.now() > std::max(wait.since, paced_until_) + patience) {
-      Break("each member gets on", leader,
-            "leaves node " + std::to_string(member.id().value) + " at index " +
-                std::to_string(progress.match_index().value) + " for " +
-                std::to_string((leader.now() - wait.since).ns / 1'000'000) + " ms");
+      Break(
+          "each member gets on", leader,
+          absl::StrCat("left node ", member.id().value, " at match index ",
+                       progress.match_index().value, " for ",
+                       (leader.now() - wait.since).ns / 1'000'000, " ms, but the commit index is ",
+                       raft.commit_index().value, " and both nodes are healthy and connected"));
     }
   }
 

@@ -7,6 +7,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -49,8 +50,9 @@ class ReadOrderRule : public NodeListener {
     for (const auto& [asker, arrival] : followers_) {
       if (asker.first == RaftOf(node).current_term() && arrival < own.mapped()) {
         Break("reads take turns", node,
-              "answers a read of its own before an earlier one of node " +
-                  std::to_string(asker.second.value));
+              absl::StrCat("served its own read (request ", reply.id.value,
+                           "), but had not confirmed an earlier ReadIndex request of node ",
+                           asker.second.value));
       }
     }
   }

@@ -12,6 +12,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "sim/rules/rule.h"
 
@@ -81,18 +82,39 @@ class ReadResultRule : public NodeListener {
     };
     // Only a read of keys may see an earlier state than that of its response.
     const bool is_of_keys = !read.sessions && !read.leases && !read.lease.has_value();
-    if (revision < (is_of_keys ? asked.revision : machine.revision()) ||
-        revision > machine.revision() || (!is_of_keys && machine.is_applying()) ||
-        (!read.range.has_value() && range != kv::RangeResult()) ||
-        sessions != (read.sessions ? machine.ListSessions() : std::vector<kv::SessionInfo>()) ||
-        leases != LeasesFor(read, machine) ||
-        (read.leases && leases.size() != machine.store().leases().size()) ||
-        !std::is_sorted(leases.begin(), leases.end(), by_end) ||
-        transaction != (read.transaction.has_value()
+    const auto fail = [&](const std::string& why) {
+      Break("reads show what is committed", node,
+            absl::StrCat("served a read at revision ", result.revision.value, ", but ", why));
+    };
+    if (const Revision oldest = is_of_keys ? asked.revision : machine.revision();
+        revision < oldest) {
+      fail(absl::StrCat("had already applied revision ", oldest.value));
+    }
+    if (revision > machine.revision()) {
+      fail(absl::StrCat("has applied only revision ", machine.revision().value));
+    }
+    if (!is_of_keys && machine.is_applying()) {
+      fail("must not read leases or sessions in the middle of an entry");
+    }
+    if (!read.range.has_value() && range != kv::RangeResult()) {
+      fail("returned a range that was not requested");
+    }
+    if (sessions != (read.sessions ? machine.ListSessions() : std::vector<kv::SessionInfo>())) {
+      fail(absl::StrCat("the ", sessions.size(),
+                        " sessions that it returned are not the requested ones of its state"));
+    }
+    if (leases != LeasesFor(read, machine) ||
+        (read.leases && leases.size() != machine.store().leases().size())) {
+      fail(absl::StrCat("the ", leases.size(),
+                        " leases that it returned are not the requested ones of its state"));
+    }
+    if (!std::is_sorted(leases.begin(), leases.end(), by_end)) {
+      fail("the leases that it returned are not sorted by expiry");
+    }
+    if (transaction != (read.transaction.has_value()
                             ? store.Select(*read.transaction, revision, machine.rules())
                             : kv::TransactionResult())) {
-      Break("reads show what is committed", node,
-            "answers a read with what it has not applied, or was not asked for");
+      fail("its transaction result differs from that of the committed state at that revision");
     }
     // The time of the last entry, and what has passed since it came.
     const raft::Node& raft = RaftOf(node);
@@ -100,7 +122,9 @@ class ReadResultRule : public NodeListener {
     if (raft.log().last() == last_ && last_.index != Index() &&
         now.value != raft.log().last_time().value + passed) {
       Break("remaining TTLs are right", node,
-            "answers a read with a cluster time that is not that of its log");
+            absl::StrCat("served a read with cluster time ", now.value,
+                         " ns, but its log and clock give ", raft.log().last_time().value + passed,
+                         " ns"));
     }
   }
 

@@ -11,6 +11,7 @@
 #include <type_traits>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/machine.h"
 #include "sim/oracles/majorities.h"
@@ -199,12 +200,15 @@ class RefusalRule : public NodeListener {
     const auto found = state_.pending.extract(reply.id);
     if (found.empty()) {
       Break("each request is answered once", node,
-            "answers request " + std::to_string(reply.id.value) + " again, or nobody sent it");
+            absl::StrCat("responded to request ", reply.id.value,
+                         ", but that request was already answered or never sent"));
     }
     const Pending& pending = found.mapped();
     const auto* refusal = std::get_if<Refusal>(&reply.result);
     if (pending.is_invalid && (refusal == nullptr || refusal->kind != RefusalKind::kInvalid)) {
-      Break("limits hold", node, "accepts a request that is beyond its limits");
+      Break("limits hold", node,
+            absl::StrCat("did not refuse request ", reply.id.value,
+                         " as invalid, but it is malformed or exceeds the request limits"));
     }
     if (refusal == nullptr) {
       return;
@@ -223,7 +227,13 @@ class RefusalRule : public NodeListener {
     if (!is_true || names_another || text.empty() ||
         is_state_unconfirmed != (kind == RefusalKind::kNotLeader && needs_no_leader)) {
       Break("refusals have true reasons", node,
-            "refuses a request with \"" + text + "\", which is not so");
+            absl::StrCat("refused request ", reply.id.value, " with \"", text, "\", but ",
+                         !is_true        ? "that reason never held while the request waited"
+                         : names_another ? absl::StrCat("named node ", leader.value,
+                                                        " as leader instead of node ",
+                                                        RaftOf(node).leader().value)
+                         : text.empty()  ? "a refusal must give a reason"
+                                         : "set is_state_unconfirmed wrongly"));
     }
   }
 

@@ -11,6 +11,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -30,7 +31,10 @@ class ReplicationRule : public NodeListener {
     const raft::Node& raft = RaftOf(node);
     if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
       if (raft.parts_storing() > parts_before_ && raft.log().Holds(snapshot->part.last_included)) {
-        Break("logs are kept", node, "takes a snapshot up to an entry that its log holds");
+        Break("logs are kept", node,
+              absl::StrCat("accepted a snapshot at index ",
+                           snapshot->part.last_included.index.value, " from node ",
+                           message.from.value, ", but its log already holds that entry"));
       }
     } else if (const auto* response = std::get_if<raft::AppendEntriesReply>(&message.body)) {
       if (const raft::Progress* progress = SenderOf(context_, node, message)) {
@@ -55,8 +59,8 @@ class ReplicationRule : public NodeListener {
     }
     if (term_.forgetful.has_value()) {
       Break("lost entries are reported", node,
-            "does not tell node " + std::to_string(term_.forgetful->value) +
-                " that it has lost what it acknowledged");
+            absl::StrCat("learned that node ", term_.forgetful->value,
+                         " lost entries that it had acknowledged, but did not report that to it"));
     }
     for (const auto& [id, member] : raft.membership().membership.members) {
       const raft::Progress* progress = raft.progress(id);
@@ -70,9 +74,9 @@ class ReplicationRule : public NodeListener {
           (progress->next_index() <= progress->match_index() ||
            progress->next_index() > raft.log().last_index().Next())) {
         Break("the next index follows the match index", node,
-              "has next index " + std::to_string(progress->next_index().value) +
-                  " and match index " + std::to_string(progress->match_index().value) +
-                  " for node " + std::to_string(id.value));
+              absl::StrCat("has next index ", progress->next_index().value, " for node ", id.value,
+                           ", but it must be above match index ", progress->match_index().value,
+                           " and at most ", raft.log().last_index().Next().value));
       }
     }
   }
@@ -100,8 +104,8 @@ class ReplicationRule : public NodeListener {
     } else if (response.match <= RaftOf(node).log().last_index() &&
                progress.match_index() < response.match) {
       Break("acknowledgements count", node,
-            "ignores that node " + std::to_string(from.value) + " has stored index " +
-                std::to_string(response.match.value));
+            absl::StrCat("kept match index ", progress.match_index().value, " for node ",
+                         from.value, ", but that node acknowledged index ", response.match.value));
     }
   }
 

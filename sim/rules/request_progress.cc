@@ -8,6 +8,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "sim/rules/rule.h"
 
@@ -53,7 +54,10 @@ class RequestProgressRule : public NodeListener {
         wait.needs = leader->log().last_index();
       } else if (wait.is_applied) {
         Break("each request gets on", node,
-              "lets request " + std::to_string(id.value) + " wait, and nothing is in its way");
+              absl::StrCat("has not responded to request ", id.value,
+                           ", but there is no fault and it applied index ", wait.needs->value,
+                           ", the last that the request can need, ",
+                           (node.now() - wait.since).ns / 1'000'000, " ms ago"));
       }
       if (node.replica().machine().applied_index() >= *wait.needs) {
         wait.is_applied = true;

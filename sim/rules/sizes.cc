@@ -11,6 +11,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/history.h"
 #include "core/kv/machine.h"
 #include "core/kv/versions.h"
@@ -25,7 +26,7 @@ namespace {
 void Bound(const SimNode& node, const char* what, std::uint64_t size, std::uint64_t max) {
   if (size > max) {
     Break("resource bounds", node,
-          "has " + std::to_string(size) + " " + what + ", and may have " + std::to_string(max));
+          absl::StrCat("has ", size, " ", what, ", but the limit is ", max));
   }
 }
 
@@ -98,16 +99,16 @@ class SizeRule : public NodeListener {
                 value_sets, large_reads] = node.replica().GetSizes();
     Bound(node, "held messages", held_messages,
           rests && !node.stores_log() ? 0 : raft.config().held_messages_max);
-    Bound(node, "times of rounds", round_times, 66);
+    Bound(node, "heartbeat round timestamps", round_times, 66);
     Bound(node, "configurations", configurations, 1 + uncommitted);
-    Bound(node, "times of uncommitted entries", uncommitted_entries, uncommitted);
+    Bound(node, "timestamps of uncommitted entries", uncommitted_entries, uncommitted);
     Bound(node, "deadlines and waiters", request_indexes, 2 * node.replica().pending_requests());
     Bound(node, "held commands", held_commands, 2 * state_.requests_max + 1);
     Bound(node, "forwarded commands", forwarded_commands, requests);
-    Bound(node, "numbers of forwarded commands", forwards_seen,
+    Bound(node, "IDs of forwarded commands", forwards_seen,
           rests && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
     Bound(node, "digests", digests, 3 * 16);
-    Bound(node, "marks of history", retention_marks, 102);
+    Bound(node, "history retention marks", retention_marks, 102);
     Bound(node, "watch streams", watch_streams, state_.watch_streams.size());
     Bound(node, "sets of loaded values", value_sets,
           2 + node.loads_in_flight() + node.replica().pending_requests());
@@ -117,14 +118,14 @@ class SizeRule : public NodeListener {
           node.config().cache_bytes);
     CheckHistory(node);
     if (rests) {
-      Bound(node, "reads and proposals at rest",
+      Bound(node, "pending reads and proposals while idle",
             unconfirmed_reads + confirmed_reads + proposed_commands, 0);
     }
     // A start after a clean stop applies entries, and leaves their checkpoint to the first message or timer.
     if (node.storing_state() == nullptr && !node.replica().machine().is_applying() &&
         node.now() > state_.started + raft.config().election_timeout * 3) {
-      Bound(node, "bytes applied since its checkpoint and none under way", Backlog(node),
-            node.config().checkpoint_bytes);
+      Bound(node, "bytes applied since its last checkpoint with no checkpoint in progress",
+            Backlog(node), node.config().checkpoint_bytes);
     }
   }
 
@@ -148,7 +149,7 @@ class SizeRule : public NodeListener {
       const bool is_replaced = version->newer != nullptr && version->newer->revision() <= compacted;
       unneeded += version->is_delete() || is_replaced ? 1U : 0U;
     }
-    Bound(node, "compacted versions", unneeded, 0);
+    Bound(node, "key versions that compaction should have removed", unneeded, 0);
   }
 
   std::uint64_t Backlog(const SimNode& node) const {

@@ -14,6 +14,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -55,20 +56,25 @@ class SnapshotRule : public NodeListener {
     if (!effects.parts_wanted.empty()) {
       if (raft.now() < state_.paced_until) {
         Break("snapshots keep their pace", node,
-              "reads another part " + std::to_string((state_.paced_until - raft.now()).ns / 1000) +
-                  " us early");
+              absl::StrCat("read the next snapshot chunk ",
+                           (state_.paced_until - raft.now()).ns / 1000,
+                           " us earlier than its limit of ", config.snapshot_bytes_per_second,
+                           " bytes per second allows"));
       }
       state_.wanted = raft.now();
     }
     if (raft.keeps_log_after().has_value() &&
         raft.now() > std::max(state_.wanted, state_.paced_until) + config.snapshot_kept) {
       Break("what nobody needs is removed", node,
-            "keeps what a snapshot was read from, and nobody has used it for long");
+            absl::StrCat("keeps the snapshot view at index ", raft.keeps_log_after()->value,
+                         " open, but must close it ", config.snapshot_kept.ns / 1'000'000,
+                         " ms after its last use"));
     }
     if (raft.log_bytes_max() > config.snapshot_log_bytes_max + state_.bytes) {
       Break("resource bounds", node,
-            "lets its log grow by more than the " + std::to_string(state_.bytes) +
-                " bytes that it has sent of a snapshot");
+            absl::StrCat("allows its log ", raft.log_bytes_max(), " bytes, but the limit is ",
+                         config.snapshot_log_bytes_max, " plus the ", state_.bytes,
+                         " bytes of snapshot that it has sent"));
     }
   }
 
@@ -134,9 +140,10 @@ class SnapshotRule : public NodeListener {
     transfer.in_flight.push_back({part.offset, RaftOf(node).now()});
     if (transfer.in_flight.size() > (transfer.was_prompt ? kPartsInFlightMax : 1)) {
       Break("windows follow their links", node,
-            "has " + std::to_string(transfer.in_flight.size()) +
-                " parts of a snapshot in flight to node " + std::to_string(follower.value) +
-                (transfer.was_prompt ? "" : ", which has not responded promptly to any"));
+            absl::StrCat("has ", transfer.in_flight.size(), " snapshot chunks in flight to node ",
+                         follower.value, ", but the limit is ",
+                         transfer.was_prompt ? std::to_string(kPartsInFlightMax)
+                                             : "1 until that node responds promptly"));
     }
   }
 

@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -19,8 +20,9 @@ class TermRule : public NodeListener {
     const raft::Node& raft = RaftOf(node);
     if (raft.current_term() > highest_ && raft.voted_for() != raft.config().id) {
       Break("terms begin with a campaign", node,
-            "is in term " + std::to_string(raft.current_term().value) +
-                ", in which nobody has campaigned");
+            absl::StrCat("is in term ", raft.current_term().value,
+                         ", but the highest term in which any node has campaigned is ",
+                         highest_.value));
     }
     highest_ = std::max(highest_, raft.current_term());
   }

@@ -8,6 +8,7 @@
 #include <tuple>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/oracles/failover.h"
 #include "sim/rules/rule.h"
 
@@ -81,24 +82,33 @@ class VoteRule : public NodeListener {
     const auto patience = [&raft](bool refuses) {
       return refuses ? PatienceAfterRefusal(raft.config()) : raft.config().election_timeout;
     };
-    const std::string candidate = "node " + std::to_string(message.from.value);
     if (raft.current_term() != message.term || raft.voted_for() != message.from) {
       if (is_up_to_date &&
           (request.transfer || (!led && raft.now() >= may_have_heard_ + patience(is_released_)))) {
         Break("votes follow the rules", node,
-              "refuses " + candidate + " its vote without a reason");
+              absl::StrCat("refused its vote to node ", message.from.value, " in term ",
+                           message.term.value, ", but the candidate's log is up-to-date and ",
+                           request.transfer ? "the request is for a leadership transfer"
+                                            : "no leader is active"));
       }
       return;
     }
     if (!is_up_to_date) {
       Break("votes follow the rules", node,
-            "votes for " + candidate + ", whose log is behind its own");
+            absl::StrCat("voted for node ", message.from.value, " in term ", message.term.value,
+                         ", but the candidate's log (index ", request.last_log.index.value,
+                         " of term ", request.last_log.term.value, ") is behind its own (index ",
+                         own.index.value, " of term ", own.term.value, ")"));
     }
     const bool hears = heard_.has_value() && heard_->leader != message.from &&
                        raft.now() < heard_->at + patience(heard_->refuses);
     if (!request.transfer && (led || hears)) {
       Break("votes follow the rules", node,
-            "votes for " + candidate + " while it supports another leader");
+            absl::StrCat(
+                "voted for node ", message.from.value, " in term ", message.term.value, ", but ",
+                led ? "was the leader itself"
+                    : absl::StrCat("had heard from leader ", heard_->leader.value, " only ",
+                                   (raft.now() - heard_->at).ns / 1000, " us earlier")));
     }
   }
 

@@ -4,6 +4,7 @@
 #include <memory>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
@@ -26,7 +27,8 @@ class WaiterRule : public NodeListener {
     const PlainStore& store = context_.judge.exactly_once().reference().store();
     if (before <= store.revision() && !store.Find(create->keys.key, before).has_value()) {
       Break("no waiter is forgotten", node,
-            "waits for the deletion of " + create->keys.key + ", which is gone");
+            absl::StrCat("waits for the deletion of ", create->keys.key, " after revision ",
+                         before.value, ", but that key does not exist at that revision"));
     }
   }
 
