@@ -27,7 +27,8 @@ class CleanStopDrill {
         before_(node.replica().GetStatus(node.replica().node().now())),
         machine_(node.disk().Clone(), random, [id = node.id()](const std::string& why) {
           return Violation("a clean stop keeps what was applied",
-                           absl::StrCat("node ", id.value, ": ", why));
+                           absl::StrCat("after a clean stop of node ", id.value, ", ", why),
+                           {{.kind = Evidence::Kind::kStored, .node = id}});
         }) {}
 
   bool Run() {
@@ -54,7 +55,9 @@ class CleanStopDrill {
     }
     machine_.CutPower(CrashMode::kDropAll);
     if (machine_.disk().Exists(kRecord)) {
-      machine_.Fail("the record is back after a start and a power cut");
+      machine_.Fail(
+          "the clean-stop record exists after a start and a power cut, but the start must delete "
+          "it durably");
     }
     if (was_used && machine_.random().Chance(1, 2)) {
       CheckStaleRecord(record);
@@ -71,7 +74,8 @@ class CleanStopDrill {
     auto opened = server::OpenNodeFiles(machine_.host(), flags, &log);
     if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
       if (!node_.disk().Explains(failure->text)) {
-        machine_.Fail(failure->text);
+        machine_.Fail("its files could not be opened, but no disk fault explains it: " +
+                      failure->text);
       }
       return std::nullopt;
     }
@@ -90,7 +94,7 @@ class CleanStopDrill {
     std::optional<Replica> replica =
         Replica::Start(node_.config(), std::move(files.stored), Random(1), Instant(), &error);
     if (!replica) {
-      machine_.Fail(error);
+      machine_.Fail("its replica failed to start on intact files: " + error);
     }
     while (replica->is_applying()) {
       replica->Advance(Instant());
@@ -106,16 +110,23 @@ class CleanStopDrill {
     const Status after = replica->GetStatus(Instant());
     if (after.summary.applied_index > applied) {
       if (after.checkpoint_index < after.summary.applied_index) {
-        machine_.Fail("it applies entries that it did not know to be committed");
+        machine_.Fail(absl::StrCat("it applied index ", after.summary.applied_index.value,
+                                   " on restart, but had applied only index ", applied.value,
+                                   " before the stop"));
       }
     } else if (!is_stored) {
       return;
     } else if (!after.is_replaying && (before_.is_replaying || after.summary != before_.summary)) {
-      machine_.Fail(absl::StrCat("it serves index ", after.summary.applied_index.value,
-                                 ", and may have served a later one"));
+      machine_.Fail(absl::StrCat(
+          "it serves the state of index ", after.summary.applied_index.value, ", but ",
+          before_.is_replaying ? "had not finished its replay"
+                               : absl::StrCat("had a different state, of index ", applied.value),
+          " before the stop"));
     } else if (after.is_replaying && is_recorded && !before_.is_replaying && applied != Index() &&
                replica->machine().membership().membership.Find(after.id) != nullptr) {
-      machine_.Fail(absl::StrCat("it does not serve after a clean stop at index ", applied.value));
+      machine_.Fail(absl::StrCat(
+          "it is still replaying at index ", after.summary.applied_index.value,
+          ", but must serve at once because it recorded the stop at index ", applied.value));
     }
   }
 
@@ -130,7 +141,9 @@ class CleanStopDrill {
     machine_.disk().Replace(kRecord, record);
     if (const std::optional<server::OpenedFiles> files = Open();
         files && files->stored.applied_at_stop) {
-      machine_.Fail("the record counts although the node has run since");
+      machine_.Fail(absl::StrCat("it accepted the clean-stop record of term ", before_.term.value,
+                                 ", but its log has since reached term ",
+                                 before_.term.Next().value));
     }
   }
 

@@ -49,8 +49,10 @@ class CorruptionDrill {
         identity_{node.config().raft.cluster, node.id()},
         machine_(node.disk().Clone(), random,
                  [id = node.id()](const std::string& why) {
-                   return Violation("corruption is detected",
-                                    absl::StrCat("a copy of node ", id.value, ": ", why));
+                   return Violation(
+                       "corruption is detected",
+                       absl::StrCat("on a copy of the files of node ", id.value, ", ", why),
+                       {{.kind = Evidence::Kind::kStored, .node = id}});
                  }),
         random_(machine_.random()) {}
 
@@ -75,7 +77,7 @@ class CorruptionDrill {
     if (absl::StatusOr<storage::NodeFiles> files = Lock(machine_); files.ok()) {
       stored_ = std::move(files->stored);
     } else {
-      machine_.Fail(files.status().ToString());
+      machine_.Fail("the intact files could not be opened: " + files.status().ToString());
     }
     for (int round = 0; round < kRounds; ++round) {
       OpenCorruptFiles();
@@ -131,20 +133,25 @@ class CorruptionDrill {
     if (const absl::StatusOr<storage::NodeFiles> files = Lock(*fork); !files.ok()) {
       refusal = files.status();
     } else if (files->stored.log != stored_.log || files->stored.image != stored_.image) {
-      machine_.Fail("it reads other data after " + corruption);
+      machine_.Fail(absl::StrCat("the node loaded different data after ", corruption,
+                                 ", but must report the corruption"));
     } else {
       return;
     }
     if (!absl::IsDataLoss(refusal) && !absl::IsFailedPrecondition(refusal)) {
-      machine_.Fail(absl::StrCat(corruption, " is reported as: ", refusal.ToString()));
+      machine_.Fail(absl::StrCat(
+          corruption,
+          " must be reported as data loss or a failed precondition, but was reported as ",
+          refusal.ToString()));
     }
     // SQLite creates a missing database when it opens it.
     const auto is_kept = [](const std::string& was, const std::string& is) {
       return was == is || (was == "missing" && is.empty());
     };
     if (!std::equal(before.begin(), before.end(), ContentsOf(fork->disk()).begin(), is_kept)) {
-      machine_.Fail(
-          absl::StrCat("it changes its files after ", corruption, ": ", refusal.ToString()));
+      machine_.Fail(absl::StrCat(
+          "the node changed its files after ", corruption,
+          ", but must leave them untouched when it refuses them: ", refusal.ToString()));
     }
   }
 
@@ -176,8 +183,9 @@ class CorruptionDrill {
         Replica::Start(node_.config(), std::move(stored), Random(1), Instant(), &error);
     if (replica.has_value() ? replica->machine().ToImage() != stored_.image || kind >= 6
                             : error.empty()) {
-      machine_.Fail(
-          absl::StrCat("it accepts a wrong ", kind < 6 ? "row" : "log", ", or names no cause"));
+      machine_.Fail(absl::StrCat(
+          "the replica ", replica.has_value() ? "started" : "failed without an error message",
+          " on a corrupt ", kind < 6 ? "row" : "log", ", but must refuse it and name the cause"));
     }
   }
 
@@ -219,8 +227,14 @@ class CorruptionDrill {
                   storage::Identity{started->settings.cluster_id(), started->settings.node_id} !=
                       identity_
             : ContentsOf(fork->disk()) != before) {
-      machine_.Fail("with wrong flags it starts as another node, or changes its databases: " +
-                    fork->refusal());
+      machine_.Fail(started.has_value()
+                        ? absl::StrCat("a start with the wrong flags ran as node ",
+                                       started->settings.node_id.value, " of cluster ",
+                                       started->settings.cluster_id().value,
+                                       ", but must keep the identity and incarnation of its files")
+                        : "a start with the wrong flags changed the databases, but must leave them "
+                          "untouched when it is refused: " +
+                              fork->refusal());
     }
   }
 
@@ -235,7 +249,8 @@ class CorruptionDrill {
     NullLog log;
     if (std::holds_alternative<server::OpenedFiles>(
             server::OpenNodeFiles(fork->host(), flags, &log))) {
-      machine_.Fail("it starts although it has diverged");
+      machine_.Fail(
+          "the node started, but must refuse to because its files are marked as diverged");
     }
   }
 

@@ -3,6 +3,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/replica.h"
 #include "server/node/base/exit_codes.h"
 #include "server/node/base/start_failure.h"
@@ -208,15 +209,17 @@ LoneNode DrillMachine::Lead(Started node, const Settings& settings) {
 
 void DrillMachine::Check(const absl::Status& status) const {
   if (!status.ok()) {
-    Fail(status.ToString());
+    Fail("an operation failed without an injected fault: " + status.ToString());
   }
 }
 
-std::unique_ptr<net::Monitor> DrillMachine::NewMonitor() { Fail("an offline command waits"); }
+std::unique_ptr<net::Monitor> DrillMachine::NewMonitor() {
+  Fail("an offline command created a monitor, but must not wait");
+}
 
 std::unique_ptr<net::Task> DrillMachine::Spawn(const char* name,
                                                std::function<void()> /*function*/) {
-  Fail(std::string("an offline command starts the task ") + name);
+  Fail(absl::StrCat("an offline command started the task ", name, ", but must not start any"));
 }
 
 }  // namespace lockstep::sim

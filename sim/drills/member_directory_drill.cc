@@ -65,7 +65,7 @@ class MemberDirectoryDrill {
       : machine_(std::make_unique<Disk>(), random,
                  [this](const std::string& why) {
                    return Violation("a node's data follows member/",
-                                    absl::StrCat(why, " (", story_, ")"));
+                                    absl::StrCat(why, " (steps: ", story_, ")"));
                  }),
         random_(machine_.random()),
         files_(machine_.files()),
@@ -155,7 +155,9 @@ class MemberDirectoryDrill {
       DrawWalDirectory();
       flags_.wal_dir = random_.Chance(1, 2) ? outdated : flags_.wal_dir;
       if (machine_.Start(flags_)) {
-        machine_.Fail("the node starts without its log, or with an older one");
+        machine_.Fail(absl::StrCat("the node started with wal-dir '", flags_.wal_dir,
+                                   "', but must refuse to because its current log is in '",
+                                   elsewhere, "'"));
       }
       Tell("wal-dir found elsewhere");
       flags_.wal_dir = elsewhere;
@@ -288,7 +290,10 @@ class MemberDirectoryDrill {
     const std::vector<std::string> before = machine_.disk().List();
     machine_.StartWithEachStatFailing(flags_);
     if (machine_.reached_databases() || machine_.disk().List() != before) {
-      machine_.Fail("the start is not refused before it changes anything");
+      machine_.Fail(absl::StrCat(
+          "the start ",
+          machine_.reached_databases() ? "opened the databases" : "created or deleted files",
+          ", but must be refused before it changes anything"));
     }
   }
 
@@ -301,7 +306,8 @@ class MemberDirectoryDrill {
         return false;
       }
       if (!node) {
-        machine_.Fail("the start fails: " + machine_.refusal());
+        machine_.Fail(
+            absl::StrCat("the node should have started, but failed: ", machine_.refusal()));
       }
       if (node->files.stored.machine != nullptr) {
         machine_.Check(LoadAllValues(*node->files.stored.machine, node->files.store.state()));
@@ -323,8 +329,12 @@ class MemberDirectoryDrill {
                                     node.files.store.incarnation(), stored);
     if (const auto* known = std::get_if<std::size_t>(&expected)) {
       if (found != datasets_[*known]) {
-        machine_.Fail(
-            "the node starts with other data than member/ stands for, or with older data");
+        machine_.Fail(absl::StrCat("the node started with incarnation ", found.incarnation.value,
+                                   " at term ", found.term.value, " and index ",
+                                   found.applied.value, ", but member/ belongs to incarnation ",
+                                   datasets_[*known].incarnation.value, " at term ",
+                                   datasets_[*known].term.value, " and index ",
+                                   datasets_[*known].applied.value));
       }
       current_ = *known;
       return;
@@ -335,15 +345,24 @@ class MemberDirectoryDrill {
       const raft::Membership& members = stored.image.membership.membership;
       const raft::Member* const self = members.Find(found.identity.node);
       if (!key || key->value.view() != restore->value) {
-        machine_.Fail("the node starts without the restored data");
+        machine_.Fail(absl::StrCat("the node started with ", key ? "a different value of" : "no",
+                                   " key ", std::string(EtcdRestore::kKey),
+                                   ", but member/ holds a restore with the value ",
+                                   restore->value));
       }
       if (found.identity.cluster.value != (restore->cluster & INT64_MAX) || self == nullptr ||
           self->peer_address != "m:2380" || members.members.size() != restore->hosts.size() ||
           found.identity.node.value != (restore->hosts.size() + 1) / 2) {
-        machine_.Fail("the cluster ID or the members are not those of the restore");
+        machine_.Fail(absl::StrCat("the node started as node ", found.identity.node.value, " of ",
+                                   members.members.size(), " at '",
+                                   self == nullptr ? "" : self->peer_address, "' in cluster ",
+                                   found.identity.cluster.value, ", but the restore makes it node ",
+                                   (restore->hosts.size() + 1) / 2, " of ", restore->hosts.size(),
+                                   " at 'm:2380' in cluster ", restore->cluster & INT64_MAX));
       }
     } else if (found.term != Term() || found.applied != Index()) {
-      machine_.Fail("the node does not start empty");
+      machine_.Fail(absl::StrCat("the node started at term ", found.term.value, " and index ",
+                                 found.applied.value, ", but must start empty"));
     }
     current_ = datasets_.size();
     datasets_.push_back(found);
@@ -352,7 +371,8 @@ class MemberDirectoryDrill {
   void CheckWalDirectory(DrillMachine::Started& node) {
     const std::filesystem::path entries = node.files.store.log().link_target().value_or("");
     if (entries.parent_path() != flags_.wal_dir) {
-      machine_.Fail("the log is not where wal-dir says");
+      machine_.Fail(absl::StrCat("the log is in '", entries.parent_path().string(),
+                                 "', but wal-dir is '", flags_.wal_dir, "'"));
     }
     if (entries.empty()) {
       return;
@@ -361,11 +381,13 @@ class MemberDirectoryDrill {
     for (const std::string& name :
          files_.ListDirectory(flags_.wal_dir).value_or(std::vector<std::string>())) {
       if (name.starts_with(incarnation) && name != entries.filename()) {
-        machine_.Fail("wal-dir keeps an outdated copy of the log");
+        machine_.Fail(absl::StrCat("wal-dir still holds the outdated log ", name,
+                                   ", but must hold only ", entries.filename().string()));
       }
     }
     if (files_.TryLockDirectory(flags_.wal_dir) != nullptr) {
-      machine_.Fail("another process could use the same wal-dir");
+      machine_.Fail(absl::StrCat("wal-dir '", flags_.wal_dir,
+                                 "' is not locked, but the running node must lock it"));
     }
   }
 
@@ -412,7 +434,8 @@ class MemberDirectoryDrill {
     machine_.CutPower(CrashMode::kRandom);
     for (const std::string& path : notes_) {
       if (!machine_.disk().Exists(path)) {
-        machine_.Fail(path + " was deleted");
+        machine_.Fail(
+            absl::StrCat("the node deleted ", path, ", but must keep the operator's files"));
       }
     }
     std::vector<std::string> directories = SetAsideDirectories();
@@ -431,7 +454,9 @@ class MemberDirectoryDrill {
       }
     }
     if (!missing.empty()) {
-      machine_.Fail("data that the node has had is neither in use nor set aside");
+      machine_.Fail(absl::StrCat("the data of incarnation ", missing.front().incarnation.value,
+                                 " at index ", missing.front().applied.value,
+                                 " is gone, but must be in use or in a replaced-* directory"));
     }
   }
 

@@ -29,6 +29,7 @@
 #include "sim/base/violation.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/machine/lone_node.h"
+#include "sim/oracles/key_value_text.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 
@@ -52,7 +53,7 @@ class RecoveryDrill {
                  [node = identity.node](const std::string& why) {
                    return Violation(
                        "one node's files make a cluster",
-                       absl::StrCat("recovering from those of node ", node.value, ": ", why),
+                       absl::StrCat("in a recovery from the files of node ", node.value, ", ", why),
                        {{.kind = Evidence::Kind::kStored, .node = node}});
                  }),
         disk_(machine_.disk()),
@@ -70,7 +71,10 @@ class RecoveryDrill {
     const absl::StatusOr<storage::LastState> old = ReadOld();
     if (has_gap_ && disk_.may_have_lost_transactions()) {
       if (!absl::IsDataLoss(old.status())) {
-        Fail("a gap between the state and the log is not reported as corruption");
+        Fail(
+            absl::StrCat("a gap between the checkpoint and the log must be reported as data loss, "
+                         "but the status was ",
+                         old.status().ToString()));
       }
       return false;
     }
@@ -81,7 +85,7 @@ class RecoveryDrill {
           judge_.HasSeenAlteredData()) {
         return false;
       }
-      Fail(why);
+      Fail("the files could not be read, but no disk fault explains it: " + why);
     }
     WriteNotes(*old);
     RecoverUntilDone(*old);
@@ -89,7 +93,8 @@ class RecoveryDrill {
     CheckDirectory();
     std::optional<DrillMachine::Started> started = machine_.Start(flags_);
     if (!started) {
-      Fail("the recovered node does not start: " + machine_.refusal());
+      Fail(
+          absl::StrCat("the recovered node should have started, but failed: ", machine_.refusal()));
     }
     Lead(*old, *std::move(started));
     return true;
@@ -166,7 +171,10 @@ class RecoveryDrill {
       }
       if (plan->node != node_ ||
           (plan->unfinished.empty() && (plan->last != old.last || plan->keys != old.keys))) {
-        Fail("the plan that the operator confirms is not of these files");
+        Fail(absl::StrCat("the recovery plan names node ", plan->node.value, " with last index ",
+                          plan->last.index.value, " and ", plan->keys,
+                          " keys, but the files have last index ", old.last.index.value, " and ",
+                          old.keys, " keys"));
       }
       return server::Recover(machine_.host(), options).status();
     };
@@ -184,7 +192,7 @@ class RecoveryDrill {
       }
       // An earlier attempt was complete but for its report. The start makes it durable.
       if (!absl::IsFailedPrecondition(status) || !machine_.Start(flags_)) {
-        Fail("it fails: " + status.ToString());
+        Fail(absl::StrCat("the recovery failed without an interruption: ", status.ToString()));
       }
       return;
     }
@@ -210,7 +218,9 @@ class RecoveryDrill {
       return;
     }
     if (!HasCopyOfOldFiles()) {
-      Fail("the old files are changed, and there is no copy of them");
+      Fail(
+          "an interrupted recovery changed the old files, but had not made a complete copy of "
+          "them");
     }
     const std::unique_ptr<DrillMachine> fork = machine_.Fork();
     std::optional<DrillMachine::Started> started = fork->StartWithEachStatFailing(flags_);
@@ -219,25 +229,30 @@ class RecoveryDrill {
       fork->Check(LoadAllValues(*started->files.stored.machine, started->files.store.state()));
       CheckKeys(old, *started->files.stored.machine);
     } else if (fork->reached_databases() && (started || !fork->was_interrupted())) {
-      Fail("a start opens files that are half replaced: " + fork->refusal());
+      Fail(absl::StrCat(
+          "a start opened half-replaced files, but must be refused before it opens them: ",
+          fork->refusal()));
     }
   }
 
   void CheckDirectory() {
     if (!HasCopyOfOldFiles()) {
-      Fail("there is no copy of the old files");
+      Fail("the recovery completed, but left no copy of the old files");
     }
     const std::vector<std::string> names =
         machine_.files().ListDirectory(kDirectory).value_or(std::vector<std::string>());
     if (std::count_if(names.begin(), names.end(), [](const std::string& name) {
           return name.starts_with("before-recovery");
         }) > 1) {
-      Fail("an interrupted recovery has left an extra copy of the old files");
+      Fail(
+          "the data directory has several before-recovery copies, but a resumed recovery must "
+          "leave only one");
     }
     for (const char* name : {"log.db", "log.db-entries", "state.db", server::kJoinRecordName}) {
       const absl::StatusOr<server::FileInfo> info = machine_.files().Stat(PathOf(name));
       if (info.ok() && (info->owner != kServiceUser || info->mode != kFileMode)) {
-        Fail(PathOf(name) + " has another owner or mode than before");
+        Fail(absl::StrCat(PathOf(name),
+                          " has a different owner or mode after the recovery, but must keep both"));
       }
     }
   }
@@ -273,10 +288,15 @@ class RecoveryDrill {
     const raft::Membership& members = replica.machine().membership().membership;
     if (members.members.size() != 1 || members.Find(node_) == nullptr ||
         members.next_id < old.members.next_id || members.next_id <= node_) {
-      Fail("its members are not that node alone, or a number would be given twice");
+      Fail(absl::StrCat("the new cluster has the configuration (", raft::ToText(members),
+                        ") and next node ID ", members.next_id.value, ", but must have only node ",
+                        node_.value, " and a next ID of at least ",
+                        std::max(old.members.next_id, node_.Next()).value));
     }
     if (members.origin == Origin() || members.origin == old.members.origin) {
-      Fail("it cannot be told from the old cluster");
+      Fail(absl::StrCat("the new cluster has origin ", members.origin.value,
+                        ", but needs one that is neither 0 nor the old cluster's ",
+                        old.members.origin.value));
     }
     const Index begin = replica.machine().applied_index();
     node.GoOn([&] { return replica.node().commit_index() > begin; });
@@ -299,7 +319,9 @@ class RecoveryDrill {
         }
       }
       if (machine.FindLease(row.lease) != expected) {
-        Fail("lease " + std::to_string(row.lease.value) + " lacks keys or its full TTL");
+        Fail(absl::StrCat("lease ", row.lease.value, " is missing or changed, but must keep its ",
+                          expected.keys.size(), " keys and get its full TTL of ",
+                          row.time_to_live.ns / 1'000'000, " ms"));
       }
     }
   }
@@ -312,7 +334,9 @@ class RecoveryDrill {
       const std::vector<WatchAnswer> answers = node->Watch({.keys = {"k"}, .start = lost});
       if (!std::holds_alternative<kv::CommandError>(read) ||
           !std::holds_alternative<WatchCanceled>(answers.back().said)) {
-        Fail("revision " + std::to_string(lost.value) + " of the old cluster is not compacted");
+        Fail(absl::StrCat("revision ", lost.value,
+                          " can be read or watched, but must be compacted because the old cluster "
+                          "may have used it"));
       }
     }
   }
@@ -336,11 +360,14 @@ class RecoveryDrill {
     const std::vector<WatchAnswer> answers = node->Watch({.keys = {"k"}, .start = first});
     const auto* events = std::get_if<WatchEvents>(&answers.back().said);
     if (events == nullptr || events->events.size() != 2 || read_first() != "first") {
-      Fail("it keeps no history of new writes");
+      Fail(absl::StrCat("the new cluster wrote key k at revisions ", first.value, " and ",
+                        second.value, ", but a watch or a read from revision ", first.value,
+                        " does not return those writes"));
     }
     if (!std::holds_alternative<kv::Compacted>(node->Ask(kv::Compact{second})) ||
         !read_first().empty()) {
-      Fail("its history cannot be compacted");
+      Fail(absl::StrCat("a compaction at revision ", second.value, " must make revision ",
+                        first.value, " unreadable, but failed or had no effect"));
     }
   }
 
@@ -348,7 +375,7 @@ class RecoveryDrill {
     std::string error;
     std::optional<kv::Contents> contents = kv::ReadRows(old.image.rows, &error);
     if (!contents.has_value()) {
-      Fail("what it began with cannot be read: " + error);
+      Fail(absl::StrCat("the rows of the old state should be readable, but are not: ", error));
     }
     return *std::move(contents);
   }
@@ -373,18 +400,21 @@ class RecoveryDrill {
       const std::optional<kv::KeyValue> found = machine.Find(key);
       if (!found.has_value() || found->value != key_value.value ||
           found->version != key_value.version) {
-        Fail("key \"" + key + "\" is not what it was");
+        Fail(absl::StrCat("the new cluster has ", KeyValueText(key, found),
+                          ", but the old files have ", KeyValueText(key, key_value)));
       }
     }
     if (machine.key_count() != keys.size()) {
-      Fail("there are keys that were not there");
+      Fail(absl::StrCat("the new cluster has ", machine.key_count(),
+                        " keys, but the old files have ", keys.size()));
     }
   }
 
   void CheckData(const storage::LastState& old, const kv::Machine& machine) const {
     if (old.image.summary.applied_index != ends_at_) {
-      Fail("the data is that of index " + std::to_string(old.image.summary.applied_index.value) +
-           ", and the old files end with " + std::to_string(ends_at_.value));
+      Fail(absl::StrCat("the recovered data is that of index ",
+                        old.image.summary.applied_index.value, ", but the old files end at index ",
+                        ends_at_.value));
     }
     CheckKeys(old, machine);
     const CanonicalLog& committed = judge_.canonical();
@@ -399,12 +429,16 @@ class RecoveryDrill {
       const kv::KeyValue found = *machine.Find(key);
       if (found.mod_revision > reference.revision() &&
           found.mod_revision <= old.image.summary.revision && !IsBeyondBelief()) {
-        Fail("key \"" + key + "\" keeps a revision that the old cluster has not committed");
+        Fail(absl::StrCat("key ", key, " kept mod revision ", found.mod_revision.value,
+                          ", but the old cluster committed only up to revision ",
+                          reference.revision().value));
       }
       if (found.mod_revision <= reference.revision() && !IsBeyondBelief() &&
           reference.store().Find(found.key, found.mod_revision) != found) {
-        Fail("revision " + std::to_string(found.mod_revision.value) + " of key \"" + found.key +
-             "\" is given for something else than before");
+        Fail(
+            absl::StrCat("the new cluster has ", KeyValueText(key, found),
+                         ", but at that revision the old cluster had ",
+                         KeyValueText(key, reference.store().Find(found.key, found.mod_revision))));
       }
     }
   }
@@ -419,14 +453,19 @@ class RecoveryDrill {
     const kv::CommandResult opened = node->Ask(kv::OpenSession{Seconds(60)});
     const auto* session = std::get_if<kv::SessionOpened>(&opened);
     if (session == nullptr || session->session.value <= judge_.canonical().last_index().value) {
-      Fail("a new session has a number that the old cluster has given, or there is none");
+      Fail(absl::StrCat(
+          "opening a session ",
+          session == nullptr ? "failed" : absl::StrCat("returned ID ", session->session.value),
+          ", but must return an ID above ", judge_.canonical().last_index().value,
+          ", the highest that the old cluster can have used"));
     }
     const std::vector<kv::Command> under_way = UnderWay(old);
     const std::vector<kv::CommandResult> answers = node->Ask(under_way);
     for (std::size_t i = 0; i < answers.size(); ++i) {
       if (answers[i] != kv::CommandResult(kv::CommandError::kUnknownSession)) {
-        Fail("session " + std::to_string(std::get<kv::Transact>(under_way[i]).session.value) +
-             " of the old cluster is known");
+        Fail(absl::StrCat("the new cluster knows session ",
+                          std::get<kv::Transact>(under_way[i]).session.value,
+                          " of the old cluster, but must reject it as unknown"));
       }
     }
     CheckKeys(old, node->replica().machine());
@@ -435,7 +474,11 @@ class RecoveryDrill {
         .session = session->session, .sequence = 1, .transaction = kv::PutTransaction("k", "v")});
     const auto* result = std::get_if<kv::TransactionResult>(&done);
     if (result == nullptr || result->revision <= judge_.exactly_once().reference().revision()) {
-      Fail("a write was not done, or at a revision that the old cluster has given");
+      Fail(absl::StrCat(
+          "the first write ",
+          result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
+          ", but must get a revision above the old cluster's ",
+          judge_.exactly_once().reference().revision().value));
     }
   }
 

@@ -77,7 +77,9 @@ class RestoreDrill {
     machine_.Check(buckets.status());
     BuildModel((*buckets)[etcd_files::kMetaBucket][etcd_files::kConsistentIndex]);
     if (model_.revision() < at_least) {
-      machine_.Fail("the snapshot is older than what its member had applied before the request");
+      machine_.Fail(absl::StrCat("the snapshot is at revision ", model_.revision().value,
+                                 ", but its member had applied revision ", at_least.value,
+                                 " before the request"));
     }
     DrawOptions();
     OfferCorruptFile();
@@ -92,7 +94,8 @@ class RestoreDrill {
     CheckDirectory();
     std::optional<DrillMachine::Started> node = machine_.Start(flags_);
     if (!node) {
-      machine_.Fail("the restored node does not start: " + machine_.refusal());
+      machine_.Fail(
+          absl::StrCat("the restored node should have started, but failed: ", machine_.refusal()));
     }
     CheckData(*node);
     if (random_.Chance(1, 3)) {
@@ -106,8 +109,9 @@ class RestoreDrill {
   void BuildModel(const std::string& consistent_index) {
     const Index index{etcd_files::ReadBigEndian(consistent_index).value_or(~std::uint64_t{0})};
     if (index > judge_.canonical().last_index()) {
-      machine_.Fail(
-          absl::StrCat("the snapshot is of index ", index.value, ", which is not committed"));
+      machine_.Fail(absl::StrCat("the snapshot is at index ", index.value,
+                                 ", but the highest committed index is ",
+                                 judge_.canonical().last_index().value));
     }
     while (model_.last_index() < index) {
       model_.Apply(judge_.canonical().At(model_.last_index().Next()).entry);
@@ -174,8 +178,10 @@ class RestoreDrill {
     const absl::Status status = Restore(machine_, options_);
     if ((!absl::IsDataLoss(status) && !absl::IsFailedPrecondition(status)) ||
         disk.List() != before) {
-      machine_.Fail("a corrupt or truncated snapshot is not refused before anything is written: " +
-                    status.ToString());
+      machine_.Fail(absl::StrCat(
+          "a corrupt or truncated snapshot must be refused before anything is written, but the "
+          "restore ",
+          disk.List() != before ? "wrote files and " : "", "returned ", status.ToString()));
     }
   }
 
@@ -198,8 +204,9 @@ class RestoreDrill {
     if (status.ok() != server::MayExist(fork->files(), options.data_dir / "log.db") ||
         (status.ok() && !fork->Start(flags_))) {
       machine_.Fail(
-          absl::StrCat("the restore of a corrupt file leaves a directory that does not start: ",
-                       status.ToString(), "; ", fork->refusal()));
+          absl::StrCat("the restore of a corrupt snapshot returned ", status.ToString(), ", but ",
+                       status.ok() ? "left a data directory that does not start: " + fork->refusal()
+                                   : "left a log.db behind"));
     }
   }
 
@@ -216,8 +223,9 @@ class RestoreDrill {
     const std::vector<std::string> before = disk.List();
     if (const absl::Status status = Restore(machine_, options);
         !absl::IsInvalidArgument(status) || disk.List() != before) {
-      machine_.Fail("invalid options are not refused before anything is written: " +
-                    status.ToString());
+      machine_.Fail(absl::StrCat(
+          "invalid options must be refused as such before anything is written, but the restore ",
+          disk.List() != before ? "wrote files and " : "", "returned ", status.ToString()));
     }
   }
 
@@ -237,7 +245,8 @@ class RestoreDrill {
       }
       // An earlier attempt was complete but for its report. The start makes it durable.
       if (!absl::IsFailedPrecondition(status) || !machine_.Start(flags_)) {
-        machine_.Fail("the restore fails: " + status.ToString());
+        machine_.Fail(
+            absl::StrCat("the restore failed without an interruption: ", status.ToString()));
       }
       return;
     }
@@ -261,8 +270,8 @@ class RestoreDrill {
       return;
     }
     if (node->files.stored.machine == nullptr) {
-      machine_.Fail("a node starts empty on an unfinished restore, beside " +
-                    absl::StrJoin(entries, ", "));
+      machine_.Fail(absl::StrCat("a node started empty beside ", absl::StrJoin(entries, ", "),
+                                 ", but must refuse to start on an unfinished restore"));
     }
     CheckData(*node);
   }
@@ -279,27 +288,39 @@ class RestoreDrill {
     if (reported_->revision != ExpectedRevision() || reported_->compacted != ExpectedCompaction() ||
         reported_->keys != model_.store().keys().size() ||
         reported_->leases != model_.store().leases().size()) {
-      machine_.Fail("the restore reports other data than the snapshot holds");
+      machine_.Fail(absl::StrCat(
+          "the restore reported revisions ", reported_->compacted.value, " to ",
+          reported_->revision.value, " with ", reported_->keys, " keys and ", reported_->leases,
+          " leases, but the snapshot gives revisions ", ExpectedCompaction().value, " to ",
+          ExpectedRevision().value, " with ", model_.store().keys().size(), " keys and ",
+          model_.store().leases().size(), " leases"));
     }
   }
 
   void CheckDirectory() {
     server::FileSystem& files = machine_.files();
     if (has_other_file_ && !server::MayExist(files, options_.data_dir / "notes")) {
-      machine_.Fail("the restore has deleted a file that is not its own");
+      machine_.Fail(absl::StrCat("the restore deleted ", (options_.data_dir / "notes").string(),
+                                 ", but must keep the operator's files"));
     }
     if (!server::MayExist(files, options_.data_dir / "log.db")) {
-      machine_.Fail("a restore that was complete is lost in a power cut");
+      machine_.Fail("the restore completed, but its log.db is missing after a power cut");
     }
     const absl::StatusOr<storage::Identity> identity =
         server::IdentityOfDirectory(files, options_.data_dir, "", NodeId());
     if (identity.value_or(storage::Identity()) != options_.identity) {
-      machine_.Fail("the file 'members' does not name the restored node");
+      machine_.Fail(absl::StrCat("the file 'members' must name node ", options_.identity.node.value,
+                                 " of cluster ", options_.identity.cluster.value, ", but ",
+                                 identity.ok()
+                                     ? absl::StrCat("names node ", identity->node.value,
+                                                    " of cluster ", identity->cluster.value)
+                                     : "cannot be read: " + identity.status().ToString()));
     }
     for (const char* name : {".", "log.db", "log.db-entries", "state.db", "members"}) {
       if (files.Stat(options_.data_dir / name).value_or(server::FileInfo()).owner != kServiceUser) {
         machine_.Fail(absl::StrCat((options_.data_dir / name).string(),
-                                   " does not belong to the node's user"));
+                                   " is missing or has another owner after the restore, but must "
+                                   "belong to the node's user"));
       }
     }
   }
@@ -307,19 +328,26 @@ class RestoreDrill {
   void CheckData(DrillMachine::Started& node) {
     const kv::Machine* const data = node.files.stored.machine.get();
     if (data == nullptr || data->applied_index() <= judge_.canonical().last_index()) {
-      machine_.Fail("a node starts empty, or at an index that the old cluster has used");
+      machine_.Fail(absl::StrCat(
+          "the restored node started ",
+          data == nullptr ? "empty" : absl::StrCat("at index ", data->applied_index().value),
+          ", but must start above the old cluster's last index ",
+          judge_.canonical().last_index().value));
     }
     machine_.Check(LoadAllValues(*data, node.files.store.state()));
     const raft::Membership& members = data->membership().membership;
     if (members.members != options_.members.members || members.origin == Origin()) {
-      machine_.Fail("the restored cluster has other members than were given, or no origin");
+      machine_.Fail(absl::StrCat("the restored cluster has the configuration (",
+                                 raft::ToText(members), ") and origin ", members.origin.value,
+                                 ", but must have exactly the requested members (",
+                                 raft::ToText(options_.members), ") and an origin other than 0"));
     }
     if (data->revision() != ExpectedRevision() ||
         data->store().history().compacted() != ExpectedCompaction()) {
-      machine_.Fail(absl::StrCat("the restored revisions are ",
+      machine_.Fail(absl::StrCat("the restored node has revisions ",
                                  data->store().history().compacted().value, " to ",
-                                 data->revision().value, ", not ", ExpectedCompaction().value,
-                                 " to ", ExpectedRevision().value));
+                                 data->revision().value, ", but the snapshot and the options give ",
+                                 ExpectedCompaction().value, " to ", ExpectedRevision().value));
     }
     const Revision oldest = std::max(ExpectedCompaction(), Revision{1});
     for (const Revision revision : {oldest, ExpectedRevision()}) {
@@ -328,7 +356,9 @@ class RestoreDrill {
     CheckHistory(*data);
     CheckLeases(*data);
     if (const std::string held = model_.auth().DifferenceFrom(data->auth(), false); !held.empty()) {
-      machine_.Fail("the restored node has " + held);
+      machine_.Fail(absl::StrCat("the restored node has ", held,
+                                 ", but must have the auth state that was committed at index ",
+                                 model_.last_index().value));
     }
   }
 
@@ -338,7 +368,11 @@ class RestoreDrill {
     all.revision = std::min(revision, model_.revision());
     const auto* result = std::get_if<kv::RangeResult>(&read);
     if (result == nullptr || *result != model_.store().Select(all, all.revision)) {
-      machine_.Fail(absl::StrCat("the restored keys differ at revision ", revision.value));
+      machine_.Fail(absl::StrCat(
+          "a read of all restored keys at revision ", revision.value, " ",
+          result == nullptr ? "failed" : absl::StrCat("returned ", result->found.size(), " keys"),
+          ", but must return exactly the ", model_.store().Select(all, all.revision).found.size(),
+          " keys committed at revision ", all.revision.value));
     }
   }
 
@@ -357,14 +391,18 @@ class RestoreDrill {
              (change.made ? row.key_value == *change.made : row.key_value.version == 0);
     };
     if (!std::equal(rows.begin(), rows.end(), changes.begin(), changes.end(), is_same)) {
-      machine_.Fail(absl::StrCat("the restored history differs after revision ", compacted.value));
+      machine_.Fail(absl::StrCat("the restored history has ", rows.size(),
+                                 " changes after revision ", compacted.value,
+                                 ", but they differ from the ", changes.size(), " committed ones"));
     }
   }
 
   // Each has its keys, and its whole TTL, which etcd's format rounds up to seconds.
   void CheckLeases(const kv::Machine& data) const {
     if (data.store().leases().size() != model_.store().leases().size()) {
-      machine_.Fail("the number of restored leases differs");
+      machine_.Fail(absl::StrCat("the restored node has ", data.store().leases().size(),
+                                 " leases, but ", model_.store().leases().size(),
+                                 " were committed at index ", model_.last_index().value));
     }
     for (const auto& [id, lease] : model_.store().leases()) {
       const Duration ttl = Seconds((lease.time_to_live.ns - 1) / Seconds(1).ns + 1);
@@ -373,7 +411,9 @@ class RestoreDrill {
                                    .ends = {data.time().value + static_cast<std::uint64_t>(ttl.ns)},
                                    .keys = model_.store().KeysOf(id)};
       if (data.FindLease(id) != expected) {
-        machine_.Fail(absl::StrCat("restored lease ", id.value, " lacks keys or its full TTL"));
+        machine_.Fail(absl::StrCat(
+            "restored lease ", id.value, " is missing or changed, but must keep its ",
+            expected.keys.size(), " keys and get its full TTL of ", ttl.ns / 1'000'000, " ms"));
       }
     }
   }
@@ -398,8 +438,14 @@ class RestoreDrill {
     const std::optional<server::MemberFile> known = server::ParseMemberFile(
         other.disk().Content((options.data_dir / server::kMemberFileName).string()));
     if (!known || (known->membership.origin != origin) != differs) {
-      machine_.Fail(differs ? "members that were restored from different data accept each other"
-                            : "members that were restored from the same data refuse each other");
+      machine_.Fail(!known ? "the restore of a second member must write the file 'members', but "
+                             "left no valid one"
+                    : differs
+                        ? absl::StrCat("two members restored from different data both have origin ",
+                                       origin.value, ", but must have different ones")
+                        : absl::StrCat("two members restored from the same data have origins ",
+                                       origin.value, " and ", known->membership.origin.value,
+                                       ", but must have the same one"));
     }
   }
 
@@ -411,7 +457,10 @@ class RestoreDrill {
         node.Ask(kv::Transact{.transaction = kv::PutTransaction("k", "v")});
     const auto* result = std::get_if<kv::TransactionResult>(&done);
     if (result == nullptr || result->revision != ExpectedRevision().Next()) {
-      machine_.Fail("the first write after the restore does not get the next revision");
+      machine_.Fail(absl::StrCat(
+          "the first write after the restore ",
+          result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
+          ", but must get revision ", ExpectedRevision().Next().value));
     }
   }
 
