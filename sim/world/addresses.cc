@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "server/node/base/contact.h"
 #include "sim/base/violation.h"
 #include "sim/world/world.h"
@@ -27,11 +28,13 @@ bool AddressesAreListed(const World& world, SimTime since) {
       continue;
     }
     if (world.now() > since + bound) {
-      throw Violation("members are listed at their addresses",
-                      "node " + std::to_string(id.value) + " listens at " +
-                          node.addresses().peer.ToString() + " and is listed as '" +
-                          member.peer_address + "', '" + member.client_address + "'",
-                      {{.kind = Evidence::Kind::kStarted, .node = id}});
+      throw Violation(
+          "members are listed at their addresses",
+          absl::StrCat("node ", id.value, " listens at ", node.addresses().peer.ToString(),
+                       " (peers) and ", node.addresses().client.ToString(),
+                       " (clients), but the committed configuration lists it as '",
+                       member.peer_address, "' and '", member.client_address, "'"),
+          {{.kind = Evidence::Kind::kStarted, .node = id}});
     }
     return false;
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
 #include "sim/world/liveness.h"
@@ -90,9 +91,10 @@ void CatchingUp::Look(const World& world) {
     }
     if (world.now() > std::max(follower.since, calm_at_) + RoundTrip(settings) * 4) {
       throw Violation("followers catch up",
-                      "node " + std::to_string(node.id().value) + " lags, and node " +
-                          std::to_string(leader.value) + " leaves it waiting:\n" +
-                          PostMortem(world),
+                      absl::StrCat("node ", node.id().value, " stayed at match index ", match.value,
+                                   " for more than four round trips, but leader ", leader.value,
+                                   " has entries up to index ", raft.log().last_index().value,
+                                   " and there is no fault:\n", PostMortem(world)),
                       {{.kind = Evidence::Kind::kLed, .node = leader, .term = term_},
                        {.kind = Evidence::Kind::kStored, .node = node.id()}});
     }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
@@ -16,8 +17,8 @@ std::string Number(std::uint64_t number) { return std::to_string(number); }
 std::string NodeLine(const World& world, const SimNode& node) {
   std::string text = NodeName(node.id()) + ": ";
   if (!node.running()) {
-    text += node.given_up() ? "down for good" : "down";
-    return text + (node.stop_reason().empty() ? "" : ", has stopped: " + node.stop_reason()) + "\n";
+    text += node.given_up() ? "permanently down" : "down";
+    return text + (node.stop_reason().empty() ? "" : ", stopped: " + node.stop_reason()) + "\n";
   }
   const raft::Node& raft = node.replica().node();
   text += std::string(Name(raft.role())) + (node.paused() ? ", paused" : "") + ", term " +
@@ -31,7 +32,7 @@ std::string NodeLine(const World& world, const SimNode& node) {
     if (const raft::Progress* progress = raft.progress(NodeId{i}); progress != nullptr) {
       text += "; " + NodeName(NodeId{i}) + " has " + Number(progress->match_index().value) +
               ", next " + Number(progress->next_index().value) + ", " +
-              Number(progress->in_flight()) + " under way";
+              Number(progress->in_flight()) + " in flight";
     }
   }
   return text + "\n";
@@ -57,12 +58,34 @@ std::string Conclusion(const World& world) {
   const std::string counts =
       Number(left) + " of " + Number(world.node_count()) + " nodes can work, ";
   if (!world.MajorityIsLeft()) {
-    return counts + "no majority: the cluster has to stand still\n";
+    return counts + "no majority: the cluster cannot make progress\n";
   }
   return counts + "a majority, and " +
-         (world.Leader() == NodeId() ? "nobody leads: elections fail"
-                                     : NodeName(world.Leader()) + " leads: it does not get on") +
+         (world.Leader() == NodeId() ? "there is no leader: elections fail"
+                                     : NodeName(world.Leader()) + " leads, but makes no progress") +
          "\n";
+}
+
+// The most basic thing that has not recovered.
+std::string FirstSymptom(const World& world) {
+  if (world.Leader() == NodeId()) {
+    return "there is no leader";
+  }
+  const Index committed = world.judge().canonical().last_index();
+  for (const auto& [id, member] : world.judge().committed_membership().members) {
+    if (id.value > world.node_count() || !world.node(id).running()) {
+      continue;
+    }
+    if (const Index applied = world.node(id).replica().machine().applied_index();
+        applied < committed) {
+      return absl::StrCat("node ", id.value, " has applied only ", applied.value, " of ",
+                          committed.value, " committed entries");
+    }
+  }
+  const std::size_t waiting = world.clients().Waiting().size();
+  return absl::StrCat(waiting == 0 ? "work is still pending"
+                                   : Number(waiting) + " client operations are still pending",
+                      " under leader ", world.Leader().value);
 }
 
 // What clients wait for, and for each node that lags where it stopped getting on.
@@ -98,8 +121,10 @@ void CheckLiveness(const World& world, SimTime since) {
   const Duration bound = world.SettlingBound();
   if (world.now() > since + bound && world.MajorityIsLeft()) {
     throw Violation("liveness",
-                    "for " + std::to_string(bound.ns / 1'000'000) +
-                        " ms without faults, not all is well:\n" + PostMortem(world),
+                    absl::StrCat(FirstSymptom(world), " after ", bound.ns / 1'000'000,
+                                 " ms without faults, but a majority is up and the cluster should "
+                                 "have recovered by then:\n",
+                                 PostMortem(world)),
                     EvidenceOf(world));
   }
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
 #include "sim/world/world.h"
@@ -80,13 +81,13 @@ void Pace::Look(const World& world) {
       continue;
     }
     if (wait.idle > waited / 2) {
-      throw Violation("followers get what links carry",
-                      "node " + std::to_string(follower.id().value) + " lacks entries for " +
-                          std::to_string(waited.ns / 1'000'000) +
-                          " ms, and the link from its leader was idle for " +
-                          std::to_string(wait.idle.ns / 1'000'000) + " ms of that",
-                      {{.kind = Evidence::Kind::kLed, .node = id, .term = term_},
-                       {.kind = Evidence::Kind::kStored, .node = follower.id()}});
+      throw Violation(
+          "followers get what links carry",
+          absl::StrCat("node ", follower.id().value, " waited ", waited.ns / 1'000'000,
+                       " ms for entries from leader ", id.value, ", but their link was idle for ",
+                       wait.idle.ns / 1'000'000, " ms of that time, which is more than half"),
+          {{.kind = Evidence::Kind::kLed, .node = id, .term = term_},
+           {.kind = Evidence::Kind::kStored, .node = follower.id()}});
     }
     wait.since = world.now();
     wait.idle = {};

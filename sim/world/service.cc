@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
 #include "sim/oracles/majorities.h"
@@ -86,11 +87,14 @@ void Service::Look(const World& world) {
   const bool is_too_often =
       disks_ == Disks::kFast && looks_ >= kLooksMin && idle_looks_ > looks_ / 2;
   if (is_too_long || (is_too_often && IsMild(world.plan().settings))) {
-    throw Violation(
-        "a majority gets on",
-        "for " + std::to_string(stretch.ns / 1'000'000) + " ms nothing was committed, and at " +
-            std::to_string(idle_looks_) + " of " + std::to_string(looks_) +
-            " moments at which a majority worked and was linked:\n" + PostMortem(world));
+    throw Violation("a majority gets on",
+                    absl::StrCat("the commit index stayed at ", committed_.value, " for ",
+                                 stretch.ns / 1'000'000,
+                                 " ms, but a majority was healthy and connected (no progress at ",
+                                 idle_looks_, " of ", looks_, " checks):\n", PostMortem(world)),
+                    {{.kind = Evidence::Kind::kCommitted,
+                      .node = world.judge().canonical().FirstToCommit(committed_),
+                      .index = committed_}});
   }
 }
 

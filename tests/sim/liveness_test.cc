@@ -42,6 +42,7 @@ class LivenessTest : public testing::Test {
       CheckLiveness(world_, since);
     } catch (const Violation& violation) {
       EXPECT_NE(std::string(violation.what()).find(PostMortem(world_)), std::string::npos);
+      verdict_ = violation.what();
       return violation.property();
     }
     return "";
@@ -50,6 +51,7 @@ class LivenessTest : public testing::Test {
   const Plan plan_;
   Trace trace_;
   World world_;
+  std::string verdict_;  // of the last violation found
 };
 
 TEST_F(LivenessTest, ACheckedClusterThatIsWellSaysSo) {
@@ -65,7 +67,8 @@ TEST_F(LivenessTest, FindsAClusterThatCouldElectALeaderAndHasNone) {
   }
   EXPECT_EQ(FoundAfterTheBound(), "liveness");
   EXPECT_TRUE(Contains("cut links: n1->n2 n1->n3 n2->n1"));
-  EXPECT_TRUE(Contains("nobody leads"));
+  EXPECT_TRUE(Contains("there is no leader"));
+  EXPECT_TRUE(verdict_.starts_with("there is no leader after ")) << verdict_;
 }
 
 TEST_F(LivenessTest, FindsANodeThatStaysBehind) {
@@ -74,7 +77,7 @@ TEST_F(LivenessTest, FindsANodeThatStaysBehind) {
   world_.BeginFault({.kind = FaultKind::kPause, .node = slow.value, .lasts = Seconds(3600)});
   EXPECT_EQ(FoundAfterTheBound(), "liveness");
   EXPECT_TRUE(Contains("paused"));
-  EXPECT_TRUE(Contains("leads: it does not get on"));
+  EXPECT_TRUE(Contains("leads, but makes no progress"));
 }
 
 TEST_F(LivenessTest, AClusterWithoutAMajorityHasToStandStill) {
@@ -84,8 +87,8 @@ TEST_F(LivenessTest, AClusterWithoutAMajorityHasToStandStill) {
   }
   EXPECT_EQ(FoundAfterTheBound(), "");
   EXPECT_FALSE(world_.MajorityIsLeft());
-  EXPECT_TRUE(Contains("1 of 3 nodes can work, no majority: the cluster has to stand still"));
-  EXPECT_TRUE(Contains("down for good, has stopped: "));
+  EXPECT_TRUE(Contains("1 of 3 nodes can work, no majority: the cluster cannot make progress"));
+  EXPECT_TRUE(Contains("permanently down, stopped: "));
 }
 
 }  // namespace
