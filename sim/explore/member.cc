@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/base/violation.h"
 #include "sim/oracles/promises.h"
@@ -89,7 +90,9 @@ void Member::Start() {
   node_ = raft::Node::Start(ConfigOf(id_), DurableStateOf(disk_), checkpoint_, Random(id_.value),
                             now_, &error);
   if (!node_.has_value()) {
-    throw Violation("a node starts on what it stored", NodeText(id_) + " does not start: " + error);
+    throw Violation("a node starts on what it stored",
+                    absl::StrCat(NodeText(id_),
+                                 " should start on the state that it stored, but failed: ", error));
   }
   applied_ = checkpoint_;
 }
@@ -128,19 +131,17 @@ void Member::PersistNext() {
   if (after.current_term < before.current_term ||
       (after.current_term == before.current_term && before.voted_for != NodeId() &&
        after.voted_for != before.voted_for)) {
-    throw Violation("votes are kept",
-                    NodeText(id_) + " had term " + std::to_string(before.current_term.value) +
-                        " and a vote for " + std::to_string(before.voted_for.value) +
-                        " on disk and replaced them by term " +
-                        std::to_string(after.current_term.value) + " and " +
-                        std::to_string(after.voted_for.value));
+    throw Violation(
+        "votes are kept",
+        absl::StrCat(NodeText(id_), " stored term ", after.current_term.value, " with vote ",
+                     after.voted_for.value, ", but had already stored term ",
+                     before.current_term.value, " with vote ", before.voted_for.value));
   }
   if (disk_.base().index > checkpoint_.position.index) {
-    throw Violation("compaction keeps the data",
-                    NodeText(id_) + " has dropped its log up to index " +
-                        std::to_string(disk_.base().index.value) +
-                        ", and its checkpoint only covers " +
-                        std::to_string(checkpoint_.position.index.value));
+    throw Violation(
+        "compaction keeps the data",
+        absl::StrCat(NodeText(id_), " compacted its log up to index ", disk_.base().index.value,
+                     ", but its checkpoint covers only index ", checkpoint_.position.index.value));
   }
   node_->Persisted(id, now_);
 }
@@ -284,10 +285,9 @@ void Member::Answer(Facts& facts) {
     }
     if (applied < read.must_see) {
       throw Violation("reads are linearizable",
-                      NodeText(id_) + " has answered a read with the state of index " +
-                          std::to_string(applied.value) +
-                          ", though a client had been answered with that of index " +
-                          std::to_string(read.must_see.value) + " before the read began");
+                      absl::StrCat(NodeText(id_), " served a read at index ", applied.value,
+                                   ", but a client had received a response at index ",
+                                   read.must_see.value, " before the read began"));
     }
     facts.served = std::max(facts.served, applied);
     return true;
@@ -305,9 +305,11 @@ void Member::Check(const raft::View* before) const {
   for (const raft::Write& write : writes_) {
     for (const raft::Entry& entry : write.entries) {
       if (written.TermAt(entry.index) == entry.term) {
-        throw Violation("only conflicts remove entries",
-                        NodeText(id_) + " has written " + Text({entry.index, entry.term}) +
-                            " again, over itself and what follows it");
+        throw Violation(
+            "only conflicts remove entries",
+            absl::StrCat(NodeText(id_), " overwrote index ", entry.index.value, " of term ",
+                         entry.term.value,
+                         " and the entries after it, but its log already held that entry"));
       }
     }
     written.Apply(write);
@@ -315,16 +317,18 @@ void Member::Check(const raft::View* before) const {
   if (written.hard_state() != raft::HardState{view.current_term, view.voted_for} ||
       written.last() != view.last || written.base() != view.base) {
     throw Violation("changes are written",
-                    NodeText(id_) +
-                        " has another term, vote or log in memory than its disk and "
-                        "the writes on their way there make up");
+                    absl::StrCat(NodeText(id_), " has term ", view.current_term.value, ", vote ",
+                                 view.voted_for.value, " and log ", Text(ShadowOf(*node_)),
+                                 " in memory, but its disk and pending writes give term ",
+                                 written.hard_state().current_term.value, ", vote ",
+                                 written.hard_state().voted_for.value, " and log ", Text(written)));
   }
   const Index believed = view.durable_index;
   if (believed > disk_.base().index && believed > checkpoint_.position.index &&
       disk_.TermAt(believed) != node_->log().TermAt(believed)) {
     throw Violation("what counts as durable is",
-                    NodeText(id_) + " takes index " + std::to_string(believed.value) +
-                        " for durable, and its disk does not hold that entry");
+                    absl::StrCat(NodeText(id_), " treats index ", believed.value,
+                                 " as durable, but that entry is not on its disk"));
   }
 }
 
@@ -346,10 +350,11 @@ void Member::CheckKept(const LogShadow& before, const raft::Message* message) co
         });
     const bool replaced = before.TermAt(log.base().index) != log.base().term;
     if (!appended_over && !replaced) {
-      throw Violation("only conflicts remove entries",
-                      NodeText(id_) + " has removed index " + std::to_string(index.value) +
-                          " from its log, and nothing showed that its leader has another entry "
-                          "there");
+      throw Violation(
+          "only conflicts remove entries",
+          absl::StrCat(
+              NodeText(id_), " removed index ", index.value,
+              " from its log, but no append or snapshot of its leader conflicted with that entry"));
     }
     return;
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 
 namespace lockstep::sim::explore {
@@ -150,7 +151,8 @@ State Begin(World& world, const std::vector<Cue>& beginning) {
         if (cue.step == StepKind::kWrite &&
             world.space().brief(state.members[action.node]).role != raft::Role::kLeader) {
           throw Violation("before the exploration",
-                          "node " + std::to_string(cue.node) + " does not lead, and should");
+                          absl::StrCat("the scope's setup needs node ", cue.node,
+                                       " to be the leader, but it is not"));
         }
         const World::Result result = world.Apply(state, action, &next);
         if (result == World::Result::kBroken) {
@@ -158,8 +160,10 @@ State Begin(World& world, const std::vector<Cue>& beginning) {
                           world.broken().property + ": " + world.broken().text);
         }
         if (result != World::Result::kChanged) {
-          throw Violation("before the exploration",
-                          "this has no effect: " + world.Describe(state, action));
+          throw Violation(
+              "before the exploration",
+              absl::StrCat("a step of the scope's setup must change the state, but had no effect: ",
+                           world.Describe(state, action)));
         }
         state = next;
         break;

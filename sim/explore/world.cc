@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/base/violation.h"
 #include "sim/oracles/leader_completeness.h"
@@ -228,9 +229,10 @@ void World::CheckCluster(const State& state, NodeId acted, const Outcome& outcom
   if (outcome.elected) {
     NodeId& leader = history.leaders[brief.term.value];
     if (leader != NodeId() && leader != acted) {
-      throw Violation("election safety", "nodes " + std::to_string(leader.value) + " and " +
-                                             std::to_string(acted.value) + " both led term " +
-                                             std::to_string(brief.term.value));
+      throw Violation(
+          "election safety",
+          absl::StrCat("node ", acted.value, " became leader of term ", brief.term.value,
+                       ", but node ", leader.value, " had already been elected in that term"));
     }
     leader = acted;
     CheckElected(*next, acted, brief.term);
@@ -261,9 +263,10 @@ void World::CheckElected(const State& next, NodeId elected, Term term) const {
   };
   const raft::Node& leader = space_.member(next.members[elected.value - 1]).node();
   if (std::string lacks = LacksMajority(leader.membership().membership, voted); !lacks.empty()) {
-    throw Violation("votes are durable", "node " + std::to_string(elected.value) + " leads term " +
-                                             std::to_string(term.value) +
-                                             ", and the vote for it is on the disks of " + lacks);
+    throw Violation(
+        "votes are durable",
+        absl::StrCat("node ", elected.value, " became leader of term ", term.value, ", but only ",
+                     lacks, " had stored a vote for it, which is no majority"));
   }
 }
 
@@ -280,12 +283,12 @@ void World::CheckLogMatching(const State& next, NodeId changed) const {
       const raft::Entry& theirs = other.At(index);
       if (ours.term == theirs.term &&
           (ours != theirs || log.TermAt(index.Previous()) != other.TermAt(index.Previous()))) {
-        throw Violation("log matching", "nodes " + std::to_string(changed.value) + " and " +
-                                            std::to_string(i + 1) +
-                                            " hold different entries at or "
-                                            "before index " +
-                                            std::to_string(index.value) + " of term " +
-                                            std::to_string(ours.term.value));
+        throw Violation(
+            "log matching",
+            absl::StrCat(
+                "node ", changed.value, " holds index ", index.value, " of term ", ours.term.value,
+                ", but node ", i + 1, " holds it ",
+                ours != theirs ? "with different contents" : "after an entry of a different term"));
       }
     }
   }
