@@ -85,9 +85,24 @@ std::string Heading(const Violation& violation, Model model) {
                          keys);
 }
 
+// One sentence: the result that fits no order, and the states that it contradicts.
+std::string Contradiction(const History& history, const Violation& violation,
+                          const std::vector<std::string>& states) {
+  const Operation& operation = history.operations[violation.misplaced];
+  std::string out =
+      absl::StrFormat("client %d completed %s (operation #%d), but after the preceding operations ",
+                      operation.client, Describe(operation), violation.misplaced + 1);
+  for (std::size_t i = 0; i < states.size(); ++i) {
+    if (i > 0) out += " or ";
+    out += i < kStatesShownMax ? states[i] : "...";
+  }
+  if (!violation.concurrent.empty()) out += ", and no order of the concurrent ones explains it";
+  return out + "\n";
+}
+
 std::string Explain(const History& history, const Violation& violation,
                     const std::vector<std::string>& states) {
-  std::string out = Heading(violation, history.model);
+  std::string out = Contradiction(history, violation, states) + Heading(violation, history.model);
   out += "This operation, with all that returned before it, fits no order:\n";
   out += Line(history, violation.misplaced);
   if (violation.concurrent.empty()) {

@@ -337,6 +337,8 @@ TEST(LinearizabilityTest, AViolationNamesTheOperationAndWhatLedToIt) {
   EXPECT_EQ(violation.concurrent, std::vector<std::size_t>{2});
   EXPECT_EQ(violation.prefix, (std::vector<std::size_t>{0, 1}));
   EXPECT_EQ(violation.text,
+            "client 3 completed get k = \"a\" (operation #4), but after the preceding operations k "
+            "= \"b\", and no order of the concurrent ones explains it\n"
             "key k: not linearizable\n"
             "This operation, with all that returned before it, fits no order:\n"
             "  #4  client 3  get k = \"a\"  [called 5, returned 6]\n"
