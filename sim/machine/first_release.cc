@@ -47,8 +47,9 @@ bool IsReadable(const raft::SnapshotPart& part) {
 
 [[noreturn]] void Fail(const raft::Message& message, const std::string& what) {
   throw Violation("members of the first release can read it",
-                  "node " + std::to_string(message.from.value) + " has sent node " +
-                      std::to_string(message.to.value) + ", which is of the first release, " + what,
+                  "node " + std::to_string(message.from.value) + " sent node " +
+                      std::to_string(message.to.value) + " " + what +
+                      ", but that node runs the first release and cannot read it",
                   {{.kind = Evidence::Kind::kSent, .node = message.from}});
 }
 
@@ -67,17 +68,16 @@ void CheckFirstReleaseReads(const raft::Message& message) {
   if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
     for (const raft::Entry& entry : append->entries) {
       if (!IsReadable(entry, 1)) {
-        Fail(message,
-             "the entry at index " + std::to_string(entry.index.value) + ", which it cannot read");
+        Fail(message, "the entry at index " + std::to_string(entry.index.value));
       }
     }
   } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
     if (!IsReadable(snapshot->part)) {
-      Fail(message, "a part of a snapshot that it cannot read");
+      Fail(message, "a snapshot chunk in a later format");
     }
   } else if (const auto* refused = std::get_if<raft::Refused>(&message.body)) {
     if (refused->reason > raft::Refused::Reason::kForgotten) {
-      Fail(message, "a refusal for a reason that it does not know");
+      Fail(message, "a refusal with a reason of a later release");
     }
   }
 }
@@ -96,10 +96,12 @@ void CheckRelease02Reads(const raft::Message& message) {
                                !storage::IsCompressed(snapshot->part.data.view()));
   }
   if (!is_readable) {
-    throw Violation("members of release 0.2 can read it",
-                    "node " + std::to_string(message.from.value) + " has sent node " +
-                        std::to_string(message.to.value) + " data of a later cluster version",
-                    {{.kind = Evidence::Kind::kSent, .node = message.from}});
+    throw Violation(
+        "members of release 0.2 can read it",
+        "node " + std::to_string(message.from.value) + " sent node " +
+            std::to_string(message.to.value) +
+            " data of a later cluster version, but that node runs release 0.2 and cannot read it",
+        {{.kind = Evidence::Kind::kSent, .node = message.from}});
   }
 }
 

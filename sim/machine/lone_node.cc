@@ -45,13 +45,13 @@ LoneNode::LoneNode(ReplicaConfig config, storage::NodeStore store, Random random
   }
   if (stored->machine != nullptr) {
     if (const absl::Status loaded = LoadAllValues(*stored->machine, store_.state()); !loaded.ok()) {
-      throw failure_(loaded.ToString());
+      throw failure_("the node failed to load its values: " + loaded.ToString());
     }
   }
   std::string error;
   replica_ = Replica::Start(config, *std::move(stored), random, Instant{}, &error);
   if (!replica_.has_value()) {
-    throw failure_(error);
+    throw failure_("the replica failed to start: " + error);
   }
 }
 
@@ -64,12 +64,12 @@ void LoneNode::GoOn(absl::FunctionRef<bool()> done) {
               std::back_inserter(watch_answers_));
     if (effects.write.has_value()) {
       if (const absl::Status saved = store_.log().Save({&*effects.write, 1}); !saved.ok()) {
-        throw failure_(saved.ToString());
+        throw failure_("the node failed to save its log: " + saved.ToString());
       }
       replica_->Persisted(effects.write->id, now_);
     } else if (replies_.empty() && watch_answers_.empty()) {
       if (step >= kStepsMax || effects.deadline == Instant::Never()) {
-        throw failure_("its only voter does not lead");
+        throw failure_("the only voter must elect itself and commit, but made no progress");
       }
       now_ = std::max(now_, effects.deadline);
       replica_->Advance(now_);
@@ -102,7 +102,8 @@ std::vector<kv::CommandResult> LoneNode::Ask(const std::vector<kv::Command>& com
       if (asked == under_way.end() ||
           (result == nullptr &&
            (refusal == nullptr || refusal->kind != RefusalKind::kOverloaded))) {
-        throw failure_("its only voter does not serve");
+        throw failure_("the only voter must execute request " + std::to_string(reply.id.value) +
+                       ", but refused it or responded twice");
       }
       const std::size_t position = asked->second;
       under_way.erase(asked);

@@ -160,7 +160,8 @@ void SimNode::TryAlone(std::uint64_t writes) {
     return;
   }
   const auto failure = [this](const std::string& why) {
-    return Violation("a node serves alone", "node " + std::to_string(id_.value) + ": " + why);
+    return Violation("a node serves alone", "with node " + std::to_string(id_.value) +
+                                                " as a single-node cluster, " + why);
   };
   const storage::FirstStart first{.incarnation = trial_incarnation_,
                                   .membership = raft::MembershipOf({id_})};
@@ -168,7 +169,7 @@ void SimNode::TryAlone(std::uint64_t writes) {
       "", vfs_.name(), {kCluster, id_}, first, storage::Expect::kFilesOrNone,
       static_cast<std::uint64_t>(settings_.page_bytes));
   if (!store.ok()) {
-    throw failure(store.status().ToString());
+    throw failure("its files could not be opened: " + store.status().ToString());
   }
   LoneNode alone(ReplicaConfigOf(settings_, id_), *std::move(store), election_random_, failure);
   alone.GoOn([&] { return alone.replica().node().commit_index() > Index(); });

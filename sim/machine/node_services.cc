@@ -175,9 +175,10 @@ void NodeServices::DrainStep(server::Drain drain, Index applied,
   const Index stored = node_.replica().GetStatus(now).checkpoint_index;
   if (drain.is_complete() && stored < applied) {
     throw Violation("a clean stop stores all that was applied",
-                    "node " + std::to_string(node_.id().value) + " had applied index " +
-                        std::to_string(applied.value) + ", and stops with a checkpoint of index " +
-                        std::to_string(stored.value),
+                    "node " + std::to_string(node_.id().value) +
+                        " stopped cleanly with a checkpoint at index " +
+                        std::to_string(stored.value) + ", but had applied index " +
+                        std::to_string(applied.value),
                     {{.kind = Evidence::Kind::kStored, .node = node_.id()}});
   }
   process_.Start([this, exit] {

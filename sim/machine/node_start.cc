@@ -185,7 +185,8 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
   }
   if (!replica_.has_value()) {
     throw Violation("a node starts on its own files",
-                    "node " + std::to_string(id_.value) + ": " + error,
+                    "node " + std::to_string(id_.value) +
+                        " should start on its own files, but failed: " + error,
                     {{.kind = Evidence::Kind::kStarted, .node = id_}});
   }
   store_.emplace(std::move(store));

@@ -215,7 +215,9 @@ void RpcPort::Respond(rpc::Call& call) {
     if (call.message.copy(prefix.data(), prefix.size()) != prefix.size() ||
         rpc::Prefix::Read(prefix).length != call.message.size() - prefix.size()) {
       throw Violation("responses are well-formed",
-                      open->method->first + ": the response's length prefix is wrong");
+                      "a response of " + open->method->first +
+                          " has a length prefix that does not match its size of " +
+                          std::to_string(call.message.size()) + " bytes with the prefix");
     }
     open->SendBytes(std::string_view(call.message).substr(prefix.size()));
   }

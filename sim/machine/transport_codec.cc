@@ -71,9 +71,10 @@ void DecodeInvalid(raft::Message message, Random& random) {
     message.term = {kTooLarge};
   }
   if (net::DecodeMessage(net::EncodeMessage(message)).ok()) {
-    throw Violation("invalid messages are refused", "a message of kind " +
-                                                        std::to_string(message.body.index()) +
-                                                        " with an invalid field is accepted");
+    throw Violation("invalid messages are refused",
+                    "the codec accepted a message of kind " + std::to_string(message.body.index()) +
+                        " from node " + std::to_string(message.from.value) +
+                        ", but must refuse it because a field is invalid");
   }
 }
 
@@ -82,12 +83,16 @@ void DecodeInvalid(raft::Message message, Random& random) {
 raft::Message ThroughCodec(const raft::Message& message) {
   absl::StatusOr<raft::Message> decoded = net::DecodeMessage(net::EncodeMessage(message));
   if (!decoded.ok()) {
-    throw Violation("codec round trip", "a message of node " + std::to_string(message.from.value) +
-                                            " cannot be decoded: " + decoded.status().ToString());
+    throw Violation("codec round trip",
+                    "node " + std::to_string(message.from.value) + " encoded a message for node " +
+                        std::to_string(message.to.value) +
+                        ", but it cannot be decoded: " + decoded.status().ToString());
   }
   if (*decoded != message) {
-    throw Violation("codec round trip", "a message of node " + std::to_string(message.from.value) +
-                                            " is another one after encoding and decoding");
+    throw Violation("codec round trip", "node " + std::to_string(message.from.value) +
+                                            " encoded a message for node " +
+                                            std::to_string(message.to.value) +
+                                            ", but it decodes to a different message");
   }
   return *std::move(decoded);
 }
