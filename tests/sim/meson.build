@@ -58,6 +58,7 @@ sim_tests = {
   'api_coverage' : ['api_coverage_test.cc'],
   # These fork, so nothing else is in their process.
   'search' : ['hunt_test.cc', 'shrink_test.cc', 'worker_pool_test.cc'],
+  'application' : ['application_test.cc'],
   'chaos_property' : ['chaos_property_test.cc'],
   'explore' : ['explore_test.cc'],
 }
@@ -75,6 +76,9 @@ foreach name, sources : sim_tests
   test(name, sim_test, args : sources, protocol : 'gtest', timeout : 240, depends : lockstep_sim,
     env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root(), 'LOCKSTEP_SIM' : lockstep_sim.full_path()})
 endforeach
+
+test('sim artifacts', import('python').find_installation('python3'),
+  args : [files('artifacts_test.py'), meson.project_source_root(), lockstep_sim], timeout : 240)
 
 # Debian's own Python: python3-selenium is installed for no other.
 story_pages = executable('story_pages', files('story_pages.cc'),

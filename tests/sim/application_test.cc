@@ -1,0 +1,248 @@
+// Applications of the user's in the simulator: what it finds in them, and how it reports that.
+
+#include "sim/application.h"
+
+#include <gtest/gtest.h>
+#include <rapidcheck.h>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/client.h"
+#include "net/client/watcher.h"
+#include "sim/gtest.h"
+#include "sim/planner/draw.h"
+#include "sim/planner/text.h"
+#include "sim/planner/validate.h"
+#include "sim/rapidcheck.h"
+#include "sim/search/subject.h"
+#include "sim/world/run.h"
+
+namespace lockstep::sim {
+namespace {
+
+struct Hooks {
+  std::function<void(Actor&)> perform;
+  std::function<void(const Committed&)> check_state = [](const Committed&) {};
+  std::function<void(const Committed&)> check_end = [](const Committed&) {};
+};
+
+class HookedWorkload final : public Workload {
+ public:
+  explicit HookedWorkload(Hooks hooks) : hooks_(std::move(hooks)) {}
+  void Perform(std::string_view, Actor& actor) override { hooks_.perform(actor); }
+  void CheckState(const Committed& data) override { hooks_.check_state(data); }
+  void CheckEnd(const Committed& data) override { hooks_.check_end(data); }
+
+ private:
+  Hooks hooks_;
+};
+
+Application ApplicationOf(const Hooks& hooks) {
+  return {.name = "app", .actions = {{"act", 1}}, .workload = [hooks] {
+            return std::make_unique<HookedWorkload>(hooks);
+          }};
+}
+
+constexpr char kTwoActions[] =
+    "lockstep-plan 1\napplication app\nset fault_phase_us 4000000\n"
+    "op 2 client=0 application action=act variant=1\nop 3 client=1 application action=act "
+    "variant=2\n";
+
+// "property: text", or "clean".
+std::string VerdictOf(const Application& application, const std::string& more_lines = "") {
+  std::string error;
+  const std::optional<Plan> plan = ReadPlan(kTwoActions + more_lines, &error, &application);
+  if (!plan.has_value()) {
+    return error;
+  }
+  const std::optional<Failure> failure = RunPlanTwice(*plan).failure;
+  return failure.has_value() ? failure->property + ": " + failure->text : "clean";
+}
+
+// Counts its commands, in the way that `Flaw` says.
+enum class Flaw : std::uint8_t { kNone, kUnsaved, kGlobal, kUnloadable };
+template <Flaw kFlaw>
+class Tally final : public StateMachine {
+ public:
+  std::string Apply(std::string_view) override {
+    static int calls = 0;
+    count_ = kFlaw == Flaw::kGlobal ? ++calls : count_ + 1;
+    return Query("");
+  }
+  std::string Query(std::string_view) const override { return std::to_string(count_); }
+  RowChanges SaveRows() override {
+    return kFlaw == Flaw::kUnsaved
+               ? RowChanges()
+               : RowChanges{{"count", kFlaw == Flaw::kUnloadable ? "x" : Query("")}};
+  }
+  void LoadRow(std::string_view, std::string_view value) override {
+    count_ = std::stoi(std::string(value));
+  }
+
+ private:
+  int count_ = 0;
+};
+
+template <Flaw kFlaw>
+std::string VerdictOfTally() {
+  Application application =
+      ApplicationOf({.perform = [](Actor& actor) { actor.client().Apply("tally", "add"); },
+                     .check_end =
+                         [](const Committed& data) {
+                           Require(data.machine().Query("") == "2", "both count", "one is missing");
+                         }});
+  application.state_machine = StateMachineTypeOf<Tally<kFlaw>>("tally");
+  return VerdictOf(application);
+}
+
+TEST(ApplicationTest, TheFlawsOfAStateMachineAreNamedWithoutAnyFault) {
+  EXPECT_EQ(VerdictOfTally<Flaw::kNone>(), "clean");
+  EXPECT_EQ(VerdictOfTally<Flaw::kUnsaved>(),
+            "rows restore the state machine: the command \"add\" returned \"2\" on the instance "
+            "that applied all "
+            "commands, but returned \"1\" on one that was loaded from the rows");
+  EXPECT_TRUE(VerdictOfTally<Flaw::kGlobal>().starts_with(
+      "the state machine is deterministic: the command \"add\" returned"));
+  EXPECT_TRUE(VerdictOfTally<Flaw::kUnloadable>().starts_with(
+      "rows restore the state machine: SaveRows() stored the row \"count\" as \"x\", but LoadRow() "
+      "threw"));
+}
+
+TEST(ApplicationTest, AnInvariantSeesEveryRevision) {
+  const auto put_and_delete = [](Actor& actor) {
+    actor.client().Put("a/key", "value");
+    actor.client().Put("b/key", "other");
+    actor.client().Delete("a/key");
+  };
+  const auto never_there = [](const Committed& data) {
+    Require(data.WithPrefix("a/").empty(), "no key",
+            "revision " + std::to_string(data.revision().value) + "\nhas one");
+  };
+  EXPECT_EQ(VerdictOf(ApplicationOf({.perform = put_and_delete, .check_end = never_there})),
+            "clean");
+  EXPECT_EQ(VerdictOf(ApplicationOf({.perform = put_and_delete, .check_state = never_there})),
+            "no key: revision 2\\nhas one");
+}
+
+TEST(ApplicationTest, AWatcherSeesTheWriteOfAnotherClientAcrossACrash) {
+  const auto watch_or_put = [](Actor& actor) {
+    if (actor.client_id() == 1) {
+      Require(actor.client().Put("key", "value").done(), "setup", "the put failed");
+      return;
+    }
+    net::Watcher watcher(&actor.client(), {.keys = {{"key"}}, .start = 1});
+    while (watcher.Wait(Seconds(1)) != net::Watcher::Next::kEvents) {
+    }
+    Require(false, "seen", watcher.events().at(0).kv().value());
+  };
+  EXPECT_EQ(VerdictOf(ApplicationOf({watch_or_put}), "at 2.5 crash-all for=0.1\n"), "seen: value");
+}
+
+TEST(ApplicationTest, ExceptionsAndHangsAreFailures) {
+  EXPECT_EQ(VerdictOf(ApplicationOf({[](Actor&) { throw std::runtime_error("oops"); }})),
+            "the workload throws no exception: the action act of client 0 threw: oops");
+  Application sleeper = ApplicationOf({[](Actor& actor) { actor.Sleep(Seconds(20)); }});
+  EXPECT_EQ(VerdictOf(sleeper), "clean");
+  sleeper.action_timeout = Seconds(5);
+  EXPECT_TRUE(VerdictOf(sleeper).starts_with(
+      "actions return: the action act of client 0 must return within 5 s"));
+}
+
+TEST(ApplicationTest, AKilledClientDoesNotGoOn) {
+  const Application application = ApplicationOf({[](Actor& actor) {
+    actor.client().Put("key", "value");
+    actor.Sleep(Milliseconds(500));
+    Require(actor.client_id() != 0, "killed", "client 0 went on");
+  }});
+  EXPECT_EQ(VerdictOf(application), "killed: client 0 went on");
+  EXPECT_EQ(VerdictOf(application, "at 2.3 client-restart client=0\n"), "clean");
+}
+
+TEST(ApplicationTest, NondeterminismNamesTheFirstEventThatDiffers) {
+  bool is_first = true;  // so only the first run differs
+  const std::string verdict = VerdictOf(ApplicationOf({[&is_first](Actor& actor) {
+    actor.client().Put("key", std::exchange(is_first, false) ? "early" : "late");
+  }}));
+  EXPECT_TRUE(verdict.starts_with("determinism: two runs of the same plan first differ at event "))
+      << verdict;
+  EXPECT_LT(verdict.find("early"), verdict.find("in the first run")) << verdict;
+  EXPECT_NE(verdict.find("late", verdict.find("in the first run")), std::string::npos) << verdict;
+}
+
+TEST(ApplicationTest, PlansAreValidKeepTheirTextAndNeedTheirApplication) {
+  const Application application = ApplicationOf({[](Actor&) {}});
+  std::string error;
+  for (std::uint64_t seed = 1; seed <= 50; ++seed) {
+    const Plan plan =
+        DrawPlan(seed, seed % 2 == 0 ? Budget::kWithin : Budget::kBeyond, &application);
+    EXPECT_EQ(Validate(plan), "");
+    EXPECT_EQ(ReadPlan(WritePlan(plan), &error, &application), plan) << error;
+  }
+  EXPECT_FALSE(ReadPlan(kTwoActions, &error).has_value());
+  EXPECT_EQ(error,
+            "line 2: the plan is for the application \"app\": run it with the simulator that was "
+            "built with it");
+  EXPECT_EQ(VerdictOf(application, "op 1 client=0 application action=other variant=1\n"),
+            "application: there is no action \"other\"");
+  EXPECT_THROW(ReplayPlan(application, "lockstep-plan 1\n"), std::invalid_argument);
+}
+
+TEST(ApplicationTest, AnInvalidApplicationIsRefused) {
+  const auto problem = [](const std::function<void(Application&)>& change) {
+    Application application = ApplicationOf({[](Actor&) {}});
+    change(application);
+    return Validate(application);
+  };
+  EXPECT_EQ(problem([](Application&) {}), "");
+  EXPECT_NE(problem([](Application& each) { each.name = "two words"; }), "");
+  EXPECT_NE(problem([](Application& each) { each.workload = nullptr; }), "");
+  EXPECT_NE(problem([](Application& each) { each.actions.push_back({"act"}); }), "");
+  EXPECT_NE(problem([](Application& each) { each.actions[0].per_second = 0; }), "");
+  EXPECT_NE(problem([](Application& each) { each.state_machine = {"name", nullptr}; }), "");
+}
+
+Application FailsInOneActionOfFive() {
+  return ApplicationOf(
+      {[](Actor& actor) { Require(actor.Choose(5) != 0, "planted", "it drew 0"); }});
+}
+
+void ExpectOneStep(const Application& application, const std::string& report) {
+  std::string error;
+  const std::optional<Plan> plan =
+      ReadPlan(report.substr(report.find("lockstep-plan 1")), &error, &application);
+  ASSERT_TRUE(plan.has_value()) << error << "\n" << report;
+  EXPECT_EQ(plan->faults.size() + plan->operations.size(), 1U) << report;
+  EXPECT_NE(report.find("# breaks: planted\n# it drew 0\n"), std::string::npos) << report;
+  EXPECT_NE(report.find("# version: app on Lockstep "), std::string::npos) << report;
+  EXPECT_TRUE(ReplayPlan(application, WritePlan(*plan)).has_value());
+}
+
+TEST(ApplicationTest, TheGoogleTestAdapterReportsAShrunkPlanWithItsSeed) {
+  const Application application = FailsInOneActionOfFive();
+  const testing::AssertionResult result =
+      Survives(application, {.first_seed = 77, .shrink_time = Seconds(100)});
+  ASSERT_FALSE(result);
+  ExpectOneStep(application, result.message());
+  EXPECT_NE(std::string(result.message()).find("origin seed=77 beyond=0\n"), std::string::npos);
+  EXPECT_TRUE(Survives(ApplicationOf({[](Actor& actor) { actor.client().Put("key", "value"); }}),
+                       {.seeds = 3}));
+}
+
+TEST(ApplicationTest, RapidCheckShrinksThePlan) {
+  const Application application = FailsInOneActionOfFive();
+  const rc::detail::TestResult result =
+      rc::detail::checkTestable([&] { AssertSurvivesAnyPlan(application); });
+  ASSERT_TRUE(result.is<rc::detail::FailureResult>());
+  const std::string& report = result.get<rc::detail::FailureResult>().description;
+  ExpectOneStep(application, report.substr(0, report.rfind('\n')));
+}
+
+}  // namespace
+}  // namespace lockstep::sim
