@@ -17,7 +17,7 @@ namespace lockstep::sim {
 // it (sim/story/proof.h finds the event). Fields that the kind does not name are zero.
 struct Evidence {
   enum class Kind : std::uint8_t {
-    kLed = 1,    // `node` became leader of `term`
+    kLed = 1,    // `node` became leader of `term`; node 0: whoever did
     kVoted,      // `node` took this `term` and a vote in it; term 0: when it last did
     kAppended,   // `node` put the entry at `index` into its log; of `term`, if that is not 0
     kCommitted,  // the commit index of `node` reached `index`
@@ -25,21 +25,27 @@ struct Evidence {
     kStored,     // the last thing that the disk of `node` stored, or was asked to
     kStarted,    // the last start of `node`
     kSent,       // the last message that `node` sent
-    kAnswered,   // the last answer that `node` gave a client
+    kAnswered,   // the last response of `node`, and its request
     kOperation,  // the operation at position `operation` of the history
     kCall,       // the call with the number `operation` (Teller::NextCall), and its end
     kNote,       // the note with the number `operation`
     kRevision,   // the committed entry that made the revision `operation`
     kExecuted,   // what the committed entry at `index` did to the data
+    kWatch,  // the creation and the last two responses of `watch` on stream `operation` of `node`
   };
   Kind kind = Kind::kLed;
   NodeId node{};
   Term term{};
   Index index{};
   std::uint64_t operation = 0;
+  std::int64_t watch = 0;
 
   friend bool operator==(const Evidence&, const Evidence&) = default;
 };
+
+inline Evidence RevisionEvidence(Revision revision) {
+  return {.kind = Evidence::Kind::kRevision, .operation = revision.value};
+}
 
 // A property that was found broken. The world stops at once: what happens after it proves nothing.
 class Violation : public std::runtime_error {

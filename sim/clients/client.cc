@@ -165,6 +165,12 @@ void Clients::StartStoreOperation(std::size_t index, Task task) {
         }
       },
       asked);
+  task.call = story_.NextCall();
+  if (story_.on()) {
+    const auto request = [](const auto& body) { return Request{.id = {}, .body = body}; };
+    story_.Called({.number = task.call, .client = index}, RowOf(task.operation->action).name,
+                  Describe(std::visit(request, task.body)));
+  }
   Start(index, std::move(task));
 }
 
@@ -246,7 +252,8 @@ void Clients::SendTo(std::size_t index, Task& task, NodeId target) {
   transport_.Send(
       {.client = index,
        .task = task.number,
-       .operation = task.aim == Aim::kOperation ? std::optional(task.record) : std::nullopt},
+       .operation = task.aim == Aim::kOperation ? std::optional(task.record) : std::nullopt,
+       .call = task.call},
       target, task.body, AttemptTimeout(task), task.forwards);
 }
 
@@ -532,7 +539,17 @@ void Clients::EndStoreOk(std::size_t index, Task& task, Revision revision) {
   StoreKnowledge& known = clients_[index].known;
   known.revision = std::max(known.revision, revision);
   ++counts_.ok;
+  RecordStoreEnd(index, task, history::Outcome::kOk, revision);
   End(index, task);
+}
+
+void Clients::RecordStoreEnd(std::size_t index, const Task& task, history::Outcome outcome,
+                             Revision revision) {
+  if (story_.on()) {
+    story_.CallEnded({.number = task.call, .client = index}, outcome,
+                     RowOf(task.operation->action).name,
+                     revision == Revision() ? "" : "at revision " + std::to_string(revision.value));
+  }
 }
 
 void Clients::EndOk(std::size_t index, Task& task) {
@@ -565,6 +582,8 @@ void Clients::EndWithout(std::size_t index, Task& task) {
         judge_.Refused(*transact, std::nullopt);
       }
     }
+    RecordStoreEnd(index, task,
+                   task.unresolved > 0 ? history::Outcome::kUnknown : history::Outcome::kFail, {});
     return End(index, task);
   }
   if (task.aim != Aim::kOperation) {
@@ -713,6 +732,8 @@ std::vector<Evidence> Clients::Waiting() const {
     for (const auto& [number, task] : client.tasks) {
       if (task.aim == Aim::kOperation) {
         waiting.push_back({.kind = Evidence::Kind::kOperation, .operation = task.record});
+      } else if (task.aim == Aim::kStore) {
+        waiting.push_back({.kind = Evidence::Kind::kCall, .operation = task.call});
       }
     }
   }

@@ -37,11 +37,7 @@
 
 namespace lockstep::sim {
 
-struct ClientCounts {
-  std::uint64_t ok = 0;
-  std::uint64_t failed = 0;   // certainly not done
-  std::uint64_t unknown = 0;  // perhaps done
-};
+using ClientCounts = story::OperationCounts;
 
 // All clients of a world.
 class Clients {
@@ -114,6 +110,7 @@ class Clients {
     const PlannedOperation* operation = nullptr;  // of the first two and the last
     std::uint64_t number = 0;                     // unique in the run
     std::size_t record = 0;                       // of a kOperation, in history_
+    std::uint64_t call = 0;                       // of a kStore, in the trace
     ClientTransport::Body body;
     SimTime begun;
     SimTime give_up;
@@ -178,6 +175,8 @@ class Clients {
   void EndOk(std::size_t index, Task& task);
   // Ends the task unanswered: certainly not done, or perhaps.
   void EndWithout(std::size_t index, Task& task);
+  void RecordStoreEnd(std::size_t index, const Task& task, history::Outcome outcome,
+                      Revision revision);
   void EndAll(std::size_t index);
   void End(std::size_t index, Task& task);
   static bool MayRepeat(const Client& client, const Task& task);

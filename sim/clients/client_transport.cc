@@ -39,7 +39,7 @@ void ClientTransport::Send(const Sender& sender, NodeId target, const Body& body
       body);
   attempts_.emplace(request.id, std::move(attempt));
 
-  story_.Requested(sender.client, target, request.id, sender.operation);
+  story_.Requested(sender.client, target, request, sender.operation, sender.call);
   const std::optional<Duration> transit = network_.ClientTransit(sender.client);
   if (transit.has_value()) {
     const std::uint64_t slot = Hold({.id = last_request_,

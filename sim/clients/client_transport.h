@@ -38,6 +38,7 @@ class ClientTransport {
     std::size_t client = 0;
     std::uint64_t task = 0;
     std::optional<std::uint64_t> operation;
+    std::uint64_t call = 0;  // in the trace, if it is no operation of the history
   };
   // Sends it on its way, as a kRequest event. The node is to answer within `timeout`. With `forwards`
   // it passes a command on if it does not lead.

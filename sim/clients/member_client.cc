@@ -48,12 +48,12 @@ bool IsVoter(const Membership& members, NodeId id) {
 MemberClient::MemberClient(const Settings& settings,
                            const std::vector<std::unique_ptr<SimNode>>& nodes, const Judge& judge,
                            Process& process, RpcNetwork& calls, ProbeCounts& probes,
-                           const Random& random, std::function<bool()> go_on)
+                           story::Teller& story, const Random& random, std::function<bool()> go_on)
     : settings_(settings),
       nodes_(nodes),
       judge_(judge),
       process_(process),
-      transport_(calls, process, {}),
+      transport_(calls, process, {}, story),
       probes_(probes),
       random_(random),
       go_on_(std::move(go_on)) {}
@@ -141,7 +141,8 @@ void MemberClient::TransferLeadership(NodeId id) {
         Parse<v1::TransferLeadershipResponse>(result).node_id() != id.value) {
       throw Violation(
           "operators are told what was committed",
-          "the response to " + Describe("TransferLeadership", id) + " names another node");
+          "the response to " + Describe("TransferLeadership", id) + " names another node",
+          transport_.LastCall());
     }
   }
   if (result.status.ok()) {
@@ -169,7 +170,8 @@ bool MemberClient::TryAdd(NodeId id, const std::string& peer_address) {
     throw Violation("operators are told what was committed",
                     "the response to " + Describe("MemberAdd", id) + " names node " +
                         std::to_string(response.member().id()) + " '" + response.member().name() +
-                        "'");
+                        "'",
+                    transport_.LastCall());
   }
   probes_.Count(Probe::kMembershipChangedAsEtcd);
   return true;
@@ -201,7 +203,8 @@ void MemberClient::SendBadUrls(NodeId id) {
     result = CallOnce(std::string(kEtcd) + "MemberUpdate", request);
   }
   if (result.status.ok()) {
-    throw Violation("operators are told what was committed", "invalid peer URLs were accepted");
+    throw Violation("operators are told what was committed", "invalid peer URLs were accepted",
+                    transport_.LastCall());
   }
 }
 

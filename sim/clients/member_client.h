@@ -20,6 +20,7 @@
 #include "sim/oracles/judge.h"
 #include "sim/oracles/member_responses.h"
 #include "sim/plan/plan.h"
+#include "sim/story/traced_transport.h"
 
 namespace lockstep::sim {
 
@@ -28,7 +29,7 @@ class MemberClient {
   // REQUIRES: everything named outlives this.
   MemberClient(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
                const Judge& judge, Process& process, RpcNetwork& calls, ProbeCounts& probes,
-               const Random& random, std::function<bool()> go_on);
+               story::Teller& story, const Random& random, std::function<bool()> go_on);
 
   // Whether the next request is to use etcd's API.
   bool DrawEtcd();
@@ -66,7 +67,7 @@ class MemberClient {
   const std::vector<std::unique_ptr<SimNode>>& nodes_;
   const Judge& judge_;
   Process& process_;
-  SimTransport transport_;
+  TracedTransport transport_;
   ProbeCounts& probes_;
   Random random_;
   const std::function<bool()> go_on_;

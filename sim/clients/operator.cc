@@ -16,7 +16,8 @@ constexpr NodeId kNobody{1000};
 }  // namespace
 
 Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
-                   Identities& identities, const Random& random, Surroundings world)
+                   Identities& identities, const Random& random, Surroundings world,
+                   story::Teller& story)
     : settings_(settings),
       nodes_(nodes),
       judge_(judge),
@@ -25,7 +26,8 @@ Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
       dns_random_(random.Child(kDns)),
       world_(world),
       process_(world.scheduler, nullptr, random.Child(kProcess)),
-      client_(settings, nodes, judge, process_, world.calls, world.probes, random.Child(kRequests),
+      client_(settings, nodes, judge, process_, world.calls, world.probes, story,
+              random.Child(kRequests),
               [this] { return (is_essential_ || !healed_) && process_.Now() < give_up_; }),
       next_spare_{Founders(settings) + 1} {
   world.calls.SetLookUp(

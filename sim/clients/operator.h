@@ -32,7 +32,7 @@ class Operator final : public NodeListener {
  public:
   // REQUIRES: everything named outlives this.
   Operator(const Settings& settings, Nodes& nodes, const Judge& judge, Identities& identities,
-           const Random& random, Surroundings world);
+           const Random& random, Surroundings world, story::Teller& story);
   ~Operator() override { process_.Kill(); }
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;

@@ -3,8 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 #include "sim/oracles/watch_answers.h"
+#include "sim/oracles/watch_events.h"
+#include "sim/story/watch_trace.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
@@ -25,24 +29,29 @@ kv::KeyRange DrawKeys(const PlannedOperation& operation, Random& random) {
   }
 }
 
-bool HasMissed(const CreateWatch& asked, Revision next, const PlainStore& store) {
+// The first change from revision `next` on that the watch is due; null if there is none.
+const PlainStore::Change* FirstDue(const CreateWatch& asked, Revision next,
+                                   const PlainStore& store) {
   const auto changes = store.ChangesBetween(next.Previous(), store.revision());
-  return std::any_of(changes.begin(), changes.end(), [&](const PlainStore::Change& each) {
-    return IsOfInterest(each, asked) && store.IsKnown(each);
-  });
+  const auto due =
+      std::find_if(changes.begin(), changes.end(), [&](const PlainStore::Change& each) {
+        return IsOfInterest(each, asked) && store.IsKnown(each);
+      });
+  return due == changes.end() ? nullptr : &*due;
 }
 
 }  // namespace
 
 Watchers::Watchers(const Plan& plan, Random random, Scheduler& scheduler, Network& network,
-                   Nodes& nodes, Trace& trace, ProbeCounts& probes)
+                   Nodes& nodes, Trace& trace, ProbeCounts& probes, story::Teller& story)
     : plan_(plan),
       random_(random),
       scheduler_(scheduler),
       network_(network),
       nodes_(nodes),
       trace_(trace),
-      probes_(probes) {}
+      probes_(probes),
+      story_(story) {}
 
 void Watchers::Begin(const PlannedOperation& operation) {
   const std::size_t number = watchers_.size();
@@ -93,6 +102,9 @@ void Watchers::Connect(Watcher& watcher) {
   watcher.is_broken = false;
   watcher.creating.clear();
   watcher.untaken = 0;
+  if (story_.on()) {
+    story_.Tell(story::WatchOpened(watcher.client, watcher.node, watcher.stream));
+  }
   for (std::size_t i = 0; i < watcher.watches.size(); ++i) {
     if (watcher.watches[i].next != Revision()) {
       probes_.Count(Probe::kWatchResumed);
@@ -207,6 +219,9 @@ void Watchers::ArriveAtClient(const InTransit& arrived) {
     return;
   }
   const auto& answer = std::get<WatchAnswer>(arrived.what);
+  if (story_.on()) {
+    story_.Tell(story::WatchReceived(watcher.client, watcher.node, answer));
+  }
   if (std::holds_alternative<WatchEvents>(answer.said) &&
       watcher.untaken >= nodes_[watcher.node.value - 1]->config().watch_limits.unread_bytes_max) {
     throw Violation("resource bounds", "node " + std::to_string(watcher.node.value) +
@@ -270,17 +285,22 @@ void Watchers::Hear(Watcher& watcher, const WatchCreated& said) {
   }
 }
 
-void Watchers::Hear(Watcher&, const WatchRefused&) {
-  throw Violation("valid requests are accepted", "a client was refused a watch");
+void Watchers::Hear(Watcher& watcher, const WatchRefused& said) {
+  throw Violation("valid requests are accepted",
+                  absl::StrCat("node ", watcher.node.value, " refused a valid watch of client ",
+                               watcher.client, ": ", Describe(said.reason)));
 }
 
 void Watchers::Hear(Watcher& watcher, const WatchEvents& said) {
   if (Watch* const watch = Find(watcher, said.id)) {
-    const Revision first = said.events.front()->key_value.mod_revision;
-    if (first < watch->next) {
+    if (const WatchEvent& first = *said.events.front();
+        first.key_value.mod_revision < watch->next) {
+      WatchMismatch mismatch = Mismatch(std::nullopt, KeyChangeOf(first), watch->next);
+      mismatch.evidence.push_back(WatchEvidence(watcher.node, watcher.stream, said.id));
       throw Violation("watches tell of changes once, in order",
-                      "a client was told of revision " + std::to_string(first.value) +
-                          " after all before revision " + std::to_string(watch->next.value));
+                      absl::StrCat("at client ", watcher.client, ", ",
+                                   WatchName(watcher.stream, said.id), " ", mismatch.text),
+                      mismatch.evidence);
     }
     watch->next = said.revision.Next();
     probes_.Count(Probe::kWatchTold);
@@ -319,12 +339,15 @@ std::string Watchers::DescribeWaiting(const PlainStore& store) const {
   if (!store.keeps_history()) {
     return "";  // nobody who watches is told anything yet
   }
-  for (std::size_t i = 0; i < watchers_.size(); ++i) {
-    for (const Watch& watch : watchers_[i].watches) {
-      if (watch.next == Revision() || HasMissed(watch.asked, watch.next, store)) {
-        return "watcher " + std::to_string(i) + " at node " +
-               std::to_string(watchers_[i].node.value) + " waits for revision " +
-               std::to_string(watch.next.value) + "\n";
+  for (const Watcher& watcher : watchers_) {
+    for (const Watch& watch : watcher.watches) {
+      const bool is_created = watch.next != Revision();
+      const PlainStore::Change* const due =
+          is_created ? FirstDue(watch.asked, watch.next, store) : nullptr;
+      if (!is_created || due != nullptr) {
+        return absl::StrCat("a watch of client ", watcher.client, " on node ", watcher.node.value,
+                            " waits for ",
+                            is_created ? Describe(KeyChangeOf(*due)) : "its creation", "\n");
       }
     }
   }

@@ -24,6 +24,7 @@
 #include "sim/machine/node.h"
 #include "sim/oracles/plain_store.h"
 #include "sim/plan/plan.h"
+#include "sim/story/teller.h"
 #include "sim/trace/trace.h"
 
 namespace lockstep::sim {
@@ -32,7 +33,7 @@ class Watchers {
  public:
   // REQUIRES: everything named outlives this.
   Watchers(const Plan& plan, Random random, Scheduler& scheduler, Network& network, Nodes& nodes,
-           Trace& trace, ProbeCounts& probes);
+           Trace& trace, ProbeCounts& probes, story::Teller& story);
 
   // The time of this operation of the plan has come: somebody begins to watch.
   void Begin(const PlannedOperation& operation);
@@ -106,6 +107,7 @@ class Watchers {
   Nodes& nodes_;
   Trace& trace_;
   ProbeCounts& probes_;
+  story::Teller& story_;
 
   std::vector<Watcher> watchers_;
   std::map<WatchStreamId, std::size_t> by_stream_;

@@ -2,8 +2,11 @@
 
 #include <algorithm>
 #include <string>
+#include <variant>
 
+#include "core/kv/codec.h"
 #include "sim/base/violation.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
@@ -18,6 +21,17 @@ Duration Error(Duration span, std::int64_t drift_ppm) {
 std::string Milliseconds(Duration span) { return std::to_string(span.ns / kMillion) + " ms"; }
 
 }  // namespace
+
+LeaseId LeaseOf(const Reference::Expiry& expiry, const Reference& reference,
+                const CanonicalLog& log) {
+  const Index index = expiry.lease.entry;
+  if (const auto* granted = std::get_if<kv::LeaseGranted>(&*reference.ResultAt(index))) {
+    return granted->lease;
+  }
+  kv::Credentials sender;
+  return std::get<kv::RenewLease>(*kv::DecodeCommand(log.At(index).entry.payload.view(), &sender))
+      .lease;
+}
 
 std::optional<SimTime> LeaseEnds::WrittenAt(Index index, const CanonicalLog& log) const {
   const auto found = written_.find({index, log.TermAt(index)});
@@ -50,13 +64,16 @@ std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const Can
     }
     const std::vector<Evidence> evidence = {
         {.kind = Evidence::Kind::kAppended, .index = expiry.by},
-        {.kind = Evidence::Kind::kAppended, .index = expiry.lease.entry}};
+        {.kind = Evidence::Kind::kAppended, .index = expiry.lease.entry},
+        {.kind = Evidence::Kind::kExecuted, .index = expiry.by},
+        {.kind = Evidence::Kind::kExecuted, .index = expiry.lease.entry}};
     const Duration lived = *ended - *renewed;
     if (lived + Error(lived, drift_ppm) < promised) {
-      throw Violation("leases live as long as promised",
-                      "a lease that was to live for " + Milliseconds(promised) +
-                          " has ended after " + Milliseconds(lived),
-                      evidence);
+      throw Violation(
+          "leases live as long as promised",
+          LeaseName(LeaseOf(expiry, reference, log)) + " expired " + Milliseconds(lived) +
+              " after its grant or last renewal, but its TTL is " + Milliseconds(promised),
+          evidence);
     }
     if (clocks.TimeGoesOn()) {
       delays.push_back(std::max(lived, promised) - promised);
@@ -65,8 +82,9 @@ std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const Can
     const Duration overdue = TimeLed(expiry.lease.entry, expiry.by.Previous(), log);
     if (clocks.TimeGoesOn() && overdue - Error(overdue, drift_ppm) > promised) {
       throw Violation("leases end when they are due",
-                      "a lease that was to live for " + Milliseconds(promised) +
-                          " was there after " + Milliseconds(overdue) + " with a leader",
+                      LeaseName(LeaseOf(expiry, reference, log)) + " has a TTL of " +
+                          Milliseconds(promised) + ", but outlived its grant or last renewal by " +
+                          Milliseconds(overdue) + " in which there was a leader",
                       evidence);
     }
   }

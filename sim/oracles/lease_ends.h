@@ -23,6 +23,10 @@
 
 namespace lockstep::sim {
 
+// Which lease has expired. REQUIRES: `reference` has executed `log`.
+LeaseId LeaseOf(const Reference::Expiry& expiry, const Reference& reference,
+                const CanonicalLog& log);
+
 class LeaseEnds {
  public:
   // A node has written this entry. The first to do so is the leader that has made it.

@@ -14,10 +14,10 @@ bool CheckLeaseRead(NodeId node, const AskedRead& asked, Revision revision,
   if (clocks.LeasesHold()) {
     throw Violation(
         "leases are exclusive",
-        "node " + std::to_string(node.value) + " has answered a read by its lease with revision " +
-            std::to_string(revision.value) + ", and revision " +
-            std::to_string(asked.committed.value) + " was committed before it was asked",
-        {{.kind = Evidence::Kind::kAnswered, .node = node}});
+        "node " + std::to_string(node.value) + " served a read from its leader lease at revision " +
+            std::to_string(revision.value) + ", but revision " +
+            std::to_string(asked.committed.value) + " was committed before the request arrived",
+        {{.kind = Evidence::Kind::kAnswered, .node = node}, RevisionEvidence(asked.committed)});
   }
   return true;
 }
@@ -26,9 +26,12 @@ void CheckLeaseHeld(NodeId leader, Term term, Term later, const ClockBounds& clo
   if (clocks.LeasesHold()) {
     throw Violation("leases are exclusive",
                     "node " + std::to_string(leader.value) +
-                        " holds a lease as the leader of term " + std::to_string(term.value) +
-                        ", and another was elected in term " + std::to_string(later.value),
-                    {{.kind = Evidence::Kind::kLed, .node = leader, .term = term}});
+                        " still holds the leader lease of term " + std::to_string(term.value) +
+                        ", but another node was elected leader of term " +
+                        std::to_string(later.value) + ": the lease should have expired first",
+                    {{.kind = Evidence::Kind::kLed, .term = later},
+                     {.kind = Evidence::Kind::kLed, .node = leader, .term = term},
+                     {.kind = Evidence::Kind::kSent, .node = leader}});
   }
 }
 

@@ -46,4 +46,5 @@ sim_src += files(
   'traffic.cc',
   'transfer_rule.cc',
   'watch_answers.cc',
+  'watch_events.cc',
 )

@@ -4,10 +4,14 @@
 #include <cstddef>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
+#include "sim/oracles/watch_events.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
@@ -30,6 +34,19 @@ bool MayBeDenied(const CreateWatch& asked) {
   const kv::Credentials& sender = asked.credentials;
   return sender != kv::Credentials::Member() &&
          sender != kv::Credentials{kv::Credentials::Proof::kCertificate, kv::kRoot};
+}
+
+std::string PreviousText(const std::optional<kv::KeyValue>& previous) {
+  return previous.has_value() ? "the previous value of " + At(previous->mod_revision)
+                              : "no previous value";
+}
+
+Violation WrongWatch(const char* property, NodeId node, WatchStreamId stream, WatchId watch,
+                     const std::string& text, std::vector<Evidence> evidence = {}) {
+  evidence.push_back(WatchEvidence(node, stream, watch));
+  return Violation(property,
+                   absl::StrCat("on node ", node.value, ", ", WatchName(stream, watch), " ", text),
+                   std::move(evidence));
 }
 
 // What is to be said of a change, with what was there before if that is known.
@@ -57,28 +74,37 @@ bool IsOfInterest(const PlainStore::Change& change, const CreateWatch& asked) {
 
 struct WatchAnswers::Answer {
   NodeId node;
+  WatchStreamId stream;
   Revision compacted;
   const PlainStore& store;
 
-  Violation Wrong(const char* property, const std::string& text) const {
-    return Violation(property, "node " + std::to_string(node.value) + " " + text,
-                     {{.kind = Evidence::Kind::kApplied, .node = node}});
+  Violation Wrong(const char* property, WatchId watch, const std::string& text,
+                  std::vector<Evidence> evidence = {}) const {
+    return WrongWatch(property, node, stream, watch, text, std::move(evidence));
   }
-  // That is not committed cannot be told.
+  Violation Wrong(const char* property, WatchId watch, const WatchMismatch& mismatch) const {
+    return Wrong(property, watch, mismatch.text, mismatch.evidence);
+  }
+  // Of a response that belongs to no watch.
+  Violation Wrong(const char* property, const std::string& text) const {
+    return Violation(property,
+                     absl::StrCat("on node ", node.value, ", ", StreamName(stream), " ", text));
+  }
   void CheckRevision(Revision revision) const {
     if (revision > store.revision()) {
-      throw Wrong("watches show what is committed", "has told a watch of " + At(revision) +
-                                                        ", and only " + At(store.revision()) +
-                                                        " is committed");
+      throw Wrong("watches show what is committed", "got a watch response of " + At(revision) +
+                                                        ", but the last committed one is " +
+                                                        At(store.revision()));
     }
   }
-  // Nothing happened up to `revision` that the watch was not told.
-  void CheckToldAll(const Watch& watch, Revision revision) const {
-    const auto untold = ChangesFor(watch.asked, watch.told, revision, store);
-    if (!untold.empty()) {
-      throw Wrong("watches leave nothing out", "has told a watch that it knows all up to " +
-                                                   At(revision) + ", and it does not know of " +
-                                                   At(untold.front()->id.revision));
+  // The watch has got all events up to the revision of a progress notification.
+  void CheckProgress(WatchId id, const Watch& watch, Revision revision) const {
+    const auto due = ChangesFor(watch.asked, watch.told, revision, store);
+    if (!due.empty()) {
+      throw Wrong("watches leave nothing out", id,
+                  "missed " + Describe(KeyChangeOf(*due.front())) +
+                      ": it got a progress notification of " + At(revision) + " without that event",
+                  {RevisionEvidence(due.front()->id.revision)});
     }
   }
 };
@@ -99,7 +125,7 @@ void WatchAnswers::Answered(NodeId node, const WatchAnswer& answer, Revision com
     return;  // it has ended since
   }
   stream->second.sent_bytes += answer.bytes;
-  const Answer context{node, compacted, store};
+  const Answer context{node, answer.stream, compacted, store};
   std::visit(
       [&](const auto& said) {
         context.CheckRevision(said.revision);
@@ -124,11 +150,9 @@ void WatchAnswers::CheckResumable(NodeId node, Revision compacted, const PlainSt
       if (watch.asked.tells_progress && !watch.is_forgotten && !may_be_new &&
           watch.heard.Next() < compacted &&
           ChangesFor(watch.asked, watch.told, store.revision(), store).empty()) {
-        throw Violation("quiet watches can resume",
-                        "node " + std::to_string(node.value) + " has compacted its history to " +
-                            At(compacted) + ", and has told a watch nothing after " +
-                            At(watch.heard),
-                        {{.kind = Evidence::Kind::kApplied, .node = node}});
+        throw WrongWatch("quiet watches can resume", node, number, id,
+                         "got no progress notification after " + At(watch.heard) +
+                             ", so it cannot resume: the history is compacted at " + At(compacted));
       }
     }
   }
@@ -137,8 +161,8 @@ void WatchAnswers::CheckResumable(NodeId node, Revision compacted, const PlainSt
 void WatchAnswers::Check(Stream& stream, const WatchCreated& said, const Answer& answer) {
   if (stream.creating.empty() || stream.watches.contains(said.id) ||
       (stream.creating.front().id != 0 && stream.creating.front().id != said.id)) {
-    throw answer.Wrong("answers fit their requests",
-                       "has made watch " + std::to_string(said.id) + ", which nobody asked for");
+    throw answer.Wrong("answers fit their requests", said.id,
+                       "was created without a request for it");
   }
   const CreateWatch asked = stream.creating.front();
   stream.creating.pop_front();
@@ -158,9 +182,8 @@ void WatchAnswers::Check(Stream& stream, const WatchRefused& said, const Answer&
   };
   const bool is_right = !stream.creating.empty() && has_reason(stream.creating.front());
   if (!is_right) {
-    throw answer.Wrong(
-        "valid requests are accepted",
-        "has refused a watch for reason " + std::to_string(static_cast<int>(said.reason)));
+    throw answer.Wrong("valid requests are accepted",
+                       absl::StrCat("had a valid watch refused: ", Describe(said.reason)));
   }
   stream.creating.pop_front();
 }
@@ -168,38 +191,37 @@ void WatchAnswers::Check(Stream& stream, const WatchRefused& said, const Answer&
 void WatchAnswers::Check(Stream& stream, const WatchEvents& said, const Answer& answer) {
   const auto found = stream.watches.find(said.id);
   if (found == stream.watches.end() || found->second.is_forgotten || said.events.empty()) {
-    throw answer.Wrong("answers fit their requests", "tells of changes to watch " +
-                                                         std::to_string(said.id) +
-                                                         ", which is not there, or of none");
+    throw answer.Wrong("answers fit their requests", said.id,
+                       said.events.empty() ? "got a response without events"
+                                           : "got events, but it is canceled or was never created");
   }
   Watch& watch = found->second;
   const auto changes = ChangesFor(watch.asked, watch.told, said.revision, answer.store);
   for (std::size_t i = 0; i < std::max(changes.size(), said.events.size()); ++i) {
-    const std::string which = "change " + std::to_string(i + 1) + " after " + At(watch.told) +
-                              " up to " + At(said.revision);
     if (i >= said.events.size()) {
-      throw answer.Wrong(
-          "watches leave nothing out",
-          "does not tell a watch of " + which + ", which was at " + At(changes[i]->id.revision));
+      throw answer.Wrong("watches leave nothing out", said.id,
+                         Mismatch(KeyChangeOf(*changes[i]), std::nullopt, watch.told.Next()));
     }
     const WatchEvent& told = *said.events[i];
     if (i >= changes.size()) {
-      throw answer.Wrong("watches tell of changes once, in order",
-                         "tells a watch of " + which + ", and there was none, at " +
-                             At(told.key_value.mod_revision));
+      throw answer.Wrong("watches tell of changes once, in order", said.id,
+                         Mismatch(std::nullopt, KeyChangeOf(told), watch.told.Next()));
     }
     const WatchEvent expected = EventOf(*changes[i], watch.asked.with_previous, answer.store);
     if (told.is_delete != expected.is_delete || told.key_value != expected.key_value) {
-      throw answer.Wrong("watches tell of changes once, in order",
-                         "tells a watch of " + which + " as one of " + told.key_value.key + " at " +
-                             At(told.key_value.mod_revision) + ", and it was one of " +
-                             expected.key_value.key + " at " + At(expected.key_value.mod_revision));
+      throw answer.Wrong("watches tell of changes once, in order", said.id,
+                         Mismatch(KeyChangeOf(expected), KeyChangeOf(told), watch.told.Next()));
     }
     const bool may_be_unknown = changes[i]->id.revision <= answer.compacted;
     if (told.previous != expected.previous && (told.previous.has_value() || !may_be_unknown)) {
-      throw answer.Wrong("watches tell what was there before",
-                         "tells a watch what " + told.key_value.key + " was before " +
-                             At(told.key_value.mod_revision) + ", and it was not that");
+      throw answer.Wrong("watches tell what was there before", said.id,
+                         "got " + Describe(KeyChangeOf(told)) + " with " +
+                             PreviousText(told.previous) + ", but was due " +
+                             PreviousText(expected.previous) +
+                             (PreviousText(told.previous) == PreviousText(expected.previous)
+                                  ? " as it was committed"
+                                  : ""),
+                         {RevisionEvidence(told.key_value.mod_revision)});
     }
   }
   watch.told = std::max(watch.told, said.revision);
@@ -216,9 +238,8 @@ void WatchAnswers::Check(Stream& stream, const WatchCanceled& said, const Answer
   if (said.compacted == Revision()) {
     const auto canceling = stream.canceling.find(said.id);
     if (found == stream.watches.end() || canceling == stream.canceling.end()) {
-      throw answer.Wrong(
-          "answers fit their requests",
-          "has ended watch " + std::to_string(said.id) + ", and nobody asked for that");
+      throw answer.Wrong("answers fit their requests", said.id,
+                         "was canceled without a request for it");
     }
     stream.canceling.erase(canceling);
     stream.watches.erase(found);
@@ -226,32 +247,36 @@ void WatchAnswers::Check(Stream& stream, const WatchCanceled& said, const Answer
   }
   if (found == stream.watches.end() || found->second.told.Next() >= said.compacted ||
       said.compacted > answer.store.compacted()) {
-    throw answer.Wrong("refusals are right",
-                       "has ended watch " + std::to_string(said.id) +
-                           " because the history before " + At(said.compacted) +
-                           " is compacted, and it does not need that, or it is not");
+    throw answer.Wrong(
+        "refusals are right", said.id,
+        "was canceled as compacted at " + At(said.compacted) + ", but " +
+            (found == stream.watches.end() ? "it does not exist"
+             : said.compacted > answer.store.compacted()
+                 ? "the history is only compacted at " + At(answer.store.compacted())
+                 : "it only needs events from " + At(found->second.told.Next()) + " on"));
   }
   if (found->second.keeps_up && stream.sent_bytes < WatchLimits().unread_bytes_max) {
-    throw answer.Wrong("watches that keep up survive compaction",
-                       "has canceled watch " + std::to_string(said.id) +
-                           " as compacted, although its client was never behind");
+    throw answer.Wrong("watches that keep up survive compaction", said.id,
+                       "was canceled as compacted at " + At(said.compacted) +
+                           ", although its client never fell behind");
   }
   found->second.is_forgotten = true;
 }
 
 void WatchAnswers::Check(Stream& stream, const WatchProgress& said, const Answer& answer) {
   if (said.id.has_value() && !stream.watches.contains(*said.id)) {
-    throw answer.Wrong("answers fit their requests", "tells of the progress of no watch");
+    throw answer.Wrong("answers fit their requests", *said.id,
+                       "got a progress notification, but it does not exist");
   }
   for (auto& [id, watch] : stream.watches) {
     if (said.id.has_value() && id != *said.id) {
       continue;
     }
     if (watch.is_forgotten) {
-      throw answer.Wrong("watches leave nothing out",
-                         "tells of the progress of a watch that it has ended");
+      throw answer.Wrong("watches leave nothing out", id,
+                         "got a progress notification after it was canceled as compacted");
     }
-    answer.CheckToldAll(watch, said.revision);
+    answer.CheckProgress(id, watch, said.revision);
     watch.told = std::max(watch.told, said.revision);
     watch.heard = watch.told;
   }

@@ -8,20 +8,22 @@
 #include <utility>
 
 #include "sim/page/page_template.h"
-#include "sim/planner/draw.h"
 #include "sim/planner/text.h"
 #include "sim/story/proof.h"
 
 // LAYOUT of the data (version 1), made for 100,000 events and more: one array for each field, and
 // texts as templates with their numbers apart, since few texts differ in anything else.
-//   seed, nodes, clients, drawn (the plan is what its seed draws), plan (its text)
+//   program, release, seed, command   the Provenance; "" where it has none
+//   nodes, clients, plan (its text), election_timeout_us
+//   planned           {operations, faults}: how many the plan has
+//   totals            {events, ok, fail, unknown} of the verdict; null without them
 //   settings          [[name, value, default], ...] those that are not the default
 //   kinds             names of event kinds, by number
 //   strings           of `what`, by number
 //   templates         of texts; each "\u0001" stands for the next number of the text
 //   t                 microseconds since the event before
 //   kind, what, node, peer, client (plus 1; 0: none), number, operation (plus 1), term, index,
-//   base_term, group  the fields of Event; number as the difference to the one before in its kind
+//   base_term, group, call  the fields of Event; number as the difference to the one before in its kind
 //   text              [template, ...] of each event;  text_numbers: all their numbers in a row
 //   states            for each event that has a state, its eight numbers less those of the state
 //                     before it of the same node
@@ -109,6 +111,7 @@ class Packer {
     index_.Add(event.index.value);
     base_term_.Add(event.base_term.value);
     group_.Add(event.group);
+    call_.Add(event.call);
     AddText(event.text, text_, text_numbers_);
     if (event.state.has_value()) {
       AddState(event.node, *event.state);
@@ -136,6 +139,7 @@ class Packer {
     add("index", index_);
     add("base_term", base_term_);
     add("group", group_);
+    add("call", call_);
     add("text", text_);
     add("text_numbers", text_numbers_);
     add("states", states_);
@@ -219,8 +223,8 @@ class Packer {
   Strings strings_;
   Strings templates_;
   Column t_, kind_, what_, node_, peer_, client_, number_, operation_, term_, index_, base_term_,
-      group_, text_, text_numbers_, states_, entry_index_, entry_term_, entry_text_, entry_numbers_,
-      logs_;
+      group_, call_, text_, text_numbers_, states_, entry_index_, entry_term_, entry_text_,
+      entry_numbers_, logs_;
   std::int64_t last_us_ = 0;
   std::map<Kind, std::int64_t> last_number_;
   std::map<NodeId, std::vector<std::uint64_t>> last_state_;
@@ -238,6 +242,18 @@ std::string SettingsJson(const Settings& settings) {
     }
   }
   return "[" + json + "]";
+}
+
+std::string TotalsJson(const std::vector<Event>& events) {
+  if (events.empty() || !events.back().totals.has_value()) {
+    return "null";
+  }
+  const Totals& totals = *events.back().totals;
+  return nlohmann::json{{"events", totals.events},
+                        {"ok", totals.operations.ok},
+                        {"fail", totals.operations.failed},
+                        {"unknown", totals.operations.unknown}}
+      .dump();
 }
 
 std::string KindsJson() {
@@ -274,8 +290,10 @@ std::string PageData(const Plan& plan, const std::vector<Event>& events,
          ",\"command\":" + Quoted(provenance.command) +
          ",\"nodes\":" + std::to_string(plan.settings.nodes) +
          ",\"clients\":" + std::to_string(plan.settings.clients) +
-         ",\"drawn\":" + (plan == DrawPlan(plan.seed) ? "true" : "false") +
-         ",\n\"plan\":" + Quoted(WritePlan(plan)) +
+         ",\"election_timeout_us\":" + std::to_string(plan.settings.election_timeout_us) +
+         ",\"planned\":{\"operations\":" + std::to_string(plan.operations.size()) +
+         ",\"faults\":" + std::to_string(plan.faults.size()) +
+         "},\"totals\":" + TotalsJson(events) + ",\n\"plan\":" + Quoted(WritePlan(plan)) +
          ",\n\"settings\":" + SettingsJson(plan.settings) + ",\n\"kinds\":" + KindsJson() + ",\n" +
          packer.ToJson() + ",\n\"proof\":" + proof.ToJson() +
          ",\"about\":" + std::to_string(about.value) + "}";

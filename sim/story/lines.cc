@@ -29,6 +29,9 @@ Json EvidenceJson(const Evidence& evidence) {
   add("index", evidence.index.value);
   if (evidence.kind == Evidence::Kind::kOperation) {
     json["operation"] = evidence.operation;
+  } else if (evidence.kind == Evidence::Kind::kWatch) {
+    json["stream"] = evidence.operation;
+    json["watch"] = evidence.watch;
   } else {
     add(Name(evidence.kind), evidence.operation);
   }
@@ -67,6 +70,8 @@ const char* Name(Evidence::Kind kind) {
       return "revision";
     case Evidence::Kind::kExecuted:
       return "executed";
+    case Evidence::Kind::kWatch:
+      return "watch";
   }
   return "?";
 }
@@ -86,11 +91,16 @@ std::string JsonLine(const Event& event) {
   if (event.client.has_value()) {
     json["client"] = *event.client;
   }
-  if (const char* name = NumberName(event.kind); name != nullptr) {
+  if (const char* name = NumberName(event.kind);
+      name != nullptr && (event.kind != Kind::kExecute || event.number != 0)) {
     json[event.kind == Kind::kLost && event.client.has_value() ? "request" : name] = event.number;
   }
   if (event.operation.has_value()) {
     json["operation"] = *event.operation;
+  }
+  add("call", event.call);
+  if (event.watch.has_value()) {
+    json["watch"] = *event.watch;
   }
   add("term", event.term.value);
   add("index", event.index.value);
@@ -107,6 +117,12 @@ std::string JsonLine(const Event& event) {
   }
   for (const Evidence& evidence : event.evidence) {
     json["evidence"].push_back(EvidenceJson(evidence));
+  }
+  if (event.totals.has_value()) {
+    json["totals"] = {{"events", event.totals->events},
+                      {"ok", event.totals->operations.ok},
+                      {"fail", event.totals->operations.failed},
+                      {"unknown", event.totals->operations.unknown}};
   }
   json["text"] = event.text;
   // Bytes that are no text become U+FFFD instead of an exception.

@@ -1,5 +1,8 @@
 sim_src += files(
+  'data_trace.cc',
   'lines.cc',
   'proof.cc',
   'teller.cc',
+  'traced_transport.cc',
+  'watch_trace.cc',
 )

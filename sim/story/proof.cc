@@ -1,8 +1,13 @@
 #include "sim/story/proof.h"
 
 #include <algorithm>
+#include <charconv>
+#include <deque>
 #include <functional>
 #include <initializer_list>
+#include <optional>
+#include <string>
+#include <string_view>
 
 #include "sim/trace/describe.h"
 
@@ -30,6 +35,8 @@ Positions Last(const std::vector<Event>& events, const Matches& matches) {
   }
   return {};
 }
+
+void Append(Positions& to, const Positions& more) { to.insert(to.end(), more.begin(), more.end()); }
 
 bool HoldsEntry(const Event& event, const Evidence& evidence) {
   return std::any_of(event.entries.begin(), event.entries.end(), [&](const LogEntry& entry) {
@@ -77,6 +84,63 @@ Positions LastStored(const std::vector<Event>& events, NodeId node) {
   return found;
 }
 
+// The last response of a node. If it went to a client, also the sending and the arrival of its request.
+Positions LastResponse(const std::vector<Event>& events, NodeId node) {
+  Positions found = Last(events, [&](const Event& event) {
+    return event.node == node && (event.kind == Kind::kAnswer || event.kind == Kind::kServe);
+  });
+  if (!found.empty() && events[found.front()].kind == Kind::kAnswer) {
+    const std::uint64_t request = events[found.front()].number;
+    Append(found, All(events, [&](const Event& event) {
+             return (event.kind == Kind::kRequest || event.kind == Kind::kArrive) &&
+                    event.number == request;
+           }));
+  }
+  return found;
+}
+
+// The request that created a watch, and its last two responses.
+Positions WatchHistory(const std::vector<Event>& events, const Evidence& evidence) {
+  std::deque<std::size_t> creating;  // responses to these come in their order
+  Positions found;
+  Positions at_node;
+  Positions at_client;
+  for (std::size_t i = 0; i < events.size(); ++i) {
+    const Event& event = events[i];
+    if (event.node != evidence.node) {
+      continue;
+    }
+    if (event.kind == Kind::kStart) {
+      creating.clear();  // a new process numbers the streams of its services from the start
+    }
+    if (event.kind != Kind::kWatch || event.number != evidence.operation) {
+      continue;
+    }
+    const bool is_at_node = !event.client.has_value();
+    if (is_at_node && event.what == "create") {
+      creating.push_back(i);
+    } else if (is_at_node && (event.what == "created" || event.what == "refused") &&
+               !creating.empty()) {
+      if (event.watch == evidence.watch) {
+        found = {creating.front()};
+        at_node.clear();
+        at_client.clear();
+      }
+      creating.pop_front();
+    }
+    if (event.watch.has_value() ? event.watch == evidence.watch : event.what == "progress") {
+      (is_at_node ? at_node : at_client).push_back(i);
+    }
+  }
+  // Where the violation was noticed.
+  const Positions& responses =
+      at_client.empty() || (!at_node.empty() && at_node.back() > at_client.back()) ? at_node
+                                                                                   : at_client;
+  found.insert(found.end(), responses.size() > 2 ? responses.end() - 2 : responses.begin(),
+               responses.end());
+  return found;
+}
+
 Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
   const auto is = [&](Kind kind) {
     return [&evidence, kind](const Event& event) {
@@ -86,7 +150,9 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
   switch (evidence.kind) {
     case Evidence::Kind::kLed:
       return All(events, [&](const Event& event) {
-        return is(Kind::kNotice)(event) && event.term == evidence.term &&
+        return event.kind == Kind::kNotice &&
+               (evidence.node == NodeId() || event.node == evidence.node) &&
+               event.term == evidence.term &&
                event.what == sim::Name(raft::Event::Kind::kBecameLeader);
       });
     case Evidence::Kind::kVoted:
@@ -116,7 +182,7 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
     case Evidence::Kind::kSent:
       return Last(events, is(Kind::kSend));
     case Evidence::Kind::kAnswered:
-      return Last(events, is(Kind::kAnswer));
+      return LastResponse(events, evidence.node);
     case Evidence::Kind::kOperation:
       return Last(events, [&](const Event& event) {
         return (event.kind == Kind::kInvoke || event.kind == Kind::kReturn) &&
@@ -136,11 +202,50 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
                event.number == evidence.operation;
       });
     case Evidence::Kind::kExecuted:
-      return Last(events, [&](const Event& event) {
+      return All(events, [&](const Event& event) {
         return event.kind == Kind::kExecute && event.index == evidence.index;
       });
+    case Evidence::Kind::kWatch:
+      return WatchHistory(events, evidence);
   }
   return {};
+}
+
+// The first two numbers that follow `noun` in the first line of a verdict.
+std::vector<std::uint64_t> NamedIn(std::string_view text, std::string_view noun) {
+  text = text.substr(0, text.find('\n'));
+  std::vector<std::uint64_t> numbers;
+  for (std::size_t at = text.find(noun); at != std::string_view::npos && numbers.size() < 2;
+       at = text.find(noun, at + 1)) {
+    std::uint64_t number = 0;
+    if (std::from_chars(text.data() + at + noun.size(), text.data() + text.size(), number).ec ==
+        std::errc()) {
+      numbers.push_back(number);
+    }
+  }
+  return numbers;
+}
+
+// For a verdict without evidence: the last event before it, and the last ones of whom it names.
+Positions LastEventsOfNamed(const std::vector<Event>& events) {
+  Positions found;
+  const auto add_last = [&](const std::string& who, std::optional<Kind> kind) {
+    Append(found, Last(events, [&](const Event& event) {
+             return (!kind.has_value() || event.kind == *kind) && Who(event) == who;
+           }));
+  };
+  for (const std::uint64_t node : NamedIn(events.back().text, "node ")) {
+    add_last(NodeName({node}), std::nullopt);
+    add_last(NodeName({node}), Kind::kState);
+    add_last(NodeName({node}), Kind::kReceive);
+  }
+  for (const std::uint64_t client : NamedIn(events.back().text, "client ")) {
+    add_last("c" + std::to_string(client), std::nullopt);
+  }
+  if (events.size() > 1) {
+    found.push_back(events.size() - 2);
+  }
+  return found;
 }
 
 }  // namespace
@@ -151,14 +256,16 @@ std::vector<std::size_t> ProofOf(const std::vector<Event>& events) {
     return proof;
   }
   for (const Evidence& evidence : events.back().evidence) {
-    const Positions found = EventsOf(events, evidence);
-    proof.insert(proof.end(), found.begin(), found.end());
+    Append(proof, EventsOf(events, evidence));
+  }
+  if (proof.empty()) {
+    proof = LastEventsOfNamed(events);
+  }
+  for (const std::uint64_t revision : NamedIn(events.back().text, "revision ")) {
+    Append(proof, EventsOf(events, RevisionEvidence({revision})));
   }
   std::sort(proof.begin(), proof.end());
   proof.erase(std::unique(proof.begin(), proof.end()), proof.end());
-  if (proof.empty() && events.size() > 1) {
-    proof.push_back(events.size() - 2);
-  }
   return proof;
 }
 

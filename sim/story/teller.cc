@@ -6,6 +6,9 @@
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
 #include "sim/machine/node.h"
+#include "sim/oracles/judge.h"
+#include "sim/story/data_trace.h"
+#include "sim/story/watch_trace.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim::story {
@@ -75,8 +78,28 @@ std::string StrayNote(const raft::Message& message, ClusterId cluster, NodeId ta
 }  // namespace
 
 void Teller::Tell(Event event) {
+  if (!on()) {
+    return;
+  }
+  RecordExecutions();
   event.at = scheduler_.now();
   trace_.Tell(event);
+}
+
+// The judge executes entries while it checks a node's effects, after this has seen them. So they are
+// recorded before the next event, or when the node has rested.
+void Teller::RecordExecutions() {
+  if (judge_ == nullptr) {
+    return;
+  }
+  const Reference& reference = judge_->exactly_once().reference();
+  while (executed_ < reference.last_index()) {
+    executed_ = executed_.Next();
+    for (Event& event : ExecutionOf(executed_, judge_->canonical(), reference)) {
+      event.at = scheduler_.now();
+      trace_.Tell(event);
+    }
+  }
 }
 
 // ---- Nodes
@@ -88,6 +111,7 @@ void Teller::Loaded(const SimNode& machine, const StoredState& stored) {
   const NodeId node = machine.id();
   At(node).runs = true;
   At(node).told.reset();
+  At(node).serving.clear();
   const raft::DurableState& log = stored.log;
   Tell({.kind = Kind::kStart,
         .node = node,
@@ -97,8 +121,8 @@ void Teller::Loaded(const SimNode& machine, const StoredState& stored) {
         .base_term = log.base.term,
         .entries = InWords(log.entries),
         .text = "starts at index " + Number(stored.image.summary.applied_index.value) + " with " +
-                Number(log.entries.size()) + " entries, term " +
-                Number(log.hard_state.current_term.value)});
+                Number(log.entries.size()) + (log.entries.size() == 1 ? " entry" : " entries") +
+                ", term " + Number(log.hard_state.current_term.value)});
 }
 
 void Teller::Stops(const SimNode& machine, bool power_cut) {
@@ -161,6 +185,51 @@ void Teller::EffectsTaken(const SimNode& machine, const Effects& effects) {
           .term = event.term,
           .index = event.index,
           .text = Describe(event)});
+  }
+  for (const WatchAnswer& response : effects.watch_answers) {
+    Tell(WatchResponded(node, response));
+  }
+}
+
+void Teller::RequestArrives(const SimNode& node, const Request& request) {
+  if (on() && !clients_.contains(request.id)) {
+    At(node.id()).serving[request.id] = Describe(request);
+  }
+}
+
+// Before the oracles judge the reply, so that the trace of a violation holds it.
+void Teller::Answers(const SimNode& node, const Reply& reply) {
+  if (!on()) {
+    return;
+  }
+  if (const auto client = clients_.find(reply.id); client != clients_.end()) {
+    answered_ = {};
+    Answered(client->second, node.id(), reply);
+    answered_ = reply.id;
+    return;
+  }
+  const auto request = At(node.id()).serving.extract(reply.id);
+  Tell({.kind = Kind::kServe,
+        .node = node.id(),
+        .text = "serves " + (request.empty() ? "a request" : request.mapped()) + ": " +
+                Describe(reply)});
+}
+
+void Teller::WatchArrives(const SimNode& node, WatchStreamId stream, const WatchRequest& request) {
+  if (on()) {
+    Tell(WatchRequested(node.id(), stream, request));
+  }
+}
+
+void Teller::WatchEnds(const SimNode& node, WatchStreamId stream) {
+  if (on()) {
+    Tell(WatchClosed(node.id(), stream));
+  }
+}
+
+void Teller::Rested(const SimNode&) {
+  if (on()) {
+    RecordExecutions();
   }
 }
 
@@ -351,16 +420,18 @@ void Teller::Returned(std::size_t client, std::uint64_t operation,
   }
 }
 
-void Teller::Requested(std::size_t client, NodeId node, RequestId request,
-                       std::optional<std::uint64_t> operation) {
+void Teller::Requested(std::size_t client, NodeId node, const Request& request,
+                       std::optional<std::uint64_t> operation, std::uint64_t call) {
   if (on()) {
+    clients_[request.id] = client;
     Tell({.kind = Kind::kRequest,
           .node = node,
           .client = client,
-          .number = request.value,
+          .number = request.id.value,
           .operation = operation,
-          .text = "-> " + NodeName(node) + " request " + Number(request.value) +
-                  (operation.has_value() ? "" : " for a session")});
+          .call = call,
+          .text = "-> " + NodeName(node) + " request " + Number(request.id.value) + ": " +
+                  Describe(request)});
   }
 }
 
@@ -378,7 +449,7 @@ void Teller::Arrived(std::size_t client, NodeId node, RequestId request) {
 }
 
 void Teller::Answered(std::size_t client, NodeId node, const Reply& reply) {
-  if (on()) {
+  if (on() && std::exchange(answered_, {}) != reply.id) {
     Tell({.kind = Kind::kAnswer,
           .node = node,
           .client = client,
@@ -409,6 +480,28 @@ void Teller::RequestLost(std::size_t client, NodeId node, RequestId request, boo
   }
 }
 
+// ---- Calls
+
+void Teller::Called(const Call& call, const std::string& action, const std::string& text) {
+  Tell({.kind = Kind::kCall,
+        .what = action,
+        .node = call.node,
+        .client = call.client,
+        .number = call.number,
+        .text = "begins " + text});
+}
+
+void Teller::CallEnded(const Call& call, history::Outcome outcome, const std::string& action,
+                       const std::string& result) {
+  Tell({.kind = Kind::kCallEnd,
+        .what = history::Name(outcome),
+        .node = call.node,
+        .client = call.client,
+        .number = call.number,
+        .text = "ends " + action + ": " + history::Name(outcome) +
+                (result.empty() ? "" : ", " + result)});
+}
+
 // ---- Faults
 
 void Teller::Healed() {
@@ -419,16 +512,25 @@ void Teller::Healed() {
 
 // ---- The end
 
+void Teller::RecordVerdict(Event verdict) {
+  if (operations_ != nullptr) {
+    verdict.totals = {.events = scheduler_.popped(), .operations = *operations_};
+  }
+  Tell(std::move(verdict));
+  has_verdict_ = true;
+}
+
 void Teller::Clean() {
   if (on()) {
-    Tell({.kind = Kind::kVerdict, .what = "clean", .text = "nothing that is checked was broken"});
+    RecordVerdict(
+        {.kind = Kind::kVerdict, .what = "clean", .text = "nothing that is checked was broken"});
   }
 }
 
 void Teller::Violated(const std::string& property, const std::string& text,
                       const std::vector<Evidence>& evidence) {
   if (on()) {
-    Tell({.kind = Kind::kVerdict, .what = property, .evidence = evidence, .text = text});
+    RecordVerdict({.kind = Kind::kVerdict, .what = property, .evidence = evidence, .text = text});
   }
 }
 

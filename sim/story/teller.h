@@ -6,9 +6,11 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/replica.h"
@@ -20,15 +22,32 @@
 #include "sim/trace/event.h"
 #include "sim/trace/trace.h"
 
+namespace lockstep::sim {
+class Judge;
+}
+
 namespace lockstep::sim::story {
+
+// What the events of one call have in common.
+struct Call {
+  std::uint64_t number = 0;               // from Teller::NextCall()
+  std::optional<std::uint64_t> client{};  // none: an operator
+  NodeId node{};                          // that is called; 0: any
+};
 
 class Teller : public NodeListener, public NetworkListener {
  public:
   Teller(Trace& trace, const Scheduler& scheduler, ClusterId cluster, std::size_t nodes)
       : trace_(trace), scheduler_(scheduler), cluster_(cluster), nodes_(nodes) {}
 
-  // For events that others put into words.
-  bool on() const { return trace_.on(); }
+  // Where it finds the committed data and the counts of the verdict. REQUIRES: both outlive all events.
+  void Follow(const Judge& judge, const OperationCounts& operations) {
+    judge_ = &judge;
+    operations_ = &operations;
+  }
+
+  // For events that others put into words. Nothing is recorded after the verdict.
+  bool on() const { return trace_.on() && !has_verdict_; }
   void Tell(Event event);
 
   // ---- Nodes
@@ -39,6 +58,12 @@ class Teller : public NodeListener, public NetworkListener {
   void Paused(const SimNode& node) override;
   void Resumed(const SimNode& node) override;
   void EffectsTaken(const SimNode& node, const Effects& effects) override;
+  void RequestArrives(const SimNode& node, const Request& request) override;
+  void Answers(const SimNode& node, const Reply& reply) override;
+  void WatchArrives(const SimNode& node, WatchStreamId stream,
+                    const WatchRequest& request) override;
+  void WatchEnds(const SimNode& node, WatchStreamId stream) override;
+  void Rested(const SimNode& node) override;
   void LogWaits(const SimNode& node, std::span<const raft::Write> writes) override;
   void LogStored(const SimNode& node, WriteId last) override;
   void StateWaits(const SimNode& node, const StateWork& work) override;
@@ -52,13 +77,14 @@ class Teller : public NodeListener, public NetworkListener {
   void Lost(const raft::Message& message, std::uint64_t number, const char* why) override;
   void Delivered(const raft::Message& message, std::uint64_t number, NodeId target) override;
 
-  // ---- Clients. An operation is its position in the history; none while a session is opened.
+  // ---- Clients. An operation is its position in the history; a request may belong to a call instead, or to neither.
 
   void Invoked(std::size_t client, std::uint64_t operation, const history::Operation& record);
   void Returned(std::size_t client, std::uint64_t operation, const history::Operation& record);
-  void Requested(std::size_t client, NodeId node, RequestId request,
-                 std::optional<std::uint64_t> operation);
+  void Requested(std::size_t client, NodeId node, const Request& request,
+                 std::optional<std::uint64_t> operation, std::uint64_t call);
   void Arrived(std::size_t client, NodeId node, RequestId request);
+  // Does nothing if Answers() has just recorded this reply.
   void Answered(std::size_t client, NodeId node, const Reply& reply);
   void Replied(std::size_t client, NodeId node, RequestId request);
   void RequestLost(std::size_t client, NodeId node, RequestId request, bool is_reply);
@@ -67,6 +93,10 @@ class Teller : public NodeListener, public NetworkListener {
 
   // The number of the next call or note, from 1. It does not depend on whether anybody listens.
   std::uint64_t NextCall() { return ++calls_; }
+  // REQUIRES, for these two: on(). `action` names the kind of call; `result` may be empty.
+  void Called(const Call& call, const std::string& action, const std::string& text);
+  void CallEnded(const Call& call, history::Outcome outcome, const std::string& action,
+                 const std::string& result);
 
   // ---- Faults
 
@@ -83,8 +113,12 @@ class Teller : public NodeListener, public NetworkListener {
     bool runs = false;
     bool paused = false;
     std::optional<State> told;
+    std::map<RequestId, std::string> serving;  // requests of its own services, in words
   };
 
+  // Records what the entries that were committed since the last call did to the data.
+  void RecordExecutions();
+  void RecordVerdict(Event verdict);
   void TellWrite(NodeId node, const raft::Write& write);
   void TellState(NodeId node, const State& state);
   void TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb);
@@ -96,6 +130,12 @@ class Teller : public NodeListener, public NetworkListener {
   const ClusterId cluster_;
   std::vector<Node> nodes_;  // by id - 1
   std::uint64_t calls_ = 0;
+  const Judge* judge_ = nullptr;
+  const OperationCounts* operations_ = nullptr;
+  Index executed_;                            // the last entry whose execution is recorded
+  std::map<RequestId, std::size_t> clients_;  // who sent each request
+  RequestId answered_;                        // by the last call of Answers()
+  bool has_verdict_ = false;
 };
 
 }  // namespace lockstep::sim::story

@@ -7,6 +7,7 @@
 
 #include "core/kv/audit.h"
 #include "core/kv/codec.h"
+#include "net/error.h"
 #include "sim/history/history.h"
 
 namespace lockstep::sim {
@@ -102,8 +103,10 @@ std::string Words(const kv::Condition& condition) {
   return "?";
 }
 
-std::string Words(const kv::KeyRange& keys) {
-  return history::Quote(keys.key) + " to " + history::Quote(keys.end);
+std::string Words(const kv::Range& range) {
+  return "range " + Describe(range.keys) +
+         (range.revision == Revision() ? "" : " at revision " + Number(range.revision.value)) +
+         (range.limit == 0 ? "" : ", limit " + Number(range.limit));
 }
 
 std::string Words(const kv::Operation& operation) {
@@ -117,10 +120,10 @@ std::string Words(const kv::Operation& operation) {
     return "get " + get->key;
   }
   if (const auto* range = std::get_if<kv::Range>(&operation)) {
-    return "range " + Words(range->keys);
+    return Words(*range);
   }
   if (const auto* removal = std::get_if<kv::DeleteRange>(&operation)) {
-    return "delete " + Words(removal->keys);
+    return "delete " + Describe(removal->keys);
   }
   return "a transaction";
 }
@@ -160,6 +163,14 @@ const char* NameOf(const raft::ForwardReply&) { return "ForwardReply"; }
 
 std::string NodeName(NodeId node) { return "n" + Number(node.value); }
 
+std::string LeaseName(LeaseId lease) {
+  return "lease " + std::to_string(static_cast<std::int64_t>(lease.value));
+}
+
+std::string Counted(std::uint64_t count, const std::string& noun) {
+  return Number(count) + " " + noun + (count == 1 ? "" : "s");
+}
+
 std::vector<std::uint64_t> MembersOf(std::uint64_t group) {
   std::vector<std::uint64_t> members;
   for (std::uint64_t id = 1; group >> (id - 1) != 0; ++id) {
@@ -197,14 +208,14 @@ std::string Describe(const kv::Command& command) {
            Number(compact->revision.value);
   }
   if (const auto* grant = std::get_if<kv::GrantLease>(&command)) {
-    return "grant lease " + Number(grant->lease.value) + " for " +
+    return "grant " + LeaseName(grant->lease) + " for " +
            FormatTime(SimTime{} + grant->time_to_live) + " s";
   }
   if (const auto* revoke = std::get_if<kv::RevokeLease>(&command)) {
-    return "revoke lease " + Number(revoke->lease.value);
+    return "revoke " + LeaseName(revoke->lease);
   }
   if (const auto* renew = std::get_if<kv::RenewLease>(&command)) {
-    return "renew lease " + Number(renew->lease.value);
+    return "renew " + LeaseName(renew->lease);
   }
   if (const auto* close = std::get_if<kv::CloseSession>(&command)) {
     return "close session " + Number(close->session.value);
@@ -242,6 +253,65 @@ std::string Describe(const kv::Command& command) {
   return transact->session == SessionId() ? text
                                           : text + " (session " + Number(transact->session.value) +
                                                 ", sequence " + Number(transact->sequence) + ")";
+}
+
+std::string Describe(const kv::KeyRange& keys) {
+  return history::Quote(keys.key) + (keys.end.empty()         ? ""
+                                     : keys.end == kv::kNoEnd ? " to the end"
+                                                              : " to " + history::Quote(keys.end));
+}
+
+std::string Describe(const Read& read) {
+  std::string text;
+  for (const std::string& key : read.keys) {
+    text += (text.empty() ? "get " : ", ") + key;
+  }
+  if (read.range.has_value()) {
+    text = Words(*read.range);
+  } else if (read.transaction.has_value()) {
+    text = Describe(kv::Command(kv::Transact{.transaction = *read.transaction}));
+  } else if (read.lease.has_value()) {
+    text = "time to live of " + LeaseName(*read.lease);
+  } else if (text.empty()) {
+    text = read.leases             ? "list leases"
+           : read.sessions         ? "list sessions"
+           : read.auth.has_value() ? "read users and roles"
+                                   : "read";
+  }
+  return text + " (" + Name(read.consistency) + ")";
+}
+
+std::string Describe(const Request& request) {
+  return std::visit(
+      [](const auto& body) -> std::string {
+        using Body = std::decay_t<decltype(body)>;
+        if constexpr (std::is_same_v<Body, Read>) {
+          return Describe(body);
+        } else if constexpr (std::is_same_v<Body, raft::MembershipChange>) {
+          return "change the membership";
+        } else if constexpr (std::is_same_v<Body, TransferLeadership>) {
+          return "transfer leadership";
+        } else {
+          return Describe(kv::Command(body));
+        }
+      },
+      request.body);
+}
+
+const char* Describe(WatchRefused::Reason reason) {
+  switch (reason) {
+    case WatchRefused::Reason::kIdTaken:
+      return "the ID is in use";
+    case WatchRefused::Reason::kEmptyRange:
+      return "the range is empty";
+    case WatchRefused::Reason::kNoSuchRevision:
+      return "no such start revision";
+    case WatchRefused::Reason::kTooMany:
+      return "too many watches";
+    case WatchRefused::Reason::kDenied:
+      return "permission denied";
+  }
+  return "?";
 }
 
 const char* NameOf(const raft::Message& message) {
@@ -401,7 +471,8 @@ std::string Describe(const Reply& reply) {
     return std::string(kind()) + ": " + refusal->text;
   }
   if (const auto* read = std::get_if<ReadResult>(&reply.result)) {
-    return "read at revision " + Number(read->revision.value);
+    return "read at revision " + Number(read->revision.value) +
+           (read->path == ReadPath::kLease ? ", by the leader lease" : "");
   }
   if (const auto* changed = std::get_if<MembershipChanged>(&reply.result)) {
     return "members: " + raft::ToText(changed->membership.membership);
@@ -424,7 +495,7 @@ std::string Describe(const Reply& reply) {
     return "compacted at revision " + Number(compacted->revision.value);
   }
   if (const auto* granted = std::get_if<kv::LeaseGranted>(&result)) {
-    return "lease " + Number(granted->lease.value) + " granted";
+    return LeaseName(granted->lease) + " granted";
   }
   if (std::holds_alternative<kv::LeaseRevoked>(result)) {
     return "lease revoked";
@@ -433,7 +504,7 @@ std::string Describe(const Reply& reply) {
     return "lease renewed";
   }
   const auto* error = std::get_if<kv::CommandError>(&result);
-  return error == nullptr ? "done" : "error " + Number(static_cast<std::uint64_t>(*error));
+  return error == nullptr ? "done" : "error: " + net::FromCommandError(*error).text;
 }
 
 }  // namespace lockstep::sim

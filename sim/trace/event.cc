@@ -52,6 +52,10 @@ const char* Name(Kind kind) {
       return "answer";
     case Kind::kReply:
       return "reply";
+    case Kind::kServe:
+      return "serve";
+    case Kind::kWatch:
+      return "watch";
     case Kind::kCall:
       return "call";
     case Kind::kCallEnd:
@@ -102,6 +106,8 @@ const char* NumberName(Kind kind) {
       return "call";
     case Kind::kNote:
       return "note";
+    case Kind::kWatch:
+      return "stream";
     case Kind::kExecute:
       return "revision";
     case Kind::kFault:
@@ -113,6 +119,7 @@ const char* NumberName(Kind kind) {
     case Kind::kResume:
     case Kind::kState:
     case Kind::kNotice:
+    case Kind::kServe:
     case Kind::kHeal:
     case Kind::kVerdict:
       return nullptr;
@@ -131,6 +138,9 @@ std::string Who(const Event& event) {
     case Kind::kCallEnd:
     case Kind::kNote:
       return event.client.has_value() ? "c" + std::to_string(*event.client) : "OPS";
+    case Kind::kWatch:
+      return event.client.has_value() ? "c" + std::to_string(*event.client)
+                                      : "n" + std::to_string(event.node.value);
     case Kind::kExecute:
       return "DATA";
     case Kind::kFault:

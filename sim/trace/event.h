@@ -47,23 +47,26 @@ enum class Kind : std::uint8_t {
   // ---- Clients: client
   kInvoke,   // number: the operation's position in the history; what: its action
   kReturn,   // number: the same; what: "ok", "fail" (certainly not done) or "unknown"
-  kRequest,  // number: of the request; node: to; operation
+  kRequest,  // number: of the request; node: to; operation or call
   kArrive,   // the same: it has reached the node
   kAnswer,   // the same: the node has answered, and the answer is on its way
   kReply,    // the same: the answer has reached the client
+  kServe,    // no client; node: its replica responds to a request of its own services
   // ---- Calls outside the history, and notes: number: from Teller::NextCall(); node: the member
   // that is called, if it is one
   kCall,     // client (none: an operator); what: the action
   kCallEnd,  // the same; what: "ok", "fail" (certainly not done) or "unknown"
-  kNote,     // client, if it has one: a response on a stream, or a remark of application code
+  kNote,  // client, if it has one: a message on the stream `call`, or a remark of application code
+  // ---- Watches: node; number: the stream; watch, if it is about one; client, if it happens there
+  kWatch,  // what: "open", "close", or the kind of request or response
   // ---- The committed data
-  kExecute,  // index, term: a committed entry took effect; number: the revision it made, or 0
+  kExecute,  // index, term: a committed entry took effect; what: how; number: the revision it made, or 0
   // ---- Faults: number: counts faults as they begin; what: the kind's name in plans
   kFault,     // node, peer, group, client: as far as the kind has them
   kFaultEnd,  // the same
   kHeal,      // all faults end
   // ---- The end
-  kVerdict,  // what: "clean" or the property that is broken; evidence
+  kVerdict,  // what: "clean" or the property that is broken; evidence; totals
 };
 
 // As JSON lines and the page name it: "log-begin".
@@ -94,6 +97,19 @@ struct LogEntry {
   friend bool operator==(const LogEntry&, const LogEntry&) = default;
 };
 
+// How the operations of the plan's clients have ended. Watches and scripts are not counted.
+struct OperationCounts {
+  std::uint64_t ok = 0;
+  std::uint64_t failed = 0;   // certainly not done
+  std::uint64_t unknown = 0;  // perhaps done
+};
+
+// Of a whole run, as `lockstep-sim run` prints them.
+struct Totals {
+  std::uint64_t events = 0;  // of the scheduler, not of the trace
+  OperationCounts operations;
+};
+
 struct Event {
   SimTime at{};
   Kind kind = Kind::kState;
@@ -103,6 +119,8 @@ struct Event {
   std::optional<std::uint64_t> client{};  // from 0
   std::uint64_t number = 0;
   std::optional<std::uint64_t> operation{};
+  std::uint64_t call = 0;  // that it belongs to
+  std::optional<std::int64_t> watch{};
   Term term{};
   Index index{};
   Term base_term{};
@@ -110,10 +128,11 @@ struct Event {
   std::optional<State> state{};
   std::vector<LogEntry> entries{};
   std::vector<Evidence> evidence{};
+  std::optional<Totals> totals{};
   std::string text{};  // for people: what a line of the trace says
 };
 
-// In whose lane: "n2", "c0", "FAULT", "END".
+// In whose lane: "n2", "c0", "OPS" (operators), "DATA", "FAULT", "END".
 std::string Who(const Event& event);
 
 // Hears of every event, in the order in which they happen.

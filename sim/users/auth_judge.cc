@@ -69,18 +69,18 @@ bool IsDenial(std::optional<CommandError> error) {
 
 void AuthJudge::ShowCertificate(const std::string& common_name) {
   credentials_ = {Proof::kCertificate, common_name};
-  user_.transport.headers = {{kCommonNameHeader, common_name}};
+  user_.transport.headers() = {{kCommonNameHeader, common_name}};
 }
 
 void AuthJudge::ShowNothing() {
   credentials_ = {};
-  user_.transport.headers = {{kCommonNameHeader, kNoCertificate}};
+  user_.transport.headers() = {{kCommonNameHeader, kNoCertificate}};
 }
 
 // Beside root's certificate, which must not count then.
 void AuthJudge::ShowToken(std::string token) {
   token_ = std::move(token);
-  user_.transport.headers = {
+  user_.transport.headers() = {
       user_.OneIn(2) ? std::pair<std::string, std::string>("token", token_)
                      : std::pair<std::string, std::string>("authorization", "Bearer " + token_)};
 }

@@ -109,9 +109,9 @@ void UseGuardedLease(User& user, AuthJudge& judge) {
   pb::PutRequest put;
   put.set_key(DrawGuardedKey(user));
   put.set_lease(granted.response.id());
-  const auto own = std::exchange(user.transport.headers, {});
+  const auto own = std::exchange(user.transport.headers(), {});
   user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
-  user.transport.headers = own;
+  user.transport.headers() = own;
 
   pb::LeaseTimeToLiveRequest inspect;
   inspect.set_id(put.lease());
@@ -169,7 +169,7 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
     owner = name.empty() ? owner : kv::Credentials{Proof::kCertificate, name};
     return !name.empty();
   });
-  const auto own = std::exchange(user.transport.headers, {});
+  const auto own = std::exchange(user.transport.headers(), {});
   AuthJudge root(user);
   if (user.OneIn(2)) {
     ChangeUsers(user, root,
@@ -180,7 +180,7 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
   pb::PutRequest put;
   put.set_key(keys.key);
   user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
-  user.transport.headers = own;
+  user.transport.headers() = own;
 
   const Reference& reference = user.world.judge.exactly_once().reference();
   const auto is_denied = [&](const PlainAuth& auth) {
@@ -223,10 +223,10 @@ void BorrowSession(User& user, AuthJudge& judge) {
   }
   const Index first = judge.Begin({}, /*is_local=*/false);
   const kv::Credentials owner = judge.credentials();
-  const auto own = user.transport.headers;
+  const auto own = user.transport.headers();
   AuthJudge other(user);
   other.ShowCertificate(DrawUserName(user));
-  const auto others = std::exchange(user.transport.headers, own);
+  const auto others = std::exchange(user.transport.headers(), own);
 
   v1::PutRequest put;
   put.set_key(DrawGuardedKey(user));
@@ -239,7 +239,7 @@ void BorrowSession(User& user, AuthJudge& judge) {
   if (user.OneIn(2)) {
     written->Read(user.Deadline());  // else both are in flight together
   }
-  user.transport.headers = others;
+  user.transport.headers() = others;
   v1::TxnRequest nothing;
   *nothing.mutable_session() = put.session();
   const auto called = user.Call<v1::TxnResponse>(member, "/lockstep.v1.Kv/Txn", nothing);
@@ -255,7 +255,7 @@ void BorrowSession(User& user, AuthJudge& judge) {
   close.set_session_id(opened.response.session_id());
   close.set_forward(true);
   user.Call<v1::CloseSessionResponse>(member, "/lockstep.v1.Kv/CloseSession", close);
-  user.transport.headers = own;
+  user.transport.headers() = own;
 }
 
 // None of these changes anything.

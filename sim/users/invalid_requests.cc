@@ -151,7 +151,7 @@ void SendInvalidRequest(User& user) {
                     absl::StrCat("node ", start.member.value, " responds ",
                                  has_response ? "with a message" : "\"" + status.text + "\"",
                                  " to ", method, " with ", description),
-                    {{.kind = Evidence::Kind::kAnswered, .node = start.member}});
+                    user.transport.LastCall());
   }
 }
 

@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "sim/base/pick.h"
 #include "sim/users/scripts.h"
 
@@ -18,6 +20,21 @@ std::int64_t TtlOf(const User& user, std::int64_t id) {
   return found == leases.end() ? 0 : found->second.time_to_live.ns / Seconds(1).ns;
 }
 
+// What the committed data says of a lease, after its name.
+std::string LeaseState(std::int64_t ttl) {
+  return ttl == 0 ? " did not exist" : absl::StrCat(" existed with a TTL of ", ttl, " s");
+}
+
+// `sentence` is about the lease `id`. The evidence has its grant or last renewal, if it still exists.
+[[noreturn]] void FailOnLease(const User& user, std::int64_t id, const std::string& sentence) {
+  const auto found = user.store().leases().find({static_cast<std::uint64_t>(id)});
+  std::vector<Evidence> evidence;
+  if (found != user.store().leases().end()) {
+    evidence.push_back({.kind = Evidence::Kind::kExecuted, .index = found->second.entry});
+  }
+  user.Fail(kLeaseProperty, sentence, evidence);
+}
+
 void Revoke(User& user) {
   pb::LeaseRevokeRequest request;
   request.set_id(user.DrawLease());
@@ -28,8 +45,11 @@ void Revoke(User& user) {
     user.CheckUnavailable(called, request);
     return;
   }
-  user.Require((existed || !called.ok()) && TtlOf(user, request.id()) == 0, kLeaseProperty,
-               called.start, "\"" + called.status.text + "\" is the wrong result of", request);
+  if ((!existed && called.ok()) || TtlOf(user, request.id()) != 0) {
+    FailOnLease(user, request.id(),
+                absl::StrCat(called.ok() ? "revoked lease " : "got \"not found\" for lease ",
+                             request.id(), ", but it", LeaseState(TtlOf(user, request.id()))));
+  }
 }
 
 void AskTimeToLive(User& user) {
@@ -54,11 +74,19 @@ void AskTimeToLive(User& user) {
   const bool is_right = response.ttl() == -1 ? TtlOf(user, request.id()) == 0
                                              : granted != 0 && response.grantedttl() == granted &&
                                                    response.ttl() >= 0 && response.ttl() <= granted;
-  user.Require(
-      is_right && response.id() == request.id() &&
-          std::equal(keys.begin(), keys.end(), response.keys().begin(), response.keys().end()),
-      kLeaseProperty, called.start, "the lease was granted " + std::to_string(granted) + " s",
-      response);
+  if (!is_right) {
+    FailOnLease(
+        user, request.id(),
+        absl::StrCat("got a remaining TTL of ", response.ttl(), " s out of ", response.grantedttl(),
+                     " s for lease ", request.id(), ", but it", LeaseState(granted)));
+  }
+  if (response.id() != request.id() ||
+      !std::equal(keys.begin(), keys.end(), response.keys().begin(), response.keys().end())) {
+    FailOnLease(user, request.id(),
+                absl::StrCat("got the keys [", absl::StrJoin(response.keys(), ", "), "] of lease ",
+                             response.id(), ", but lease ", request.id(), " had [",
+                             absl::StrJoin(keys, ", "), "] at revision ", revision.value));
+  }
 }
 
 void ListLeases(User& user) {
@@ -79,8 +107,11 @@ void ListLeases(User& user) {
     const bool is_listed =
         std::any_of(listed.begin(), listed.end(),
                     [id = id](const pb::LeaseStatus& each) { return each.id() == id; });
-    user.Require(is_listed ? existed : TtlOf(user, id) == 0, kLeaseProperty, called.start,
-                 "the list is wrong about lease " + std::to_string(id), called.response);
+    if (is_listed ? !existed : TtlOf(user, id) != 0) {
+      FailOnLease(user, id,
+                  absl::StrCat("got a list of leases ", is_listed ? "with" : "without", " lease ",
+                               id, ", but it", LeaseState(TtlOf(user, id))));
+    }
   }
 }
 
@@ -101,11 +132,15 @@ void KeepAlive(User& user) {
   for (pb::LeaseKeepAliveResponse response; User::Read(*stream, user.Deadline(), &response);
        ++count) {
     user.CheckHeader(start, response.header(), false);
-    user.Require(count < sent.size() && response.id() == sent[count].first &&
-                     (response.ttl() == 0 ? TtlOf(user, response.id()) == 0
-                                          : response.ttl() == sent[count].second),
-                 kLeaseProperty, start,
-                 "keep-alive response " + std::to_string(count) + " is wrong", response);
+    user.Require(count < sent.size() && response.id() == sent[count].first, kLeaseProperty, start,
+                 "a keep-alive response is not for the next request", response);
+    if (response.ttl() == 0 ? TtlOf(user, response.id()) != 0
+                            : response.ttl() != sent[count].second) {
+      FailOnLease(
+          user, response.id(),
+          absl::StrCat("got a keep-alive response with a TTL of ", response.ttl(), " s for lease ",
+                       response.id(), ", but it", LeaseState(sent[count].second)));
+    }
   }
   if (const std::optional<net::CallStatus>& status = stream->status(); !status.has_value()) {
     user.Require(!user.IsCalm(start, start.time), "streams make progress", start, "no response to",
@@ -142,10 +177,16 @@ std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl) {
   const bool has_restarted = member.life() != called.start.life;
   const std::int64_t granted = std::max(ttl, has_restarted ? response.ttl() : minimum);
   const std::int64_t committed = TtlOf(user, response.id());
-  user.Require(ttl <= kLeaseTtlMax && response.ttl() == granted && response.id() != 0 &&
-                   (id == 0 || response.id() == id) && (committed == 0 || committed == granted),
-               kLeaseProperty, called.start, ToText(response) + " is the wrong response to",
-               request);
+  if (ttl > kLeaseTtlMax || response.ttl() != granted || response.id() == 0 ||
+      (id != 0 && response.id() != id) || (committed != 0 && committed != granted)) {
+    FailOnLease(user, response.id(),
+                absl::StrCat("was granted lease ", response.id(), " for ", response.ttl(),
+                             " s (committed: ", committed, " s), but was due ",
+                             ttl > kLeaseTtlMax
+                                 ? "an error"
+                                 : absl::StrCat(id == 0 ? "a lease" : absl::StrCat("lease ", id),
+                                                " for ", granted, " s")));
+  }
   return response.id();
 }
 

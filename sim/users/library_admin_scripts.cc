@@ -47,7 +47,8 @@ class Administrator {
 
   void AskStatus() {
     const SimNode& member = user_.node(user_.DrawMember());
-    const auto status = client().Status(member.addresses().client.ToString());
+    const auto status = library_.Traced(
+        "Status", "", [&] { return client().Status(member.addresses().client.ToString()); });
     Expect(status.unknown() == nullptr, "a status request has an unknown outcome");
     if (status.done() && !user_.world.judge.WasAnother()) {
       const v1::StatusResponse& said = status.value();
@@ -89,7 +90,8 @@ class Administrator {
   void Compact() {
     pb::CompactionRequest request;
     request.set_revision(user_.DrawRevision());
-    const auto compacted = client().Compact(request);
+    const auto compacted =
+        library_.Traced("Compact", "", [&] { return client().Compact(request); });
     library_.CheckProgress(starts_, compacted.error(), "a compaction");
     const bool has_happened =
         std::cmp_less_equal(request.revision(), user_.store().compacted().value);
@@ -101,7 +103,8 @@ class Administrator {
     pb::DeleteRangeRequest request;
     request.set_key("c-");
     request.set_range_end("c.");
-    const auto deleted = client().DeleteRange(request);
+    const auto deleted = library_.Traced("DeleteRange", request.key(),
+                                         [&] { return client().DeleteRange(request); });
     library_.CheckProgress(starts_, deleted.error(), "a delete");
     if (deleted.done()) {
       const std::int64_t revision = deleted.value().header().revision();
@@ -118,17 +121,19 @@ class Administrator {
   void AskLeases() {
     pb::LeaseTimeToLiveRequest request;
     request.set_id(user_.UniqueLease());
-    const auto missing = client().LeaseTimeToLive(request);
+    const auto missing =
+        library_.Traced("LeaseTimeToLive", "", [&] { return client().LeaseTimeToLive(request); });
     library_.CheckProgress(starts_, missing.error(), "a request for a TTL");
     Expect(!missing.done() || missing.value().ttl() == -1,
            "a lease that nobody was granted has a TTL");
-    const auto leases = client().LeaseLeases();
+    const auto leases = library_.Traced("LeaseLeases", "", [&] { return client().LeaseLeases(); });
     Expect(!leases.done() || IsCommitted(leases.value().header().revision()),
            "the leases are listed at a revision that is not committed");
   }
 
   void CloseSession() {
-    const auto closed = client().CloseSession(SessionId{1'000'000});
+    const auto closed = library_.Traced(
+        "CloseSession", "", [&] { return client().CloseSession(SessionId{1'000'000}); });
     Expect(!closed.done() || !closed.value(), "a session that nobody has opened was closed");
   }
 

@@ -152,6 +152,33 @@ LibraryClient::LibraryClient(User& user, const Wrap& wrap)
                                  wrap == nullptr ? connections_ : wrap(connections_));
 }
 
+story::Call LibraryClient::RecordBegin(const char* action, std::string_view subject) {
+  story::Teller& story = user_.world.story;
+  const story::Call call{.number = story.NextCall(), .client = user_.operation.client};
+  if (story.on()) {
+    story.Called(call, action,
+                 absl::StrCat("library call ", action, "(", std::string(subject), ")"));
+  }
+  return call;
+}
+
+void LibraryClient::RecordEnd(const story::Call& call, const char* action,
+                              const std::optional<net::Error>& error, Revision revision) {
+  user_.library_call = call.number;
+  story::Teller& story = user_.world.story;
+  if (!story.on()) {
+    return;
+  }
+  const std::string name = absl::StrCat("library call ", action);
+  if (error.has_value()) {
+    story.CallEnded(call, error->certain ? history::Outcome::kFail : history::Outcome::kUnknown,
+                    name, error->text);
+  } else {
+    story.CallEnded(call, history::Outcome::kOk, name,
+                    revision == Revision() ? "" : absl::StrCat("at revision ", revision.value));
+  }
+}
+
 void LibraryClient::Disconnect() { connections_->is_disconnected = true; }
 
 std::vector<CallStart> LibraryClient::Begin() const {
@@ -192,10 +219,10 @@ bool LibraryClient::ReachesLeader() const { return !connections_->reaches_only_e
 
 std::uint64_t LibraryClient::losses() const { return connections_->losses; }
 
-void Require(const User& user, bool holds, const char* property, const std::string& what) {
+void Require(const User& user, bool holds, const char* property, const std::string& what,
+             std::vector<Evidence> more) {
   if (!holds) {
-    throw Violation(property,
-                    absl::StrCat("the library of client ", user.operation.client, ": ", what));
+    user.Fail(property, "used the client library: " + what, std::move(more));
   }
 }
 

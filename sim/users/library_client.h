@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/client.h"
@@ -26,6 +27,18 @@ class LibraryClient {
   explicit LibraryClient(User& user, const Wrap& wrap = nullptr);
 
   net::Client& client() { return *client_; }
+  // Returns the net::Outcome of `call`, a call of the library, and records it in the trace as `action` on `subject`.
+  template <class Function>
+  auto Traced(const char* action, std::string_view subject, const Function& call) {
+    const story::Call traced = RecordBegin(action, subject);
+    auto outcome = call();
+    Revision revision;
+    if constexpr (requires { revision = outcome.value().revision; }) {
+      revision = outcome.done() ? outcome.value().revision : Revision();
+    }
+    RecordEnd(traced, action, outcome.error(), revision);
+    return outcome;
+  }
   // The script must call it last: a destructor must not wait while the process may be killed.
   void Shutdown() { client_->Shutdown(); }
 
@@ -48,6 +61,10 @@ class LibraryClient {
  private:
   class Connections;
 
+  story::Call RecordBegin(const char* action, std::string_view subject);
+  void RecordEnd(const story::Call& call, const char* action,
+                 const std::optional<net::Error>& error, Revision revision);
+
   User& user_;
   std::vector<NodeId> members_;  // the endpoints
   std::shared_ptr<Connections> connections_;
@@ -55,7 +72,8 @@ class LibraryClient {
 };
 
 // Throws Violation unless `holds`.
-void Require(const User& user, bool holds, const char* property, const std::string& what);
+void Require(const User& user, bool holds, const char* property, const std::string& what,
+             std::vector<Evidence> more = {});
 
 }  // namespace lockstep::sim
 

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/client/watcher.h"
 #include "sim/base/pick.h"
+#include "sim/trace/describe.h"
 #include "sim/users/library_client.h"
 #include "sim/users/scripts.h"
 
@@ -137,24 +138,31 @@ class Write {
     Require(user_,
             found.has_value() && found->value.view() == value_ && found->mod_revision == revision,
             kExactlyOnce,
-            absl::StrCat("a put of ", key_, " was reported as done at revision ", revision.value));
+            absl::StrCat("a put of ", key_, " was reported as done at revision ", revision.value,
+                         ", but that revision is not the one of this put"),
+            {RevisionEvidence(revision)});
   }
 
   void Put() {
     const bool without_previous = user_.OneIn(4);
-    const net::Outcome<net::PutReply> put =
-        client_.Put(key_, value_, options_, {.without_previous = without_previous});
+    const net::Outcome<net::PutReply> put = library_.Traced("Put", key_, [&] {
+      return client_.Put(key_, value_, options_, {.without_previous = without_previous});
+    });
     if (CheckOutcome(put.error())) {
       CheckPut(true, put.value().revision);
       Require(user_,
               (without_previous && !put.value().previous.has_value()) ||
                   put.value().previous == user_.store().Find(key_, put.value().revision.Previous()),
-              kExactlyOnce, "a put has returned the wrong previous value of " + key_);
+              kExactlyOnce,
+              absl::StrCat("a put of ", key_, " at revision ", put.value().revision.value,
+                           " returned another previous value than the key had"),
+              {RevisionEvidence(put.value().revision)});
     }
   }
 
   void Delete() {
-    const net::Outcome<net::DeleteReply> deleted = client_.Delete(key_, options_);
+    const net::Outcome<net::DeleteReply> deleted =
+        library_.Traced("Delete", key_, [&] { return client_.Delete(key_, options_); });
     if (CheckOutcome(deleted.error())) {
       const auto& [revision, previous] = deleted.value();
       Require(
@@ -163,16 +171,20 @@ class Write {
               !user_.store().Find(key_, revision).has_value() &&
               (!previous.has_value() || previous == user_.store().Find(key_, revision.Previous())),
           kExactlyOnce,
-          absl::StrCat("a delete of ", key_, " was reported as done at revision ", revision.value));
+          absl::StrCat("a delete of ", key_, " was reported as done at revision ", revision.value,
+                       ", but the committed data differs"),
+          {RevisionEvidence(revision)});
     }
   }
 
   void PutConditionally() {
     const std::optional<kv::KeyValue> now = user_.store().Find(key_, user_.store().revision());
     const net::Outcome<net::ConditionalReply> put =
-        now.has_value()
-            ? client_.CompareAndSet(key_, std::string(now->value.view()), value_, options_)
-            : client_.PutIfAbsent(key_, value_, options_);
+        library_.Traced(now.has_value() ? "CompareAndSet" : "PutIfAbsent", key_, [&] {
+          return now.has_value()
+                     ? client_.CompareAndSet(key_, std::string(now->value.view()), value_, options_)
+                     : client_.PutIfAbsent(key_, value_, options_);
+        });
     if (CheckOutcome(put.error())) {
       CheckPut(put.value().succeeded, put.value().revision);
       const Revision before =
@@ -201,11 +213,12 @@ class Write {
       condition.number = NumberOf(condition.target, now) + user_.random.Below(2);
     }
     const kv::Put put{.key = key_, .value = value_, .without_previous = user_.OneIn(2)};
-    const net::Outcome<kv::TransactionResult> done =
-        client_.Transact({.conditions = {condition},
-                          .then = {kv::Delete{key_ == "c-0" ? "c-1" : "c-0"}, put},
-                          .otherwise = {kv::Get{key_}, put}},
-                         options_);
+    const net::Outcome<kv::TransactionResult> done = library_.Traced("Transact", key_, [&] {
+      return client_.Transact({.conditions = {condition},
+                               .then = {kv::Delete{key_ == "c-0" ? "c-1" : "c-0"}, put},
+                               .otherwise = {kv::Get{key_}, put}},
+                              options_);
+    });
     if (CheckOutcome(done.error())) {
       CheckPut(true, done.value().revision);
       const kv::TransactionResult& result = done.value();
@@ -224,7 +237,8 @@ class Write {
     request.set_key(key_);
     request.set_value(value_);
     request.set_lease(user_.OneIn(2) ? user_.DrawLease() : 0);
-    const net::Outcome<pb::PutResponse> put = client_.Put(request, options_);
+    const net::Outcome<pb::PutResponse> put =
+        library_.Traced("Put", key_, [&] { return client_.Put(request, options_); });
     if (CheckOutcome(put.error())) {
       CheckPut(true, {static_cast<std::uint64_t>(put.value().header().revision())});
     }
@@ -236,7 +250,8 @@ class Write {
       operation->mutable_request_put()->set_key(key_);
       operation->mutable_request_put()->set_value(value_);
     }
-    const net::Outcome<pb::TxnResponse> done = client_.Txn(request, options_);
+    const net::Outcome<pb::TxnResponse> done =
+        library_.Traced("Txn", key_, [&] { return client_.Txn(request, options_); });
     Called<pb::TxnResponse> called{.start = starts_.front()};
     if (CheckOutcome(done.error())) {
       called.response = done.value();
@@ -259,7 +274,8 @@ class Write {
   net::CallOptions options_;
 };
 
-void GetNatively(User& user, net::Client& client) {
+void GetNatively(User& user, LibraryClient& library) {
+  net::Client& client = library.client();
   net::ReadOptions read{.consistency = static_cast<Consistency>(user.random.Between(1, 4))};
   if (read.consistency == Consistency::kBoundedStaleness) {
     read.max_age = user.election_timeout();
@@ -267,7 +283,8 @@ void GetNatively(User& user, net::Client& client) {
   const Revision oldest =
       read.consistency == Consistency::kLinearizable ? user.store().revision() : Revision();
   const std::vector<std::string> keys = {"c-0", "c-1"};
-  const net::Outcome<net::GetReply> got = client.Get(keys, {}, read);
+  const net::Outcome<net::GetReply> got =
+      library.Traced("Get", "c-0, c-1", [&] { return client.Get(keys, {}, read); });
   if (got.done()) {
     const Revision revision = got.value().revision;
     Require(user,
@@ -281,27 +298,31 @@ void GetNatively(User& user, net::Client& client) {
 }
 
 // The native methods that write no key.
-void AskNatively(User& user, net::Client& client) {
+void AskNatively(User& user, LibraryClient& library) {
+  net::Client& client = library.client();
   const std::uint64_t choice = user.random.Below(6);
   if (choice == 0) {
     const Revision wanted = user.store().revision().Next();
-    const net::Outcome<Revision> reached = client.AdvanceRevision(wanted);
+    const net::Outcome<Revision> reached =
+        library.Traced("AdvanceRevision", "", [&] { return client.AdvanceRevision(wanted); });
     Require(user,
             !reached.done() ||
                 (reached.value() >= wanted && reached.value() <= user.store().revision()),
             kNative, "the revision was not advanced");
   } else if (choice == 1) {
-    const net::Outcome<v1::MembersResponse> members = client.Members();
+    const net::Outcome<v1::MembersResponse> members =
+        library.Traced("Members", "", [&] { return client.Members(); });
     Require(user, !members.done() || members.value().cluster_id() != 0, kNative,
             "the member list names no cluster");
   } else if (choice == 2) {
-    const net::Outcome<v1::SessionsResponse> sessions = client.Sessions();
+    const net::Outcome<v1::SessionsResponse> sessions =
+        library.Traced("Sessions", "", [&] { return client.Sessions(); });
     Require(
         user,
         !sessions.done() || sessions.value().header().revision() <= user.store().revision().value,
         kNative, "the sessions are listed at a revision that is not committed");
   } else {
-    GetNatively(user, client);
+    GetNatively(user, library);
   }
 }
 
@@ -309,22 +330,27 @@ void AskNatively(User& user, net::Client& client) {
 class ExpectedEvents {
  public:
   ExpectedEvents(const User& user, kv::KeyRange keys, std::int64_t from)
-      : user_(user), keys_(std::move(keys)), seen_{static_cast<std::uint64_t>(from - 1)} {}
+      : user_(user),
+        keys_(std::move(keys)),
+        seen_{static_cast<std::uint64_t>(from - 1)},
+        next_(seen_.Next()) {}
 
   bool Covers(const mvccpb::Event& event) const {
     return PlainStore::IsIn(event.kv().key(), keys_);
   }
 
   void Take(const mvccpb::Event& event) {
-    Require(user_, NextRevision().has_value(), kResumes,
-            "nothing has happened that explains " + ToText(event));
+    if (!NextRevision().has_value()) {
+      Fail(Mismatch(std::nullopt, KeyChangeOf(event), next_));
+    }
     const PlainStore::Change& change = owed_.front();
     const mvccpb::KeyValue expected = ToProto(
         change.made.value_or(kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
-    Require(user_,
-            (event.type() == mvccpb::Event::PUT) == change.made.has_value() &&
-                event.kv().SerializeAsString() == expected.SerializeAsString(),
-            kResumes, "the next change is " + ToText(expected) + ", not " + ToText(event));
+    if ((event.type() == mvccpb::Event::PUT) != change.made.has_value() ||
+        event.kv().SerializeAsString() != expected.SerializeAsString()) {
+      Fail(Mismatch(KeyChangeOf(change), KeyChangeOf(event), next_));
+    }
+    next_ = change.id.revision;
     owed_.pop_front();
   }
 
@@ -343,9 +369,16 @@ class ExpectedEvents {
   }
 
  private:
+  [[noreturn]] void Fail(const WatchMismatch& mismatch) const {
+    user_.Fail(kResumes,
+               "watched " + Describe(keys_) + " with the client library and " + mismatch.text,
+               mismatch.evidence);
+  }
+
   const User& user_;
   const kv::KeyRange keys_;
   Revision seen_;
+  Revision next_;  // no event of an earlier revision is due
   std::deque<PlainStore::Change> owed_;
 };
 
@@ -451,7 +484,7 @@ void WriteWithLibrary(User& user) {
     }
   }
   if (user.OneIn(2)) {
-    AskNatively(user, library.client());
+    AskNatively(user, library);
   }
   library.Shutdown();
 }
@@ -471,17 +504,19 @@ void ReadPagesWithLibrary(User& user) {
   const std::vector<CallStart> starts = library.Begin();
   Called<pb::RangeResponse> called{.start = starts.front()};
   int pages = 0;
-  const net::Outcome<net::PagesRead> read = library.client().RangePages(
-      request,
-      [&](const pb::RangeResponse& page) {
-        if (pages++ == 0) {
-          *called.response.mutable_header() = page.header();
-        }
-        called.response.mutable_kvs()->MergeFrom(page.kvs());
-        user.process.Sleep(user.OneIn(2) ? user.DrawTime(user.election_timeout()) : Duration());
-        return true;
-      },
-      {}, sizes);
+  const net::Outcome<net::PagesRead> read = library.Traced("RangePages", request.key(), [&] {
+    return library.client().RangePages(
+        request,
+        [&](const pb::RangeResponse& page) {
+          if (pages++ == 0) {
+            *called.response.mutable_header() = page.header();
+          }
+          called.response.mutable_kvs()->MergeFrom(page.kvs());
+          user.process.Sleep(user.OneIn(2) ? user.DrawTime(user.election_timeout()) : Duration());
+          return true;
+        },
+        {}, sizes);
+  });
   library.CheckProgress(starts, read.error(), "a paginated read");
   const std::int64_t revision =
       request.revision() > 0 ? request.revision() : called.response.header().revision();

@@ -38,8 +38,10 @@ class Contender {
     options.cancelled = [this] { return IsForgotten(); };
     const Instant gives_up = user_.process.Now() + *options.wait;
     const net::Outcome<std::unique_ptr<net::Lock>> acquired =
-        campaigns_ ? election_.Campaign(value_, options)
-                   : net::Lock::Acquire(&library_.client(), name_, options);
+        library_.Traced(campaigns_ ? "Campaign" : "Lock", name_, [&] {
+          return campaigns_ ? election_.Campaign(value_, options)
+                            : net::Lock::Acquire(&library_.client(), name_, options);
+        });
     if (!acquired.done()) {
       Require(user_, !is_forgotten_, kNotForgotten,
               "it is first in the queue of " + name_ + " and still waits");
@@ -67,7 +69,8 @@ class Contender {
     user_.world.probes.Count(Probe::kLibraryLockAcquired);
     CheckToken(lock);
     Hold(lock, starts);
-    const net::Outcome<bool> released = lock.Release();
+    const net::Outcome<bool> released =
+        library_.Traced("Release", lock.key(), [&] { return lock.Release(); });
     Require(user_, !released.done() || !Exists(lock), kOneHolder,
             lock.key() + " remains after its release");
   }
@@ -97,13 +100,17 @@ class Contender {
     const Revision token{static_cast<std::uint64_t>(lock.fencing_token())};
     const std::optional<kv::KeyValue> first =
         token <= user_.store().revision() ? FirstInQueue(user_, name_, token) : std::nullopt;
+    if (token <= user_.store().revision() && (!first.has_value() || first->key != lock.key())) {
+      FailAsSecondHolder(user_, name_, lock.key(), token);
+    }
     Require(
         user_,
-        first.has_value() && first->key == lock.key() && first->value.view() == value_ &&
+        first.has_value() && first->value.view() == value_ &&
             first->create_revision.value == static_cast<std::uint64_t>(lock.create_revision()) &&
             first->lease.value == static_cast<std::uint64_t>(lock.lease().id()),
         kOneHolder,
-        absl::StrCat(lock.key(), " is not the first in the queue at its fencing token, ",
+        absl::StrCat("the lock ", lock.key(),
+                     " differs from the committed key at its fencing token, revision ",
                      token.value));
   }
 
@@ -118,9 +125,13 @@ class Contender {
       end = user_.process.Now() + lease.time_to_live() * 2;
     }
     while (!lease.lost()) {
-      Require(user_,
-              Exists(lock) || !clocks.LeasesHold() || user_.process.Now() + drift >= lease.expiry(),
-              kOneHolder, lock.key() + " has expired while its holder relies on it");
+      if (!Exists(lock) && clocks.LeasesHold() && user_.process.Now() + drift < lease.expiry()) {
+        user_.Fail(kOneHolder,
+                   absl::StrCat("relies on holding ", name_, " for another ",
+                                (lease.expiry() - user_.process.Now()).ns / Milliseconds(1).ns,
+                                " ms, but its key ", lock.key(), " is already deleted"),
+                   {LastChangeOf(user_, lock.key())});
+      }
       if (user_.process.Now() >= end) {
         return;
       }
@@ -138,7 +149,8 @@ class Contender {
     const std::string value = user_.UniqueValue();
     user_.world.values_put_once.insert(value);
     const Revision before = user_.store().revision();
-    const net::Outcome<bool> proclaimed = election_.Proclaim(lock, value);
+    const net::Outcome<bool> proclaimed =
+        library_.Traced("Proclaim", lock.key(), [&] { return election_.Proclaim(lock, value); });
     if (proclaimed.unknown() != nullptr) {
       return;
     }
@@ -183,8 +195,9 @@ void Observe(User& user, LibraryClient& library) {
   for (int round = 0; round < 3; ++round) {
     const std::vector<CallStart> starts = library.Begin();
     const Instant end = user.process.Now() + user.election_timeout() * 4;
-    const auto seen =
-        round == 0 ? election.Leader() : election.Observe(known, end - user.process.Now());
+    const auto seen = library.Traced(round == 0 ? "Leader" : "Observe", name, [&] {
+      return round == 0 ? election.Leader() : election.Observe(known, end - user.process.Now());
+    });
     library.CheckProgress(starts, seen.error(), "a read of an election");
     if (!seen.done()) {
       return;

@@ -51,7 +51,7 @@ class Waiter {
                      response)) {
         return true;
       }
-      CheckNotForgotten(request);
+      CheckNotForgotten();
     }
     if (const std::optional<net::CallStatus> status = stream->status()) {
       const EtcdError error = Classify(*status, /*has_code=*/false);
@@ -64,7 +64,7 @@ class Waiter {
       }
     } else {
       stream.reset();
-      CheckLeavesQueue(request);
+      CheckLeavesQueue();
     }
     return false;
   }
@@ -72,12 +72,12 @@ class Waiter {
   // Returns the key. Its create revision is the fencing token.
   kv::KeyValue CheckHolds(const pb::ResponseHeader& header, const std::string& key,
                           const google::protobuf::Message& response) const {
-    const std::optional<kv::KeyValue> first =
-        FirstInQueue(user_, name_, user_.CheckHeader(start_, header, true));
-    user_.Require(first.has_value() && first->key == key, kOneHolder, start_,
-                  "the first in the queue is " + (first.has_value() ? first->key : "nobody"),
-                  response);
-    kv::KeyValue held = first.value_or(kv::KeyValue());
+    const Revision revision = user_.CheckHeader(start_, header, true);
+    const std::optional<kv::KeyValue> first = FirstInQueue(user_, name_, revision);
+    if (!first.has_value() || first->key != key) {
+      FailAsSecondHolder(user_, name_, key, revision);
+    }
+    kv::KeyValue held = *first;
     user_.Require(held.lease != LeaseId() &&
                       (lease_ == 0 ||
                        (key == key_ && held.lease.value == static_cast<std::uint64_t>(lease_))),
@@ -102,7 +102,16 @@ class Waiter {
     return first.has_value() && first->create_revision < created_;
   }
 
-  void CheckNotForgotten(const google::protobuf::Message& request) {
+  Evidence LastChangeInQueue() const {
+    Revision last;
+    for (const PlainStore::Change& change :
+         user_.store().ChangesBetween(created_, turn_revision_)) {
+      last = change.key.starts_with(name_ + "/") ? change.id.revision : last;
+    }
+    return RevisionEvidence(last);
+  }
+
+  void CheckNotForgotten() {
     if (const std::optional<kv::KeyValue> own = OwnKey()) {
       created_ = own->create_revision;
     }
@@ -120,12 +129,17 @@ class Waiter {
     const SimTime now = user_.world.scheduler.now();
     turn_since_ = std::min(turn_since_, now);
     const SimTime long_ago = now - user_.election_timeout() * 8;
-    user_.Require(turn_since_ > long_ago || !user_.IsCalm(start_, now), "no waiter is forgotten",
-                  start_, "nobody is ahead in the queue, and there is no response to", request);
+    if (turn_since_ <= long_ago && user_.IsCalm(start_, now)) {
+      user_.Fail("no waiter is forgotten",
+                 absl::StrCat("still waits on node ", start_.member.value, " for ", name_,
+                              ", but nobody has been ahead of its key ", key_, " for ",
+                              (now - turn_since_).ns / Milliseconds(1).ns, " ms"),
+                 {RevisionEvidence(created_), LastChangeInQueue()});
+    }
   }
 
   // The key of a caller who has left would block the queue for as long as its lease is renewed.
-  void CheckLeavesQueue(const google::protobuf::Message& request) {
+  void CheckLeavesQueue() {
     const SimTime left = user_.world.scheduler.now();
     user_.process.Sleep(user_.election_timeout() / 4);
     if (const std::optional<kv::KeyValue> own = OwnKey()) {
@@ -136,9 +150,12 @@ class Waiter {
     }
     user_.world.probes.Count(Probe::kLockWaitAbandoned);
     user_.process.Sleep(user_.election_timeout() * 3);
-    user_.Require(!OwnKey().has_value() || user_.MayBeOverloaded() || !user_.IsCalm(start_, left),
-                  "no waiter is forgotten", start_,
-                  "the key is still in the queue after the cancellation of", request);
+    if (OwnKey().has_value() && !user_.MayBeOverloaded() && user_.IsCalm(start_, left)) {
+      user_.Fail("no waiter is forgotten",
+                 absl::StrCat("canceled its wait on node ", start_.member.value, " for ", name_,
+                              ", but its key ", key_, " is still in the queue"),
+                 {RevisionEvidence(created_)});
+    }
   }
 
   User& user_;
@@ -172,8 +189,15 @@ void Release(User& user, std::string_view method, const google::protobuf::Messag
   const std::optional<kv::KeyValue> before = user.store().Find(key, called.start.revision);
   const bool must_stay =
       !deletes && existed && user.store().leases().contains(before.value_or(kv::KeyValue()).lease);
-  user.Require(deletes ? !exists : exists || !must_stay, kOneHolder, called.start,
-               exists ? "the key remains after" : "the key is deleted by", request);
+  if (deletes ? exists : !exists && must_stay) {
+    user.Fail(kOneHolder,
+              exists
+                  ? absl::StrCat("released ", key, ", but the key still exists at revision ",
+                                 revision.value)
+                  : absl::StrCat("resigned with a stale revision, which must have no effect, but ",
+                                 key, " was deleted"),
+              {LastChangeOf(user, key)});
+  }
 }
 
 void Proclaim(User& user, const v3electionpb::LeaderKey& leader) {
@@ -243,6 +267,28 @@ std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& na
         return a.create_revision < b.create_revision;
       });
   return first == keys.end() ? std::nullopt : std::optional(*first);
+}
+
+Evidence LastChangeOf(const User& user, const std::string& key) {
+  const std::vector<PlainStore::Change>& changes = user.store().changes();
+  const auto last = std::find_if(changes.rbegin(), changes.rend(),
+                                 [&](const PlainStore::Change& each) { return each.key == key; });
+  return RevisionEvidence(last == changes.rend() ? Revision() : last->id.revision);
+}
+
+void FailAsSecondHolder(const User& user, const std::string& name, const std::string& key,
+                        Revision revision) {
+  const std::string got =
+      absl::StrCat("acquired ", name, " with key ", key, " at revision ", revision.value, ", but ");
+  const std::optional<kv::KeyValue> first = FirstInQueue(user, name, revision);
+  if (!first.has_value()) {
+    user.Fail(kOneHolder, got + "that key was not in the queue", {LastChangeOf(user, key)});
+  }
+  user.Fail(kOneHolder,
+            absl::StrCat(got, first->key, ", created at revision ", first->create_revision.value,
+                         ", still held it"),
+            {RevisionEvidence(first->create_revision), LastChangeOf(user, key),
+             RevisionEvidence(revision)});
 }
 
 std::string QueueName(const User& user, const char* kind) {

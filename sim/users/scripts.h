@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "sim/oracles/watch_events.h"
 #include "sim/users/user.h"
 
 namespace lockstep::sim {
@@ -59,6 +60,12 @@ std::string QueueName(const User& user, const char* kind);
 // The key that was created first: its owner holds the lock, or is elected.
 std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& name,
                                          Revision revision);
+// Fails, because the user was granted the lock or election `name` for `key`, which is not the first in the queue at `revision`.
+[[noreturn]] void FailAsSecondHolder(const User& user, const std::string& name,
+                                     const std::string& key, Revision revision);
+// The revision that last put or deleted the key; revision 0 if none did.
+Evidence LastChangeOf(const User& user, const std::string& key);
+KeyChange KeyChangeOf(const mvccpb::Event& event);
 // Judges the response to a request that was sent as, or is equivalent to, this transaction.
 void CheckTxn(User& user, const pb::TxnRequest& request, const Called<pb::TxnResponse>& called);
 // The response to a single operation, as a transaction with that operation would have it.

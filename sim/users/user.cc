@@ -1,24 +1,13 @@
 #include "sim/users/user.h"
 
-#include <google/protobuf/text_format.h>
-
 #include <algorithm>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 #include "sim/machine/node_services.h"
 
 namespace lockstep::sim {
-
-// ShortDebugString() differs from run to run in newer releases of protobuf.
-std::string ToText(const google::protobuf::Message& message) {
-  google::protobuf::TextFormat::Printer printer;
-  printer.SetSingleLineMode(true);
-  printer.SetTruncateStringFieldLongerThan(60);
-  std::string text;
-  printer.PrintToString(message, &text);
-  return absl::StrCat(message.GetDescriptor()->name(), " { ", text, "}");
-}
 
 NodeId User::DrawMember() {
   // A replay is over too soon to be met by chance.
@@ -83,8 +72,8 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   const net::CallResult result = transport.Call(node(member).addresses().client.ToString(), method,
                                                 request.SerializeAsString(), parameters);
   if (result.status.ok() && !response->ParseFromString(result.response)) {
-    throw Violation("responses are well-formed",
-                    absl::StrCat(std::string(method), ": the response cannot be parsed"));
+    Fail("responses are well-formed",
+         absl::StrCat("cannot parse the response to ", std::string(method)));
   }
   return result.status;
 }
@@ -107,16 +96,23 @@ bool User::Read(net::CallStream& stream, Instant until, google::protobuf::Messag
   return bytes.has_value();
 }
 
-void User::Require(bool holds, const char* property, const CallStart& start, std::string_view what,
-                   const google::protobuf::Message& evidence) const {
-  if (holds) {
-    return;
+void User::Fail(const char* property, std::string_view sentence, std::vector<Evidence> more) const {
+  if (library_call != 0) {
+    more.push_back({.kind = Evidence::Kind::kCall, .operation = library_call});
   }
-  throw Violation(property,
-                  absl::StrCat("node ", start.member.value, ", called by client ", operation.client,
-                               " at revision ", start.revision.value, ": ", std::string(what), ": ",
-                               ToText(evidence)),
-                  {{.kind = Evidence::Kind::kAnswered, .node = start.member}});
+  for (const Evidence& evidence : transport.LastCall()) {
+    more.push_back(evidence);
+  }
+  throw Violation(property, absl::StrCat("client ", operation.client, " ", std::string(sentence)),
+                  std::move(more));
+}
+
+void User::Require(bool holds, const char* property, const CallStart& start, std::string_view what,
+                   const google::protobuf::Message& message) const {
+  if (!holds) {
+    Fail(property, absl::StrCat("called node ", start.member.value, ": ", std::string(what), ": ",
+                                ToText(message)));
+  }
 }
 
 Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& header,
@@ -124,10 +120,21 @@ Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& hea
   const Revision revision{static_cast<std::uint64_t>(header.revision())};
   Require(header.member_id() != 0 && header.cluster_id() != 0, "responses are well-formed", start,
           "the header names no member", header);
-  Require(revision >= Revision{1} && revision <= store().revision(), "reads show what is committed",
-          start, "the response's revision is not committed", header);
-  Require(!is_linearizable || revision >= start.revision, "reads are fresh", start,
-          "the response is older than the call", header);
+  const auto got = [&] {
+    return absl::StrCat("got a response of revision ", header.revision(), " from node ",
+                        start.member.value);
+  };
+  if (revision < Revision{1} || revision > store().revision()) {
+    Fail("reads show what is committed",
+         absl::StrCat(got(), ", but the last committed one is revision ", store().revision().value),
+         {RevisionEvidence(store().revision())});
+  }
+  if (is_linearizable && revision < start.revision) {
+    Fail("reads are fresh",
+         absl::StrCat(got(), ", but revision ", start.revision.value,
+                      " was committed before the call began"),
+         {RevisionEvidence(start.revision)});
+  }
   return revision;
 }
 
@@ -172,7 +179,7 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
       break;
   }
   Require(has_reason, "refusals have a reason", start,
-          "\"" + status.text + "\" is no true response to", request);
+          "nothing explains the error \"" + status.text + "\" for", request);
 }
 
 bool User::IsCalm(const CallStart& start, SimTime since) const {

@@ -27,6 +27,7 @@
 #include "sim/oracles/judge.h"
 #include "sim/plan/plan.h"
 #include "sim/story/teller.h"
+#include "sim/story/traced_transport.h"
 #include "sim/users/calm.h"
 
 namespace lockstep::sim {
@@ -69,9 +70,6 @@ struct Called {
   bool ok() const { return status.ok(); }
 };
 
-// On one line.
-std::string ToText(const google::protobuf::Message& message);
-
 class User {
  public:
   // `number` is unique in the run.
@@ -79,16 +77,18 @@ class User {
        std::uint64_t number, const Random& stream)
       : world(shared),
         process(client),
-        transport(calls, client, {.client = planned.client}),
+        transport(calls, client, {.client = planned.client}, shared.story),
         operation(planned),
         random(stream),
         number_(number) {}
 
   UserWorld& world;
   Process& process;
-  SimTransport transport;
+  TracedTransport transport;
   const PlannedOperation& operation;
   Random random;
+  // The call of the client library that has returned last, by its number in the trace; 0: none.
+  std::uint64_t library_call = 0;
 
   const Settings& settings() const { return world.plan.settings; }
   // The committed data.
@@ -133,9 +133,12 @@ class User {
 
   // ---- Oracles
 
-  // Throws Violation unless `holds`.
+  // Throws Violation. `sentence` follows "client 3 ". The evidence is `more` and the user's last call.
+  [[noreturn]] void Fail(const char* property, std::string_view sentence,
+                         std::vector<Evidence> more = {}) const;
+  // Fails unless `holds`. `what` is about the call that began at `start`, and introduces `message`.
   void Require(bool holds, const char* property, const CallStart& start, std::string_view what,
-               const google::protobuf::Message& evidence) const;
+               const google::protobuf::Message& message) const;
   // Checks who responded, and returns the header's revision. It must be committed and, if `is_linearizable`,
   // not older than the call.
   Revision CheckHeader(const CallStart& start, const pb::ResponseHeader& header,

@@ -1,8 +1,11 @@
 #include <algorithm>
 #include <deque>
 #include <map>
+#include <optional>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "sim/trace/describe.h"
 #include "sim/users/scripts.h"
 
 namespace lockstep::sim {
@@ -160,9 +163,15 @@ class WatchStream {
   void CheckProgress(Watch& watch, const pb::WatchResponse& response) {
     const Revision revision = user_.CheckHeader(start_, response.header(), false);
     if (!watch.is_compacted) {
-      user_.Require(watch.fragments.empty() && ExpectedEvents(watch, revision).empty(),
-                    kWatchProperty, start_,
-                    "a progress notification skips events of " + ToText(watch.request), response);
+      if (const std::vector<mvccpb::Event> due = ExpectedEvents(watch, revision); !due.empty()) {
+        const KeyChange missed = KeyChangeOf(due.front());
+        Fail(watch, {absl::StrCat("missed ", Describe(missed),
+                                  ": it got a progress notification of revision ", revision.value,
+                                  " without that event"),
+                     {RevisionEvidence(missed.revision)}});
+      }
+      user_.Require(watch.fragments.empty(), kWatchProperty, start_,
+                    "a progress notification comes between fragments", response);
       watch.next = std::max(watch.next, revision.Next());
     }
   }
@@ -187,14 +196,22 @@ class WatchStream {
       return event.SerializeAsString() == model.SerializeAsString();
     };
     // A cluster that was upgraded has no history of its first revisions.
-    user_.Require(
-        user_.settings().upgrade != 0 ||
-            std::equal(events.begin(), events.end(), expected.begin(), expected.end(), matches),
-        kWatchProperty, start_,
-        "the events from revision " + std::to_string(watch.next.value) + " are wrong for " +
-            ToText(watch.request),
-        response);
+    const auto [got, due] =
+        std::mismatch(events.begin(), events.end(), expected.begin(), expected.end(), matches);
+    if (user_.settings().upgrade == 0 && (got != events.end() || due != expected.end())) {
+      Fail(watch, Mismatch(due == expected.end() ? std::nullopt : std::optional(KeyChangeOf(*due)),
+                           got == events.end() ? std::nullopt : std::optional(KeyChangeOf(*got)),
+                           watch.next));
+    }
     watch.next = revision.Next();
+  }
+
+  [[noreturn]] void Fail(const Watch& watch, const WatchMismatch& mismatch) const {
+    user_.Fail(kWatchProperty,
+               absl::StrCat("watched ",
+                            Describe(kv::KeyRange{watch.request.key(), watch.request.range_end()}),
+                            " on node ", start_.member.value, " and ", mismatch.text),
+               mismatch.evidence);
   }
 
   std::vector<mvccpb::Event> ExpectedEvents(const Watch& watch, Revision last) const {
@@ -235,6 +252,12 @@ class WatchStream {
 };
 
 }  // namespace
+
+KeyChange KeyChangeOf(const mvccpb::Event& event) {
+  return {event.type() == mvccpb::Event::DELETE,
+          event.kv().key(),
+          {static_cast<std::uint64_t>(event.kv().mod_revision())}};
+}
 
 void WatchKeys(User& user) { WatchStream(user).Run(); }
 

@@ -71,12 +71,12 @@ World::World(const Plan& plan, Trace& trace)
                  return listens;
                }),
       watchers_(plan, Random(plan.seed).Child(kWatchers), scheduler_, network_, nodes_, trace_,
-                probes_),
+                probes_, story_),
       users_({plan, nodes_, scheduler_, quiet_, calm_, judge_, probes_, story_}, scheduler_, calls_,
              Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
       operators_(plan.settings, nodes_, judge_, identities_, Random(plan.seed).Child(kOperators),
-                 Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}),
+                 Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}, story_),
       nemesis_(Targets{plan, nodes_, network_, clients_, users_, operators_, judge_, scheduler_,
                        probes_},
                trace, story_, quiet_),
@@ -90,6 +90,7 @@ World::World(const Plan& plan, Trace& trace)
     judge_.clocks().Trust();
   }
   network_.TellTo(story_);
+  story_.Follow(judge_, clients_.counts());
   SeedSqlite(Random(plan.seed).Child(kSqlite).Next());
   const Random nodes = Random(plan.seed).Child(kNodes);
   for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(plan.settings.nodes); ++id) {
