@@ -47,4 +47,5 @@ sim_src += files(
   'traffic.cc',
   'transfer_rule.cc',
   'watch_answers.cc',
+  'watch_events.cc',
 )
