@@ -2,6 +2,7 @@
 
 #include <sys/mman.h>
 
+#include <array>
 #include <cstdint>
 #include <utility>
 
@@ -26,6 +27,33 @@ namespace {
 constexpr std::size_t kStackBytes = 8 << 20;
 constexpr std::size_t kGuardBytes = 64 << 10;
 
+// Stacks of finished coroutines. A new one costs four system calls and a page fault for each page used.
+struct StackPool {
+  std::array<void*, 64> stacks{};
+  std::size_t size = 0;
+};
+thread_local StackPool stack_pool;
+
+void* AcquireStack() {
+  if (stack_pool.size > 0) {
+    return stack_pool.stacks[--stack_pool.size];
+  }
+  void* const stack = mmap(nullptr, kStackBytes, PROT_READ | PROT_WRITE,
+                           MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
+  CORE_ASSERT(stack != MAP_FAILED);
+  madvise(stack, kStackBytes, MADV_NOHUGEPAGE);
+  mprotect(stack, kGuardBytes, PROT_NONE);
+  return stack;
+}
+
+void ReleaseStack(void* stack) {
+  if (stack_pool.size < stack_pool.stacks.size()) {
+    stack_pool.stacks[stack_pool.size++] = stack;
+  } else {
+    munmap(stack, kStackBytes);
+  }
+}
+
 // AddressSanitizer must be told which stack is in use.
 void BeginSwitch([[maybe_unused]] void** saved, [[maybe_unused]] const void* stack,
                  [[maybe_unused]] std::size_t bytes) {
@@ -41,14 +69,18 @@ void EndSwitch([[maybe_unused]] void* saved, [[maybe_unused]] const void** stack
 #endif
 }
 
-// As swapcontext(), of which AddressSanitizer would warn.
 [[gnu::noinline]] void SwitchContext(ucontext_t* from, const ucontext_t* to) {
+#ifdef LOCKSTEP_HAS_ASAN
+  // AddressSanitizer warns of swapcontext(). This takes two system calls instead of one.
   volatile bool has_left = false;
   getcontext(from);
   if (!has_left) {
     has_left = true;
     setcontext(to);
   }
+#else
+  swapcontext(from, to);
+#endif
 }
 
 }  // namespace
@@ -62,19 +94,14 @@ Coroutine::~Coroutine() {
     __asan_unpoison_memory_region(static_cast<char*>(stack_) + kStackBytes - kGuardBytes,
                                   kGuardBytes);
 #endif
-    munmap(stack_, kStackBytes);
+    ReleaseStack(stack_);
   }
 }
 
 void Coroutine::Resume() {
   CORE_ASSERT(!finished_);
   if (stack_ == nullptr) {
-    void* const stack = mmap(nullptr, kStackBytes, PROT_READ | PROT_WRITE,
-                             MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
-    CORE_ASSERT(stack != MAP_FAILED);
-    stack_ = stack;
-    madvise(stack_, kStackBytes, MADV_NOHUGEPAGE);
-    mprotect(stack_, kGuardBytes, PROT_NONE);
+    stack_ = AcquireStack();
     getcontext(&own_);
     own_.uc_stack = {.ss_sp = stack_, .ss_flags = 0, .ss_size = kStackBytes};
     own_.uc_link = nullptr;

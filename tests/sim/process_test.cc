@@ -3,17 +3,54 @@
 #include "sim/base/process.h"
 
 #include <gtest/gtest.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
+#include <cstdint>
+#include <deque>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "sim/base/coroutine.h"
 #include "sim/base/violation.h"
 #include "sim/machine/rpc_port.h"
 
 namespace lockstep::sim {
 namespace {
+
+TEST(CoroutineTest, TheStackOfAFinishedOneStaysMappedAndIsReused) {
+  char* frame = nullptr;
+  const auto note_frame = [&frame] { frame = static_cast<char*>(__builtin_frame_address(0)); };
+  Coroutine(note_frame).Resume();
+  char* const first = frame;
+  const auto page_bytes = static_cast<std::uintptr_t>(sysconf(_SC_PAGESIZE));
+  EXPECT_EQ(msync(first - reinterpret_cast<std::uintptr_t>(first) % page_bytes, 1, MS_ASYNC), 0);
+  Coroutine(note_frame).Resume();
+  EXPECT_EQ(frame, first);
+}
+
+TEST(CoroutineTest, LiveOnesNeverShareAStack) {
+  constexpr std::size_t kMoreThanThePoolHolds = 100;
+  for (int round = 0; round < 2; ++round) {
+    std::set<void*> frames;
+    std::deque<Coroutine> coroutines;
+    for (std::size_t i = 0; i < kMoreThanThePoolHolds; ++i) {
+      coroutines.emplace_back([&, i] {
+        frames.insert(__builtin_frame_address(0));
+        coroutines[i].Yield();
+      });
+      coroutines.back().Resume();
+    }
+    ASSERT_EQ(frames.size(), kMoreThanThePoolHolds);
+    for (Coroutine& coroutine : coroutines) {
+      coroutine.Resume();
+      EXPECT_TRUE(coroutine.finished());
+    }
+  }
+}
 
 class ProcessTest : public testing::Test {
  protected:
