@@ -64,6 +64,7 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
       joined_(!IsSpare(settings, id)) {
   config_.raft.cluster = ClusterOf(settings);
   disk_.SetSectorBytes(static_cast<std::uint64_t>(settings.sector_bytes));
+  subscribers_.fill(listeners_);
   Tell(&NodeListener::ClockChanged);
 }
 
@@ -71,6 +72,13 @@ SimNode::~SimNode() {
   // Without this, closing the databases would be work for the disk.
   disk_.KillProcess();
   KillProcess();
+}
+
+void SimNode::AddListener(NodeListener* listener) {
+  listeners_.push_back(listener);
+  for (std::vector<NodeListener*>& subscribers : subscribers_) {
+    subscribers.push_back(listener);
+  }
 }
 
 // ---- Life
@@ -260,7 +268,7 @@ void SimNode::Handle(const Event& event) {
         return;
       }
       Step([](Replica& replica, Instant local) { replica.Advance(local); });
-      return Tell(&NodeListener::DidWhatWasDue);
+      return Tell(NodeListener::kDidWhatWasDue, &NodeListener::DidWhatWasDue);
     case EventKind::kLogExecute:
       return ExecuteLog();
     case EventKind::kLogReport:
@@ -306,12 +314,12 @@ void SimNode::Receive(const raft::Message& message) {
     heard.rules_known = raft::kRulesOfRelease02;  // as a leader it raises the version no further
     return Receive(heard);
   }
-  Tell(&NodeListener::MessageArrives, message);
+  Tell(NodeListener::kMessageArrives, &NodeListener::MessageArrives, message);
   Step([&](Replica& replica, Instant local) {
     replica.Receive(message, local);
-    Tell(&NodeListener::MessageHandled, message);
+    Tell(NodeListener::kMessageHandled, &NodeListener::MessageHandled, message);
   });
-  Tell(&NodeListener::MessageDone, message);
+  Tell(NodeListener::kMessageDone, &NodeListener::MessageDone, message);
 }
 
 void SimNode::Submit(Request request, std::optional<Duration> patience) {
@@ -326,11 +334,11 @@ void SimNode::Submit(Request request, std::optional<Duration> patience) {
   if (patience.has_value()) {
     request.deadline = waits ? Instant::Never() : LocalTime() + *patience;
   }
-  Tell(&NodeListener::RequestArrives, request);
+  Tell(NodeListener::kRequestArrives, &NodeListener::RequestArrives, request);
   Step([&](Replica& replica, Instant local) {
     const RequestId id = request.id;
     replica.Submit(std::move(request), local);
-    Tell(&NodeListener::RequestHandled, id);
+    Tell(NodeListener::kRequestHandled, &NodeListener::RequestHandled, id);
   });
 }
 
@@ -502,7 +510,7 @@ void SimNode::Step(absl::FunctionRef<void(Replica&, Instant)> input) {
   }
   LookAtClock();
   const Instant local = LocalTime();
-  Tell(&NodeListener::BeforeInput, local);
+  Tell(NodeListener::kBeforeInput, &NodeListener::BeforeInput, local);
   input(*replica_, local);
   effects_wait_ = true;
   if (!handles_what_waited_ || !MayHandleMore()) {
@@ -524,14 +532,14 @@ void SimNode::TakeEffects() {
   if (effects.diverged.has_value()) {
     return Diverged(*effects.diverged);  // it does nothing any more
   }
-  Tell(&NodeListener::EffectsTaken, effects);
+  Tell(NodeListener::kEffectsTaken, &NodeListener::EffectsTaken, effects);
   TraceState();
   const Duration work = {static_cast<std::int64_t>(effects.work.units) * settings_.work_unit_ns};
   if (work > Duration() && !std::exchange(is_working_, true)) {
     After(work, EventKind::kWorkDone);
   }
   CarryOut(std::move(effects));
-  Tell(&NodeListener::Rested);
+  Tell(NodeListener::kRested, &NodeListener::Rested);
 }
 
 void SimNode::CarryOut(Effects&& effects) {
@@ -569,13 +577,13 @@ void SimNode::CarryOut(Effects&& effects) {
     } else if (IsOfRelease02()) {
       message.rules_known = raft::kRulesOfRelease02;
     }
-    Tell(&NodeListener::Sends, message, world_.network.sent() + 1);
+    Tell(NodeListener::kSends, &NodeListener::Sends, message, world_.network.sent() + 1);
     TraceSink sink(world_.trace);
     raft::Tell(message, sink);
     world_.network.Send(std::move(message));
   }
   for (Reply& reply : effects.replies) {
-    Tell(&NodeListener::Answers, reply);
+    Tell(NodeListener::kAnswers, &NodeListener::Answers, reply);
     world_.trace.Add(reply.id.value << 8 | reply.result.index());
     if (reply.id.value > NodeServices::kIdBase) {
       services_->Respond(std::move(reply));

@@ -5,6 +5,7 @@
 #define LOCKSTEP_SIM_MACHINE_NODE_H_
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -82,7 +83,7 @@ class SimNode {
   NodeId id() const { return id_; }
 
   // One more listener. REQUIRES: it outlives this, and no process has started.
-  void AddListener(NodeListener* listener) { listeners_.push_back(listener); }
+  void AddListener(NodeListener* listener);
 
   // ---- Life
 
@@ -298,6 +299,16 @@ class SimNode {
       (listener->*fact)(*this, told...);
     }
   }
+  // The same, but skips the listeners that do not override `fact`, which `callback` names.
+  template <typename... Facts, typename... Told>
+  void Tell(NodeListener::FrequentCallback callback,
+            void (NodeListener::*fact)(const SimNode&, Facts...), const Told&... told) {
+    std::vector<NodeListener*>& subscribers = subscribers_[callback];
+    for (auto listener = subscribers.begin(); listener != subscribers.end();) {
+      ((*listener)->*fact)(*this, told...);
+      listener = (*listener)->Ignores(callback) ? subscribers.erase(listener) : listener + 1;
+    }
+  }
 
   void StoreLog();
   void ExecuteLog();
@@ -355,6 +366,7 @@ class SimNode {
   const Incarnation trial_incarnation_;
   Surroundings world_;
   std::vector<NodeListener*> listeners_;
+  std::array<std::vector<NodeListener*>, NodeListener::kFrequentCallbacks> subscribers_;
   std::function<void(NodeId, Reply)> replies_;
   std::function<void(NodeId, WatchAnswer)> watchers_;
   Random election_random_;

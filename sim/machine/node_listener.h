@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_
 
+#include <bitset>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -29,6 +30,24 @@ class NodeListener {
   virtual ~NodeListener() = default;
   NodeListener(const NodeListener&) = delete;
   NodeListener& operator=(const NodeListener&) = delete;
+
+  // Callbacks that occur for most events. The default implementation of each unsubscribes the listener from
+  // it, so an override must not call the default.
+  enum FrequentCallback : std::uint8_t {
+    kBeforeInput,
+    kMessageArrives,
+    kMessageHandled,
+    kMessageDone,
+    kRequestArrives,
+    kRequestHandled,
+    kDidWhatWasDue,
+    kEffectsTaken,
+    kSends,
+    kAnswers,
+    kRested,
+    kFrequentCallbacks
+  };
+  bool Ignores(FrequentCallback callback) const { return ignored_[callback]; }
 
   // ---- The machine and its process
 
@@ -61,22 +80,22 @@ class NodeListener {
   // ---- Inputs. The effects of several may be taken together.
 
   // The replica is about to be told that it is `local`, and something else.
-  virtual void BeforeInput(const SimNode&, Instant /*local*/) {}
+  virtual void BeforeInput(const SimNode&, Instant /*local*/) { Ignore(kBeforeInput); }
   // A message arrives; the replica has handled it; and what it wants done for that is done, or
   // waits for more inputs.
-  virtual void MessageArrives(const SimNode&, const raft::Message&) {}
-  virtual void MessageHandled(const SimNode&, const raft::Message&) {}
-  virtual void MessageDone(const SimNode&, const raft::Message&) {}
+  virtual void MessageArrives(const SimNode&, const raft::Message&) { Ignore(kMessageArrives); }
+  virtual void MessageHandled(const SimNode&, const raft::Message&) { Ignore(kMessageHandled); }
+  virtual void MessageDone(const SimNode&, const raft::Message&) { Ignore(kMessageDone); }
   // The replica has been told that a peer refuses connections.
   virtual void ConnectionRefused(const SimNode&, NodeId /*peer*/) {}
   // A request arrives; the replica has handled it.
-  virtual void RequestArrives(const SimNode&, const Request&) {}
-  virtual void RequestHandled(const SimNode&, RequestId) {}
+  virtual void RequestArrives(const SimNode&, const Request&) { Ignore(kRequestArrives); }
+  virtual void RequestHandled(const SimNode&, RequestId) { Ignore(kRequestHandled); }
   // A request on a stream of watches arrives; a stream ends.
   virtual void WatchArrives(const SimNode&, WatchStreamId, const WatchRequest&) {}
   virtual void WatchEnds(const SimNode&, WatchStreamId) {}
   // A time has come that the replica had asked to be told of, and it was.
-  virtual void DidWhatWasDue(const SimNode&) {}
+  virtual void DidWhatWasDue(const SimNode&) { Ignore(kDidWhatWasDue); }
   // The replica is about to be told what room there is.
   virtual void SawSpace(const SimNode&, const DiskSpace&) {}
   // And the replica has been told.
@@ -86,12 +105,14 @@ class NodeListener {
 
   // What the replica wants done, before anything is made of it. The story of a violation thus holds
   // what broke it.
-  virtual void EffectsTaken(const SimNode&, const Effects&) {}
+  virtual void EffectsTaken(const SimNode&, const Effects&) { Ignore(kEffectsTaken); }
   // It sends a message, the run's `number`th; it answers a request.
-  virtual void Sends(const SimNode&, const raft::Message&, std::uint64_t /*number*/) {}
-  virtual void Answers(const SimNode&, const Reply&) {}
+  virtual void Sends(const SimNode&, const raft::Message&, std::uint64_t /*number*/) {
+    Ignore(kSends);
+  }
+  virtual void Answers(const SimNode&, const Reply&) { Ignore(kAnswers); }
   // All of it is done or under way.
-  virtual void Rested(const SimNode&) {}
+  virtual void Rested(const SimNode&) { Ignore(kRested); }
   // The replica says that its data is not that of the others, or that it is no member any more.
   virtual void Diverged(const SimNode&, const std::string& /*why*/) {}
   virtual void Expelled(const SimNode&) {}
@@ -128,6 +149,11 @@ class NodeListener {
   // The disk has refused `what` the process wanted; the process is to end because of `status`.
   virtual void StorageFailed(const SimNode&, const absl::Status&, const char* /*what*/) {}
   virtual void StopsBecause(const SimNode&, const absl::Status& /*status*/) {}
+
+ private:
+  void Ignore(FrequentCallback callback) { ignored_[callback] = true; }
+
+  std::bitset<kFrequentCallbacks> ignored_;
 };
 
 }  // namespace lockstep::sim

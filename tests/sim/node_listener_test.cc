@@ -5,6 +5,10 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <array>
+#include <cstdint>
+#include <deque>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -14,6 +18,8 @@
 #include "sim/machine/node.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
+#include "sim/planner/draw.h"
+#include "sim/world/world.h"
 
 namespace lockstep::sim {
 namespace {
@@ -103,6 +109,79 @@ TEST_F(NodeListenerTest, HearsOfAStopWhileTheReplicaIsStillThere) {
   node_.Crash();
   EXPECT_EQ(recorder_.facts, std::vector<std::string>{"stops"});
   EXPECT_FALSE(node_.running());
+}
+
+// Counts the frequent callbacks, and behaves as if it did not override one of them.
+class CallbackCounter : public NodeListener {
+ public:
+  explicit CallbackCounter(FrequentCallback not_overridden) : not_overridden_(not_overridden) {}
+
+  void BeforeInput(const SimNode& node, Instant local) override {
+    if (Count(kBeforeInput)) NodeListener::BeforeInput(node, local);
+  }
+  void MessageArrives(const SimNode& node, const raft::Message& message) override {
+    if (Count(kMessageArrives)) NodeListener::MessageArrives(node, message);
+  }
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    if (Count(kMessageHandled)) NodeListener::MessageHandled(node, message);
+  }
+  void MessageDone(const SimNode& node, const raft::Message& message) override {
+    if (Count(kMessageDone)) NodeListener::MessageDone(node, message);
+  }
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    if (Count(kRequestArrives)) NodeListener::RequestArrives(node, request);
+  }
+  void RequestHandled(const SimNode& node, RequestId id) override {
+    if (Count(kRequestHandled)) NodeListener::RequestHandled(node, id);
+  }
+  void DidWhatWasDue(const SimNode& node) override {
+    if (Count(kDidWhatWasDue)) NodeListener::DidWhatWasDue(node);
+  }
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    if (Count(kEffectsTaken)) NodeListener::EffectsTaken(node, effects);
+  }
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override {
+    if (Count(kSends)) NodeListener::Sends(node, message, number);
+  }
+  void Answers(const SimNode& node, const Reply& reply) override {
+    if (Count(kAnswers)) NodeListener::Answers(node, reply);
+  }
+  void Rested(const SimNode& node) override {
+    if (Count(kRested)) NodeListener::Rested(node);
+  }
+
+  std::array<std::uint64_t, kFrequentCallbacks> calls{};
+
+ private:
+  bool Count(FrequentCallback callback) {
+    ++calls[callback];
+    return callback == not_overridden_;
+  }
+
+  const FrequentCallback not_overridden_;
+};
+
+TEST(SubscriptionTest, ADefaultCallbackIsCalledOnceAndAllOthersAlways) {
+  CallbackCounter complete(NodeListener::kFrequentCallbacks);
+  std::deque<CallbackCounter> partial;
+  const Plan plan = DrawPlan(3);
+  Trace trace;
+  World world(plan, trace);
+  for (std::uint8_t callback = 0; callback < NodeListener::kFrequentCallbacks; ++callback) {
+    world.node(NodeId{1}).AddListener(
+        &partial.emplace_back(static_cast<NodeListener::FrequentCallback>(callback)));
+  }
+  world.node(NodeId{1}).AddListener(&complete);
+  world.Start();
+  world.Run(std::nullopt);
+
+  for (std::uint8_t callback = 0; callback < NodeListener::kFrequentCallbacks; ++callback) {
+    SCOPED_TRACE(static_cast<int>(callback));
+    EXPECT_GT(complete.calls[callback], 1U);
+    auto expected = complete.calls;
+    expected[callback] = 1;
+    EXPECT_EQ(partial[callback].calls, expected);
+  }
 }
 
 }  // namespace
