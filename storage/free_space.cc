@@ -7,12 +7,18 @@
 
 namespace lockstep::storage {
 
-absl::StatusOr<std::uint64_t> FreeBytesOf(const Connection& connection) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t pages,
-                            connection.QueryInteger("PRAGMA freelist_count"));
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t page_bytes,
-                            connection.QueryInteger("PRAGMA page_size"));
-  return pages * page_bytes;
+FreePages::FreePages(const Connection& connection)
+    : connection_(connection), count_(connection.Declare("PRAGMA freelist_count")) {}
+
+absl::StatusOr<std::uint64_t> FreePages::Bytes() {
+  const absl::StatusOr<bool> row = count_.Step();
+  const std::uint64_t pages = row.value_or(false) ? count_.Integer(0) : 0;
+  count_.Reset();
+  LOCKSTEP_RETURN_IF_ERROR(row.status());
+  if (page_bytes_ == 0) {
+    LOCKSTEP_ASSIGN_OR_RETURN(page_bytes_, connection_.QueryInteger("PRAGMA page_size"));
+  }
+  return pages * page_bytes_;
 }
 
 absl::Status EnableShrinking(const Connection& connection) {

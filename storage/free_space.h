@@ -11,8 +11,19 @@
 
 namespace lockstep::storage {
 
-// Of the pages that hold nothing: they are used before the file grows.
-absl::StatusOr<std::uint64_t> FreeBytesOf(const Connection& connection);
+// Measures the free pages, which are used before the file grows. It is asked after every commit, so it
+// prepares its statement once. Must not outlive the connection.
+class FreePages {
+ public:
+  explicit FreePages(const Connection& connection);
+
+  absl::StatusOr<std::uint64_t> Bytes();
+
+ private:
+  const Connection& connection_;
+  Statement count_;
+  std::uint64_t page_bytes_ = 0;  // 0 until known; it cannot change in WAL mode
+};
 
 // Rewrites a file that was created without incremental vacuum, all or nothing. Outside a transaction.
 absl::Status EnableShrinking(const Connection& connection);

@@ -37,6 +37,7 @@ struct Statements {
   explicit Statements(const Connection& connection)
       : transaction(connection),
         set_summary(connection.Declare(kUpdateSummary)),
+        free_pages(connection),
         a(connection, Side::kA),
         b(connection, Side::kB) {}
 
@@ -44,6 +45,7 @@ struct Statements {
 
   TransactionStatements transaction;
   Statement set_summary;
+  FreePages free_pages;
   BlockWriter a;
   BlockWriter b;
 };
@@ -76,7 +78,9 @@ class StateStore::Impl {
   Incarnation incarnation() const { return incarnation_; }
   std::uint64_t found_format() const { return found_format_; }
   std::uint64_t size_bytes() const { return writer_->size_bytes(); }
-  absl::StatusOr<std::uint64_t> FreeBytes() const { return FreeBytesOf(*writer_); }
+  absl::StatusOr<std::uint64_t> FreeBytes() const {
+    return statements_ != nullptr ? statements_->free_pages.Bytes() : FreePages(*writer_).Bytes();
+  }
 
   absl::Status SetMade();
   absl::Status Create(const FirstStart& first);

@@ -43,10 +43,12 @@ struct Sums {
   }
   template <bool big_endian>
   void AddWords(std::string_view bytes) {
+    Sums sums = *this;  // stays in registers, whereas `bytes` may alias the members
     for (; bytes.size() >= 8; bytes.remove_prefix(8)) {
-      first += Word<big_endian>(bytes.data()) + second;
-      second += Word<big_endian>(bytes.data() + 4) + first;
+      sums.first += Word<big_endian>(bytes.data()) + sums.second;
+      sums.second += Word<big_endian>(bytes.data() + 4) + sums.first;
     }
+    *this = sums;
   }
   friend bool operator==(const Sums&, const Sums&) = default;
 };

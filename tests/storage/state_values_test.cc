@@ -114,6 +114,20 @@ TEST_F(StateValuesTest, FreedSpaceIsReusedAndGivenBack) {
   EXPECT_EQ(Open(Data::kMachine), absl::OkStatus());
 }
 
+TEST_F(StateValuesTest, FreeBytesFollowEachCommitAndHoldNoReadLock) {
+  const auto fill = [&](std::size_t bytes) {
+    for (int i = 0; i < 100; ++i) Put(std::to_string(i), DrawBytes(random_, bytes));
+    Checkpoint();
+  };
+  fill(10'000);
+  EXPECT_LT(state().FreeBytes().value(), 100'000U);
+  fill(10);
+  EXPECT_GT(state().FreeBytes().value(), 900'000U);
+  EXPECT_EQ(state().EmptyWal(), absl::OkStatus());
+  fill(10'000);
+  EXPECT_LT(state().FreeBytes().value(), 100'000U);
+}
+
 TEST_F(StateValuesTest, SnapshotsAreCompressedOnceAllMembersCanReadThem) {
   std::uint64_t view = 0;
   for (const std::uint32_t rules : {raft::kRulesOfRelease02, raft::kRulesKnown}) {
