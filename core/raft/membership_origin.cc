@@ -56,6 +56,9 @@ std::optional<Membership> WithOriginAndRules(const Membership& committed, Incarn
   if (incarnation == Incarnation() || rules < kRulesWithOrigin) {
     return std::nullopt;
   }
+  if (committed.origin != Origin() && committed.rules >= std::min(rules, kRulesKnown)) {
+    return std::nullopt;  // a leader asks at every step: do not copy the members
+  }
   Membership next = committed;
   next.rules = std::max(committed.rules, std::min(rules, kRulesKnown));
   if (committed.origin == Origin()) {
