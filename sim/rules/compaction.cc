@@ -32,6 +32,9 @@ class CompactionRule : public NodeListener {
           .reset();  // the next view may be opened at the same index, and turn out to be later
     }
     followers_.clear();
+    if (raft.role() != Role::kLeader) {
+      return;
+    }
     for (const auto& [id, member] : raft.membership().membership.members) {
       if (const raft::Progress* progress = raft.progress(id);
           progress != nullptr && progress->ever_heard()) {

@@ -13,14 +13,16 @@ namespace lockstep::sim {
 namespace {
 
 // Of the entries up to `last`. REQUIRES: `last` is not before what is applied.
-raft::MembershipAt LastConfiguration(const Replica& replica, Index last) {
+bool IsLastConfiguration(const raft::MembershipAt& configuration, const Replica& replica,
+                         Index last) {
   for (Index index = last; index > replica.machine().applied_index(); index = index.Previous()) {
     const raft::Entry& entry = replica.node().log().At(index);
     if (entry.kind == raft::EntryKind::kMembership) {
-      return {index, *raft::DecodeMembership(entry.payload.view())};
+      return configuration ==
+             raft::MembershipAt{index, *raft::DecodeMembership(entry.payload.view())};
     }
   }
-  return replica.machine().membership();
+  return configuration == replica.machine().membership();
 }
 
 class ConfigurationRule : public NodeListener {
@@ -48,8 +50,8 @@ class ConfigurationRule : public NodeListener {
       return;
     }
     const raft::MembershipAt& latest = raft.membership();
-    if (latest != LastConfiguration(node.replica(), raft.log().last_index()) ||
-        raft.committed_membership() != LastConfiguration(node.replica(), raft.commit_index())) {
+    if (!IsLastConfiguration(latest, node.replica(), raft.log().last_index()) ||
+        !IsLastConfiguration(raft.committed_membership(), node.replica(), raft.commit_index())) {
       Break("members are those of the log", node,
             "goes by a configuration of index " + std::to_string(latest.index.value) +
                 " that is not the last in its log");

@@ -93,6 +93,9 @@ class FlowControlRule : public NodeListener {
 
   void EffectsTaken(const SimNode& node, const Effects&) override {
     const raft::Node& raft = RaftOf(node);
+    if (raft.role() != Role::kLeader) {
+      return;
+    }
     for (const auto& [id, member] : raft.membership().membership.members) {
       if (const raft::Progress* progress = raft.progress(id);
           Replicates(progress) && IsLive(raft, id)) {

@@ -27,10 +27,11 @@ bool Calm::IsInStep(const SimNode& node) const {
   const auto& members = raft.membership().membership.members;
   return raft.leader() != NodeId() &&
          node.replica().machine().applied_index().value + kLagMax >= last.value &&
-         std::none_of(members.begin(), members.end(), [&raft](const auto& member) {
-           const raft::Progress* const progress = raft.progress(member.first);
-           return progress != nullptr && progress->state() == raft::Progress::State::kSnapshot;
-         });
+         (raft.role() != Role::kLeader ||
+          std::none_of(members.begin(), members.end(), [&raft](const auto& member) {
+            const raft::Progress* const progress = raft.progress(member.first);
+            return progress != nullptr && progress->state() == raft::Progress::State::kSnapshot;
+          }));
 }
 
 void Calm::EffectsTaken(const SimNode& node, const Effects& effects) {
