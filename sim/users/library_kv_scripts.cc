@@ -316,15 +316,18 @@ class ExpectedEvents {
   }
 
   void Take(const mvccpb::Event& event) {
-    Require(user_, NextRevision().has_value(), kResumes,
-            "nothing has happened that explains " + ToText(event));
+    // Formatting an event costs more than checking it.
+    if (!NextRevision().has_value()) {
+      Require(user_, false, kResumes, "nothing has happened that explains " + ToText(event));
+    }
     const PlainStore::Change& change = owed_.front();
     const mvccpb::KeyValue expected = ToProto(
         change.made.value_or(kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
-    Require(user_,
-            (event.type() == mvccpb::Event::PUT) == change.made.has_value() &&
-                event.kv().SerializeAsString() == expected.SerializeAsString(),
-            kResumes, "the next change is " + ToText(expected) + ", not " + ToText(event));
+    if ((event.type() == mvccpb::Event::PUT) != change.made.has_value() ||
+        event.kv().SerializeAsString() != expected.SerializeAsString()) {
+      Require(user_, false, kResumes,
+              "the next change is " + ToText(expected) + ", not " + ToText(event));
+    }
     owed_.pop_front();
   }
 
@@ -409,7 +412,9 @@ class Watch {
     for (const mvccpb::Event& event : events) {
       const auto range = std::find_if(expected_.begin(), expected_.end(),
                                       [&](const ExpectedEvents& one) { return one.Covers(event); });
-      Require(user_, range != expected_.end(), kResumes, "nobody watches " + ToText(event));
+      if (range == expected_.end()) {
+        Require(user_, false, kResumes, "nobody watches " + ToText(event));
+      }
       range->Take(event);
     }
     if (watcher_.begun() > 1) {
