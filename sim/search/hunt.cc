@@ -90,13 +90,13 @@ class Hunter {
 
   // Takes up the hunt in the folder, or begins one.
   void Begin() {
-    record_.program = ThisProgram();
     record_.double_check = options_.double_check;
     record_.beyond = options_.budget == Budget::kBeyond;
     record_.first_seed = record_.next_seed = options_.first_seed;
     if (!options_.folder.has_value()) {
       return;
     }
+    record_.program = ThisProgram();  // reads the whole executable
     std::filesystem::create_directories(*options_.folder);
     if (!std::filesystem::exists(RecordFile())) {
       return;
