@@ -39,7 +39,7 @@ endif
 
 if with_grpc
   install_headers('application.h', 'gtest.h', 'rapidcheck.h', 'simulator.h', subdir : 'lockstep/sim')
-  static_library('lockstep-sim', install : true,
+  simulator_lib = static_library('lockstep-sim', install : true,
     link_whole : [sim_cli_lib, sim_search_lib, sim_lib, sim_disk_lib, sim_check_lib])
   pkgconfig.generate(name : 'lockstep-sim', filebase : 'lockstep-sim', subdirs : 'lockstep',
     description : 'the deterministic simulator of Lockstep, for applications and state machines of your own',

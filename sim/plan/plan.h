@@ -184,11 +184,11 @@ struct ClockError {
 };
 
 // What a plan was drawn from, before it was edited or shrunk. It has no effect on a run.
-struct Origin {
+struct PlanOrigin {
   std::uint64_t seed = 0;
   bool is_beyond = false;  // the fault model
 
-  friend bool operator==(const Origin&, const Origin&) = default;
+  friend bool operator==(const PlanOrigin&, const PlanOrigin&) = default;
 };
 
 struct Plan {
@@ -197,7 +197,7 @@ struct Plan {
   std::vector<ClockError> clocks;            // one for each node
   std::vector<Fault> faults;                 // by time
   std::vector<PlannedOperation> operations;  // by time
-  std::optional<Origin> origin = {};
+  std::optional<PlanOrigin> origin = {};
 
   friend bool operator==(const Plan&, const Plan&) = default;
 };

@@ -138,7 +138,7 @@ bool Close(File file) {
 }  // namespace
 
 std::string NameOf(const HuntFailure& failure, const HuntOptions& options) {
-  return NameOf(Origin{failure.seed, options.budget == Budget::kBeyond});
+  return NameOf(PlanOrigin{failure.seed, options.budget == Budget::kBeyond});
 }
 
 std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,

@@ -56,7 +56,7 @@ std::string VersionOf(const Application* application) {
                       Printable(application->version), " on ", lockstep);
 }
 
-std::string NameOf(const Origin& origin) {
+std::string NameOf(const PlanOrigin& origin) {
   return absl::StrCat("seed ", origin.seed, origin.is_beyond ? " --beyond" : "");
 }
 

@@ -22,7 +22,7 @@ const Application* OwnApplicationOf(const Plan& plan);
 std::string VersionOf(const Application* application);
 
 // "seed 17" or "seed 17 --beyond".
-std::string NameOf(const Origin& origin);
+std::string NameOf(const PlanOrigin& origin);
 
 // `command` replays the plan.
 Provenance ProvenanceOf(const Plan& plan, std::string command);

@@ -10,6 +10,7 @@
 #include "sim/history/history.h"
 #include "sim/oracles/lease_ends.h"
 #include "sim/trace/describe.h"
+#include "sim/trace/user_text.h"
 
 namespace lockstep::sim::story {
 namespace {
@@ -21,7 +22,7 @@ std::string RevisionText(std::span<const PlainStore::Change> changes) {
   for (std::size_t i = 0; i < changes.size() && i < kListedMax; ++i) {
     const std::optional<kv::KeyValue>& made = changes[i].made;
     absl::StrAppend(&text, i == 0 ? ": " : ", ", made.has_value() ? "put " : "delete ",
-                    changes[i].key);
+                    Printable(changes[i].key));
     if (made.has_value()) {
       absl::StrAppend(&text, " ", history::Quote(std::string(made->value.view())),
                       made->lease == LeaseId() ? "" : " with " + LeaseName(made->lease));

@@ -7,8 +7,10 @@
 
 #include "core/kv/audit.h"
 #include "core/kv/codec.h"
+#include "core/kv/requests.h"
 #include "net/error.h"
 #include "sim/history/history.h"
+#include "sim/trace/user_text.h"
 
 namespace lockstep::sim {
 namespace {
@@ -250,6 +252,9 @@ std::string Describe(const kv::Command& command) {
   if (!transaction.otherwise.empty()) {
     text += " else " + Words(transaction.otherwise);
   }
+  if (transact->invocation.has_value()) {
+    text = "command " + Quoted(transact->invocation->input);
+  }
   return transact->session == SessionId() ? text
                                           : text + " (session " + Number(transact->session.value) +
                                                 ", sequence " + Number(transact->sequence) + ")";
@@ -270,6 +275,8 @@ std::string Describe(const Read& read) {
     text = Words(*read.range);
   } else if (read.transaction.has_value()) {
     text = Describe(kv::Command(kv::Transact{.transaction = *read.transaction}));
+  } else if (read.query.has_value()) {
+    text = "query " + Quoted(read.query->input);
   } else if (read.lease.has_value()) {
     text = "time to live of " + LeaseName(*read.lease);
   } else if (text.empty()) {
@@ -482,6 +489,10 @@ std::string Describe(const Reply& reply) {
   }
   const auto& result = std::get<kv::CommandResult>(reply.result);
   if (const auto* done = std::get_if<kv::TransactionResult>(&result)) {
+    if (const Bytes* const output = kv::OutputOf(*done)) {
+      return (done->succeeded ? "returned " : "failed with ") + Quoted(output->view()) +
+             " at revision " + Number(done->revision.value);
+    }
     return std::string(done->succeeded ? "succeeded" : "conditions failed") + " at revision " +
            Number(done->revision.value);
   }

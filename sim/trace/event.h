@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/raft/event.h"
@@ -147,6 +148,7 @@ class Recorder : public Listener {
  public:
   void Hear(const Event& event) override { events_.push_back(event); }
   const std::vector<Event>& events() const { return events_; }
+  std::vector<Event> TakeEvents() { return std::move(events_); }
 
  private:
   std::vector<Event> events_;

@@ -17,22 +17,8 @@ import subprocess
 import sys
 import tempfile
 
+from installed import install, run, write
 from nodes import Nodes
-
-
-def run(command: list[str], folder: str, **environment: str) -> str:
-    """What it prints. Fails with that if it fails."""
-    result = subprocess.run(command, cwd=folder, env={**os.environ, **environment}, text=True, timeout=300,
-                            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                            check=False)
-    if result.returncode != 0:
-        raise AssertionError(f'{shlex.join(command)} exits with {result.returncode}: {result.stdout}')
-    return result.stdout
-
-
-def write(folder: str, name: str, text: str) -> None:
-    with open(os.path.join(folder, name), 'w', encoding='utf-8') as file:
-        file.write(text)
 
 
 class Page:
@@ -54,24 +40,6 @@ class Page:
         """The indented line that calls this program, with those that it goes on with."""
         (line,) = re.findall(rf'^    ({re.escape(program)} (?:.*\\\n)*.*)$', self.text, re.MULTILINE)
         return line.replace('\\\n', ' ')
-
-
-def install(build: str, folder: str) -> tuple[str, str]:
-    """Where the headers are, and the folder of the pkg-config file."""
-    destination = os.path.join(folder, 'installed')
-    run(['meson', 'install', '--no-rebuild', '--tags', 'devel', '--destdir', destination], build)
-    for at, _, names in os.walk(destination):
-        if 'lockstep.pc' in names:
-            path = os.path.join(at, 'lockstep.pc')
-            with open(path, encoding='utf-8') as file:
-                text = file.read()
-            # As if it had been installed where it is.
-            text = re.sub('^prefix=', f'prefix={destination}', text, flags=re.MULTILINE)
-            with open(path, 'w', encoding='utf-8') as file:
-                file.write(text)
-            prefix = re.findall('^prefix=(.*)$', text, re.MULTILINE)[0]
-            return os.path.join(prefix, 'include', 'lockstep'), at
-    raise AssertionError('no lockstep.pc was installed')
 
 
 def try_headers(folder: str, headers: str, pkg_config: str) -> None:

@@ -90,7 +90,23 @@ foreach name, arguments : script_tests
     depends : [lockstepd, lockstepctl] + (name.startswith('bench') ? [lockstep_bench] : []))
 endforeach
 
+installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
 # What docs/api.md shows to programs elsewhere.
 test('api page', debian_python,
   args : [files('api_page_test.py'), meson.project_source_root(), meson.project_build_root()],
-  protocol : 'tap', timeout : 900, depends : [client_lib, lockstepd, lockstepctl])
+  protocol : 'tap', timeout : 900, depends : [installed_libs, lockstepd, lockstepctl])
+
+# The examples, as docs/tutorial.md and docs/library.md build them from the installed libraries.
+test('library pages', debian_python,
+  args : [files('library_pages_test.py'), meson.project_source_root(), meson.project_build_root()],
+  protocol : 'tap', priority : 2, timeout : 1200, depends : [installed_libs, lockstepd, lockstepctl])
+# For the linters, and for work on the libraries.
+examples = meson.project_source_root() / 'docs/examples'
+foreach name, example : {
+  'worker-sim' : ['worker/worker_sim.cc', sim_cli_dep],
+  'worker-test' : ['worker/worker_test.cc', [sim_cli_dep, gtest_main_dep, rapidcheck_dep]],
+  'ledger-sim' : ['ledger/ledger_sim.cc', sim_cli_dep],
+  'ledger' : ['ledger/ledger.cc', node_main_dep],
+}
+  executable(name, examples / example[0], dependencies : example[1], build_by_default : false)
+endforeach

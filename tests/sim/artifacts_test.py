@@ -4,6 +4,7 @@
 usage: artifacts_test.py SOURCE_ROOT LOCKSTEP_SIM
 """
 
+import functools
 import json
 import os
 import re
@@ -11,9 +12,11 @@ import signal
 import subprocess
 import sys
 import tempfile
-import unittest
 
 ROOT, SIM = sys.argv[1:3]
+sys.path.insert(0, os.path.join(ROOT, 'tests', 'e2e'))
+
+from nodes import run_tests  # noqa: E402
 
 
 def sim(*arguments, code=0):
@@ -22,58 +25,60 @@ def sim(*arguments, code=0):
     return done.stdout + done.stderr
 
 
-class ArtifactsTest(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.plan = os.path.join(folder.name, "it's a.plan")
-        self.page = os.path.join(folder.name, 'page.html')
-        self.reference = sim('plan-format')
-        with open(self.plan, 'w', encoding='utf-8') as file:
-            file.write(re.findall(r'^```plan\n(.*?)^```', self.reference, re.DOTALL | re.MULTILINE)[0])
-
-    def events(self):
-        return [json.loads(line) for line in sim('run', '--plan', self.plan, '--trace-json', '-').splitlines()
-                if line.startswith('{')]
-
-    def test_the_reference_page_is_current(self):
-        with open(os.path.join(ROOT, 'docs', 'plans.md'), encoding='utf-8') as page:
-            self.assertEqual(page.read(), self.reference, 'run: lockstep-sim plan-format > docs/plans.md')
-
-    def test_the_reference_page_has_every_setting_of_a_plan(self):
-        for name in re.findall(r'^set (\w+)', sim('run', '--seed', '1', '--show-plan'), re.MULTILINE):
-            self.assertRegex(self.reference, rf'\| `{name}` \| \d+ \| [^|]+ \| \w')
-
-    def test_a_run_names_its_origin_its_version_and_a_command_that_repeats_it(self):
-        output = sim('run', '--plan', self.plan, '--html', self.page)
-        command = output.splitlines()[0]
-        version = re.findall(r'^version +(Lockstep \d.*)$', output, re.MULTILINE)[0]
-        self.assertIn('origin      seed 17\n', output)
-        again = subprocess.run(command, shell=True, capture_output=True, text=True, timeout=120, check=True).stdout
-        self.assertEqual(re.findall('trace hash.*', again), re.findall('trace hash.*', output))
-        self.assertEqual(self.events()[0]['text'],
-                         f'the run begins; drawn from seed 17; {version}; to repeat: {command}')
-        with open(self.page, encoding='utf-8') as file:
-            page = file.read()
-        for text in ('"seed":"17"', json.dumps(version), json.dumps(command)):
-            self.assertIn(text, page)
-
-    def test_a_run_stops_at_an_event_and_continues(self):
-        with subprocess.Popen([SIM, 'run', '--plan', self.plan, '--stop-at', '100'], stdout=subprocess.PIPE,
-                              stderr=subprocess.PIPE, text=True) as process:
-            try:
-                self.assertTrue(os.WIFSTOPPED(os.waitpid(process.pid, os.WUNTRACED)[1]))
-            finally:
-                process.send_signal(signal.SIGCONT)
-            output, notice = process.communicate(timeout=120)
-        self.assertIn('verdict     clean', output)
-        self.assertRegex(notice, '^stopped at event 100: .*' + re.escape(self.events()[100]['text']))
-        self.assertIn(f'gdb -p {process.pid}', notice)
-
-    def test_an_event_that_never_comes_is_an_error(self):
-        self.assertIn(f'the last event of this run is {len(self.events()) - 1}',
-                      sim('run', '--plan', self.plan, '--stop-at', '99999999', code=2))
+def events_of(plan):
+    return [json.loads(line) for line in sim('run', '--plan', plan, '--trace-json', '-').splitlines()
+            if line.startswith('{')]
 
 
-if __name__ == '__main__':
-    unittest.main(argv=sys.argv[:1])
+def the_reference_page_is_current_and_has_every_setting(_):
+    with open(os.path.join(ROOT, 'docs', 'plans.md'), encoding='utf-8') as file:
+        page = file.read()
+    assert page == sim('plan-format'), 'run: lockstep-sim plan-format > docs/plans.md'
+    for name in re.findall(r'^set (\w+)', sim('run', '--seed', '1', '--show-plan'), re.MULTILINE):
+        assert re.search(rf'\| `{name}` \| \d+ \| [^|]+ \| \w', page), name
+
+
+def a_run_names_its_origin_its_version_and_a_command_that_repeats_it(plan):
+    output = sim('run', '--plan', plan, '--html', plan + '.html')
+    command = output.splitlines()[0]
+    version = re.findall(r'^version +(Lockstep \d.*)$', output, re.MULTILINE)[0]
+    assert 'origin      seed 17\n' in output, output
+    again = subprocess.run(command, shell=True, capture_output=True, text=True, timeout=120, check=True).stdout
+    assert re.findall('trace hash.*', again) == re.findall('trace hash.*', output)
+    assert events_of(plan)[0]['text'] == f'the run begins; drawn from seed 17; {version}; to repeat: {command}'
+    with open(plan + '.html', encoding='utf-8') as file:
+        page = file.read()
+    for text in ('"seed":"17"', json.dumps(version), json.dumps(command)):
+        assert text in page, text
+
+
+def a_run_stops_at_an_event_and_continues(plan):
+    with subprocess.Popen([SIM, 'run', '--plan', plan, '--stop-at', '100'], stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE, text=True) as process:
+        try:
+            assert os.WIFSTOPPED(os.waitpid(process.pid, os.WUNTRACED)[1])
+        finally:
+            process.send_signal(signal.SIGCONT)
+        output, notice = process.communicate(timeout=120)
+    assert 'verdict     clean' in output, output
+    assert re.match('stopped at event 100: .*' + re.escape(events_of(plan)[100]['text']), notice), notice
+    assert f'gdb -p {process.pid}' in notice, notice
+
+
+def an_event_that_never_comes_is_an_error(plan):
+    output = sim('run', '--plan', plan, '--stop-at', '99999999', code=2)
+    assert f'the last event of this run is {len(events_of(plan)) - 1}' in output, output
+
+
+def main():
+    with tempfile.TemporaryDirectory() as folder:
+        plan = os.path.join(folder, "it's a.plan")
+        with open(plan, 'w', encoding='utf-8') as file:
+            file.write(re.findall(r'^```plan\n(.*?)^```', sim('plan-format'), re.DOTALL | re.MULTILINE)[0])
+        tests = (the_reference_page_is_current_and_has_every_setting,
+                 a_run_names_its_origin_its_version_and_a_command_that_repeats_it,
+                 a_run_stops_at_an_event_and_continues, an_event_that_never_comes_is_an_error)
+        return run_tests({test.__name__.replace('_', ' '): functools.partial(test, plan) for test in tests})
+
+
+sys.exit(main())

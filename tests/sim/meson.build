@@ -78,7 +78,7 @@ foreach name, sources : sim_tests
 endforeach
 
 test('sim artifacts', import('python').find_installation('python3'),
-  args : [files('artifacts_test.py'), meson.project_source_root(), lockstep_sim], timeout : 240)
+  args : [files('artifacts_test.py'), meson.project_source_root(), lockstep_sim], protocol : 'tap', timeout : 240)
 
 # Debian's own Python: python3-selenium is installed for no other.
 story_pages = executable('story_pages', files('story_pages.cc'),
