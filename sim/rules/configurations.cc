@@ -58,10 +58,7 @@ class ConfigurationRule : public NodeListener {
       Break("members are those of the log", node,
             absl::StrCat("uses the configurations of index ", latest.index.value, " (latest) and ",
                          raft.committed_membership().index.value,
-                         " (committed), but its log gives different ones, of index ",
-                         LastConfiguration(node.replica(), raft.log().last_index()).index.value,
-                         " and ",
-                         LastConfiguration(node.replica(), raft.commit_index()).index.value));
+                         " (committed), but those are not the last ones in its log"));
     }
     if (latest.index == before_.index) {
       return;
