@@ -23,7 +23,7 @@ struct Evidence {
     kCommitted,  // the commit index of `node` reached `index`
     kApplied,    // `node` had applied `index`
     kStored,     // the last thing that the disk of `node` stored, or was asked to
-    kStarted,    // the last start of `node`
+    kStarted,    // the last start of `node`, and its last crash
     kSent,       // the last message that `node` sent
     kAnswered,   // the last response of `node`, and its request
     kOperation,  // the operation at position `operation` of the history

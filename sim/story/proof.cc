@@ -68,19 +68,16 @@ Positions Crossings(const std::vector<Event>& events, const Evidence& evidence,
   return found;
 }
 
-// What the disk did last, and what the node handed out last.
+// The last writes to the log and to the data, and what the node handed out last.
 Positions LastStored(const std::vector<Event>& events, NodeId node) {
   const auto one_of = [&](std::initializer_list<Kind> kinds) {
     return Last(events, [&, kinds](const Event& event) {
       return event.node == node && std::find(kinds.begin(), kinds.end(), event.kind) != kinds.end();
     });
   };
-  Positions found = one_of({Kind::kLogBegin, Kind::kLogEnd, Kind::kStateBegin, Kind::kStateEnd});
-  for (const std::size_t handed_out :
-       one_of({Kind::kVote, Kind::kReset, Kind::kAppend, Kind::kCompact})) {
-    found.push_back(handed_out);
-  }
-  std::sort(found.begin(), found.end());
+  Positions found = one_of({Kind::kLogBegin, Kind::kLogEnd});
+  Append(found, one_of({Kind::kStateBegin, Kind::kStateEnd}));
+  Append(found, one_of({Kind::kVote, Kind::kReset, Kind::kAppend, Kind::kCompact}));
   return found;
 }
 
@@ -94,6 +91,37 @@ Positions LastResponse(const std::vector<Event>& events, NodeId node) {
     Append(found, All(events, [&](const Event& event) {
              return (event.kind == Kind::kRequest || event.kind == Kind::kArrive) &&
                     event.number == request;
+           }));
+  }
+  return found;
+}
+
+// If the election itself is the violation, also the votes that the leader has received.
+Positions Election(const std::vector<Event>& events, const Evidence& evidence) {
+  Positions found = All(events, [&](const Event& event) {
+    return event.kind == Kind::kNotice &&
+           (evidence.node == NodeId() || event.node == evidence.node) &&
+           event.term == evidence.term && event.what == sim::Name(raft::Event::Kind::kBecameLeader);
+  });
+  if (!found.empty() && evidence.node != NodeId() && events[found.back()].at == events.back().at) {
+    Append(found, All(events, [&](const Event& event) {
+             return event.kind == Kind::kReceive && event.node == evidence.node &&
+                    event.term == evidence.term && event.what == "RequestVoteReply";
+           }));
+  }
+  return found;
+}
+
+// With the expiries and the revocation of leases by the same entry, which may be its cause.
+Positions MadeRevision(const std::vector<Event>& events, std::uint64_t revision) {
+  Positions found = Last(events, [&](const Event& event) {
+    return event.kind == Kind::kExecute && event.number != 0 && event.number == revision;
+  });
+  if (!found.empty()) {
+    const Index index = events[found.front()].index;
+    Append(found, All(events, [&](const Event& event) {
+             return event.kind == Kind::kExecute && event.index == index &&
+                    (event.what == "expire" || event.what == "revoke");
            }));
   }
   return found;
@@ -149,12 +177,7 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
   };
   switch (evidence.kind) {
     case Evidence::Kind::kLed:
-      return All(events, [&](const Event& event) {
-        return event.kind == Kind::kNotice &&
-               (evidence.node == NodeId() || event.node == evidence.node) &&
-               event.term == evidence.term &&
-               event.what == sim::Name(raft::Event::Kind::kBecameLeader);
-      });
+      return Election(events, evidence);
     case Evidence::Kind::kVoted:
       return evidence.term == Term{}
                  ? Last(events, is(Kind::kVote))
@@ -177,8 +200,11 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
       return Crossings(events, evidence, &State::applied);
     case Evidence::Kind::kStored:
       return LastStored(events, evidence.node);
-    case Evidence::Kind::kStarted:
-      return Last(events, is(Kind::kStart));
+    case Evidence::Kind::kStarted: {
+      Positions found = Last(events, is(Kind::kCrash));
+      Append(found, Last(events, is(Kind::kStart)));
+      return found;
+    }
     case Evidence::Kind::kSent:
       return Last(events, is(Kind::kSend));
     case Evidence::Kind::kAnswered:
@@ -197,10 +223,7 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
                event.number == evidence.operation;
       });
     case Evidence::Kind::kRevision:
-      return Last(events, [&](const Event& event) {
-        return event.kind == Kind::kExecute && event.number != 0 &&
-               event.number == evidence.operation;
-      });
+      return MadeRevision(events, evidence.operation);
     case Evidence::Kind::kExecuted:
       return All(events, [&](const Event& event) {
         return event.kind == Kind::kExecute && event.index == evidence.index;
@@ -242,7 +265,7 @@ Positions LastEventsOfNamed(const std::vector<Event>& events) {
   for (const std::uint64_t client : NamedIn(events.back().text, "client ")) {
     add_last("c" + std::to_string(client), std::nullopt);
   }
-  if (events.size() > 1) {
+  if (events.size() > 1 && (found.empty() || events[events.size() - 2].at == events.back().at)) {
     found.push_back(events.size() - 2);
   }
   return found;
@@ -262,7 +285,7 @@ std::vector<std::size_t> ProofOf(const std::vector<Event>& events) {
     proof = LastEventsOfNamed(events);
   }
   for (const std::uint64_t revision : NamedIn(events.back().text, "revision ")) {
-    Append(proof, EventsOf(events, RevisionEvidence({revision})));
+    Append(proof, MadeRevision(events, revision));
   }
   std::sort(proof.begin(), proof.end());
   proof.erase(std::unique(proof.begin(), proof.end()), proof.end());

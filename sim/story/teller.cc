@@ -36,6 +36,12 @@ State StateOf(const Replica& replica) {
           .applied = replica.machine().applied_index()};
 }
 
+// A transaction may have thousands of operations, and is sent many times.
+std::string Abridged(const std::string& text) {
+  constexpr std::size_t kTextMax = 200;
+  return text.size() > kTextMax ? text.substr(0, kTextMax) + " ..." : text;
+}
+
 // What has changed, in words.
 std::string Difference(const State& before, const State& now) {
   std::string text;
@@ -193,7 +199,7 @@ void Teller::EffectsTaken(const SimNode& machine, const Effects& effects) {
 
 void Teller::RequestArrives(const SimNode& node, const Request& request) {
   if (on() && !clients_.contains(request.id)) {
-    At(node.id()).serving[request.id] = Describe(request);
+    At(node.id()).serving[request.id] = Abridged(Describe(request));
   }
 }
 
@@ -431,7 +437,7 @@ void Teller::Requested(std::size_t client, NodeId node, const Request& request,
           .operation = operation,
           .call = call,
           .text = "-> " + NodeName(node) + " request " + Number(request.id.value) + ": " +
-                  Describe(request)});
+                  Abridged(Describe(request))});
   }
 }
 

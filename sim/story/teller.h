@@ -49,6 +49,7 @@ class Teller : public NodeListener, public NetworkListener {
   // For events that others put into words. Nothing is recorded after the verdict.
   bool on() const { return trace_.on() && !has_verdict_; }
   void Tell(Event event);
+  std::size_t node_count() const { return nodes_.size(); }
 
   // ---- Nodes
 

@@ -8,6 +8,7 @@
 #include <exception>
 #include <optional>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "net/status.h"
 #include "sim/machine/rpc_port.h"
@@ -91,6 +92,19 @@ class TracedMethod {
   const std::string path_;
 };
 
+// Who listens at `address`, or else whose client port it is by default; 0 if nobody's.
+NodeId NodeAt(const RpcNetwork& network, const std::string& address, std::size_t nodes) {
+  if (const RpcPort* const port = network.PortAt(address)) {
+    return port->machine();
+  }
+  for (NodeId id{1}; id.value <= nodes; id = id.Next()) {
+    if (ClientAddressOf(id) == address) {
+      return id;
+    }
+  }
+  return {};
+}
+
 std::string Destination(const story::Call& call, const std::string& address) {
   return " on " + (call.node == NodeId() ? address : NodeName(call.node));
 }
@@ -99,6 +113,12 @@ std::string Destination(const story::Call& call, const std::string& address) {
 
 std::string ToText(const protobuf::Message& message) {
   return absl::StrCat(message.GetDescriptor()->name(), " ", FieldsText(message));
+}
+
+void RecordIfKilled(story::Teller& story, const Process& process, const story::Call& call) {
+  if (story.on() && !process.alive()) {
+    story.CallEnded(call, history::Outcome::kUnknown, "its call", "the caller was killed");
+  }
 }
 
 // Takes its numbers whether or not anybody listens, so that those of other calls do not depend on that.
@@ -117,12 +137,15 @@ class TracedTransport::Stream final : public net::CallStream {
   Stream& operator=(const Stream&) = delete;
 
   ~Stream() override {
+    if (!story_.on() || has_ended_) {
+      return;
+    }
+    RecordIfKilled(story_, process_, call_);
     // A violation that unwinds the task is not the caller's doing.
-    const bool is_unwinding = process_.alive() && std::uncaught_exceptions() > 0;
-    if (story_.on() && !has_ended_ && !is_unwinding) {
-      story_.CallEnded(
-          call_, numbers_.response != 0 ? history::Outcome::kOk : history::Outcome::kUnknown,
-          method_.name(), process_.alive() ? "closed by the caller" : "the caller was killed");
+    if (process_.alive() && std::uncaught_exceptions() == 0) {
+      story_.CallEnded(call_,
+                       numbers_.response != 0 ? history::Outcome::kOk : history::Outcome::kUnknown,
+                       method_.name(), "closed by the caller");
     }
   }
 
@@ -180,10 +203,9 @@ class TracedTransport::Stream final : public net::CallStream {
 };
 
 story::Call TracedTransport::NewCall(const std::string& address) {
-  const RpcPort* const port = story_.on() ? network_.PortAt(address) : nullptr;
   return {.number = story_.NextCall(),
           .client = caller_.client,
-          .node = port == nullptr ? NodeId() : port->machine()};
+          .node = story_.on() ? NodeAt(network_, address, story_.node_count()) : NodeId()};
 }
 
 net::CallResult TracedTransport::Call(const std::string& address, std::string_view method,
@@ -195,7 +217,9 @@ net::CallResult TracedTransport::Call(const std::string& address, std::string_vi
     story_.Called(call, traced.name(),
                   traced.name() + " " + traced.Request(request) + Destination(call, address));
   }
+  absl::Cleanup if_killed = [&] { RecordIfKilled(story_, process_, call); };
   net::CallResult result = transport_.Call(address, method, request, parameters);
+  std::move(if_killed).Cancel();
   if (story_.on()) {
     const TracedMethod traced(method);
     story_.CallEnded(call, traced.OutcomeOf(result.status), traced.name(),

@@ -24,6 +24,9 @@ namespace lockstep::sim {
 // On one line.
 std::string ToText(const google::protobuf::Message& message);
 
+// For a task that is unwound in the middle of `call`: ends the call if its process was killed.
+void RecordIfKilled(story::Teller& story, const Process& process, const story::Call& call);
+
 class TracedTransport final : public net::StreamingTransport {
  public:
   // REQUIRES: everything named outlives this and its streams.

@@ -111,7 +111,8 @@ std::string Words(const kv::Range& range) {
 
 std::string Words(const kv::Operation& operation) {
   if (const auto* put = std::get_if<kv::Put>(&operation)) {
-    return "put " + put->key + " " + history::Quote(put->value);
+    return "put " + put->key + " " + history::Quote(put->value) +
+           (put->lease == LeaseId() ? "" : " with " + LeaseName(put->lease));
   }
   if (const auto* remove = std::get_if<kv::Delete>(&operation)) {
     return "delete " + remove->key;

@@ -65,6 +65,7 @@ class LibraryClient::Connections final : public net::StreamingTransport {
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
     if (!IsReachable(address)) {
+      RecordFault("no route for", method);
       return {NoRoute()};
     }
     if (method == "/lockstep.v1.Kv/Execute" && without_execute.contains(address)) {
@@ -73,6 +74,7 @@ class LibraryClient::Connections final : public net::StreamingTransport {
     net::CallResult result = user_.transport.Call(address, method, request, parameters);
     if (is_flaky && result.status.was_sent && user_.OneIn(4)) {
       ++losses;
+      RecordFault("the connection breaks before the library gets the response of", method);
       return {ConnectionReset()};
     }
     return result;
@@ -81,6 +83,7 @@ class LibraryClient::Connections final : public net::StreamingTransport {
   std::unique_ptr<net::CallStream> Open(const std::string& address, std::string_view method,
                                         const net::CallParameters& parameters) override {
     if (!IsReachable(address)) {
+      RecordFault("no route for", method);
       return std::make_unique<BreakingStream>(NoRoute());
     }
     std::unique_ptr<net::CallStream> stream = user_.transport.Open(address, method, parameters);
@@ -105,6 +108,18 @@ class LibraryClient::Connections final : public net::StreamingTransport {
   std::uint64_t losses = 0;
 
  private:
+  void RecordFault(const char* what, std::string_view method) {
+    story::Teller& story = user_.world.story;
+    user_.library_fault = story.NextCall();
+    if (story.on()) {
+      story.Tell({.kind = story::Kind::kNote,
+                  .what = "fault",
+                  .client = user_.operation.client,
+                  .number = user_.library_fault,
+                  .text = absl::StrCat("injected fault: ", what, " ", std::string(method))});
+    }
+  }
+
   bool IsReachable(const std::string& address) const {
     if (is_disconnected) {
       return false;

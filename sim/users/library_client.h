@@ -10,8 +10,10 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "net/client.h"
 #include "net/transport.h"
 #include "sim/users/user.h"
@@ -31,7 +33,9 @@ class LibraryClient {
   template <class Function>
   auto Traced(const char* action, std::string_view subject, const Function& call) {
     const story::Call traced = RecordBegin(action, subject);
+    absl::Cleanup if_killed = [&] { RecordIfKilled(user_.world.story, user_.process, traced); };
     auto outcome = call();
+    std::move(if_killed).Cancel();
     Revision revision;
     if constexpr (requires { revision = outcome.value().revision; }) {
       revision = outcome.done() ? outcome.value().revision : Revision();

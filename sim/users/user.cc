@@ -100,6 +100,9 @@ void User::Fail(const char* property, std::string_view sentence, std::vector<Evi
   if (library_call != 0) {
     more.push_back({.kind = Evidence::Kind::kCall, .operation = library_call});
   }
+  if (library_fault != 0) {
+    more.push_back({.kind = Evidence::Kind::kNote, .operation = library_fault});
+  }
   for (const Evidence& evidence : transport.LastCall()) {
     more.push_back(evidence);
   }

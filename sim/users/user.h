@@ -89,6 +89,8 @@ class User {
   Random random;
   // The call of the client library that has returned last, by its number in the trace; 0: none.
   std::uint64_t library_call = 0;
+  // The same of the last fault that was injected into the library's connections, a note.
+  std::uint64_t library_fault = 0;
 
   const Settings& settings() const { return world.plan.settings; }
   // The committed data.

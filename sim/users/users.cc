@@ -1,7 +1,7 @@
 #include "sim/users/users.h"
 
 #include <algorithm>
-#include <set>
+#include <map>
 #include <string>
 #include <utility>
 
@@ -114,7 +114,7 @@ void Users::CheckEnd() const {
   if (world_.refused_values.empty() && world_.values_put_once.empty()) {
     return;
   }
-  std::set<std::string> executed;
+  std::map<std::string, Revision> executed;
   for (const PlainStore::Change& change :
        world_.judge.exactly_once().reference().store().changes()) {
     if (change.made.has_value() &&
@@ -124,10 +124,13 @@ void Users::CheckEnd() const {
                                                   std::to_string(change.id.revision.value));
     }
     const std::string value(change.made.has_value() ? change.made->value.view() : "");
-    if (world_.values_put_once.contains(value) && !executed.insert(value).second) {
+    if (world_.values_put_once.contains(value) &&
+        !executed.emplace(value, change.id.revision).second) {
       throw Violation("the library writes exactly once",
-                      "a put of " + change.key + " was executed again at revision " +
-                          std::to_string(change.id.revision.value));
+                      "one put of " + change.key + " was executed twice, at revision " +
+                          std::to_string(executed.at(value).value) + " and at revision " +
+                          std::to_string(change.id.revision.value),
+                      {RevisionEvidence(executed.at(value)), RevisionEvidence(change.id.revision)});
     }
   }
 }
