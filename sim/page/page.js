@@ -4,12 +4,14 @@
 (function() {
   const $ = (id) => document.getElementById(id);
   const story = new Story(JSON.parse($('story-data').textContent));
+  const explanation = new Explanation(story);
   const K = story.KIND;
   const verdict = story.count ? story.count - 1 : -1;
   const failed = verdict >= 0 && story.kind[verdict] === K.verdict && story.what(verdict) !== 'clean';
 
   const view = {
     t0: 0, t1: Math.max(1, story.end), cursor: -1,
+    onProof: false,  // what the proof is not about is drawn smaller and fainter
     hiddenLanes: new Set(), hiddenMessages: new Set(), hiddenFaults: new Set(), query: '', matches: [],
     // Whether the filters let the event be seen and stepped to.
     shows(i) {
@@ -18,12 +20,12 @@
       if (kind === K.send || kind === K.receive || kind === K.duplicate || kind === K.lost) {
         return !view.hiddenMessages.has(story.client[i] >= 0 ? 'client' : story.what(i));
       }
-      if (kind === K.request || kind === K.arrive || kind === K.answer || kind === K.reply) return !view.hiddenMessages.has('client');
+      if (kind === K.request || kind === K.arrive || kind === K.answer || kind === K.reply || kind === K.serve) return !view.hiddenMessages.has('client');
       if (kind === K.fault || kind === K.fault_end) return !view.hiddenFaults.has(story.what(i));
       return true;
     },
   };
-  const timeline = new Timeline(story, view, $('canvas'), $('axis'), $('overview'));
+  const timeline = new Timeline(story, explanation, view, $('canvas'), $('axis'), $('overview'));
   const panel = new Panel(story, $('details'), $('steps'), (i) => choose(i, true));
 
   // ---- What is in view
@@ -42,9 +44,9 @@
 
   const SPAN_MIN = 20;  // microseconds
   function setView(t0, t1) {
-    let span = Math.min(Math.max(t1 - t0, SPAN_MIN), Math.max(SPAN_MIN, story.end * 1.04));
+    let span = Math.min(Math.max(t1 - t0, SPAN_MIN), Math.max(SPAN_MIN, story.end * (view.onProof ? 1.5 : 1.04)));
     // Marks at the very end of the run have room beside them.
-    t0 = Math.max(-span * 0.05, Math.min(t0, story.end - span * (span < story.end ? 0.7 : 0.97)));
+    t0 = Math.max(-span * 0.05, Math.min(t0, story.end - span * (span < story.end || view.onProof ? 0.7 : 0.97)));
     view.t0 = t0;
     view.t1 = t0 + span;
     redraw();
@@ -58,7 +60,10 @@
     const by = (view.t1 - view.t0) * fraction;
     setView(view.t0 + by, view.t1 + by);
   }
-  function fit() { setView(-story.end * 0.01, story.end * 1.01); }
+  function fit() {
+    view.onProof = false;
+    setView(-story.end * 0.01, story.end * 1.01);
+  }
   function inView(i) { return story.time[i] >= view.t0 && story.time[i] <= view.t1; }
 
   // Chooses an event; `reveal` moves the view if it is not in it.
@@ -68,7 +73,7 @@
     panel.firstCell = null;
     panel.show(i);
     $('time').value = formatTime(story.time[i]);
-    for (const button of document.querySelectorAll('#proof [data-event]')) {
+    for (const button of document.querySelectorAll('#broken [data-event]')) {
       button.classList.toggle('chosen', Number(button.dataset.event) === i);
     }
     if (reveal && !inView(i)) {
@@ -91,43 +96,71 @@
   // ---- The proof
 
   let proofAt = -1;
-  // Shows one event of the proof, with all of them in view if they lie near each other.
+  // The proof and the faults near it in one view, with its last event chosen.
+  function showViolation() {
+    view.onProof = true;
+    proofAt = story.proof.length - 1;
+    setView(...explanation.view());
+    chooseOfProof();
+  }
+  // One event of the proof, from near.
   function goToProof(number) {
     if (!story.proof.length) return;
+    view.onProof = true;
     proofAt = (number + story.proof.length) % story.proof.length;
-    const i = story.proof[proofAt];
-    const times = story.proof.map((j) => story.time[j]);
-    const low = Math.min(...times), high = Math.max(...times);
-    if (high - low < 2e6) setView(low - Math.max(12000, (high - low) * 0.5), high + Math.max(4000, (high - low) * 0.3));
-    else setView(story.time[i] - 30000, story.time[i] + 15000);
-    choose(i, true);
-    const y = timeline.eventY(i);
-    if (y !== null) $('scroller').scrollTop = Math.max(0, y - $('scroller').clientHeight / 2);
+    const time = story.time[story.proof[proofAt]];
+    setView(time - 30000, time + 15000);
+    chooseOfProof();
+  }
+  function chooseOfProof() {
+    choose(story.proof[proofAt], true);
+    timeline.draw();  // so that the lanes have their places
+    const y = timeline.eventY(view.cursor);
+    if (y !== null) $('scroller').scrollTop = Math.max(0, y + 40 - $('scroller').clientHeight);
+    const line = $('proof').children[proofAt];
+    $('proof').scrollTop = Math.max(0, line.offsetTop + line.offsetHeight - $('proof').clientHeight);
+  }
+
+  // The same numbers as `lockstep-sim run` prints.
+  function factsText() {
+    const {planned, totals} = story.packed;
+    const size = `${counted(story.nodes, 'node')}, ${counted(story.packed.clients, 'client')}`;
+    const plan = `plan: ${counted(planned.operations, 'operation')}, ${counted(planned.faults, 'fault')}`;
+    const time = `${formatTime(story.end, 1e3)} s simulated`;
+    return !totals ? `${size} · ${plan} · ${time}` : `${size} · ${plan} · ${time}, ${counted(totals.events, 'event')} · ` +
+      `operations: ${totals.ok} ok, ${totals.fail} certainly not done, ${totals.unknown} unknown`;
+  }
+
+  function fillViolation() {
+    const lines = story.text(verdict).trimEnd().split('\n');
+    $('why').textContent = lines[0];
+    $('more').hidden = lines.length < 2;
+    $('more').open = lines.length < 5;
+    $('more-text').textContent = lines.slice(1).join('\n');
+    story.proof.forEach((i, number) => $('proof').append(panel.eventLine(i, String(number + 1))));
+    $('next-proof').hidden = story.proof.length < 2;
+    for (const fault of explanation.suspects) $('suspects').append(panel.eventLine(fault.event, explanation.letter(fault)));
+    const remark = explanation.unlisted ? `and ${counted(explanation.unlisted, 'more fault')}` : explanation.suspects.length ? '' : 'none';
+    if (remark) $('suspects').append(element('li', {class: 'when'}, remark));
+    $('broken').hidden = false;
   }
 
   function fillHeader() {
-    document.title = `Lockstep, seed ${story.packed.seed}: ${failed ? story.what(verdict) : 'clean'}`;
-    $('title').textContent = `Seed ${story.packed.seed}`;
-    $('verdict').textContent = failed ? `✕ broken: ${story.what(verdict)}` : '✓ clean';
-    $('verdict').className = failed ? 'failed' : 'clean';
-    $('facts').textContent = `${story.nodes} nodes, ${story.clients} clients, ${formatTime(story.end, 1e4)} s, ${story.count} events, ` +
-      `${story.operationList.length} operations, ${story.faults.length} faults`;
-    const text = verdict >= 0 ? story.text(verdict) : '';
-    const lines = text.split('\n');
-    $('why').textContent = lines[0];
-    $('more').hidden = lines.length < 2;
-    $('more').open = lines.length < 12;
-    $('more-text').textContent = lines.slice(1).join('\n');
-    $('broken').hidden = !failed;
-    story.proof.forEach((i, number) => $('proof').append(panel.eventLine(i, String(number + 1))));
-    $('next-proof').hidden = story.proof.length < 2;
+    const {program, release, seed, command} = story.packed;
+    const name = [program, release].filter(Boolean).join(' ') + (seed ? `, seed ${seed}` : '');
+    const outcome = failed ? story.what(verdict) : story.kind[verdict] === K.verdict ? 'clean' : 'no verdict';
+    document.title = `${name}: ${outcome}`;
+    $('title').textContent = name;
+    $('verdict').textContent = failed ? `✕ violated: ${outcome}` : outcome === 'clean' ? '✓ clean' : outcome;
+    $('verdict').className = failed ? 'failed' : outcome === 'clean' ? 'clean' : '';
+    $('facts').textContent = factsText();
+    $('command').textContent = command;
+    if (failed) fillViolation();
     const settings = story.packed.settings.map(([name, value, standard]) => element('tr', {},
       element('td', {}, name), element('td', {}, String(value)), element('td', {}, String(standard))));
     $('settings').append(element('tr', {}, element('th', {}, 'setting'), element('th', {}, 'here'), element('th', {}, 'default')), ...settings);
     $('settings-count').textContent = String(settings.length);
     $('plan-text').textContent = story.packed.plan;
-    $('repeat').textContent = story.packed.drawn ? `lockstep-sim run --seed ${story.packed.seed} --trace`
-                                                 : 'lockstep-sim run --plan FILE --trace, with the plan below in FILE';
   }
 
   // ---- Filters
@@ -156,10 +189,11 @@
       $('filters').append(element('fieldset', {}, element('legend', {}, title + ' ',
         element('button', {type: 'button', onclick: all(true)}, 'all'), element('button', {type: 'button', onclick: all(false)}, 'none')), ...boxes));
     };
-    const range = (count, prefix, from) => Array.from({length: count}, (_, i) => prefix + (i + from));
+    const lanes = (kind) => story.lanes.filter((lane) => lane.kind === kind && lane.isUsed).map((lane) => lane.name);
+    const title = (name) => story.lanes.find((lane) => lane.name === name).title;
     group('Messages', story.messageKinds, 'messages', view.hiddenMessages, (name) => name === 'client' ? 'of clients' : name);
-    group('Nodes', range(story.nodes, 'n', 1), 'lanes', view.hiddenLanes, (name) => 'node ' + name.slice(1));
-    group('Clients', range(story.clients, 'c', 0), 'lanes', view.hiddenLanes, (name) => 'client ' + name.slice(1));
+    group('Nodes', lanes('node'), 'lanes', view.hiddenLanes, title);
+    group('Clients', lanes('client'), 'lanes', view.hiddenLanes, title);
     group('Faults', story.faultKinds, 'faults', view.hiddenFaults);
     showFilterCount();
   }
@@ -269,7 +303,7 @@
       $('tip').hidden = i < 0;
       $('canvas').style.cursor = i < 0 ? 'grab' : 'pointer';
       if (i < 0) return;
-      $('tip').textContent = `${formatTime(story.time[i])}  ${panel.who(i)}  ${panel.short(story.text(i))}`;
+      $('tip').textContent = `${formatTime(story.time[i])}  ${story.lane(i)}  ${panel.short(story.text(i))}`;
       $('tip').style.left = Math.min(left + 14, window.innerWidth - Math.min(420, $('tip').offsetWidth) - 8) + 'px';
       $('tip').style.top = top + 16 + 'px';
     });
@@ -289,7 +323,7 @@
     'step-back': () => step(-1, false), 'step-on': () => step(1, false),
     'lane-back': () => step(-1, true), 'lane-on': () => step(1, true),
     'next-match': () => nextMatch(1), 'previous-match': () => nextMatch(-1),
-    'next-proof': () => goToProof(proofAt + 1),
+    'next-proof': () => goToProof(proofAt + 1), 'whole-proof': () => { if (story.proof.length) showViolation(); },
     'help': () => $('help-box').showModal(), 'help-close': () => $('help-box').close(),
     'theme': () => {
       const dark = getComputedStyle(document.documentElement).colorScheme.includes('dark');
@@ -299,7 +333,7 @@
       redraw();
     },
     'plan-save': () => {
-      const link = element('a', {href: 'data:text/plain;charset=utf-8,' + encodeURIComponent(story.packed.plan), download: `seed-${story.packed.seed}.plan`});
+      const link = element('a', {href: 'data:text/plain;charset=utf-8,' + encodeURIComponent(story.packed.plan), download: story.packed.seed ? `seed-${story.packed.seed}.plan` : 'run.plan'});
       link.click();
     },
   };
@@ -343,7 +377,7 @@
   fit();
   drawNow();  // so that the lanes have their places, which can then be gone to
   if (!goToHash()) {
-    if (failed && story.proof.length) goToProof(story.proof.length - 1); else choose(story.count - 1, false);
+    if (failed && story.proof.length) showViolation(); else choose(story.count - 1, false);
   }
   drawNow();
 
@@ -356,6 +390,7 @@
     get time() { return view.cursor < 0 ? null : story.time[view.cursor] / 1e6; },
     get view() { return [view.t0 / 1e6, view.t1 / 1e6]; },
     get proof() { return story.proof.slice(); },
+    get suspects() { return explanation.suspects.map((fault) => fault.event); },
     get matches() { return view.matches.length; },
     get hidden() { return [...view.hiddenLanes, ...view.hiddenMessages, ...view.hiddenFaults].sort(); },
     get drawn() { return Object.assign({}, timeline.drawn); },

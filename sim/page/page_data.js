@@ -33,13 +33,30 @@ function upperBound(sorted, value) {
   return low;
 }
 
+// "1 node", "2 nodes".
+function counted(count, noun) { return `${count} ${noun}${count === 1 ? '' : 's'}`; }
+
+// Gives each span ({from, to}, by `from`) the first row that is free `gap` before it, or else the one
+// that is free soonest: then both it and the last span there have `sharesRow`. Returns the number of rows.
+function stackInRows(spans, rowsMax, gap) {
+  const ends = [], lasts = [];
+  for (const span of spans) {
+    let row = ends.findIndex((end) => end <= span.from);
+    if (row < 0) row = ends.length < rowsMax ? ends.length : ends.indexOf(Math.min(...ends));
+    if (ends[row] > span.from) span.sharesRow = lasts[row].sharesRow = true;
+    if (!(ends[row] > span.to + gap)) [ends[row], lasts[row]] = [span.to + gap, span];
+    span.row = row;
+  }
+  return Math.max(1, ends.length);
+}
+
 const ROLES = ['', 'follower', 'pre-candidate', 'candidate', 'leader'];
 
 class Story {
   constructor(packed) {
     this.packed = packed;
     this.nodes = packed.nodes;
-    this.clients = packed.clients;
+    this.clients = packed.client.reduce((most, client) => Math.max(most, client), packed.clients);
     this.proof = packed.proof;
     this.count = packed.t.length;
     this.time = runningSum(packed.t);  // microseconds
@@ -118,44 +135,73 @@ class Story {
             durable: s[at + 5], commit: s[at + 6], applied: s[at + 7]};
   }
 
-  isClientLane(i) {
-    const k = this.kind[i], K = this.KIND;
-    return k === K.invoke || k === K.return || k === K.request || k === K.reply;
-  }
-  isFaultLane(i) {
-    const k = this.kind[i], K = this.KIND;
-    return k === K.fault || k === K.fault_end || k === K.heal;
-  }
-  // Whose lane the event belongs to: "fault", "end", "n2" or "c0". Lanes have numbers, which are
-  // quicker to compare, and these names.
-  lane(i) { return this.laneNames[this.laneOf[i]]; }
+  // The lane that an event belongs to: "fault", "end", "n2", "data", "c0" or "ops". Lanes have these
+  // names, and numbers, which are quicker to compare.
+  lane(i) { return this.lanes[this.laneOf[i]].name; }
   nameLanes() {
-    this.laneNames = ['fault', 'end'];
-    for (let node = 1; node <= this.nodes; ++node) this.laneNames.push('n' + node);
-    for (let client = 0; client < this.clients; ++client) this.laneNames.push('c' + client);
+    this.lanes = [];
+    const add = (name, kind, title, more) =>
+      this.lanes.push(Object.assign({number: this.lanes.length, name, kind, title, isUsed: kind === 'fault'}, more));
+    add('fault', 'fault', 'faults');
+    add('end', 'end', 'end');
+    for (let node = 1; node <= this.nodes; ++node) add('n' + node, 'node', 'node ' + node, {node});
+    add('data', 'data', 'committed data');
+    add('ops', 'client', 'operators');
+    for (let client = 0; client < this.clients; ++client) add('c' + client, 'client', 'client ' + client);
     this.laneOf = new Uint16Array(this.count);
     for (let i = 0; i < this.count; ++i) {
-      this.laneOf[i] = this.isClientLane(i) ? this.clientLane(this.client[i])
-          : this.isFaultLane(i) ? 0 : this.kind[i] === this.KIND.verdict ? 1 : this.nodeLane(this.node[i]);
+      this.laneOf[i] = this.findLane(i);
+      this.lanes[this.laneOf[i]].isUsed = true;
+    }
+  }
+  findLane(i) {
+    const K = this.KIND;
+    switch (this.kind[i]) {
+      case K.fault: case K.fault_end: case K.heal: return 0;
+      case K.verdict: return 1;
+      case K.execute: return 2 + this.nodes;
+      case K.invoke: case K.return: case K.request: case K.reply: case K.call: case K.call_end: case K.note:
+        return this.clientLane(this.client[i]);
+      case K.watch: return this.client[i] >= 0 ? this.clientLane(this.client[i]) : this.nodeLane(this.node[i]);
+      default: return this.nodeLane(this.node[i]);
     }
   }
   nodeLane(node) { return 1 + node; }
-  clientLane(client) { return 2 + this.nodes + client; }
+  // Client -1: none, as of an operator's call.
+  clientLane(client) { return 4 + this.nodes + client; }
+  isClientLane(i) { return this.lanes[this.laneOf[i]].kind === 'client'; }
+
+  // The operation or call that an event begins, ends, or is a message of; undefined if there is none.
+  callOf(i) {
+    const K = this.KIND, kind = this.kind[i];
+    if (kind === K.invoke || kind === K.return) return this.calls.get('o' + this.number[i]);
+    if (kind === K.call || kind === K.call_end) return this.calls.get('c' + this.number[i]);
+    return this.calls.get(this.keyOfParent(i));
+  }
+  keyOfParent(i) {
+    const {operation, call} = this.packed;
+    return operation[i] ? 'o' + (operation[i] - 1) : call[i] ? 'c' + call[i] : null;
+  }
+  faultOf(i) { return this.kind[i] === this.KIND.heal ? undefined : this.faultsByNumber.get(this.number[i]); }
 
   derive() {
     const K = this.KIND;
     // By node: events with a state; spells of one role and term; of being down; of a pause; of disk
     // work. A spell is {from, to, ...} in microseconds.
     this.byNode = Array.from({length: this.nodes + 1}, () => ({
-      stateTime: [], stateEvent: [], roles: [], down: [], paused: [], disk: [], logEvents: []}));
+      starts: [], stateTime: [], stateEvent: [], roles: [], down: [], paused: [], disk: [], logEvents: []}));
     // Arrows: {from, to: lanes, sent, arrived: times, sendEvent, endEvent, what, lost}
     this.arrows = [];
-    this.operations = new Map();  // by number: {client, from, to, outcome, invoke, return}
+    // Operations of the history ("o4") and other calls ("c7"): {lane, row, from, to, outcome, invoke, return}
+    this.calls = new Map();
+    this.notes = [];       // and what else happens at a client outside its calls
+    this.executions = [];
+    this.faultsByNumber = new Map();
     this.faults = [];
     this.maxIndex = 1;
     const open = {role: [], down: [], pause: [], log: [], state: []};
-    const sends = new Map(), requests = new Map(), answers = new Map(), faults = new Map();
-    this.related = new Map();  // "m12", "r3", "o4": events of a message, request or operation
+    const sends = new Map(), requests = new Map(), answers = new Map(), faults = this.faultsByNumber;
+    this.related = new Map();  // "m12", "r3", "o4", "c7", "w2/5": events of a message, request, operation, call or watch stream
     const relate = (key, i) => {
       const list = this.related.get(key);
       if (list) list.push(i); else this.related.set(key, [i]);
@@ -175,6 +221,7 @@ class Story {
       switch (this.kind[i]) {
         case K.start:
           close('down', node, now, i);
+          of.starts.push(i);
           of.logEvents.push(i);
           break;
         case K.crash:
@@ -234,20 +281,32 @@ class Story {
           }
           break;
         }
-        case K.invoke:
-          this.operations.set(n, {client: this.client[i], from: now, to: this.end,
-                                  outcome: 'under way', invoke: i, return: -1, number: n});
-          relate('o' + n, i);
-          break;
-        case K.return: {
-          const operation = this.operations.get(n);
-          if (operation) Object.assign(operation, {to: now, outcome: this.what(i), return: i});
-          relate('o' + n, i);
+        case K.invoke: case K.call: {
+          const key = (this.kind[i] === K.call ? 'c' : 'o') + n;
+          this.calls.set(key, {lane: this.laneOf[i], from: now, to: this.end, outcome: 'in flight', invoke: i, return: -1});
+          relate(key, i);
           break;
         }
+        case K.return: case K.call_end: {
+          const key = (this.kind[i] === K.call_end ? 'c' : 'o') + n;
+          if (this.calls.has(key)) Object.assign(this.calls.get(key), {to: now, outcome: this.what(i), return: i});
+          relate(key, i);
+          break;
+        }
+        case K.note:
+          this.notes.push(i);
+          if (this.keyOfParent(i)) relate(this.keyOfParent(i), i);
+          break;
+        case K.watch:
+          if (this.client[i] >= 0) this.notes.push(i);
+          relate(`w${node}/${n}`, i);
+          break;
+        case K.execute:
+          this.executions.push(i);
+          break;
         case K.request: case K.arrive: case K.answer: case K.reply: {
           relate('r' + n, i);
-          if (this.packed.operation[i]) relate('o' + (this.packed.operation[i] - 1), i);
+          if (this.keyOfParent(i)) relate(this.keyOfParent(i), i);
           if (this.kind[i] === K.request) requests.set(n, i);
           if (this.kind[i] === K.answer) answers.set(n, i);
           if (this.kind[i] === K.arrive && requests.has(n)) this.addArrow(requests.get(n), i, 'client', false);
@@ -278,8 +337,11 @@ class Story {
     this.longestArrow = this.arrows.reduce((most, arrow) => Math.max(most, arrow.arrived - arrow.sent), 0);
     this.messageKinds = [...new Set(this.arrows.map((arrow) => arrow.what))].sort();
     this.faultKinds = [...new Set(this.faults.map((fault) => fault.what))].sort();
-    this.operationList = [...this.operations.values()];
-    this.stackFaults();
+    this.callList = [...this.calls.values()];
+    for (const lane of this.lanes) {
+      if (lane.kind === 'client') lane.rows = stackInRows(this.callList.filter((call) => call.lane === lane.number), 3, 0);
+    }
+    this.faultRows = stackInRows(this.faults, 4, this.end / 200);
     this.buildRequestsOfOperations();
   }
 
@@ -292,28 +354,14 @@ class Story {
                       endEvent, what, lost});
   }
 
-  // Rows for faults that overlap in time.
-  stackFaults() {
-    const ends = [];
-    for (const fault of this.faults) {
-      let row = ends.findIndex((end) => end <= fault.from);
-      if (row < 0) row = Math.min(ends.length, 3);
-      ends[row] = Math.max(ends[row] || 0, fault.to + this.end / 200);
-      fault.row = row;
-    }
-    this.faultRows = Math.max(1, ends.length);
-  }
-
   // Arrivals and answers know their request only: bring them to its operation.
   buildRequestsOfOperations() {
     for (const [key, events] of this.related) {
       if (key[0] !== 'r') continue;
-      const operation = this.packed.operation[events[0]];
-      if (!operation) continue;
-      const list = this.related.get('o' + (operation - 1));
+      const list = this.related.get(this.keyOfParent(events[0]));
       if (list) for (const i of events) if (!list.includes(i)) list.push(i);
     }
-    for (const [key, events] of this.related) if (key[0] === 'o') events.sort((a, b) => a - b);
+    for (const [key, events] of this.related) if (key[0] === 'o' || key[0] === 'c') events.sort((a, b) => a - b);
   }
 
   // Events that belong together with event i: the same message; the request and its operation; the
@@ -331,14 +379,21 @@ class Story {
         break;
       case K.request: case K.arrive: case K.answer: case K.reply: {
         add(this.related.get('r' + n));
-        const first = this.related.get('r' + n)[0];
-        const operation = this.packed.operation[first];
-        if (operation) add((this.related.get('o' + (operation - 1)) || []).filter(
-            (j) => this.kind[j] === K.invoke || this.kind[j] === K.return));
+        const call = this.callOf(this.related.get('r' + n)[0]);
+        if (call) add([call.invoke, call.return]);
         break;
       }
       case K.invoke: case K.return:
         add(this.related.get('o' + n));
+        break;
+      case K.call: case K.call_end:
+        add(this.related.get('c' + n));
+        break;
+      case K.note:
+        add(this.around(this.related.get(this.keyOfParent(i)) || [], i));
+        break;
+      case K.watch:
+        add(this.around(this.related.get(`w${this.node[i]}/${n}`), i));
         break;
       case K.vote: case K.reset: case K.append: case K.compact:
         add([this.nextOf(i, (j) => this.kind[j] === K.log_end && this.number[j] >= n)]);
@@ -362,6 +417,12 @@ class Story {
     }
     found.delete(-1);
     return [...found].sort((a, b) => a - b);
+  }
+
+  // Of the events of a stream, the first and those near event i.
+  around(events, i) {
+    const at = upperBound(events, i);
+    return [...events.slice(0, 2), ...events.slice(Math.max(0, at - 8), at + 4)];
   }
 
   // The next event of the same node that `fits`, before it crashes; -1 if there is none.
@@ -410,7 +471,10 @@ class Story {
     if (i < 0) return {state: null, down: null, paused: false};
     const at = upperBound(of.stateEvent, i);
     const during = (spell) => spell.event <= i && i < spell.endEvent;
-    return {state: at ? this.state(of.stateEvent[at - 1]) : null, down: of.down.find(during) || null,
+    // A new process has no state until it first reports one.
+    const start = of.starts[upperBound(of.starts, i) - 1];
+    const isStarting = start !== undefined && !(at && of.stateEvent[at - 1] > start);
+    return {state: at && !isStarting ? this.state(of.stateEvent[at - 1]) : null, isStarting, down: of.down.find(during) || null,
             paused: of.paused.some(during)};
   }
 

@@ -1,9 +1,11 @@
 // Draws the timeline on a canvas: only what is visible, and densities instead of arrows where arrows
-// would be a blur. Draws what `view` says and decides nothing.
+// would be a blur. Draws what `view` says and decides nothing. This file has the layout, the frame and
+// the nodes; page_draw_*.js add the rest to Timeline.
 'use strict';
 
 const GUTTER = 124;        // pixels for the lanes' names
-const NODE_LANE_MIN = 70, NODE_LANE_MAX = 110, CLIENT_LANE = 22, FAULT_ROW = 15;
+const NODE_LANE_MIN = 70, NODE_LANE_MAX = 110, NODE_LANE_COMPACT = 22;
+const CALL_ROW = 15, CLIENT_LANE_COMPACT = 13, DATA_LANE = 22, FAULT_ROW = 15;
 const ARROWS_MAX = 2500;   // more than so many visible arrows are drawn as a density
 const POINTS_MAX = 1500;   // the same for events as points
 const BAND = 17;           // height of a role's band
@@ -18,39 +20,45 @@ function formatTime(us, step) {
 }
 
 class Timeline {
-  constructor(story, view, canvas, axis, overview) {
-    Object.assign(this, {story, view, canvas, axis, overview});
+  constructor(story, explanation, view, canvas, axis, overview) {
+    Object.assign(this, {story, explanation, view, canvas, axis, overview});
     this.patterns = {};
     this.drawn = {arrows: 0, density: false, points: 0, lanes: 0, frame_ms: 0};
   }
 
   // ---- Where things are
 
+  // Lanes without any event are left out. While the view is on the proof and room is short, the lanes
+  // that the proof is not about are compact.
   layout() {
     const {story, view} = this;
-    this.lanes = [];
+    const lanes = story.lanes.filter((lane) => lane.kind !== 'end' && lane.isUsed && !view.hiddenLanes.has(lane.name))
+      .map((lane) => Object.assign({}, lane));
+    const suspects = view.onProof ? this.explanation.suspects.length : 0;
+    this.faultRows = suspects ? Math.min(suspects + 1, story.faults.length) : story.faultRows;
+    const heightOf = (lane) => ({
+      fault: 8 + FAULT_ROW * this.faultRows, data: DATA_LANE,
+      node: lane.compact ? NODE_LANE_COMPACT : NODE_LANE_MIN,
+      client: lane.compact ? CLIENT_LANE_COMPACT : 7 + CALL_ROW * lane.rows})[lane.kind];
+    const spare = () => this.canvas.parentElement.clientHeight - 10 - lanes.reduce((sum, lane) => sum + heightOf(lane), 0);
+    for (const kind of ['client', 'node']) {
+      if (!view.onProof || spare() >= 0) break;
+      for (const lane of lanes) if (lane.kind === kind) lane.compact = !this.explanation.lanes.has(lane.number);
+    }
+    const tall = lanes.filter((lane) => lane.kind === 'node' && !lane.compact);
+    const extra = Math.max(0, Math.min(NODE_LANE_MAX - NODE_LANE_MIN, Math.floor(spare() / Math.max(1, tall.length))));
     let y = 4;
-    const add = (name, kind, height, extra) => {
-      this.lanes.push(Object.assign({name, kind, y, height, anchor: y + height / 2}, extra));
-      y += height;
-    };
-    add('fault', 'fault', 8 + FAULT_ROW * story.faultRows, {});
-    // Nodes share the room that is there, within reason.
-    let nodes = 0, clients = 0;
-    for (let node = 1; node <= story.nodes; ++node) nodes += view.hiddenLanes.has('n' + node) ? 0 : 1;
-    for (let client = 0; client < story.clients; ++client) clients += view.hiddenLanes.has('c' + client) ? 0 : 1;
-    const room = this.canvas.parentElement.clientHeight - y - 8 - clients * CLIENT_LANE;
-    this.nodeLane = Math.max(NODE_LANE_MIN, Math.min(NODE_LANE_MAX, Math.floor(room / Math.max(1, nodes))));
-    for (let node = 1; node <= story.nodes; ++node) {
-      if (!view.hiddenLanes.has('n' + node)) add('n' + node, 'node', this.nodeLane, {node});
+    for (const lane of lanes) {
+      const isTall = tall.includes(lane);
+      lane.y = y;
+      lane.height = heightOf(lane) + (isTall ? extra : 0);
+      lane.anchor = y + (isTall ? BAND + 12 : lane.height / 2);
+      y += lane.height;
     }
-    for (let client = 0; client < story.clients; ++client) {
-      if (!view.hiddenLanes.has('c' + client)) add('c' + client, 'client', CLIENT_LANE, {client});
-    }
-    for (const lane of this.lanes) if (lane.kind === 'node') lane.anchor = lane.y + BAND + 12;
-    this.laneOf = story.laneNames.map((name) => this.lanes.find((lane) => lane.name === name));
+    this.lanes = lanes;
+    this.laneOf = story.lanes.map((each) => lanes.find((lane) => lane.number === each.number));
     this.height = y + 6;
-    this.drawn.lanes = this.lanes.length;
+    this.drawn.lanes = lanes.length;
   }
 
   get width() { return this.canvas.clientWidth; }
@@ -59,7 +67,11 @@ class Timeline {
 
   eventY(i) {
     const lane = this.laneOf[this.story.laneOf[i]];
-    return lane ? lane.anchor : null;
+    if (!lane) return null;
+    const {story} = this;
+    if (lane.kind === 'fault') return this.faultY(story.faultOf(i)) + FAULT_ROW / 2 - 1;
+    const call = lane.kind === 'client' && story.callOf(i);
+    return call ? this.callRow(lane, call).middle : lane.anchor;
   }
 
   // ---- Colours, as the style sheet has them
@@ -75,7 +87,6 @@ class Timeline {
       this.colours[name.slice(2)] = style.getPropertyValue(name).trim();
     }
     this.patterns = {};
-    this.font = '11px system-ui, "DejaVu Sans", sans-serif';
   }
 
   colourOfMessage(what) {
@@ -119,7 +130,7 @@ class Timeline {
     const g = canvas.getContext('2d');
     g.setTransform(ratio, 0, 0, ratio, 0, 0);
     g.clearRect(0, 0, width, height);
-    g.font = this.font;
+    g.font = FONTS.normal;
     g.textBaseline = 'middle';
     return g;
   }
@@ -128,6 +139,7 @@ class Timeline {
     const begin = performance.now();
     this.layout();
     const g = this.prepare(this.canvas, this.height);
+    this.labels = new Labels(this.width, this.height, this.colours);
     this.findIndexRange();
     this.drawAxis();
     this.drawLanes(g);
@@ -138,13 +150,15 @@ class Timeline {
     this.drawFaults(g);
     for (const lane of this.lanes) if (lane.kind === 'node') this.drawNode(g, lane);
     this.drawArrows(g);
-    this.drawOperations(g);
+    this.drawCalls(g);
+    this.drawData(g);
     this.drawPoints(g);
     this.drawRelated(g);
     this.drawEnd(g);
     this.drawCursor(g);
     this.drawProof(g);
     g.restore();
+    this.labels.write(g);
     this.drawOverview();
     this.drawn.frame_ms = performance.now() - begin;
   }
@@ -193,30 +207,25 @@ class Timeline {
     }
     g.stroke();
     g.globalAlpha = 1;
-    const at = view.cursor;
     for (const lane of this.lanes) {
-      g.fillStyle = colours.ink;
-      if (lane.kind === 'fault') g.fillText('faults', 8, lane.y + lane.height / 2);
-      if (lane.kind === 'client') g.fillText('client ' + lane.client, 8, lane.y + lane.height / 2);
-      if (lane.kind === 'node') this.drawNodeName(g, lane, at);
+      if (lane.kind === 'node') this.drawNodeName(lane, view.cursor);
+      else this.labels.add(lane.title, colours.ink, [{x: 8, y: lane.y + lane.height / 2}], {rank: RANK.name, room: GUTTER - 10});
     }
   }
 
   // Beside the lane: who it is, and what it was at the chosen moment.
-  drawNodeName(g, lane, at) {
+  drawNodeName(lane, at) {
     const {colours, story} = this;
     const now = story.nodeSummaryAt(lane.node, at);
-    g.font = 'bold 12px system-ui, "DejaVu Sans", sans-serif';
-    g.fillText('n' + lane.node, 8, lane.y + 9);
-    g.font = this.font;
-    const line = (text, row, colour, x) => {
-      g.fillStyle = colour;
-      g.fillText(text, x || 8, lane.y + 9 + row * 13);
-    };
-    if (now.down) return line('✕ down', 0, colours.unknown, 30);
+    const line = (text, row, colour, x = 8, font = FONTS.normal) =>
+      this.labels.add(text, colour, [{x, y: lane.y + 9 + row * 13}], {rank: RANK.name, font, room: GUTTER - x - 2});
+    line(lane.name, 0, colours.ink, 8, FONTS.name);
+    const beside = 8 + 11 * lane.name.length;
+    if (now.down) return line('✕ down', 0, colours.unknown, beside);
     if (!now.state) return;
     const s = now.state;
-    line(now.paused ? '‖ paused' : ROLE_SIGN[s.role] + ' ' + s.role, 0, colours.ink, 30);
+    line(now.paused ? '‖ paused' : ROLE_SIGN[s.role] + ' ' + s.role, 0, colours.ink, beside);
+    if (lane.compact) return;
     line('term ' + s.term, 1, colours.ink);
     line('last ' + s.last, 2, colours.last);
     line('commit ' + s.commit, 3, colours.commit);
@@ -231,86 +240,10 @@ class Timeline {
     return [left, Math.max(left + 1.5, Math.min(this.width, this.x(spell.to)))];
   }
 
-  label(g, text, left, right, y, colour) {
+  // A label between two edges, in the first of the rows `ys` that is free.
+  label(text, left, right, ys, colour, options) {
     if (right - left < 14) return;
-    const width = g.measureText(text).width;
-    if (width > right - left - 6) {
-      const letters = Math.floor((right - left - 6) / (width / text.length)) - 1;
-      if (letters < Math.min(7, text.length / 3)) return;
-      text = text.slice(0, letters) + '…';
-    }
-    g.fillStyle = colour;
-    g.fillText(text, left + 4, y);
-  }
-
-  drawFaults(g) {
-    const {story, view, colours} = this;
-    const bars = this.laneOf[0];
-    const stacked = new Map();  // lane: how many bands are there already
-    for (const fault of story.faults) {
-      if (view.hiddenFaults.has(fault.what) || !this.visible(fault)) continue;
-      const [left, right] = this.edges(fault);
-      const y = bars.y + 4 + fault.row * FAULT_ROW;
-      const clock = fault.what.startsWith('clock');
-      const colour = clock ? colours.clock : fault.what.startsWith('crash') ? colours.unknown : colours.fault;
-      g.globalAlpha = 0.28;
-      g.fillStyle = colour;
-      g.fillRect(left, y, right - left, FAULT_ROW - 2);
-      g.globalAlpha = 1;
-      g.fillStyle = colour;
-      g.fillRect(left, y, 2.5, FAULT_ROW - 2);
-      this.label(g, fault.text, left, right, y + FAULT_ROW / 2 - 1, colours.ink);
-      this.shadeLanes(g, fault, left, right, stacked);
-    }
-  }
-
-  // A fault lies over the lanes that it concerns: the groups of a partition are told apart by the
-  // direction of their stripes, everything else by its label.
-  shadeLanes(g, fault, left, right, stacked) {
-    const {colours} = this;
-    const band = (node, colour, direction, text) => {
-      const lane = this.laneOf[this.story.nodeLane(node)];
-      if (!lane) return;
-      g.globalAlpha = 0.16;
-      g.fillStyle = colour;
-      g.fillRect(left, lane.y + BAND, right - left, this.nodeLane - 4 - BAND);
-      g.globalAlpha = 0.55;
-      g.fillStyle = this.stripes(g, colour, direction, 8);
-      g.fillRect(left, lane.y + BAND, right - left, 5);
-      g.fillRect(left, lane.y + this.nodeLane - 9, right - left, 5);
-      g.globalAlpha = 1;
-      const rows = stacked.get(node) || [];
-      let row = rows.findIndex((end) => end <= left);
-      if (row < 0) row = rows.length;
-      if (row < 4) this.label(g, text, left, right, lane.y + this.nodeLane - 16 - row * 12, colours.ink);
-      rows[row] = right;
-      stacked.set(node, rows);
-    };
-    if (fault.client >= 0) {
-      const lane = this.laneOf[this.story.clientLane(fault.client)];
-      if (!lane) return;
-      g.globalAlpha = 0.5;
-      g.fillStyle = this.stripes(g, colours.fault, '/', 8);
-      g.fillRect(left, lane.y + 1, right - left, lane.height - 2);
-      g.globalAlpha = 1;
-    } else if (fault.group) {
-      for (let node = 1; node <= this.story.nodes; ++node) {
-        const inside = Math.floor(fault.group / Math.pow(2, node - 1)) % 2 === 1;
-        band(node, inside ? colours['group-a'] : colours['group-b'], inside ? '/' : '\\',
-             fault.what + (inside ? ': this group' : ': the others'));
-      }
-    } else if (fault.node && fault.to > fault.from) {
-      const clock = fault.what.startsWith('clock');
-      const colour = clock ? colours.clock : fault.what === 'isolate' ? colours['group-a'] : colours.fault;
-      const text = fault.peer ? fault.what + ' n' + fault.node + ', n' + fault.peer : fault.text.replace(/ node=\S+/, '').replace(/, which.*/, '');
-      band(fault.node, colour, clock ? '.' : '/', text);
-      if (fault.peer) band(fault.peer, colour, '\\', text);
-    } else if (fault.node) {
-      const lane = this.laneOf[this.story.nodeLane(fault.node)];
-      if (!lane) return;
-      g.fillStyle = fault.what.startsWith('clock') ? colours.clock : colours.unknown;
-      g.fillRect(left - 1, lane.y + BAND, 2, this.nodeLane - 4 - BAND);
-    }
+    this.labels.add(text, colour, ys.map((y) => ({x: left + 5, y})), Object.assign({room: right - left - 9}, options));
   }
 
   drawNode(g, lane) {
@@ -326,11 +259,13 @@ class Timeline {
       g.fillRect(left, lane.y, 1, BAND);
       const sign = ROLE_SIGN[spell.role];
       const ink = colours['on-' + spell.role];
-      if (right - left < 60) this.label(g, sign + ' ' + spell.term, left, right, lane.y + BAND / 2 + 1, ink);
-      else this.label(g, `${sign} ${spell.role}, term ${spell.term}`, left, right, lane.y + BAND / 2 + 1, ink);
+      const text = right - left < 60 ? `${sign} ${spell.term}` : `${sign} ${spell.role}, term ${spell.term}`;
+      this.label(text, left, right, [lane.y + BAND / 2], ink);
     }
-    this.drawIndexes(g, lane, of);
-    this.drawDisk(g, lane, of.disk);
+    if (!lane.compact) {
+      this.drawIndexes(g, lane, of);
+      this.drawDisk(g, lane, of.disk);
+    }
     for (const spell of of.down) {
       if (!this.visible(spell)) continue;
       const [left, right] = this.edges(spell);
@@ -351,12 +286,9 @@ class Timeline {
     g.fillStyle = this.stripes(g, colour, direction, 9);
     g.fillRect(left, lane.y, right - left, lane.height - 4);
     g.globalAlpha = 1;
-    const width = Math.min(right - left - 4, g.measureText(text).width + 8);
-    if (width > 40) {
-      g.fillStyle = this.colours.ground;
-      g.fillRect(left + 2, lane.y + 44, width, 14);
+    if (right - left > 44) {
+      this.label(text, left + 2, right, [lane.y + (lane.compact ? BAND / 2 : 51)], this.colours.ink, {backing: this.colours.ground});
     }
-    if (width > 40) this.label(g, text, left, right, lane.y + 51, this.colours.ink);
   }
 
   // Writes to log.db, and to state.db above; those that share a pixel are drawn once.
@@ -431,147 +363,6 @@ class Timeline {
     this.indexHigh = high;
   }
 
-  shown(arrow) {
-    return this.laneOf[arrow.from] && this.laneOf[arrow.to] &&
-           (this.view.hiddenMessages.size === 0 || !this.view.hiddenMessages.has(arrow.what));
-  }
-
-  // Calls `each` for every arrow that is shown and touches [from, to].
-  forArrows(from, to, each) {
-    const {story} = this;
-    const last = upperBound(story.arrowSent, to);
-    for (let at = upperBound(story.arrowSent, from - story.longestArrow - 1); at < last; ++at) {
-      const arrow = story.arrows[at];
-      if (arrow.arrived >= from && this.shown(arrow)) each(arrow);
-    }
-  }
-
-  drawArrows(g) {
-    const {view} = this;
-    const list = [];
-    this.forArrows(view.t0, view.t1, (arrow) => { list.push(arrow); });
-    this.drawn.arrows = list.length;
-    this.drawn.density = list.length > ARROWS_MAX;
-    if (this.drawn.density) return this.drawDensity(g, list);
-    g.lineWidth = 1;
-    const faint = list.length > 500 ? 0.45 : 0.8;
-    for (const arrow of list) this.drawArrow(g, arrow, faint, 1);
-    g.globalAlpha = 1;
-  }
-
-  drawArrow(g, arrow, alpha, width) {
-    const {colours} = this;
-    const from = this.laneOf[arrow.from], to = this.laneOf[arrow.to];
-    let x1 = this.x(arrow.arrived), y1 = to.anchor;
-    const x0 = this.x(arrow.sent), y0 = from.anchor;
-    if (arrow.lost) {
-      // Ends in a cross where it was lost: a part of the way if it never left, nearly there else.
-      const way = arrow.arrived > arrow.sent ? 0.85 : 0.3;
-      y1 = y0 + (y1 - y0) * way;
-      if (arrow.arrived === arrow.sent) x1 = x0 + 9;
-    }
-    g.globalAlpha = alpha;
-    g.strokeStyle = arrow.lost ? colours.lost : this.colourOfMessage(arrow.what);
-    g.lineWidth = width;
-    g.setLineDash(arrow.lost ? [3, 3] : arrow.what === 'client' ? [1, 2] : []);
-    g.beginPath();
-    g.moveTo(x0, y0);
-    g.lineTo(x1, y1);
-    g.stroke();
-    g.setLineDash([]);
-    g.beginPath();
-    if (arrow.lost) {
-      g.moveTo(x1 - 3, y1 - 3); g.lineTo(x1 + 3, y1 + 3);
-      g.moveTo(x1 + 3, y1 - 3); g.lineTo(x1 - 3, y1 + 3);
-      g.stroke();
-    } else {
-      const angle = Math.atan2(y1 - y0, x1 - x0);
-      for (const side of [-0.4, 0.4]) {
-        g.moveTo(x1, y1);
-        g.lineTo(x1 - 6 * Math.cos(angle + side), y1 - 6 * Math.sin(angle + side));
-      }
-      g.stroke();
-    }
-    g.globalAlpha = 1;
-  }
-
-  // How many messages each lane sent and received, by columns of four pixels; what was lost below.
-  drawDensity(g, list) {
-    const {colours} = this;
-    const columns = Math.ceil((this.width - GUTTER) / 4) + 1;
-    const counts = this.story.laneNames.map(() => null);
-    const scale = (this.width - GUTTER) / (this.view.t1 - this.view.t0) / 4, t0 = this.view.t0;
-    const add = (lane, time, lost) => {
-      const column = Math.floor((time - t0) * scale);
-      if (column < 0 || column >= columns) return;
-      const of = counts[lane] || (counts[lane] = {all: new Float64Array(columns), lost: new Float64Array(columns)});
-      if (lost) ++of.lost[column]; else ++of.all[column];
-    };
-    for (const arrow of list) {
-      add(arrow.from, arrow.sent, arrow.lost);
-      if (!arrow.lost) add(arrow.to, arrow.arrived, false);
-    }
-    let most = 1;
-    for (const of of counts) if (of) for (const count of of.all) if (count > most) most = count;
-    counts.forEach((of, number) => {
-      if (!of) return;
-      const {all, lost} = of;
-      const lane = this.laneOf[number];
-      const height = lane.kind === 'node' ? 12 : 8;
-      const bar = (count, sign, colour) => Math.max(1.5, Math.log1p(count) / Math.log1p(most) * height) * sign;
-      g.globalAlpha = 0.6;
-      g.fillStyle = colours.m1;
-      for (let i = 0; i < columns; ++i) {
-        if (all[i]) g.fillRect(GUTTER + i * 4, lane.anchor, 3, -bar(all[i], 1));
-      }
-      g.fillStyle = colours.lost;
-      for (let i = 0; i < columns; ++i) {
-        if (lost[i]) g.fillRect(GUTTER + i * 4, lane.anchor + 1, 3, bar(lost[i], 0.7));
-      }
-    });
-    g.globalAlpha = 1;
-  }
-
-  drawOperations(g) {
-    const {story, colours, view} = this;
-    const ends = [];  // by client: what is drawn up to where; those that share a pixel are drawn once
-    for (const operation of story.operationList) {
-      if (operation.to < view.t0 || operation.from > view.t1) continue;
-      const lane = this.laneOf[story.clientLane(operation.client)];
-      if (!lane) continue;
-      const [left, right] = this.edges(operation);
-      if (right - left < 2 && right <= (ends[operation.client] || 0) + 0.7) continue;
-      ends[operation.client] = right;
-      const colour = {ok: colours.ok, fail: colours.fail, unknown: colours.unknown}[operation.outcome] || colours.faint;
-      g.globalAlpha = 0.75;
-      g.fillStyle = colour;
-      if (operation.outcome === 'ok') {
-        g.fillRect(left, lane.y + 5, right - left, CLIENT_LANE - 10);
-      } else {
-        g.globalAlpha = 0.9;
-        if (operation.return >= 0) {  // else it is under way to the end of the run
-          g.fillStyle = this.stripes(g, colour, operation.outcome === 'fail' ? '\\' : '/', 6);
-          g.fillRect(left, lane.y + 5, right - left, CLIENT_LANE - 10);
-        }
-        g.strokeStyle = colour;
-        g.lineWidth = 1;
-        g.strokeRect(left + 0.5, lane.y + 5.5, Math.max(1, right - left - 1), CLIENT_LANE - 11);
-      }
-      g.globalAlpha = 1;
-      if (right - left > 40) {
-        const text = story.text(operation.invoke).replace('begins ', '');
-        g.font = '10px system-ui, "DejaVu Sans", sans-serif';
-        if (operation.outcome !== 'ok' && operation.return >= 0) {
-          g.fillStyle = colours.ground;
-          g.fillRect(left + 3, lane.y + 7, Math.min(right - left - 6, g.measureText(text).width + 3), CLIENT_LANE - 14);
-        }
-        this.label(g, text, left, right, lane.y + CLIENT_LANE / 2 + 0.5,
-                   operation.outcome === 'ok' ? colours.ground : colours.ink);
-        g.font = this.font;
-      }
-    }
-  }
-
   // Events as points once they are few enough, except those that other marks show.
   drawPoints(g) {
     const {story, view, colours} = this;
@@ -595,12 +386,7 @@ class Timeline {
                       'snapshot-rejected': '⚠', 'stepped-down': '▽'}[what];
         if (!sign && !few) continue;
         if (sign) {
-          g.fillStyle = colours.ink;
-          g.font = '13px system-ui, "DejaVu Sans", sans-serif';
-          g.textAlign = 'center';
-          g.fillText(sign, x, y - 1);
-          g.textAlign = 'left';
-          g.font = this.font;
+          this.labels.add(sign, colours.ink, [{x, y: y - 1, align: 0.5}], {font: FONTS.sign, left: GUTTER});
           continue;
         }
       }
@@ -640,54 +426,6 @@ class Timeline {
     for (const i of chain) this.ring(g, i, colours.cursor, i === view.cursor ? 6 : 4.5);
   }
 
-  // Rings with the numbers of the proof's list, and a faint line through all lanes.
-  drawProof(g) {
-    const {story, view, colours} = this;
-    const used = [], badges = [];
-    story.proof.forEach((i, number) => {
-      if (story.time[i] < view.t0 || story.time[i] > view.t1) return;
-      const x = this.x(story.time[i]), y = this.eventY(i);
-      g.strokeStyle = colours.proof;
-      g.globalAlpha = 0.5;
-      g.lineWidth = 1;
-      g.setLineDash([4, 3]);
-      g.beginPath();
-      g.moveTo(x, 0);
-      g.lineTo(x, this.height);
-      g.stroke();
-      g.setLineDash([]);
-      g.globalAlpha = 1;
-      if (y === null) return;
-      const operation = (story.kind[i] === story.KIND.invoke || story.kind[i] === story.KIND.return) &&
-                        story.operations.get(story.number[i]);
-      if (operation) {
-        const [left, right] = this.edges(operation);
-        const lane = this.laneOf[story.clientLane(operation.client)];
-        g.strokeStyle = colours.proof;
-        g.lineWidth = 2.5;
-        g.strokeRect(left - 1, lane.y + 2.5, right - left + 2, CLIENT_LANE - 5);
-      }
-      this.ring(g, i, colours.proof, 8);
-      // Badges of events at one place stand beside each other.
-      let bx = x + 10;
-      while (used.some(([ux, uy]) => Math.abs(ux - bx) < 16 && Math.abs(uy - y) < 14)) bx += 17;
-      used.push([bx, y]);
-      badges.push([bx, y - 11, String(number + 1)]);
-    });
-    g.textAlign = 'center';
-    g.font = 'bold 10px system-ui, "DejaVu Sans", sans-serif';
-    for (const [x, y, number] of badges) {
-      g.fillStyle = colours.proof;
-      g.beginPath();
-      g.arc(x, y, 7.5, 0, 7);
-      g.fill();
-      g.fillStyle = colours.ground;
-      g.fillText(number, x, y + 0.5);
-    }
-    g.textAlign = 'left';
-    g.font = this.font;
-  }
-
   // Nothing is known of what would come after.
   drawEnd(g) {
     const x = this.x(this.story.end);
@@ -700,10 +438,7 @@ class Timeline {
     g.moveTo(x + 1.5, 0);
     g.lineTo(x + 1.5, this.height);
     g.stroke();
-    if (this.width - x > 70) {
-      g.fillStyle = this.colours.faint;
-      g.fillText('end', x + 8, 12);
-    }
+    this.label('end', x + 3, this.width, [12], this.colours.faint, {rank: RANK.minor});
   }
 
   drawCursor(g) {
@@ -716,58 +451,6 @@ class Timeline {
     g.moveTo(x, 0);
     g.lineTo(x, this.height);
     g.stroke();
-  }
-
-  // The whole run in a strip: how much happened, who led, faults, the proof, and what is in view.
-  drawOverview() {
-    const g = this.prepare(this.overview, 46);
-    const {story, view, colours} = this;
-    const width = this.width - GUTTER;
-    const x = (time) => GUTTER + time / Math.max(1, story.end) * width;
-    g.fillStyle = colours.ink;
-    g.fillText('whole run', 8, 14);
-    g.fillStyle = colours.faint;
-    g.fillText(formatTime(story.end, 1e4) + ' s', 8, 30);
-    if (!this.eventDensity || this.eventDensity.length !== Math.ceil(width)) {
-      this.eventDensity = new Float64Array(Math.max(1, Math.ceil(width)));
-      for (let i = 0; i < story.count; ++i) {
-        ++this.eventDensity[Math.min(this.eventDensity.length - 1, Math.floor(story.time[i] / Math.max(1, story.end) * width))];
-      }
-    }
-    const most = Math.log1p(this.eventDensity.reduce((a, b) => Math.max(a, b), 1));
-    g.fillStyle = colours.m1;
-    g.globalAlpha = 0.6;
-    this.eventDensity.forEach((count, i) => {
-      if (count) g.fillRect(GUTTER + i, 30, 1, -Math.log1p(count) / most * 26);
-    });
-    g.globalAlpha = 1;
-    for (let node = 1; node <= story.nodes; ++node) {
-      for (const spell of story.byNode[node].roles) {
-        if (spell.role !== 'leader') continue;
-        g.fillStyle = colours.leader;
-        g.fillRect(x(spell.from), 32, Math.max(1, x(spell.to) - x(spell.from)), 4);
-      }
-    }
-    g.fillStyle = colours.fault;
-    for (const fault of story.faults) {
-      g.fillRect(x(fault.from), 38, Math.max(1, x(fault.to) - x(fault.from)), 4);
-    }
-    g.fillStyle = colours.proof;
-    for (const i of story.proof) {
-      g.beginPath();
-      g.moveTo(x(story.time[i]) - 5, 0);
-      g.lineTo(x(story.time[i]) + 5, 0);
-      g.lineTo(x(story.time[i]), 9);
-      g.fill();
-    }
-    g.strokeStyle = colours.cursor;
-    g.lineWidth = 1.5;
-    const left = Math.max(GUTTER, x(view.t0)), right = Math.min(this.width - 1, x(view.t1));
-    g.globalAlpha = 0.12;
-    g.fillStyle = colours.cursor;
-    g.fillRect(left, 1, Math.max(2, right - left), 43);
-    g.globalAlpha = 1;
-    g.strokeRect(left, 1, Math.max(2, right - left), 43);
   }
 
   // ---- What is at a place
@@ -791,13 +474,12 @@ class Timeline {
       offer(i, dx * dx + dy * dy - (story.proof.includes(i) ? 30 : 0));
     }
     if (best >= 0) return best;
-    for (const operation of story.operationList) {
-      const lane = this.laneOf[story.clientLane(operation.client)];
-      if (lane && py >= lane.y && py < lane.y + lane.height && operation.from <= time && operation.to >= time) return operation.invoke;
+    for (const call of story.callList) {
+      const lane = this.laneOf[call.lane];
+      if (lane && call.from <= time && call.to >= time && Math.abs(py - this.callRow(lane, call).middle) <= CALL_ROW / 2) return call.invoke;
     }
     for (const fault of story.faults) {
-      const lane = this.laneOf[0];
-      if (py >= lane.y + 4 + fault.row * FAULT_ROW && py < lane.y + 4 + (fault.row + 1) * FAULT_ROW &&
+      if (py >= this.faultY(fault) && py < this.faultY(fault) + FAULT_ROW &&
           fault.from <= time + reach && fault.to >= time - reach && !view.hiddenFaults.has(fault.what)) return fault.event;
     }
     if (this.drawn.density) return -1;

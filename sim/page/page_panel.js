@@ -24,20 +24,15 @@ class Panel {
   eventLine(i, mark) {
     const {story} = this;
     return element('li', {},
-      element('button', {class: 'event', 'data-event': i, onclick: () => this.choose(i)},
+      element('button', {class: 'event', 'data-event': i, title: this.short(story.text(i)), onclick: () => this.choose(i)},
         element('span', {class: 'when'}, formatTime(story.time[i])), ' ',
-        element('b', {}, this.who(i)), ' ', mark ? element('span', {class: 'badge'}, mark) : '', ' ',
+        element('b', {}, story.lane(i)), ' ', mark ? element('span', {class: 'badge'}, mark) : '', ' ',
         this.short(story.text(i))));
   }
 
   short(text) {
     const line = text.split('\n')[0];
-    return line.length > 150 ? line.slice(0, 149) + '…' : line;
-  }
-
-  who(i) {
-    const lane = this.story.lane(i);
-    return lane === 'fault' ? 'fault' : lane === 'end' ? 'end' : lane;
+    return line.length > 240 ? line.slice(0, 239) + '…' : line;
   }
 
   show(i) {
@@ -49,14 +44,14 @@ class Panel {
   showDetails(i) {
     const {story} = this;
     const proven = story.proof.indexOf(i);
-    const facts = [['time', formatTime(story.time[i]) + ' s'], ['event', `${i + 1} of ${story.count}`],
+    const facts = [['time', formatTime(story.time[i]) + ' s'], ['trace event', `${i + 1} of ${story.count}`],
                    ['kind', story.kindName(i) + (story.what(i) && story.kindName(i) !== 'verdict' ? ', ' + story.what(i) : '')]];
     if (story.term(i)) facts.push(['term', story.term(i)]);
     if (story.index(i)) facts.push(['index', story.index(i)]);
     const list = element('dl', {});
     for (const [name, value] of facts) list.append(element('dt', {}, name), element('dd', {}, String(value)));
     this.details.append(
-      element('h3', {}, this.who(i).replace(/^n/, 'node ').replace(/^c(?=\d)/, 'client '),
+      element('h3', {}, story.lanes[story.laneOf[i]].title,
               proven >= 0 ? element('span', {class: 'badge'}, String(proven + 1)) : ''),
       element('p', {class: 'text'}, story.text(i)), list);
     const entries = story.entriesOf.get(i);
@@ -109,7 +104,8 @@ class Panel {
 
   nodeRows(node, first, last, about) {
     const s = node.state;
-    const words = !s ? 'never ran' : node.down ? '✕ down' : (node.paused ? '‖ paused, ' : '') + `${ROLE_SIGN[s.role]} ${s.role}`;
+    const words = node.down && (s || node.isStarting) ? '✕ down' : node.isStarting ? 'starting' : !s ? 'never ran' :
+      (node.paused ? '‖ paused, ' : '') + `${ROLE_SIGN[s.role]} ${s.role}`;
     const facts = !s ? '' : node.down ? 'what its disk holds' :
       `term ${s.term}, vote ${s.vote ? 'n' + s.vote : '–'}, leader ${s.leader ? 'n' + s.leader : '–'}; ` +
       `▪ ${s.durable}  ✓ ${s.commit}  ✔ ${s.applied}`;
@@ -177,12 +173,12 @@ class Panel {
   // What has begun and not ended at this moment.
   underWay(i) {
     const {story} = this;
-    const begun = story.operationList.filter((o) => o.invoke <= i && (o.return < 0 || o.return > i));
+    const begun = story.callList.filter((o) => o.invoke <= i && (o.return < 0 || o.return > i));
     const flying = story.arrows.filter((a) => a.sendEvent <= i && a.endEvent > i && a.what !== 'client' && !a.lost);
     const list = (title, events) => events.length ? [element('h4', {}, title),
       element('ul', {class: 'plain'}, ...events.slice(0, 12).map((j) => this.eventLine(j)),
               ...(events.length > 12 ? [element('li', {}, `and ${events.length - 12} more`)] : []))] : [];
-    return [...list(`Operations under way (${begun.length})`, begun.map((o) => o.invoke)),
-            ...list(`Messages under way (${flying.length})`, flying.map((a) => a.sendEvent))];
+    return [...list(`Operations and calls in flight (${begun.length})`, begun.map((o) => o.invoke)),
+            ...list(`Messages in flight (${flying.length})`, flying.map((a) => a.sendEvent))];
   }
 }

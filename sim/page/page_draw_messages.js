@@ -1,0 +1,105 @@
+// Timeline: messages, as arrows or as a density.
+'use strict';
+
+Object.assign(Timeline.prototype, {
+  shown(arrow) {
+    return this.laneOf[arrow.from] && this.laneOf[arrow.to] &&
+           (this.view.hiddenMessages.size === 0 || !this.view.hiddenMessages.has(arrow.what));
+  },
+
+  // Calls `each` for every arrow that is shown and touches [from, to].
+  forArrows(from, to, each) {
+    const {story} = this;
+    const last = upperBound(story.arrowSent, to);
+    for (let at = upperBound(story.arrowSent, from - story.longestArrow - 1); at < last; ++at) {
+      const arrow = story.arrows[at];
+      if (arrow.arrived >= from && this.shown(arrow)) each(arrow);
+    }
+  },
+
+  drawArrows(g) {
+    const {view} = this;
+    const list = [];
+    this.forArrows(view.t0, view.t1, (arrow) => { list.push(arrow); });
+    this.drawn.arrows = list.length;
+    this.drawn.density = list.length > ARROWS_MAX;
+    if (this.drawn.density) return this.drawDensity(g, list);
+    g.lineWidth = 1;
+    const faint = (list.length > 500 ? 0.45 : 0.8) * (view.onProof && list.length > 40 ? 0.4 : 1);
+    for (const arrow of list) this.drawArrow(g, arrow, faint, 1);
+    g.globalAlpha = 1;
+  },
+
+  drawArrow(g, arrow, alpha, width) {
+    const {colours} = this;
+    const from = this.laneOf[arrow.from], to = this.laneOf[arrow.to];
+    let x1 = this.x(arrow.arrived), y1 = to.anchor;
+    const x0 = this.x(arrow.sent), y0 = from.anchor;
+    if (arrow.lost) {
+      // Ends in a cross where it was lost: a part of the way if it never left, nearly there else.
+      const way = arrow.arrived > arrow.sent ? 0.85 : 0.3;
+      y1 = y0 + (y1 - y0) * way;
+      if (arrow.arrived === arrow.sent) x1 = x0 + 9;
+    }
+    g.globalAlpha = alpha;
+    g.strokeStyle = arrow.lost ? colours.lost : this.colourOfMessage(arrow.what);
+    g.lineWidth = width;
+    g.setLineDash(arrow.lost ? [3, 3] : arrow.what === 'client' ? [1, 2] : []);
+    g.beginPath();
+    g.moveTo(x0, y0);
+    g.lineTo(x1, y1);
+    g.stroke();
+    g.setLineDash([]);
+    g.beginPath();
+    if (arrow.lost) {
+      g.moveTo(x1 - 3, y1 - 3); g.lineTo(x1 + 3, y1 + 3);
+      g.moveTo(x1 + 3, y1 - 3); g.lineTo(x1 - 3, y1 + 3);
+      g.stroke();
+    } else {
+      const angle = Math.atan2(y1 - y0, x1 - x0);
+      for (const side of [-0.4, 0.4]) {
+        g.moveTo(x1, y1);
+        g.lineTo(x1 - 6 * Math.cos(angle + side), y1 - 6 * Math.sin(angle + side));
+      }
+      g.stroke();
+    }
+    g.globalAlpha = 1;
+  },
+
+  // How many messages each lane sent and received, by columns of four pixels; what was lost below.
+  drawDensity(g, list) {
+    const {colours} = this;
+    const columns = Math.ceil((this.width - GUTTER) / 4) + 1;
+    const counts = this.story.lanes.map(() => null);
+    const scale = (this.width - GUTTER) / (this.view.t1 - this.view.t0) / 4, t0 = this.view.t0;
+    const add = (lane, time, lost) => {
+      const column = Math.floor((time - t0) * scale);
+      if (column < 0 || column >= columns) return;
+      const of = counts[lane] || (counts[lane] = {all: new Float64Array(columns), lost: new Float64Array(columns)});
+      if (lost) ++of.lost[column]; else ++of.all[column];
+    };
+    for (const arrow of list) {
+      add(arrow.from, arrow.sent, arrow.lost);
+      if (!arrow.lost) add(arrow.to, arrow.arrived, false);
+    }
+    let most = 1;
+    for (const of of counts) if (of) for (const count of of.all) if (count > most) most = count;
+    counts.forEach((of, number) => {
+      if (!of) return;
+      const {all, lost} = of;
+      const lane = this.laneOf[number];
+      const height = lane.kind === 'node' ? 12 : 8;
+      const bar = (count, sign, colour) => Math.max(1.5, Math.log1p(count) / Math.log1p(most) * height) * sign;
+      g.globalAlpha = 0.6;
+      g.fillStyle = colours.m1;
+      for (let i = 0; i < columns; ++i) {
+        if (all[i]) g.fillRect(GUTTER + i * 4, lane.anchor, 3, -bar(all[i], 1));
+      }
+      g.fillStyle = colours.lost;
+      for (let i = 0; i < columns; ++i) {
+        if (lost[i]) g.fillRect(GUTTER + i * 4, lane.anchor + 1, 3, bar(lost[i], 0.7));
+      }
+    });
+    g.globalAlpha = 1;
+  },
+});

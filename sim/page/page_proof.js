@@ -1,0 +1,62 @@
+// What explains a violation: the events of its proof, the faults near them, and the time that the
+// page opens at. Nothing here touches the document.
+'use strict';
+
+const SUSPECTS_MAX = 5;
+
+class Explanation {
+  constructor(story) {
+    this.story = story;
+    const {proof} = story;
+    this.suspects = [];      // faults, by time
+    this.lanes = new Set();  // numbers of the lanes that the proof is about
+    if (!proof.length) return;
+    const timeout = story.packed.election_timeout_us;
+    this.last = story.time[proof[proof.length - 1]];
+    // What is older stays out of the first view: it would leave no room for the rest.
+    const horizon = Math.min(this.last - 8 * timeout, story.time[Math.max(0, proof[proof.length - 1] - 1500)]);
+    this.first = story.time[proof.find((i) => story.time[i] >= horizon)];
+    for (const i of proof) {
+      this.lanes.add(story.laneOf[i]);
+      if (story.node[i]) this.lanes.add(story.nodeLane(story.node[i]));
+      if (story.client[i] >= 0) this.lanes.add(story.clientLane(story.client[i]));
+    }
+    this.findSuspects(2 * timeout);
+    for (const fault of this.suspects) if (fault.from >= horizon) this.first = Math.min(this.first, fault.from);
+    // The view also has the last change of the data, as context.
+    const changed = story.executions.findLast((i) => story.time[i] <= this.last);
+    if (changed !== undefined && story.time[changed] >= horizon) this.first = Math.min(this.first, story.time[changed]);
+  }
+
+  // A fault that names no node and no client, as a partition or loss, concerns all.
+  concerns(fault) {
+    const {story, lanes} = this;
+    if (fault.client >= 0) return lanes.has(story.clientLane(fault.client));
+    return !fault.node || [fault.node, fault.peer].some((node) => node && lanes.has(story.nodeLane(node)));
+  }
+
+  // Faults on the lanes of the proof that were active during it, or up to `shortly` before; a clock
+  // stays wrong. Of very few faults, as in a shrunk plan, each counts.
+  findSuspects(shortly) {
+    const begun = this.story.faults.filter((fault) => fault.from <= this.last);
+    const near = begun.length <= SUSPECTS_MAX ? begun : begun.filter((fault) =>
+      this.concerns(fault) && (fault.to >= this.first - shortly || fault.what.startsWith('clock')));
+    const age = (fault) => this.last - Math.min(fault.to, this.last);
+    const isSpecific = (fault) => Boolean(fault.node || fault.group || fault.client >= 0);
+    near.sort((a, b) => isSpecific(b) - isSpecific(a) || age(a) - age(b) || b.from - a.from);
+    this.suspects = near.slice(0, SUSPECTS_MAX).sort((a, b) => a.event - b.event);
+    this.unlisted = near.length - this.suspects.length;
+  }
+
+  // "A" for the first of the suspects; "" for another fault.
+  letter(fault) {
+    const at = this.suspects.indexOf(fault);
+    return at < 0 ? '' : String.fromCharCode(65 + at);
+  }
+
+  // [from, to] in microseconds.
+  view() {
+    const span = Math.max(this.last - this.first, 4000);
+    return [this.last - span * 1.12, this.last + span * 0.3];
+  }
+}
