@@ -49,7 +49,7 @@ micro_benchmarks += executable('linearizability_benchmark', files('linearizabili
 sim_tests = {
   'sim' : ['process_test.cc', 'client_limits_test.cc', 'client_test.cc', 'clock_test.cc', 'fault_rows_test.cc', 'founding_test.cc',
     'judge_test.cc', 'liveness_test.cc', 'network_test.cc', 'node_listener_test.cc', 'oracles_test.cc',
-    'plan_test.cc', 'scheduler_test.cc', 'story_test.cc', 'waste_test.cc', 'workloads_test.cc', 'world_test.cc'],
+    'plan_test.cc', 'scheduler_test.cc', 'story_clients_test.cc', 'story_test.cc', 'waste_test.cc', 'workloads_test.cc', 'world_test.cc'],
   # Whole clusters, once for each fault and each moment of it.
   'faults' : ['faults_test.cc'],
   'fields' : ['fields_test.cc'],
@@ -79,4 +79,4 @@ endforeach
 story_pages = executable('story_pages', files('story_pages.cc'),
   include_directories : root_inc, implicit_include_directories : false, dependencies : [sim_dep, unoptimized_dep])
 test('story_browser', find_program('/usr/bin/python3'),
-  args : [files('story_browser_test.py'), story_pages], protocol : 'tap', timeout : 240)
+  args : [files('story_browser_test.py'), story_pages, lockstep_sim], protocol : 'tap', timeout : 240)

@@ -1,15 +1,16 @@
 #!/usr/bin/python3
 """Opens pages of `lockstep-sim run --html` in headless Chromium and does what people do with them.
 
-usage: story_browser_test.py STORY_PAGES
+usage: story_browser_test.py STORY_PAGES LOCKSTEP_SIM
 
-STORY_PAGES is the program that writes the pages. Speaks TAP. Needs Debian's chromium, chromium-driver
+STORY_PAGES is the program that writes most pages. Speaks TAP. Needs Debian's chromium, chromium-driver
 and python3-selenium (scripts/setup --test); without them it fails, since nobody would notice a test
 that is never run.
 """
 
 import json
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -65,6 +66,22 @@ class Page:
     def complaints(self):
         return [entry['message'] for entry in self.driver.get_log('browser')
                 if entry['level'] in ('SEVERE', 'WARNING')]
+
+    def labels(self):
+        """Draws a frame, and returns each text on a canvas with its box."""
+        return self.js('''(() => {
+            const labels = [], context = CanvasRenderingContext2D.prototype, fillText = context.fillText;
+            context.fillText = function(text, x, y) {
+              const size = this.measureText(text);
+              labels.push({canvas: this.canvas.id, text,
+                left: x - size.actualBoundingBoxLeft, right: x + size.actualBoundingBoxRight,
+                top: y - size.actualBoundingBoxAscent, bottom: y + size.actualBoundingBoxDescent});
+              fillText.call(this, text, x, y);
+            };
+            lockstep.draw();
+            context.fillText = fillText;
+            return labels;
+        })()''')
 
     def colours(self, identity):
         """How many different colours a canvas shows."""
@@ -261,6 +278,59 @@ def check_failing(page):
     assert page.js('lockstep.cursor') == proof[-1]
 
 
+def check_provenance(page):
+    assert page.js('document.title') == 'Lockstep 1.2.3, seed 100010: election safety', page.js('document.title')
+    assert page.element('title').text == 'Lockstep 1.2.3, seed 100010'
+    assert page.element('command').text == 'replay <it>'
+
+
+def check_note(page):
+    note = page.js('lockstep.proof')[-1]
+    assert page.js(f'lockstep.lane({note})') == 'c0'
+    assert 'balance <i>90</i>' in page.element('proof').text
+    assert any('balance <i>90</i>' in label['text'] for label in page.labels())
+
+
+def check_faults_near_the_proof(page):
+    assert page.js('lockstep.suspects.map(lockstep.text)') == ['still active for=60.0', 'shortly before for=1.0']
+    assert 'shortly before' in page.element('suspects').text
+    begin, end = page.js('lockstep.view')
+    assert begin < 2 and 30 < end, 'both faults and the violation are in view'
+    texts = [label['text'] for label in page.labels()]
+    assert 'A  still active for=60.0' in texts and 'B  shortly before for=1.0' in texts, texts
+
+
+def check_singulars(page):
+    assert '3 nodes, 1 client · plan: 1 operation, 0 faults' in page.element('facts').text, page.element('facts').text
+
+
+def check_no_labels_overlap(page):
+    end = page.js('lockstep.story.end') / 1e6
+    for view in (page.js('lockstep.view'), (0, end), (0, end / 4), (end / 8, end / 6), (5, 6), (10, 10.05)):
+        page.js(f'lockstep.setView({view[0]}, {view[1]})')
+        labels = page.labels()
+        assert len(labels) > 10, (view, labels)
+        for i, a in enumerate(labels):
+            for b in labels[:i]:
+                apart = (a['canvas'] != b['canvas'] or a['right'] <= b['left'] or b['right'] <= a['left'] or
+                         a['bottom'] <= b['top'] or b['bottom'] <= a['top'])
+                assert apart, (view, a, b)
+
+
+def check_counts(page, printed):
+    """The header has the numbers that `lockstep-sim run` has printed."""
+    def number(pattern):
+        found = re.search(pattern, printed, re.MULTILINE)
+        assert found, (pattern, printed)
+        return found[1]
+
+    faults = sum(int(count) for count in re.findall(r'(\d+) [a-z]', number(r'^faults .*?: (.*)')))
+    facts = page.element('facts').text
+    for expected in (number(r' (\d+ nodes)'), number(r' (\d+ operations) on'), f' {faults} faults',
+                     number(r'( \d+ events)'), number(r'(\d+\.\d+ s simulated)'), number(r'^operations +(.*)')):
+        assert expected in facts, (expected, facts)
+
+
 def check_truncated_logs(page):
     """Wherever a node says what its last index is, its log as replayed ends there."""
     assert page.js('lockstep.story.notices.some((i) => lockstep.story.what(i) === "truncated-log")')
@@ -339,18 +409,25 @@ def main():
         told = subprocess.run([sys.argv[1], folder], check=True, capture_output=True, text=True)
         for line in told.stdout.splitlines():
             print('# ' + line.replace(folder + os.sep, ''))
+        busy = os.path.join(folder, 'busy.html')
+        printed = subprocess.run([sys.argv[2], 'run', '--seed', '7', '--html', busy],
+                                 check=True, capture_output=True, text=True).stdout
         driver = webdriver.Chrome(service=Service('/usr/bin/chromedriver'), options=options)
         driver.set_window_size(1280, 800)
-        healthy, failing, large = (os.path.join(folder, name + '.html') for name in ('healthy', 'failing', 'large'))
+        healthy, failing, faults, large = (
+            os.path.join(folder, name + '.html') for name in ('healthy', 'failing', 'faults', 'large'))
         checks = [(check, healthy) for check in (
             check_healthy, check_nothing_else_is_loaded, check_zoom, check_pan, check_steps, check_logs, check_choice,
             check_filters, check_search, check_themes, check_narrow)]
         checks += [(check_failing, failing), (check_large, large), (check_truncated_logs, large)]
-        print(f'1..{len(checks) + 1}')
+        checks += [(check_provenance, failing), (check_note, failing), (check_faults_near_the_proof, faults),
+                   (check_singulars, faults), (check_no_labels_overlap, busy), (check_no_labels_overlap, failing)]
+        print(f'1..{len(checks) + 2}')
         try:
             for number, (check, path) in enumerate(checks, 1):
                 run(number, check.__name__, failed, driver, lambda check=check, path=path: check(Page(driver, path)))
             run(len(checks) + 1, 'check_place', failed, driver, lambda: check_place(driver, healthy))
+            run(len(checks) + 2, 'check_counts', failed, driver, lambda: check_counts(Page(driver, busy), printed))
         finally:
             driver.quit()
     return 1 if failed else 0

@@ -1,7 +1,8 @@
 // Writes pages for the browser's test: story_pages FOLDER
 //   healthy.html  a small run
-//   failing.html  the same with a verdict that names two leaders, a message and an operation, and
-//                 whose text tries to leave its place
+//   failing.html  the same with a verdict that names two leaders, a message, an operation and
+//                 a note, and whose text tries to leave its place
+//   faults.html   a violation on one node, among faults of which few are near it
 //   large.html    a run of more than 100,000 events in which a log is truncated
 
 #include <algorithm>
@@ -37,10 +38,48 @@ void Write(const std::string& path, const Plan& plan, const std::vector<story::E
     std::perror(path.c_str());
     std::exit(1);
   }
-  story::WritePage(plan, events, {}, file);
+  story::WritePage(plan, events, {.seed = 100010, .version = "1.2.3", .command = "replay <it>"},
+                   file);
   const long bytes = std::ftell(file);
   std::fclose(file);
   std::printf("%s: %zu events, %ld bytes\n", path.c_str(), events.size(), bytes);
+}
+
+void WriteFaults(const std::string& path) {
+  Plan plan;
+  plan.settings.nodes = 3;
+  plan.settings.clients = 1;
+  plan.settings.election_timeout_us = 1'000'000;
+  plan.operations.emplace_back();
+  std::vector<story::Event> events;
+  const auto at = [](std::int64_t second) {
+    return lockstep::sim::SimTime{} + lockstep::Seconds(second);
+  };
+  const auto add_fault = [&](std::int64_t second, std::uint64_t node, const std::string& text) {
+    events.push_back({.at = at(second),
+                      .kind = story::Kind::kFault,
+                      .what = "isolate",
+                      .node = {node},
+                      .number = events.size(),
+                      .text = text});
+  };
+  add_fault(1, 1, "long ago for=1.0");
+  add_fault(2, 1, "still active for=60.0");
+  add_fault(3, 1, "long ago for=1.0");
+  add_fault(27, 2, "elsewhere for=9.0");
+  add_fault(28, 1, "shortly before for=1.0");
+  add_fault(29, 3, "elsewhere for=9.0");
+  events.push_back({.at = at(30),
+                    .kind = story::Kind::kSend,
+                    .what = "Heartbeat",
+                    .node = {1},
+                    .peer = {2},
+                    .text = "sends"});
+  events.push_back({.at = at(30),
+                    .kind = story::Kind::kVerdict,
+                    .what = "a property",
+                    .evidence = {{.kind = Evidence::Kind::kSent, .node = {1}}}});
+  Write(path, plan, events);
 }
 
 }  // namespace
@@ -67,7 +106,14 @@ int main(int argc, char** argv) {
   }
   verdict.evidence.push_back({.kind = Evidence::Kind::kSent, .node = {1}});
   verdict.evidence.push_back({.kind = Evidence::Kind::kOperation, .operation = 3});
+  verdict.evidence.push_back({.kind = Evidence::Kind::kNote, .operation = 1'000'000});
+  events.insert(events.end() - 1, {.at = verdict.at,
+                                   .kind = story::Kind::kNote,
+                                   .client = 0,
+                                   .number = 1'000'000,
+                                   .text = "balance <i>90</i>"});
   Write(folder + "/failing.html", plan, events);
+  WriteFaults(folder + "/faults.html");
 
   for (std::uint64_t seed = 1; seed <= 50; ++seed) {
     const Plan large = lockstep::sim::DrawBenchmarkPlan(seed, 200);
