@@ -2,7 +2,7 @@
 // (net/system_environment.h). The simulator passes one whose tasks are coroutines on a virtual clock.
 //
 // A simulated process can be killed in any wait. The wait then throws, and the task's stack unwinds:
-// code that waits must release its resources in destructors, and must not use catch (...).
+// release resources in destructors. Use catch (...) only in a destructor, around each wait.
 
 #ifndef LOCKSTEP_NET_ENVIRONMENT_H_
 #define LOCKSTEP_NET_ENVIRONMENT_H_

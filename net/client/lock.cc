@@ -85,8 +85,12 @@ Lock::Lock(Client* client, std::string name, std::unique_ptr<LeaseKeeper> lease)
       key_(absl::StrCat(name_, "/", absl::Hex(static_cast<std::uint64_t>(lease_->id())))) {}
 
 Lock::~Lock() {
-  if (!lease_->lost()) {
-    Release();
+  try {
+    if (!lease_->lost()) {
+      Release();
+    }
+  } catch (...) {
+    // A simulated process was killed in the call, and its next wait throws again. The lease expires.
   }
 }
 

@@ -24,7 +24,6 @@ struct Process::Fiber {
   Coroutine coroutine;
   std::uint64_t resumptions = 0;  // a wake-up that was scheduled before the last one is stale
   bool is_active = false;         // it runs, or has resumed the task that runs
-  bool is_unwinding = false;
   std::vector<FiberId> joiners;
 };
 
@@ -222,8 +221,7 @@ bool Process::Block(Instant deadline) {
   if (Suspend(deadline)) {
     return true;
   }
-  if (current_ != nullptr && !std::exchange(current_->is_unwinding, true) &&
-      std::uncaught_exceptions() == exceptions_at_kill_) {
+  if (current_ != nullptr && std::uncaught_exceptions() == exceptions_at_kill_) {
     throw ProcessKilled();
   }
   // Loops that wait for a deadline end.

@@ -49,8 +49,8 @@ class Process final : public net::Environment {
   // To be called when `clock` has changed.
   void ClockChanged();
 
-  // Unwinds all tasks: their waits throw. So no destructor may wait, except to join a task. From now on,
-  // other waits time out at once. REQUIRES: not called by a task of this process.
+  // Unwinds all tasks: their waits throw. A destructor that waits, other than to join a task, must catch
+  // that. Waits during the unwinding time out at once. REQUIRES: not called by a task of this process.
   void Kill();
   bool alive() const { return *alive_; }
 

@@ -80,8 +80,8 @@ int Main(int argc, char** argv, const Application* application) {
   run_app->add_flag("--double-check", run.double_check, "Runs twice and compares the traces");
   run_app
       ->add_option("--stop-at", run.stop_at,
-                   "Stops for a debugger at this event of the trace, counted from 0")
-      ->check(CLI::NonNegativeNumber);
+                   "Stops for a debugger at this event of the trace, counted from 1")
+      ->check(CLI::PositiveNumber);
   auto* history =
       run_app->add_option("--history", run.history_file,
                           "Writes what clients did and saw to this file (docs/histories.md)");

@@ -162,9 +162,9 @@ int Run(const RunCommand& command, const std::string& program) {
   if (!trace_json.Close() || !page.Close()) {
     return kExitUsage;
   }
-  if (command.stop_at.has_value() && stop.events() <= *command.stop_at) {
+  if (command.stop_at.has_value() && stop.events() < *command.stop_at) {
     std::fprintf(stderr, "lockstep-sim: --stop-at: the last event of this run is %" PRIu64 "\n",
-                 stop.events() - 1);
+                 stop.events());
     return kExitUsage;
   }
   if (command.application == nullptr) {

@@ -27,7 +27,7 @@ bool IsTraced() {
 }  // namespace
 
 void StopAt::Hear(const story::Event& event) {
-  if (events_++ != event_) {
+  if (++events_ != event_) {
     return;
   }
   const bool is_traced = IsTraced();

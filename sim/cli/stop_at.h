@@ -11,7 +11,7 @@ namespace lockstep::sim {
 
 class StopAt final : public story::Listener {
  public:
-  // Events count from 0, as in the page and in verdicts.
+  // Events count from 1, as in the page and in verdicts.
   explicit StopAt(std::uint64_t event) : event_(event) {}
 
   // Raises SIGTRAP under a debugger. Otherwise it raises SIGSTOP, so that one can attach.

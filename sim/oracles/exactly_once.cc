@@ -50,6 +50,7 @@ Violation Differs(NodeId node, Index index, Index applied, const std::string& he
                    absl::StrCat("node ", node.value, " has ", held, " after index ", applied.value,
                                 ", but executing each committed entry once gives ", expected),
                    {{.kind = Evidence::Kind::kApplied, .node = node, .index = applied},
+                    {.kind = Evidence::Kind::kExecuted, .index = index},
                     {.kind = Evidence::Kind::kAppended, .node = node, .index = index}});
 }
 
@@ -103,11 +104,6 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
     throw Differs(node, applied, applied, absl::StrCat("compaction revision ", compacted.value),
                   absl::StrCat("compaction revision ", store.compacted().value));
   }
-  if (machine.store().leases().size() != store.leases().size()) {
-    throw Differs(node, applied, applied,
-                  std::to_string(machine.store().leases().size()) + " leases",
-                  absl::StrCat(store.leases().size(), " leases"));
-  }
   if (const std::string held = reference_.auth().DifferenceFrom(machine.auth(), true);
       !held.empty()) {
     throw Differs(node, applied, applied, held, "the auth state of the reference model");
@@ -124,8 +120,13 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
                                  .keys = store.KeysOf(id)};
     const std::optional<kv::LeaseInfo> held = machine.FindLease(id);
     if (held != expected) {
-      throw Differs(node, applied, applied, Words(held), Words(expected));
+      throw Differs(node, lease.entry, applied, Words(held), Words(expected));
     }
+  }
+  if (machine.store().leases().size() != store.leases().size()) {
+    throw Differs(node, applied, applied,
+                  std::to_string(machine.store().leases().size()) + " leases",
+                  absl::StrCat(store.leases().size(), " leases"));
   }
 }
 

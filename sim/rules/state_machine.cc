@@ -41,6 +41,13 @@ class StateMachineRule : public NodeListener {
     }
   }
 
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    if (effects.cannot_apply.has_value()) {
+      Break("nodes have their state machine", node,
+            "was started with the state machine, but says that " + *effects.cannot_apply);
+    }
+  }
+
   void Answers(const SimNode& node, const Reply& reply) override {
     const auto request = requests_.extract(reply.id);
     if (request.empty() || node.is_another() || judge_.HasSeenAlteredData()) {

@@ -7,6 +7,7 @@
 
 #include "sim/planner/text.h"
 #include "sim/search/subject.h"
+#include "sim/trace/describe.h"
 #include "sim/trace/user_text.h"
 
 namespace lockstep::sim {
@@ -19,8 +20,9 @@ nlohmann::ordered_json SizeToJson(const PlanSize& size, std::uint64_t events) {
 }
 
 std::string SizeInBrief(const PlanSize& size, std::uint64_t events) {
-  return std::to_string(events) + " events, " + std::to_string(size.faults) + " faults, " +
-         std::to_string(size.operations) + " operations, " + std::to_string(size.nodes) + " nodes";
+  return Counted(events, "event") + ", " + Counted(size.faults, "fault") + ", " +
+         Counted(size.operations, "operation") + ", " +
+         Counted(static_cast<std::uint64_t>(size.nodes), "node");
 }
 
 // Each line of `text` behind "# ".

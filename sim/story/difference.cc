@@ -24,7 +24,7 @@ std::optional<Divergence> FirstDifference(const std::vector<Event>& first,
   const auto position = static_cast<std::size_t>(one - first.begin());
   return Divergence{
       position,
-      absl::StrCat("two runs of the same plan first differ at event ", position, ": it is ",
+      absl::StrCat("two runs of the same plan first differ at event ", position + 1, ": it is ",
                    line(*one), " in the first run, but ", line(*other), " in the second")};
 }
 

@@ -10,6 +10,8 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "net/proto/kv.pb.h"
 #include "net/status.h"
 #include "sim/machine/rpc_port.h"
 #include "sim/trace/describe.h"
@@ -42,6 +44,19 @@ std::string TakeHeader(protobuf::Message& message) {
   }
   message.GetReflection()->ClearField(&message, field);
   return revision.empty() || revision == "0" ? "" : " at revision " + revision;
+}
+
+// Takes the serialized transaction out of a message of Kv.Execute, and returns it in words.
+template <class Execute, class Txn>
+std::string TakeTransaction(protobuf::Message& message) {
+  auto* const execute = dynamic_cast<Execute*>(&message);
+  Txn txn;
+  if (execute == nullptr || execute->txn().empty() || !txn.ParseFromString(execute->txn())) {
+    return "";
+  }
+  execute->clear_txn();
+  const std::string revision = TakeHeader(txn);
+  return " " + FieldsText(txn) + revision;
 }
 
 // A method, by its path: "/etcdserverpb.KV/Range".
@@ -85,7 +100,10 @@ class TracedMethod {
       return Counted(bytes.size(), "malformed byte");
     }
     const std::string revision = TakeHeader(*message);
-    const std::string fields = FieldsText(*message);
+    const std::string transaction =
+        is_request ? TakeTransaction<v1::ExecuteRequest, etcdserverpb::TxnRequest>(*message)
+                   : TakeTransaction<v1::ExecuteResponse, etcdserverpb::TxnResponse>(*message);
+    const std::string fields = FieldsText(*message) + transaction;
     return (fields.size() > kTextMax ? fields.substr(0, kTextMax) + " ..." : fields) + revision;
   }
 

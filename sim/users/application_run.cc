@@ -21,9 +21,12 @@ constexpr std::size_t kNotesInEvidence = 8;
 // Makes each request part of the trace hash: one that differs between two runs may never reach the log.
 class ApplicationTransport final : public net::StreamingTransport {
  public:
-  ApplicationTransport(RpcNetwork& calls, Process& process, std::size_t client,
-                       story::Teller& story, Trace& trace)
-      : process_(process), trace_(trace), transport_(calls, process, {.client = client}, story) {}
+  ApplicationTransport(const UserWorld& world, RpcNetwork& calls, Process& process,
+                       std::size_t client, Trace& trace)
+      : world_(world),
+        process_(process),
+        trace_(trace),
+        transport_(calls, process, {.client = client}, world.story) {}
 
   net::CallResult Call(const std::string& address, std::string_view method,
                        std::string_view request, const net::CallParameters& parameters) override {
@@ -39,13 +42,19 @@ class ApplicationTransport final : public net::StreamingTransport {
                                         const net::CallParameters& parameters) override {
     return transport_.Open(address, method, parameters);
   }
-  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
-                                                  const std::string& domain,
-                                                  Duration timeout) override {
-    return transport_.LookUp(service, domain, timeout);
+  // The name server makes no mistakes: a plan could not show them.
+  absl::StatusOr<std::vector<std::string>> LookUp(const std::string&, const std::string&,
+                                                  Duration) override {
+    std::vector<std::string> addresses;
+    addresses.reserve(world_.nodes.size());
+    for (const std::unique_ptr<SimNode>& node : world_.nodes) {
+      addresses.push_back(node->addresses().client.ToString());
+    }
+    return addresses;
   }
 
  private:
+  const UserWorld& world_;
   Process& process_;
   Trace& trace_;
   TracedTransport transport_;
@@ -155,7 +164,7 @@ net::Client& ApplicationRun::ClientOf(std::size_t client, Process& process) {
     options.discovery_srv = "cluster.test";
     auto created = net::Client::Create(
         std::move(options), &process,
-        std::make_shared<ApplicationTransport>(calls_, process, client, world_.story, trace_));
+        std::make_shared<ApplicationTransport>(world_, calls_, process, client, trace_));
     if (!created.ok()) {
       throw std::invalid_argument("configure_client: " + std::string(created.status().message()));
     }

@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "net/client.h"
+#include "net/client/lock.h"
 #include "net/client/watcher.h"
 #include "sim/gtest.h"
 #include "sim/planner/draw.h"
@@ -163,6 +164,20 @@ TEST(ApplicationTest, AKilledClientDoesNotGoOn) {
   }});
   EXPECT_EQ(VerdictOf(application), "killed: client 0 went on");
   EXPECT_EQ(VerdictOf(application, "at 2.3 client-restart client=0\n"), "clean");
+}
+
+TEST(ApplicationTest, AClientCanBeKilledWhileItsLockIsDestroyed) {
+  const Application application = ApplicationOf({[](Actor& actor) {
+    {
+      const auto lock = net::Lock::Acquire(&actor.client(), "lock", {.ttl_seconds = 2});
+      actor.Sleep(Milliseconds(500));
+    }
+    actor.Sleep(Milliseconds(1));
+    Require(actor.client_id() != 0, "killed", "client 0 went on");
+  }});
+  EXPECT_EQ(
+      VerdictOf(application, "at 2.3 client-cut client=0 for=1\nat 2.7 client-restart client=0\n"),
+      "clean");
 }
 
 TEST(ApplicationTest, NondeterminismNamesTheFirstEventThatDiffers) {

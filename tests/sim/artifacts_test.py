@@ -61,13 +61,13 @@ def a_run_stops_at_an_event_and_continues(plan):
             process.send_signal(signal.SIGCONT)
         output, notice = process.communicate(timeout=120)
     assert 'verdict     clean' in output, output
-    assert re.match('stopped at event 100: .*' + re.escape(events_of(plan)[100]['text']), notice), notice
+    assert re.match('stopped at event 100: .*' + re.escape(events_of(plan)[99]['text']), notice), notice
     assert f'gdb -p {process.pid}' in notice, notice
 
 
 def an_event_that_never_comes_is_an_error(plan):
     output = sim('run', '--plan', plan, '--stop-at', '99999999', code=2)
-    assert f'the last event of this run is {len(events_of(plan)) - 1}' in output, output
+    assert f'the last event of this run is {len(events_of(plan))}' in output, output
 
 
 def main():

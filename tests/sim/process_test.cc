@@ -112,6 +112,20 @@ TEST_F(ProcessTest, AKillUnwindsChildrenBeforeTheirParent) {
   EXPECT_EQ(steps_, (std::vector<std::string>{"child", "parent"}));
 }
 
+TEST_F(ProcessTest, AKillThatADestructorCatchesStrikesAgainAtTheNextWait) {
+  process_.Start([this] {
+    try {
+      process_.Sleep(Seconds(1000));
+    } catch (...) {
+      steps_.emplace_back("caught");
+    }
+    process_.Sleep(Seconds(1));
+    steps_.emplace_back("went on");
+  });
+  process_.Kill();
+  EXPECT_EQ(steps_, std::vector<std::string>{"caught"});
+}
+
 TEST_F(ProcessTest, AViolationLeavesATaskThatHasAChild) {
   process_.Start([this] {
     const std::unique_ptr<net::Task> child =
