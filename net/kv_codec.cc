@@ -32,6 +32,34 @@ absl::StatusOr<kv::Transact> Command(const Request& request, kv::Transaction tra
   return command;
 }
 
+template <class Request>
+absl::StatusOr<Read> ReadWithConsistencyOf(const Request& request) {
+  Read read;
+  switch (request.consistency()) {
+    case v1::GetRequest::LINEARIZABLE:
+      break;
+    case v1::GetRequest::LEASE:
+      read.consistency = Consistency::kLease;
+      break;
+    case v1::GetRequest::SERIALIZABLE:
+      read.consistency = Consistency::kSerializable;
+      break;
+    case v1::GetRequest::BOUNDED_STALENESS:
+      read.consistency = Consistency::kBoundedStaleness;
+      break;
+    default:
+      return absl::InvalidArgumentError(
+          absl::StrFormat("consistency, %d, is none", static_cast<int>(request.consistency())));
+  }
+  // Whether it goes with the consistency is for the replica to say.
+  if (request.max_age_ms() < 0 || request.max_age_ms() > kMillisecondsMax) {
+    return absl::InvalidArgumentError(absl::StrFormat("max_age_ms, %d, is not from 0 to %d",
+                                                      request.max_age_ms(), kMillisecondsMax));
+  }
+  read.max_age = Milliseconds(request.max_age_ms());
+  return read;
+}
+
 absl::StatusOr<kv::Condition> Decode(v1::Condition* condition) {
   kv::Condition decoded{.key = std::move(*condition->mutable_key()),
                         .value = std::move(*condition->mutable_value()),
@@ -378,10 +406,7 @@ absl::StatusOr<kv::Transact> DecodeRequest(v1::ApplyRequest request) {
 }
 
 absl::StatusOr<Read> DecodeRequest(v1::QueryRequest request) {
-  v1::GetRequest get;
-  get.set_consistency(request.consistency());
-  get.set_max_age_ms(request.max_age_ms());
-  absl::StatusOr<Read> read = DecodeRequest(std::move(get));
+  absl::StatusOr<Read> read = ReadWithConsistencyOf(request);
   if (read.ok()) {
     read->query = {request.machine(), std::move(*request.mutable_query())};
   }
@@ -437,32 +462,13 @@ absl::StatusOr<Read> DecodeRequest(v1::GetRequest request) {
   if (request.keys_size() == 0) {
     return absl::InvalidArgumentError("keys is empty");
   }
-  Read read;
-  switch (request.consistency()) {
-    case v1::GetRequest::LINEARIZABLE:
-      break;
-    case v1::GetRequest::LEASE:
-      read.consistency = Consistency::kLease;
-      break;
-    case v1::GetRequest::SERIALIZABLE:
-      read.consistency = Consistency::kSerializable;
-      break;
-    case v1::GetRequest::BOUNDED_STALENESS:
-      read.consistency = Consistency::kBoundedStaleness;
-      break;
-    default:
-      return absl::InvalidArgumentError(
-          absl::StrFormat("consistency, %d, is none", static_cast<int>(request.consistency())));
+  absl::StatusOr<Read> read = ReadWithConsistencyOf(request);
+  if (!read.ok()) {
+    return read;
   }
-  // Whether it goes with the consistency is for the replica to say.
-  if (request.max_age_ms() < 0 || request.max_age_ms() > kMillisecondsMax) {
-    return absl::InvalidArgumentError(absl::StrFormat("max_age_ms, %d, is not from 0 to %d",
-                                                      request.max_age_ms(), kMillisecondsMax));
-  }
-  read.max_age = Milliseconds(request.max_age_ms());
-  read.keys.reserve(static_cast<std::size_t>(request.keys_size()));
+  read->keys.reserve(static_cast<std::size_t>(request.keys_size()));
   for (std::string& key : *request.mutable_keys()) {
-    read.keys.push_back(std::move(key));
+    read->keys.push_back(std::move(key));
   }
   return read;
 }

@@ -39,6 +39,9 @@ LAYERS = {
                'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl', 'tools/node', 'tools/bench'),
 }
 
+# Installed headers, which lie at the top of their room.
+PUBLIC = ('server/node_main.h', 'sim/application.h', 'sim/gtest.h', 'sim/rapidcheck.h', 'sim/simulator.h')
+
 # What runs in a simulation, but for the real implementations of net's interfaces.
 DETERMINISTIC = ('core/', 'storage/', 'sim/', 'server/node/', 'server/tools/ctl/import/', 'net/')
 REAL_NET = ('net/shell/', 'net/system_environment.h')
@@ -123,6 +126,11 @@ NODE_IMPURE = re.compile(
     r'^std::filesystem::(?!(__cxx11::)?(path|filesystem_error)::|hash_value)|'
     r'^std::basic_(if|of|f)stream|^std::w?c(in|out|err|log)$')
 
+# Static state that no run can observe, and why.
+STATE_EXCEPTIONS = {
+    'lockstep::sim::(anonymous namespace)::stack_pool': 'unused stacks of coroutines, as an allocator keeps memory',
+}
+
 # (room, object file as a pattern, symbol as a pattern): why this is no offence.
 IMPORT_EXCEPTIONS = [
     # The checker looks up in hash tables and never iterates over them.
@@ -204,7 +212,7 @@ def include_offences(root, room):
     for file in source_files(root):
         if not file.startswith(room + '/'):
             continue
-        if room in LAYERS and layer_of(file) is None:
+        if room in LAYERS and layer_of(file) is None and file not in PUBLIC:
             found.append(f'{file}: is in no layer (tests/rooms_test.py)')
         for number, quoted, header in includes_of(os.path.join(root, file)):
             why = offence_of_include(file, quoted, header)
@@ -289,7 +297,7 @@ def static_state(archive, room, text):
         section, name = match.groups()
         writable = re.match(r'^\.(data|bss|tdata|tbss)(\.|$)', section)
         if (not writable or section.startswith('.data.rel.ro') or 'lockstep::' not in name
-                or name.startswith('guard variable for ')):
+                or name.startswith('guard variable for ') or name in STATE_EXCEPTIONS):
             continue
         if not declared_const(text, re.sub(r'\[abi:\w+\]', '', name).split('::')[-1]):
             found.append(f'{object_}: {name} in {section}')

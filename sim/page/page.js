@@ -127,8 +127,11 @@
     const size = `${counted(story.nodes, 'node')}, ${counted(story.packed.clients, 'client')}`;
     const plan = `plan: ${counted(planned.operations, 'operation')}, ${counted(planned.faults, 'fault')}`;
     const time = `${formatTime(story.end, 1e3)} s simulated`;
-    return !totals ? `${size} · ${plan} · ${time}` : `${size} · ${plan} · ${time}, ${counted(totals.events, 'event')} · ` +
-      `operations: ${totals.ok} ok, ${totals.fail} certainly not done, ${totals.unknown} unknown`;
+    if (!totals) return `${size} · ${plan} · ${time}`;
+    // An application's calls are not operations of the history.
+    const outcomes = totals.ok + totals.fail + totals.unknown === 0 && /^application /m.test(story.packed.plan) ? '' :
+      ` · operations: ${totals.ok} ok, ${totals.fail} certainly not done, ${totals.unknown} unknown`;
+    return `${size} · ${plan} · ${time}, ${counted(totals.events, 'event')}${outcomes}`;
   }
 
   function fillViolation() {

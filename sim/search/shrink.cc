@@ -13,6 +13,7 @@
 #include "sim/planner/text.h"
 #include "sim/planner/validate.h"
 #include "sim/search/stopwatch.h"
+#include "sim/search/subject.h"
 #include "sim/search/worker_pool.h"
 #include "sim/trace/trace.h"
 
@@ -355,6 +356,10 @@ class Shrinker {
   }
 
   void MergeClients() {
+    if (OwnApplicationOf(best_) != nullptr) {  // its report is clearer with a lane for each client
+      Try(WithClientsPacked(best_));
+      return;
+    }
     Plan merged = best_;
     for (PlannedOperation& operation : merged.operations) {
       operation.client = 0;

@@ -92,6 +92,26 @@ class CommittedAt final : public Committed {
   mutable std::unique_ptr<StateMachine> machine_;
 };
 
+// What may explain the data at a revision: that revision, the previous versions of its first keys, and the latest
+// expiry of a lease.
+std::vector<Evidence> EvidenceOf(const Reference& reference, Revision revision) {
+  constexpr std::size_t kKeysShown = 2;
+  std::vector<Evidence> evidence = {
+      {.kind = Evidence::Kind::kRevision, .operation = revision.value}};
+  const auto changes = reference.store().ChangesBetween(revision.Previous(), revision);
+  for (const PlainStore::Change& change : changes.first(std::min(changes.size(), kKeysShown))) {
+    if (const auto before = reference.store().Find(change.key, revision.Previous())) {
+      evidence.push_back(
+          {.kind = Evidence::Kind::kRevision, .operation = before->mod_revision.value});
+    }
+  }
+  if (!reference.expiries().empty()) {
+    evidence.push_back(
+        {.kind = Evidence::Kind::kExecuted, .index = reference.expiries().back().by});
+  }
+  return evidence;
+}
+
 }  // namespace
 
 void Require(bool holds, const std::string& property, const std::string& text) {
@@ -138,7 +158,7 @@ void ApplicationRun::Perform(const PlannedOperation& operation, Process& process
   story::Teller& story = world_.story;
   const story::Call call{.number = story.NextCall(), .client = operation.client};
   if (story.on()) {
-    story.Called(call, operation.name, "starts the action " + operation.name);
+    story.Called(call, operation.name, "action " + operation.name);
   }
   const SimTime faults_end = SimTime{} + Microseconds(world_.plan.settings.fault_phase_us);
   running_[call.number] = {
@@ -146,7 +166,7 @@ void ApplicationRun::Perform(const PlannedOperation& operation, Process& process
   const auto forget = absl::MakeCleanup([&] { running_.erase(call.number); });
   Task task(*this, operation, process);
   Call(absl::StrCat("the action ", operation.name, " of client ", operation.client),
-       {.kind = Evidence::Kind::kCall, .operation = call.number},
+       {{.kind = Evidence::Kind::kCall, .operation = call.number}},
        [&] { workload_->Perform(operation.name, task); });
   if (story.on() && process.alive()) {
     story.CallEnded(call, history::Outcome::kOk, "action " + operation.name, "");
@@ -187,7 +207,7 @@ void ApplicationRun::Note(std::uint64_t client, const std::string& text) {
   }
 }
 
-void ApplicationRun::Call(const std::string& who, const Evidence& subject,
+void ApplicationRun::Call(const std::string& who, std::vector<Evidence> evidence,
                           const std::function<void()>& code) const {
   std::optional<Violation> failure;
   try {
@@ -203,8 +223,7 @@ void ApplicationRun::Call(const std::string& who, const Evidence& subject,
   if (!failure.has_value()) {
     return;
   }
-  std::vector<Evidence> evidence = failure->evidence();
-  evidence.push_back(subject);
+  evidence.insert(evidence.end(), failure->evidence().begin(), failure->evidence().end());
   for (const std::uint64_t note : notes_) {
     evidence.push_back({.kind = Evidence::Kind::kNote, .operation = note});
   }
@@ -218,7 +237,7 @@ void ApplicationRun::Check() {
   for (Revision checked; checked_changes_ < changes.size(); ++checked_changes_) {
     const Revision revision = changes[checked_changes_].id.revision;
     if (std::exchange(checked, revision) != revision) {
-      Call("CheckState()", {.kind = Evidence::Kind::kRevision, .operation = revision.value},
+      Call("CheckState()", EvidenceOf(reference, revision),
            [&] { workload_->CheckState(CommittedAt(reference, revision)); });
     }
   }
@@ -240,7 +259,7 @@ void ApplicationRun::CheckTimeouts() const {
 
 void ApplicationRun::CheckEnd() {
   const Reference& reference = world_.judge.exactly_once().reference();
-  Call("CheckEnd()", {.kind = Evidence::Kind::kRevision, .operation = reference.revision().value},
+  Call("CheckEnd()", EvidenceOf(reference, reference.revision()),
        [&] { workload_->CheckEnd(CommittedAt(reference, reference.revision())); });
 }
 

@@ -44,8 +44,8 @@ class ApplicationRun {
 
   net::Client& ClientOf(std::size_t client, Process& process);
   void Note(std::uint64_t client, const std::string& text);
-  // Calls the user's code. `subject` is what a failure is about, and `who` names that code.
-  void Call(const std::string& who, const Evidence& subject,
+  // Calls the user's code. `who` names it, and `evidence` is what a failure would be about.
+  void Call(const std::string& who, std::vector<Evidence> evidence,
             const std::function<void()>& code) const;
   void CheckTimeouts() const;
 

@@ -98,19 +98,25 @@ class CountersWorkload final : public Workload {
     const net::Outcome<net::MachineReply> outcome = actor.client().Apply(kName, command);
     unknown_ -= outcome.unknown() == nullptr ? 1U : 0U;
     done_ += outcome.done() ? 1U : 0U;
-    Require(kind != '!' || !outcome.done(), "exceptions fail their request",
-            "the state machine threw at the command " + command +
-                ", but its client was told that it is done");
+    CheckOutcome(outcome, command, kind == '!');
   }
 
   static void Query(Actor& actor) {
     const auto consistency = static_cast<Consistency>(1 + actor.Choose(4));
     const net::ReadOptions read{
         consistency, consistency == Consistency::kBoundedStaleness ? Seconds(1) : Duration()};
-    const bool throws = actor.Choose(8) == 0;
-    const bool is_done = actor.client().Query(kName, throws ? "!" : "all", {}, read).done();
-    Require(!throws || !is_done, "exceptions fail their request",
-            "the state machine threw at a query, but its client was told that it is done");
+    const std::string query = actor.Choose(8) == 0 ? "!" : "all";
+    CheckOutcome(actor.client().Query(kName, query, {}, read), query, query == "!");
+  }
+
+  static void CheckOutcome(const net::Outcome<net::MachineReply>& outcome,
+                           const std::string& request, bool throws) {
+    Require(!throws || !outcome.done(), "exceptions fail their request",
+            "the state machine threw at " + request + ", but the client was told that it is done");
+    if (const std::optional<net::Error> error = outcome.error(); error.has_value() && !throws) {
+      Require(error->kind != net::ErrorKind::kInvalid, "refusals have a reason",
+              "the request " + request + " is valid, but was refused: " + error->text);
+    }
   }
 
   static void Misuse(Actor& actor) {

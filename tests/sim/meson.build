@@ -85,4 +85,4 @@ test('sim artifacts', import('python').find_installation('python3'),
 story_pages = executable('story_pages', files('story_pages.cc'),
   include_directories : root_inc, implicit_include_directories : false, dependencies : [sim_dep, unoptimized_dep])
 test('story_browser', find_program('/usr/bin/python3'),
-  args : [files('story_browser_test.py'), story_pages], protocol : 'tap', timeout : 240)
+  args : [files('story_browser_test.py'), story_pages, lockstep_sim], protocol : 'tap', timeout : 240)

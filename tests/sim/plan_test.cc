@@ -146,6 +146,7 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     expected.reply_bytes_max = plan.settings.reply_bytes_max;  // ShrinkResponses
     expected.auth = plan.settings.auth;                        // AddUsers
     expected.jwt = plan.settings.jwt;
+    expected.application = nullptr;                                    // AddCounters
     if (expected.delay_tail_us == expected.election_timeout_us / 2) {  // LetLeadersStutter
       for (const auto field : {&Settings::in_order, &Settings::duplicate_permille,
                                &Settings::tail_permille, &Settings::delay_tail_us}) {

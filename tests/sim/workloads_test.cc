@@ -17,7 +17,7 @@ TEST(WorkloadsTest, EachActionIsWhole) {
   std::set<std::string> names;
   for (const ActionRow& row : ActionRows()) {
     EXPECT_TRUE(names.insert(row.name).second) << row.name;
-    EXPECT_GE(row.keys_min, 1U) << row.name;
+    EXPECT_EQ(row.keys_min == 0, row.action == ClientAction::kApplication) << row.name;
     EXPECT_LE(row.keys_min, row.keys_max) << row.name;
     EXPECT_EQ((row.ask != nullptr) + (row.ask_store != nullptr) + row.watches + row.is_script, 1)
         << row.name;
