@@ -1,9 +1,11 @@
 #include "core/replica/watches.h"
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <utility>
 
 #include "core/kv/versions.h"
 
@@ -30,6 +32,34 @@ bool IsIn(std::string_view key, const kv::KeyRange& keys) {
 const Version* PreviousOf(const Version& change, const kv::History& history, bool with_previous) {
   return with_previous ? history.Before(change) : nullptr;
 }
+
+// A revision may change one key many times. All those changes have the same previous version, and
+// History::Before() finds it in one step only from the first of them.
+class FirstChanges {
+ public:
+  // To be called for all changes of a key in a revision, in their order.
+  void Note(const Version& change) {
+    if (IsRepeated(change)) {
+      firsts_.try_emplace({change.revision(), change.key->key()}, change.older);
+    }
+  }
+
+  // The earliest change with the same previous version. REQUIRES: `change` was noted.
+  const Version& Of(const Version& change) const {
+    // A key that the revision has created again has none.
+    const bool is_created = change.create_revision() == change.revision();
+    return IsRepeated(change) && !is_created ? *firsts_.at({change.revision(), change.key->key()})
+                                             : change;
+  }
+
+ private:
+  static bool IsRepeated(const Version& change) {
+    return change.older != nullptr && change.older->revision() == change.revision();
+  }
+
+  // Not the previous versions themselves: those may be older than the compacted revision, and move during a pause.
+  std::map<std::pair<Revision, std::string_view>, const Version*> firsts_;
+};
 
 // The size of its values that are not in memory.
 std::uint64_t MissingBytesOf(const Version& change, const Version* before) {
@@ -83,6 +113,7 @@ struct Watches::Job {
   ValueLoads::Work work;
   kv::Task<> task;
   Instant now;
+  FirstChanges firsts;
   Watch* watch = nullptr;
   Revision next;               // the first revision that is left for the watch's next response
   bool awaits_memory = false;  // for that revision
@@ -399,6 +430,7 @@ kv::Task<> Watches::TellLive(const kv::History& history, Job& job) {
        change = Versions::Next(change)) {
     co_await work.Pause();
     work.CountItem();
+    job.firsts.Note(*change);
     concerned.clear();
     const auto add = [&](const Watch* watch) {
       if (change->revision() >= watch->next && IsOfInterest(*change, watch->asked)) {
@@ -425,7 +457,7 @@ kv::Task<> Watches::TellLive(const kv::History& history, Job& job) {
       }
       const bool wants_previous = watch->second->asked.with_previous;
       News& found = news.try_emplace(number, News{change->revision(), {}}).first->second;
-      const Version* const before = PreviousOf(*change, history, wants_previous);
+      const Version* const before = PreviousOf(job.firsts.Of(*change), history, wants_previous);
       found.lacks_values = found.lacks_values || MissingBytesOf(*change, before) > 0;
       found.falls_behind =
           found.falls_behind || found.lacks_values ||
@@ -555,8 +587,10 @@ kv::Task<> Watches::Collect(const Watch& watch, const kv::History& history, Job&
       missing = 0;
     }
     ++looked_at;
+    job.firsts.Note(*change);
     if (IsIn(change->key->key(), keys) && IsOfInterest(*change, watch.asked)) {
-      const Version* const before = PreviousOf(*change, history, watch.asked.with_previous);
+      const Version* const before =
+          PreviousOf(job.firsts.Of(*change), history, watch.asked.with_previous);
       changes->push_back(change);
       payload += PayloadOf(*change, before);
       missing += MissingBytesOf(*change, before);
@@ -592,7 +626,8 @@ kv::Task<> Watches::ReadOn(Watch& watch, const kv::Machine& machine, Job& job) {
   for (const Version* change : changes) {
     co_await work.Pause();
     work.CountItem();
-    const Version* const before = PreviousOf(*change, history, watch.asked.with_previous);
+    const Version* const before =
+        PreviousOf(job.firsts.Of(*change), history, watch.asked.with_previous);
     news.events.push_back(EventOf(*change, before, work));
     news.payload += PayloadOf(*change, before);
   }

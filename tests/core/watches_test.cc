@@ -120,6 +120,34 @@ TEST(WatchesTest, AllStreamsTogetherHaveALimit) {
   EXPECT_TRUE(is_created(3));
 }
 
+// A walk back would be quadratic. It is made visible: behind the third change of "a" it leads to the past of "b".
+TEST(WatchesTest, DoesNotWalkBackOverManyChangesOfOneKeyInOneRevision) {
+  Watched w;
+  w.Put("a", "right");
+  w.Put("b", "wrong");
+  const CreateWatch all{.keys = {"a", "b"}, .start = {4}, .with_previous = true};
+  CreateWatch deletes = all;
+  deletes.without_puts = true;
+  w.Ask(all);
+  w.Ask(deletes);
+  EXPECT_EQ(w.Told(), (Words{"0 created at 3", "1 created at 3"}));
+
+  const kv::Put put{"a", "v"};
+  w.Transact({{}, {kv::Put{"b", "v"}, put, put, put, put, kv::Delete{"a"}, put, put}, {}});
+  const kv::History& history = w.machine.store().history();
+  auto* const of_b = const_cast<kv::Version*>(history.ChangeFrom({{4}, 0}));
+  auto* const third = const_cast<kv::Version*>(history.ChangeFrom({{4}, 3}));
+  kv::Version* const second = std::exchange(third->older, of_b);
+
+  const std::string events =
+      " +a.4(right) +a.4(right) +a.4(right) +a.4(right) -a.4(right) +a.4 +a.4";
+  EXPECT_EQ(w.Told(), (Words{"0:" + events, "1: -a.4(right)"}));
+  w.Ask(all);
+  w.Ask(deletes);
+  EXPECT_EQ(w.Told(), (Words{"2 created at 4", "2:" + events, "3 created at 4", "3: -a.4(right)"}));
+  third->older = second;
+}
+
 TEST(WatchesTest, TellsWhatHappensToItsKeysFromNowOn) {
   Watched w;
   w.Put("a");
