@@ -222,8 +222,12 @@ void Watchers::ArriveAtClient(const InTransit& arrived) {
   if (story_.on()) {
     story_.Tell(story::WatchReceived(watcher.client, watcher.node, answer));
   }
+  // A node draws its limits at each start, none above the default. A response may outlive the process that sent it.
+  const SimNode& node = *nodes_[watcher.node.value - 1];
+  const WatchLimits limits =
+      watcher.life == node.life() ? node.config().watch_limits : WatchLimits();
   if (std::holds_alternative<WatchEvents>(answer.said) &&
-      watcher.untaken >= nodes_[watcher.node.value - 1]->config().watch_limits.unread_bytes_max) {
+      watcher.untaken >= limits.unread_bytes_max) {
     throw Violation("resource bounds", "node " + std::to_string(watcher.node.value) +
                                            " sends events to a watcher that has not read " +
                                            std::to_string(watcher.untaken) + " bytes");
