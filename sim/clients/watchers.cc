@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
+#include "sim/clients/keepalive.h"
 #include "sim/oracles/watch_answers.h"
 #include "sim/oracles/watch_events.h"
 #include "sim/story/watch_trace.h"
@@ -149,14 +150,10 @@ void Watchers::Handle(const Event& event) {
     Watcher& watcher = watchers_[event.payload];
     Turn(watcher);
     const std::int64_t timeout = plan_.settings.election_timeout_us;
-    // Keepalive closes the streams of broken connections. Until then they hold their part of a tiny budget for large
-    // responses, and other watches wait for it.
-    const SimTime keepalive =
-        SimTime{} + Microseconds(plan_.settings.fault_phase_us + 60 * timeout);
-    if (scheduler_.now() >= keepalive &&
-        scheduler_.now() <= keepalive + Microseconds(timeout + 1)) {
+    if (scheduler_.now() >= KeepaliveBegin(plan_.settings) &&
+        scheduler_.now() <= KeepaliveEnd(plan_.settings)) {
       for (const auto& node : nodes_) {
-        const bool is_tiny = node->config().watch_limits.large_bytes < WatchLimits().large_bytes;
+        const bool is_tiny = HasTinyWatchBudget(*node);
         for (WatchStreamId stream{1}; is_tiny && stream <= last_stream_; stream = stream.Next()) {
           if (!by_stream_.contains(stream) && !node->crash_is_due() && !node->is_another()) {
             node->EndWatch(stream);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "sim/clients/keepalive.h"
 #include "sim/trace/describe.h"
 #include "sim/users/scripts.h"
 
@@ -102,7 +103,8 @@ class WatchStream {
     }
     // At cluster version 1 there is no history, and a watch of the past waits for one.
     user_.Require(is_complete() || stream_->status().has_value() || !start_.has_latest_version ||
-                      !user_.IsCalm(start_, since),
+                      !user_.IsCalm(start_, since) ||
+                      MayDelayWatches(user_.node(start_.member), user_.settings(), since),
                   "streams make progress", start_, "a watch gets no more events",
                   watches_.empty() ? pb::WatchCreateRequest() : watches_.begin()->second.request);
   }
