@@ -19,11 +19,17 @@ constexpr std::uint64_t kLooksMin = 40;
 // An election and a commit take a few syncs in a row, and elections may have to be repeated.
 constexpr std::int64_t kSyncsMax = 20;
 
+// How long after it was sent the copy of a message may arrive.
+Duration LateCopyMax(const Settings& settings) {
+  return Microseconds(settings.late_copy_permille == 0 ? 0 : settings.late_copy_us);
+}
+
 // A leader that cannot lead has to notice it, and others to be elected; both may take several
 // attempts. A disk that stores nothing is given more time.
 Duration StretchMax(const Settings& settings) {
   return Microseconds(20 * settings.election_timeout_us + settings.disk_stall_timeout_us +
-                      settings.delay_tail_us);
+                      settings.delay_tail_us) +
+         LateCopyMax(settings);
 }
 
 // Voters as bits, so that all sets of them can be gone through.
@@ -47,6 +53,24 @@ bool ReachesMajority(const World& world, const SimNode& leader) {
     }
   }
   return IsMajority(leader.replica().node().membership().membership, reached);
+}
+
+// Whether a node follows a leader from which it can get nothing but late copies. Each AppendEntries of the current
+// term resets its election timer (Figure 2 of the Raft paper), and it grants no pre-vote meanwhile.
+bool FollowsLostLeader(const World& world) {
+  for (std::size_t i = 1; i <= world.node_count(); ++i) {
+    const SimNode& node = world.node(NodeId{i});
+    const NodeId id = node.running() ? node.replica().node().leader() : NodeId();
+    if (id == NodeId() || id == node.id() || id.value > world.node_count()) {
+      continue;
+    }
+    const SimNode& leader = world.node(id);
+    if (!leader.running() || leader.paused() || leader.replica().node().role() != Role::kLeader ||
+        world.network().IsCut(id, node.id())) {
+      return true;
+    }
+  }
+  return false;
 }
 
 }  // namespace
@@ -76,8 +100,12 @@ void Service::Look(const World& world) {
   if (!CanGetOn(world, timeout * 4)) {
     return;
   }
-  ++looks_;
   const Duration stretch = world.now() - got_on_at_;
+  if (stretch > timeout * 2 && stretch <= timeout * 2 + LateCopyMax(world.plan().settings) &&
+      FollowsLostLeader(world)) {
+    return;  // no election is due yet
+  }
+  ++looks_;
   if (stretch <= timeout * 2) {
     return;  // an entry may take a while
   }
