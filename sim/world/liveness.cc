@@ -51,12 +51,17 @@ std::string CutLinks(const World& world) {
 }
 
 std::string Conclusion(const World& world) {
+  const raft::Membership& members = world.judge().committed_membership();
+  std::size_t all = 0;
   std::size_t left = 0;
   for (std::size_t i = 1; i <= world.node_count(); ++i) {
-    left += world.node(NodeId{i}).given_up() ? 0 : 1;
+    // Spares and removed nodes make no majority.
+    if (members.members.empty() || members.Find(NodeId{i}) != nullptr) {
+      ++all;
+      left += world.node(NodeId{i}).given_up() ? 0 : 1;
+    }
   }
-  const std::string counts =
-      Number(left) + " of " + Number(world.node_count()) + " nodes can work, ";
+  const std::string counts = Number(left) + " of " + Number(all) + " nodes can work, ";
   if (!world.MajorityIsLeft()) {
     return counts + "no majority: the cluster cannot make progress\n";
   }
