@@ -76,6 +76,8 @@ class CountersWorkload final : public Workload {
       Command(actor);
     } else if (action == "query") {
       Query(actor);
+    } else if (action == "reload") {
+      Reload(actor);
     } else {
       Misuse(actor);
     }
@@ -107,6 +109,18 @@ class CountersWorkload final : public Workload {
         consistency, consistency == Consistency::kBoundedStaleness ? Seconds(1) : Duration()};
     const std::string query = actor.Choose(8) == 0 ? "!" : "all";
     CheckOutcome(actor.client().Query(kName, query, {}, read), query, query == "!");
+  }
+
+  // An exception makes all nodes discard their instances, which several queries then load at once.
+  static void Reload(Actor& actor) {
+    net::Client& client = actor.client();
+    CheckOutcome(client.Apply(kName, "!c0"), "!c0", /*throws=*/true);
+    const auto query = [&client] {
+      CheckOutcome(client.Query(kName, "all"), "all", /*throws=*/false);
+    };
+    const auto second = client.environment().Spawn("query", query);
+    const auto third = client.environment().Spawn("query", query);
+    query();
   }
 
   static void CheckOutcome(const net::Outcome<net::MachineReply>& outcome,
@@ -148,7 +162,7 @@ class CountersWorkload final : public Workload {
 const Application& CountersApplication() {
   static const Application application{
       .name = kName,
-      .actions = {{"command", 4}, {"query", 4}, {"misuse", 0.3}},
+      .actions = {{"command", 4}, {"query", 4}, {"misuse", 0.3}, {"reload", 1}},
       .workload = [] { return std::make_unique<CountersWorkload>(); },
       .state_machine = StateMachineTypeOf<Counters>(kName)};
   return application;
