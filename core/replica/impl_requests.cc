@@ -231,8 +231,7 @@ std::string Replica::Impl::ConflictWithMachine(const kv::Invocation& invocation)
   if (machine_.hosted().Is(invocation.machine)) {
     return {};
   }
-  return "this cluster does not run state machine \"" + invocation.machine + "\": it runs " +
-         (config_.state_machine == nullptr ? "none" : "\"" + config_.state_machine->name + "\"");
+  return "this cluster does not run the state machine \"" + invocation.machine + "\"";
 }
 
 std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) const {

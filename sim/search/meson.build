@@ -5,7 +5,7 @@ if grouped
   sim_search_src = custom_target('sim_search_groups', input : sim_search_src, kwargs : in_groups)
 endif
 # --git-dir: a copy of the sources inside another repository has no commit.
-sim_version = vcs_tag(input : 'version.cc.in', output : 'version.cc', fallback : '',
+sim_version = vcs_tag(input : 'version.cc.in', output : 'version.cc',
   command : ['git', '-C', meson.project_source_root(), '--git-dir=.git', 'describe', '--always', '--dirty'])
 sim_search_lib = static_library('sim_search', sim_search_src, sim_version,
   include_directories : root_inc, implicit_include_directories : false,

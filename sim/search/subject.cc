@@ -46,7 +46,9 @@ const Application* OwnApplicationOf(const Plan& plan) {
 }
 
 std::string VersionOf(const Application* application) {
-  const std::string commit = LockstepCommit();
+  // Without a commit, Meson fills in the release.
+  const std::string commit =
+      std::string(LockstepCommit()) == LockstepRelease() ? "" : LockstepCommit();
   std::string lockstep =
       absl::StrCat("Lockstep ", LockstepRelease(), commit.empty() ? "" : " (" + commit + ")");
   if (application == nullptr) {

@@ -7,7 +7,7 @@ namespace lockstep::sim {
 
 // "0.3.0"
 const char* LockstepRelease();
-// As `git describe` names it; empty if the sources were no Git checkout.
+// As `git describe` names it; the release if the sources were no Git checkout.
 const char* LockstepCommit();
 
 }  // namespace lockstep::sim

@@ -185,7 +185,7 @@ TEST_F(HostedMachineTest, OnlyCommandsChangeRows) {
 }
 
 TEST_F(HostedMachineTest, RequestsForAnotherStateMachineAreRefused) {
-  const std::string text = R"(this cluster does not run state machine "other": it runs "journal")";
+  const std::string text = R"(this cluster does not run the state machine "other")";
   EXPECT_EQ(
       cluster_.AskForRefusal(leader_, kv::Transact{.invocation = kv::Invocation{"other", ""}}).text,
       text);
