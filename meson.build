@@ -84,6 +84,10 @@ is_subproject = meson.is_subproject()
 # Beside the client. A subproject has no programs, and needs only the packages of the libraries that it asks for.
 libraries = is_subproject ? get_option('libraries') : ['sim', 'node']
 pkgconfig = import('pkgconfig')
+if is_subproject and grouped_tests
+  # A group names generated sources by their paths in the outermost build directory.
+  add_project_arguments('-iquote' + meson.global_build_root(), language : 'cpp')
+endif
 subdir('core')
 subdir('net')
 if with_grpc

@@ -3,6 +3,7 @@
 #include <variant>
 
 #include "core/kv/codec.h"
+#include "core/kv/machine_marker.h"
 #include "core/kv/requests.h"
 #include "core/state_machine.h"
 
@@ -54,6 +55,10 @@ class Checker {
   void operator()(const kv::Put& put) {
     Key(put.key);
     Value(put.value);
+    if (put.key.starts_with(kv::kMarkerPrefix)) {
+      Fail("keys with the prefix " + std::string(kv::kMarkerPrefix) +
+           " are reserved: they mark the data of a state machine");
+    }
   }
   void operator()(const kv::Delete& del) { Key(del.key); }
   void operator()(const kv::KeyRange& keys) {

@@ -36,6 +36,8 @@ class Actor {
   virtual net::Client& client() = 0;
   // Of the process, from 0.
   virtual std::uint64_t client_id() const = 0;
+  // How often that process was killed and started again.
+  virtual std::uint64_t restarts() const = 0;
 
   // A random number below `bound`. The plan decides it, and shrinking keeps it. REQUIRES: bound > 0.
   virtual std::uint64_t Choose(std::uint64_t bound) = 0;
@@ -57,7 +59,8 @@ class Committed {
   virtual const StateMachine& machine() const = 0;
 };
 
-// Each run has a new one. Its members outlive all client processes, so they can record what those did.
+// Each run has a new one. Its members outlive all client processes, so they can record what those did. They may also
+// keep a process's lease, lock or watcher between its actions, which is of no more use once Actor::restarts() changes.
 class Workload {
  public:
   virtual ~Workload() = default;
@@ -87,6 +90,9 @@ struct Application {
   std::function<void(net::ClientOptions&)> configure_client = nullptr;
   // An action fails the run if it has not returned so long after its start and the end of the faults.
   Duration action_timeout = Seconds(300);
+  // Otherwise the run fails if a command or query is invalid: it names another state machine, exceeds a limit, or
+  // makes the state machine throw.
+  bool expects_rejections = false;
 };
 
 }  // namespace lockstep::sim

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/escaping.h"
+#include "core/kv/machine_marker.h"
 #include "core/kv/payload.h"
 #include "core/kv/requests.h"
 
@@ -21,6 +22,12 @@ void CheckSize(const char* what, std::size_t bytes, std::size_t max) {
     throw std::length_error(std::string(what) + " has " + std::to_string(bytes) +
                             " bytes, and the limit is " + std::to_string(max));
   }
+}
+
+bool Overlaps(const OperationView& write, std::string_view first, std::string_view end) {
+  if (write.key >= end) return false;
+  if (write.end.empty()) return write.key >= first;
+  return write.end == kNoEnd || write.end > std::max(write.key, first);
 }
 
 // Calls the user's code, which returns a response.
@@ -52,10 +59,8 @@ bool HostedMachine::IsWrittenBy(const TransactionView& transaction) const {
     using Kind = OperationView::Kind;
     if (operation.kind == Kind::kNested) return IsWrittenBy(transaction.nested[operation.more]);
     if (operation.kind == Kind::kGet || operation.kind == Kind::kRange) return false;
-    if (operation.end.empty()) return operation.key.starts_with(rows_.key);
-    return operation.key < rows_.end &&
-           (operation.end == kNoEnd ||
-            operation.end > std::max<std::string_view>(operation.key, rows_.key));
+    return Overlaps(operation, rows_.key, rows_.end) ||
+           Overlaps(operation, kMarkerPrefix, kMarkersEnd);
   };
   return type_ != nullptr &&
          (std::any_of(transaction.then.begin(), transaction.then.end(), writes) ||
@@ -74,6 +79,10 @@ Task<TransactionResult> HostedMachine::Apply(std::string_view command, Store& st
   });
   work.SpendBytes(command.size() + PayloadOf(result));
   if (result.succeeded) {
+    if (const std::string marker = std::string(kMarkerPrefix) + type_->name;
+        !changes.then.empty() && store.history().Find(marker) == nullptr) {
+      changes.then.emplace_back(Put{marker, ""});
+    }
     saved_bytes_ += PayloadOf(changes);
     const TransactionView view(changes);
     const Store::Mode mode{.may_refuse = false, .wants_results = false};

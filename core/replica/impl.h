@@ -277,11 +277,6 @@ class Replica::Impl {
     kv::AuthRow auth;
   };
 
-  void ConfigureMachine() {
-    machine_.Configure(config_.bounds, config_.segment_bytes);
-    machine_.Host(config_.state_machine);
-  }
-
   Index applied() const { return machine_.applied_index(); }
   // No request can start to wait for this entry or an earlier one: its results are built only if one did at its start.
   Index begun() const { return machine_.is_applying() ? applied().Next() : applied(); }
@@ -356,6 +351,8 @@ class Replica::Impl {
   void Maintain();
   void LetTimePass(Instant now);
   void Installed(kv::Machine machine, Instant now);
+  // For a machine that was loaded or installed.
+  void ConfigureMachine();
 
   // A follower answers requests and watches from what it has applied. While it has any, the next
   // heartbeat is too late to hear of a commit.

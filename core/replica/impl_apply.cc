@@ -6,7 +6,9 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/escaping.h"
 #include "core/kv/codec.h"
+#include "core/kv/machine_marker.h"
 #include "core/replica/impl.h"
 
 namespace lockstep {
@@ -108,8 +110,10 @@ bool Replica::Impl::MayApply(std::optional<Revision> awaited) const {
 
 bool Replica::Impl::MayStart(const raft::Entry& entry) {
   // To skip it would be to diverge from the other members.
-  if (std::optional<std::string> why = machine_.WhyNotAppliable(entry)) {
-    cannot_apply_ = std::move(why);
+  if (!cannot_apply_) {
+    cannot_apply_ = machine_.WhyNotAppliable(entry);
+  }
+  if (cannot_apply_) {
     return false;
   }
   if (watches_.size() == 0 && !reads_.has_running()) {
@@ -179,6 +183,21 @@ void Replica::Impl::LetTimePass(Instant now) {
   } else {
     clock_.Refused(now, node_.config().heartbeat_interval);
   }
+}
+
+void Replica::Impl::ConfigureMachine() {
+  machine_.Configure(config_.bounds, config_.segment_bytes);
+  machine_.Host(config_.state_machine);
+  const kv::KeyRange markers{std::string(kv::kMarkerPrefix), std::string(kv::kMarkersEnd)};
+  machine_.store().history().Walk(markers, Revision(), [this](const kv::Version& marker) {
+    const std::string name(marker.key->key().substr(kv::kMarkerPrefix.size()));
+    if (!machine_.hosted().Is(name)) {
+      cannot_apply_ =
+          "the data is that of state machine \"" + absl::CEscape(name) +
+          "\", which this program does not have: use the program that was built with it";
+    }
+    return true;
+  });
 }
 
 void Replica::Impl::Installed(kv::Machine machine, Instant now) {

@@ -242,7 +242,7 @@ std::string Replica::Impl::ConflictWithMachine(const kv::Transact& command) cons
     return {};
   }
   return "the keys with the prefix " + machine_.hosted().rows().key +
-         " are the rows of a state machine: only its commands can change them";
+         " are the rows of a state machine: only its commands can change them or their marker";
 }
 
 Refusal Replica::Impl::NotLeader() const {

@@ -29,8 +29,10 @@ void PrintPlanInBrief(const Plan& plan) {
               " ms, heartbeats every %" PRId64 " ms\n",
               settings.nodes, settings.election_timeout_us / 1000,
               settings.heartbeat_interval_us / 1000);
-  std::printf("clients     %" PRId64 ", %zu operations on %" PRId64 " keys\n", settings.clients,
-              plan.operations.size(), settings.keys);
+  const std::string keys =
+      OwnApplicationOf(plan) != nullptr ? "" : " on " + std::to_string(settings.keys) + " keys";
+  std::printf("clients     %" PRId64 ", %zu operations%s\n", settings.clients,
+              plan.operations.size(), keys.c_str());
   std::map<FaultKind, std::size_t> counts;
   for (const Fault& fault : plan.faults) {
     ++counts[fault.kind];
@@ -120,6 +122,9 @@ std::optional<Plan> LoadPlan(const std::string& path, const Application* applica
 }
 
 int Run(const RunCommand& command, const std::string& program) {
+  if (command.application != nullptr) {
+    std::setvbuf(stdout, nullptr, _IOLBF, BUFSIZ);  // its code may crash
+  }
   std::optional<Plan> plan;
   if (command.plan_file.has_value()) {
     plan = LoadPlan(*command.plan_file, command.application);

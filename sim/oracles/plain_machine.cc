@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "core/kv/machine_marker.h"
 #include "core/kv/requests.h"
 #include "sim/base/violation.h"
 #include "sim/trace/user_text.h"
@@ -46,6 +47,10 @@ kv::TransactionResult PlainMachine::Apply(const std::string& command, Index inde
     transaction.then.push_back(value.has_value()
                                    ? kv::Operation(kv::Put{row, *value, /*without_previous=*/true})
                                    : kv::DeleteRange{{row}, /*without_previous=*/true});
+  }
+  if (const std::string marker = std::string(kv::kMarkerPrefix) + type_.name;
+      !effect.changes.empty() && !store.keys().contains(marker)) {
+    transaction.then.emplace_back(kv::Put{marker, "", /*without_previous=*/true});
   }
   store.Execute(transaction);
   if (!effect.response.has_value()) {

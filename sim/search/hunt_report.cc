@@ -98,6 +98,9 @@ void PrintFinding(const Finding& finding, const std::string& to_repeat, std::str
   Print(text, "  quickest with seed %" PRIu64 ", after %" PRIu64 " events\n", quickest.seed,
         quickest.events);
   text += "  to repeat: " + to_repeat + "\n";
+  if (quickest.failure.property == kCrash) {
+    text += "  to see where: gdb -ex run --args " + to_repeat + "\n";
+  }
   if (finding.shrunk.has_value()) {
     text += "  shrunk: " + Describe(*finding.shrunk) + "\n";
   }
@@ -277,6 +280,7 @@ void WriteArtifacts(const Finding& finding, const HuntOptions& options,
   const RunFunction run = RunThatRepeats(failure, options.run);
   WorkerPool pool(1, options.seed_time_max, [&](std::string_view) {
     File output = Open(finding.folder + "/output.txt", "a");
+    std::setvbuf(output.get(), nullptr, _IOLBF, BUFSIZ);  // the run may crash
     File page = Open(finding.folder + "/story.html", "w");
     (void)RunGuarded(
         run, finding.shrunk ? finding.shrunk->plan : plan,
@@ -291,6 +295,10 @@ void WriteArtifacts(const Finding& finding, const HuntOptions& options,
         throw std::runtime_error(outcome.answer + " the trace to " + finding.folder);
       }
     }
+  }
+  std::error_code ignored;
+  if (std::filesystem::is_empty(finding.folder + "/story.html", ignored)) {  // it has crashed
+    std::filesystem::remove(finding.folder + "/story.html", ignored);
   }
 }
 

@@ -2,6 +2,7 @@
 
 #include <poll.h>
 #include <signal.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -119,6 +120,7 @@ WorkerPool::Worker WorkerPool::Spawn() {
       close(other.socket);
     }
     close(sockets[0]);
+    prctl(PR_SET_PDEATHSIG, SIGKILL);  // a run that hangs would not notice that the parent has gone
     Obey(sockets[1], work_);
   }
   close(sockets[1]);

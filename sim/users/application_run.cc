@@ -36,7 +36,18 @@ class ApplicationTransport final : public net::StreamingTransport {
                .was_sent = false}};
     }
     trace_.Add(FingerprintOf(request));
-    return transport_.Call(address, method, request, parameters);
+    net::CallResult result = transport_.Call(address, method, request, parameters);
+    const bool is_for_machine =
+        method == "/lockstep.v1.Kv/Apply" || method == "/lockstep.v1.Kv/Query";
+    if (is_for_machine && result.status.code == absl::StatusCode::kInvalidArgument &&
+        !world_.plan.settings.application->expects_rejections) {
+      throw Violation(
+          "commands and queries are valid",
+          "a request must be valid unless Application::expects_rejections is set, but " +
+              result.status.text,
+          transport_.LastCall());
+    }
+    return result;
   }
   std::unique_ptr<net::CallStream> Open(const std::string& address, std::string_view method,
                                         const net::CallParameters& parameters) override {
@@ -127,6 +138,7 @@ class ApplicationRun::Task final : public Actor {
 
   net::Client& client() override { return run_.ClientOf(operation_.client, process_); }
   std::uint64_t client_id() const override { return operation_.client; }
+  std::uint64_t restarts() const override { return run_.restarts_[operation_.client]; }
   std::uint64_t Choose(std::uint64_t bound) override {
     if (bound == 0) {
       throw std::invalid_argument("Actor::Choose() needs a bound above 0");
@@ -170,6 +182,13 @@ void ApplicationRun::Perform(const PlannedOperation& operation, Process& process
        [&] { workload_->Perform(operation.name, task); });
   if (story.on() && process.alive()) {
     story.CallEnded(call, history::Outcome::kOk, "action " + operation.name, "");
+  }
+}
+
+void ApplicationRun::Killed(std::size_t client) {
+  ++restarts_[client];
+  if (auto killed = clients_.extract(client)) {
+    killed_clients_.push_back(std::move(killed.mapped()));
   }
 }
 

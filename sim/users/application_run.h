@@ -28,8 +28,8 @@ class ApplicationRun {
 
   // To be called by a task of the operation's process.
   void Perform(const PlannedOperation& operation, Process& process);
-  // Its process was killed, and is about to be destroyed.
-  void ForgetClient(std::size_t client) { clients_.erase(client); }
+  // Its process was killed. That must outlive this, for the workload may keep objects that use it.
+  void Killed(std::size_t client);
 
   // To be called after each event.
   void Check();
@@ -53,8 +53,10 @@ class ApplicationRun {
   RpcNetwork& calls_;
   Trace& trace_;
   const Application& application_;
-  const std::unique_ptr<Workload> workload_;
+  std::map<std::size_t, std::uint64_t> restarts_;
   std::map<std::size_t, std::unique_ptr<net::Client>> clients_;
+  std::vector<std::unique_ptr<net::Client>> killed_clients_;
+  const std::unique_ptr<Workload> workload_;  // after the clients, which it may use
   std::map<std::uint64_t, Running>
       running_;                      // by the number of their call, so the first is due first
   std::deque<std::uint64_t> notes_;  // the latest

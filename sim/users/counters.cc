@@ -139,7 +139,7 @@ class CountersWorkload final : public Workload {
               absl::StrCat(what, " must be refused, but was done"));
     };
     etcdserverpb::DeleteRangeRequest all_rows;
-    all_rows.set_key("lockstep/");
+    all_rows.set_key("lockstep/m");
     all_rows.set_range_end("lockstep0");
     switch (actor.Choose(4)) {
       case 0:
@@ -164,7 +164,8 @@ const Application& CountersApplication() {
       .name = kName,
       .actions = {{"command", 4}, {"query", 4}, {"misuse", 0.3}, {"reload", 1}},
       .workload = [] { return std::make_unique<CountersWorkload>(); },
-      .state_machine = StateMachineTypeOf<Counters>(kName)};
+      .state_machine = StateMachineTypeOf<Counters>(kName),
+      .expects_rejections = true};
   return application;
 }
 

@@ -87,11 +87,31 @@ Users::~Users() {
 void Users::Kill(std::size_t client) {
   clients_[client].process->Kill();
   if (application_.has_value()) {
-    application_->ForgetClient(client);
+    application_->Killed(client);
+    killed_.push_back(std::move(clients_[client].process));
+  }
+}
+
+void Users::CheckApplication() {
+  application_->Check();
+  // What an action has left running, such as the renewal of a lease, would keep the run from ending.
+  const Plan& plan = world_.plan;
+  if (scheduler_.now() <= SimTime{} + Microseconds(plan.settings.fault_phase_us) ||
+      plan.operations.empty() || scheduler_.now() <= plan.operations.back().at ||
+      std::any_of(clients_.begin(), clients_.end(),
+                  [](const Client& client) { return client.scripts > 0; })) {
+    return;
+  }
+  for (std::size_t client = 0; client < clients_.size(); ++client) {
+    if (clients_[client].process->task_count() > 0) {
+      Restart(client);
+      idle_since_ = scheduler_.now();
+    }
   }
 }
 
 void Users::StartProcess(Client& client) {
+  client.scripts = 0;
   client.process =
       std::make_unique<Process>(scheduler_, nullptr, random_.Child(0).Child(++processes_));
   for (int i = 0; i < client.pauses; ++i) {
@@ -101,6 +121,7 @@ void Users::StartProcess(Client& client) {
 
 void Users::Begin(const PlannedOperation& operation) {
   Process& process = *clients_[operation.client].process;
+  ++clients_[operation.client].scripts;
   process.Start([this, &process, &operation, number = ++users_] {
     // By its time, so that removing one operation from a plan does not change another.
     User user(world_, process, calls_, operation, number,
@@ -112,6 +133,7 @@ void Users::Begin(const PlannedOperation& operation) {
         ScriptOf(operation.action)(user);
       }
     });
+    --clients_[operation.client].scripts;
     idle_since_ = scheduler_.now();
   });
 }

@@ -40,7 +40,7 @@ class Users {
   // To be called after each event. Throws Violation if an invariant of the application is broken.
   void Check() {
     if (application_.has_value()) {
-      application_->Check();
+      CheckApplication();
     }
   }
   // The same at the end; and if a put that was refused has been executed, or one of the library twice.
@@ -50,10 +50,12 @@ class Users {
   struct Client {
     std::unique_ptr<Process> process;
     int pauses = 0;
+    std::size_t scripts = 0;  // that have begun and not ended
   };
 
   void StartProcess(Client& client);
   void Kill(std::size_t client);
+  void CheckApplication();
 
   UserWorld world_;
   Scheduler& scheduler_;
@@ -62,8 +64,9 @@ class Users {
   std::uint64_t users_ = 0;
   std::uint64_t processes_ = 0;
   SimTime idle_since_;
-  std::optional<ApplicationRun> application_;
   std::vector<Client> clients_;
+  std::vector<std::unique_ptr<Process>> killed_;  // in a run with an application
+  std::optional<ApplicationRun> application_;     // last: it uses the processes
 };
 
 }  // namespace lockstep::sim

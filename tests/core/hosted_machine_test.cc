@@ -178,7 +178,12 @@ TEST_F(HostedMachineTest, OnlyCommandsChangeRows) {
   EXPECT_TRUE(is_refused(kv::DeleteRange{{"a", std::string(kv::kNoEnd)}}));
   EXPECT_TRUE(is_refused(kv::DeleteRange{{rows + "a", rows + "b"}}));
   EXPECT_TRUE(is_refused(kv::Nested{{kv::PutTransaction(rows + "a", "v")}}));
-  EXPECT_FALSE(is_refused(kv::DeleteRange{{"a", rows}}));
+  EXPECT_TRUE(is_refused(kv::Delete{"lockstep/.state-machine/journal"}));
+  EXPECT_NE(
+      Check(kv::Transact{.transaction = kv::PutTransaction("lockstep/.state-machine/any", "")},
+            Limits()),
+      "");
+  EXPECT_FALSE(is_refused(kv::DeleteRange{{"lockstep/a", rows}}));
   EXPECT_FALSE(is_refused(kv::DeleteRange{{"lockstep/machine/journal0", std::string(kv::kNoEnd)}}));
   EXPECT_FALSE(is_refused(kv::Put{"lockstep/machine/journal", "v"}));
   EXPECT_FALSE(is_refused(kv::Get{rows + "a"}));
@@ -212,9 +217,20 @@ TEST_F(HostedMachineTest, AMemberWithoutItStopsAtTheFirstCommandAndLosesNothing)
   EXPECT_EQ(Query(follower(), "a"), "x");
 }
 
-TEST_F(HostedMachineTest, AWriteToARowThatALeaderWithoutItHasAcceptedReachesTheInstance) {
+TEST_F(HostedMachineTest, AMemberWithoutItStopsIfItsDataHasRowsAndItsLogNoCommand) {
   Apply("a+x");
   cluster_.Run(Seconds(1));
+  ASSERT_EQ(cluster_.files(follower()).image.summary.applied_index,
+            machine(leader_).applied_index());
+  cluster_.RestartWith(follower(), [](ReplicaConfig& config) { config.state_machine = nullptr; });
+  EXPECT_TRUE(cluster_.replica(follower())
+                  .TakeEffects()
+                  .cannot_apply.value_or("")
+                  .starts_with("the data is that of state machine \"journal\""));
+}
+
+TEST_F(HostedMachineTest, AWriteToARowThatALeaderWithoutItHasAcceptedReachesTheInstance) {
+  EXPECT_EQ(Query(leader_, ""), "0");
   const std::uint64_t plain = follower();
   cluster_.RestartWith(plain, [](ReplicaConfig& config) { config.state_machine = nullptr; });
   cluster_.Run(Seconds(1));

@@ -64,17 +64,21 @@ def try_artifacts(project):
         for file in ('plan.txt', 'shrunk.txt', 'output.txt', 'repeat.txt', 'story.html', '../summary.txt',
                      '../summary.json'):
             text = read(folder, file)
-            assert re.search(rf'seed\W+{seed}\b', text) and f'{name} on Lockstep ' in text and '-sim run --' in text, file
+            assert re.search(rf'seed\W+{seed}\b', text), file
+            assert f'{name} on Lockstep ' in text and '-sim run --' in text, file
 
 
 def try_subproject(page, root, folder):
-    """Configures the examples and compiles one; the libraries are built and tested elsewhere."""
+    """Configures the examples, and compiles one of them and a sample of the libraries."""
     project = shutil.copytree(os.path.join(root, 'docs', 'examples'), os.path.join(folder, 'with-subproject'))
     os.mkdir(os.path.join(project, 'subprojects'))
     os.symlink(root, os.path.join(project, 'subprojects', 'lockstep'))  # in place of the download
     write(project, 'subprojects/lockstep.wrap', re.findall(r'^```ini\n(.*?)^```$', page, re.DOTALL | re.MULTILINE)[0])
     run(['meson', 'setup', '--wrap-mode=nodownload', '--force-fallback-for=lockstep', 'build'], project)
     run(['ninja', '-C', 'build', 'ledger.p/ledger_ledger.cc.o'], project)
+    # A group of generated sources, and one of written ones.
+    for library in ('net/libnet_proto.a.p/meson-generated_.._few_0', 'core/libcore.a.p/meson-generated_.._group_0'):
+        run(['ninja', '-C', 'build', f'subprojects/lockstep/{library}.cc.o'], project)
     links = run(['ninja', '-C', 'build', '-t', 'commands', 'ledger', 'ledger-sim'], project)
     assert 'libsim_cli.a' in links and 'libnode_main.a' in links
 
@@ -148,7 +152,11 @@ def try_other_programs(programs, server):
         shutil.rmtree(data)
         run([os.path.join(server, 'lockstepctl'), 'snapshot', 'restore', snapshot, '--data-dir', data, '--node-id', '1',
              '--cluster-name', 'restored', '--peer', f'1={nodes.peer[1]},{nodes.client[1]}'], nodes.folder)
-        nodes.start(1, [1], timing=['--cluster-name', 'restored', '--initial-cluster-state', 'existing'])
+        restored = ['--cluster-name', 'restored', '--initial-cluster-state', 'existing']
+        nodes.start(1, [1], programs=server, timing=restored)
+        assert nodes.running.pop(1).wait(30) == 5
+        assert 'the data is that of state machine' in nodes.log(1), nodes.log(1)
+        nodes.start(1, [1], timing=restored)
         assert nodes.ask('query', 1, 'total') == '7'
 
 

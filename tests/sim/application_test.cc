@@ -13,8 +13,10 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client.h"
+#include "net/client/lease_keeper.h"
 #include "net/client/lock.h"
 #include "net/client/watcher.h"
 #include "sim/gtest.h"
@@ -178,6 +180,37 @@ TEST(ApplicationTest, AClientCanBeKilledWhileItsLockIsDestroyed) {
   EXPECT_EQ(
       VerdictOf(application, "at 2.3 client-cut client=0 for=1\nat 2.7 client-restart client=0\n"),
       "clean");
+}
+
+TEST(ApplicationTest, ALeaseThatTheWorkloadKeepsDoesNotKeepTheRunAlive) {
+  struct Keeper final : Workload {
+    void Perform(std::string_view, Actor& actor) override {
+      leases.push_back(std::move(net::LeaseKeeper::Grant(&actor.client(), 2).value()));
+      restarts += actor.restarts();
+    }
+    void CheckEnd(const Committed&) override {
+      Require(false, "end", std::to_string(restarts) + " restart");
+    }
+    std::vector<std::unique_ptr<net::LeaseKeeper>> leases;
+    std::uint64_t restarts = 0;
+  };
+  const Application application{
+      .name = "app", .actions = {{"act"}}, .workload = [] { return std::make_unique<Keeper>(); }};
+  EXPECT_EQ(
+      VerdictOf(application,
+                "at 2.5 client-restart client=0\nop 3 client=0 application action=act variant=3\n"),
+      "end: 1 restart");
+}
+
+TEST(ApplicationTest, ARejectedCommandFailsTheRunUnlessItIsExpected) {
+  Application application =
+      ApplicationOf({[](Actor& actor) { actor.client().Apply("typo", "add"); }});
+  EXPECT_EQ(VerdictOf(application),
+            "commands and queries are valid: a request must be valid unless "
+            "Application::expects_rejections is set, but this cluster does not run the state "
+            "machine \"typo\"");
+  application.expects_rejections = true;
+  EXPECT_EQ(VerdictOf(application), "clean");
 }
 
 TEST(ApplicationTest, NondeterminismNamesTheFirstEventThatDiffers) {
