@@ -237,7 +237,7 @@ void ReadClock(const std::vector<std::string_view>& words,
 PlanOrigin ReadOrigin(const std::vector<std::string_view>& words) {
   Arguments arguments(words, 1);
   const PlanOrigin origin{.seed = ReadNumber<std::uint64_t>(arguments.Take("seed")),
-                      .is_beyond = ReadNumber<std::uint64_t>(arguments.Take("beyond")) != 0};
+                          .is_beyond = ReadNumber<std::uint64_t>(arguments.Take("beyond")) != 0};
   arguments.ExpectNoMore();
   return origin;
 }
