@@ -63,6 +63,12 @@ void Replica::Impl::Submit(Request request, Instant now) {
   std::string problem = Problem(request, config_.limits);
   if (const auto* read = std::get_if<Read>(&request.body); read && read->query && problem.empty()) {
     problem = ConflictWithMachine(*read->query);
+    // Without a permission, a client must not learn which state machine the cluster runs.
+    if (const auto denial = machine_.Authorize(request.credentials).Check(*read);
+        denial && !problem.empty()) {
+      requests_.Answer(request.id, kv::CommandResult(*denial));
+      return Proceed();
+    }
   }
   if (!problem.empty()) {
     requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(problem));

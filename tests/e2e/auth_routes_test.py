@@ -97,6 +97,9 @@ CLIENT_PORT = {
     'lockstep.v1.Kv/CloseSession': (USER, {'session_id': 1}),
     'lockstep.v1.Kv/Sessions': (ROOT, {}),
     'lockstep.v1.Kv/AdvanceRevision': (ROOT, {'revision': 1}),
+    # Only root has a permission for the rows of this state machine.
+    'lockstep.v1.Kv/Apply': (ROOT, {'machine': 'ledger'}),
+    'lockstep.v1.Kv/Query': (ROOT, {'machine': 'ledger'}),
     'lockstep.v1.Cluster/Status': (USER, {}),
     'lockstep.v1.Cluster/Members': (USER, {}),
     'lockstep.v1.Cluster/JoinCluster': (ROOT, {}),
