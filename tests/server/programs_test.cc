@@ -556,6 +556,15 @@ TEST_F(ClusterTest, SigtermIsACleanShutdown) {
 }
 
 TEST_F(ClusterTest, TheLogTellsTheStory) {
+  // A follower hears from the leader before its own connection to it is up, and cannot lose it until then.
+  const std::string connected = "event=peer-connected peer=" + std::to_string(leader_);
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
+  for (int node = 1; node <= 3; ++node) {
+    while (node != leader_ && cluster_.log(node).find(connected) == std::string::npos) {
+      ASSERT_LT(std::chrono::steady_clock::now(), deadline) << cluster_.log(node);
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    }
+  }
   cluster_.Kill(leader_);
   const int next = cluster_.WaitForLeader();
   std::this_thread::sleep_for(std::chrono::milliseconds(300));
