@@ -41,8 +41,9 @@ void* AcquireStack() {
   void* const stack = mmap(nullptr, kStackBytes, PROT_READ | PROT_WRITE,
                            MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
   CORE_ASSERT(stack != MAP_FAILED);
-  madvise(stack, kStackBytes, MADV_NOHUGEPAGE);
-  mprotect(stack, kGuardBytes, PROT_NONE);
+  (void)madvise(stack, kStackBytes, MADV_NOHUGEPAGE);  // fails on kernels without huge pages
+  const bool is_guarded = mprotect(stack, kGuardBytes, PROT_NONE) == 0;
+  CORE_ASSERT(is_guarded);
   return stack;
 }
 
@@ -79,7 +80,8 @@ void EndSwitch([[maybe_unused]] void* saved, [[maybe_unused]] const void** stack
     setcontext(to);
   }
 #else
-  swapcontext(from, to);
+  const bool has_switched = swapcontext(from, to) == 0;
+  CORE_ASSERT(has_switched);
 #endif
 }
 

@@ -52,11 +52,13 @@ std::optional<std::string> Replay(const Plan& plan, const RunFunction& run) {
 
 void WritePageOf(const Plan& plan, const RunFunction& run, const std::string& path) {
   std::FILE* const file = std::fopen(path.c_str(), "wb");
-  if (file != nullptr) {
-    const google::protobuf::LogSilencer silencer;
-    RunGuarded(run, plan, {.page = file, .provenance = ProvenanceOf(plan, kReplayInTest)});
+  if (file == nullptr) {
+    throw std::invalid_argument("cannot write " + path);
   }
-  if (file == nullptr || std::fclose(file) != 0) {
+  const google::protobuf::LogSilencer silencer;
+  RunGuarded(run, plan, {.page = file, .provenance = ProvenanceOf(plan, kReplayInTest)});
+  const bool has_failed = std::ferror(file) != 0;
+  if (std::fclose(file) != 0 || has_failed) {
     throw std::invalid_argument("cannot write " + path);
   }
 }
