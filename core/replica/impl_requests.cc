@@ -64,8 +64,8 @@ void Replica::Impl::Submit(Request request, Instant now) {
   if (const auto* read = std::get_if<Read>(&request.body); read && read->query && problem.empty()) {
     problem = ConflictWithMachine(*read->query);
     // Without a permission, a client must not learn which state machine the cluster runs.
-    if (const auto denial = machine_.Authorize(request.credentials).Check(*read);
-        denial && !problem.empty()) {
+    if (const auto denial =
+            problem.empty() ? std::nullopt : machine_.Authorize(request.credentials).Check(*read)) {
       requests_.Answer(request.id, kv::CommandResult(*denial));
       return Proceed();
     }

@@ -80,7 +80,7 @@ std::unique_ptr<StateMachine> PlainMachine::Load(const PlainStore& store, Revisi
           "rows restore the state machine",
           absl::StrCat("SaveRows() stored the row ", Quoted(key), " as ", Quoted(row.value.view()),
                        ", but LoadRow() threw: ", exception.what()),
-          {{.kind = Evidence::Kind::kRevision, .operation = row.mod_revision.value}});
+          {RevisionEvidence(row.mod_revision)});
     }
   }
   return machine;
@@ -130,7 +130,7 @@ PlainMachine::Effect PlainMachine::CallBoth(const Call& call, const std::string&
   const std::vector<Evidence> evidence = {
       index == Index() ? Evidence{.kind = Evidence::Kind::kAnswered}
                        : Evidence{.kind = Evidence::Kind::kAppended, .index = index},
-      {.kind = Evidence::Kind::kRevision, .operation = store.revision().value}};
+      RevisionEvidence(store.revision())};
   if (const Effect again = Try(call, *Load(store, store.revision())); again != loaded) {
     throw Violation("the state machine is deterministic",
                     absl::StrCat(what, " ", Describe(loaded, again), " on one instance, but ",

@@ -107,13 +107,11 @@ class CommittedAt final : public Committed {
 // expiry of a lease.
 std::vector<Evidence> EvidenceOf(const Reference& reference, Revision revision) {
   constexpr std::size_t kKeysShown = 2;
-  std::vector<Evidence> evidence = {
-      {.kind = Evidence::Kind::kRevision, .operation = revision.value}};
+  std::vector<Evidence> evidence = {RevisionEvidence(revision)};
   const auto changes = reference.store().ChangesBetween(revision.Previous(), revision);
   for (const PlainStore::Change& change : changes.first(std::min(changes.size(), kKeysShown))) {
     if (const auto before = reference.store().Find(change.key, revision.Previous())) {
-      evidence.push_back(
-          {.kind = Evidence::Kind::kRevision, .operation = before->mod_revision.value});
+      evidence.push_back(RevisionEvidence(before->mod_revision));
     }
   }
   if (!reference.expiries().empty()) {
