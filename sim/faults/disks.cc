@@ -197,7 +197,7 @@ std::vector<FaultRow> DiskFaults() {
        .end = GiveRoom},
       {.kind = FaultKind::kDiskShort,
        .name = "disk-short",
-       .help = "The disk has only so much free space, and the node knows it.",
+       .help = "The disk has only `kib` KiB free, and reports that to the node.",
        .node = true,
        .lasts = true,
        .amount = "kib",

@@ -80,7 +80,7 @@ std::vector<FaultRow> OperatorFaults() {
        .begin = Ask},
       {.kind = FaultKind::kTriedAlone,
        .name = "tried-alone",
-       .help = "The node was a cluster by itself, with so many writes, and starts here with that "
+       .help = "The node was a single-node cluster with `writes` writes, and starts here with that "
                "data. Its disk is emptied when the fault ends.",
        .node = true,
        .lasts = true,

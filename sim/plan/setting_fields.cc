@@ -43,7 +43,7 @@ const std::vector<SettingField>& SettingFields() {
        100, kHour, &Set<&R::heartbeat_interval>},
       {"retransmit_timeout_us", "When a leader sends an unacknowledged append again.",
        &Settings::retransmit_timeout_us, 100, kHour, &Set<&R::retransmit_timeout>},
-      {"snapshot_timeout_us", "When an unacknowledged part of a snapshot counts as lost.",
+      {"snapshot_timeout_us", "When an unacknowledged snapshot chunk counts as lost.",
        &Settings::snapshot_timeout_us, 100, kHour, &Set<&R::snapshot_timeout>},
       {"append_entries_max", "Entries in one append.", &Settings::append_entries_max, 1, kMany,
        &Set<&R::append_entries_max>},
@@ -55,8 +55,8 @@ const std::vector<SettingField>& SettingFields() {
        &Settings::uncommitted_bytes_max, 1, kMany, &Set<&R::uncommitted_bytes_max>},
       {"entries_retained", "Entries that the log keeps before a checkpoint.",
        &Settings::entries_retained, 0, kMany, &Set<&R::entries_retained>},
-      {"snapshot_part_bytes", "The size of a part of a snapshot.", &Settings::snapshot_part_bytes,
-       1, kMany, &Set<&R::snapshot_part_bytes>},
+      {"snapshot_part_bytes", "The size of a snapshot chunk.", &Settings::snapshot_part_bytes, 1,
+       kMany, &Set<&R::snapshot_part_bytes>},
       {"snapshot_bytes_per_second", "The rate at which a leader sends snapshots.",
        &Settings::snapshot_bytes_per_second, 1, kMany, &Set<&R::snapshot_bytes_per_second>},
       {"snapshot_kept_us", "How long a leader keeps a snapshot for a silent follower.",
@@ -122,7 +122,7 @@ const std::vector<SettingField>& SettingFields() {
        "1: each start draws tiny message, fragment and window sizes; 2: also tiny admission "
        "limits.",
        &Settings::tiny_thresholds, 0, 2},
-      {"history_revisions_max", "Auto-compaction keeps so many revisions; 0: it is off.",
+      {"history_revisions_max", "Revisions that auto-compaction retains; 0: it is off.",
        &Settings::history_revisions_max, 0, kMany},
       {"auth",
        "Above 0 the run has users and roles, and all clients but `auth-admin`, `auth-user` and "

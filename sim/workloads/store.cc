@@ -289,7 +289,7 @@ std::vector<ActionRow> StoreActions() {
        .watches = true},
       {.action = ClientAction::kManyPuts,
        .name = "many-puts",
-       .help = "Puts so many versions that their compaction takes several entries.",
+       .help = "Puts enough versions for their compaction to take several entries.",
        .keys_max = kKeysMax,
        .ask_store = [](const StoreAsking& asking) -> StoreRequest {
          const UniqueValues values = {.operation = asking.values.operation};  // short ones
