@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks the known bugs in tests/mutants: that each patch still fits the tree and says what it is,
-and that docs/strength.md, which scripts/mutation-score writes in part, names none that is not there.
+and that their results and the score in docs/strength.md cover exactly these.
 
 usage: mutants_test.py SOURCE_ROOT
 
@@ -10,12 +10,12 @@ Builds nothing: scripts/mutation-score does that. Speaks TAP.
 import importlib.machinery
 import importlib.util
 import os
+import pathlib
 import re
 import subprocess
 import sys
 import tempfile
 import types
-from collections.abc import Callable
 
 # The rows of the catalogue that the README accounts for.
 ROWS = '''
@@ -100,22 +100,6 @@ def strength_offences(text: str, names: list[str]) -> list[str]:
             if name not in known and name not in rows]
 
 
-def kept_part_offences(heading: str, text: str,
-                       with_kept_part: Callable[[str, str], str]) -> list[str]:
-    """Whether what people have written in the document outlives --update-docs, again and again."""
-    written = re.split(f'^(?={heading})', text, flags=re.MULTILINE)
-    if len(written) != 2:
-        return [f'the heading "{heading}" is there {len(written) - 1} times']
-    once = with_kept_part('measured anew\n', text)
-    twice = with_kept_part('and again\n', once)
-    offences = []
-    if once != 'measured anew\n\n' + written[1]:
-        offences.append('the part below the heading is changed')
-    if twice != 'and again\n\n' + written[1]:
-        offences.append('the part below the heading is changed when it is kept again')
-    return offences
-
-
 class Tap:
     def __init__(self):
         self.count = self.failed = 0
@@ -149,9 +133,6 @@ def check_planted(tap, root):
     tap.check('finds a mutant that is not there',
               [] if strength_offences('| E01, E99-nothing |', ['E01-x.patch']) ==
               ['names E99-nothing, which is not there'] else ['not found'])
-    tap.check('finds a part that is not kept',
-              [] if kept_part_offences('## By hand', 'old\n\n## By hand\n\ntext\n',
-                                       lambda generated, before: generated) else ['not found'])
     tap.check('finds a row that nobody accounts for',
               [] if readme_offences('| E01 | why not, in five words |\n', []) else ['not found'])
 
@@ -170,15 +151,16 @@ def main():
     with open(os.path.join(folder, 'README.md'), encoding='utf-8') as file:
         tap.check('the README accounts for every row and mutant',
                   readme_offences(file.read(), names))
-    with open(os.path.join(root, 'docs', 'strength.md'), encoding='utf-8') as file:
-        strength = file.read()
-    tap.check('docs/strength.md names mutants that are there', strength_offences(strength, names))
     score = load_mutation_score(root)
-    tap.check('docs/strength.md has one score over all mutants',
-              [] if strength.startswith(score.document({}, strength))
-              else ['outdated: run scripts/mutation-score --update-docs with the new mutants'])
-    tap.check('--update-docs keeps what people have written',
-              kept_part_offences(score.WRITTEN_BY_HAND, strength, score.with_kept_part))
+    results, strength, detection = (pathlib.Path(root, path).read_text('utf-8') for path in (
+        score.RESULTS, score.DOCUMENT, 'tests/mutants/detection.md'))
+    tap.check('the pages name mutants that are there', strength_offences(results + strength + detection, names))
+    outdated = ['outdated: run scripts/mutation-score --update-docs with the new mutants']
+    tap.check('results.md has a row for each mutant', [] if score.results_page({}, results) == results else outdated)
+    tap.check('docs/strength.md has their score', [] if score.with_score(strength, results) == strength else outdated)
+    tap.check('--update-docs changes only the score',
+              [] if score.with_score('a\n**0 killed of 9**\nb\n', '| E01-x | 1 | liveness |\n') ==
+              'a\n**1 killed of 1 (100.0 %)**\nb\n' else ['differs'])
     check_planted(tap, root)
     return tap.finish()
 
