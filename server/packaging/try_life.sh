@@ -47,7 +47,7 @@ serve
 
 apt_get install --no-install-recommends "$library" g++ pkg-config
 program=$(mktemp -d)
-sed -n '/^```cpp$/,/^```$/p' "$page" | grep -v '^```' >"$program/greet.cc"
+sed -n '/^```cpp$/,/^```$/{p;/^```$/q}' "$page" | grep -v '^```' >"$program/greet.cc"
 (cd "$program" && bash -e -c "$(sed -n 's/^    g++/g++/p' "$page")")
 [[ $("$program/greet" 127.0.0.1:7201) == hello ]] || fail 'the program of docs/api.md does not work'
 end
