@@ -22,8 +22,8 @@ class Checker {
 
   void Count(const char* what, std::uint64_t count) {
     if (count > limits_.transaction_operations_max) {
-      Fail(std::string(what) + " number " + std::to_string(count) +
-           "; transaction_operations_max is " + std::to_string(limits_.transaction_operations_max));
+      Fail(std::string("too many ") + what + ": " + std::to_string(count) +
+           "; transaction-operations-max is " + std::to_string(limits_.transaction_operations_max));
     }
   }
 
@@ -32,7 +32,7 @@ class Checker {
     if (key.empty()) {
       Fail("the key is empty");
     } else if (key.size() > limits_.key_bytes_max) {
-      Fail(TooLarge("the key", key.size(), "key_bytes_max", limits_.key_bytes_max));
+      Fail(TooLarge("the key", key.size(), "key-bytes-max", limits_.key_bytes_max));
     }
   }
 
@@ -40,14 +40,14 @@ class Checker {
   void Bound(const char* what, const std::string& bound) {
     bytes_ += bound.size();
     if (bound.size() > limits_.key_bytes_max + 1) {
-      Fail(TooLarge(what, bound.size(), "key_bytes_max", limits_.key_bytes_max));
+      Fail(TooLarge(what, bound.size(), "key-bytes-max", limits_.key_bytes_max));
     }
   }
 
   void Value(const std::string& value) {
     bytes_ += value.size();
     if (value.size() > limits_.value_bytes_max) {
-      Fail(TooLarge("the value", value.size(), "value_bytes_max", limits_.value_bytes_max));
+      Fail(TooLarge("the value", value.size(), "value-bytes-max", limits_.value_bytes_max));
     }
   }
 
@@ -73,7 +73,7 @@ class Checker {
   void operator()(const kv::DeleteRange& range) { (*this)(range.keys); }
   void operator()(const kv::Nested& nested) {
     if (nested.transaction.size() != 1) {
-      Fail("a nested transaction is one");
+      Fail("a nested operation must hold exactly one transaction");
       return;
     }
     if (depth_ == kv::kCommandNestingMax) {
@@ -108,7 +108,7 @@ class Checker {
 
   std::string Result() {
     if (bytes_ > limits_.request_bytes_max) {
-      Fail(TooLarge("the request", bytes_, "request_bytes_max", limits_.request_bytes_max));
+      Fail(TooLarge("the request", bytes_, "request-bytes-max", limits_.request_bytes_max));
     }
     return problem_;
   }
@@ -155,17 +155,17 @@ std::optional<Consistency> ConsistencyNamed(std::string_view name) {
 
 std::string Validate(const Limits& limits) {
   const auto too_high = [](const char* limit, std::uint64_t value, std::uint64_t max) {
-    return std::string(limit) + " is " + std::to_string(value) + "; the highest that works is " +
+    return std::string(limit) + " is " + std::to_string(value) + "; the maximum is " +
            std::to_string(max);
   };
   if (limits.request_bytes_max > kRequestBytesMaxMax) {
-    return too_high("request_bytes_max", limits.request_bytes_max, kRequestBytesMaxMax);
+    return too_high("request-bytes-max", limits.request_bytes_max, kRequestBytesMaxMax);
   }
   if (limits.value_bytes_max > kRequestBytesMaxMax) {
-    return too_high("value_bytes_max", limits.value_bytes_max, kRequestBytesMaxMax);
+    return too_high("value-bytes-max", limits.value_bytes_max, kRequestBytesMaxMax);
   }
   if (limits.transaction_operations_max > kv::kCommandOperationsMax) {
-    return too_high("transaction_operations_max", limits.transaction_operations_max,
+    return too_high("transaction-operations-max", limits.transaction_operations_max,
                     kv::kCommandOperationsMax);
   }
   return {};
@@ -173,10 +173,10 @@ std::string Validate(const Limits& limits) {
 
 std::string Check(const kv::OpenSession& request, const Limits&) {
   if (request.time_to_live <= Duration()) {
-    return "the session's time to live must be positive";
+    return "the session's TTL must be positive";
   }
   if (request.time_to_live > kSessionTimeToLiveMax) {
-    return "the session's time to live must be at most 7 days";
+    return "the session's TTL must be at most 7 days";
   }
   if (request.owner.size() > kSessionOwnerBytesMax) {
     return "the session's owner has more than " + std::to_string(kSessionOwnerBytesMax) + " bytes";
@@ -185,7 +185,7 @@ std::string Check(const kv::OpenSession& request, const Limits&) {
 }
 
 std::string Check(const kv::CloseSession& request, const Limits&) {
-  return request.session == SessionId() ? "there is no session 0" : "";
+  return request.session == SessionId() ? "the session ID must not be 0" : "";
 }
 
 std::string Check(const kv::Compact& request, const Limits&) {
@@ -197,7 +197,7 @@ std::string Check(const kv::Compact& request, const Limits&) {
 }
 
 std::string Check(const kv::GrantLease& request, const Limits&) {
-  return request.time_to_live <= Duration() ? "the lease's time to live must be positive" : "";
+  return request.time_to_live <= Duration() ? "the lease's TTL must be positive" : "";
 }
 
 std::string Check(const kv::RevokeLease&, const Limits&) { return {}; }
@@ -207,7 +207,7 @@ std::string Check(const kv::RenewLease&, const Limits&) { return {}; }
 std::string Check(const kv::AuthChange&, const Limits&) { return {}; }
 
 std::string Check(const kv::LogIn& request, const Limits&) {
-  return request.time_to_live <= Duration() ? "the token's time to live must be positive" : "";
+  return request.time_to_live <= Duration() ? "the token's TTL must be positive" : "";
 }
 
 std::string Check(const kv::RenewToken&, const Limits&) { return {}; }
@@ -216,16 +216,16 @@ std::string Check(const kv::SetAlarm&, const Limits&) { return {}; }
 
 std::string Check(const kv::Transact& request, const Limits& limits) {
   if ((request.session == SessionId()) != (request.sequence == 0)) {
-    return "a sequence number goes with a session and starts at 1";
+    return "a sequence number requires a session and starts at 1";
   }
   if (request.session == SessionId() && request.acknowledged != 0) {
-    return "there is nothing to acknowledge outside a session";
+    return "an acknowledgement requires a session";
   }
   Checker checker(limits);
   checker(request.transaction);
   if (request.invocation) {
     if (request.transaction != kv::Transaction()) {
-      return "a command for a state machine has no conditions and no operations";
+      return "a command for a state machine must not have conditions or operations";
     }
     checker(*request.invocation);
   }
@@ -238,12 +238,13 @@ std::string Check(const Read& request, const Limits& limits) {
                     (request.leases ? 1 : 0) + (request.lease ? 1 : 0) + (request.auth ? 1 : 0) +
                     (request.query ? 1 : 0);
   if (kinds != 1) {
-    return kinds == 0 ? "a read names at least one key" : "a read is of one kind of things";
+    return kinds == 0 ? "a read needs at least one key"
+                      : "a read must not combine several kinds of query";
   }
   const bool bounded = request.consistency == Consistency::kBoundedStaleness;
   if (bounded != (request.max_age != Duration()) || request.max_age < Duration()) {
-    return bounded ? "a read of bounded staleness needs a maximal age above 0"
-                   : "a maximal age goes with bounded staleness only";
+    return bounded ? "a bounded-staleness read needs a positive maximum age"
+                   : "a maximum age requires bounded staleness";
   }
   Checker checker(limits);
   checker.Count("keys", request.keys.size());
@@ -258,7 +259,7 @@ std::string Check(const Read& request, const Limits& limits) {
   }
   if (request.transaction) {
     if (kv::CanWrite(*request.transaction)) {
-      return "a read changes nothing";
+      return "a read must not contain writes";
     }
     checker(*request.transaction);
   }

@@ -15,7 +15,7 @@ absl::Status Wrong(const char* field, const std::string& what) {
 
 absl::Status CheckId(const char* field, std::uint64_t id) {
   if (id == 0 || id > INT64_MAX) {
-    return Wrong(field, absl::StrCat(id, " is not a node's id"));
+    return Wrong(field, absl::StrCat(id, " is not a valid node ID"));
   }
   return absl::OkStatus();
 }
@@ -42,7 +42,7 @@ absl::StatusOr<raft::MembershipChange> OneStanding(std::uint64_t id, raft::Stand
 
 absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::JoinClusterRequest& request) {
   if (request.incarnation() == 0 || request.incarnation() > INT64_MAX) {
-    return Wrong("incarnation", "is not above 0 and below 2^63");
+    return Wrong("incarnation", "must be from 1 to 2^63-1");
   }
   for (const absl::Status& status : {CheckAddress("peer_address", request.peer_address()),
                                      CheckAddress("client_address", request.client_address())}) {
@@ -55,7 +55,7 @@ absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::JoinClusterRequest
       return status;
     }
     if (request.stay_learner()) {
-      return Wrong("replaces", "who stays a learner replaces nobody");
+      return Wrong("replaces", "a node that stays a learner cannot replace a member");
     }
   }
   raft::MembershipChange change;
@@ -117,7 +117,7 @@ absl::StatusOr<raft::MembershipChange> DecodeChange(const v1::UpdateMemberReques
     update.priority = request.priority();
   }
   if (update == raft::MemberUpdate{.id = update.id}) {
-    return Wrong("node_id", "nothing is to be updated");
+    return Wrong("node_id", "the request updates nothing");
   }
   return raft::MembershipChange{.add = {}, .standings = {}, .updates = {update}};
 }

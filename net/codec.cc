@@ -201,7 +201,7 @@ absl::StatusOr<raft::Entry> DecodeEntry(v1::Entry* entry, Term term, raft::LogPo
       return decoded;
     case v1::ENTRY_KIND_NO_OP:
       if (!decoded.payload.empty()) {
-        return Wrong("payload", "a no-op has one");
+        return Wrong("payload", "not empty in a no-op");
       }
       decoded.kind = raft::EntryKind::kNoOp;
       return decoded;
@@ -212,7 +212,7 @@ absl::StatusOr<raft::Entry> DecodeEntry(v1::Entry* entry, Term term, raft::LogPo
       decoded.kind = raft::EntryKind::kMembership;
       return decoded;
     default:
-      return Wrong("kind", absl::StrFormat("%d is none", static_cast<int>(entry->kind())));
+      return Wrong("kind", absl::StrFormat("unknown value %d", static_cast<int>(entry->kind())));
   }
 }
 
@@ -343,7 +343,8 @@ absl::StatusOr<raft::Body> Decode(const v1::InstallSnapshotReply& body, Term ter
 absl::StatusOr<raft::Body> Decode(const v1::Refused& body) {
   if (body.reason() == v1::Refused::REASON_UNSPECIFIED ||
       !v1::Refused::Reason_IsValid(body.reason())) {
-    return Wrong("refused.reason", absl::StrFormat("%d is none", static_cast<int>(body.reason())));
+    return Wrong("refused.reason",
+                 absl::StrFormat("unknown value %d", static_cast<int>(body.reason())));
   }
   return raft::Refused{static_cast<raft::Refused::Reason>(body.reason()), {body.incarnation()}};
 }
@@ -359,7 +360,7 @@ absl::StatusOr<raft::Body> Decode(const v1::ReadIndexReply& body) {
 absl::StatusOr<raft::Body> Decode(v1::ForwardReply* body, Term term) {
   raft::ForwardReply reply{.number = body->number(), .position = {}};
   if (body->refusal() > static_cast<std::uint32_t>(RefusalKind::kNoSpace)) {
-    return Wrong("forward_reply.refusal", absl::StrFormat("%u is none", body->refusal()));
+    return Wrong("forward_reply.refusal", absl::StrFormat("unknown value %u", body->refusal()));
   }
   reply.refusal = static_cast<std::uint8_t>(body->refusal());
   reply.text = std::move(*body->mutable_text());

@@ -85,31 +85,31 @@ Error FromCommandError(kv::CommandError error) {
       return Certain(ErrorKind::kUnknownSession, "the session has expired or was never opened");
     case kv::CommandError::kAcknowledged:
       return Certain(ErrorKind::kAcknowledged,
-                     "the client has acknowledged the reply to this sequence");
+                     "the client has already acknowledged the response to this sequence number");
     case kv::CommandError::kTooManyUnacknowledged:
       return Certain(ErrorKind::kTooManyUnacknowledged,
-                     "the session holds as many unacknowledged replies as it may");
+                     "the session has too many unacknowledged responses");
     case kv::CommandError::kTooManySessions:
       return Certain(ErrorKind::kTooManySessions,
-                     absl::StrCat("the cluster has as many sessions as it may, ", kv::kSessionsMax,
-                                  ", and all of them are in use"));
+                     absl::StrCat("too many sessions: the limit is ", kv::kSessionsMax,
+                                  ", and all are in use; see 'lockstepctl session list'"));
     case kv::CommandError::kUndecodable:
-      return Certain(ErrorKind::kUndecodable, "this node's version cannot read the command");
+      return Certain(ErrorKind::kUndecodable,
+                     "this node's release cannot decode the command: upgrade it");
     case kv::CommandError::kReplyForgotten:
       // A client that hears this had sent the command before, and does not know what came of it.
-      return Certain(ErrorKind::kAcknowledged,
-                     "the command was executed when it was sent before, and the reply is kept no "
-                     "more");
+      return Certain(
+          ErrorKind::kAcknowledged,
+          "the command was executed by an earlier attempt, and its response is no longer kept");
     case kv::CommandError::kReplyTooLarge:
       return InvalidError(
-          absl::StrCat("the reply would be too large: keys and values of one have at "
-                       "most ",
+          absl::StrCat("the response would be too large: its keys and values are limited to ",
                        kv::kReplyBytesMax, " bytes"),
           ErrorCause::kResponseTooLarge);
     case kv::CommandError::kCompacted:
       return InvalidError("the revision has been compacted", ErrorCause::kCompacted);
     case kv::CommandError::kFutureRevision:
-      return InvalidError("the revision has not come yet", ErrorCause::kFutureRevision);
+      return InvalidError("the revision is a future revision", ErrorCause::kFutureRevision);
     case kv::CommandError::kLeaseNotFound:
       return InvalidError("there is no such lease", ErrorCause::kLeaseNotFound);
     case kv::CommandError::kLeaseExists:

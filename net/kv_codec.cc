@@ -48,8 +48,8 @@ absl::StatusOr<Read> ReadWithConsistencyOf(const Request& request) {
       read.consistency = Consistency::kBoundedStaleness;
       break;
     default:
-      return absl::InvalidArgumentError(
-          absl::StrFormat("consistency, %d, is none", static_cast<int>(request.consistency())));
+      return absl::InvalidArgumentError(absl::StrFormat("consistency has the unknown value %d",
+                                                        static_cast<int>(request.consistency())));
   }
   // Whether it goes with the consistency is for the replica to say.
   if (request.max_age_ms() < 0 || request.max_age_ms() > kMillisecondsMax) {

@@ -178,7 +178,7 @@ Error ErrorOf(const CallStatus& status) {
               .certain = false,
               .text = status.text};
   if (IsMessageTooLarge(status)) {
-    return InvalidError("the request is larger than the node takes: " + error.text,
+    return InvalidError("the request exceeds the node's size limit: " + error.text,
                         ErrorCause::kRequestTooLarge);
   }
   v1::ErrorDetail detail;
@@ -187,8 +187,8 @@ Error ErrorOf(const CallStatus& status) {
       return {.kind = ErrorKind::kUnreachable,
               .certain = true,
               .text =
-                  "nobody serves this request there: it is not the port for clients, or the node "
-                  "runs an earlier release, or it is an etcd member",
+                  "the endpoint does not serve this request: it is not a client port, or the node "
+                  "is still bootstrapping, runs an earlier release, or is an etcd member",
               .cause = ErrorCause::kUnimplemented};
     }
     return error;
@@ -237,8 +237,8 @@ Error ErrorOfEtcd(const CallStatus& status) {
       return {.kind = ErrorKind::kUnreachable,
               .certain = true,
               .text =
-                  "nobody serves etcd's API there: it is not the port for clients, or the node "
-                  "runs an earlier release",
+                  "the endpoint does not serve etcd's API: it is not a client port, or the node is "
+                  "still bootstrapping or runs an earlier release",
               .cause = ErrorCause::kUnimplemented};
     case absl::StatusCode::kPermissionDenied:
       return InvalidError(text, ErrorCause::kPermissionDenied);
@@ -264,7 +264,7 @@ Error ErrorOfCancelReason(const std::string& reason) {
   // etcd may put "rpc error: code = ... desc = " before its text.
   const std::size_t start = absl::string_view(reason).find(kEtcdPrefix);
   if (start == absl::string_view::npos) {
-    return InvalidError(reason.empty() ? "the member refuses the watch" : reason);
+    return InvalidError(reason.empty() ? "the member rejected the watch" : reason);
   }
   return ErrorOfEtcd({.code = absl::StatusCode::kInvalidArgument, .text = reason.substr(start)});
 }

@@ -104,7 +104,7 @@ class BatchFile::Finder {
     return absl::DataLossError(absl::StrFormat("%s: %s", to_.path_, what));
   }
   absl::Status Incomplete(std::uint64_t batch) const {
-    return Damage(absl::StrFormat("save %d is damaged, and there are later ones", batch));
+    return Damage(absl::StrFormat("batch %d is corrupt, and later batches follow it", batch));
   }
 
   absl::Status ReadBlocks() {
@@ -171,7 +171,7 @@ class BatchFile::Finder {
       FoundBatch& batch = batches_.back();
       if (block.place == 0) {
         if (batch.header) {
-          return Damage(absl::StrFormat("save %d is there twice", block.batch));
+          return Damage(absl::StrFormat("batch %d is duplicated", block.batch));
         }
         batch.header = block.header;
       }
@@ -193,7 +193,7 @@ class BatchFile::Finder {
     const auto last = std::find_if(batches_.rbegin(), batches_.rend(),
                                    [](const FoundBatch& batch) { return batch.is_whole; });
     if (last == batches_.rend()) {
-      return Damage("holds nothing that this node has saved");
+      return Damage("holds no batch written by this node");
     }
     for (auto later = batches_.rbegin(); later != last; ++later) {
       if (later->header && later->header->previous != last->batch.number) {
@@ -269,8 +269,8 @@ absl::StatusOr<BatchFile> BatchFile::Open(const std::string& path, const std::st
                             RawFile::Open(path, vfs, RawFile::Kind::kWal));
   if (!file) {
     return absl::DataLossError(
-        absl::StrFormat("%s: missing or empty, while the file beside it is there: the node would "
-                        "forget its votes and its log",
+        absl::StrFormat("%s: missing or empty, but its companion file exists: the node would lose "
+                        "its votes and its log",
                         path));
   }
   LOCKSTEP_RETURN_IF_ERROR(Finder(&opened, *file).Find());
@@ -288,7 +288,7 @@ absl::Status BatchFile::ReadBlocks(const Batch& batch, std::string* blocks) cons
       const std::size_t bytes = std::min<std::uint64_t>(kPieceBytes, run.end * kBlockBytes - at);
       LOCKSTEP_RETURN_IF_ERROR(file_->Read(at, bytes, &piece));
       if (piece.size() != bytes) {
-        return absl::DataLossError(absl::StrFormat("%s: has become shorter", path_));
+        return absl::DataLossError(absl::StrFormat("%s: truncated while in use", path_));
       }
       blocks->append(piece);
     }
@@ -298,7 +298,7 @@ absl::Status BatchFile::ReadBlocks(const Batch& batch, std::string* blocks) cons
         Parse(owner_, std::string_view(*blocks).substr(place * kBlockBytes, kBlockBytes));
     if (!block || block->batch != batch.number || block->place != place) {
       return absl::DataLossError(
-          absl::StrFormat("%s: save %d was whole: a read went wrong", path_, batch.number));
+          absl::StrFormat("%s: batch %d was intact before: read error", path_, batch.number));
     }
   }
   return absl::OkStatus();
@@ -328,7 +328,7 @@ absl::Status BatchFile::MakeDurable() {
       std::optional<RawFile> file,
       RawFile::Open(path_, vfs_, RawFile::Kind::kWal, RawFile::Access::kReadAndWrite));
   if (!file) {
-    return absl::DataLossError(absl::StrFormat("%s: is gone", path_));
+    return absl::DataLossError(absl::StrFormat("%s: deleted while in use", path_));
   }
   file_.emplace(*std::move(file));
   LOCKSTEP_RETURN_IF_ERROR(Write(batches_.back().runs, blocks));

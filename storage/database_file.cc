@@ -61,8 +61,8 @@ absl::Status CheckJournal(const std::string& path, const RawFile& journal,
   if (head.size() < kPagesBeforeOffset + 4 || BigEndian32(head, kPagesBeforeOffset) > 1 ||
       database_bytes > kPageBytesMax) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("%s-journal: a rollback journal, which this program does not leave: "
-                        "another program's database, or changed by one",
+        absl::StrFormat("%s-journal: unexpected rollback journal: another program has created or "
+                        "modified this database",
                         path));
   }
   return absl::OkStatus();
@@ -117,7 +117,7 @@ absl::Status CheckHeader(const std::string& path, const std::string& vfs, const 
   if (damaged == 0 || damaged > kDamagedBytesMax) {
     return absl::OkStatus();
   }
-  return absl::DataLossError(absl::StrFormat("%s: the header is damaged at byte %d", path, first));
+  return absl::DataLossError(absl::StrFormat("%s: the header is corrupt at byte %d", path, first));
 }
 
 // What lies beside the file, seen before SQLite does.
@@ -174,7 +174,7 @@ const Format* FormatOfIdentity(const Connection& connection, const Format& forma
 absl::StatusOr<const Format*> FindFormat(const Connection& connection, const Format& format) {
   const auto damaged = [&](const char* what, std::uint64_t found) {
     return absl::DataLossError(
-        absl::StrFormat("%s: the header is damaged: %s %#x", connection.path(), what, found));
+        absl::StrFormat("%s: the header is corrupt: %s %#x", connection.path(), what, found));
   };
   LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t application_id,
                             connection.QueryInteger("PRAGMA application_id"));
@@ -195,12 +195,13 @@ absl::StatusOr<const Format*> FindFormat(const Connection& connection, const For
   }
   if (version > format.version) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("%s: format %d is newer than %d, the newest this program knows",
+        absl::StrFormat("%s: format %d is newer than %d, the newest this release reads: run the "
+                        "release that wrote it",
                         connection.path(), version, format.version));
   }
   if (version == 0) {
     return absl::DataLossError(
-        absl::StrFormat("%s: there is no format %d", connection.path(), version));
+        absl::StrFormat("%s: unknown format %d", connection.path(), version));
   }
   if (found == nullptr) {
     const Format* oldest = &format;
@@ -313,7 +314,7 @@ absl::Status CheckTree(const Connection& connection) {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::string answer,
                             connection.QueryText("PRAGMA quick_check(1)"));
   if (answer != "ok") {
-    return absl::DataLossError(absl::StrFormat("%s: damaged: %s", connection.path(), answer));
+    return absl::DataLossError(absl::StrFormat("%s: corrupt: %s", connection.path(), answer));
   }
   return absl::OkStatus();
 }
@@ -386,7 +387,7 @@ absl::StatusOr<DatabaseFile> TryOpenLocked(const std::string& path, const std::s
                             Connection::Open(path, vfs, Connection::Mode::kCreate));
   const Connection& connection = *file.connection;
   const absl::Status read_only = absl::PermissionDeniedError(
-      absl::StrFormat("%s: permission denied: this user may not write it", path));
+      absl::StrFormat("%s: permission denied: not writable by this user", path));
   if (connection.read_only()) {
     return read_only;  // a lock could not be had either, and would fail like a broken disk
   }
@@ -455,7 +456,7 @@ absl::Status MakeDurable(const std::string& path, const std::string& vfs, bool i
     LOCKSTEP_ASSIGN_OR_RETURN(const auto wal, RawFile::Open(wal_path, vfs, RawFile::Kind::kWal,
                                                             RawFile::Access::kReadAndWrite));
     return wal.has_value() ? RewriteWal(wal_path, *wal, wal_frames)
-                           : absl::DataLossError(wal_path + ": is gone");
+                           : absl::DataLossError(wal_path + ": deleted while in use");
   }
   if (!is_new) {
     return absl::OkStatus();  // SQLite takes a log away once it has synced what was in it

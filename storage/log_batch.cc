@@ -57,7 +57,7 @@ std::string LogBatchReader::Read(std::string_view batch) {
     const auto left = static_cast<std::size_t>(end - from);
     const std::uint64_t size = left < kEntryHeaderBytes ? left : TakeNumber<4>(&from);
     if (left < kEntryHeaderBytes || left - kEntryHeaderBytes < size) {
-      return "the end of its last entry is missing";
+      return "its last entry is truncated";
     }
     raft::Entry entry;
     entry.kind = static_cast<raft::EntryKind>(TakeNumber<1>(&from));

@@ -120,7 +120,7 @@ class LogStore::Impl {
 absl::Status LogStore::Impl::Remember(absl::Status status) {
   if (!status.ok() && failure_.ok()) {
     failure_ = absl::Status(status.code(),
-                            absl::StrFormat("%s: not usable since an earlier error: %s",
+                            absl::StrFormat("%s: unusable after an earlier error: %s",
                                             connection_->path(), std::string(status.message())));
   }
   return status;
@@ -202,16 +202,17 @@ absl::StatusOr<raft::DurableState> LogStore::Impl::ReadEntries() {
   }
   held_.clear();
   LogBatchReader reader;
-  LOCKSTEP_RETURN_IF_ERROR(entries_->Read([&](std::uint64_t number,
-                                              std::string_view batch) -> absl::Status {
-    if (const std::string wrong = reader.Read(batch); !wrong.empty()) {
-      return absl::DataLossError(absl::StrFormat("%s: save %d: %s", entries_path(), number, wrong));
-    }
-    if (reader.last_index() != Index()) {
-      held_.push_back({number, reader.last_index()});
-    }
-    return absl::OkStatus();
-  }));
+  LOCKSTEP_RETURN_IF_ERROR(
+      entries_->Read([&](std::uint64_t number, std::string_view batch) -> absl::Status {
+        if (const std::string wrong = reader.Read(batch); !wrong.empty()) {
+          return absl::DataLossError(
+              absl::StrFormat("%s: batch %d: %s", entries_path(), number, wrong));
+        }
+        if (reader.last_index() != Index()) {
+          held_.push_back({number, reader.last_index()});
+        }
+        return absl::OkStatus();
+      }));
   std::string wrong;
   raft::DurableState state = reader.Finish(&wrong);
   if (!wrong.empty()) {

@@ -13,19 +13,19 @@ namespace {
 
 absl::Status Missing(const std::string& path, const std::string& other, const char* meaning) {
   return absl::DataLossError(
-      absl::StrFormat("%s: missing or empty, while %s is there: %s", path, other, meaning));
+      absl::StrFormat("%s: missing or empty, but %s exists: %s", path, other, meaning));
 }
 
 absl::Status MissingLog(const std::string& log_path, const std::string& state_path) {
-  return Missing(log_path, state_path, "the node would forget its votes and its log");
+  return Missing(log_path, state_path, "the node would lose its votes and its log");
 }
 
 absl::Status NotThere(const std::string& log_path, const Identity& identity) {
-  return absl::FailedPreconditionError(absl::StrFormat(
-      "%s: missing or empty, but %s has been started before: without its files it has forgotten "
-      "its "
-      "votes and what it acknowledged, and must not take part under its old identity",
-      log_path, ToText(identity)));
+  return absl::FailedPreconditionError(
+      absl::StrFormat("%s: missing or empty, but %s has been started before. It has lost its votes "
+                      "and acknowledged entries, and must not rejoin under its old ID: mount its "
+                      "data, or replace the member",
+                      log_path, ToText(identity)));
 }
 
 // A first start fills state.db before it writes these files. Another one would overwrite them.
@@ -119,7 +119,7 @@ absl::StatusOr<NodeFiles> LockNodeFiles(const std::string& folder, const std::st
   }
   if (!log.is_new() && log.incarnation() != state.incarnation()) {
     return absl::DataLossError(absl::StrFormat(
-        "%s: made at another time than %s: one of the two was replaced", log_path, state_path));
+        "%s: not created together with %s: one of the two was replaced", log_path, state_path));
   }
   if (!state.made() &&
       (stored.log != raft::DurableState() || stored.image.summary != kv::Summary())) {
@@ -136,9 +136,8 @@ absl::Status LowerNodeFiles(NodeFiles files, Release release) {
     }
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
     if (!membership.has_value() || !membership->IsPlain()) {
-      return absl::FailedPreconditionError(
-          absl::StrFormat("log.db: the entry at index %d is one that the first release cannot read",
-                          entry.index.value));
+      return absl::FailedPreconditionError(absl::StrFormat(
+          "log.db: release 0.1 cannot read the entry at index %d", entry.index.value));
     }
   }
   // As NodeStore::Open() does it: each before the other is changed.

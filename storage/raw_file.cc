@@ -37,7 +37,7 @@ absl::StatusOr<sqlite3_vfs*> FindVfs(const std::string& path, const std::string&
   sqlite3_vfs* vfs = sqlite3_vfs_find(name.empty() ? nullptr : name.c_str());
   if (vfs == nullptr) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("%s: no SQLite VFS is called '%s'", path, name));
+        absl::StrFormat("%s: unknown SQLite VFS '%s'", path, name));
   }
   return vfs;
 }
@@ -46,7 +46,7 @@ absl::StatusOr<std::string> FullPath(const std::string& path, sqlite3_vfs* vfs) 
   std::string full(static_cast<std::size_t>(vfs->mxPathname) + 1, '\0');
   const int code = vfs->xFullPathname(vfs, path.c_str(), vfs->mxPathname, full.data());
   if (code != SQLITE_OK && code != SQLITE_OK_SYMLINK) {
-    return Error(path, "finding the full path", code);
+    return Error(path, "resolving the path", code);
   }
   return full;
 }
@@ -77,7 +77,7 @@ absl::StatusOr<std::optional<RawFile>> RawFile::Open(const std::string& path,
   int exists = 0;
   const int code = vfs->xAccess(vfs, full.c_str(), SQLITE_ACCESS_EXISTS, &exists);
   if (code != SQLITE_OK) {
-    return Error(path, "looking for the file", code);
+    return Error(path, "checking for the file", code);
   }
   if (exists == 0) {
     return std::optional<RawFile>();
@@ -120,7 +120,7 @@ absl::StatusOr<RawFile> RawFile::OpenAt(const std::string& path, const std::stri
   sqlite3_int64 size = 0;
   code = opened.file()->pMethods->xFileSize(opened.file(), &size);
   if (code != SQLITE_OK) {
-    return Error(path, "asking for the size", code);
+    return Error(path, "reading the size", code);
   }
   opened.size_bytes_ = static_cast<std::uint64_t>(size);
   return opened;
@@ -166,7 +166,7 @@ absl::Status RawFile::ReadAll(std::uint64_t offset, std::size_t count, std::stri
   sqlite3_int64 size = 0;
   int code = file()->pMethods->xFileSize(file(), &size);
   if (code != SQLITE_OK) {
-    return Error(path_, "asking for the size", code);
+    return Error(path_, "reading the size", code);
   }
   const auto end = static_cast<std::uint64_t>(size);
   if (offset > end || count > end - offset) {

@@ -95,7 +95,7 @@ absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& fol
                                         const StateMachineType* state_machine) {
   if (!files->state.made()) {
     return absl::FailedPreconditionError(
-        absl::StrCat(folder, ": of a node that has never run: there is nothing to recover"));
+        absl::StrCat(folder, ": this node has never run: there is nothing to recover"));
   }
   StoredState stored = std::move(files->stored);
   LastState old{.members = {},

@@ -29,7 +29,7 @@ std::optional<kv::Image> UnpackPart(const raft::SnapshotPart& part, std::string*
   constexpr std::size_t kBytesMax = std::size_t{1} << 30;
   std::string bytes;
   if (!Decompress(part.data.view(), std::min(part.data.size() * kRatioMax, kBytesMax), &bytes)) {
-    *error = "the part is damaged";
+    *error = "the snapshot chunk is corrupt";
     return std::nullopt;
   }
   raft::SnapshotPart plain = part;

@@ -48,9 +48,9 @@ std::string Explain(int code) {
   switch (code & 0xff) {
     case SQLITE_BUSY:
     case SQLITE_LOCKED:
-      return ": another process or connection uses it";
+      return ": in use by another process or connection";
     case SQLITE_NOTADB:
-      return ": another program's file, or damaged at its beginning";
+      return ": not a Lockstep database, or its header is corrupt";
     default:
       return "";
   }
@@ -287,7 +287,7 @@ absl::StatusOr<std::pair<int, int>> Connection::Checkpoint(int mode) const {
   int moved = -1;
   const int code = sqlite3_wal_checkpoint_v2(database_, "main", mode, &in_wal, &moved);
   if (code != SQLITE_OK) {
-    return Error(code, "moving the write-ahead log into the file");
+    return Error(code, "checkpointing the write-ahead log");
   }
   return std::pair(in_wal, moved);
 }
@@ -316,7 +316,7 @@ absl::Status Connection::EmptyWal(std::optional<std::uint64_t> frames) const {
   const auto read = static_cast<std::uint64_t>(std::max(found.first, 0));
   if (frames.has_value() && read != *frames) {
     return absl::DataLossError(absl::StrFormat(
-        "%s-wal: SQLite has read %d frames of %d: a read went wrong", path_, read, *frames));
+        "%s-wal: SQLite has read %d frames of %d: read error", path_, read, *frames));
   }
   return Checkpoint(SQLITE_CHECKPOINT_TRUNCATE).status();
 }

@@ -211,7 +211,7 @@ absl::Status BlockWriter::Rewrite(Place first, Place last, const std::vector<Row
   std::uint64_t last_id = 0;
   for (const kv::SplitRow& row : rows) {
     if (std::exchange(last_id, row.head.id) == row.head.id) {
-      return Damage(*connection_, absl::StrFormat("table %s: the row %d is there already",
+      return Damage(*connection_, absl::StrFormat("table %s: the row %d already exists",
                                                   Of(side_, "index@"), row.head.id));
     }
     LOCKSTEP_RETURN_IF_ERROR(Append(row));

@@ -247,9 +247,8 @@ absl::Status LowerTablesTo3(const Connection& connection) {
   LOCKSTEP_ASSIGN_OR_RETURN(const StoredSummary stored, ReadSummary(connection));
   if (!stored.membership.membership.IsPlain()) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("%s: all members have told that they run a later release, and the cluster "
-                        "has used what the "
-                        "first one cannot read",
+        absl::StrFormat("%s: all members run a later release, and the cluster has used features "
+                        "that release 0.1 cannot read",
                         connection.path()));
   }
   LOCKSTEP_ASSIGN_OR_RETURN(StoredRows data, ReadRows(connection, stored.side, stored.rows));

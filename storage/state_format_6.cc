@@ -65,8 +65,8 @@ absl::Status ReadRows6(const Connection& connection, const std::string& vfs,
       break;
     }
     if (!file.has_value()) {
-      return absl::DataLossError(absl::StrCat(
-          path, ": missing or empty, while the file beside it says that the data is there"));
+      return absl::DataLossError(
+          absl::StrCat(path, ": missing or empty, but state.db refers to data in it"));
     }
     const std::uint64_t id = StoredBlockId(select.Integer(0));
     LOCKSTEP_RETURN_IF_ERROR(file->ReadAll(select.Integer(1), select.Integer(2), &content));

@@ -53,7 +53,7 @@ absl::StatusOr<bool> RowReader::NextBlock() {
   }
   const std::vector<kv::SplitRow>& rows = cursor_.rows();
   if (rows.front().head.id <= std::exchange(last_id_, rows.back().head.id)) {
-    return cursor_.Corrupt("index@", "its rows are not those of its place");
+    return cursor_.Corrupt("index@", "its rows do not match its position");
   }
   if (values_ != Values::kSkipped) {
     LOCKSTEP_RETURN_IF_ERROR(cursor_.ReadValues());

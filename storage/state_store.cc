@@ -164,7 +164,7 @@ class StateStore::Impl {
 absl::Status StateStore::Impl::Remember(absl::Status status, absl::Status* failure) const {
   if (!status.ok() && failure->ok()) {
     *failure = absl::Status(
-        status.code(), absl::StrFormat("%s: not usable since an earlier error: %s", writer_->path(),
+        status.code(), absl::StrFormat("%s: unusable after an earlier error: %s", writer_->path(),
                                        std::string(status.message())));
   }
   return status;
@@ -300,10 +300,10 @@ absl::Status StateStore::Impl::TryStartWriting() {
   if (format_ != &StateFormat()) {
     const absl::Status lifted = Lift();
     if (absl::IsResourceExhausted(lifted)) {
-      return absl::ResourceExhaustedError(absl::StrFormat(
-          "%s; converting the file from format %d needs free space for twice the data, and no data "
-          "is lost: make room and start again",
-          lifted.message(), found_format_));
+      return absl::ResourceExhaustedError(
+          absl::StrFormat("%s; converting the file from format %d needs free space for twice the "
+                          "data, and no data is lost: free some space and start again",
+                          lifted.message(), found_format_));
     }
     LOCKSTEP_RETURN_IF_ERROR(lifted);
   } else {
@@ -480,7 +480,7 @@ absl::StatusOr<PartOutcome> StateStore::Impl::TryStorePart(const raft::SnapshotP
   const raft::ReceivedParts& received = stored_.received;
   if (part.offset != 0 &&
       (part.last_included != received.last_included || part.offset != received.next)) {
-    outcome.rejected = "the part does not follow what is here";
+    outcome.rejected = "the chunk does not follow the chunks already stored";
     return outcome;
   }
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());

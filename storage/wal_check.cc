@@ -99,13 +99,13 @@ absl::StatusOr<std::uint64_t> CheckWal(const std::string& path, const RawFile& w
   const Header header = ParseHeader(bytes);
   if (!header.valid) {
     // SQLite syncs the header before it writes the first frame.
-    return absl::DataLossError(absl::StrFormat("%s: the header is damaged", path));
+    return absl::DataLossError(absl::StrFormat("%s: the header is corrupt", path));
   }
   const std::uint64_t frame_bytes = kFrameHeaderBytes + header.page_bytes;
   const std::uint64_t frames = (wal.size_bytes() - kHeaderBytes) / frame_bytes;
   const auto damage = [&](std::uint64_t number, const char* why) {
     return absl::DataLossError(
-        absl::StrFormat("%s: frame %d of %d is damaged: %s", path, number, frames, why));
+        absl::StrFormat("%s: frame %d of %d is corrupt: %s", path, number, frames, why));
   };
   Sums sums = header.sums;
   std::uint64_t committed = 0;
@@ -126,7 +126,7 @@ absl::StatusOr<std::uint64_t> CheckWal(const std::string& path, const RawFile& w
         committed = number;
       }
     } else if (of_this_generation && ended_since) {
-      return damage(broken, "there are later transactions");
+      return damage(broken, "later transactions follow it");
     }
     if (broken != 0 && of_this_generation && InOneSector(offset, 4, 16) &&
         BigEndian(frame, 4) != 0) {
@@ -142,7 +142,7 @@ absl::Status RewriteWal(const std::string& path, const RawFile& wal, std::uint64
   const Header header = ParseHeader(bytes);
   if (!header.valid) {
     return absl::DataLossError(
-        absl::StrFormat("%s: the header was whole: a read went wrong", path));
+        absl::StrFormat("%s: the header was intact before: read error", path));
   }
   LOCKSTEP_RETURN_IF_ERROR(wal.Write(0, bytes));
   const std::uint64_t frame_bytes = kFrameHeaderBytes + header.page_bytes;
@@ -152,7 +152,7 @@ absl::Status RewriteWal(const std::string& path, const RawFile& wal, std::uint64
     LOCKSTEP_RETURN_IF_ERROR(wal.Read(offset, frame_bytes, &bytes));
     if (bytes.size() != frame_bytes || !AddFrame(header, bytes, &sums)) {
       return absl::DataLossError(
-          absl::StrFormat("%s: frame %d was whole: a read went wrong", path, number));
+          absl::StrFormat("%s: frame %d was intact before: read error", path, number));
     }
     LOCKSTEP_RETURN_IF_ERROR(wal.Write(offset, bytes));
   }

@@ -62,7 +62,7 @@ std::optional<Auth> Auth::FromRows(const Summary& summary, const AuthRows& rows,
   }
   const UserRow* const root = auth.FindUser(kRoot);
   if (!is_consistent || (auth.is_enabled() && (root == nullptr || !HasRootRole(*root)))) {
-    *error = "the rows of users, roles, tokens and alarms contradict each other";
+    *error = "the stored users, roles, tokens and alarms are inconsistent";
     return std::nullopt;
   }
   auth.rows_ = SmallRows(ToRows(rows));

@@ -25,10 +25,10 @@ auto FirstTurnAfter(const std::deque<const Version*>& turns, Revision revision) 
 // if it can.
 const char* Contradiction(const KeyRowView& row, const Version* before) {
   if (row.version == 0) {
-    return before != nullptr && before->is_delete() ? "deletes what is not there" : nullptr;
+    return before != nullptr && before->is_delete() ? "deletes a key that does not exist" : nullptr;
   }
-  if (row.create_revision <= Revision{1}) return "was made before the first write";
-  if (row.create_revision > row.id.revision) return "was changed before it was made";
+  if (row.create_revision <= Revision{1}) return "was created before the first revision";
+  if (row.create_revision > row.id.revision) return "was modified before it was created";
   const bool is_new = row.create_revision == row.id.revision;
   if (row.version < (is_new ? 1U : 2U)) return "has a version that is too small";
   if (before == nullptr) return nullptr;
@@ -392,9 +392,9 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
   while (const RowView* const row = ahead.Next()) {
     const std::optional<KeyRowView> read = ReadKeyRow(*row);
     if (!read.has_value()) {
-      *error = "row " + std::to_string(row->id) + " cannot be read";
+      *error = "row " + std::to_string(row->id) + " cannot be decoded";
     } else if (const char* const why = row->id <= last_id
-                                           ? "is out of order or twice there"
+                                           ? "is out of order or duplicated"
                                            : history.Load(*read, *row, revision, keys)) {
       *error = "key row " + std::to_string(read->id.revision.value) + "." +
                std::to_string(read->id.sub) + " " + why;
@@ -408,7 +408,7 @@ std::optional<History> History::FromRows(Revision revision, const std::optional<
   if (is_read &&
       (history.compacted_ > revision || history.sweep_ > history.LastIdOf(history.compacted_) ||
        history.erased_carry_ >> kRowSubBits > revision.value + kRowSubMax)) {
-    *error = "the history is forgotten further than it has come";
+    *error = "the compacted revision is above the current revision";
     is_read = false;
   }
   while (!history.turns_.empty() && history.turns_.front()->revision() <= history.compacted_) {
@@ -434,7 +434,7 @@ const char* History::Load(const KeyRowView& row, const RowView& stored, Revision
   if (const char* const why = Contradiction(row, found == nullptr ? nullptr : found->newest)) {
     return why;
   }
-  if (row.version == 0 && !keeps_history_) return "is a delete, and no history is kept";
+  if (row.version == 0 && !keeps_history_) return "is a tombstone, but no history is kept";
 
   Key* const key = found == nullptr ? MakeKey(row.key) : const_cast<Key*>(found);
   Append(key, row, nullptr, &stored);

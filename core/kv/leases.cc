@@ -28,9 +28,9 @@ std::optional<Leases> Leases::FromRows(const Summary& summary, const std::vector
     if (row.number <= last || row.number > summary.applied_index) {
       why = "is out of order, or newer than the state";
     } else if (row.lease == LeaseId() || leases.Holds(row.lease)) {
-      why = "has no id of its own";
+      why = "has a missing or duplicate ID";
     } else if (row.time_to_live <= Duration() || row.renewed > summary.time) {
-      why = "has times that cannot be";
+      why = "has invalid times";
     }
     if (why != nullptr) {
       *error = "lease row " + std::to_string(row.number.value) + " " + why;

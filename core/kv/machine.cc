@@ -56,11 +56,11 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
                                          std::span<const Row> others, std::size_t keys,
                                          const NextRow& next, std::string* error) {
   if (summary.applied_index == Index() && summary != Summary()) {
-    *error = "the summary tells of changes before the first entry";
+    *error = "the summary records changes before the first entry";
     return std::nullopt;
   }
   if (membership.index > summary.applied_index) {
-    *error = "the membership is of an entry that is not applied";
+    *error = "the membership comes from an entry that is not applied";
     return std::nullopt;
   }
 
@@ -85,7 +85,7 @@ std::optional<Machine> Machine::FromRows(const Summary& summary, raft::Membershi
   machine.sessions_ = *std::move(sessions);
   machine.auth_ = *std::move(auth);
   if (machine.summary() != summary) {
-    *error = "the rows do not have the digest that the summary tells";
+    *error = "the rows do not match the digest in the summary";
     return std::nullopt;
   }
   return machine;

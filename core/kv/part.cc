@@ -30,17 +30,17 @@ raft::SnapshotPart EncodePart(const Image& image, std::uint64_t offset, bool las
 std::optional<Image> DecodePart(const raft::SnapshotPart& part, std::string* error) {
   std::optional<Image> image = DecodeImage(part.data.view());
   if (!image.has_value()) {
-    *error = "the part is damaged";
+    *error = "the snapshot chunk is corrupt";
     return std::nullopt;
   }
   const Summary& summary = image->summary;
   if (raft::LogPosition{summary.applied_index, summary.applied_term} != part.last_included) {
-    *error = "the part is of another snapshot than it was sent for";
+    *error = "the chunk belongs to another snapshot";
     return std::nullopt;
   }
   std::uint64_t end = part.offset;
   if (!Follow(image->rows, end) || (part.next != 0 && (part.next != end || end == part.offset))) {
-    *error = "the rows of the part are not those of its place";
+    *error = "the chunk's rows do not match its position";
     return std::nullopt;
   }
   return image;

@@ -48,7 +48,7 @@ std::uint64_t SizeOf(const TransactionResult& reply) {
 
 // Why `row` cannot be a row of a state with this summary; null if it can.
 const char* Contradiction(const SessionRow& row, const Summary& summary) {
-  if (row.id == SessionId()) return "has no id";
+  if (row.id == SessionId()) return "has no ID";
   if (row.id.value > summary.applied_index.value) return "was opened after the state";
   if (row.last_used > summary.time) return "was used after the state";
   if ((!row.replies.empty() && row.replies.begin()->first <= row.acknowledged) ||
@@ -57,7 +57,7 @@ const char* Contradiction(const SessionRow& row, const Summary& summary) {
   }
   for (const auto& [sequence, reply] : row.replies) {
     if (reply.revision > summary.revision) return "keeps a reply that is newer than the state";
-    if (row.forgotten.count(sequence) != 0) return "keeps a reply that it has forgotten";
+    if (row.forgotten.count(sequence) != 0) return "keeps a reply that is marked as evicted";
   }
   return nullptr;
 }
@@ -76,7 +76,7 @@ std::optional<Sessions> Sessions::FromRows(const Summary& summary, std::uint32_t
       return std::nullopt;
     }
     if (!sessions.sessions_.empty() && row.id <= sessions.sessions_.rbegin()->first) {
-      *error = name + "is out of order or twice there";
+      *error = name + "is out of order or duplicated";
       return std::nullopt;
     }
     Session& session =

@@ -107,7 +107,7 @@ std::optional<Store> Store::FromRows(const Summary& summary, std::size_t keys, c
     return has_all_leases;
   });
   if (!has_all_leases) {
-    *error = "a key hangs on a lease that is not there";
+    *error = "a key is attached to a lease that does not exist";
     return std::nullopt;
   }
   return store;

@@ -185,7 +185,7 @@ std::optional<Contents> ReadRows(std::vector<Row> rows, std::string* error) {
       is_read = ReadOther(row, contents);
     }
     if (!is_read) {
-      *error = "row " + std::to_string(row.id) + " cannot be read";
+      *error = "row " + std::to_string(row.id) + " cannot be decoded";
       return std::nullopt;
     }
     row.content = std::string();
@@ -197,7 +197,7 @@ std::optional<Contents> ReadOtherRows(std::span<const Row> rows, std::string* er
   Contents contents;
   for (const Row& row : rows) {
     if (row.id >= kKeyRowsEnd && ReadOther(row, contents)) continue;
-    *error = "row " + std::to_string(row.id) + " cannot be read";
+    *error = "row " + std::to_string(row.id) + " cannot be decoded";
     return std::nullopt;
   }
   return contents;

@@ -40,15 +40,15 @@ std::string Validate(const Config& config) {
     return "the disk stall timeout must be at least the election timeout";
   }
   if (config.clock_drift_ppm < 0 || config.clock_drift_ppm >= kMillion) {
-    return "the bound of clocks' drift must be from 0 to 999999 millionths";
+    return "the clock drift must be from 0 to 999999 ppm";
   }
   if (config.append_entries_max == 0 || config.append_bytes_max == 0 ||
       config.appends_in_flight_max == 0 || config.uncommitted_bytes_max == 0 ||
       config.window_bytes_min == 0 || config.held_messages_max == 0) {
-    return "the bounds of appends must be positive";
+    return "the limits of AppendEntries must be positive";
   }
   if (config.snapshot_part_bytes == 0 || config.snapshot_bytes_per_second == 0) {
-    return "the size of a snapshot's parts and their bytes in a second must be positive";
+    return "the snapshot chunk size and transfer rate must be positive";
   }
   if (config.snapshot_kept < config.snapshot_timeout) {
     return "a snapshot must be kept at least for the snapshot timeout";

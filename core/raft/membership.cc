@@ -27,7 +27,7 @@ std::string ProblemOf(NodeId id, const Member& member, const Membership& members
     return NodeText(id) + " is both voter and learner";
   }
   if (member.promote && !member.learner) {
-    return NodeText(id) + " is to be promoted and is no learner";
+    return NodeText(id) + " is to be promoted but is not a learner";
   }
   if (member.replaces != NodeId() && (!member.promote || member.replaces == id)) {
     return NodeText(id) + " cannot replace " + NodeText(member.replaces);
@@ -91,10 +91,11 @@ Membership MembershipOf(const std::vector<NodeId>& voters) {
 
 std::string Validate(const Membership& membership) {
   if (membership.rules < kFirstRules || membership.rules > kRulesKnown) {
-    return "rules " + std::to_string(membership.rules) + " are not known here";
+    return "cluster version " + std::to_string(membership.rules) +
+           " is not supported by this release";
   }
   if (membership.members.size() > kMembersMax) {
-    return std::to_string(membership.members.size()) + " members are more than " +
+    return std::to_string(membership.members.size()) + " members exceed the limit of " +
            std::to_string(kMembersMax);
   }
   bool has_voter = false;
@@ -131,7 +132,7 @@ std::string ToText(const Membership& membership) {
 std::variant<Membership, std::string> ChangeStandings(const Membership& from,
                                                       const std::vector<StandingChange>& asked) {
   if (from.IsJoint()) {
-    return "a change is under way: " + ToText(from);
+    return "a membership change is in progress: " + ToText(from);
   }
   const std::vector<StandingChange> changes = WithTakenOver(from, asked);
   Membership to = from;

@@ -10,21 +10,21 @@ std::string NodeText(NodeId id) { return "node " + std::to_string(id.value); }
 std::string Add(Membership& to, const NewMember& add) {
   if (add.incarnation == Incarnation()) {
     if (add.peer_address.empty()) {
-      return "a new member needs an incarnation, or an address by which it will be known";
+      return "a new member needs an incarnation or a peer address";
     }
   } else if (const NodeId known = FindIncarnation(to, add.incarnation); known != NodeId()) {
     return NodeText(known) + " is that member already";
   }
   if (add.origin != Origin() && to.origin != Origin() && add.origin != to.origin) {
-    return "it means the cluster of the same name that has the origin " +
-           std::to_string(add.origin.value) + ", and this one has " +
+    return "the request is for another cluster of the same name, with the origin " +
+           std::to_string(add.origin.value) + "; this cluster's is " +
            std::to_string(to.origin.value);
   }
   if (add.rules_known < to.rules || (add.rules_known < kRulesWithOrigin && !to.IsPlain())) {
-    return "its release is older than all of this cluster's: it could not read what they write";
+    return "the node's release is too old for this cluster version: upgrade it first";
   }
   if (to.members.size() >= kMembersMax) {
-    return "there are " + std::to_string(kMembersMax) + " members, and no more are allowed";
+    return "the cluster already has " + std::to_string(kMembersMax) + " members, the maximum";
   }
   const Member* replaced = to.Find(add.replaces);
   if (add.replaces != NodeId() && replaced == nullptr) {

@@ -34,7 +34,8 @@ bool Contradicts(const OwnCluster& own, const Entry& entry) {
 }
 
 std::string OtherEntry(Index index) {
-  return "its log has another entry at index " + Text(index.value) + ", which is committed here";
+  return "its log has a different entry at index " + Text(index.value) +
+         ", which is committed here";
 }
 
 }  // namespace
@@ -74,7 +75,8 @@ std::string WhyNotFounded(const MembershipHistory& history, const Log& log) {
     if (stranger.says_so && membership.Find(id) != nullptr && membership.IsPlain() &&
         HoldsNoCommand(log)) {
       return "node " + Text(id.value) +
-             " of this node's list belongs to a cluster already, and no other is founded beside it";
+             " of this node's peer list already belongs to a cluster, so no second one is "
+             "bootstrapped";
     }
   }
   return "";
@@ -99,7 +101,7 @@ std::string OtherBySigns(const OwnCluster& own, const Message& message) {
   }
   const bool leads = IsOfLeader(message.body);
   if (leads && message.term == own.term && own.leader != NodeId() && own.leader != message.from) {
-    return "it leads in term " + Text(message.term.value) + ", and so does node " +
+    return "it is leader in term " + Text(message.term.value) + ", and so is node " +
            Text(own.leader.value);
   }
   const auto* vote = std::get_if<RequestVote>(&message.body);
@@ -107,7 +109,7 @@ std::string OtherBySigns(const OwnCluster& own, const Message& message) {
     // Who is elected later has the entry that brought the origin, and so has who joins later.
     if ((leads && message.term > own.origin_since) ||
         (vote != nullptr && (!is_known || vote->last_log.term > own.origin_since))) {
-      return "it knows no origin of its cluster, and this one has the origin " +
+      return "it does not know its cluster's origin, and this cluster has the origin " +
              Text(own.history.latest().membership.origin.value);
     }
   }

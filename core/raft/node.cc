@@ -33,7 +33,7 @@ std::optional<Node> Node::Start(const Config& config, DurableState durable, Appl
   }
   if (const Membership& membership = applied.membership.membership; !membership.members.empty()) {
     if (std::string problem = raft::Validate(membership); !problem.empty()) {
-      *error = "the membership cannot be one: " + problem;
+      *error = "invalid membership: " + problem;
       return std::nullopt;
     }
   }
@@ -46,8 +46,7 @@ std::optional<Node> Node::Start(const Config& config, DurableState durable, Appl
       return std::nullopt;
     }
     if (entry.kind == EntryKind::kMembership && !DecodeMembership(entry.payload.view())) {
-      *error = "the log holds a membership that cannot be read at index " +
-               std::to_string(entry.index.value);
+      *error = "the log holds an invalid membership at index " + std::to_string(entry.index.value);
       return std::nullopt;
     }
     expected = expected.Next();
@@ -56,7 +55,7 @@ std::optional<Node> Node::Start(const Config& config, DurableState durable, Appl
   }
   if (durable.hard_state.current_term < term) {
     *error = "the log holds an entry of term " + std::to_string(term.value) +
-             ", but the node was last seen in term " +
+             ", but the node's stored term is " +
              std::to_string(durable.hard_state.current_term.value);
     return std::nullopt;
   }
@@ -121,7 +120,7 @@ void Node::Advance(Instant now) {
     StepDownUnlessQuorumHeard();
   }
   if (std::holds_alternative<Leader>(role_) && DiskStalls() && BestSuccessor() != NodeId()) {
-    Abdicate("its disk stores nothing", Event::Reason::kStalledDisk);
+    Abdicate("its disk is stalled", Event::Reason::kStalledDisk);
   }
   if (auto* leader = std::get_if<Leader>(&role_)) {
     HandleLostMessages();
@@ -857,7 +856,7 @@ Instant Node::QuorumContact() const {
 
 void Node::StepDownUnlessQuorumHeard() {
   if (now_ >= QuorumContact() + config_.election_timeout) {
-    BecomeFollower(current_term(), NodeId(), "no quorum answered for an election timeout",
+    BecomeFollower(current_term(), NodeId(), "no quorum responded within the election timeout",
                    Event::Reason::kNoQuorum);
   }
 }

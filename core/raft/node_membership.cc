@@ -32,16 +32,18 @@ std::variant<LogPosition, MembershipRefusal> Node::ChangeMembership(const Member
     return MembershipRefusal{Kind::kNotLeader, "this node is not the leader"};
   }
   if (leader->transfer) {
-    return MembershipRefusal{Kind::kNotNow, "leadership is being handed over"};
+    return MembershipRefusal{Kind::kNotNow, "a leadership transfer is in progress"};
   }
   // Without it two leaders could each bring a change of their own to a majority (Ongaro, "bug in
   // single-server membership changes", raft-dev 2015).
   if (commit_index_ < leader->first_own_index) {
-    return MembershipRefusal{Kind::kNotNow, "this leader has not committed anything yet"};
+    return MembershipRefusal{Kind::kNotNow,
+                             "the new leader has not committed an entry of its term yet"};
   }
   const MembershipAt& latest = membership();
   if (latest.index > commit_index_ || latest.membership.IsJoint()) {
-    return MembershipRefusal{Kind::kNotNow, "a change is under way: " + ToText(latest.membership)};
+    return MembershipRefusal{Kind::kNotNow,
+                             "a membership change is in progress: " + ToText(latest.membership)};
   }
   if (AwaitsVersion()) {
     return MembershipRefusal{Kind::kNotNow, "the cluster is still bootstrapping"};
@@ -58,12 +60,11 @@ std::variant<LogPosition, MembershipRefusal> Node::ChangeMembership(const Member
     const auto tracked = leader->catching_up.find(standing.id);
     if (tracked == leader->catching_up.end() || !IsReady(standing.id, tracked->second)) {
       const Index match = leader->peers.at(standing.id).match_index();
-      return MembershipRefusal{Kind::kNotNow,
-                               "node " + std::to_string(standing.id.value) +
-                                   " has not caught up: it has the log up to " +
-                                   std::to_string(match.value) + " of " +
-                                   std::to_string(log_.last_index().value) +
-                                   (IsLive(standing.id) ? "" : ", and was not heard of lately")};
+      return MembershipRefusal{
+          Kind::kNotNow,
+          "node " + std::to_string(standing.id.value) + " has not caught up: its log is at index " +
+              std::to_string(match.value) + " of " + std::to_string(log_.last_index().value) +
+              (IsLive(standing.id) ? "" : ", and it has not responded recently")};
     }
   }
   if (std::string lack = LacksLiveQuorum(next); !lack.empty()) {
@@ -134,7 +135,7 @@ void Node::ProceedWithMembership() {
   } else if (!IsVoter()) {
     // It has led the cluster into a configuration without itself, and may go now that it is
     // committed (§4.2.2).
-    Abdicate("it is not a voter any more", Event::Reason::kNoVoter);
+    Abdicate("it is no longer a voter", Event::Reason::kNoVoter);
   } else if (const auto known = WithIncarnations()) {
     AppendMembership(*known);
   } else if (const auto promoted = WithPromotion()) {
@@ -290,7 +291,7 @@ std::string Node::LacksLiveQuorum(const Membership& membership) const {
   return "the cluster would have " + std::to_string(voters.size()) +
          (voters.size() == 1 ? " voter and need " : " voters and need ") + std::to_string(needed) +
          " of them, but only " + std::to_string(live) + " of " + Nodes(voters) +
-         " can be reached: not heard of lately: " + Nodes(silent);
+         " can be reached; not responding: " + Nodes(silent);
 }
 
 // ---- Those who are no members
@@ -335,7 +336,7 @@ bool Node::RefuseSender(const Message& message) {
   bool lasts = false;
   std::string other = OtherByOrigin(own, message);
   if (other.empty() && says_so) {
-    other = "it says so";
+    other = "as it reports";
   }
   if (other.empty()) {
     const auto is_another = [&](const Member* member) {
@@ -427,14 +428,14 @@ void Node::Handle(NodeId from, const Refused& refused) {
   }
   if (refused.reason == Refused::Reason::kForgotten) {
     effects_.forgotten =
-        "forgotten entries that it had acknowledged, says node " + std::to_string(from.value);
+        "lost entries that it had acknowledged, according to node " + std::to_string(from.value);
     return;
   }
   Expel(refused.reason == Refused::Reason::kRemoved
             ? "node " + std::to_string(from.value) +
                   " says that this node was removed from the cluster"
             : "node " + std::to_string(from.value) +
-                  " says that this node has lost the files that it was a member with");
+                  " says that this node has lost the data it had as a member");
 }
 
 void Node::ExpelIfRemoved() {

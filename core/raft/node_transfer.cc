@@ -22,23 +22,24 @@ std::string Node::TransferLeadership(NodeId target, Instant now) {
     return "this node is not the leader";
   }
   if (leader->transfer) {
-    return "leadership is being handed to node " + std::to_string(leader->transfer->target.value);
+    return "leadership is being transferred to node " +
+           std::to_string(leader->transfer->target.value);
   }
   if (target == NodeId()) {
     target = BestSuccessor();
     if (target == NodeId()) {
-      return "there is no other voter that could lead";
+      return "there is no other voter to transfer leadership to";
     }
   }
   const Member* member = membership().membership.Find(target);
   if (target == config_.id) {
-    return "node " + std::to_string(target.value) + " leads already";
+    return "node " + std::to_string(target.value) + " is already the leader";
   }
   if (member == nullptr || !member->voter) {
     return "node " + std::to_string(target.value) + " is not a voter";
   }
   if (!IsLive(target)) {
-    return "node " + std::to_string(target.value) + " was not heard of lately";
+    return "node " + std::to_string(target.value) + " has not responded recently";
   }
   leader->transfer = Transfer{.target = target, .deadline = now_ + config_.election_timeout};
   Emit({.kind = Event::Kind::kTransferBegan,
@@ -82,7 +83,7 @@ void Node::ProceedWithTransfer() {
   CORE_ASSERT(membership().membership.members.at(transfer.target).voter);
   if (now_ >= transfer.deadline) {
     EndTransfer(false, "node " + std::to_string(transfer.target.value) +
-                           " did not take over within an election timeout");
+                           " did not become leader within an election timeout");
   } else if (!transfer.sent &&
              leader->peers.at(transfer.target).match_index() == log_.last_index()) {
     transfer.sent = true;
@@ -105,7 +106,7 @@ void Node::EndTransfer(bool moved, const std::string& why) {
         .term = current_term(),
         .peer = target,
         .index = log_.last_index(),
-        .text = moved ? "this node leads no more" : why,
+        .text = moved ? "this node is no longer the leader" : why,
         .reason = moved ? Event::Reason::kLeadsNoMore : Event::Reason::kOther});
 }
 

@@ -108,10 +108,11 @@ void Administration::TransferEnded(const raft::TransferEnded& ended, Requests& r
                       ended.asked ? RefusalKind::kUnknown : RefusalKind::kNotReady, ended.why);
     }
   } else if (ended.moved) {
-    requests.Answer(transfer.request,
-                    Refusal{.kind = RefusalKind::kNotLeader,
-                            .leader = ended.target,
-                            .text = "this node has handed leadership over, so as to leave"});
+    requests.Answer(
+        transfer.request,
+        Refusal{.kind = RefusalKind::kNotLeader,
+                .leader = ended.target,
+                .text = "this node has transferred leadership in order to leave the cluster"});
   } else {
     removal_ = std::move(transfer.removal);
   }

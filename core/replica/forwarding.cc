@@ -148,7 +148,7 @@ void Forwarding::Learned(const raft::ForwardReply& reply, const raft::Node& node
                                            .text = reply.text});
   } else if (was_overtaken) {
     requests.Refuse(asked.request, RefusalKind::kUnknown,
-                    "the command was applied before word of it came");
+                    "the command was applied, but its result did not reach this member");
   } else {
     requests.Accept(asked.request, asked.deadline, AwaitsEntry{reply.position});
   }

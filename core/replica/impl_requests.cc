@@ -74,7 +74,7 @@ void Replica::Impl::Submit(Request request, Instant now) {
     requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(problem));
   } else if (requests_.size() >= config_.limits.pending_requests_max) {
     requests_.Refuse(request.id, RefusalKind::kOverloaded,
-                     "too many requests wait; pending_requests_max is " +
+                     "too many pending requests; pending-requests-max is " +
                          std::to_string(config_.limits.pending_requests_max));
   } else if (now >= request.deadline) {
     requests_.Refuse(request.id, RefusalKind::kOverloaded,
@@ -195,7 +195,7 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
   // yet when a follower forwards a command.
   if (kv::VersionOf(command) > node_.membership().membership.rules) {
     return refuse(RefusalKind::kNotReady,
-                  "not all members can read this command: some run an earlier release");
+                  "the cluster version is too low for this request: upgrade all members");
   }
   if (transact != nullptr && MaySort(transact->transaction) &&
       kv::SortsTooManyValues(machine_.store(), transact->transaction, kv::kReplyBytesMax)) {
@@ -210,7 +210,7 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
   Bytes payload = kv::EncodeCommand(command, credentials);
   if (payload.size() > kv::kCommandBytesMax) {
     return refuse(RefusalKind::kInvalid, "the request takes " + std::to_string(payload.size()) +
-                                             " bytes in the log, where one has at most " +
+                                             " bytes in the log; the limit of an entry is " +
                                              std::to_string(kv::kCommandBytesMax));
   }
   auto proposed = node_.Propose(std::move(payload), now);
@@ -219,10 +219,10 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
       case raft::ProposalRefusal::kNotLeader:
         return NotLeader();
       case raft::ProposalRefusal::kTransferring:
-        return refuse(RefusalKind::kOverloaded, "leadership is being handed over");
+        return refuse(RefusalKind::kOverloaded, "a leadership transfer is in progress");
       case raft::ProposalRefusal::kTooMuchUncommitted:
         return refuse(RefusalKind::kOverloaded,
-                      "too much is written and not committed; uncommitted_bytes_max is " +
+                      "too many uncommitted writes; uncommitted-bytes-max is " +
                           std::to_string(config_.raft.uncommitted_bytes_max));
     }
   }
@@ -267,7 +267,9 @@ void Replica::Impl::ProposeFor(NodeId from, Term term, const raft::Forward& forw
       kv::DecodeCommand(forward.command.view(), &credentials);
   const std::variant<raft::LogPosition, Refusal> proposed =
       command ? Propose(*command, credentials, now)
-              : Refusal{.kind = RefusalKind::kInvalid, .leader = {}, .text = "it is no command"};
+              : Refusal{.kind = RefusalKind::kInvalid,
+                        .leader = {},
+                        .text = "the forwarded command cannot be decoded"};
   if (const auto* refusal = std::get_if<Refusal>(&proposed)) {
     reply.refusal = static_cast<std::uint8_t>(node_.is_transferring() ? RefusalKind::kNotLeader
                                                                       : refusal->kind);

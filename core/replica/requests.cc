@@ -153,8 +153,7 @@ void Requests::EntryApplied(const raft::Entry& entry, std::optional<kv::CommandR
     const Waiter waiter = waiters_.front();
     ForgetCommand(waiters_.begin());
     if (waiter.position.term != entry.term) {
-      Refuse(waiter.request, RefusalKind::kDropped,
-             "another leader's entry took the place of this one");
+      Refuse(waiter.request, RefusalKind::kDropped, "the entry was overwritten by a new leader");
     } else if (!waiter.is_command) {
       waiters_.pop_front();
       await_leaving_joint_.insert(waiter.request);
@@ -192,7 +191,7 @@ void Requests::SnapshotApplied(Index applied) {
 }
 
 void Requests::RefuseForSnapshot(RequestId id) {
-  Refuse(id, RefusalKind::kUnknown, "a snapshot took the place of the entry");
+  Refuse(id, RefusalKind::kUnknown, "a snapshot replaced the entry before its result was known");
 }
 
 }  // namespace lockstep

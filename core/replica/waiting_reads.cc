@@ -29,10 +29,11 @@ void RefuseWithoutLeader(RequestId id, NodeId leader, Requests& requests) {
     return;
   }
   requests.Answer(
-      id, Refusal{.kind = RefusalKind::kNotLeader,
-                  .leader = leader,
-                  .text = "this node is not the leader, and the one it knew has changed or does "
-                          "not answer"});
+      id,
+      Refusal{
+          .kind = RefusalKind::kNotLeader,
+          .leader = leader,
+          .text = "this node is not the leader, and the leader has changed or does not respond"});
 }
 
 // The number of a client's long reads that take turns. The others hold little memory until then.
@@ -414,7 +415,7 @@ void WaitingReads::Settle(RequestId id, const AwaitsRead& awaited, std::unique_p
     Finish(id, kv::CommandResult(*error), requests);
   } else if (const std::uint64_t bytes = running->work.bytes(); bytes > response_bytes_max_) {
     Finish(id,
-           TooLarge("the answer would have " + std::to_string(bytes) + " bytes; one has at most " +
+           TooLarge("the response would have " + std::to_string(bytes) + " bytes; the limit is " +
                     std::to_string(response_bytes_max_)),
            requests);
   } else if (budget_.Admit(id, awaited.client, bytes)) {

@@ -112,6 +112,9 @@ std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attem
     }
     call.last_error_ =
         absl::StrCat(*address, ": ", std::string(Name(error->kind)), ": ", error->text);
+    if (error->kind == ErrorKind::kUnreachable && error->cause == ErrorCause::kUnspecified) {
+      absl::StrAppend(&call.last_error_, "; check the endpoints and the TLS settings");
+    }
     const Next next = AfterError(method.repeated, *error, maybe_done);
     if (next == Next::kEnd ||
         (!maybe_done && method.is_final != nullptr && method.is_final(*error))) {
@@ -260,7 +263,7 @@ std::optional<Error> Caller::Over(const Call& call) {
     return over(ErrorKind::kClosed, "the call was cancelled");
   }
   if (environment_.Now() >= call.deadline_) {
-    return over(ErrorKind::kDeadline, "the time was over");
+    return over(ErrorKind::kDeadline, "timed out");
   }
   return std::nullopt;
 }
@@ -282,7 +285,7 @@ void Caller::TryElsewhere(Call& call, const std::string& address, const Error& e
       return;  // at once, but not in circles
     }
   } else if (names_leader) {
-    absl::StrAppend(&call.last_error_, ", and nobody answers there");
+    absl::StrAppend(&call.last_error_, ", which is unreachable");
     if (!std::exchange(call.forwards_, true)) {
       return;  // the same member may forward it
     }

@@ -13,7 +13,7 @@ namespace {
 
 absl::Status CheckPositive(Duration duration, const char* name) {
   if (duration.ns <= 0) {
-    return absl::InvalidArgumentError(absl::StrCat(name, " is not above 0"));
+    return absl::InvalidArgumentError(absl::StrCat(name, " must be positive"));
   }
   return absl::OkStatus();
 }
@@ -23,11 +23,11 @@ absl::Status Check(const ClientOptions& options) {
     return absl::InvalidArgumentError("endpoints is empty, and no discovery_srv is given");
   }
   if (!options.endpoints.empty() && !options.discovery_srv.empty()) {
-    return absl::InvalidArgumentError("endpoints and discovery_srv contradict each other");
+    return absl::InvalidArgumentError("endpoints and discovery_srv are mutually exclusive");
   }
   for (const std::string& endpoint : options.endpoints) {
     if (endpoint.empty()) {
-      return absl::InvalidArgumentError("endpoints holds an empty one");
+      return absl::InvalidArgumentError("endpoints has an empty address");
     }
   }
   const std::pair<Duration, const char*> durations[] = {
@@ -166,7 +166,7 @@ Outcome<GetReply> Client::Get(const std::vector<std::string>& keys, CallOptions 
   const auto outcome = Ask<v1::GetResponse>(
       *caller_, {"/lockstep.v1.Kv/Get", Repeated::kHasNoEffect}, request, options);
   if (outcome.done() && outcome.value().results_size() != request.keys_size()) {
-    return NotDone{ErrorKind::kUnknown, "a node's answer was not one of ours"};
+    return NotDone{ErrorKind::kUnknown, "the response is malformed"};
   }
   return Mapped<GetReply>(outcome, [](const v1::GetResponse& response) {
     GetReply reply;

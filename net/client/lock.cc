@@ -66,7 +66,7 @@ Outcome<std::unique_ptr<Lock>> Lock::Acquire(Client* client, const std::string& 
       return NotDone{ErrorKind::kClosed, "the call was cancelled"};
     }
     if (is_late()) {
-      return NotDone{ErrorKind::kDeadline, "the time to wait was over, and somebody else holds it"};
+      return NotDone{ErrorKind::kDeadline, "timed out while another client holds it"};
     }
     if (!was_lost) {
       return NotDone{error->kind, error->text, error->cause};

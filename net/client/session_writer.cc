@@ -146,7 +146,7 @@ Outcome<std::shared_ptr<ClientSession>> SessionWriter::FindSession(Caller::Call&
   is_opening_ = false;
   caller_.monitor().NotifyAll();
   if (std::optional<Error> error = opened.error()) {
-    error->text.insert(0, "no session: ");
+    error->text.insert(0, "cannot open a session: ");
     return *error;
   }
   session_ = std::make_shared<ClientSession>(SessionId{opened.value().session_id()});

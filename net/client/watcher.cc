@@ -104,9 +104,9 @@ void Watcher::Receive(Instant until) {
       Lose(MalformedResponseError());
     }
   } else if (const std::optional<CallStatus>& status = stream_->status()) {
-    Lose(status->ok() ? UnknownError("the member has ended the watch") : ErrorOfEtcd(*status));
+    Lose(status->ok() ? UnknownError("the member closed the watch stream") : ErrorOfEtcd(*status));
   } else if (now >= give_up_at) {
-    Lose(UnknownError("the member has not created the watch in time"));
+    Lose(UnknownError("timed out creating the watch"));
   }
 }
 
@@ -128,7 +128,7 @@ void Watcher::TakeCancellation(const pb::WatchResponse& response) {
     const std::int64_t next = found == by_id_.end() ? from_ : positions_[found->second].next;
     End(InvalidError(absl::StrCat("the history before revision ", compacted,
                                   " was compacted, and the watch needs it from ", next,
-                                  " on: read the keys anew, and watch from there"),
+                                  " on: read the keys again and watch from that revision"),
                      ErrorCause::kCompacted));
     return;
   }

@@ -152,7 +152,8 @@ class Channel {
     }
     if (!options.server.empty() &&
         ares_set_servers_ports_csv(channel_, options.server.c_str()) != ARES_SUCCESS) {
-      return absl::InvalidArgumentError(absl::StrCat("'", options.server, "' is no name server"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("'", options.server, "' is not a valid DNS server"));
     }
     return absl::OkStatus();
   }
@@ -236,11 +237,11 @@ absl::StatusOr<std::vector<Target>> TargetsOf(std::vector<Target> records,
     }
     if (!IsName(host) || record.port == 0) {
       return absl::DataLossError(
-          absl::StrCat(question, ": the answer holds a target that no host can have"));
+          absl::StrCat(question, ": the response has a target that is not a valid host name"));
     }
     if (targets.size() == kSrvTargetsMax) {
       return absl::DataLossError(
-          absl::StrCat(question, ": the answer has more than ", kSrvTargetsMax, " targets"));
+          absl::StrCat(question, ": the response has more than ", kSrvTargetsMax, " targets"));
     }
     record.host = absl::AsciiStrToLower(std::string(host));
     targets.push_back(std::move(record));
@@ -262,7 +263,7 @@ absl::Status CheckDomain(const std::string& domain) {
 absl::Status CheckDnsServer(const std::string& server) {
   const auto wrong = [&server] {
     return absl::InvalidArgumentError(
-        absl::StrCat("'", server, "' is not a name server's IP:PORT or [IPV6]:PORT"));
+        absl::StrCat("'", server, "' is not a DNS server's IP:PORT or [IPV6]:PORT"));
   };
   const std::size_t colon = server.rfind(':');
   if (colon == std::string::npos) {

@@ -88,7 +88,7 @@ absl::Status Check(const TlsFiles& files) {
     return absl::OkStatus();
   }
   if (files.cert_file.empty() != files.key_file.empty()) {
-    return absl::InvalidArgumentError("a certificate and its key go together");
+    return absl::InvalidArgumentError("a client certificate and its key must be given together");
   }
   for (const std::string& path : {files.ca_file, files.cert_file, files.key_file}) {
     if (const absl::Status readable = path.empty() ? absl::OkStatus() : CheckReadable(path);

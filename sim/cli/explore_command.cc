@@ -267,8 +267,8 @@ int Explore(const ExploreCommand& command, const std::string& program) {
       for (const Scope& scope : Scopes()) {
         names += std::string(names.empty() ? "" : ", ") + scope.name;
       }
-      std::fprintf(stderr, "lockstep-sim: there is no scope '%s'; the scopes are %s\n",
-                   name.c_str(), names.c_str());
+      std::fprintf(stderr, "lockstep-sim: unknown scope '%s'; the scopes are %s\n", name.c_str(),
+                   names.c_str());
       return kExitUsage;
     }
   }

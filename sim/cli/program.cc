@@ -30,9 +30,13 @@ namespace lockstep::sim {
 namespace {
 
 constexpr char kFooter[] =
-    "Exit codes: 0 clean; 1 a guarantee was found broken; 2 bad usage or input; 3 a history was "
-    "too\n"
-    "hard to check; 130 interrupted. docs/simulator.md tells how to read the output.";
+    "Exit codes:\n"
+    "  0    clean\n"
+    "  1    a guarantee was violated\n"
+    "  2    invalid arguments or input\n"
+    "  3    a history was too hard to check\n"
+    "  130  interrupted\n"
+    "docs/simulator.md explains the output.";
 
 // "90", "90s", "10m" or "1h30m".
 std::optional<Duration> ParseTime(const std::string& text) {
@@ -56,9 +60,10 @@ int Main(int argc, char** argv, const Application* application) {
   google::protobuf::SetLogHandler(nullptr);  // damaged messages are part of the simulation
   CLI::App app(
       application == nullptr
-          ? "Runs Lockstep clusters in a simulated world that fails, and checks every guarantee."
+          ? "Runs Lockstep clusters in a deterministic simulation with injected faults, and checks "
+            "every guarantee."
           : "Runs " + application->name +
-                " on simulated Lockstep clusters that fail, and checks its invariants.",
+                " on simulated Lockstep clusters with injected faults, and checks its invariants.",
       application == nullptr ? "lockstep-sim" : argv[0]);
   app.set_version_flag("--version", application == nullptr
                                         ? std::string("lockstep-sim ") + LockstepRelease()
@@ -67,29 +72,28 @@ int Main(int argc, char** argv, const Application* application) {
   app.footer(kFooter);
 
   RunCommand run;
-  CLI::App* run_app = app.add_subcommand("run", "One run, told in detail");
-  auto* seed = run_app->add_option("--seed", run.seed, "Draws the plan from this seed");
-  auto* plan = run_app->add_option("--plan", run.plan_file, "Runs the plan in this file");
+  CLI::App* run_app = app.add_subcommand("run", "Run one seed or plan, and report in detail");
+  auto* seed = run_app->add_option("--seed", run.seed, "Seed from which the plan is generated");
+  auto* plan = run_app->add_option("--plan", run.plan_file, "Path to a plan to run");
   seed->excludes(plan);
-  run_app->add_flag("--trace", run.trace, "Prints everything that happens, a line each");
+  run_app->add_flag("--trace", run.trace, "Print every event, one per line");
   run_app->add_option("--trace-json", run.trace_json,
-                      "Writes the same as JSON lines to this file; - is standard output");
-  run_app->add_option("--html", run.html,
-                      "Writes the story of the run to this file, a page for a browser");
-  run_app->add_flag("--show-plan", run.show_plan, "Prints the plan, and does not run it");
-  run_app->add_flag("--double-check", run.double_check, "Runs twice and compares the traces");
+                      "Path to write the trace to, as JSON lines; - is standard output");
+  run_app->add_option("--html", run.html, "Path to write an HTML report of the run to");
+  run_app->add_flag("--show-plan", run.show_plan, "Print the plan without running it");
+  run_app->add_flag("--double-check", run.double_check, "Run twice and compare the traces");
   run_app
       ->add_option("--stop-at", run.stop_at,
-                   "Stops for a debugger at this event of the trace, counted from 1")
+                   "Number of the trace event, from 1, at which to stop for a debugger")
       ->check(CLI::PositiveNumber);
   auto* history =
       run_app->add_option("--history", run.history_file,
-                          "Writes what clients did and saw to this file (docs/histories.md)");
+                          "Path to write the history of client operations to (docs/histories.md)");
 
   const auto add_beyond = [](CLI::App* command, Budget* budget) {
     command->add_flag_callback(
         "--beyond", [budget] { *budget = Budget::kBeyond; },
-        "Draws plans beyond the fault model: only safety must hold (docs/fault-model.md)");
+        "Generate plans beyond the fault model: only safety must hold (docs/fault-model.md)");
   };
   add_beyond(run_app, &run.budget);
 
@@ -98,113 +102,120 @@ int Main(int argc, char** argv, const Application* application) {
   std::string hunt_shrink_time;
   bool hunt_dry_run = false;
   hunt.jobs = ProcessorCount();
-  CLI::App* hunt_app = app.add_subcommand("hunt", "Many seeds, until one fails");
-  hunt_app->add_option("--seeds", hunt.seeds, "How many seeds")->check(CLI::PositiveNumber);
-  hunt_app->add_option("--time", hunt_time, "For how long: 90s, 10m, 2h");
-  hunt_app->add_option("--start-seed", hunt.first_seed, "The first seed")->capture_default_str();
-  hunt_app->add_option("--jobs", hunt.jobs, "Processes at a time; default: one for each processor")
+  CLI::App* hunt_app = app.add_subcommand("hunt", "Run many seeds, until one fails");
+  hunt_app->add_option("--seeds", hunt.seeds, "Number of seeds")->check(CLI::PositiveNumber);
+  hunt_app->add_option("--time", hunt_time, "Time limit, such as 90s, 10m or 2h");
+  hunt_app->add_option("--start-seed", hunt.first_seed, "First seed")->capture_default_str();
+  hunt_app
+      ->add_option("--jobs", hunt.jobs, "Number of parallel processes; default: one per processor")
       ->check(CLI::Range(1, 256));
   hunt_app->add_flag("--double-check", hunt.double_check,
-                     "Runs each seed twice and compares the traces");
+                     "Run each seed twice and compare the traces");
   add_beyond(hunt_app, &hunt.budget);
-  hunt_app->add_flag("--keep-going", hunt.keep_going, "Goes on after a failure");
+  hunt_app->add_flag("--keep-going", hunt.keep_going, "Continue after a failure");
   auto* require_probes = hunt_app->add_flag("--require-probes", hunt.require_probes,
-                                            "A rare state that no seed reaches is a failure too");
+                                            "Fail if no seed reaches some coverage probe");
   hunt_app->add_flag("--shrink,!--no-shrink", hunt.shrink,
-                     "Shrinks the quickest failure of each cause; the default");
+                     "Shrink the quickest failure of each cause; the default");
   hunt_app->add_option("--shrink-time", hunt_shrink_time,
-                       "How long to shrink at most, for each cause; default: 1m");
+                       "Time limit for shrinking each cause; default: 1m");
   auto* hunt_out = hunt_app->add_option(
       "--out", hunt.folder,
-      "Folder for the summary and, for each cause, plans, output and page of its failure");
+      "Directory for the summary and, for each cause, the plans, output and HTML report");
   hunt_app
-      ->add_flag("--resume", hunt.resume, "Goes on with the hunt in the folder, if there is one")
+      ->add_flag("--resume", hunt.resume, "Resume the hunt in the --out directory, if there is one")
       ->needs(hunt_out);
   hunt_app->add_flag("--json", hunt.json,
-                     "Prints the summary as JSON, and all else to the standard error");
-  hunt_app->add_flag("--dry-run", hunt_dry_run, "Checks these options, and does nothing");
+                     "Print the summary as JSON, and all other output to standard error");
+  hunt_app->add_flag("--dry-run", hunt_dry_run, "Validate the options and exit");
 
   ShrinkCommand shrink;
   std::string shrink_time;
   shrink.jobs = ProcessorCount();
-  CLI::App* shrink_app =
-      app.add_subcommand("shrink", "The smallest plan that fails as a failing one does");
-  auto* shrink_seed = shrink_app->add_option("--seed", shrink.seed, "The seed that fails");
+  CLI::App* shrink_app = app.add_subcommand(
+      "shrink", "Reduce a failing plan to the smallest one that fails the same way");
+  auto* shrink_seed = shrink_app->add_option("--seed", shrink.seed, "Seed that fails");
   auto* shrink_plan =
-      shrink_app->add_option("--plan", shrink.plan_file, "A file with the plan that fails");
+      shrink_app->add_option("--plan", shrink.plan_file, "Path to a plan that fails");
   shrink_seed->excludes(shrink_plan);
   shrink_app->add_option("--out", shrink.out_file,
-                         "Writes the plan to this file; default: prints it");
-  shrink_app->add_option("--time", shrink_time, "For how long at most; default: 2m");
+                         "Path to write the shrunk plan to; default: standard output");
+  shrink_app->add_option("--time", shrink_time, "Time limit; default: 2m");
   shrink_app
-      ->add_option("--jobs", shrink.jobs, "Processes at a time; default: one for each processor")
+      ->add_option("--jobs", shrink.jobs,
+                   "Number of parallel processes; default: one per processor")
       ->check(CLI::Range(1, 256));
   shrink_app->add_flag("--double-check", shrink.double_check,
-                       "Looks for a difference between two runs of the same plan");
+                       "Shrink a difference between two runs of the same plan");
   add_beyond(shrink_app, &shrink.budget);
-  shrink_app->add_flag("--json", shrink.json, "Prints sizes, time and plan as JSON");
+  shrink_app->add_flag("--json", shrink.json, "Print sizes, time and plan as JSON");
 
   std::vector<std::string> check_files;
   std::string check_model;
-  CLI::App* check_app = app.add_subcommand("check", "Are these recorded histories linearizable?");
-  check_app->add_option("FILES", check_files, "Histories (docs/histories.md)")->required();
-  check_app->add_option("--model", check_model,
-                        "register, kv, txn, mutex or store; default: what each file says");
+  CLI::App* check_app = app.add_subcommand("check", "Check recorded histories for linearizability");
+  check_app->add_option("FILES", check_files, "History files (docs/histories.md)")->required();
+  check_app->add_option(
+      "--model", check_model,
+      "Model: register, kv, txn, mutex or store; default: the one each file names");
 
   BenchmarkCommand benchmark;
-  CLI::App* benchmark_app =
-      app.add_subcommand("benchmark", "How fast are five-node clusters with faults simulated?");
+  CLI::App* benchmark_app = app.add_subcommand(
+      "benchmark", "Measure the speed of simulating five-node clusters with faults");
   benchmark_app->footer(
       "Runs plan after plan, each with five nodes and with the settings and faults that `hunt`\n"
-      "would draw from the same seed, checks them as `hunt` does, and tells the ratio of "
-      "simulated\n"
-      "time to processor time of one thread, final checks included.\n\n" +
+      "would generate from the same seed, checks them as `hunt` does, and reports the ratio of\n"
+      "simulated time to processor time of one thread, final checks included.\n\n" +
       std::string(kFooter));
-  benchmark_app->add_option("--seed", benchmark.seed, "The first seed")->capture_default_str();
+  benchmark_app->add_option("--seed", benchmark.seed, "First seed")->capture_default_str();
   benchmark_app
       ->add_option("--operations-per-second", benchmark.operations_per_second,
                    "Client operations per simulated second")
       ->check(CLI::Range(1, 100'000))
       ->capture_default_str();
-  benchmark_app->add_option("--seconds", benchmark.seconds, "Simulated seconds, at least")
+  benchmark_app->add_option("--seconds", benchmark.seconds, "Minimum number of simulated seconds")
       ->check(CLI::Range(1, 1'000'000))
       ->capture_default_str();
 
   explore::ExploreCommand explore;
   std::string explore_time;
   CLI::App* explore_app = app.add_subcommand(
-      "explore", "Every history of a small cluster, up to a bound (docs/exploration.md)");
-  explore_app->add_option("--scope", explore.scopes, "Only these; see --list; default: all")
+      "explore", "Explore every history of a small cluster, up to a bound (docs/exploration.md)");
+  explore_app->add_option("--scope", explore.scopes, "Scopes to explore (see --list); default: all")
       ->delimiter(',');
-  explore_app->add_flag("--list", explore.list, "Prints the scopes and their bounds");
+  explore_app->add_flag("--list", explore.list, "Print the scopes and their bounds");
   explore_app->add_option("--nodes", explore.nodes, "Nodes")->check(CLI::Range(1, 5));
   const auto budget = [&](const char* name, std::optional<std::uint64_t>& value, const char* what) {
     explore_app->add_option(name, value, what)->check(CLI::Range(0, 200));
   };
-  budget("--terms", explore.terms, "States in which a node is in a later term are not entered");
-  budget("--timeouts", explore.timeouts, "Election timeouts that fire");
+  budget("--terms", explore.terms, "Maximum term");
+  budget("--timeouts", explore.timeouts, "Maximum number of election timeouts");
   budget("--silences", explore.silences,
-         "How often a node does not hear of a leader, or a leader of anybody, for long");
-  budget("--ticks", explore.ticks, "Heartbeats and retransmissions of leaders that are due");
-  budget("--crashes", explore.crashes, "Crashes, each with a restart");
-  budget("--writes", explore.writes, "Clients' writes");
-  budget("--reads", explore.reads, "Clients' linearizable reads");
-  budget("--checkpoints", explore.checkpoints, "Checkpoints, each with a compaction of the log");
+         "Maximum number of times that a node loses contact with the leader, or a leader with all "
+         "others");
+  budget("--ticks", explore.ticks, "Maximum number of leader heartbeats and retransmissions");
+  budget("--crashes", explore.crashes, "Maximum number of crashes, each with a restart");
+  budget("--writes", explore.writes, "Maximum number of writes");
+  budget("--reads", explore.reads, "Maximum number of linearizable reads");
+  budget("--checkpoints", explore.checkpoints,
+         "Maximum number of checkpoints, each with a log compaction");
   budget("--duplicates", explore.duplicates,
-         "Messages that arrive twice; default: each as often as it likes");
-  explore_app->add_option("--depth", explore.depth, "Steps of a history")
+         "Maximum number of duplicated messages; default: unlimited");
+  explore_app->add_option("--depth", explore.depth, "Maximum number of steps in a history")
       ->check(CLI::PositiveNumber);
-  explore_app->add_option("--states", explore.states, "Distinct states of a scope")
+  explore_app->add_option("--states", explore.states, "Maximum number of distinct states per scope")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  explore_app->add_option("--memory", explore.memory_megabytes, "Megabytes of the process")
+  explore_app
+      ->add_option("--memory", explore.memory_megabytes,
+                   "Memory limit of the process, in megabytes")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  explore_app->add_option("--time", explore_time,
-                          "Processor time for each scope: 90s, 10m, 2h; default: no bound");
+  explore_app->add_option(
+      "--time", explore_time,
+      "Processor time limit per scope, such as 90s, 10m or 2h; default: unlimited");
 
   CLI::App* format_app =
-      app.add_subcommand("plan-format", "Prints the reference of the plan format, as Markdown");
+      app.add_subcommand("plan-format", "Print the reference of the plan format, as Markdown");
 
   run.application = hunt.application = shrink.application = application;
   if (application != nullptr) {  // these are about the store itself
@@ -225,7 +236,7 @@ int Main(int argc, char** argv, const Application* application) {
     return kExitUsage;
   };
   const auto time_error = [&](const std::string& text) {
-    return usage_error("a time is like 90s, 10m or 2h, not '" + text + "'");
+    return usage_error("expected a duration such as 90s, 10m or 2h, not '" + text + "'");
   };
 
   if (format_app->parsed()) {
@@ -261,7 +272,7 @@ int Main(int argc, char** argv, const Application* application) {
       return usage_error("hunt needs --seeds N, --time T or both");
     }
     if (hunt_dry_run) {
-      std::printf("these options are fine\n");
+      std::printf("the options are valid\n");
       return kExitClean;
     }
     if (hunt.double_check) {
@@ -286,7 +297,8 @@ int Main(int argc, char** argv, const Application* application) {
     if (!explore_time.empty()) {
       explore.time = ParseTime(explore_time);
       if (!explore.time.has_value()) {
-        return usage_error("--time is like 90s, 10m or 2h, not '" + explore_time + "'");
+        return usage_error("--time: expected a duration such as 90s, 10m or 2h, not '" +
+                           explore_time + "'");
       }
     }
     return explore::Explore(explore, program);
@@ -295,7 +307,8 @@ int Main(int argc, char** argv, const Application* application) {
   if (!check_model.empty()) {
     model = history::ModelNamed(check_model);
     if (!model.has_value()) {
-      return usage_error("--model is register, kv, txn, mutex or store, not '" + check_model + "'");
+      return usage_error("--model: expected register, kv, txn, mutex or store, not '" +
+                         check_model + "'");
     }
   }
   return CheckFiles(check_files, model, std::cout, std::cerr);

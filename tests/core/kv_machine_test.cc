@@ -358,32 +358,31 @@ TEST(FromImageTest, NamesWhatIsWrong) {
       {[](OpenImage& i) { i.summary = Summary(); },
        "key row 3.0 is newer than the state's revision"},
       {[](OpenImage& i) { i.keys.clear(), i.sessions.clear(), i.summary.applied_index = Index(); },
-       "the summary tells of changes before the first entry"},
+       "the summary records changes before the first entry"},
       {[](OpenImage& i) { i.summary.revision = Revision(); }, "the revision is 0"},
       {[](OpenImage& i) { i.summary.revision = i.summary.revision.Previous(); },
        "key row 5.0 is newer than the state's revision"},
       {[](OpenImage& i) { i.keys[0].key_value.create_revision = Revision{1}; },
-       "key row 3.0 was made before the first write"},
+       "key row 3.0 was created before the first revision"},
       {[](OpenImage& i) { i.keys[0].key_value.create_revision = Revision{4}; },
-       "key row 3.0 was changed before it was made"},
-      {[](OpenImage& i) { i.keys[0].key_value.version = 0; }, "row 196608 cannot be read"},
+       "key row 3.0 was modified before it was created"},
+      {[](OpenImage& i) { i.keys[0].key_value.version = 0; }, "row 196608 cannot be decoded"},
       {[](OpenImage& i) { i.keys[1].key_value.version = 1; },
        "key row 4.0 has a version that is too small"},
       {[](OpenImage& i) { i.keys.insert(i.keys.begin(), i.keys[0]); },
-       "key row 3.0 is out of order or twice there"},
+       "key row 3.0 is out of order or duplicated"},
       {[](OpenImage& i) { std::swap(i.keys[0], i.keys[1]); },
-       "key row 3.0 is out of order or twice there"},
+       "key row 3.0 is out of order or duplicated"},
       {[](OpenImage& i) { i.keys[3].key_value.key = "a"; },
        "key row 5.1 has the key of another row"},
-      {[](OpenImage& i) { i.keys.pop_back(); },
-       "the rows do not have the digest that the summary tells"},
+      {[](OpenImage& i) { i.keys.pop_back(); }, "the rows do not match the digest in the summary"},
       {[](OpenImage& i) { i.keys[0].key_value.value = "2"; },
-       "the rows do not have the digest that the summary tells"},
+       "the rows do not match the digest in the summary"},
       {[](OpenImage& i) { i.summary.time.value += 1; },
-       "the rows do not have the digest that the summary tells"},
+       "the rows do not match the digest in the summary"},
       {[](OpenImage& i) { i.summary.digest += 1; },
-       "the rows do not have the digest that the summary tells"},
-      {[](OpenImage& i) { i.sessions[0].id = SessionId(); }, "session row 0 has no id"},
+       "the rows do not match the digest in the summary"},
+      {[](OpenImage& i) { i.sessions[0].id = SessionId(); }, "session row 0 has no ID"},
       {[](OpenImage& i) { i.sessions[1].id = SessionId{100}; },
        "session row 100 was opened after the state"},
       {[](OpenImage& i) { i.sessions[0].last_used.value += 1; },
@@ -393,13 +392,13 @@ TEST(FromImageTest, NamesWhatIsWrong) {
       {[](OpenImage& i) { i.sessions[0].replies[3].revision = Revision{6}; },
        "session row 1 keeps a reply that is newer than the state"},
       {[](OpenImage& i) { i.sessions.push_back(i.sessions[1]); },
-       "session row 2 is out of order or twice there"},
+       "session row 2 is out of order or duplicated"},
       {[](OpenImage& i) { i.sessions.pop_back(); },
-       "the rows do not have the digest that the summary tells"},
+       "the rows do not match the digest in the summary"},
       {[](OpenImage& i) { i.sessions[0].replies.erase(2); },
-       "the rows do not have the digest that the summary tells"},
+       "the rows do not match the digest in the summary"},
       {[](OpenImage& i) { i.sessions[0].last_used.value -= 1; },
-       "the rows do not have the digest that the summary tells"},
+       "the rows do not match the digest in the summary"},
   };
   ASSERT_TRUE(Machine::FromImage(Closed(RichImage())).has_value());
   for (const Case& c : kCases) {
@@ -422,7 +421,7 @@ TEST(FromImageTest, NamesARowThatCannotBeRead) {
     image.rows.back() = wrong;
     std::string error;
     EXPECT_FALSE(Machine::FromImage(image, &error).has_value());
-    EXPECT_EQ(error, "row " + std::to_string(wrong.id) + " cannot be read");
+    EXPECT_EQ(error, "row " + std::to_string(wrong.id) + " cannot be decoded");
   }
 }
 

@@ -422,7 +422,7 @@ TEST_F(StrangerTest, WhatAnotherClusterSaysOfThisNodeEndsNothing) {
 TEST_F(StrangerTest, ALaterLeaderWithoutTheOriginIsOfAnotherCluster) {
   Message message = From(2, 3, Later(), AppendEntries{});
   message.origin = {};
-  ExpectRefused(message, "it knows no origin");
+  ExpectRefused(message, "it does not know its cluster's origin");
 }
 
 // An entry of one term may be committed in a later one, and a leader between them lacks it.
@@ -490,12 +490,12 @@ TEST_F(StrangerTest, AVoteIsNotGivenToWhoLacksTheOriginHoweverLongItsLog) {
   EXPECT_EQ(cluster_.node(3).current_term(), term);
   EXPECT_EQ(Met(cluster_, 3), 0u) << "it may be a member that was away";
   message.body = RequestVote{.last_log = {{900}, {Later().value - 1}}, .transfer = true};
-  ExpectRefused(message, "it knows no origin");
+  ExpectRefused(message, "it does not know its cluster's origin");
 }
 
 TEST_F(StrangerTest, TwoLeadersOfOneTermAreOfTwoClusters) {
-  ExpectRefused(From(2, 3, cluster_.node(3).current_term(), AppendEntries{}), "and so does node 1");
-  ExpectRefused(From(2, 1, cluster_.node(1).current_term(), AppendEntries{}), "and so does node 1");
+  ExpectRefused(From(2, 3, cluster_.node(3).current_term(), AppendEntries{}), "and so is node 1");
+  ExpectRefused(From(2, 1, cluster_.node(1).current_term(), AppendEntries{}), "and so is node 1");
 }
 
 // Copies of a cluster's files have its origin, and go ways of their own.
@@ -504,7 +504,8 @@ TEST_F(StrangerTest, ACopyThatWentAnotherWayIsKnownByItsLog) {
   const Entry last = node.log().At(node.commit_index());
   const Entry before = node.log().At(node.commit_index().Previous());
   const LogPosition previous{before.index, before.term};
-  const std::string why = "its log has another entry at index " + std::to_string(last.index.value);
+  const std::string why =
+      "its log has a different entry at index " + std::to_string(last.index.value);
   ExpectRefused(From(2, 3, Later(), AppendEntries{.previous = {last.index, {last.term.value + 1}}}),
                 why);
   ExpectRefused(
@@ -536,7 +537,8 @@ TEST(OriginTest, WhoLostTheFilesOfAnotherClustersMemberIsNotTakenIn) {
   EXPECT_TRUE(std::holds_alternative<Membership>(Change(membership, change)));
   membership.origin = {8};
   EXPECT_EQ(std::get<std::string>(Change(membership, change)),
-            "it means the cluster of the same name that has the origin 7, and this one has 8");
+            "the request is for another cluster of the same name, with the origin 7; this "
+            "cluster's is 8");
 }
 
 }  // namespace

@@ -62,7 +62,7 @@ TEST(MembershipTest, RefusesWhatMakesNoSense) {
             "no voter would be left");
   const Membership joint = Changed(from, {{{2}, Standing::kNone}});
   EXPECT_EQ(Refused(joint, {{{1}, Standing::kNone}}),
-            "a change is under way: voter 1, leaving voters 1 2");
+            "a membership change is in progress: voter 1, leaving voters 1 2");
 }
 
 TEST(MembershipTest, WhoWaitsToReplaceAMemberThatHasGoneWaitsForNothing) {
@@ -172,7 +172,7 @@ TEST(MembershipTest, OneThatNobodyHasStartedYetIsKnownByItsAddress) {
   EXPECT_EQ(membership.members.at({3}).peer_address, "b:1");
   EXPECT_FALSE(membership.IsVoter({2})) << "nobody waits for it";
   EXPECT_EQ(std::get<std::string>(Change(membership, {.add = NewMember{}})),
-            "a new member needs an incarnation, or an address by which it will be known");
+            "a new member needs an incarnation or a peer address");
   EXPECT_EQ(std::get<Membership>(ChangeStandings(membership, {{{2}, Standing::kNone}})).Find({2}),
             nullptr);
 }
@@ -344,7 +344,7 @@ TEST_F(ChangeTest, AnotherChangeWaitsForTheFirst) {
   cluster_.Isolate(3);
   Change(1, {.add = NewMember{.incarnation = {9}}});
   EXPECT_EQ(Refusal(1, {.add = NewMember{.incarnation = {10}}}),
-            "a change is under way: voters 1 2 3, learner 4");
+            "a membership change is in progress: voters 1 2 3, learner 4");
 }
 
 TEST_F(ChangeTest, ALeaderThatHasCommittedNothingChangesNothing) {
@@ -353,7 +353,7 @@ TEST_F(ChangeTest, ALeaderThatHasCommittedNothingChangesNothing) {
   });
   cluster_.Elect(1);
   EXPECT_EQ(Refusal(1, {.add = NewMember{.incarnation = {9}}}),
-            "this leader has not committed anything yet");
+            "the new leader has not committed an entry of its term yet");
   EXPECT_EQ(Refusal(2, {.add = NewMember{.incarnation = {9}}}), "this node is not the leader");
 }
 
@@ -365,7 +365,7 @@ TEST_F(ChangeTest, AChangeThatWouldLeaveNoLiveQuorumIsRefusedWithTheArithmetic) 
   ASSERT_EQ(cluster_.Leader(), 1u);
   EXPECT_EQ(Refusal(1, {.standings = {{{2}, Standing::kNone}}}),
             "the cluster would have 2 voters and need 2 of them, but only 1 of nodes 1 3 can be "
-            "reached: not heard of lately: node 3");
+            "reached; not responding: node 3");
   Change(1, {.standings = {{{3}, Standing::kNone}}});
 }
 
@@ -575,7 +575,8 @@ TEST_F(TransferTest, ATargetThatIsDemotedEndsIt) {
 TEST_F(TransferTest, RefusesTargetsThatCannotLead) {
   cluster_.Elect(1);
   cluster_.Run(Milliseconds(300));
-  EXPECT_EQ(cluster_.node(1).TransferLeadership({1}, cluster_.now()), "node 1 leads already");
+  EXPECT_EQ(cluster_.node(1).TransferLeadership({1}, cluster_.now()),
+            "node 1 is already the leader");
   EXPECT_EQ(cluster_.node(1).TransferLeadership({7}, cluster_.now()), "node 7 is not a voter");
   EXPECT_EQ(cluster_.node(2).TransferLeadership({1}, cluster_.now()),
             "this node is not the leader");

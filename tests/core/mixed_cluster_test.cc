@@ -132,7 +132,7 @@ TEST(RulesTest, AMemberOfTheFirstReleaseJoinsOnlyWhatItCanRead) {
   EXPECT_TRUE(std::holds_alternative<Membership>(Change(membership, change)));
   membership = *WithOriginAndRules(membership, {5}, kRulesKnown);
   EXPECT_EQ(std::get<std::string>(Change(membership, change)),
-            "its release is older than all of this cluster's: it could not read what they write");
+            "the node's release is too old for this cluster version: upgrade it first");
   EXPECT_TRUE(std::holds_alternative<Membership>(
       Change(membership, {.add = NewMember{.incarnation = {9}}})));
 }

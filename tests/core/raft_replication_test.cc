@@ -436,7 +436,7 @@ TEST(SnapshotTest, FilesThatCannotBelongTogetherAreRefused) {
        "the log is not in order at index 2"},
       {{.hard_state = {{1}, {}}, .base = {}, .entries = Entries(1, {2})},
        {0},
-       "the log holds an entry of term 2, but the node was last seen in term 1"},
+       "the log holds an entry of term 2, but the node's stored term is 1"},
   };
   for (const Case& c : kCases) {
     std::string error;

@@ -341,24 +341,22 @@ TEST(ReplicaTest, RequestsBeyondTheLimitsAreRefusedByName) {
   };
   const Case kCases[] = {
       {PutCommand("", "v"), "the key is empty"},
-      {PutCommand("12345", "v"), "the key has 5 bytes; key_bytes_max is 4"},
-      {PutCommand("k", "123456789"), "the value has 9 bytes; value_bytes_max is 8"},
-      {PutCommand("1234", "1234567"), "the request has 11 bytes; request_bytes_max is 10"},
+      {PutCommand("12345", "v"), "the key has 5 bytes; key-bytes-max is 4"},
+      {PutCommand("k", "123456789"), "the value has 9 bytes; value-bytes-max is 8"},
+      {PutCommand("1234", "1234567"), "the request has 11 bytes; request-bytes-max is 10"},
       {kv::Transact{.transaction = {.then = {get, get, get}}},
-       "then-operations number 3; transaction_operations_max is 2"},
+       "too many then-operations: 3; transaction-operations-max is 2"},
       {kv::Transact{.session = {1}, .sequence = 0},
-       "a sequence number goes with a session and starts at 1"},
+       "a sequence number requires a session and starts at 1"},
       {kv::Transact{.session = {}, .sequence = 3},
-       "a sequence number goes with a session and starts at 1"},
-      {kv::OpenSession{Duration{0}}, "the session's time to live must be positive"},
-      {kv::OpenSession{Seconds(1'000'000'000)},
-       "the session's time to live must be at most 7 days"},
-      {Read{}, "a read names at least one key"},
+       "a sequence number requires a session and starts at 1"},
+      {kv::OpenSession{Duration{0}}, "the session's TTL must be positive"},
+      {kv::OpenSession{Seconds(1'000'000'000)}, "the session's TTL must be at most 7 days"},
+      {Read{}, "a read needs at least one key"},
       {Read{{"a"}, Consistency::kBoundedStaleness, {}},
-       "a read of bounded staleness needs a maximal age above 0"},
-      {Read{{"a"}, Consistency::kLease, Seconds(1)},
-       "a maximal age goes with bounded staleness only"},
-      {Read{{"a", "b", "c"}}, "keys number 3; transaction_operations_max is 2"},
+       "a bounded-staleness read needs a positive maximum age"},
+      {Read{{"a"}, Consistency::kLease, Seconds(1)}, "a maximum age requires bounded staleness"},
+      {Read{{"a", "b", "c"}}, "too many keys: 3; transaction-operations-max is 2"},
   };
   const kv::Summary before = replicas.replica(1).machine().summary();
   for (const Case& c : kCases) {
@@ -444,11 +442,11 @@ TEST(PoisonedLogTest, IsAppliedAndStoredOnceThatIsPossible) {
 TEST(LimitsTest, ThatNothingCouldReachAreNamedWithTheHighestThatWorks) {
   EXPECT_EQ(Validate(Limits{}), "");
   EXPECT_EQ(Validate({.request_bytes_max = 16 << 20}),
-            "request_bytes_max is 16777216; the highest that works is 15728640");
+            "request-bytes-max is 16777216; the maximum is 15728640");
   EXPECT_EQ(Validate({.value_bytes_max = 16 << 20}),
-            "value_bytes_max is 16777216; the highest that works is 15728640");
+            "value-bytes-max is 16777216; the maximum is 15728640");
   EXPECT_EQ(Validate({.transaction_operations_max = 100'000}),
-            "transaction_operations_max is 100000; the highest that works is 65536");
+            "transaction-operations-max is 100000; the maximum is 65536");
 }
 
 // A value of the highest size that Validate() lets through is written and read.
@@ -464,7 +462,7 @@ TEST(LimitsTest, WhatTheyAllowWorks) {
   // One answer has a limit of its own.
   const Refusal refusal = replicas.AskForRefusal(leader, Read{std::vector<std::string>(18, "k")});
   EXPECT_EQ(refusal.kind, RefusalKind::kInvalid);
-  EXPECT_EQ(refusal.text, "the answer would have 283115520 bytes; one has at most 268435456");
+  EXPECT_EQ(refusal.text, "the response would have 283115520 bytes; the limit is 268435456");
   EXPECT_TRUE(refusal.is_response_too_large);
 }
 

@@ -156,7 +156,7 @@ def lockstepctl_manages_users_and_the_audit_log_tells(programs):
         run('', 'user', 'grant-role', 'root', 'root')
         run('', 'auth', 'enable')
         run('root', 'user', 'add', 'alice', stdin=password('alice') + '\n')
-        assert 'name alone' in run('root', 'user', 'add', 'bob:bob-secret', stdin='x\n', code=1)
+        assert 'only the user name' in run('root', 'user', 'add', 'bob:bob-secret', stdin='x\n', code=1)
         assert '72 bytes' in run('root', 'user', 'add', 'bob', stdin='x' * 73 + '\n', code=1)
         run('root', 'role', 'add', 'app')
         run('root', 'role', 'grant-permission', 'app', 'readwrite', '--prefix', 'alice/')

@@ -47,7 +47,7 @@ TEST(BenchTest, MeasuresAClusterThatRuns) {
   const std::string endpoints = absl::StrJoin(cluster.endpoints(), ",");
   const Result missing = Bench({"run", "--endpoints", endpoints, "--op", "get"});
   EXPECT_EQ(missing.exit_code, 1);
-  EXPECT_NE(missing.err.find("no such key"), std::string::npos) << missing.err;
+  EXPECT_NE(missing.err.find("key not found"), std::string::npos) << missing.err;
 
   const Result all =
       Bench({"run", "--endpoints", endpoints, "--fill", "--concurrency", "1,32", "--op",

@@ -167,7 +167,7 @@ def check_nested_calls(nodes: Nodes, **variables: str) -> None:
         assert nested.end() == 0 and nested.out == ['me'], nested.err
     revision = subprocess.check_output([*ctl, 'put', 'watched', 'v'], text=True).split()[1]
     with Running([*ctl, 'watch', 'watched', '--revision', revision, '--', *script]) as watch:
-        nodes.wait('the command', lambda: watch.out or watch.said('the command ended'))
+        nodes.wait('the command', lambda: watch.out or watch.said('the command exited'))
         assert watch.out == ['v'], watch.err
     if 'TLS_KEY' not in variables:  # a command may still name a key file of its own
         with Running([*ctl, 'lock', 'outer', '--', 'env', 'LOCKSTEP_KEY=missing', 'lockstepctl', 'status']) as own:
@@ -189,7 +189,7 @@ def lockstepctl_works_inside_a_command(cluster: Cluster) -> None:
 def a_permanent_refusal_ends_the_wait(cluster: Cluster) -> None:
     for hold in (['lock', 'n' * 4096], ['elect', 'n' * 4096, 'me']):
         error = cluster.explained(*hold, '--wait', '60s', '--', 'true', code=4)
-        assert 'key_bytes_max' in error.splitlines()[-1], error[-500:]
+        assert 'key-bytes-max' in error.splitlines()[-1], error[-500:]
 
 
 TESTS = [a_signal_reaches_all_descendants, background_processes_keep_the_lock, a_daemon_outlives_a_normal_exit,

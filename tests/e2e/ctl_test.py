@@ -79,7 +79,7 @@ class Tests:
                 self.run('put', f'w/{number}', 'after')
             self.run('delete', 'w/0')
             self.wait('all events', lambda: len(watch.out) >= 11)
-            assert watch.said('the watch was lost, and looks for another member'), watch.err
+            assert watch.said('the watch was interrupted; trying another member'), watch.err
         self.cluster.heal()
         events = [json.loads(line) for line in watch.out]
         told = [(event['event'], event['key'], event.get('value')) for event in events]
@@ -163,7 +163,7 @@ class Tests:
         self.run('delete', '--prefix', 'x/')
         saved = '\ufeff' + lines.replace('\n', '\r\n')
         assert self.run('import', '-', given=saved.encode('utf-16')) == 'imported 3 keys\n'
-        assert self.run('import', '-', given=saved.encode()) == 'imported 0 keys; 3 were there already\n'
+        assert self.run('import', '-', given=saved.encode()) == 'imported 0 keys; 3 already existed\n'
         values = [json.loads(line) for line in lines.splitlines()]
         again = [json.loads(line) for line in self.run('export', 'x/').splitlines()]
         assert [(one.get('value'), one.get('value_base64')) for one in again] == \
@@ -234,7 +234,7 @@ def a_cluster_is_taken_over(source: Cluster, programs: str) -> None:
         target = Cluster(nodes)
         nodes.ctl(1, 'put', 'mine', 'in the way')
         error = target.explained('import', '--from', source.nodes.client[1], code=4)
-        assert 'the target has 2 such keys itself' in error, error
+        assert 'the target already has 2 keys' in error, error
         target.run('delete', '--all')
 
         def kill_leaders() -> None:

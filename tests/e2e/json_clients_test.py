@@ -90,7 +90,7 @@ class Tests:
     def what_is_too_large_is_refused(self) -> None:
         for size, message in ((2_000_000, 'etcdserver: request is too large'),
                               (3_000_000, 'grpc: received message larger than max'),
-                              (30_000_000, 'a request may have ')):
+                              (30_000_000, 'the request body exceeds the limit of ')):
             answer = self.ask('/v3/kv/put', {'key': text('a'), 'value': text('x' * size)})
             assert answer['message'].startswith(message) and answer['error'] == answer['message'], answer
 

@@ -90,7 +90,7 @@ def keys_of_the_greatest_length_can_be_paged(programs: str) -> None:
             call('Txn', success=[put(b'%04096d' % (100 * batch + i)) for i in range(100)])
         assert call('Range', key=b'%04096d\0' % 0, range_end=b'%04096d\0' % 2).count == 2
         assert call.error('HashKV') == ''
-        assert 'key_bytes_max' in call.error('Put', key=b'k' * 4097)
+        assert 'key-bytes-max' in call.error('Put', key=b'k' * 4097)
 
 
 def a_key_that_is_created_again_has_no_previous_value(programs: str) -> None:

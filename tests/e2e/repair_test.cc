@@ -508,7 +508,7 @@ TEST_F(DamagedNodeTest, OneWhoseLogHasForgottenWhatItAcknowledgedIsMadeAnew) {
   const auto forgetful = cluster.StartWithoutWaiting(follower);
   ASSERT_EQ(forgetful->Wait(std::chrono::seconds(20)).value_or(Ended{}).exit_code, 5)
       << forgetful->err();
-  EXPECT_NE(forgetful->err().find("forgotten entries"), std::string::npos) << forgetful->err();
+  EXPECT_NE(forgetful->err().find("lost entries"), std::string::npos) << forgetful->err();
   cluster.Start(follower);
   const auto client = cluster.NewClient();
   WaitForThreeWholeVoters(cluster, *client);
@@ -572,7 +572,7 @@ TEST_F(DamagedNodeTest, AClusterIsMadeAnewFromOneNodesFiles) {
     index = cluster.StatusOf(2)->applied_index();
     const Result running = RunToEnd(with(recover, yes));
     EXPECT_EQ(running.exit_code, 4) << running.err;
-    EXPECT_NE(running.err.find("uses it"), std::string::npos) << running.err;
+    EXPECT_NE(running.err.find("in use by another process"), std::string::npos) << running.err;
     for (int node = 1; node <= 3; ++node) {
       cluster.Kill(node);
     }

@@ -265,7 +265,7 @@ TEST_F(ClientTest, ASessionThatIsRefusedForGoodFailsTheWriteAtOnce) {
   const Outcome<PutReply> put = client->Put("k", "v");
   ASSERT_NE(put.not_done(), nullptr);
   EXPECT_EQ(put.not_done()->kind, ErrorKind::kInvalid);
-  EXPECT_EQ(put.not_done()->reason, "no session: time_to_live is too long");
+  EXPECT_EQ(put.not_done()->reason, "cannot open a session: time_to_live is too long");
 }
 
 TEST_F(ClientTest, ReadsAreRepeatedAndNeverUnknown) {
@@ -438,8 +438,8 @@ TEST(ClientOptionsTest, BadOptionsAreNamed) {
   };
   EXPECT_EQ(error([](ClientOptions* o) { o->endpoints.clear(); }),
             "endpoints is empty, and no discovery_srv is given");
-  EXPECT_EQ(error([](ClientOptions* o) { o->endpoints = {""}; }), "endpoints holds an empty one");
-  EXPECT_EQ(error([](ClientOptions* o) { o->call_timeout = {}; }), "call_timeout is not above 0");
+  EXPECT_EQ(error([](ClientOptions* o) { o->endpoints = {""}; }), "endpoints has an empty address");
+  EXPECT_EQ(error([](ClientOptions* o) { o->call_timeout = {}; }), "call_timeout must be positive");
   EXPECT_EQ(error([](ClientOptions* o) { o->backoff_max = Milliseconds(1); }),
             "backoff_max is below backoff_min");
   EXPECT_EQ(error([](ClientOptions* o) { o->session_time_to_live = Microseconds(1); }),

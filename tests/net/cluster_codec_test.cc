@@ -55,10 +55,10 @@ TEST(ClusterCodecTest, WhoJoinsIsToBeAVoterUnlessItSaysOtherwise) {
 TEST(ClusterCodecTest, EachMistakeNamesItsField) {
   v1::JoinClusterRequest request = Join();
   request.set_incarnation(0);
-  EXPECT_EQ(Complaint(request), "incarnation: is not above 0 and below 2^63");
+  EXPECT_EQ(Complaint(request), "incarnation: must be from 1 to 2^63-1");
   request = Join();
   request.set_incarnation(std::uint64_t{1} << 63);
-  EXPECT_EQ(Complaint(request), "incarnation: is not above 0 and below 2^63");
+  EXPECT_EQ(Complaint(request), "incarnation: must be from 1 to 2^63-1");
   request = Join();
   request.clear_peer_address();
   EXPECT_EQ(Complaint(request), "peer_address: is empty");
@@ -67,18 +67,18 @@ TEST(ClusterCodecTest, EachMistakeNamesItsField) {
   EXPECT_EQ(Complaint(request), "client_address: has 256 bytes; at most 255 are allowed");
   request = Join();
   request.set_replaces(std::uint64_t{1} << 63);
-  EXPECT_EQ(Complaint(request), "replaces: 9223372036854775808 is not a node's id");
+  EXPECT_EQ(Complaint(request), "replaces: 9223372036854775808 is not a valid node ID");
   request = Join();
   request.set_replaces(2);
   request.set_stay_learner(true);
-  EXPECT_EQ(Complaint(request), "replaces: who stays a learner replaces nobody");
-  EXPECT_EQ(Complaint(v1::LeaveClusterRequest()), "node_id: 0 is not a node's id");
+  EXPECT_EQ(Complaint(request), "replaces: a node that stays a learner cannot replace a member");
+  EXPECT_EQ(Complaint(v1::LeaveClusterRequest()), "node_id: 0 is not a valid node ID");
   v1::ReplaceRequest replace;
   replace.set_node_id(4);
-  EXPECT_EQ(Complaint(replace), "leaving_id: 0 is not a node's id");
+  EXPECT_EQ(Complaint(replace), "leaving_id: 0 is not a valid node ID");
   v1::UpdateMemberRequest update;
   update.set_node_id(4);
-  EXPECT_EQ(Complaint(update), "node_id: nothing is to be updated");
+  EXPECT_EQ(Complaint(update), "node_id: the request updates nothing");
   update.set_peer_address("");
   EXPECT_EQ(Complaint(update), "peer_address: is empty");
   v1::TransferLeadershipRequest transfer;

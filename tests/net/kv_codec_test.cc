@@ -222,7 +222,7 @@ TEST(KvCodecTest, AReadKeepsItsConsistency) {
   EXPECT_EQ(DecodeRequest(plain)->consistency, Consistency::kLinearizable);
   v1::GetRequest strange = plain;
   strange.set_consistency(static_cast<v1::GetRequest::Consistency>(17));
-  EXPECT_EQ(DecodeRequest(strange).status().message(), "consistency, 17, is none");
+  EXPECT_EQ(DecodeRequest(strange).status().message(), "consistency has the unknown value 17");
   for (const std::int64_t bad :
        {std::int64_t{-1}, std::numeric_limits<std::int64_t>::max() / 1'000'000 + 1}) {
     plain.set_max_age_ms(bad);

@@ -115,8 +115,8 @@ TEST_F(TransferScenario, ALaterTermEndsIt) {
 TEST_F(TransferScenario, ASecondOneIsRefusedWhileTheFirstIsUnderWay) {
   cluster_.Drop(Is<TimeoutNow>);
   ASSERT_EQ(cluster_.Transfer(1, 3), "");
-  EXPECT_EQ(cluster_.Transfer(1, 2), "leadership is being handed to node 3");
-  EXPECT_EQ(cluster_.Transfer(1, 3), "leadership is being handed to node 3");
+  EXPECT_EQ(cluster_.Transfer(1, 2), "leadership is being transferred to node 3");
+  EXPECT_EQ(cluster_.Transfer(1, 3), "leadership is being transferred to node 3");
   cluster_.Run(Milliseconds(1100));
   cluster_.Drop(nullptr);
   EXPECT_EQ(cluster_.Transfer(1, 2), "") << "when it has ended";
@@ -128,7 +128,7 @@ TEST_F(TransferScenario, TheTargetIsNotRemovedOrDemotedMeanwhile) {
   ASSERT_EQ(cluster_.Transfer(1, 3), "");
   for (const Standing standing : {Standing::kNone, Standing::kLearner}) {
     EXPECT_EQ(cluster_.Change(1, {.standings = {{{3}, standing}}}),
-              "leadership is being handed over");
+              "a leadership transfer is in progress");
   }
 }
 

@@ -129,9 +129,8 @@ TEST(FlagsTest, EachMistakeIsNamed) {
       {Valid({"--listen-client",
               "node\xE2\x80\x93"
               "1:7201"}),
-       "--listen-client: 'node\xE2\x80\x93"
-       "1:7201' is not an address: the host holds a character "
-       "that no host name has"},
+       "--listen-client: 'node\xE2\x80\x931:7201' is not an address: the host has an invalid "
+       "character"},
       {Valid({"--heartbeat-ms", "500"}),
        "heartbeat-ms (500) is more than a third of election-timeout-ms (1000)"},
       {Valid({"--value-bytes-max", "2000000"}),
@@ -155,7 +154,7 @@ TEST(FlagsTest, EachMistakeIsNamed) {
       {Valid({"--peer", "3=127.0.0.1:7202"}),
        "peer: 127.0.0.1:7202 is both the client address of node 2 and the peer address of node 3"},
       {Valid({"--peer", "3=127.0.0.1:0"}),
-       "--peer: '127.0.0.1:0' is not an address of a member: its port is 0"},
+       "--peer: '127.0.0.1:0' is not a valid member address: its port is 0"},
       {Valid({"--peer", "127.0.0.1:7103"}),
        "--peer: '127.0.0.1:7103' is not a member: expected ID=PEER_ADDRESS[,CLIENT_ADDRESS]"},
       {Valid({"--peer", "0=127.0.0.1:7103"}),
@@ -198,7 +197,7 @@ TEST(FlagsTest, EachMistakeIsNamed) {
       {Joining({"--bootstrap-expect", "65"}),
        "--bootstrap-expect: '65' is not a whole number from 1 to 64"},
       {Joining({"--dns-server", "localhost:53"}),
-       "--dns-server: 'localhost:53' is not a name server's IP:PORT or [IPV6]:PORT"},
+       "--dns-server: 'localhost:53' is not a DNS server's IP:PORT or [IPV6]:PORT"},
       {Joining({"--join", "a"}), "--join: 'a' is not an address: expected HOST:PORT"},
       {Valid({"--join-replaces", "1"}),
        "join-replaces means nothing without join or discovery-srv"},
@@ -351,9 +350,9 @@ TEST_F(ConfigFileTest, MistakesAreNamedWithFileAndLine) {
   EXPECT_EQ(ErrorOfFile(file + "heartbeat-ms = 0\n"),
             path_ + ":8: heartbeat-ms: '0' is not a whole number from 1 to 3600000");
   EXPECT_EQ(ErrorOfFile(file + "log-level = 3\n"),
-            path_ + ":8: log-level: expected text in quotes");
-  EXPECT_EQ(ErrorOfFile("peer = 3\n"), path_ + ":1: peer: expected a list of texts in quotes");
-  EXPECT_EQ(ErrorOfFile("peer = []\n"), path_ + ":1: peer: expected a list of texts in quotes");
+            path_ + ":8: log-level: expected a quoted string");
+  EXPECT_EQ(ErrorOfFile("peer = 3\n"), path_ + ":1: peer: expected a list of quoted strings");
+  EXPECT_EQ(ErrorOfFile("peer = []\n"), path_ + ":1: peer: expected a list of quoted strings");
   EXPECT_EQ(ErrorOfFile("[limits]\nkey-bytes-max = 1\n"), path_ + ":1: unknown setting 'limits'");
 }
 

@@ -56,12 +56,12 @@ TEST(CtlRangeTest, AllWaysToNameARange) {
   EXPECT_EQ(keys({"a", "--range-end", "c"}), (kv::KeyRange{"a", "c"}));
   EXPECT_EQ(keys({"a", "--revision", "7"}), (kv::KeyRange{"a", ""}));
   EXPECT_EQ(keys({"--prefix", "--", "-a"}), (kv::KeyRange{"-a", "-b"}));
-  EXPECT_EQ(ErrorOf({"get", "b", "--range-end", "a"}), "get: --range-end must be above KEY");
+  EXPECT_EQ(ErrorOf({"get", "b", "--range-end", "a"}), "get: --range-end must be greater than KEY");
   EXPECT_EQ(ErrorOf({"get", "a", "--all"}), "get: --all takes no KEY");
   EXPECT_EQ(ErrorOf({"get"}), "get: expected a KEY");
   EXPECT_EQ(ErrorOf({"get", "a", "b", "--prefix"}), "get: expected one KEY with these flags");
   EXPECT_EQ(ErrorOf({"get", "a", "--prefix", "--from-key"}),
-            "get: --prefix, --from-key, --range-end and --all contradict each other");
+            "get: --prefix, --from-key, --range-end and --all are mutually exclusive");
 }
 
 TEST(CtlRangeTest, WhatIsReadOfARange) {
@@ -99,9 +99,10 @@ TEST(CtlRangeTest, WhatIsReadOfARange) {
   EXPECT_TRUE(get.serializable);
   EXPECT_EQ(ErrorOf({"get", "a", "--limit", "0"}),
             "get --limit: '0' is not a whole number from 1 to 9223372036854775807");
-  EXPECT_EQ(ErrorOf({"get", "a", "--order", "up"}), "get --order: 'up' is none of ascend, descend");
+  EXPECT_EQ(ErrorOf({"get", "a", "--order", "up"}),
+            "get --order: 'up' is not one of ascend, descend");
   EXPECT_EQ(ErrorOf({"get", "--prefix", "a", "--keys-only", "--count-only"}),
-            "get: --keys-only and --count-only contradict each other");
+            "get: --keys-only and --count-only are mutually exclusive");
   EXPECT_EQ(ErrorOf({"get", "--prefix", "a", "--raw"}), "get --raw: expected one key");
   EXPECT_NE(ErrorOf({"get", "--prefix", "a", "--consistency", "lease"}), "(no error)");
 }
@@ -112,7 +113,7 @@ TEST(CtlRangeTest, DeletingAllNeedsTheWord) {
   EXPECT_TRUE(Parsed<DeleteRangeCommand>({"delete", "a", "--prev-kv"}).with_previous);
   for (const char* flag : {"--prefix", "--from-key"}) {
     EXPECT_EQ(ErrorOf({"delete", flag, ""}),
-              "delete: an empty KEY stands for all keys there are: say --all for that");
+              "delete: an empty KEY would match all keys: use --all to delete them");
   }
   EXPECT_EQ(ErrorOf({"delete"}), "delete: expected a KEY");
   EXPECT_NE(ErrorOf({"delete", "a", "b"}), "(no error)");
@@ -145,9 +146,8 @@ TEST(CtlCoordinationTest, Leases) {
             (std::vector<std::int64_t>{31, -1}));
   EXPECT_TRUE(Parsed<LeaseKeepAliveCommand>({"lease", "keep-alive", "1", "--once"}).once);
   EXPECT_EQ(Parsed<PutCommand>({"put", "a", "b", "--lease", "0a"}).lease, 10);
-  EXPECT_EQ(
-      ErrorOf({"lease", "show", "0"}),
-      "lease show: 0 is not a lease: expected up to 16 hexadecimal digits, as they are shown");
+  EXPECT_EQ(ErrorOf({"lease", "show", "0"}),
+            "lease show: 0 is not a lease ID: expected up to 16 hexadecimal digits");
   EXPECT_EQ(ErrorOf({"lease"}).rfind("lease: expected one of grant, ", 0), 0u);
 }
 
@@ -163,8 +163,8 @@ TEST(CtlDataTest, WhereKeysComeFrom) {
   EXPECT_TRUE(Parsed<ImportCommand>({"import", "--overwrite", "-"}).overwrite);
   EXPECT_EQ(Parsed<ExportCommand>({"export", "p", "--revision", "3"}).revision, 3);
   EXPECT_EQ(Parsed<CompactCommand>({"compact", "3"}).revision, 3);
-  EXPECT_EQ(ErrorOf({"import"}), "import: expected FILE or --from, and not both");
-  EXPECT_EQ(ErrorOf({"import", "f", "--once"}), "import: --prefix and --once go with --from");
+  EXPECT_EQ(ErrorOf({"import"}), "import: expected either FILE or --from");
+  EXPECT_EQ(ErrorOf({"import", "f", "--once"}), "import: --prefix and --once require --from");
   EXPECT_EQ(ErrorOf({"import", "--from", "a:1", "--from-user", "root"}),
             "import --from-user: expected NAME:PASSWORD");
 }
@@ -189,8 +189,8 @@ TEST(CtlDataTest, EachBadLineIsExplained) {
     return std::string(ReadKeyLine(line).status().message());
   };
   EXPECT_EQ(error(R"({"key":"a","value":"b","more":[1]})"), "");
-  EXPECT_EQ(error("nonsense"), "this is not JSON");
-  EXPECT_EQ(error(std::string(1'000'000, '[')), "this is not JSON");
+  EXPECT_EQ(error("nonsense"), "invalid JSON");
+  EXPECT_EQ(error(std::string(1'000'000, '[')), "invalid JSON");
   EXPECT_EQ(error("[]"), "expected an object");
   EXPECT_EQ(error(R"({"key":"a"})"), R"(expected either "value" or "value_base64")");
   EXPECT_EQ(error(R"({"key":"a","key_base64":"YQ==","value":""})"),
@@ -313,7 +313,7 @@ TEST(CtlCompletionTest, BashOffersWhatTheCommandTakes) {
     ASSERT_TRUE(other.ok() && other->print);
     EXPECT_NE(other->print->find("keep-alive"), std::string::npos);
   }
-  EXPECT_EQ(ErrorOf({"completion", "tcsh"}), "completion: 'tcsh' is none of bash, zsh, fish");
+  EXPECT_EQ(ErrorOf({"completion", "tcsh"}), "completion: 'tcsh' is not one of bash, zsh, fish");
 }
 
 }  // namespace

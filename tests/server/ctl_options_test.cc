@@ -95,15 +95,15 @@ TEST(CtlOptionsTest, AReadSaysHowConsistentItIs) {
       Parsed<GetCommand>({"get", "k", "--consistency", "bounded", "--max-age", "500ms"});
   EXPECT_EQ(bounded.consistency, Consistency::kBoundedStaleness);
   EXPECT_EQ(bounded.max_age, Milliseconds(500));
-  EXPECT_EQ(ErrorOf({"get", "k", "--consistency", "eventual"}),
-            "get --consistency: 'eventual' is none of linearizable, lease, serializable and "
-            "bounded");
+  EXPECT_EQ(
+      ErrorOf({"get", "k", "--consistency", "eventual"}),
+      "get --consistency: 'eventual' is not one of linearizable, lease, serializable, bounded");
   EXPECT_EQ(ErrorOf({"get", "k", "--consistency", "bounded"}),
             "get --consistency bounded: expected --max-age");
   EXPECT_EQ(ErrorOf({"get", "k", "--max-age", "5s"}),
-            "get: --max-age goes with --consistency bounded");
+            "get: --max-age requires --consistency bounded");
   EXPECT_EQ(ErrorOf({"get", "k", "--consistency", "bounded", "--max-age", "0"}),
-            "get --max-age: '0' is not a time above 0 such as 500ms or 10s");
+            "get --max-age: '0' is not a positive duration such as 500ms or 10s");
 }
 
 TEST(CtlOptionsTest, EachMistakeIsNamed) {

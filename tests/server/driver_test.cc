@@ -334,7 +334,8 @@ TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
   ASSERT_TRUE(Ready(refused, std::chrono::milliseconds(0)));
   const ReplyResult refusal = refused.get();
   ASSERT_TRUE(Is(refusal, RefusalKind::kOverloaded));
-  EXPECT_EQ(std::get<Refusal>(refusal).text, "requests of 2001 bytes are queued, and 1000 may be");
+  EXPECT_EQ(std::get<Refusal>(refusal).text,
+            "too many queued requests: 2001 bytes are queued, and the limit is 1000");
   EXPECT_EQ(node.driver->queues().request_bytes, 2001u);
   gate.Open();
   EXPECT_TRUE(Done(accepted.get()));

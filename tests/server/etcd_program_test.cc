@@ -162,11 +162,11 @@ struct Wrong {
 
 TEST(EtcdFlagsTest, EachMistakeIsNamed) {
   const std::vector<Wrong> kCases = {
-      {{"--nonsense"}, "there is no flag --nonsense"},
+      {{"--nonsense"}, "unknown flag --nonsense"},
       {{"start"}, "'start' is not a flag"},
       {{"--client-cert-auth", "true"}, "'true' is not a flag"},
       {{"--name"}, "--name: the value is missing"},
-      {{"--name=a b"}, "--name: 'a b' is empty or has a blank, '=' or ',' in it"},
+      {{"--name=a b"}, "--name: 'a b' is empty or contains a space, '=' or ','"},
       {{"--listen-client-urls=http://127.0.0.1:1"},
        "--advertise-client-urls: is required with --listen-client-urls"},
       {{"--advertise-client-urls=127.0.0.1:1"},
@@ -180,7 +180,7 @@ TEST(EtcdFlagsTest, EachMistakeIsNamed) {
       {{"--initial-cluster=a"}, "--initial-cluster: 'a' is not of the form NAME=URL"},
       {{"--name=" + std::string(240, 'n')},
        "--advertise-client-urls: the name and the client URLs may have 255 bytes together"},
-      {{"--host-whitelist=,"}, "--host-whitelist: the list has no name"},
+      {{"--host-whitelist=,"}, "--host-whitelist: the list is empty"},
       {{"--initial-cluster-state=old"},
        "--initial-cluster-state: 'old' is neither new nor existing"},
       {{"--heartbeat-interval=300"},
@@ -193,7 +193,7 @@ TEST(EtcdFlagsTest, EachMistakeIsNamed) {
       {{"--auto-compaction-mode=never"},
        "--auto-compaction-mode: 'never' is neither periodic nor revision"},
       {{"--discovery-srv=example.org"},
-       "--discovery-srv: this is not served; list the members in --initial-cluster"},
+       "--discovery-srv: not supported; list the members in --initial-cluster"},
       {{"--config-file=/nowhere/etcd.yml"}, "/nowhere/etcd.yml: No such file or directory"},
   };
   for (const Wrong& wrong : kCases) {
@@ -260,7 +260,7 @@ TEST_F(EtcdConfigFileTest, CountsAloneAndGroupsCertificates) {
   EXPECT_TRUE(settings.client_cert_auth);
   EXPECT_EQ(settings.etcd->log_outputs, (Texts{"stderr", "stdout"}));
   EXPECT_EQ(settings.core.watch_progress_interval, Seconds(5)) << "nanoseconds";
-  EXPECT_TRUE(HasNote(settings, ":22: the key colour means nothing"));
+  EXPECT_TRUE(HasNote(settings, ":22: the key colour is ignored"));
 }
 
 TEST_F(EtcdConfigFileTest, MayBeJsonOrEmpty) {
@@ -272,10 +272,10 @@ TEST_F(EtcdConfigFileTest, MayBeJsonOrEmpty) {
 
 TEST_F(EtcdConfigFileTest, MistakesHaveALine) {
   EXPECT_EQ(ErrorOf({Write("name: m1\nheartbeat-interval: {a: b}\n")}),
-            path_ + ":2: heartbeat-interval: expected a text or a list of texts");
+            path_ + ":2: heartbeat-interval: expected a string or a list of strings");
   EXPECT_EQ(ErrorOf({Write("name: m1\n\nclient-transport-security:\n  auto-tls: perhaps\n")}),
             path_ + ":4: auto-tls: 'perhaps' is neither true nor false");
-  EXPECT_EQ(ErrorOf({Write("- name\n")}), path_ + ":1: expected keys with values");
+  EXPECT_EQ(ErrorOf({Write("- name\n")}), path_ + ":1: expected a mapping of keys to values");
   EXPECT_EQ(ErrorOf({Write("name: [m1\nb: ")}).substr(0, path_.size() + 1), path_ + ":");
 }
 

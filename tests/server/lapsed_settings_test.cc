@@ -48,7 +48,7 @@ const std::map<std::string, Case>& Cases() {
       {"peer",
        {{"1=n1:1,n1:2", "2=n2:1,n2:2", "3=n3:1,n3:2"},
         {"1=n1:1,n1:2", "2=new:1,new:2"},
-        "node 3 is no member"}},
+        "node 3 is not a member"}},
       {"join", {{"n1:2"}, {}, "node 2"}},
       {"bootstrap-expect", {{"3"}, {}, "node 2"}},
       {"join-as", {{"learner"}, {"voter"}, "voter"}},
@@ -91,12 +91,11 @@ TEST(LapsedSettingsTest, AListIsComparedMemberByMember) {
   const std::vector<LapsedSetting> said = Said("peer", {"2=n2:1,n2:2", "3=n3:1", "1=x:1,x:2"});
   ASSERT_EQ(said.size(), 1u);
   EXPECT_EQ(said.front().counts,
-            "the members that the cluster knows: node 1 is at n1:1, and x:1 is only tried when it "
-            "does not answer there; clients reach node 1 at n1:2, and not at x:2; node 3 is no "
-            "member");
+            "the cluster's membership: node 1 is at n1:1, and x:1 is only tried if it does not "
+            "respond there; clients reach node 1 at n1:2, not at x:2; node 3 is not a member");
   const std::vector<LapsedSetting> alone = Said("peer", {"2=n2:1,n2:2"});
   ASSERT_EQ(alone.size(), 1u);
-  EXPECT_EQ(alone.front().counts, "the members that the cluster knows: node 1 is a member, too");
+  EXPECT_EQ(alone.front().counts, "the cluster's membership: node 1 is also a member");
 }
 
 }  // namespace

@@ -479,7 +479,8 @@ TEST_F(NodeTest, TheMembershipIsShownAndChangedOverGrpc) {
   answer = call(&Stub::LeaveCluster, leave, &members);
   EXPECT_EQ(answer.error.kind, net::ErrorKind::kInvalid) << "no voter would be left";
   leave.set_node_id(0);
-  EXPECT_EQ(call(&Stub::LeaveCluster, leave, &members).error.text, "node_id: 0 is not a node's id");
+  EXPECT_EQ(call(&Stub::LeaveCluster, leave, &members).error.text,
+            "node_id: 0 is not a valid node ID");
   EXPECT_TRUE(Put("a", "1").status.ok());
 }
 

@@ -68,10 +68,14 @@ TEST(TransactionTextTest, MistakesAreNamedWithTheirLine) {
        "line 2: a statement begins with if, then or else, not with 'maybe'"},
       {"then put k", "line 1: expected: then get KEY, put KEY TEXT or delete KEY"},
       {"\n\nelse drop k", "line 3: expected: else get KEY, put KEY TEXT or delete KEY"},
-      {"then get \"k", "line 1: a quote is not closed"},
-      {"then get \"k\n\"", "line 1: a quote is not closed"},
-      {"then get \"\\q\"", "line 1: an escape is none of \\\" \\\\ \\n \\r \\t \\xHH"},
-      {"then get \"\\x1\"", "line 1: an escape is none of \\\" \\\\ \\n \\r \\t \\xHH"},
+      {"then get \"k", "line 1: unterminated quote"},
+      {"then get \"k\n\"", "line 1: unterminated quote"},
+      {"then get \"\\q\"",
+       "line 1: invalid escape: expected one of \\\" \\\\ \\n"
+       " \\r \\t \\xHH"},
+      {"then get \"\\x1\"",
+       "line 1: invalid escape: expected one of \\\" \\\\ \\n"
+       " \\r \\t \\xHH"},
       {"if version k = many; then get k", "line 1: 'many' is not a whole number"},
       {"if version k = -1; then get k", "line 1: '-1' is not a whole number"},
       {"if value k == 1; then get k",

@@ -142,7 +142,7 @@ TEST_F(DamagedBatchTest, TheLastOneCountsAsNeverFinished) {
 TEST_F(DamagedBatchTest, AnEarlierOneIsDamageIfItIsNeeded) {
   for (const auto& outcome : ReadWithout('4')) {
     EXPECT_TRUE(absl::IsDataLoss(outcome.status())) << outcome.status();
-    EXPECT_NE(outcome.status().message().find("save 4 is damaged"), std::string::npos);
+    EXPECT_NE(outcome.status().message().find("batch 4 is corrupt"), std::string::npos);
   }
   for (const auto& outcome : ReadWithout('2')) {
     EXPECT_TRUE(outcome.ok()) << outcome.status();

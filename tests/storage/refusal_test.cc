@@ -148,7 +148,7 @@ TEST_P(RefusalTest, NamesANewerAndAnOlderFormat) {
     const std::string newer = std::to_string(known + 1);
     Execute(folder_ / name, "PRAGMA user_version = " + newer);
     ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, name,
-                  "the header is damaged: format 0x" + newer);
+                  "the header is corrupt: format 0x" + newer);
     Execute(folder_ / name, "UPDATE identity SET checksum = 1");  // as that of another format is
     ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, name,
                   "format " + newer + " is newer than " + std::to_string(known));
@@ -208,7 +208,7 @@ TEST_P(RefusalTest, EntriesThatAreGoneOrSomebodyElsesAreNotReplacedByNone) {
     damaged["log.db-entries"] = content;
     folder_.Restore(damaged);
     ExpectRefused(folder_, kIdentity, absl::StatusCode::kDataLoss, "log.db-entries",
-                  "holds nothing that this node has saved");
+                  "holds no batch written by this node");
   }
   folder_.Restore(contents);
   ExpectStillUsable();
@@ -268,7 +268,7 @@ TEST_P(RefusalTest, ARollbackJournalOfAnotherProgramIsNotPlayedBack) {
       std::string(488, '\0');
   folder_.Restore(contents);
   ExpectRefused(folder_, kIdentity, absl::StatusCode::kFailedPrecondition, "log.db-journal",
-                "a rollback journal");
+                "unexpected rollback journal");
   contents.erase("log.db-journal");
   folder_.Restore(contents);
   ExpectStillUsable();
@@ -278,7 +278,7 @@ TEST_P(RefusalTest, ASecondStoreInTheSameProcessIsRefused) {
   auto store = NodeStore::Open(folder_.path(), "", kIdentity);
   ASSERT_TRUE(store.ok()) << store.status();
   ExpectRefused(folder_, kIdentity, absl::StatusCode::kUnavailable, "log.db",
-                "another process or connection uses it");
+                "in use by another process or connection");
 }
 
 TEST_P(RefusalTest, ASecondProcessIsRefused) {
@@ -303,7 +303,7 @@ TEST_P(RefusalTest, ASecondProcessIsRefused) {
   ASSERT_EQ(read(ready[0], &opened, 1), 1);
   EXPECT_EQ(opened, 'y');
   ExpectRefused(folder_, kIdentity, absl::StatusCode::kUnavailable, "log.db",
-                "another process or connection uses it");
+                "in use by another process or connection");
   ASSERT_EQ(write(done[1], &opened, 1), 1);
   int status = -1;
   ASSERT_EQ(waitpid(child, &status, 0), child);

@@ -61,7 +61,7 @@ absl::StatusOr<Address> ParseAddress(std::string_view text) {
   }
   if (!IsHostName(host) && !(brackets && IsIpv6(host))) {
     return Invalid(text, IsIpv6(host) ? "an IPv6 host needs brackets, as in [::1]:7101"
-                                      : "the host holds a character that no host name has");
+                                      : "the host has an invalid character");
   }
   std::uint32_t number = 0;
   const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), number);

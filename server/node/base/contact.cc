@@ -28,7 +28,7 @@ absl::StatusOr<Url> ParseUrl(std::string_view text) {
     const bool is_socket = text.starts_with("unix://") || text.starts_with("unixs://");
     return absl::InvalidArgumentError(
         absl::StrCat("'", std::string(text), "' ",
-                     is_socket ? "is a Unix socket, and members speak only TCP"
+                     is_socket ? "is a Unix socket, but members communicate only over TCP"
                                : "does not begin with http:// or https://"));
   }
   const std::string_view rest =

@@ -69,7 +69,7 @@ bool ParseRequest(const std::string& bytes, google::protobuf::MessageLite* reque
 }
 
 absl::Status MalformedRequest() {
-  return {absl::StatusCode::kInternal, "the request is not what this method takes"};
+  return {absl::StatusCode::kInternal, "invalid request message for this method"};
 }
 
 absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {

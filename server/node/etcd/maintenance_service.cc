@@ -156,7 +156,7 @@ absl::Status Answer(const ServiceContext&, const lockstep::Status&,
     }
     if (request.action() != pb::DowngradeRequest::VALIDATE) {
       return Error(absl::StatusCode::kUnimplemented,
-                   "this server is no etcd, and has no older one");
+                   "downgrade is not supported through etcd's API: use 'lockstepctl downgrade'");
     }
   }
   response->set_version(absl::StrCat(now.major, ".", now.minor));

@@ -73,7 +73,7 @@ class MembersCallOf final : public MembersCall {
   void Complete() override {
     Response response;
     if (leaders && !response.ParseFromString(leaders->message)) {
-      members = Error(StatusCode::kInternal, "the leader's answer cannot be read");
+      members = Error(StatusCode::kInternal, "malformed response from the leader");
     } else if (!leaders && members.ok()) {
       Encode(*node, *members, response.mutable_members());
       if constexpr (std::is_same_v<Response, pb::MemberAddResponse>) {

@@ -50,7 +50,8 @@ MultiStepCall::~MultiStepCall() {
 
 void MultiStepCall::OnMessage(std::string message) {
   if (std::exchange(has_begun_, true)) {
-    Fail({absl::StatusCode::kUnimplemented, "this method takes one message, and there are more"});
+    Fail({absl::StatusCode::kUnimplemented,
+          "this method takes one request message, but received more"});
   } else if (const absl::Status size = CheckSize(message.size(), node()); !size.ok()) {
     Fail(size);
   } else {
@@ -60,7 +61,8 @@ void MultiStepCall::OnMessage(std::string message) {
 
 void MultiStepCall::OnHalfClosed() {
   if (!has_begun_) {
-    Fail({absl::StatusCode::kUnimplemented, "this method takes one message, and there is none"});
+    Fail({absl::StatusCode::kUnimplemented,
+          "this method takes one request message, but received none"});
   }
 }
 

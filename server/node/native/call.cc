@@ -34,7 +34,7 @@ std::optional<net::Error> ErrorOf(const ServiceContext& node, const ReplyResult&
     net::Error error = net::FromRefusal(*refusal, node.directory->ClientAddressOf(refusal->leader));
     if (error.kind == net::ErrorKind::kNotLeader && !error.leader_address.empty()) {
       // For clients that see the text alone.
-      absl::StrAppend(&error.text, ": node ", error.leader.value, " leads, at ",
+      absl::StrAppend(&error.text, ": node ", error.leader.value, " is the leader, at ",
                       error.leader_address);
     }
     return error;

@@ -143,7 +143,7 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
         call->method = method;
         Request request;
         if (!request.ParseFromString(std::exchange(call->request, {}))) {
-          call->Fail(net::InvalidError("the request is not what this method takes"));
+          call->Fail(net::InvalidError("invalid request message for this method"));
           rpc::Call::Return(std::move(call));
           return;
         }

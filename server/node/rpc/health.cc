@@ -21,7 +21,8 @@ class Health::Watcher final : public Exchange {
   void OnMessage(std::string message) override {
     HealthCheckRequest request;
     if (service_ || !request.ParseFromString(message)) {
-      client_.Finish({.code = absl::StatusCode::kInternal, .text = "one request names a service"});
+      client_.Finish(
+          {.code = absl::StatusCode::kInternal, .text = "expected exactly one request message"});
       return;
     }
     service_ = request.service();

@@ -118,11 +118,12 @@ bool Dispatcher::Admit(ClientRequest& request) {
   if (before != 0 && before + request.bytes > bytes_max) {
     Dequeued(request);
     refused_.fetch_add(1);
-    request.done(Refusal{.kind = RefusalKind::kOverloaded,
-                         .leader = {},
-                         .text = "requests of " + std::to_string(before) +
-                                 " bytes are queued, and " + std::to_string(bytes_max) + " may be"},
-                 {});
+    request.done(
+        Refusal{.kind = RefusalKind::kOverloaded,
+                .leader = {},
+                .text = "too many queued requests: " + std::to_string(before) +
+                        " bytes are queued, and the limit is " + std::to_string(bytes_max)},
+        {});
     return false;
   }
   return true;
@@ -264,7 +265,7 @@ void Dispatcher::Respond(Reply reply) {
     // A command has been executed, and only its session can tell how: a retry gets the response.
     done(Refusal{.kind = is_read ? RefusalKind::kOverloaded : RefusalKind::kUnknown,
                  .leader = {},
-                 .text = "answers of too many bytes are on their way (answers-bytes-max)"},
+                 .text = "too many bytes of responses are in flight (answers-bytes-max)"},
          {});
     return;
   }

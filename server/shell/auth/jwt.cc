@@ -54,7 +54,7 @@ absl::StatusOr<std::map<std::string, std::string>> ParseOptions(const std::strin
     const std::string& name = parts.front();
     if (name != "pub-key" && name != "priv-key" && name != "sign-method" && name != "ttl") {
       return absl::InvalidArgumentError(
-          absl::StrCat("'", name, "' is none of pub-key, priv-key, sign-method and ttl"));
+          absl::StrCat("'", name, "' is not one of pub-key, priv-key, sign-method, ttl"));
     }
     if (parts.size() != 2 || !options.emplace(name, parts.back()).second) {
       return absl::InvalidArgumentError(
@@ -83,7 +83,7 @@ absl::StatusOr<Key> ReadKey(const std::string& path, const std::vector<int>& typ
   }
   return absl::InvalidArgumentError(
       absl::StrCat(path, types.empty() ? ": the file is empty"
-                                       : ": it holds no such key as PEM, without a passphrase"));
+                                       : ": not an unencrypted PEM key of the required type"));
 }
 
 }  // namespace
@@ -112,7 +112,7 @@ absl::StatusOr<std::unique_ptr<JwtKeys>> JwtKeys::Load(const std::string& text) 
   if (!options["ttl"].empty()) {
     const std::optional<Duration> ttl = ParseDuration(options["ttl"], Seconds(1));
     if (!ttl || *ttl <= Duration()) {
-      return absl::InvalidArgumentError("ttl is not a time such as 10m");
+      return absl::InvalidArgumentError("ttl is not a duration such as 10m");
     }
     state->time_to_live = *ttl;
   }

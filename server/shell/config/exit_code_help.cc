@@ -3,21 +3,26 @@
 namespace lockstep::server {
 
 std::string DescribeExitCodes() {
-  return "Exit codes:\n"
-         "  0  clean shutdown (SIGTERM or SIGINT), or --help, --version, --check-config succeeded\n"
-         "  1  the node failed while it ran, for another reason than those below\n"
-         "  2  wrong flags or configuration file\n"
-         "  3  the data folder cannot be used: locked, damaged, of a newer format, of another "
-         "node\n"
-         "     or cluster, or not accessible\n"
-         "  4  a listen address is in use or cannot be bound\n"
-         "  5  reading or writing the data failed while the node ran\n"
-         "  6  a second signal ended the process before its clean shutdown was done\n"
-         "  7  this node was removed from its cluster, or lost the files that it was a member "
-         "with\n"
-         "  8  the cluster that was asked to take this node in (--join) has refused, or it has "
-         "formed\n"
-         "     without this node (--bootstrap-expect)\n";
+  return R"(Exit codes:
+  0  graceful shutdown (SIGTERM or SIGINT), or --help, --version or --check-config succeeded
+  1  the node failed for a reason that has no code of its own
+     Restart: yes
+  2  invalid flags or configuration file; standard error names the cause
+     Restart: no
+  3  the data directory is unusable, and was left unchanged: locked, not accessible, corrupt
+     and not repairable, of a newer format, or of another node or cluster
+     Restart: no
+  4  a listen address is in use or cannot be bound; the data was not opened
+     Restart: once the address is free
+  5  reading or writing the data failed at run time: full disk, I/O error or corruption
+     Restart: after corruption yes, otherwise once the cause is fixed
+  6  a second signal interrupted the graceful shutdown
+     Restart: yes
+  7  the node was removed from its cluster, or has lost the data it had as a member
+     Restart: no
+  8  the cluster rejected the node (--join), or was bootstrapped without it (--bootstrap-expect)
+     Restart: no
+)";
 }
 
 }  // namespace lockstep::server

@@ -58,9 +58,9 @@ const char* FormOf(const Setting& setting) {
     case SettingKind::kNumber:
       return "a whole number";
     case SettingKind::kText:
-      return "text in quotes";
+      return "a quoted string";
     case SettingKind::kList:
-      return "a list of texts in quotes";
+      return "a list of quoted strings";
   }
   return "";
 }

@@ -80,7 +80,7 @@ absl::Status Apply(const Given& given, Settings* settings) {
 }  // namespace
 
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments) {
-  CLI::App app("One node of a Lockstep cluster: a replicated, linearizable key-value store.",
+  CLI::App app("Runs one node of a Lockstep cluster, a replicated, linearizable key-value store.",
                "lockstepd");
   app.get_formatter()->column_width(34);
   app.set_help_flag("");  // handled here, so that a wrong flag beside it is still an error
@@ -89,28 +89,30 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
   bool version = false;
   bool check_config = false;
   app.add_option("--config", config_files,
-                 "TOML file with any of the settings below; flags override it.")
+                 "Path to a TOML file with any of the settings; flags override it.")
       ->type_name("FILE")
       ->expected(1)
       ->allow_extra_args(false)
       ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll)
       ->group("Program");
-  app.add_flag("--check-config", check_config,
-               "Check flags, file and TLS files, touch nothing, and end.")
+  app.add_flag("--check-config", check_config, "Validate the settings and the TLS files, and exit.")
       ->group("Program");
-  app.add_flag("--version", version, "Print the versions of program and formats, and end.")
+  app.add_flag("--version", version, "Print the program and format versions, and exit.")
       ->group("Program");
-  app.add_flag("--help,-h", help, "Print this, and end.")->group("Program");
+  app.add_flag("--help,-h", help, "Print this help and exit.")->group("Program");
   std::list<Given> given;  // options keep pointers to their values
   for (const Setting& setting : AllSettings()) {
     AddSetting(app, setting, &given.emplace_back());
   }
   app.footer(
-      "A setting's key in the file is its flag without the dashes: election-timeout-ms = 500;\n"
-      "peer, join and discover take a list of texts. Times and sizes may have a unit: \"2s\",\n"
+      "A setting's key in the TOML file is its flag without the dashes: election-timeout-ms = "
+      "500.\n"
+      "peer, join and discover take a list of strings. Durations and sizes may have a unit: "
+      "\"2s\",\n"
       "\"1h30m\", \"64KiB\".\n\n"
       "Subcommands:\n"
-      "  etcd  Takes etcd's flags, variables and configuration file instead, in its place.\n\n" +
+      "  etcd  Run in place of etcd, with its flags, environment variables and configuration "
+      "file.\n\n" +
       DescribeExitCodes());
 
   try {

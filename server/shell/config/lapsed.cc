@@ -8,7 +8,7 @@ namespace lockstep::server {
 namespace {
 
 std::string NodeText(const MemberFolder& folder) {
-  return absl::StrCat("the data folder is that of node ", folder.settings.node_id.value);
+  return absl::StrCat("the data directory belongs to node ", folder.settings.node_id.value);
 }
 
 }  // namespace
@@ -19,15 +19,15 @@ std::optional<Lapse> LapseOfNodeId(const MemberFolder& folder) {
   if (folder.given.front() == std::to_string(folder.settings.node_id.value)) {
     return std::nullopt;
   }
-  return Lapse{NodeText(folder) + ", which was made anew after damage",
-               "nothing needs to be changed; a number is never given twice"};
+  return Lapse{NodeText(folder) + ", which was rebuilt from its peers after corruption",
+               "none needed; node IDs are never reused"};
 }
 
 std::optional<Lapse> LapseOfClusterState(const MemberFolder& folder) {
   if (folder.given.front() != "new") {
     return std::nullopt;
   }
-  return Lapse{NodeText(folder) + ", and is used",
+  return Lapse{NodeText(folder) + " and is in use",
                "set it to 'existing', so that the node does not start without this data"};
 }
 
@@ -37,44 +37,44 @@ std::optional<Lapse> LapseOfPeers(const MemberFolder& folder) {
   for (const auto& [id, member] : folder.settings.members) {
     const raft::Member* known = folder.membership.Find(id);
     if (known == nullptr) {
-      differences.push_back(absl::StrCat("node ", id.value, " is no member"));
+      differences.push_back(absl::StrCat("node ", id.value, " is not a member"));
     } else if (id != folder.settings.node_id) {
       const std::string peer = member.peer.ToString();
       if (!known->peer_address.empty() && known->peer_address != peer) {
         differences.push_back(absl::StrCat("node ", id.value, " is at ", known->peer_address,
                                            ", and ", peer,
-                                           " is only tried when it does not answer there"));
+                                           " is only tried if it does not respond there"));
       }
       const std::string client = ClientAddressIn(known->client_address);
       if (member.client && !client.empty() && client != member.client->ToString()) {
         differences.push_back(absl::StrCat("clients reach node ", id.value, " at ", client,
-                                           ", and not at ", member.client->ToString()));
+                                           ", not at ", member.client->ToString()));
       }
     }
   }
   for (const auto& [id, member] : members) {
     if (id != folder.settings.node_id && folder.settings.members.count(id) == 0) {
-      differences.push_back(absl::StrCat("node ", id.value, " is a member, too"));
+      differences.push_back(absl::StrCat("node ", id.value, " is also a member"));
     }
   }
   // One that was made anew has erased its old number from the list, and may be the only one.
   if (differences.empty() || folder.settings.members.empty()) {
     return std::nullopt;
   }
-  std::string text = "the members that the cluster knows:";
+  std::string text = "the cluster's membership:";
   for (const std::string& difference : differences) {
     absl::StrAppend(&text, &difference == &differences.front() ? " " : "; ", difference);
   }
-  return Lapse{text,
-               "machines are added by starting them with --join and removed with 'lockstepctl "
-               "member remove'; each node tells the cluster its own addresses, or 'lockstepctl "
-               "member update' does"};
+  return Lapse{
+      text,
+      "add members by starting them with --join, and remove them with 'lockstepctl member remove'; "
+      "each node advertises its own addresses, or use 'lockstepctl member update'"};
 }
 
 std::optional<Lapse> LapseOfJoining(const MemberFolder& folder) {
-  return Lapse{NodeText(folder) + ", which is a member: it asks nobody to take it in",
-               "it may stay, and is used to find members that have moved; to join anew, remove "
-               "the member and start with an empty data-dir"};
+  return Lapse{NodeText(folder) + ", which is already a member",
+               "none needed: the setting is still used to find members that have moved; to join "
+               "again, remove the member and start with an empty data-dir"};
 }
 
 std::optional<Lapse> LapseOfJoinAs(const MemberFolder& folder) {
@@ -93,7 +93,7 @@ std::optional<Lapse> LapseOfJoinReplaces(const MemberFolder& folder) {
       folder.self->replaces == replaced) {
     return std::nullopt;
   }
-  return Lapse{absl::StrCat("node ", replaced.value, " is a member beside this one"),
+  return Lapse{absl::StrCat("node ", replaced.value, " is still a member"),
                absl::StrCat("lockstepctl member remove ", replaced.value)};
 }
 

@@ -16,7 +16,7 @@ absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentErro
 absl::StatusOr<Address> ParseDialed(const std::string& text) {
   absl::StatusOr<Address> address = ParseAddress(text);
   if (address.ok() && address->port == 0) {
-    return Invalid(absl::StrCat("'", text, "' is not an address of a member: its port is 0"));
+    return Invalid(absl::StrCat("'", text, "' is not a valid member address: its port is 0"));
   }
   return address;
 }

@@ -288,8 +288,9 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
   const auto* expelled = std::get_if<Expelled>(&received.front());
   if (expelled != nullptr) {
     // The event was logged; this is for who started the node by hand.
-    output->error.Put(
-        absl::StrCat("lockstepd: ", expelled->why, ": its data folder is of no more use"));
+    output->error.Put(absl::StrCat(
+        "lockstepd: ", expelled->why,
+        ": its data directory can no longer be used; to rejoin, empty it and start with --join"));
   }
   if (const auto* signal = std::get_if<Signal>(&received.front())) {
     *ended_by = signal->number;

@@ -232,7 +232,7 @@ absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& typ
     // What follows the first line shows the place.
     const std::string_view why(read.message().data(), read.message().size());
     return absl::InvalidArgumentError(
-        absl::StrCat("no JSON of this method: ", std::string(why.substr(0, why.find('\n')))));
+        absl::StrCat("invalid JSON request body: ", std::string(why.substr(0, why.find('\n')))));
   }
   return message;
 }

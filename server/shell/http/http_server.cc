@@ -186,21 +186,21 @@ struct HttpServer::Callbacks {
     }
     if (name != MHD_HTTP_METHOD_GET && name != MHD_HTTP_METHOD_HEAD) {
       return Answer(self.api_, connection,
-                    {"text/plain", "only GET and HEAD\n", MHD_HTTP_METHOD_NOT_ALLOWED});
+                    {"text/plain", "only GET and HEAD are allowed\n", MHD_HTTP_METHOD_NOT_ALLOWED});
     }
     if (const std::optional<Page> page = self.pages_(path + request.query)) {
       return Answer(self.api_, connection, *page);
     }
-    return Answer(self.api_, connection,
-                  {"text/plain", "there is no such page\n", MHD_HTTP_NOT_FOUND});
+    return Answer(self.api_, connection, {"text/plain", "not found\n", MHD_HTTP_NOT_FOUND});
   }
 
   static MHD_Result AcceptWebSocket(Request& request, const char* path) {
     HttpServer& self = *request.server;
     const std::string key = HeaderOf(request.connection, "Sec-WebSocket-Key");
     if (key.empty() || HeaderOf(request.connection, "Sec-WebSocket-Version") != "13") {
-      return Answer(self.api_, request.connection,
-                    {"text/plain", "only version 13 of WebSocket\n", MHD_HTTP_BAD_REQUEST});
+      return Answer(
+          self.api_, request.connection,
+          {"text/plain", "only WebSocket version 13 is supported\n", MHD_HTTP_BAD_REQUEST});
     }
     // Browsers let any page open one, and leave the decision to the server.
     if (const std::string origin = HeaderOf(request.connection, MHD_HTTP_HEADER_ORIGIN);
@@ -412,7 +412,7 @@ bool HttpServer::TakeBody(Request& request, std::string_view bytes) {
   }
   if (request.received.ok() && request.body.size() + bytes.size() > api_.body_bytes_max) {
     request.received = absl::ResourceExhaustedError(
-        absl::StrCat("a request may have ", api_.body_bytes_max, " bytes"));
+        absl::StrCat("the request body exceeds the limit of ", api_.body_bytes_max, " bytes"));
   } else if (request.received.ok() && receiving_bytes_ + bytes.size() > kReceivingBytesMax) {
     request.received = absl::ResourceExhaustedError("too many requests");
   }

@@ -64,15 +64,15 @@ std::string PeerLink::StrangerIn(const std::optional<net::Answerer>& answerer) c
     return "";
   }
   if (answerer->cluster != options_.cluster) {
-    return absl::StrCat("a node of cluster ", answerer->cluster.value, " answers there");
+    return absl::StrCat("a node of cluster ", answerer->cluster.value, " responds at this address");
   }
   if (answerer->id != peer_) {
-    return absl::StrCat("node ", answerer->id.value, " answers there");
+    return absl::StrCat("node ", answerer->id.value, " responds at this address");
   }
   const bool other_files = target_.incarnation != Incarnation() &&
                            answerer->incarnation != Incarnation() &&
                            answerer->incarnation != target_.incarnation;
-  return other_files ? "a node with this number and the files of another one answers there" : "";
+  return other_files ? "a node with this ID but different data responds at this address" : "";
 }
 
 void PeerLink::Queue(raft::Message message) {
@@ -170,7 +170,7 @@ std::string PeerLink::Serve(const std::string& address) {
   if (stream.was_refused() && load_ == PeerLoad::kMessages && options_.on_refused && !stopped_) {
     options_.on_refused(peer_);
   }
-  return stream.failure().empty() ? "the connection was given up" : stream.failure();
+  return stream.failure().empty() ? "the connection was abandoned" : stream.failure();
 }
 
 bool PeerLink::GoesOn(const PeerStream& stream) {

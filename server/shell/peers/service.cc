@@ -33,7 +33,8 @@ class PeerService::Stream final : public rpc::Exchange {
   void OnMessage(std::string message) override {
     v1::PeerBatch batch;
     if (!batch.ParseFromString(message)) {
-      client_.Finish({.code = absl::StatusCode::kInvalidArgument, .text = "not a readable batch"});
+      client_.Finish(
+          {.code = absl::StatusCode::kInvalidArgument, .text = "malformed message batch"});
       return;
     }
     message = {};  // it may be a large part of a snapshot

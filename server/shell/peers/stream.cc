@@ -130,7 +130,7 @@ void PeerStream::KeepAlive(bool heard) {
     awaits_answer_ = false;
     due_ = now + ping_after_;
   } else if (now >= due_ && awaits_answer_) {
-    Fail("no answer in time");
+    Fail("timed out");
   } else if (now >= due_) {
     connection_->Ping();
     awaits_answer_ = true;

@@ -283,7 +283,7 @@ struct ClientConnection::Callbacks {
       const std::string text(reinterpret_cast<const char*>(goaway.opaque_data),
                              goaway.opaque_data_len);
       static_cast<ClientConnection*>(user)->going_away_ = absl::StrCat(
-          "the server ends the connection (", nghttp2_http2_strerror(goaway.error_code),
+          "the server is closing the connection (", nghttp2_http2_strerror(goaway.error_code),
           text.empty() ? "" : ": ", text, ")");
     }
     return 0;
@@ -311,18 +311,19 @@ struct ClientConnection::Callbacks {
     } else if (!call->error_.empty() && call->grpc_status_ < 0) {
       return;  // cancelled
     } else if (!call->http_status_.empty()) {
-      call->error_ = absl::StrCat("HTTP status ", call->http_status_, " instead of an answer");
+      call->error_ =
+          absl::StrCat("HTTP status ", call->http_status_, " instead of a gRPC response");
     } else if (code != NGHTTP2_NO_ERROR) {
       call->error_ =
-          absl::StrCat("the server broke the call off (", nghttp2_http2_strerror(code), ")");
+          absl::StrCat("the server reset the stream (", nghttp2_http2_strerror(code), ")");
     } else if (call->grpc_status_ < 0) {
-      call->error_ = "the answer has no status";
+      call->error_ = "the response has no gRPC status";
     } else if (call->is_open_) {
       call->error_ = "the server has ended the call";
     } else {
       const bool is_whole =
           call->heard_ != nullptr ? call->response_.empty() : IsOneMessage(call->response_);
-      call->error_ = is_whole ? "" : "the answer was cut short";
+      call->error_ = is_whole ? "" : "the response is truncated";
     }
   }
 
@@ -351,7 +352,7 @@ absl::StatusOr<std::unique_ptr<ClientConnection>> ClientConnection::Open(
   Socket::Tls session = tls == nullptr ? nullptr : tls->Start(*fd, address.host);
   if (tls != nullptr && session == nullptr) {
     close(*fd);
-    return absl::UnavailableError(absl::StrCat(address.ToString(), ": TLS cannot begin"));
+    return absl::UnavailableError(absl::StrCat(address.ToString(), ": cannot start TLS"));
   }
   return std::unique_ptr<ClientConnection>(
       new ClientConnection(*fd, std::move(session), address, std::move(ended)));
@@ -423,9 +424,10 @@ absl::Status ClientConnection::Closed() const {
     return Lost("TLS: " + socket_.tls_error());
   }
   // A server that refuses a client's certificate may be gone before it has said so.
-  return Lost(SystemError(ECONNRESET) + (socket_.is_tls() && received_bytes_ == 0
-                                             ? "; does it want a certificate, or another one?"
-                                             : ""));
+  return Lost(SystemError(ECONNRESET) +
+              (socket_.is_tls() && received_bytes_ == 0
+                   ? "; the server may require a client certificate, or reject this one"
+                   : ""));
 }
 
 absl::Status ClientConnection::Receive() {
@@ -446,11 +448,11 @@ absl::Status ClientConnection::Take(const char* bytes, std::size_t size) {
   const ssize_t taken =
       nghttp2_session_mem_recv(session_, reinterpret_cast<const std::uint8_t*>(bytes), size);
   if (taken < 0) {
-    return Lost(absl::StrCat("not HTTP/2 as gRPC speaks it (",
-                             nghttp2_strerror(static_cast<int>(taken)), ")"));
+    return Lost(
+        absl::StrCat("HTTP/2 protocol error (", nghttp2_strerror(static_cast<int>(taken)), ")"));
   }
   const bool over = !going_away_.empty() || nghttp2_session_want_read(session_) == 0;
-  return over ? Lost("not HTTP/2 as gRPC speaks it") : absl::OkStatus();
+  return over ? Lost("HTTP/2 protocol error") : absl::OkStatus();
 }
 
 absl::Status ClientConnection::Flush() {
@@ -506,7 +508,7 @@ CallOutcome RunCall(const Address& address, std::string_view path, const InvokeO
                            std::chrono::nanoseconds(1)};
     const Duration left = (connection.has_sent() ? options.timeout : connect_timeout) - elapsed;
     if (left.ns <= 0) {
-      return {absl::DeadlineExceededError(absl::StrCat(address.ToString(), ": no answer in time")),
+      return {absl::DeadlineExceededError(absl::StrCat(address.ToString(), ": timed out")),
               connection.has_sent()};
     }
     pollfd ready{connection.fd(), POLLIN, 0};

@@ -113,7 +113,7 @@ absl::StatusOr<std::string> Decompress(std::string_view compressed, std::size_t 
         absl::StrCat("Received message larger than max (more than ", max, " bytes)"));
   }
   if (result != Z_STREAM_END || stream.avail_in != 0) {
-    return absl::InvalidArgumentError("a message that cannot be decompressed");
+    return absl::InvalidArgumentError("the message cannot be decompressed");
   }
   return message;
 }

@@ -21,8 +21,8 @@ void Http2Connection::TakeApiBody(Stream& stream, std::string_view data) {
     return;
   }
   if (request.body.size() + data.size() > body_max) {
-    request.received =
-        absl::ResourceExhaustedError(absl::StrCat("a request may have ", body_max, " bytes"));
+    request.received = absl::ResourceExhaustedError(
+        absl::StrCat("the request body exceeds the limit of ", body_max, " bytes"));
   } else if (surroundings_.receiving_bytes + data.size() > surroundings_.receiving_bytes_max) {
     request.received = absl::ResourceExhaustedError("too many requests");
   } else {

@@ -143,7 +143,7 @@ void Http2Connection::Tick(Instant now) {
       RespondHttpError(*stream, 408);
     } else if (!stream->answered && is_unfinished) {
       RespondError(*stream, Failure(absl::StatusCode::kDeadlineExceeded,
-                                    "the rest of the request did not come"));
+                                    "timed out waiting for the rest of the request"));
     } else if ((stream->finished || stream->is_continued()) && stream->waiting_bytes() != 0) {
       nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
     }
@@ -251,7 +251,7 @@ void Http2Connection::EndHeaders(Stream& stream) {
     return;
   }
   if (stream.wrong_timeout) {
-    RespondError(stream, Failure(absl::StatusCode::kInternal, "grpc-timeout is not a time"));
+    RespondError(stream, Failure(absl::StatusCode::kInternal, "invalid grpc-timeout"));
     return;
   }
   if (stream.method->open != nullptr) {
@@ -385,7 +385,7 @@ bool Http2Connection::Receiving(Stream& stream, std::size_t bytes) {
   std::size_t& all = surroundings_.receiving_bytes;
   if (all != stream.receiving && all + bytes > surroundings_.receiving_bytes_max) {
     RespondError(stream, Failure(absl::StatusCode::kResourceExhausted,
-                                 absl::StrCat("requests of ", all, " bytes are on their way")));
+                                 absl::StrCat("too many requests in flight: ", all, " bytes")));
     return false;
   }
   all += bytes;
@@ -404,11 +404,12 @@ void Http2Connection::TakeMessage(Stream& stream) {
   std::string message = std::exchange(stream.message, {});
   if (stream.prefix.compressed) {
     if (stream.encoding != Stream::Encoding::kKnown) {
-      RespondError(stream, stream.encoding == Stream::Encoding::kNone
-                               ? Failure(absl::StatusCode::kInternal,
-                                         "a compressed message without grpc-encoding")
-                               : Failure(absl::StatusCode::kUnimplemented,
-                                         "messages are taken as they are, or as gzip or deflate"));
+      RespondError(
+          stream,
+          stream.encoding == Stream::Encoding::kNone
+              ? Failure(absl::StatusCode::kInternal, "a compressed message without grpc-encoding")
+              : Failure(absl::StatusCode::kUnimplemented,
+                        "unsupported grpc-encoding: use identity, gzip or deflate"));
       return;
     }
     absl::StatusOr<std::string> plain = Decompress(message, surroundings_.message_bytes_max);
@@ -427,7 +428,7 @@ void Http2Connection::TakeMessage(Stream& stream) {
     stream.exchange->OnMessage(std::move(message));
   } else if (stream.messages > 1) {
     RespondError(stream, Failure(absl::StatusCode::kUnimplemented,
-                                 "this method takes one message, and there are more"));
+                                 "this method takes one request message, but received more"));
   } else {
     // A request may wait here for long, and then counts with what it has been inflated to.
     ReleaseReceived(stream, stream.prefix.length);
@@ -449,12 +450,13 @@ void Http2Connection::EndRequest(Stream& stream) {
   if (stream.api_request) {
     ServeApi(stream);
   } else if (stream.prefix_size != 0) {
-    RespondError(stream, Failure(absl::StatusCode::kInternal, "the request ends in a message"));
+    RespondError(stream, Failure(absl::StatusCode::kInternal,
+                                 "the request ends in the middle of a message"));
   } else if (stream.exchange != nullptr) {
     stream.exchange->OnHalfClosed();
   } else if (stream.messages == 0) {
     RespondError(stream, Failure(absl::StatusCode::kUnimplemented,
-                                 "this method takes one message, and there is none"));
+                                 "this method takes one request message, but received none"));
   } else if (waiting_.empty() && CanServe()) {
     Serve(stream);
   } else {

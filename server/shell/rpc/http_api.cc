@@ -17,7 +17,7 @@ void HttpRequest::TakeHeader(std::string_view name, std::string_view value) {
   } else if (name == "grpc-timeout") {
     timeout = rpc::ParseTimeout(value);
     if (!timeout) {
-      received = absl::InvalidArgumentError("Grpc-Timeout is not a time such as 5S");
+      received = absl::InvalidArgumentError("Grpc-Timeout is not a duration such as 5S");
     }
   }
 }

@@ -26,7 +26,7 @@ net::CallResult NodeTransport::Call(const std::string& address, std::string_view
   }
   const Instant now = net::SystemEnvironment().Now();
   if (parameters.deadline <= now) {
-    return Failure(absl::DeadlineExceededError(address + ": no answer in time"), false);
+    return Failure(absl::DeadlineExceededError(address + ": timed out"), false);
   }
   InvokeOptions options{.timeout = parameters.deadline - now,
                         .tls = tls_.get(),

@@ -141,7 +141,7 @@ absl::StatusOr<std::set<std::string>> ReadRevokedSerials(const std::string& path
       lists.emplace_back(next, &X509_CRL_free);
     }
     if (!IsAtEnd() || lists.empty()) {
-      return Invalid(path, "the file is no certificate revocation list, as DER or as PEM");
+      return Invalid(path, "the file is not a certificate revocation list in DER or PEM");
     }
   }
   std::set<std::string> serials;

@@ -72,7 +72,7 @@ class Reflector final : public Exchange {
     if (file == nullptr) {
       response->mutable_error_response()->set_error_code(
           static_cast<int>(absl::StatusCode::kNotFound));
-      response->mutable_error_response()->set_error_message("nothing here has this name");
+      response->mutable_error_response()->set_error_message("symbol or file not found");
       return;
     }
     std::set<const FileDescriptor*> added;

@@ -61,7 +61,7 @@ ssize_t Socket::Judge(int result) {
       return kLater;
     case SSL_ERROR_SSL: {
       const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
-      tls_error_ = reason != nullptr ? reason : "a broken TLS connection";
+      tls_error_ = reason != nullptr ? reason : "TLS connection error";
       if (ERR_GET_REASON(ERR_peek_last_error()) == SSL_R_CERTIFICATE_VERIFY_FAILED) {
         const long verdict = SSL_get_verify_result(tls_.get());
         tls_error_.append(": ").append(

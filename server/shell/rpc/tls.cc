@@ -46,7 +46,8 @@ absl::StatusOr<std::string> TranslateCiphers(const std::string& suites) {
     const bool is_broken =
         suite.ends_with("_WITH_RC4_128_SHA") || suite.ends_with("_WITH_3DES_EDE_CBC_SHA");
     if (name == "(NONE)" && !is_broken) {
-      return absl::InvalidArgumentError(absl::StrCat("cipher-suites: there is no '", suite, "'"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("cipher-suites: unknown cipher suite '", suite, "'"));
     }
     if (!is_broken &&
         absl::StrContains(suite, "_WITH_")) {  // those of TLS 1.3 are always on, as in Go
@@ -184,7 +185,7 @@ absl::StatusOr<TlsContext> TlsServer::Read() const {
     const CertifiedKey own = MakeCertificate({.name = "lockstep", .hosts = {"localhost"}}, nullptr);
     if (own.key == nullptr || SSL_CTX_use_certificate(tls, own.certificate.get()) != 1 ||
         SSL_CTX_use_PrivateKey(tls, own.key.get()) != 1) {
-      return Invalid("a certificate cannot be made");
+      return Invalid("cannot generate a self-signed certificate");
     }
     return context;
   }

@@ -45,7 +45,7 @@ absl::StatusOr<std::unique_ptr<OwnFolder>> OwnFolder::Make(const std::string& pa
   std::string path = parent + "/lockstep-bench-XXXXXX";
   if (mkdtemp(path.data()) == nullptr) {
     return absl::UnavailableError(
-        absl::StrCat("cannot make a folder in ", parent, ": ", std::strerror(errno)));
+        absl::StrCat("cannot create a directory in ", parent, ": ", std::strerror(errno)));
   }
   return std::unique_ptr<OwnFolder>(new OwnFolder(path));
 }
@@ -119,7 +119,7 @@ absl::StatusOr<std::string> FindProgram(const std::string& name) {
       return file;
     }
   }
-  return absl::NotFoundError(absl::StrCat("there is no program ", name));
+  return absl::NotFoundError(absl::StrCat("program not found: ", name));
 }
 
 }  // namespace lockstep::server::bench

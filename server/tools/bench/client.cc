@@ -33,7 +33,7 @@ std::string Client::Judge(const Request& request, const rpc::ClientCall& call, A
     return is_there ? "" : call.error();
   }
   const std::optional<Answer> answer = api.Decode(request, call.response());
-  return answer ? JudgeAnswer(request, *answer) : "the answer cannot be read";
+  return answer ? JudgeAnswer(request, *answer) : "malformed response";
 }
 
 std::string Client::JudgeAnswer(const Request& request, const Answer& answer) {
@@ -41,12 +41,11 @@ std::string Client::JudgeAnswer(const Request& request, const Answer& answer) {
   switch (request.operation) {
     case Operation::kRange:
     case Operation::kList:
-      return answer.found == request.keys ? ""
-                                          : "keys of the range are missing: --fill puts them all";
+      return answer.found == request.keys ? "" : "keys of the range are missing: use --fill";
     case Operation::kCompareAndSet: {
       const bool is_strange = !answer.succeeded && std::exchange(knows_revision_, true);
       revision_ = answer.mod_revision;
-      return is_strange ? "another client changed a key that is this one's own" : "";
+      return is_strange ? "another client changed a key reserved for this one" : "";
     }
     case Operation::kTxn:
       revisions_[request.number] = answer.mod_revision;
@@ -55,11 +54,9 @@ std::string Client::JudgeAnswer(const Request& request, const Answer& answer) {
       lease_ = answer.lease;
       return "";
     case Operation::kKeepAlive:
-      return answer.lease != 0 ? "" : "the lease has ended";
+      return answer.lease != 0 ? "" : "the lease has expired";
     default:
-      return !IsRead(request.operation) || answer.found == 1
-                 ? ""
-                 : "there is no such key: --fill puts them all";
+      return !IsRead(request.operation) || answer.found == 1 ? "" : "key not found: use --fill";
   }
 }
 

@@ -166,8 +166,9 @@ std::vector<ServerProcess> Cluster::servers() const {
 absl::Status Cluster::CheckRunning() {
   for (std::size_t node = 0; node < size(); ++node) {
     if (!nodes_[node]->running()) {
-      return absl::UnavailableError(absl::StrCat(
-          contender_.program, " has ended: ", LastLines(folder_ / absl::StrCat(node + 1, ".log"))));
+      return absl::UnavailableError(
+          absl::StrCat(contender_.program,
+                       " has exited: ", LastLines(folder_ / absl::StrCat(node + 1, ".log"))));
     }
   }
   return CheckInterrupted();

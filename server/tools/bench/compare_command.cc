@@ -80,7 +80,7 @@ class Comparer {
     if (folder_->in_memory()) {
       std::cerr
           << "lockstep-bench: " << command_.folder
-          << " lies in memory, so that no write waits for a disk: --dir names another folder\n";
+          << " is in memory, so no write waits for a disk: choose another directory with --dir\n";
     }
     const absl::StatusOr<net::TlsFiles> tls = MakeCertificates();
     if (!tls.ok()) {
@@ -154,7 +154,7 @@ class Comparer {
     const std::string& name = cluster.contender().name;
     const bool fills = options.requests != 0;
     const std::string what = fills ? "fill" : options.mix.ToString();
-    Progress progress(absl::StrCat(name, ", ", what, ", ", options.concurrency, " at once"));
+    Progress progress(absl::StrCat(name, ", ", what, ", ", options.concurrency, " in flight"));
     options.progress = [&progress](int percent) { progress.Show(percent); };
     options.sessions = options.sessions && !cluster.contender().speaks_etcd;
     const std::size_t asked =

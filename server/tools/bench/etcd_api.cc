@@ -113,7 +113,7 @@ class EtcdApi : public Api {
     }
     pb::StatusResponse status;
     if (!status.ParseFromString(*answer)) {
-      return absl::UnavailableError(address.ToString() + ": its status is not etcd's");
+      return absl::UnavailableError(address.ToString() + ": not an etcd status response");
     }
     return NodeStatus{
         .leads = status.leader() != 0 && status.leader() == status.header().member_id(),

@@ -22,7 +22,7 @@ absl::StatusOr<Address> FindLeader(Api& api, const std::vector<Address>& endpoin
         return endpoint;
       }
       absl::StrAppend(&said, said.empty() ? "" : "; ",
-                      status.ok() ? endpoint.ToString() + " does not lead"
+                      status.ok() ? endpoint.ToString() + " is not the leader"
                                   : std::string(status.status().message()));
     }
     if (absl::Status status = CheckInterrupted(); !status.ok()) {

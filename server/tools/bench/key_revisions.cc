@@ -43,7 +43,7 @@ absl::StatusOr<std::vector<std::uint64_t>> ListRevisions(const Address& address,
     if (revisions.size() != end) {
       return absl::NotFoundError(absl::StrCat(address.ToString(), ": there is no key ",
                                               KeyOf(revisions.size(), space.key_size),
-                                              ": --fill puts them all"));
+                                              ": use --fill"));
     }
   }
   return revisions;

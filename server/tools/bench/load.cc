@@ -356,7 +356,7 @@ absl::Status Load::Stop() {
 void Load::CancelIfLate(Slot* slot) {
   if (slot->outstanding && now_ - slot->sent > options_.timeout) {
     slot->channel->connection->Cancel(
-        slot, absl::StrCat("no answer in ", ToSeconds(options_.timeout), " s"));
+        slot, absl::StrCat("no response in ", ToSeconds(options_.timeout), " s"));
     slot->sent = now_;
   }
 }
@@ -370,7 +370,8 @@ absl::Status Load::KeepHouse() {
     CancelIfLate(&slot);
     if (!slot.outstanding && slot.unheard > 0 && now_ - slot.sent > options_.timeout) {
       slot.unheard = 0;
-      Count(absl::StrCat("not all watches told of a put in ", ToSeconds(options_.timeout), " s"));
+      Count(absl::StrCat("not all watches received a put's event in ", ToSeconds(options_.timeout),
+                         " s"));
       GoOn(&slot);
     }
   }

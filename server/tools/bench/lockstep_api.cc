@@ -77,7 +77,7 @@ class LockstepApi : public Api {
     }
     v1::StatusResponse status;
     if (!status.ParseFromString(*answer)) {
-      return absl::UnavailableError(address.ToString() + ": its status is not Lockstep's");
+      return absl::UnavailableError(address.ToString() + ": not a Lockstep status response");
     }
     return NodeStatus{.leads = status.role() == v1::LEADER,
                       .version = status.version(),
@@ -95,7 +95,7 @@ class LockstepApi : public Api {
     }
     v1::OpenSessionResponse opened;
     if (!opened.ParseFromString(*answer) || opened.session_id() == 0) {
-      return absl::UnavailableError(address.ToString() + ": it opened no session");
+      return absl::UnavailableError(address.ToString() + ": cannot open a session");
     }
     return SessionId{opened.session_id()};
   }

@@ -14,9 +14,9 @@ namespace {
 
 constexpr char kFooter[] =
     "Exit codes:\n"
-    "  0  measured, and every request was answered as it should\n"
+    "  0  measured, and every request succeeded\n"
     "  1  requests failed, or nothing could be measured\n"
-    "  2  wrong arguments; nothing was sent\n";
+    "  2  invalid arguments; nothing was sent\n";
 
 struct RunArguments {
   SeriesArguments series;
@@ -29,33 +29,32 @@ struct RunArguments {
 };
 
 void AddRun(CLI::App& app, RunArguments* a) {
-  app.add_option("--api", a->api, "What the servers speak.")
+  app.add_option("--api", a->api, "API of the servers.")
       ->type_name("lockstep|etcd")
       ->default_str(a->api);
   app.add_option("--endpoints", a->endpoints,
-                 "Client addresses of members, separated by commas. Default: 127.0.0.1:7201, with "
-                 "--api etcd 127.0.0.1:2379. Environment: LOCKSTEP_ENDPOINTS.")
+                 "Client addresses of members, separated by commas. Default: 127.0.0.1:7201, or "
+                 "127.0.0.1:2379 with --api etcd.")
       ->type_name("HOST:PORT,...")
       ->envname("LOCKSTEP_ENDPOINTS");
-  app.add_option(
-         "--to", a->to,
-         "Ask the endpoint that leads, or all in turn. Followers take writes with --api etcd.")
+  app.add_option("--to", a->to,
+                 "Endpoints that receive the load: the leader, or all in turn. Writes to followers "
+                 "require --api etcd.")
       ->type_name("leader|all")
       ->default_str(a->to);
-  app.add_flag("--fill", a->fill, "Put each key once before all else. Reads need that.");
+  app.add_flag("--fill", a->fill, "Put each key once before measuring. Required for reads.");
   app.add_flag(
       "--tls", a->tls.enabled,
-      "Speak TLS with servers whose certificates are signed by whom the system trusts. The "
-      "next three do so, too.");
-  app.add_option("--cacert", a->tls.ca_file, "Certificates of those who sign the servers', as PEM.")
+      "Connect with TLS, verified by the system's CAs. Implied by --cacert, --cert and --key.");
+  app.add_option("--cacert", a->tls.ca_file, "CA bundle (PEM) that verifies server certificates.")
       ->type_name("PATH");
-  app.add_option("--cert", a->tls.cert_file, "Certificate to show the servers, as PEM.")
+  app.add_option("--cert", a->tls.cert_file, "Client certificate (PEM) for mutual TLS.")
       ->type_name("PATH");
-  app.add_option("--key", a->tls.key_file, "Its key.")->type_name("PATH");
+  app.add_option("--key", a->tls.key_file, "Private key (PEM) of --cert.")->type_name("PATH");
   AddSeriesFlags(app, &a->series);
   app.add_option("--pids", a->pids,
-                 "The servers' processes on this machine, if need be with names: tells what each "
-                 "operation costs them.")
+                 "Process IDs of the servers on this machine, optionally named, to report their "
+                 "cost per operation.")
       ->type_name("[NAME=]PID,...");
 }
 
@@ -91,7 +90,7 @@ absl::Status CheckHas(bool etcd, const std::vector<Mix>& mixes) {
       if (!etcd && !LockstepHas(part.operation)) {
         return Invalid(
             absl::StrCat("--op: ", mix.is_kubernetes ? "kubernetes" : NameOf(part.operation),
-                         " takes --api etcd"));
+                         " requires --api etcd"));
       }
     }
   }
@@ -107,16 +106,17 @@ absl::StatusOr<bool> ParseApi(const std::string& text) {
 
 absl::Status CheckApiFlags(bool etcd, const Series& series) {
   if (!etcd && series.load.compact_every != Duration()) {
-    return Invalid("--compact-every takes --api etcd");
+    return Invalid("--compact-every requires --api etcd");
   }
-  return etcd && series.load.sessions ? Invalid("--sessions: etcd has none") : absl::OkStatus();
+  return etcd && series.load.sessions ? Invalid("--sessions: etcd has no sessions")
+                                      : absl::OkStatus();
 }
 
 absl::Status CheckWrites(const std::string& to, bool etcd, const Series& series) {
   for (const Mix& mix : series.mixes) {
     if (!etcd && to != "leader" && mix.Writes()) {
       return Invalid(
-          absl::StrCat("--to ", to, ": without --api etcd, only Lockstep's leader takes writes"));
+          absl::StrCat("--to ", to, ": without --api etcd, only Lockstep's leader accepts writes"));
     }
   }
   return absl::OkStatus();
@@ -133,7 +133,7 @@ absl::StatusOr<Command> MakeRun(const RunArguments& a) {
   }
   RunCommand command{.series = *std::move(series), .etcd = *etcd, .fill = a.fill, .tls = a.tls};
   if (a.tls.cert_file.empty() != a.tls.key_file.empty()) {
-    return Invalid("--cert and --key go together");
+    return Invalid("--cert and --key must be given together");
   }
   command.tls.enabled = a.tls.enabled || !a.tls.ca_file.empty() || !a.tls.cert_file.empty();
   command.all_endpoints = a.to == "all";
@@ -172,30 +172,31 @@ struct CompareArguments {
 
 void AddCompare(CLI::App& app, CompareArguments* a) {
   app.add_option("--lockstepd", a->lockstepd,
-                 "The program to measure. Default: the one beside this.")
+                 "Path to the lockstepd to measure. Default: the one in this program's directory.")
       ->type_name("PATH");
   app.add_option("--lockstepd-flags", a->lockstepd_flags,
-                 "More flags for its nodes, such as '--lease-reads on'.")
+                 "Additional flags for the lockstepd nodes, such as '--lease-reads on'.")
       ->type_name("TEXT");
-  app.add_option("--api", a->api, "What lockstepd is asked through: its own API, or etcd's.")
+  app.add_option("--api", a->api, "API through which lockstepd is measured.")
       ->type_name("lockstep|etcd")
       ->default_str(a->api);
   app.add_option("--to", a->to,
-                 "Which node gets the load. A follower takes writes with --api etcd.")
+                 "Node that receives the load. Writes to a follower require --api etcd.")
       ->type_name("leader|follower")
       ->default_str(a->to);
-  app.add_option("--etcd", a->etcd, "What to compare it with. Default: the one in PATH.")
+  app.add_option("--etcd", a->etcd, "Path to the etcd to compare with. Default: the one in PATH.")
       ->type_name("PATH");
-  app.add_option("--against", a->against, "Another lockstepd, in the place of etcd.")
+  app.add_option("--against", a->against,
+                 "Path to another lockstepd to compare with, in place of etcd.")
       ->type_name("PATH")
       ->excludes("--etcd");
   app.add_option("--against-flags", a->against_flags,
-                 "More flags for the nodes of that or of etcd.")
+                 "Additional flags for the nodes of --against or --etcd.")
       ->type_name("TEXT");
-  app.add_option("--rounds", a->rounds, "How many times to measure each, in turns.")
+  app.add_option("--rounds", a->rounds, "Number of measurements of each store, taken alternately.")
       ->type_name("N")
       ->default_str(a->rounds);
-  app.add_option("--nodes", a->nodes, "How many nodes each of the two has.")
+  app.add_option("--nodes", a->nodes, "Number of nodes in each cluster.")
       ->type_name("N")
       ->default_str(a->nodes);
   for (const Scenario& scenario : kScenarios) {
@@ -204,17 +205,16 @@ void AddCompare(CLI::App& app, CompareArguments* a) {
         [a, &scenario] { a->scenarios.emplace_back(scenario.name); },
         absl::StrCat("Also measure the ", scenario.unit, " ", scenario.meaning, "."));
   }
-  app.add_flag("--tls", a->tls,
-               "Encrypt what clients and nodes say, with certificates that are made for it.");
+  app.add_flag("--tls", a->tls, "Use TLS for clients and peers, with generated certificates.");
   AddSeriesFlags(app, &a->series);
-  app.add_option("--dir", a->folder, "Where to keep the nodes' data meanwhile.")
+  app.add_option("--dir", a->folder, "Directory for the nodes' temporary data.")
       ->type_name("PATH")
       ->default_str(a->folder);
-  app.add_option("--html", a->html, "Also write a page with plots to this file.")
+  app.add_option("--html", a->html, "Path of an HTML report with plots to write.")
       ->type_name("FILE");
   app.footer(
-      "With one of the flags from --failover to --lease-memory, other load is measured only if\n"
-      "--op asks for it.");
+      "With --failover, --restart, --catch-up, --watch-memory or --lease-memory, other load is\n"
+      "measured only if --op is given.");
 }
 
 absl::Status CheckComparedNode(const std::string& to, std::size_t nodes, bool etcd,
@@ -225,7 +225,7 @@ absl::Status CheckComparedNode(const std::string& to, std::size_t nodes, bool et
   if (to != "follower") {
     return Invalid(absl::StrCat("--to: '", to, "' is neither leader nor follower"));
   }
-  return nodes < 2 ? Invalid("--to follower takes at least two --nodes")
+  return nodes < 2 ? Invalid("--to follower requires at least two --nodes")
                    : CheckWrites(to, etcd, series);
 }
 
@@ -267,7 +267,7 @@ absl::StatusOr<Command> MakeCompare(const CompareArguments& a, bool asks_for_loa
     const bool is_asked_for =
         std::find(a.scenarios.begin(), a.scenarios.end(), scenario.name) != a.scenarios.end();
     if (status.ok() && is_asked_for && nodes < scenario.nodes_min) {
-      status = Invalid(absl::StrCat("--", scenario.name, " takes at least three --nodes"));
+      status = Invalid(absl::StrCat("--", scenario.name, " requires at least three --nodes"));
     }
   }
   status.Update(CheckApiFlags(*speaks_etcd, command.series));
@@ -292,20 +292,19 @@ std::string OneLine(std::string text) {
 }  // namespace
 
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments) {
-  CLI::App app("Loads a key-value store, Lockstep or etcd, and measures it.", "lockstep-bench");
+  CLI::App app("Benchmarks a Lockstep or etcd cluster.", "lockstep-bench");
   app.fallthrough();  // common flags may follow the subcommand
   app.get_formatter()->column_width(34);
   bool version = false;
   Invocation invocation;
-  app.add_flag("--json", invocation.json,
-               "Print JSON, one object on one line for each measurement.");
-  app.add_flag("--version", version, "Print the program's version.");
+  app.add_flag("--json", invocation.json, "Print JSON, one line per measurement.");
+  app.add_flag("--version", version, "Print the version and exit.");
   RunArguments run_arguments;
-  CLI::App* const run = app.add_subcommand("run", "Measure servers that run already.");
+  CLI::App* const run = app.add_subcommand("run", "Measure a running cluster.");
   AddRun(*run, &run_arguments);
   CompareArguments compare_arguments;
   CLI::App* const compare = app.add_subcommand(
-      "compare", "Start Lockstep and another store here, and measure them in turns.");
+      "compare", "Start Lockstep and another store on this machine, and measure them alternately.");
   AddCompare(*compare, &compare_arguments);
   app.require_subcommand(0, 1);
   app.footer(kFooter);
@@ -327,7 +326,7 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     return invocation;
   }
   if (!run->parsed() && !compare->parsed()) {
-    return Invalid("expected run or compare; --help tells more");
+    return Invalid("expected run or compare; see --help");
   }
   absl::StatusOr<Command> command =
       run->parsed() ? MakeRun(run_arguments)

@@ -114,12 +114,12 @@ std::string TableLines(const Measurement& m) {
 
 std::string Complaints(const Measurement& m) {
   std::string text;
-  const std::string what = absl::StrCat(m.store, ", ", m.what, ", ", m.concurrency, " at once: ");
+  const std::string what = absl::StrCat(m.store, ", ", m.what, ", ", m.concurrency, " in flight: ");
   for (const auto& [reason, times] : m.result.errors) {
     absl::StrAppend(&text, what, WithCommas(times), " failed: ", reason, "\n");
   }
   if (m.result.operations == 0) {
-    absl::StrAppend(&text, what, "no request was answered as it should\n");
+    absl::StrAppend(&text, what, "no request succeeded\n");
   }
   if (m.result.unsent > 0) {
     absl::StrAppend(&text, what,

@@ -77,7 +77,7 @@ class Runner {
 
   absl::Status Measure(LoadOptions options, const std::vector<Address>& addresses) {
     const std::string name = options.requests != 0 ? "fill" : options.mix.ToString();
-    Progress progress(absl::StrCat(name, ", ", options.concurrency, " at once"));
+    Progress progress(absl::StrCat(name, ", ", options.concurrency, " in flight"));
     options.progress = [&progress](int percent) { progress.Show(percent); };
     absl::StatusOr<LoadResult> result = RunLoad(*api_, addresses, options, command_.servers);
     progress.Clear();

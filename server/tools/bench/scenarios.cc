@@ -140,9 +140,9 @@ const std::array<Scenario, 5> kScenarios = {{
     {"restart", "seconds", "from the start of all nodes to the first accepted put", 3, &Restart},
     {"catch-up", "seconds",
      "from the start of a node that missed a put of every key until it has them", 3, &CatchUp},
-    {"watch-memory", "bytes", "that the node holds more for each of 100,000 watches", 1,
+    {"watch-memory", "bytes", "of additional memory on the node for each of 100,000 watches", 1,
      &MemoryOfWatch},
-    {"lease-memory", "bytes", "that each node holds more for each of 100,000 leases", 1,
+    {"lease-memory", "bytes", "of additional memory on each node for each of 100,000 leases", 1,
      &MemoryOfLease},
 }};
 

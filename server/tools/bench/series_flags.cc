@@ -53,7 +53,7 @@ absl::StatusOr<Mix> ParseMix(const std::string& text) {
     const auto* const end = kOperationNames.begin() + kOperationsToAskFor;
     const auto* const name = std::find(kOperationNames.begin(), end, split.first);
     if (name == end) {
-      return Invalid(absl::StrCat("--op: '", split.first, "' is none of ",
+      return Invalid(absl::StrCat("--op: '", split.first, "' is not one of ",
                                   absl::StrJoin(kOperationNames.begin(), end, ", "), ", ",
                                   kKubernetes));
     }
@@ -98,7 +98,7 @@ absl::Status CheckMixes(const SeriesArguments& a, const KeySpace& space,
         std::tuple("--watchers", a.watchers.has_value(), Operation::kWatch),
         std::tuple("--leases", a.leases.has_value(), Operation::kKeepAlive)}) {
     if (is_given && !has(operation)) {
-      return Invalid(absl::StrCat(flag, " goes with --op ", NameOf(operation)));
+      return Invalid(absl::StrCat(flag, " requires --op ", NameOf(operation)));
     }
   }
   for (const Mix& mix : mixes) {
@@ -170,7 +170,7 @@ absl::Status TakeKeySpace(const SeriesArguments& a, KeySpace* space) {
     space->distribution = Distribution::kSequential;
   } else if (a.distribution != "uniform") {
     status.Update(Invalid(absl::StrCat("--distribution: '", a.distribution,
-                                       "' is none of uniform, zipf and sequential")));
+                                       "' is not one of uniform, zipf, sequential")));
   }
   return status;
 }
@@ -181,7 +181,7 @@ absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& t
                                    Duration least) {
   const std::optional<Duration> time = ParseDuration(text, Seconds(1));
   if (!time || *time < least || *time > Seconds(86'400)) {
-    return Invalid(absl::StrCat(what, ": '", text, "' is not a time such as 500ms or 10s"));
+    return Invalid(absl::StrCat(what, ": '", text, "' is not a duration such as 500ms or 10s"));
   }
   return *time;
 }
@@ -190,45 +190,42 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
   const auto note = [a](const char* flag) {
     return [a, flag](const std::string&) { a->given.insert(flag); };
   };
-  app.add_option("--op", a->operations,
-                 "What to measure, one after the other: put, get (linearizable), get-lease, "
-                 "get-serializable, get-bounded, cas (a transaction that puts if the key was not "
-                 "changed since), or a mix such as get:80+put:20. With --api etcd also range; txn "
-                 "(cas with any key, as Kubernetes updates objects); watch (from a put to the "
-                 "event at each watcher); lease (one is granted, then revoked); keep-alive; list "
-                 "(the next page of 100 keys); kubernetes (updates of pods and node leases, gets "
-                 "and lists, with three watchers: --values pods --value-size 4000-20000 "
-                 "--compact-every 5s --warmup 40s --duration 20s --concurrency 64, unless given).")
+  app.add_option(
+         "--op", a->operations,
+         "Workloads to measure in turn: put, get (linearizable), get-lease, get-serializable, "
+         "get-bounded, cas (a transaction that puts if the key is unchanged), or a mix such as "
+         "get:80+put:20. With --api etcd also range; txn (cas with any key, as Kubernetes updates "
+         "objects); watch (from a put to the event at each watcher); lease (grant, then revoke); "
+         "keep-alive; list (the next page of 100 keys); kubernetes (updates of pods and node "
+         "leases, gets and lists, with three watchers: --values pods --value-size 4000-20000 "
+         "--compact-every 5s --warmup 40s --duration 20s --concurrency 64, unless given).")
       ->type_name("OP,...")
       ->default_str(a->operations);
   app.add_option("--concurrency", a->concurrency,
-                 "How many requests wait for their answer at any time, one number after the other. "
-                 "With --rate: how many may.")
+                 "Numbers of requests in flight, measured in turn. With --rate: the maximum.")
       ->type_name("N,...")
       ->each(note("--concurrency"))
       ->default_str(a->concurrency);
-  app.add_option("--range-keys", a->range_keys,
-                 absl::StrCat("How many keys a range has, one number after the other. Default: ",
-                              kRangeKeys, "."))
+  app.add_option(
+         "--range-keys", a->range_keys,
+         absl::StrCat("Numbers of keys in a range, measured in turn. Default: ", kRangeKeys, "."))
       ->type_name("N,...");
   app.add_option("--watchers", a->watchers,
-                 absl::StrCat("How many watch all keys, one number after the other. Default: ",
+                 absl::StrCat("Numbers of watchers on all keys, measured in turn. Default: ",
                               kWatchers, "."))
       ->type_name("N,...");
   app.add_option("--leases", a->leases,
-                 absl::StrCat("How many leases are kept alive. Default: ", kLeases, "."))
+                 absl::StrCat("Number of leases to keep alive. Default: ", kLeases, "."))
       ->type_name("N");
   app.add_option("--connections", a->connections,
-                 "Default: 1 if --concurrency is below 16, else 10.")
+                 "Number of connections. Default: 1 if --concurrency is below 16, else 10.")
       ->type_name("N");
   app.add_option("--rate", a->rate,
-                 "Send so many requests a second, answered or not, and measure latency from when "
-                 "each was due. 0: the next request follows an answer.")
+                 "Requests per second, sent open-loop; latency counts from when each was due. 0: "
+                 "closed-loop, each request follows a response.")
       ->type_name("N")
       ->default_str(a->rate);
-  app.add_option("--keys", a->keys, "How many keys there are.")
-      ->type_name("N")
-      ->default_str(a->keys);
+  app.add_option("--keys", a->keys, "Number of keys.")->type_name("N")->default_str(a->keys);
   app.add_option("--key-size", a->key_size, "Size of a key.")
       ->type_name("BYTES")
       ->default_str(a->key_size);
@@ -237,40 +234,41 @@ void AddSeriesFlags(CLI::App& app, SeriesArguments* a) {
       ->type_name("BYTES[-BYTES]")
       ->each(note("--value-size"))
       ->default_str(a->value_size);
-  app.add_option("--values", a->values, "Random bytes, or objects that compress about 4 to 1.")
+  app.add_option("--values", a->values,
+                 "Kind of values: random bytes, or objects that compress about 4 to 1.")
       ->type_name("random|pods")
       ->each(note("--values"))
       ->default_str(a->values);
   app.add_option("--compact-every", a->compact_every,
-                 "With --api etcd: compact the history this often, up to the revision of the time "
-                 "before. 0: never.")
+                 "Interval of compactions, each up to the revision at the previous one. Requires "
+                 "--api etcd. 0: never.")
       ->type_name("TIME")
       ->each(note("--compact-every"))
       ->default_str(a->compact_every);
-  app.add_option("--distribution", a->distribution, "Which keys are asked for.")
+  app.add_option("--distribution", a->distribution, "Distribution of the requested keys.")
       ->type_name("uniform|zipf|sequential")
       ->default_str(a->distribution);
-  app.add_option("--warmup", a->warmup, "Load without measuring, first.")
+  app.add_option("--warmup", a->warmup, "Duration of unmeasured load before each measurement.")
       ->type_name("TIME")
       ->each(note("--warmup"))
       ->default_str(a->warmup);
   app.add_option("--duration", a->duration,
-                 "How long to measure, each time; in any case until the first answer.")
+                 "Duration of each measurement, extended until the first response.")
       ->type_name("TIME")
       ->each(note("--duration"))
       ->default_str(a->duration);
-  app.add_option("--seed", a->seed, "Of the random keys, values and mixes.")
+  app.add_option("--seed", a->seed, "Seed for random keys, values and mixes.")
       ->type_name("N")
       ->default_str(a->seed);
-  app.add_option("--timeout", a->timeout, "How long to wait for a connection and for an answer.")
+  app.add_option("--timeout", a->timeout, "Timeout for connecting and for each response.")
       ->type_name("TIME")
       ->default_str(a->timeout);
-  app.add_option("--max-age", a->max_age, "Of what get-bounded reads.")
+  app.add_option("--max-age", a->max_age, "Maximum staleness of get-bounded reads.")
       ->type_name("TIME")
       ->default_str(a->max_age);
   app.add_flag("--sessions", a->sessions,
-               "Writes belong to sessions, one for each connection, as those of Lockstep's C++ "
-               "client do. etcd has none.");
+               "Write in sessions, one per connection, as Lockstep's C++ client does. Not "
+               "available with etcd.");
 }
 
 absl::StatusOr<Series> MakeSeries(const SeriesArguments& arguments) {

@@ -103,7 +103,7 @@ absl::StatusOr<Usage> UsageMeter::Read() const {
   for (const ServerProcess& server : servers_) {
     clockid_t clock = 0;
     if (clock_getcpuclockid(server.pid, &clock) != 0) {
-      return absl::NotFoundError(absl::StrCat("process ", server.pid, " does not run"));
+      return absl::NotFoundError(absl::StrCat("process ", server.pid, " is not running"));
     }
     usage.servers.push_back({.name = server.name,
                              .cpu_seconds = ReadClock(clock),

@@ -62,8 +62,7 @@ absl::StatusOr<std::unique_ptr<Watches>> Watches::Open(const std::vector<Address
         [all = watches.get(), &stream](std::string_view message) { all->Take(stream, message); });
     absl::StatusOr<std::unique_ptr<rpc::ClientConnection>> connection =
         rpc::ClientConnection::Open(stream.address, timeout, tls, [&stream](rpc::ClientCall& call) {
-          stream.ended =
-              call.error().empty() ? "the server has ended the stream of watches" : call.error();
+          stream.ended = call.error().empty() ? "the server closed the watch stream" : call.error();
         });
     if (!connection.ok()) {
       return connection.status();
@@ -102,7 +101,7 @@ absl::Status Watches::Wait(Duration timeout) {
     status.Update(CheckInterrupted());
     if (status.ok() && Now() >= deadline) {
       status = absl::UnavailableError(absl::StrCat(streams_.front()->address.ToString(), ": ",
-                                                   missing_, " watches were not made in time"));
+                                                   missing_, " watches were not created in time"));
     }
     if (!status.ok()) {
       return status;
@@ -146,7 +145,7 @@ void Watches::Take(Stream& stream, std::string_view message) {
   }
   if (is_canceled || !reader.Done()) {
     stream.ended = is_canceled ? absl::StrCat("a watch was canceled: ", std::string(reason))
-                               : "what a watch tells cannot be read";
+                               : "malformed watch response";
   }
 }
 

@@ -153,7 +153,7 @@ absl::StatusOr<std::string> ReadPassword(const std::string& prompt, bool confirm
   if (isatty(STDIN_FILENO) == 0) {
     const std::optional<std::string> line = ReadLine();
     if (!line) {
-      return absl::InvalidArgumentError("standard input has no line with a password");
+      return absl::InvalidArgumentError("no password on standard input: give it as the first line");
     }
     return *line;
   }
@@ -163,7 +163,7 @@ absl::StatusOr<std::string> ReadPassword(const std::string& prompt, bool confirm
     return std::string(typed == nullptr ? "" : typed);
   };
   std::string password = ask(prompt + ": ");
-  if (confirms && ask("Again: ") != password) {
+  if (confirms && ask("Repeat the password: ") != password) {
     return absl::InvalidArgumentError("the passwords differ");
   }
   return password;

@@ -31,7 +31,7 @@ class Group {
     for (const std::string& word : words) {
       const bool is_user = word == "USER";
       sub->add_option(word, is_user ? command->change.user : command->change.role,
-                      is_user ? "The user's name." : "The role's name.")
+                      is_user ? "User name." : "Role name.")
           ->required();
     }
     all_.push_back({sub, [command, complete]() -> absl::StatusOr<Command> {
@@ -45,7 +45,7 @@ class Group {
     const auto command = std::make_shared<AuthQueryCommand>(AuthQueryCommand{{kind}});
     CLI::App* const sub = app_.add_subcommand(name, help);
     if (word != nullptr) {
-      sub->add_option(word, command->query.name, "Its name.")->required();
+      sub->add_option(word, command->query.name, "Name of the user or role.")->required();
     }
     all_.push_back({sub, [command] { return *command; }});
   }
@@ -74,23 +74,25 @@ absl::Status AskForPassword(AuthChangeCommand& command) {
 
 void AddUsers(Group user) {
   const auto no_password = std::make_shared<bool>(false);
-  user.Change("add", "Add a user. The password is asked for, or read from standard input.",
-              Action::kAddUser, {"USER"},
-              [no_password](AuthChangeCommand& command) {
-                if (command.change.user.find(':') != std::string::npos) {
-                  return Invalid("user add: give the name alone; the password is asked for");
-                }
-                return *no_password ? absl::OkStatus() : AskForPassword(command);
-              })
+  user.Change(
+          "add", "Add a user. The password is prompted for, or read from standard input.",
+          Action::kAddUser, {"USER"},
+          [no_password](AuthChangeCommand& command) {
+            if (command.change.user.find(':') != std::string::npos) {
+              return Invalid("user add: expected only the user name; the password is prompted for");
+            }
+            return *no_password ? absl::OkStatus() : AskForPassword(command);
+          })
       ->add_flag("--no-password", *no_password,
-                 "The user shows a certificate with that common name instead.");
+                 "Create the user without a password; it authenticates with a client certificate "
+                 "whose common name is the user name.");
   user.Change("delete", "Delete a user, with its tokens and sessions.", Action::kDeleteUser,
               {"USER"});
-  user.Change("passwd", "Change a password, which ends the user's tokens.", Action::kChangePassword,
-              {"USER"}, AskForPassword);
-  user.Change("grant-role", "Give a user a role.", Action::kGrantRole, {"USER", "ROLE"});
-  user.Change("revoke-role", "Take a role from a user.", Action::kRevokeRole, {"USER", "ROLE"});
-  user.Query("list", "Show all users.", Kind::kUsers);
+  user.Change("passwd", "Change a user's password and invalidate its tokens.",
+              Action::kChangePassword, {"USER"}, AskForPassword);
+  user.Change("grant-role", "Grant a role to a user.", Action::kGrantRole, {"USER", "ROLE"});
+  user.Change("revoke-role", "Revoke a role from a user.", Action::kRevokeRole, {"USER", "ROLE"});
+  user.Query("list", "List all users.", Kind::kUsers);
   user.Query("get", "Show the roles of a user.", Kind::kUser, "USER");
   user.End();
 }
@@ -112,21 +114,22 @@ void AddPermissionChange(Group& role, const char* name, const char* help, Action
         return absl::OkStatus();
       });
   if (action == Action::kGrantPermission) {
-    sub->add_option("TYPE", a->type, "read, write or readwrite.")->required();
+    sub->add_option("TYPE", a->type, "Permission type: read, write or readwrite.")->required();
   }
-  sub->add_option("KEY", a->keys, "The key, or the first of a range.");
+  sub->add_option("KEY", a->keys, "Key, or the first key of a range.");
   a->range.AddTo(sub);
 }
 
 void AddRoles(Group role) {
   role.Change("add", "Add a role without permissions.", Action::kAddRole, {"ROLE"});
-  role.Change("delete", "Delete a role, and take it from its users.", Action::kDeleteRole,
+  role.Change("delete", "Delete a role and revoke it from its users.", Action::kDeleteRole,
               {"ROLE"});
-  AddPermissionChange(role, "grant-permission", "Let a role read or write keys.",
+  AddPermissionChange(role, "grant-permission", "Grant a role permission to read or write keys.",
                       Action::kGrantPermission);
-  AddPermissionChange(role, "revoke-permission", "Take back the permission for exactly these keys.",
+  AddPermissionChange(role, "revoke-permission",
+                      "Revoke a role's permission on exactly this key or range.",
                       Action::kRevokePermission);
-  role.Query("list", "Show all roles.", Kind::kRoles);
+  role.Query("list", "List all roles.", Kind::kRoles);
   role.Query("get", "Show the permissions of a role.", Kind::kRole, "ROLE");
   role.End();
 }
@@ -134,14 +137,15 @@ void AddRoles(Group role) {
 }  // namespace
 
 void AddAuthSubcommands(CLI::App& app, Subcommands* all) {
-  Group auth(app, "auth", "Whether clients must log in.", all);
+  Group auth(app, "auth", "Enable, disable or show authentication.", all);
   auth.Change("enable", "Enable authentication. The user root must exist and have the role root.",
               Action::kEnable, {});
-  auth.Change("disable", "Disable it: everybody may do everything.", Action::kDisable, {});
-  auth.Query("status", "Show whether it is enabled.", Kind::kStatus);
+  auth.Change("disable", "Disable authentication: every client gets full access.", Action::kDisable,
+              {});
+  auth.Query("status", "Show whether authentication is enabled.", Kind::kStatus);
   auth.End();
-  AddUsers(Group(app, "user", "Users, their passwords and their roles.", all));
-  AddRoles(Group(app, "role", "Roles, and their permissions on keys.", all));
+  AddUsers(Group(app, "user", "Manage users, their passwords and their roles.", all));
+  AddRoles(Group(app, "role", "Manage roles and their permissions on keys.", all));
 }
 
 }  // namespace lockstep::server::ctl

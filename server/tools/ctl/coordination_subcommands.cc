@@ -35,23 +35,24 @@ absl::StatusOr<Command> MakeWatch(const WatchArguments& a) {
 void AddWatch(CLI::App& app, Subcommands* all) {
   const auto a = std::make_shared<WatchArguments>();
   CLI::App* const watch = app.add_subcommand(
-      "watch", "Tell each change of keys when it happens, or run a command for it.");
-  watch->add_option("KEY", a->keys_and_program, "The keys. -- COMMAND... may follow.");
+      "watch", "Print each change of the keys as it happens, or run a command for it.");
+  watch->add_option("KEY", a->keys_and_program,
+                    "Keys to watch, optionally followed by -- COMMAND...");
   a->range.AddTo(watch);
   watch
       ->add_option("--revision,--rev", a->revision,
-                   "Begin with what has changed at this revision. Default: with what comes now.")
+                   "Revision to start from, inclusive. Default: the next one.")
       ->type_name("NUMBER");
-  watch->add_flag("--previous,--prev-kv", a->previous, "Tell what the key held before, too.");
+  watch->add_flag("--previous,--prev-kv", a->previous,
+                  "Also print the previous value of each key.");
   watch->footer(
       "Resumes at another member, without losing an event, when its member fails or has no leader. "
-      "A line is: revision, put or delete, key, value.\n\n"
-      "After --, a command is run for each change, one after the other and without a shell. Its "
+      "Each line holds: revision, put or delete, key, value.\n\n"
+      "The command after -- runs once for each event, sequentially and without a shell. Its "
       "environment has LOCKSTEP_EVENT (put or delete), LOCKSTEP_REVISION, LOCKSTEP_DATA_KEY (also "
-      "as LOCKSTEP_KEY), "
-      "LOCKSTEP_VALUE and, with --previous, LOCKSTEP_PREVIOUS_VALUE. What no environment can hold "
-      "(128 KiB, a zero byte) is missing there; standard input has all of it, as a line of "
-      "--json.");
+      "as LOCKSTEP_KEY), LOCKSTEP_VALUE and, with --previous, LOCKSTEP_PREVIOUS_VALUE. A variable "
+      "is omitted if the environment cannot hold it (128 KiB, a zero byte); standard input always "
+      "has the whole event, as a line of --json.");
   all->push_back({watch, [a] { return MakeWatch(*a); }});
 }
 
@@ -97,18 +98,18 @@ void AddHold(CLI::App& app, const char* name, const char* help, const char* word
   const auto a = std::make_shared<HoldArguments>();
   CLI::App* const hold = app.add_subcommand(name, help);
   hold->add_option("NAME", a->words_and_program, words_help)->required();
-  hold->add_option("--wait", a->wait, "Maximum time in the queue. Default: unlimited.")
+  hold->add_option("--wait", a->wait, "Maximum time to wait in the queue. Default: unlimited.")
       ->type_name("TIME");
   hold->add_option("--ttl", a->time_to_live,
                    "TTL of the lease: how long others wait if the holder dies.")
       ->type_name("TIME")
       ->default_str("10s");
   hold->footer(
-      "Without a command it is held until SIGINT (Ctrl-C) or SIGTERM, and its key is printed. A "
-      "command is run without a shell, and its exit status is passed on. Its environment has "
+      "Without a command, the key is printed and held until SIGINT (Ctrl-C) or SIGTERM. A command "
+      "runs without a shell, and its exit status is returned. Its environment has "
       "LOCKSTEP_DATA_KEY (also as LOCKSTEP_KEY), LOCKSTEP_LEASE (for put --lease) and "
       "LOCKSTEP_REVISION, a fencing token that is higher for each holder.\n\n"
-      "It is held until the command and its background processes have exited. Signals are "
+      "The key is held until the command and its background processes have exited. Signals are "
       "forwarded to all of them. If the lease cannot be renewed, they get SIGTERM when a quarter "
       "of --ttl is left and SIGKILL before it expires, and the exit code is 5 if the command's is "
       "0. They are also stopped if lockstepctl is killed.");
@@ -119,12 +120,12 @@ void AddHold(CLI::App& app, const char* name, const char* help, const char* word
 
 void AddCoordinationSubcommands(CLI::App& app, Subcommands* all) {
   AddWatch(app, all);
-  AddHold(app, "lock", "Hold a lock, or run a command that holds it.",
-          "The lock's name. -- COMMAND... may follow.", all);
-  AddHold(
-      app, "elect", "Lead among all who ask for the same name, or run a command that does.",
-      "The election's name, and a value by which others know the leader. -- COMMAND... may follow.",
-      all);
+  AddHold(app, "lock", "Acquire a lock and hold it, or run a command while holding it.",
+          "Name of the lock, optionally followed by -- COMMAND...", all);
+  AddHold(app, "elect", "Campaign in an election and stay leader, or run a command while leader.",
+          "Name of the election and the value that identifies this candidate, optionally followed "
+          "by -- COMMAND...",
+          all);
 }
 
 }  // namespace lockstep::server::ctl

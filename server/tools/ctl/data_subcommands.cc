@@ -20,9 +20,9 @@ void AddExport(CLI::App& app, Subcommands* all) {
   };
   const auto a = std::make_shared<Arguments>();
   CLI::App* const sub = app.add_subcommand(
-      "export", "Print all keys, or those with a prefix, as they were at one moment: JSON lines.");
-  sub->add_option("PREFIX", a->prefix, "Only keys that begin with it.");
-  sub->add_option("--revision,--rev", a->revision, "As the keys were at this revision.")
+      "export", "Print all keys, or those with a prefix, at one revision, as JSON lines.");
+  sub->add_option("PREFIX", a->prefix, "Prefix of the keys to export. Default: all keys.");
+  sub->add_option("--revision,--rev", a->revision, "Revision to export. Default: the current one.")
       ->type_name("NUMBER");
   all->push_back({sub, [a]() -> absl::StatusOr<Command> {
                     ExportCommand command{.prefix = a->prefix, .revision = 0};
@@ -100,16 +100,16 @@ absl::StatusOr<Command> MakeCopy(const ImportArguments& a) {
 
 absl::StatusOr<Command> MakeImport(const ImportArguments& a) {
   if (a.file.empty() == a.from.empty()) {
-    return Invalid("import: expected FILE or --from, and not both");
+    return Invalid("import: expected either FILE or --from");
   }
   if (!a.from.empty()) {
     return MakeCopy(a);
   }
   if (!a.prefix.empty() || a.once) {
-    return Invalid("import: --prefix and --once go with --from");
+    return Invalid("import: --prefix and --once require --from");
   }
   if (a.keep_history) {
-    return Invalid("import: --keep-history goes with --from");
+    return Invalid("import: --keep-history requires --from");
   }
   return ImportCommand{.file = a.file, .overwrite = a.overwrite};
 }
@@ -117,34 +117,41 @@ absl::StatusOr<Command> MakeImport(const ImportArguments& a) {
 void AddImport(CLI::App& app, Subcommands* all) {
   const auto a = std::make_shared<ImportArguments>();
   CLI::App* const sub = app.add_subcommand(
-      "import", "Write keys from a file of export, or take over a running cluster of etcd.");
-  sub->add_option("FILE", a->file, "What export has printed; - reads it from standard input.");
+      "import", "Import keys from the output of export, or migrate from a running etcd cluster.");
+  sub->add_option("FILE", a->file, "File written by export; - reads standard input.");
   sub->add_flag(
       "--overwrite", a->overwrite,
-      "Keys that exist get the imported values. With --from, those that the source does not "
-      "have are deleted, too.");
-  sub->add_option("--from", a->from, "Client addresses of a running etcd or Lockstep.")
+      "Overwrite existing keys. With --from, also delete keys that the source does not have.");
+  sub->add_option("--from", a->from,
+                  "Client addresses of the source, a running etcd or Lockstep cluster.")
       ->type_name("HOST:PORT,...");
-  sub->add_option("--prefix", a->prefix, "With --from: only keys that begin with it.")
+  sub->add_option("--prefix", a->prefix, "Prefix of the keys to import. Requires --from.")
       ->type_name("TEXT");
-  sub->add_flag("--once", a->once, "With --from: copy the current revision and exit.");
+  sub->add_flag("--once", a->once,
+                "Copy the current revision and exit, without following changes. Requires --from.");
   sub->add_flag("--keep-history", a->keep_history,
-                "With --from: do not advance this cluster's revision, which compacts its history. "
-                "Clients must then discard the source's revisions. Implied if this cluster has "
+                "Do not advance this cluster's revision, which compacts its history. Clients must "
+                "then discard the source's revisions. Requires --from; implied if this cluster has "
                 "keys outside --prefix.");
   sub->add_option("--from-user", a->user,
-                  "A user of the source. Environment: LOCKSTEP_FROM_USER, which others do not see.")
+                  "User name and password for the source. The environment variable keeps the "
+                  "password out of the process list.")
       ->type_name("NAME:PASSWORD")
       ->envname("LOCKSTEP_FROM_USER");
-  sub->add_flag("--from-tls", a->tls, "As --tls, for the source. The next three do so, too.");
-  sub->add_option("--from-cacert", a->ca_file, "As --cacert, for the source.")->type_name("PATH");
-  sub->add_option("--from-cert", a->cert_file, "As --cert, for the source.")->type_name("PATH");
-  sub->add_option("--from-key", a->key_file, "As --key, for the source.")->type_name("PATH");
+  sub->add_flag("--from-tls", a->tls,
+                "Connect to the source with TLS, verified by the system's CAs. Implied by "
+                "--from-cacert, --from-cert and --from-key.");
+  sub->add_option("--from-cacert", a->ca_file,
+                  "CA bundle (PEM) that verifies the source's server certificates.")
+      ->type_name("PATH");
+  sub->add_option("--from-cert", a->cert_file, "Client certificate (PEM) to present to the source.")
+      ->type_name("PATH");
+  sub->add_option("--from-key", a->key_file, "Private key (PEM) of --from-cert.")
+      ->type_name("PATH");
   sub->footer(
-      "Keys that exist. From a file: they keep their values, and if one has another than the file, "
-      "the exit code is 3. With --from: if there are any (with --prefix: that begin with it), "
-      "nothing "
-      "is done. --overwrite changes both.\n\n"
+      "Without --overwrite, existing keys are never changed. An import from a file skips them, and "
+      "exits with 3 if one differs from the file. An import with --from does nothing if the target "
+      "has any key (with --prefix: any key with that prefix).\n\n"
       "--from advances this cluster's revision beyond the source's, copies all leases, and copies "
       "the keys in their order of creation. Then it follows the source's changes and reports when "
       "it has caught up. Stop the clients, send Ctrl-C or SIGTERM, and after exit code 0 start "

@@ -28,7 +28,7 @@ absl::StatusOr<Command> MakeRecover(const RecoverArguments& a) {
                      .peer_address = a.peer_address,
                      .client_address = a.client_address};
   if (a.new_cluster_name.empty() || a.new_cluster_name == a.cluster_name) {
-    return Invalid("recover: --new-cluster-name must be another name than --cluster-name");
+    return Invalid("recover: --new-cluster-name must differ from --cluster-name");
   }
   for (const std::string& text : {a.peer_address, a.client_address}) {
     const absl::StatusOr<Address> address = ParseAddress(text);
@@ -36,7 +36,8 @@ absl::StatusOr<Command> MakeRecover(const RecoverArguments& a) {
       return Invalid(absl::StrCat("recover: ", std::string(address.status().message())));
     }
     if (address->port == 0) {
-      return Invalid(absl::StrCat("recover: '", text, "' is not an address of a member"));
+      return Invalid(
+          absl::StrCat("recover: '", text, "' is not a valid member address: its port is 0"));
     }
   }
   if (a.node.empty()) {
@@ -52,34 +53,39 @@ void AddRecover(CLI::App& app, Subcommands* all) {
   const auto a = std::make_shared<RecoverArguments>();
   CLI::App* const recover = app.add_subcommand(
       "recover",
-      "When a majority of the members is lost for good: make a new cluster of one from the files "
-      "of one node that does not run. What only the others had is lost.");
-  recover->add_option("--data-dir", a->data_dir, "The node's data folder. A copy is made first.")
+      "Recover from the permanent loss of a quorum: create a new one-member cluster from the data "
+      "directory of a stopped node. Writes that only other members had are lost.");
+  recover
+      ->add_option("--data-dir", a->data_dir,
+                   "Data directory of the stopped node. Its files are copied before any change.")
       ->type_name("PATH")
       ->required();
   recover
       ->add_option("--new-cluster-name", a->new_cluster_name,
-                   "Name of the new cluster: another one, so that members of the old cluster that "
-                   "come back are strangers to it.")
+                   "Name of the new cluster. It must differ from the old name, so that returning "
+                   "members of the old cluster are rejected.")
       ->type_name("NAME")
       ->required();
   recover
       ->add_option("--cluster-name", a->cluster_name,
-                   "Name of the old cluster, to be sure that it is the right folder. Without it "
-                   "the folder says whose it is.")
+                   "Name of the old cluster, checked against the data directory. Default: read "
+                   "from the directory.")
       ->type_name("NAME");
   recover
       ->add_option("--node-id", a->node,
-                   "The node's number, if the file 'members' in its folder does not tell.")
+                   "Node ID. Default: read from the file 'members' in the data directory.")
       ->type_name("ID");
-  recover->add_option("--peer-address", a->peer_address, "Where other members will reach it.")
+  recover
+      ->add_option("--peer-address", a->peer_address, "Peer address that the node will advertise.")
       ->type_name("HOST:PORT")
       ->required();
-  recover->add_option("--client-address", a->client_address, "Where clients will reach it.")
+  recover
+      ->add_option("--client-address", a->client_address,
+                   "Client address that the node will advertise.")
       ->type_name("HOST:PORT")
       ->required();
   recover->add_flag("--yes-lose-what-only-others-had", a->confirmed,
-                    "Do not ask. Without a terminal to ask at, nothing is done without this.");
+                    "Skip the confirmation prompt. Required without a terminal.");
   all->push_back({recover, [a] { return MakeRecover(*a); }});
 }
 
@@ -106,16 +112,16 @@ void AddDowngrade(CLI::App& app, Subcommands* all) {
       "downgrade",
       "Prepare a stopped node for a rollback, and print the oldest release that can open its "
       "files: 0.1 or 0.2. Possible while one member still runs that release.");
-  downgrade->add_option("--data-dir", a->data_dir, "The node's data folder.")
+  downgrade->add_option("--data-dir", a->data_dir, "Data directory of the stopped node.")
       ->type_name("PATH")
       ->required();
   downgrade
       ->add_option("--cluster-name", a->cluster_name,
-                   "Name of the cluster, to be sure that it is the right folder.")
+                   "Name of the cluster, checked against the data directory.")
       ->type_name("NAME");
   downgrade
       ->add_option("--node-id", a->node,
-                   "The node's number, if the file 'members' in its folder does not tell.")
+                   "Node ID. Default: read from the file 'members' in the data directory.")
       ->type_name("ID");
   all->push_back({downgrade, [a] { return MakeDowngrade(*a); }});
 }

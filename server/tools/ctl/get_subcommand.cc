@@ -42,12 +42,11 @@ absl::StatusOr<Command> MakeGetRange(const GetArguments& a, Consistency consiste
     return Invalid("get --raw: expected one key");
   }
   if (a.keys_only && a.count_only) {
-    return Invalid("get: --keys-only and --count-only contradict each other");
+    return Invalid("get: --keys-only and --count-only are mutually exclusive");
   }
   if (consistency != Consistency::kLinearizable && consistency != Consistency::kSerializable) {
     return Invalid(
-        "get --consistency: only linearizable and serializable go with the flags of "
-        "ranges and revisions");
+        "get --consistency: range and revision flags require linearizable or serializable");
   }
   GetRangeCommand command{.keys = *keys,
                           .raw = a.raw,
@@ -94,15 +93,15 @@ absl::StatusOr<Command> MakeGet(const GetArguments& a, bool json) {
     return Invalid("get --raw: expected one key");
   }
   if (a.raw && json) {
-    return Invalid("get: --raw and --json contradict each other");
+    return Invalid("get: --raw and --json are mutually exclusive");
   }
   const std::optional<Consistency> consistency = ConsistencyNamed(a.consistency);
   if (!consistency) {
     return Invalid(absl::StrCat("get --consistency: '", a.consistency,
-                                "' is none of linearizable, lease, serializable and bounded"));
+                                "' is not one of linearizable, lease, serializable, bounded"));
   }
   if ((*consistency == Consistency::kBoundedStaleness) != a.max_age.has_value()) {
-    return Invalid(a.max_age ? "get: --max-age goes with --consistency bounded"
+    return Invalid(a.max_age ? "get: --max-age requires --consistency bounded"
                              : "get --consistency bounded: expected --max-age");
   }
   if (IsRange(a)) {
@@ -128,41 +127,41 @@ void AddNumber(CLI::App* app, const char* names, std::optional<std::string>* tex
 
 void AddGet(CLI::App& app, const bool* json, Subcommands* all) {
   const auto a = std::make_shared<GetArguments>();
-  CLI::App* const get = app.add_subcommand("get", "Read keys, all as of one moment.");
-  get->add_option("KEY", a->keys, "The keys.");
+  CLI::App* const get = app.add_subcommand("get", "Read keys, all at the same revision.");
+  get->add_option("KEY", a->keys, "Keys to read, or the start of a range.");
   get->add_flag("--raw", a->raw, "Print the bytes of one key's value and nothing else.");
-  get->add_option(
-         "--consistency", a->consistency,
-         "How much the answer shows, at least. linearizable: all that was written before. "
-         "lease: the same by the leader's lease, as long as clocks keep the members' bound. "
-         "serializable: what the member that is asked has, also without a leader. bounded: "
-         "all that was written --max-age ago.")
+  get->add_option("--consistency", a->consistency,
+                  "Consistency of the read. linearizable: sees every completed write. lease: the "
+                  "same, by the leader's lease, as long as clock drift stays within "
+                  "clock-drift-ppm. serializable: the member's local data, possibly stale; works "
+                  "without a leader. bounded: sees every write older than --max-age.")
       ->type_name("linearizable|lease|serializable|bounded")
       ->default_str("linearizable");
-  get->add_option("--max-age", a->max_age, "With --consistency bounded, such as 500ms or 5s.")
+  get->add_option("--max-age", a->max_age,
+                  "Maximum staleness with --consistency bounded, such as 500ms or 5s.")
       ->type_name("TIME");
   a->range.AddTo(get);
-  AddNumber(get, "--revision,--rev", &a->revision, "As the keys were at this revision.");
-  AddNumber(get, "--limit", &a->limit, "At most so many keys.");
-  get->add_option("--order", a->order, "The smallest first, or the greatest.")
+  AddNumber(get, "--revision,--rev", &a->revision,
+            "Revision to read at. Default: the current one.");
+  AddNumber(get, "--limit", &a->limit, "Maximum number of keys.");
+  get->add_option("--order", a->order, "Sort order.")
       ->type_name("ascend|descend")
       ->default_str("ascend");
-  get->add_option(
-         "--sort-by", a->sort_by,
-         "What the order is about. By anything but the key, the answer comes in one piece, "
-         "which a node limits to 256 MiB.")
+  get->add_option("--sort-by", a->sort_by,
+                  "Field to sort by. Except by key, the response is not paginated and is limited "
+                  "to 256 MiB.")
       ->type_name("key|version|create|modify|value")
       ->default_str("key");
-  get->add_flag("--keys-only", a->keys_only, "Without the values.");
-  get->add_flag("--count-only", a->count_only, "Only how many keys there are.");
+  get->add_flag("--keys-only", a->keys_only, "Print keys without their values.");
+  get->add_flag("--count-only", a->count_only, "Print only the number of keys.");
   AddNumber(get, "--min-create-revision,--min-create-rev", &a->min_create,
-            "Only keys that were created at this revision or later.");
+            "Minimum create revision of the keys returned.");
   AddNumber(get, "--max-create-revision,--max-create-rev", &a->max_create,
-            "Only keys that were created at this revision or before.");
+            "Maximum create revision of the keys returned.");
   AddNumber(get, "--min-mod-revision,--min-mod-rev", &a->min_mod,
-            "Only keys that were last put at this revision or later.");
+            "Minimum modification revision of the keys returned.");
   AddNumber(get, "--max-mod-revision,--max-mod-rev", &a->max_mod,
-            "Only keys that were last put at this revision or before.");
+            "Maximum modification revision of the keys returned.");
   all->push_back({get, [a, json] { return MakeGet(*a, *json); }});
 }
 

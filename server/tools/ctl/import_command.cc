@@ -231,7 +231,7 @@ class Importer {
     }
     Printed printed{code, Describe(), ""};
     if (equal_ > 0) {
-      absl::StrAppend(&printed.out, "; ", equal_, " were there already");
+      absl::StrAppend(&printed.out, "; ", equal_, " already existed");
     }
     printed.out += "\n";
     if (kept_ > 0) {

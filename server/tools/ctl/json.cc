@@ -43,8 +43,7 @@ absl::StatusOr<std::int64_t> ReadLease(const std::string& digits) {
   const auto [end, error] = std::from_chars(digits.data(), last, number, 16);
   if (error != std::errc() || end != last || number == 0) {
     return absl::InvalidArgumentError(
-        absl::StrCat(Quoted(digits),
-                     " is not a lease: expected up to 16 hexadecimal digits, as they are shown"));
+        absl::StrCat(Quoted(digits), " is not a lease ID: expected up to 16 hexadecimal digits"));
   }
   return static_cast<std::int64_t>(number);
 }

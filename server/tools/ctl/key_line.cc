@@ -27,7 +27,7 @@ absl::StatusOr<std::string> ReadBytes(const Object& object, const std::string& n
   if (!found.is_string() || (plain == object.end() &&
                              !absl::Base64Unescape(found.get_ref<const std::string&>(), &bytes))) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "\"", name, plain == object.end() ? "_base64\" is not base64" : "\" is not a text"));
+        "\"", name, plain == object.end() ? "_base64\" is not base64" : "\" is not a string"));
   }
   return plain == object.end() ? bytes : found.get<std::string>();
 }
@@ -45,7 +45,7 @@ std::string WriteKeyLine(const mvccpb::KeyValue& found, std::int64_t time_to_liv
 absl::StatusOr<KeyLine> ReadKeyLine(const std::string& line) {
   const Object object = Object::parse(line, nullptr, /*allow_exceptions=*/false);
   if (!object.is_object()) {
-    return absl::InvalidArgumentError(object.is_discarded() ? "this is not JSON"
+    return absl::InvalidArgumentError(object.is_discarded() ? "invalid JSON"
                                                             : "expected an object");
   }
   const absl::StatusOr<std::string> key = ReadBytes(object, "key");
@@ -68,7 +68,7 @@ absl::StatusOr<KeyLine> ReadKeyLine(const std::string& line) {
   if (!lease->is_string() || ttl == object.end() || !ttl->is_number_integer() ||
       ttl->get<std::int64_t>() <= 0) {
     return absl::InvalidArgumentError(
-        absl::StrCat("expected \"lease\" as hexadecimal digits in a text, and \"", kTimeToLive,
+        absl::StrCat("expected \"lease\" as a string of hexadecimal digits, and \"", kTimeToLive,
                      "\" in seconds"));
   }
   const absl::StatusOr<std::int64_t> id = ReadLease(lease->get<std::string>());

@@ -12,8 +12,8 @@
 namespace lockstep::server::ctl {
 namespace {
 
-constexpr char kKey[] = "The key.";
-constexpr char kValue[] = "The value; - reads it from standard input.";
+constexpr char kKey[] = "Key to operate on.";
+constexpr char kValue[] = "Value; - reads it from standard input.";
 
 // "-" means standard input.
 absl::Status TakeValue(const char* command, const std::string& argument, std::string* value) {
@@ -57,16 +57,18 @@ void AddPut(CLI::App& app, Subcommands* all) {
   CLI::App* const put = app.add_subcommand("put", "Set a key's value.");
   put->add_option("KEY", a->key, kKey)->required();
   put->add_option("VALUE", a->value, kValue)->required();
-  put->add_option("--lease", a->lease, "The key is deleted when this lease ends (lease grant).")
+  put->add_option("--lease", a->lease,
+                  "ID of the lease to attach the key to; the key is deleted when the lease expires "
+                  "or is revoked.")
       ->type_name("LEASE");
-  put->add_flag("--previous,--prev-kv", a->previous, "Say what the key held before.");
+  put->add_flag("--previous,--prev-kv", a->previous, "Also print the key's previous value.");
   all->push_back({put, [a] { return MakePut(*a); }});
 }
 
 void AddPutIfAbsent(CLI::App& app, Subcommands* all) {
   const auto a = std::make_shared<PutIfAbsentCommand>();
   CLI::App* const put =
-      app.add_subcommand("put-if-absent", "Set a key's value unless the key is there.");
+      app.add_subcommand("put-if-absent", "Set a key's value if the key does not exist.");
   put->add_option("KEY", a->key, kKey)->required();
   put->add_option("VALUE", a->value, kValue)->required();
   all->push_back({put, [a]() -> absl::StatusOr<Command> {
@@ -96,7 +98,7 @@ absl::StatusOr<Command> MakeDelete(const DeleteArguments& a) {
   }
   // An empty variable of a script must not delete everything.
   if ((a.range.prefix || a.range.from_key) && a.keys.front().empty()) {
-    return Invalid("delete: an empty KEY stands for all keys there are: say --all for that");
+    return Invalid("delete: an empty KEY would match all keys: use --all to delete them");
   }
   return DeleteRangeCommand{.keys = *keys, .with_previous = a.previous};
 }
@@ -104,10 +106,10 @@ absl::StatusOr<Command> MakeDelete(const DeleteArguments& a) {
 void AddDelete(CLI::App& app, Subcommands* all) {
   const auto a = std::make_shared<DeleteArguments>();
   CLI::App* const remove =
-      app.add_subcommand("delete", "Remove a key, or many.")->alias("del")->alias("rm");
+      app.add_subcommand("delete", "Delete a key or a range of keys.")->alias("del")->alias("rm");
   remove->add_option("KEY", a->keys, kKey)->expected(0, 1);
   a->range.AddTo(remove);
-  remove->add_flag("--previous,--prev-kv", a->previous, "Print what was removed.");
+  remove->add_flag("--previous,--prev-kv", a->previous, "Print the deleted keys and values.");
   all->push_back({remove, [a] { return MakeDelete(*a); }});
 }
 
@@ -143,13 +145,14 @@ absl::StatusOr<Command> MakeCas(const CasArguments& a) {
 
 void AddCas(CLI::App& app, Subcommands* all) {
   const auto a = std::make_shared<CasArguments>();
-  CLI::App* const cas = app.add_subcommand("cas", "Set a key's value if it is the expected one.");
+  CLI::App* const cas =
+      app.add_subcommand("cas", "Compare and swap: set a key's value if it has the expected one.");
   cas->add_option("KEY", a->key, kKey)->required();
   cas->add_option("VALUES", a->expected_and_value,
-                  "The value that must be there, and the new one. One of them may be -.")
+                  "Expected value and new value. One of them may be -, for standard input.")
       ->required()
       ->expected(1, 2);
-  cas->add_flag("--absent", a->absent, "The key must be absent: give only KEY and VALUE.");
+  cas->add_flag("--absent", a->absent, "Expect the key not to exist; give only KEY and VALUE.");
   all->push_back({cas, [a] { return MakeCas(*a); }});
 }
 
@@ -160,7 +163,7 @@ struct TxnArguments {
 
 absl::StatusOr<Command> MakeTransact(const TxnArguments& a) {
   if (a.text.empty() == a.file.empty()) {
-    return Invalid("txn: expected TEXT or --file, and not both");
+    return Invalid("txn: expected either TEXT or --file");
   }
   absl::StatusOr<std::string> text = a.text;
   if (!a.file.empty() || a.text == "-") {
@@ -180,8 +183,8 @@ absl::StatusOr<Command> MakeTransact(const TxnArguments& a) {
 void AddTxn(CLI::App& app, Subcommands* all) {
   const auto a = std::make_shared<TxnArguments>();
   CLI::App* const txn = app.add_subcommand("txn", "Execute a transaction over several keys.");
-  txn->add_option("TEXT", a->text, "The transaction; - reads it from standard input.");
-  txn->add_option("--file", a->file, "Read the transaction from a file.")->type_name("PATH");
+  txn->add_option("TEXT", a->text, "Text of the transaction; - reads it from standard input.");
+  txn->add_option("--file", a->file, "File to read the transaction from.")->type_name("PATH");
   txn->footer(DescribeTransactionText());
   all->push_back({txn, [a] { return MakeTransact(*a); }});
 }
@@ -192,11 +195,12 @@ void AddCompact(CLI::App& app, Subcommands* all) {
     bool physical = false;
   };
   const auto a = std::make_shared<Arguments>();
-  CLI::App* const sub = app.add_subcommand(
-      "compact",
-      "Forget what keys were before a revision. The cluster does so by itself after a day.");
-  sub->add_option("REVISION", a->revision, "The oldest one that is still to be read.")->required();
-  sub->add_flag("--physical", a->physical, "Wait until the data is off the member's disk.");
+  CLI::App* const sub = app.add_subcommand("compact",
+                                           "Compact the key history before a revision. By default "
+                                           "the cluster compacts history that is a day old.");
+  sub->add_option("REVISION", a->revision, "Oldest revision that stays readable.")->required();
+  sub->add_flag("--physical", a->physical,
+                "Wait until the compacted history is removed from the member's disk.");
   all->push_back({sub, [a]() -> absl::StatusOr<Command> {
                     CompactCommand command{.revision = 0, .physical = a->physical};
                     if (const absl::Status status =

@@ -48,8 +48,8 @@ Printed Run(const LeaseGrantCommand& command, const Invocation& invocation, net:
   }
   printed.out = lease + "\n";
   if (ttl != command.time_to_live) {
-    printed.err = absl::StrCat("lockstepctl: it lives for ", ttl,
-                               " s: the cluster grants none that is shorter\n");
+    printed.err =
+        absl::StrCat("lockstepctl: the TTL was raised to ", ttl, " s, the cluster's minimum\n");
   }
   return printed;
 }

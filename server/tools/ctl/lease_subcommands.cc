@@ -14,10 +14,11 @@ void AddGrant(CLI::App& lease, Subcommands* all) {
     std::optional<std::string> id;
   };
   const auto a = std::make_shared<Arguments>();
-  CLI::App* const grant = lease.add_subcommand("grant", "Make a lease, and print its id.");
-  grant->add_option("TTL", a->time_to_live, "How long it lives unless it is renewed, such as 60s.")
-      ->required();
-  grant->add_option("--id", a->id, "The id that it is to have. Default: the cluster chooses.")
+  CLI::App* const grant = lease.add_subcommand("grant", "Grant a lease and print its ID.");
+  grant->add_option("TTL", a->time_to_live, "Time to live, such as 60s.")->required();
+  grant
+      ->add_option("--id", a->id,
+                   "ID of the new lease, in hexadecimal. Default: chosen by the cluster.")
       ->type_name("LEASE");
   all->push_back({grant, [a]() -> absl::StatusOr<Command> {
                     const absl::StatusOr<std::int64_t> seconds =
@@ -40,8 +41,8 @@ void AddGrant(CLI::App& lease, Subcommands* all) {
 
 void AddRevoke(CLI::App& lease, Subcommands* all) {
   const auto ids = std::make_shared<std::vector<std::string>>();
-  CLI::App* const revoke = lease.add_subcommand("revoke", "End leases, and delete their keys.");
-  revoke->add_option("LEASE", *ids, "The leases' ids, as they are shown.")->required();
+  CLI::App* const revoke = lease.add_subcommand("revoke", "Revoke leases and delete their keys.");
+  revoke->add_option("LEASE", *ids, "Lease IDs, in hexadecimal.")->required();
   all->push_back({revoke, [ids]() -> absl::StatusOr<Command> {
                     LeaseRevokeCommand command;
                     for (const std::string& text : *ids) {
@@ -61,7 +62,7 @@ CLI::App* AddWithLease(CLI::App& lease, const std::string& name, const char* hel
                        Subcommands* all) {
   const auto id = std::make_shared<std::string>();
   CLI::App* const sub = lease.add_subcommand(name, help);
-  sub->add_option("LEASE", *id, "The lease's id, as it is shown.")->required();
+  sub->add_option("LEASE", *id, "Lease ID, in hexadecimal.")->required();
   all->push_back({sub, [id, name, make]() -> absl::StatusOr<Command> {
                     const absl::StatusOr<std::int64_t> parsed = ParseLease("lease " + name, *id);
                     if (!parsed.ok()) {
@@ -76,25 +77,24 @@ CLI::App* AddWithLease(CLI::App& lease, const std::string& name, const char* hel
 
 void AddLeaseSubcommands(CLI::App& app, Subcommands* all) {
   CLI::App* const lease =
-      app.add_subcommand("lease", "Leases, with which keys end unless somebody renews them.");
+      app.add_subcommand("lease", "Manage leases, which delete their keys when they expire.");
   AddGrant(*lease, all);
   AddRevoke(*lease, all);
-  all->push_back(
-      {lease->add_subcommand("list", "Show all leases; the one that ends first is first."),
-       [] { return LeaseListCommand{}; }});
+  all->push_back({lease->add_subcommand("list", "List all leases, in order of expiry."),
+                  [] { return LeaseListCommand{}; }});
   AddWithLease(
-      *lease, "show", "Show how long a lease has left, and its keys.",
+      *lease, "show", "Show a lease's remaining TTL and its keys.",
       [](std::int64_t id) { return LeaseShowCommand{id}; }, all);
   const auto once = std::make_shared<bool>(false);
   AddWithLease(
-      *lease, "keep-alive", "Renew a lease, again and again until it ends.",
+      *lease, "keep-alive", "Renew a lease continuously, until interrupted or the lease is gone.",
       [once](std::int64_t id) { return LeaseKeepAliveCommand{.lease = id, .once = *once}; }, all)
-      ->add_flag("--once", *once, "Only once.");
-  all->push_back({lease, [] {
-                    return Invalid(
-                        "lease: expected one of grant, revoke, list, show and keep-alive; "
-                        "--help tells more");
-                  }});
+      ->add_flag("--once", *once, "Renew the lease once and exit.");
+  all->push_back(
+      {lease, [] {
+         return Invalid(
+             "lease: expected one of grant, revoke, list, show and keep-alive; see --help");
+       }});
 }
 
 }  // namespace lockstep::server::ctl

@@ -24,18 +24,18 @@ namespace {
 constexpr char kDefaultEndpoints[] = "127.0.0.1:7201";
 
 constexpr char kFooter[] =
-    "A key or a value that begins with a dash comes after --, as in: lockstepctl put -- -k -v\n\n"
+    "A key or value that begins with a dash must follow --, as in: lockstepctl put -- -k -v\n\n"
     "Exit codes:\n"
     "  0  done\n"
-    "  1  there is no such key, lease or session\n"
-    "  2  wrong arguments; nothing was sent (import: nothing from the bad line on)\n"
+    "  1  key, lease or session not found\n"
+    "  2  invalid arguments; nothing was sent (import: nothing from the invalid line on)\n"
     "  3  put-if-absent, cas, txn: the condition did not hold (txn: 'else' was executed); import: "
-    "keys with other values or leases were there\n"
-    "  4  it certainly had no effect; status: a node did not answer\n"
-    "  5  unknown: it may have had its effect, or may yet have it; lock, elect: lost before the "
-    "end; import: only partly done\n"
-    "  6  done, but the answer could not be written to standard output\n"
-    "lock and elect pass the exit status of their command on.\n";
+    "existing keys have other values or leases\n"
+    "  4  certainly not done: the request had no effect; status: a node did not respond\n"
+    "  5  unknown: the request may have taken effect, or still may; lock, elect: lost while held; "
+    "import: only partly done\n"
+    "  6  done, but writing the result to standard output failed\n"
+    "lock and elect exit with the status of their command.\n";
 
 absl::StatusOr<std::vector<std::string>> ParseEndpoints(const std::string& text) {
   std::vector<std::string> endpoints;
@@ -94,52 +94,48 @@ void TakeMarks(CLI::App* app) {
 
 void AddCommonFlags(CLI::App& app, Arguments* arguments) {
   app.add_option("--endpoints", arguments->endpoints,
-                 "Client addresses of members, separated by commas. Environment: "
-                 "LOCKSTEP_ENDPOINTS.")
+                 "Client addresses of members, separated by commas.")
       ->type_name("HOST:PORT,...")
       ->default_str(kDefaultEndpoints)
       ->envname("LOCKSTEP_ENDPOINTS");
   app.add_option("--discovery-srv", arguments->discovery_srv,
-                 "Takes the place of --endpoints: the domain whose SRV records "
-                 "_lockstep-client._tcp.DOMAIN name them. Environment: LOCKSTEP_DISCOVERY_SRV.")
+                 "Domain whose SRV records, _lockstep-client._tcp.DOMAIN, replace --endpoints.")
       ->type_name("DOMAIN")
       ->envname("LOCKSTEP_DISCOVERY_SRV");
   app.add_option("--dns-server", arguments->dns_server,
-                 "The name server to ask for them, instead of the system's. Environment: "
-                 "LOCKSTEP_DNS_SERVER.")
+                 "DNS server for --discovery-srv. Default: the system's.")
       ->type_name("IP:PORT")
       ->envname("LOCKSTEP_DNS_SERVER");
-  app.add_flag("--tls", arguments->tls,
-               "Speak TLS with nodes whose certificates are signed by whom the system trusts. The "
-               "next three do so, too. Environment: LOCKSTEP_TLS.")
+  app.add_flag(
+         "--tls", arguments->tls,
+         "Connect with TLS, verified by the system's CAs. Implied by --cacert, --cert and --key.")
       ->envname("LOCKSTEP_TLS");
   app.add_option("--cacert", arguments->ca_file,
-                 "Certificates of those who sign the nodes', as PEM. Environment: LOCKSTEP_CACERT.")
+                 "CA bundle (PEM) that verifies server certificates.")
       ->type_name("PATH")
       ->envname("LOCKSTEP_CACERT");
-  app.add_option("--cert", arguments->cert_file,
-                 "Certificate to show the nodes, as PEM. Environment: LOCKSTEP_CERT.")
+  app.add_option("--cert", arguments->cert_file, "Client certificate (PEM) for mutual TLS.")
       ->type_name("PATH")
       ->envname("LOCKSTEP_CERT");
-  app.add_option(
-         "--key", arguments->key_file,
-         "Private key (PEM) of --cert. Environment: LOCKSTEP_TLS_KEY, or else LOCKSTEP_KEY.")
+  app.add_option("--key", arguments->key_file,
+                 "Private key (PEM) of --cert. LOCKSTEP_KEY is used if LOCKSTEP_TLS_KEY is unset.")
       ->type_name("PATH")
       ->envname("LOCKSTEP_TLS_KEY");
   app.add_flag("--insecure-skip-tls-verify", arguments->takes_any_certificate,
-               "Speak TLS, and do not check the nodes' certificates: for those that make their own "
-               "(auto-tls). Whoever answers may be anybody.");
+               "Connect with TLS without verifying server certificates, as auto-tls requires. A "
+               "man in the middle is not detected.");
   app.add_option(
          "--user", arguments->user,
-         "Log in as this user. Without a password, it is asked for or read from standard input. "
-         "Environment: LOCKSTEP_USER, which others do not see.")
+         "User name for authentication. Without PASSWORD, it is prompted for or read from standard "
+         "input. The environment variable keeps the password out of the process list.")
       ->type_name("NAME[:PASSWORD]")
       ->envname("LOCKSTEP_USER");
-  app.add_option("--timeout", arguments->timeout, "How long to try, such as 500ms or 10s.")
+  app.add_option("--timeout", arguments->timeout,
+                 "Time limit of the command, retries included, such as 500ms or 10s.")
       ->type_name("TIME")
       ->default_str("10s");
-  app.add_flag("--json", arguments->json, "Print JSON, one object on one line.");
-  app.add_flag("--version", arguments->version, "Print the program's version.");
+  app.add_flag("--json", arguments->json, "Print JSON, one object per line.");
+  app.add_flag("--version", arguments->version, "Print the version and exit.");
 }
 
 // Whom to ask, or how to find out.
@@ -161,8 +157,8 @@ absl::Status SetEndpoints(const Arguments& a, Invocation* invocation) {
   }
   if (!a.endpoints.empty()) {
     return Invalid(
-        "--endpoints and --discovery-srv contradict each other (either may also come from "
-        "the environment)");
+        "--endpoints and --discovery-srv are mutually exclusive; also check LOCKSTEP_ENDPOINTS and "
+        "LOCKSTEP_DISCOVERY_SRV");
   }
   if (const absl::Status status = net::CheckDomain(a.discovery_srv); !status.ok()) {
     return Invalid(absl::StrCat("--discovery-srv: ", std::string(status.message())));
@@ -203,8 +199,7 @@ absl::StatusOr<Command> MakeCommand(const CLI::App& app, const Subcommands& all)
   for (const CLI::App* const sub : app.get_subcommands({})) {
     names.push_back(sub->get_name());
   }
-  return Invalid(
-      absl::StrCat("expected one of ", absl::StrJoin(names, ", "), "; --help tells more"));
+  return Invalid(absl::StrCat("expected one of ", absl::StrJoin(names, ", "), "; see --help"));
 }
 
 // How many arguments stand before the "--" that begins a program's words; all if there is none.
@@ -229,7 +224,8 @@ absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentErro
 absl::StatusOr<Duration> ParseTime(const std::string& what, const std::string& text) {
   const std::optional<Duration> time = ParseDuration(text, Seconds(1));
   if (!time || *time < Milliseconds(1) || *time > Seconds(86'400'000)) {
-    return Invalid(absl::StrCat(what, ": '", text, "' is not a time above 0 such as 500ms or 10s"));
+    return Invalid(
+        absl::StrCat(what, ": '", text, "' is not a positive duration such as 500ms or 10s"));
   }
   return *time;
 }
@@ -258,7 +254,8 @@ absl::StatusOr<std::size_t> ParseChoice(const std::string& what, const std::stri
                                         const std::vector<std::string>& choices) {
   const auto found = std::find(choices.begin(), choices.end(), LowerCase(text));
   if (found == choices.end()) {
-    return Invalid(absl::StrCat(what, ": '", text, "' is none of ", absl::StrJoin(choices, ", ")));
+    return Invalid(
+        absl::StrCat(what, ": '", text, "' is not one of ", absl::StrJoin(choices, ", ")));
   }
   return static_cast<std::size_t>(found - choices.begin());
 }
@@ -295,7 +292,9 @@ WordsAndProgram SplitProgram(std::vector<std::string> all, std::size_t least) {
 }
 
 absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& arguments) {
-  CLI::App app("Reads and writes a Lockstep cluster, and changes its members.", "lockstepctl");
+  CLI::App app(
+      "Command-line client for the keys, members, users and snapshots of a Lockstep cluster.",
+      "lockstepctl");
   app.fallthrough();  // common flags may follow the subcommand
   app.get_formatter()->column_width(34);
   Arguments parsed;
@@ -310,9 +309,8 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
   AddFileSubcommands(app, &subcommands);
   AddSnapshotSubcommands(app, &subcommands);
   std::string shell;
-  CLI::App* const completion = app.add_subcommand(
-      "completion", "Print a script by which a shell completes lockstepctl's command line.");
-  completion->add_option("SHELL", shell, "bash, zsh or fish.")->required();
+  CLI::App* const completion = app.add_subcommand("completion", "Print a shell completion script.");
+  completion->add_option("SHELL", shell, "Shell: bash, zsh or fish.")->required();
   completion->footer(
       "For this session, in bash and zsh: source <(lockstepctl completion bash)\n"
       "In fish: lockstepctl completion fish | source");

@@ -7,17 +7,18 @@
 namespace lockstep::server::ctl {
 
 void RangeFlags::AddTo(CLI::App* app) {
-  app->add_flag("--prefix", prefix, "All keys that begin with KEY.");
-  app->add_flag("--from-key", from_key, "All keys from KEY on.");
-  app->add_option("--range-end", range_end, "All keys from KEY on that are below this one.")
+  app->add_flag("--prefix", prefix, "Select all keys that begin with KEY.");
+  app->add_flag("--from-key", from_key, "Select all keys greater than or equal to KEY.");
+  app->add_option("--range-end", range_end, "Exclusive end of the range that starts at KEY.")
       ->type_name("KEY");
-  app->add_flag("--all", all, "All keys there are, without KEY.");
+  app->add_flag("--all", all, "Select all keys; takes no KEY.");
 }
 
 absl::StatusOr<std::vector<kv::KeyRange>> RangeFlags::Resolve(
     const std::string& command, const std::vector<std::string>& keys) const {
   if (prefix + from_key + all + range_end.has_value() > 1) {
-    return Invalid(command + ": --prefix, --from-key, --range-end and --all contradict each other");
+    return Invalid(command +
+                   ": --prefix, --from-key, --range-end and --all are mutually exclusive");
   }
   if (all != keys.empty()) {
     return Invalid(command + (all ? ": --all takes no KEY" : ": expected a KEY"));
@@ -33,7 +34,7 @@ absl::StatusOr<std::vector<kv::KeyRange>> RangeFlags::Resolve(
                                  : kv::KeyRange{key, ""});
   }
   if (range_end && *range_end <= keys.front()) {
-    return Invalid(command + ": --range-end must be above KEY");
+    return Invalid(command + ": --range-end must be greater than KEY");
   }
   return ranges;
 }

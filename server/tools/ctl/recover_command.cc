@@ -17,24 +17,25 @@ namespace lockstep::server::ctl {
 namespace {
 
 void Explain(const RecoverCommand& command, const RecoverPlan& plan) {
-  std::cerr << "This makes a NEW cluster, '" << command.options.new_cluster_name << "', of node "
-            << plan.node.value << " alone, from " << command.options.data_dir.string() << ".\n"
-            << "It will hold what this node has: up to index " << plan.last.index.value
-            << " of term " << plan.last.term.value << ", revision " << plan.held.revision.value
-            << ", with " << plan.keys << " keys and digest "
-            << absl::StrFormat("%016x", plan.held.digest) << ".\n"
-            << "Certainly committed was index " << plan.applied.value
-            << "; all after that in this node's log will count as committed.\n"
-            << "LOST is every write that was acknowledged and has not reached this node.\n"
-            << "So that no number stands for two things, it begins at index "
-            << plan.summary.applied_index.value << " and revision " << plan.summary.revision.value
-            << ", and knows no session.\n"
-            << "All history is compacted, so watchers must list again. Each lease restarts with "
-               "its full TTL.\n"
-            << "The old cluster was: " << raft::ToText(plan.members)
-            << ". None of its other members may come back: they are strangers to the new cluster,\n"
-            << "and a majority of them, started, would go on as the old one. Take their folders "
-               "away.\n";
+  std::cerr
+      << "This creates a NEW cluster, '" << command.options.new_cluster_name << "', with node "
+      << plan.node.value << " as its only member, from " << command.options.data_dir.string()
+      << ".\n"
+      << "It will hold this node's data: up to index " << plan.last.index.value << " of term "
+      << plan.last.term.value << ", revision " << plan.held.revision.value << ", with " << plan.keys
+      << " keys and digest " << absl::StrFormat("%016x", plan.held.digest) << ".\n"
+      << "Entries up to index " << plan.applied.value
+      << " are known to be committed; all later ones in this node's log will count as committed.\n"
+      << "Every acknowledged write that has not reached this node is LOST.\n"
+      << "So that no index or revision is reused, the new cluster starts at index "
+      << plan.summary.applied_index.value << " and revision " << plan.summary.revision.value
+      << ", without sessions.\n"
+      << "All history is compacted, so watchers must list again. Each lease restarts with "
+         "its full TTL.\n"
+      << "The old cluster was: " << raft::ToText(plan.members)
+      << ". Do not restart its other members: the new cluster rejects them,\n"
+      << "and a quorum of them would continue as the old cluster. Move their data directories "
+         "away.\n";
 }
 
 // Whether the person at the terminal means it.
@@ -46,7 +47,7 @@ bool Confirmed(const RecoverCommand& command) {
     std::cerr << "lockstepctl: nothing was done: confirm with --yes-lose-what-only-others-had\n";
     return false;
   }
-  std::cerr << "Type the new cluster's name to go on: " << std::flush;
+  std::cerr << "Type the new cluster's name to continue: " << std::flush;
   std::string typed;
   std::getline(std::cin, typed);
   if (typed != command.options.new_cluster_name) {

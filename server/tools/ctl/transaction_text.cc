@@ -78,12 +78,14 @@ class Scanner {
       ++at_;
       const std::optional<char> escaped = ScanEscape();
       if (!escaped) {
-        return At(line_, "an escape is none of \\\" \\\\ \\n \\r \\t \\xHH");
+        return At(line_,
+                  "invalid escape: expected one of \\\" \\\\ \\n"
+                  " \\r \\t \\xHH");
       }
       word.push_back(*escaped);
     }
     if (at_ >= text_.size() || text_[at_] != '"') {
-      return At(line_, "a quote is not closed");
+      return At(line_, "unterminated quote");
     }
     ++at_;
     words_.push_back({std::move(word), true});

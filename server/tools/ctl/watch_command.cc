@@ -67,7 +67,7 @@ class News {
   void Update(const net::Watcher& watcher) {
     const bool is_lost = begun_ > 0 && (watcher.member().empty() || watcher.begun() != begun_);
     if (is_lost && !std::exchange(lost_, true)) {
-      Tell(absl::StrCat("the watch was lost, and looks for another member: ", watcher.trouble()));
+      Tell(absl::StrCat("the watch was interrupted; trying another member: ", watcher.trouble()));
     }
     if (watcher.begun() != begun_ && !watcher.member().empty()) {
       Tell(absl::StrCat("watching from revision ", watcher.from(), " on, at ", watcher.member()));
@@ -92,7 +92,7 @@ std::optional<Printed> RunFor(const mvccpb::Event& event, const WatchCommand& co
                    absl::StrCat("lockstepctl: ", std::string(program.status().message()), "\n")};
   }
   if (const int status = (*program)->Wait(); status != 0) {
-    Tell(absl::StrCat("the command ended with ", status, " for revision ",
+    Tell(absl::StrCat("the command exited with ", status, " for revision ",
                       event.kv().mod_revision()));
   }
   return std::nullopt;

@@ -263,7 +263,7 @@ TEST(LoadTest, WhatIsNotThereIsAnError) {
   EXPECT_EQ(got->operations, 0u);
   ASSERT_EQ(got->errors.size(), 1u);
   EXPECT_EQ(got->errors.begin()->second, 7u);
-  EXPECT_NE(got->errors.begin()->first.find("no such key"), std::string::npos);
+  EXPECT_NE(got->errors.begin()->first.find("key not found"), std::string::npos);
 }
 
 // Each wrong answer is told in words, and the load goes on.
@@ -272,10 +272,10 @@ TEST(LoadTest, WrongAnswersAreCountedByTheirReason) {
       {{.grpc_status = "14", .grpc_message = "no leader, 100%25 sure"},
        "UNAVAILABLE: no leader, 100% sure"},
       {{.grpc_status = "99"}, "status 99"},
-      {{.grpc_status = ""}, "the answer has no status"},
-      {{.grpc_status = "", .http_status = "404"}, "HTTP status 404 instead of an answer"},
-      {{.message = "12345", .cut_short = true}, "the answer was cut short"},
-      {{.message = "\xff\xff\xff"}, "the answer cannot be read"},
+      {{.grpc_status = ""}, "the response has no gRPC status"},
+      {{.grpc_status = "", .http_status = "404"}, "HTTP status 404 instead of a gRPC response"},
+      {{.message = "12345", .cut_short = true}, "the response is truncated"},
+      {{.message = "\xff\xff\xff"}, "malformed response"},
   };
   for (const auto& [reply, reason] : cases) {
     SmallServer server([answer = reply](const std::string&, const std::string&) { return answer; });
@@ -296,7 +296,7 @@ TEST(LoadTest, SilenceEnds) {
   const absl::StatusOr<LoadResult> result =
       RunLoad(*MakeEtcdApi(), {server.address()}, options, {});
   ASSERT_TRUE(result.ok()) << result.status();
-  const std::map<std::string, std::uint64_t> expected = {{"no answer in 0.2 s", 4}};
+  const std::map<std::string, std::uint64_t> expected = {{"no response in 0.2 s", 4}};
   EXPECT_EQ(result->errors, expected);
 }
 

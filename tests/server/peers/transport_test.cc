@@ -524,7 +524,7 @@ TEST(PeerTransportTest, TellsItsPeersWhoItIsForAsLongAsItsStreamsLast) {
   ASSERT_TRUE(Connected(silent));
   ASSERT_TRUE(Eventually([&] { return foreign.Stats().front().streams_opened == 2; }));
   EXPECT_FALSE(foreign.Stats().front().connected);
-  EXPECT_EQ(foreign.Stats().front().error, "a node of cluster 7 answers there");
+  EXPECT_EQ(foreign.Stats().front().error, "a node of cluster 7 responds at this address");
   EXPECT_TRUE(receiver.present().empty());
 }
 
@@ -580,7 +580,7 @@ TEST(PeerTransportTest, WhoAnswersForAPeerIsNotTakenForIt) {
   PeerTransport only(options, {{kReceiver, {other_node.address()}}});
   ASSERT_TRUE(Eventually([&] { return only.Stats().front().streams_opened == 2; }));
   EXPECT_FALSE(only.Stats().front().connected);
-  EXPECT_EQ(only.Stats().front().error, "node 3 answers there");
+  EXPECT_EQ(only.Stats().front().error, "node 3 responds at this address");
 }
 
 TEST(PeerTransportTest, ShutsDownAtAnyMomentWithinABound) {
@@ -631,10 +631,10 @@ TEST(PeerTransportTest, CutsOffAPeerThatHangsAndFindsItAgain) {
   PeerTransport transport(options, {{kReceiver, {receiver.address()}}});
   ASSERT_TRUE(Connected(transport));
   auto hang = receiver.Hang();
-  EXPECT_TRUE(FailsWith(transport, "no answer in time"));
+  EXPECT_TRUE(FailsWith(transport, "timed out"));
   EXPECT_FALSE(transport.Stats().front().connected);
   PeerTransport later(options, {{kReceiver, {receiver.address()}}});
-  EXPECT_TRUE(FailsWith(later, "no answer in time")) << "the system connects, and nobody accepts";
+  EXPECT_TRUE(FailsWith(later, "timed out")) << "the system connects, and nobody accepts";
   hang.reset();
   EXPECT_TRUE(Connected(transport));
 }

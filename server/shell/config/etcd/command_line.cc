@@ -129,7 +129,7 @@ class Translation {
   absl::Status RefuseOthers() {
     for (const Flag& flag : AllFlags()) {
       if (flag.use == Use::kRefused && IsActive(values_, flag.name)) {
-        return Wrong(flag.name, absl::StrCat("this is not served; ", flag.help));
+        return Wrong(flag.name, absl::StrCat("not supported; ", flag.help));
       }
     }
     return absl::OkStatus();
@@ -159,7 +159,7 @@ class Translation {
     if (name.empty() || std::any_of(name.begin(), name.end(), [](char c) {
           return c == '=' || c == ',' || !absl::ascii_isgraph(static_cast<unsigned char>(c));
         })) {
-      return Wrong("name", absl::StrCat("'", name, "' is empty or has a blank, '=' or ',' in it"));
+      return Wrong("name", absl::StrCat("'", name, "' is empty or contains a space, '=' or ','"));
     }
     const std::string folder = values_.Get("data-dir");
     return Hand("data-dir", "data-dir", folder.empty() ? name + ".etcd" : folder);
@@ -221,7 +221,7 @@ class Translation {
     if (urls.ok() && std::any_of(urls->begin(), urls->end(), [&urls](const Url& url) {
           return url.is_encrypted != urls->front().is_encrypted;
         })) {
-      return Wrong(flag, "http and https together are not served");
+      return Wrong(flag, "mixing http and https is not supported");
     }
     return urls;
   }
@@ -314,7 +314,7 @@ class Translation {
     settings_.trusted_ca_file = values_.Get("trusted-ca-file");
     settings_.client_cert_auth = values_.IsOn("client-cert-auth");
     if (settings_.trusted_ca_file.empty() && !settings_.client_cert_auth) {
-      return RefuseClientAuth("", "clients show no certificates; set --trusted-ca-file");
+      return RefuseClientAuth("", "clients present no certificates; set --trusted-ca-file");
     }
     for (const Url& url : settings_.client_urls) {
       if (!url.is_encrypted) {
@@ -331,7 +331,7 @@ class Translation {
   absl::Status CheckLists(std::initializer_list<const char*> flags) const {
     for (const char* const flag : flags) {
       if (IsActive(values_, flag) && PartsOf(values_.Get(flag)).empty()) {
-        return Wrong(flag, "the list has no name");
+        return Wrong(flag, "the list is empty");
       }
     }
     return absl::OkStatus();
@@ -419,7 +419,7 @@ class Translation {
     settings_.peer_client_cert_file = values_.Get("peer-client-cert-file");
     settings_.peer_client_key_file = values_.Get("peer-client-key-file");
     if (settings_.peer_client_cert_file.empty() != settings_.peer_client_key_file.empty()) {
-      return Wrong("peer-client-cert-file", "goes with --peer-client-key-file");
+      return Wrong("peer-client-cert-file", "must be set together with --peer-client-key-file");
     }
     settings_.peer_certificates = {.crl_file = values_.Get("peer-crl-file"),
                                    .common_names = PartsOf(values_.Get("peer-cert-allowed-cn")),
@@ -459,7 +459,8 @@ class Translation {
       etcd().initial_cluster.push_back({etcd().name, *settings_.advertise_peer});
     }
     if (etcd().initial_cluster.size() > raft::kMembersMax) {
-      return Wrong(kFlag, absl::StrCat("there are at most ", raft::kMembersMax, " members"));
+      return Wrong(kFlag,
+                   absl::StrCat("a cluster can have at most ", raft::kMembersMax, " members"));
     }
     const std::string state = values_.Get("initial-cluster-state");
     if (state != "new" && state != "existing") {
@@ -514,7 +515,7 @@ class Translation {
       return Hand(flag, setting, values_.Get(flag));  // it may have a unit
     }
     const std::string note =
-        absl::StrCat("--", std::string(flag), " counts as ", max, ", the most that works");
+        absl::StrCat("--", std::string(flag), " is capped at ", max, ", the maximum");
     if (count > max &&
         std::find(etcd().notes.begin(), etcd().notes.end(), note) == etcd().notes.end()) {
       etcd().notes.push_back(note);
@@ -559,7 +560,7 @@ class Translation {
     const std::string text = values_.Get(flag);
     const std::optional<Duration> time = text.empty() ? Duration() : ParseDuration(text, unit);
     if (!time) {
-      return Wrong(flag, absl::StrCat("'", text, "' is not a time such as 30m"));
+      return Wrong(flag, absl::StrCat("'", text, "' is not a duration such as 30m"));
     }
     return *time;
   }
@@ -640,7 +641,7 @@ class Translation {
       }
       const std::set<std::string> of_etcd = {"Node", "Joining", "Addresses", "Encryption", "Log"};
       if (of_etcd.contains(setting->group) && name != "repair") {
-        return Wrong(kFlag, absl::StrCat(name, " follows from etcd's flags: use those"));
+        return Wrong(kFlag, absl::StrCat(name, " is derived from etcd's flags: set those instead"));
       }
       if (const absl::Status status = Give(*setting, {part.substr(equals + 1)}, &settings_);
           !status.ok()) {
@@ -722,8 +723,8 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     if (const absl::Status status = CheckNoSecurityLost(replaced, *values); !status.ok()) {
       return status;
     }
-    values->notes.push_back(
-        absl::StrCat("the settings are those of ", file, ", and no flags or variables"));
+    values->notes.push_back(absl::StrCat("all settings are read from ", file,
+                                         "; flags and environment variables are ignored"));
   }
   absl::StatusOr<Settings> settings = SettingsOf(*values);
   if (!settings.ok()) {

@@ -122,7 +122,7 @@ class Reader {
       } else if (!IsNull(*root)) {
         status = TakeAll(*root, nullptr);
       }
-      status.Update(CheckIgnored(is_first ? "the key is unknown here; correct or remove it"
+      status.Update(CheckIgnored(is_first ? "unknown key; correct or remove it"
                                           : "only the first YAML document is read; move it there"));
       if (!status.ok()) {
         return status;
@@ -210,7 +210,7 @@ class Reader {
   // The entries of a mapping, with those of its merge keys (<<).
   absl::StatusOr<Entries> Resolve(const yaml_node_t& mapping, int depth) {
     if (mapping.type != YAML_MAPPING_NODE) {
-      return At(mapping.start_mark.line, "expected keys with values");
+      return At(mapping.start_mark.line, "expected a mapping of keys to values");
     }
     if (const auto found = resolved_.find(&mapping); found != resolved_.end()) {
       return found->second;
@@ -220,7 +220,7 @@ class Reader {
     Entries merged;
     for (const yaml_node_pair_t& pair : PairsOf(mapping)) {
       if (Node(pair.key).type != YAML_SCALAR_NODE) {
-        return At(Node(pair.key).start_mark.line, "a key is a word");
+        return At(Node(pair.key).start_mark.line, "a key must be a scalar");
       }
       const std::string name = TextOf(Node(pair.key));
       if (name == "<<") {
@@ -279,7 +279,7 @@ class Reader {
       const yaml_node_t& key = Node(pair.key);
       const yaml_node_t& value = Node(pair.value);
       if (key.type != YAML_SCALAR_NODE) {
-        return At(key.start_mark.line, "a key is a word");
+        return At(key.start_mark.line, "a key must be a scalar");
       }
       const std::string name = LowerCase(TextOf(key));
       const bool defines_anchor =
@@ -335,13 +335,13 @@ class Reader {
         ignored_.push_back(pair);
       }
       values_.notes.push_back(absl::StrCat(path_, ":", Node(pair.key).start_mark.line + 1,
-                                           ": the key ", name, " means nothing"));
+                                           ": the key ", name, " is ignored"));
       return absl::OkStatus();
     }
     used_.insert(&value);
     std::optional<std::string> text = ValueOf(value);
     if (!text) {
-      return AtKey(pair, "expected a text or a list of texts");
+      return AtKey(pair, "expected a string or a list of strings");
     }
     const Flag& known = *FindFlag(flag);
     if (text->empty() && !known.is_security()) {

@@ -23,156 +23,177 @@ constexpr Renamed kRenamed[] = {
     {"compact-hash-check-enabled", "compact-hash-check"},
 };
 
-constexpr char kOtherMaker[] = "it is for the insides of etcd's own storage";
-constexpr char kTraces[] = "no traces are sent";
+constexpr char kOtherMaker[] = "specific to etcd's implementation";
+constexpr char kTraces[] = "distributed tracing is not implemented";
 constexpr char kDiscovery[] = "list the members in --initial-cluster";
-constexpr char kNoProxy[] = "this program is no proxy";
+constexpr char kNoProxy[] = "the v2 proxy is not implemented";
 
 std::vector<Flag> MakeFlags() {
   return {
       {"name", "default", Use::kServed, "Name of this member."},
-      {"data-dir", "", Use::kServed, "Folder of its data. Without it: NAME.etcd."},
+      {"data-dir", "", Use::kServed, "Path to the data directory. Default: NAME.etcd."},
       {"wal-dir", "", Use::kServed,
-       "Directory of the Raft log, for a disk of its own. A start moves the log there, or back."},
+       "Path to a dedicated directory for the Raft log. The log is moved there, or back, at "
+       "startup."},
       {"config-file", "", Use::kServed,
-       "YAML or JSON with these flags as keys. All other flags and all variables are then "
-       "ignored; a security setting among them must agree with the file."},
+       "Path to a YAML or JSON file with these flags as keys. Other flags and environment "
+       "variables are then ignored; a security setting among them must agree with the file."},
 
       {"listen-client-urls", "http://localhost:2379", Use::kServed,
-       "Where to listen for clients: http, https, unix or unixs URLs, separated by commas."},
+       "URLs to listen on for clients (http, https, unix or unixs), separated by commas."},
       {"advertise-client-urls", "http://localhost:2379", Use::kServed,
-       "Where clients reach this member, as the list of members says it."},
+       "Client URLs to advertise in the member list, separated by commas."},
       {"listen-peer-urls", "http://localhost:2380", Use::kServed,
-       "Where to listen for other members; several with commas between."},
+       "URLs to listen on for peers, separated by commas."},
       {"initial-advertise-peer-urls", "http://localhost:2380", Use::kServed,
-       "Where other members reach this one. Of several URLs they use the lowest address."},
+       "Peer URLs to advertise to the other members. Of several, they use the lowest address."},
       {"listen-metrics-urls", "", Use::kServed,
-       "Where else to serve metrics and health. https uses the TLS settings for clients."},
+       "Additional URLs for the metrics and health endpoints. https uses the client TLS settings."},
       {"listen-client-http-urls", "", Use::kServed,
-       "Further URLs for clients. All of them serve both gRPC and HTTP."},
-      {"metrics", "basic", Use::kNothing, "basic or extensive: all metrics are always there"},
+       "Additional client URLs. Every client URL serves both gRPC and HTTP."},
+      {"metrics", "basic", Use::kNothing,
+       "all metrics are always exported, whether basic or extensive"},
 
       {"initial-cluster", "", Use::kServed,
-       "Members that a new cluster begins with, or all members and this one if it was added: "
-       "NAME=URL,NAME=URL. Without it: this member alone."},
+       "Members of a new cluster, or all members including this one if it was added: "
+       "NAME=URL,NAME=URL. Default: this member alone."},
       {"initial-cluster-state", "new", Use::kServed,
-       "'existing' if this member was added to a cluster that runs. Without effect, as the other "
-       "initial- flags, once there is data."},
+       "State of the cluster: new, or existing if this member was added to a running one. Like the "
+       "other initial- flags, ignored once the member has data."},
       {"initial-cluster-token", "etcd-cluster", Use::kServed,
-       "Tells apart clusters that begin at the same URLs."},
+       "Token that distinguishes clusters bootstrapped at the same URLs."},
       {"force-new-cluster", "false", Use::kServed,
-       "After the loss of a majority: make a new cluster of this member alone, with its data."},
+       "Create a new one-member cluster from this member's data, after the permanent loss of a "
+       "quorum."},
       {"discovery-srv", "", Use::kRefused, kDiscovery},
       {"discovery-srv-name", "", Use::kRefused, kDiscovery},
       {"discovery", "", Use::kRefused, kDiscovery},
       {"discovery-proxy", "", Use::kRefused, kDiscovery},
-      {"discovery-fallback", "proxy", Use::kNothing, "there is no discovery"},
+      {"discovery-fallback", "proxy", Use::kNothing, "discovery is not implemented"},
       {"discovery-token", "", Use::kRefused, kDiscovery},
       {"discovery-endpoints", "", Use::kRefused, kDiscovery},
-      {"discovery-dial-timeout", "2s", Use::kNothing, "there is no discovery"},
-      {"discovery-request-timeout", "5s", Use::kNothing, "there is no discovery"},
-      {"discovery-keepalive-time", "2s", Use::kNothing, "there is no discovery"},
-      {"discovery-keepalive-timeout", "6s", Use::kNothing, "there is no discovery"},
-      {"discovery-insecure-transport", "true", Use::kNothing, "there is no discovery"},
-      {"discovery-insecure-skip-tls-verify", "false", Use::kNothing, "there is no discovery"},
-      {"discovery-cert", "", Use::kNothing, "there is no discovery"},
-      {"discovery-key", "", Use::kNothing, "there is no discovery"},
-      {"discovery-cacert", "", Use::kNothing, "there is no discovery"},
-      {"discovery-user", "", Use::kNothing, "there is no discovery"},
-      {"discovery-password", "", Use::kNothing, "there is no discovery"},
+      {"discovery-dial-timeout", "2s", Use::kNothing, "discovery is not implemented"},
+      {"discovery-request-timeout", "5s", Use::kNothing, "discovery is not implemented"},
+      {"discovery-keepalive-time", "2s", Use::kNothing, "discovery is not implemented"},
+      {"discovery-keepalive-timeout", "6s", Use::kNothing, "discovery is not implemented"},
+      {"discovery-insecure-transport", "true", Use::kNothing, "discovery is not implemented"},
+      {"discovery-insecure-skip-tls-verify", "false", Use::kNothing,
+       "discovery is not implemented"},
+      {"discovery-cert", "", Use::kNothing, "discovery is not implemented"},
+      {"discovery-key", "", Use::kNothing, "discovery is not implemented"},
+      {"discovery-cacert", "", Use::kNothing, "discovery is not implemented"},
+      {"discovery-user", "", Use::kNothing, "discovery is not implemented"},
+      {"discovery-password", "", Use::kNothing, "discovery is not implemented"},
 
-      {"cert-file", "", Use::kServed, "Certificate for clients, where the URLs begin with https."},
-      {"key-file", "", Use::kServed, "Its key."},
+      {"cert-file", "", Use::kServed,
+       "Path to the server certificate (PEM) for https client URLs."},
+      {"key-file", "", Use::kServed, "Path to the private key (PEM) of --cert-file."},
       {"trusted-ca-file", "", Use::kServed,
-       "Who signs clients' certificates. With it, a client must show one."},
-      {"client-cert-auth", "false", Use::kServed, "Clients must show a certificate."},
-      {"peer-cert-file", "", Use::kServed, "Certificate for other members."},
-      {"peer-key-file", "", Use::kServed, "Its key."},
+       "Path to the CA bundle (PEM) that verifies client certificates. If set, clients must "
+       "present one."},
+      {"client-cert-auth", "false", Use::kServed,
+       "Require a certificate from every client (mutual TLS)."},
+      {"peer-cert-file", "", Use::kServed, "Path to the certificate (PEM) for https peer URLs."},
+      {"peer-key-file", "", Use::kServed, "Path to the private key (PEM) of --peer-cert-file."},
       {"peer-trusted-ca-file", "", Use::kServed,
-       "Who signs members' certificates. Required with https."},
+       "Path to the CA bundle (PEM) that verifies peer certificates. Required with https peer "
+       "URLs."},
       {"peer-client-cert-auth", "false", Use::kServed,
        "Require certificates from peers. Implied by --peer-trusted-ca-file."},
-      {"tls-min-version", "TLS1.2", Use::kServed, "TLS1.2 or TLS1.3.", "tls-min-version"},
-      {"tls-max-version", "", Use::kServed, "TLS1.2 or TLS1.3.", "tls-max-version"},
-      {"cipher-suites", "", Use::kServed, "Ciphers for TLS 1.2, with commas between.",
+      {"tls-min-version", "TLS1.2", Use::kServed, "Minimum TLS version: TLS1.2 or TLS1.3.",
+       "tls-min-version"},
+      {"tls-max-version", "", Use::kServed, "Maximum TLS version: TLS1.2 or TLS1.3.",
+       "tls-max-version"},
+      {"cipher-suites", "", Use::kServed, "TLS 1.2 cipher suites, separated by commas.",
        "cipher-suites"},
       {"auto-tls", "false", Use::kServed,
-       "Make a certificate for clients, without --cert-file. They cannot check it."},
+       "Generate a self-signed certificate for client URLs, in place of --cert-file. Clients "
+       "cannot verify it."},
       {"peer-auto-tls", "false", Use::kServed,
-       "Make one for members, who do not check each other's then."},
+       "Generate a self-signed certificate for peer URLs. Members do not verify each other."},
       {"self-signed-cert-validity", "1", Use::kNothing,
-       "certificates that are made here are renewed in time"},
-      {"client-cert-file", "", Use::kNothing, "this program asks no client port of its own"},
-      {"client-key-file", "", Use::kNothing, "this program asks no client port of its own"},
+       "self-signed certificates are renewed automatically"},
+      {"client-cert-file", "", Use::kNothing, "the member never connects to its own client port"},
+      {"client-key-file", "", Use::kNothing, "the member never connects to its own client port"},
       {"peer-client-cert-file", "", Use::kServed,
-       "Certificate for connections to other members, in place of --peer-cert-file."},
-      {"peer-client-key-file", "", Use::kServed, "Its key."},
-      {"client-crl-file", "", Use::kServed, "Revoked certificates of clients, as DER or PEM."},
-      {"peer-crl-file", "", Use::kServed, "Revoked certificates of members."},
+       "Path to the certificate (PEM) for outgoing peer connections, in place of "
+       "--peer-cert-file."},
+      {"peer-client-key-file", "", Use::kServed,
+       "Path to the private key (PEM) of --peer-client-cert-file."},
+      {"client-crl-file", "", Use::kServed,
+       "Path to the revocation list (DER or PEM) for client certificates."},
+      {"peer-crl-file", "", Use::kServed,
+       "Path to the revocation list (DER or PEM) for peer certificates."},
       {"client-cert-allowed-hostname", "", Use::kServed,
-       "A client's certificate must be valid for one of these hosts."},
+       "Allowed host names; a client certificate must be valid for one of them."},
       {"peer-cert-allowed-cn", "", Use::kServed,
-       "A member's certificate must have one of these common names."},
+       "Allowed common names; a peer certificate must have one of them."},
       {"peer-cert-allowed-hostname", "", Use::kServed,
-       "A member's certificate must be valid for one of these hosts."},
+       "Allowed host names; a peer certificate must be valid for one of them."},
       {"peer-skip-client-san-verification", "false", Use::kServed,
        "Accept a peer from an address that is not in its certificate's subjectAltName."},
 
-      {"heartbeat-interval", "100", Use::kServed, "In milliseconds.", "heartbeat-ms"},
+      {"heartbeat-interval", "100", Use::kServed, "Heartbeat interval in milliseconds.",
+       "heartbeat-ms"},
       {"election-timeout", "1000", Use::kServed,
-       "In milliseconds; at least five times the heartbeat-interval.", "election-timeout-ms"},
-      {"snapshot-count", "10000", Use::kServed, "Entries of the log between two checkpoints."},
+       "Election timeout in milliseconds; at least five times --heartbeat-interval.",
+       "election-timeout-ms"},
+      {"snapshot-count", "10000", Use::kServed, "Number of log entries between two checkpoints."},
       {"quota-backend-bytes", "0", Use::kServed,
-       "With so many bytes of data and history, puts are refused until there are fewer. 0 or less: "
-       "without a bound."},
-      {"auto-compaction-mode", "periodic", Use::kServed, "periodic or revision."},
+       "Quota in bytes for data and history; beyond it, puts are refused until space is freed. 0 "
+       "or less: unlimited."},
+      {"auto-compaction-mode", "periodic", Use::kServed,
+       "Meaning of --auto-compaction-retention: periodic or revision."},
       {"auto-compaction-retention", "0", Use::kServed,
-       "History that is kept: a time such as 30m, a number for hours, or with 'revision' so many "
-       "revisions. 0: a day, and no more than 256 MiB."},
-      {"max-txn-ops", "128", Use::kServed, "Operations in a transaction; at most 65536."},
+       "History to retain: a duration such as 30m, a number of hours, or in revision mode a number "
+       "of revisions. 0: one day, at most 256 MiB."},
+      {"max-txn-ops", "128", Use::kServed,
+       "Maximum number of operations in a transaction, up to 65536."},
       {"max-request-bytes", "1572864", Use::kServed,
-       "Size of a request, and of a key or value in it; at most 15 MiB."},
-      {"max-learners", "1", Use::kServed, "Learners that may be added."},
+       "Maximum size in bytes of a request, and of a key or value in it, up to 15 MiB."},
+      {"max-learners", "1", Use::kServed, "Maximum number of learners."},
       {"watch-progress-notify-interval", "10m", Use::kServed,
-       "How often watches that ask for it are told that nothing has changed."},
+       "Interval of progress notifications on idle watches."},
       {"max-concurrent-streams", "4294967295", Use::kNothing,
-       "what clients ask for is bounded by its bytes"},
-      {"grpc-keepalive-min-time", "5s", Use::kNothing, "pings are always answered"},
+       "requests are limited by their total size instead"},
+      {"grpc-keepalive-min-time", "5s", Use::kNothing, "pings are accepted at any rate"},
       {"grpc-keepalive-interval", "2h", Use::kServed,
-       "A silent client is pinged after so long. 0: never."},
+       "Idle time after which the server pings a client. 0: never."},
       {"grpc-keepalive-timeout", "20s", Use::kServed,
-       "Its connection is closed if it does not respond within this time. 0: never."},
+       "Time to wait for the response to a ping before closing the connection. 0: unlimited."},
       {"strict-reconfig-check", "true", Use::kNothing,
-       "no change of members takes the majority away"},
-      {"pre-vote", "true", Use::kNothing, "it is always on"},
+       "a membership change that would lose the quorum is always rejected"},
+      {"pre-vote", "true", Use::kNothing, "pre-vote is always enabled"},
       {"initial-election-tick-advance", "true", Use::kServed,
        "After a restart, elect a leader without waiting for --election-timeout."},
 
-      {"logger", "zap", Use::kNothing, "the log has the form of zap"},
-      {"log-level", "info", Use::kServed, "debug, info, warn, error, panic or fatal."},
+      {"logger", "zap", Use::kNothing, "the log always has zap's format"},
+      {"log-level", "info", Use::kServed,
+       "Minimum level to log: debug, info, warn, error, panic or fatal."},
       {"log-outputs", "default", Use::kServed,
-       "stderr, stdout or paths of files, with commas between."},
-      {"log-format", "json", Use::kServed, "json, or console for lines of NAME=VALUE."},
-      {"log-package-levels", "", Use::kNothing, "one level is for all"},
-      {"debug", "false", Use::kServed, "As --log-level debug."},
-      {"enable-log-rotation", "false", Use::kRefused, "let journald or logrotate do it"},
+       "Log destinations: stderr, stdout or file paths, separated by commas."},
+      {"log-format", "json", Use::kServed, "Log format: json, or console for lines of NAME=VALUE."},
+      {"log-package-levels", "", Use::kNothing, "--log-level applies to all components"},
+      {"debug", "false", Use::kServed, "Same as --log-level debug."},
+      {"enable-log-rotation", "false", Use::kRefused, "use journald or logrotate"},
       {"log-rotation-config-json", "", Use::kNothing, "the log is not rotated"},
-      {"warning-apply-duration", "100ms", Use::kNothing, "metrics tell how long things take"},
+      {"warning-apply-duration", "100ms", Use::kNothing, "latencies are exported as metrics"},
       {"warning-unary-request-duration", "300ms", Use::kNothing,
-       "metrics tell how long things take"},
+       "latencies are exported as metrics"},
 
       {"auth-token", "simple", Use::kServed,
-       "simple, or jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m].", "auth-token"},
+       "Token type: simple, or jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m].",
+       "auth-token"},
       {"auth-token-ttl", "300", Use::kServed,
-       "Seconds that a simple token stays valid after its last use."},
+       "Time in seconds that a simple token stays valid after its last use."},
       {"bcrypt-cost", "10", Use::kServed,
-       "Of new password hashes: 4 to 31. Any other number means 10."},
+       "Cost of new bcrypt password hashes, 4 to 31. Any other number means 10."},
       {"enable-grpc-gateway", "true", Use::kServed, "Serve the API as JSON over HTTP."},
       {"cors", "*", Use::kServed,
-       "Origins whose web pages may call this member, separated by commas."},
+       "Origins allowed for cross-origin requests (CORS), separated by commas."},
       {"host-whitelist", "*", Use::kServed,
-       "Hosts that HTTP/1 requests without TLS may name, separated by commas."},
-      {"enable-pprof", "false", Use::kNothing, "there are no profiles of Go"},
+       "Host names accepted in plaintext HTTP/1 requests, separated by commas."},
+      {"enable-pprof", "false", Use::kNothing, "Go's profiler does not apply"},
       {"enable-v2", "false", Use::kNothing, "only the v3 API is served, as by etcd 3.6"},
       {"enable-v2v3", "", Use::kRefused, "only the v3 API is served"},
       {"v2-deprecation", "", Use::kNothing, "only the v3 API is served"},
@@ -193,13 +214,14 @@ std::vector<Flag> MakeFlags() {
       {"corrupt-check-time", "0s", Use::kNothing, "members always compare their data"},
       {"compact-hash-check", "false", Use::kNothing, "members always compare their data"},
       {"compact-hash-check-time", "1m", Use::kNothing, "members always compare their data"},
-      {"enable-lease-checkpoint", "false", Use::kNothing, "elections never prolong leases"},
-      {"enable-lease-checkpoint-persist", "false", Use::kNothing, "elections never prolong leases"},
-      {"stop-grpc-service-on-defrag", "false", Use::kNothing, "there is no defragmentation"},
+      {"enable-lease-checkpoint", "false", Use::kNothing, "leader elections never extend leases"},
+      {"enable-lease-checkpoint-persist", "false", Use::kNothing,
+       "leader elections never extend leases"},
+      {"stop-grpc-service-on-defrag", "false", Use::kNothing, "defragmentation is not needed"},
       {"txn-mode-write-with-shared-buffer", "true", Use::kNothing, kOtherMaker},
-      {"bootstrap-defrag-threshold-megabytes", "0", Use::kNothing, "there is no defragmentation"},
+      {"bootstrap-defrag-threshold-megabytes", "0", Use::kNothing, "defragmentation is not needed"},
       {"snapshot-catchup-entries", "5000", Use::kNothing,
-       "what members lack stays in the log, within 64 MiB"},
+       "entries that a follower needs stay in the log, up to 64 MiB"},
       {"max-snapshots", "5", Use::kNothing, kOtherMaker},
       {"max-wals", "5", Use::kNothing, kOtherMaker},
       {"compaction-batch-limit", "1000", Use::kNothing, kOtherMaker},
@@ -208,19 +230,20 @@ std::vector<Flag> MakeFlags() {
       {"backend-batch-limit", "0", Use::kNothing, kOtherMaker},
       {"backend-bbolt-freelist-type", "map", Use::kNothing, kOtherMaker},
       {"memory-mlock", "false", Use::kNothing, kOtherMaker},
-      {"unsafe-no-fsync", "false", Use::kNothing, "what is acknowledged is always on the disk"},
+      {"unsafe-no-fsync", "false", Use::kNothing, "acknowledged writes are always synced to disk"},
       {"downgrade-check-time", "5s", Use::kNothing, kOtherMaker},
-      {"raft-read-timeout", "5s", Use::kNothing, "members notice lost connections by themselves"},
-      {"raft-write-timeout", "5s", Use::kNothing, "members notice lost connections by themselves"},
+      {"raft-read-timeout", "5s", Use::kNothing, "members detect lost connections automatically"},
+      {"raft-write-timeout", "5s", Use::kNothing, "members detect lost connections automatically"},
       {"socket-reuse-port", "false", Use::kNothing, "each port belongs to one process"},
-      {"socket-reuse-address", "false", Use::kNothing, "it is always on"},
+      {"socket-reuse-address", "false", Use::kNothing, "SO_REUSEADDR is always set"},
 
       {"lockstep-settings", "", Use::kServed,
-       "Limits and tuning of 'lockstepd --help', as NAME=VALUE,NAME=VALUE. They override other "
-       "flags."},
-      {"check-config", "false", Use::kServed, "Check the settings and the TLS files, and end."},
-      {"version", "false", Use::kServed, "Print the version of etcd that this is like, and end."},
-      {"help", "false", Use::kServed, "Print this, and end."},
+       "Settings of 'lockstepd --help' that etcd has no flag for, as NAME=VALUE,NAME=VALUE. They "
+       "override other flags."},
+      {"check-config", "false", Use::kServed, "Validate the settings and the TLS files, and exit."},
+      {"version", "false", Use::kServed,
+       "Print the etcd version that this program is compatible with, and exit."},
+      {"help", "false", Use::kServed, "Print this help and exit."},
   };
 }
 
@@ -286,17 +309,15 @@ bool ListensWithTls(std::string_view name, std::string_view value) {
 
 std::string DescribeFlags() {
   std::string text =
-      "A member of a Lockstep cluster that takes the place of etcd.\n"
-      "Usage: lockstepd etcd [FLAGS]\n"
-      "\n"
-      "The same program under the name 'etcd' needs no 'etcd' before the flags. Flags may have "
-      "one\n"
-      "dash or two, and '=' or a blank before the value. Each is also a variable: ETCD_DATA_DIR "
-      "for\n"
-      "--data-dir. A flag counts before its variable; security settings must agree.\n";
+      "Runs a Lockstep member as a drop-in replacement for etcd.\n"
+      "Usage: lockstepd etcd [FLAGS]\n\n"
+      "Invoked under the name 'etcd', the program takes these flags directly. A flag has one or "
+      "two\n"
+      "dashes, and '=' or a space before its value. Each flag is also an environment variable:\n"
+      "ETCD_DATA_DIR for --data-dir. Flags override variables; security settings must agree.\n";
   AppendFlags("Flags:", Use::kServed, &text);
-  AppendFlags("Taken, with nothing to do, because:", Use::kNothing, &text);
-  AppendFlags("Refused, unless they ask for what is so anyway; instead:", Use::kRefused, &text);
+  AppendFlags("Accepted without effect:", Use::kNothing, &text);
+  AppendFlags("Refused unless left at the default:", Use::kRefused, &text);
   return absl::StrCat(text, "\n", DescribeExitCodes());
 }
 

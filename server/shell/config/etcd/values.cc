@@ -20,7 +20,7 @@ absl::Status Invalid(const std::string& text) { return absl::InvalidArgumentErro
 absl::Status Values::Set(std::string_view name, const std::string& text) {
   const Flag* const flag = FindFlag(name);
   if (flag == nullptr) {
-    return Invalid("there is no such flag");
+    return Invalid("unknown flag");
   }
   std::string value = text;
   if (flag->is_switch()) {
@@ -75,7 +75,7 @@ absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments) {
     }
     const Flag* const flag = FindFlag(name);
     if (flag == nullptr) {
-      return Invalid(absl::StrCat("there is no flag --", name));
+      return Invalid(absl::StrCat("unknown flag --", name));
     }
     std::string value = "true";
     if (equals != std::string::npos) {
@@ -94,7 +94,7 @@ absl::StatusOr<Values> ReadFlags(const std::vector<std::string>& arguments) {
     }
     if (value.empty() && values.Contradicts(name, value)) {
       return Invalid(
-          absl::StrCat("--", name, ": given twice, and the empty value would switch it off"));
+          absl::StrCat("--", name, ": given twice, and the empty value would disable it"));
     }
     if (const absl::Status status = values.Set(name, value); !status.ok()) {
       return Invalid(absl::StrCat("--", name, ": ", std::string(status.message())));
@@ -126,7 +126,7 @@ absl::Status AddVariables(const std::vector<std::string>& environment, Values* v
         std::string_view(known->name) == "check-config") {
       values->notes.push_back(absl::StrCat("unrecognized environment variable ", name));
     } else if (values->Contradicts(flag, variable.substr(equals + 1))) {
-      return Invalid(absl::StrCat(name, " contradicts --", known->name, ": remove one of them"));
+      return Invalid(absl::StrCat(name, " conflicts with --", known->name, ": remove one of them"));
     } else if (values->IsGiven(known->name)) {
       values->notes.push_back(absl::StrCat(name, " has no effect: --", known->name, " is given"));
     } else if (const absl::Status status = values->Set(flag, variable.substr(equals + 1));

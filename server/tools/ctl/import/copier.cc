@@ -122,8 +122,8 @@ class Copier {
     }
     const std::optional<std::int64_t> there = Count(&target_);
     if (there && *there > 0 && !options_.overwrite) {
-      return Refuse(absl::StrCat("the target has ", *there,
-                                 " such keys itself: --overwrite puts the source's in their place, "
+      return Refuse(absl::StrCat("the target already has ", *there,
+                                 " keys in this range: --overwrite replaces them with the source's "
                                  "and deletes the others"));
     }
     return there && ReadSourceRevision() && Write();
@@ -456,7 +456,7 @@ class Copier {
       if (mark_.revision >= *goal) {
         check_at = Instant::Never();
         console_.Tell(
-            "caught up. To switch: stop the clients that write to the source, end this command "
+            "caught up. To switch: stop the clients that write to the source, stop this command "
             "with Ctrl-C or SIGTERM, and after exit code 0 start them with the target");
       }
       console_.ShowProgress(absl::StrCat("copied changes up to revision ", mark_.revision));

@@ -65,7 +65,8 @@ net::Outcome<std::optional<CopyMark>> MarkedWriter::Load() {
   if (!mark) {
     return net::NotDone{net::ErrorKind::kInvalid,
                         absl::StrCat("the key ", kCopyMarkKey,
-                                     " tells how far an import is, but holds something else")};
+                                     " is reserved for the progress of an import, but holds "
+                                     "another value: delete or move it")};
   }
   mark_ = *mark;
   text_ = found.value();
@@ -138,8 +139,8 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
     return outcome;  // it was done by an attempt whose answer was lost
   }
   return net::NotDone{net::ErrorKind::kInvalid,
-                      absl::StrCat("somebody else has changed the key ", kCopyMarkKey,
-                                   ": another import is under way")};
+                      absl::StrCat("another client has changed the key ", kCopyMarkKey,
+                                   ": another import is in progress")};
 }
 
 }  // namespace lockstep::server::ctl
