@@ -1,0 +1,116 @@
+"""What the API server and the chart's own checks accept and refuse. Each `yield` names the step that follows."""
+
+import json
+import subprocess
+
+import yaml  # type: ignore[import]
+
+from container import expand, run
+from release import CHART, ROOT
+
+TLS = {'peerSecret': 'peer', 'serverSecret': 'server', 'clientSecret': 'client'}
+
+VALID = {
+    'defaults': {},
+    'one member without backups': {'replicas': 1, 'backup': {'enabled': False}},
+    'mutual TLS': {'replicas': 5, 'tls': TLS},
+    'a restore': {'clusterName': 'new', 'restore': {'snapshot': 'a.snapshot', 'flags': ['--revision=7']}},
+    'a recovery': {'clusterName': 'new', 'recover': {'pod': 'orders-2'}},
+    'all other values': {
+        'image': {'repository': 'host:5000/a/b', 'tag': '1', 'pullPolicy': 'Always', 'pullSecrets': ['pull']},
+        'fullnameOverride': 'n' * 52, 'clusterDomain': 'example.org', 'storage': {'size': '1Ti', 'className': 'fast'},
+        'backup': {'existingClaim': 'shared', 'interval': '1h30m', 'keep': 1000000}, 'shutdownTimeoutSeconds': 60,
+        'settings': {'cache-bytes': 67108864, 'lease-reads': True, 'audit-log': '/data/$(POD_NAME) "a": #b'},
+        'minReadySeconds': 0, 'resources': {'limits': {'memory': '4Gi'}}, 'antiAffinity': 'preferred',
+        'nodeSelector': {'disk': 'ssd'}, 'tolerations': [{'operator': 'Exists'}], 'podAnnotations': {'a': 'b: c'},
+        'priorityClassName': 'system-cluster-critical',
+        'podSecurityContext': {'runAsUser': None, 'runAsGroup': None, 'fsGroup': None},
+        'extraVolumes': [{'name': 'jwt', 'secret': {'secretName': 'jwt'}}],
+        'extraVolumeMounts': [{'name': 'jwt', 'mountPath': '/jwt'}]},
+}
+
+INVALID = [
+    ({'image': {'repository': ''}}, 'image.repository is required'),
+    ({'image': {'repository': 'a/b:1'}}, 'repository'),
+    ({'replicas': 0}, 'replicas'),
+    ({'replica': 3}, 'replica'),
+    ({'fullnameOverride': 'n' * 53}, 'fullnameOverride'),
+    ({'storage': {'size': '8'}}, 'size'),
+    ({'backup': {'interval': '60'}}, 'interval'),
+    ({'backup': {'keep': 0}}, 'keep'),
+    ({'backup': {'enabled': False, 'existingClaim': 'a'}}, 'needs backup.enabled'),
+    ({'tls': {'enabled': True}}, 'enabled'),
+    ({'tls': {**TLS, 'peerSecret': ''}}, 'needs tls.peerSecret'),
+    ({'tls': {**TLS, 'serverSecret': ''}}, 'needs tls.serverSecret'),
+    ({'tls': {**TLS, 'clientSecret': 'peer'}}, 'different CAs'),
+    ({'restore': {'snapshot': 'a'}}, 'set clusterName'),
+    ({'restore': {'claim': 'a'}}, 'need restore.snapshot'),
+    ({'clusterName': 'new', 'restore': {'snapshot': 'a'}, 'backup': {'enabled': False}}, 'needs restore.claim'),
+    ({'clusterName': 'new', 'restore': {'snapshot': 'a'}, 'recover': {'pod': 'orders-0'}}, 'not both'),
+    ({'clusterName': 'new', 'recover': {'pod': 'orders-3'}}, 'orders-0 to orders-2'),
+]
+
+
+def steps(release):
+    def render(values):
+        return release.attempt(f'helm template orders {CHART} -f <(echo "image: {{repository: a}}") -f - <<<"$VALUES"',
+                               VALUES=json.dumps(values))
+
+    def objects(values):
+        """With a pod of each template: Pod Security only warns of templates."""
+        rendered = render(values)
+        assert rendered.returncode == 0, rendered.stderr
+        found = {each['kind'] + each['metadata']['name']: each for each in yaml.safe_load_all(rendered.stdout)}
+        for owner in [each for each in found.values() if 'template' in each['spec']]:
+            pod = json.loads(json.dumps(owner['spec']['template']['spec']))
+            pod['volumes'] = pod.get('volumes', []) + [
+                {'name': claim['metadata']['name'], 'persistentVolumeClaim': {'claimName': 'claim'}}
+                for claim in owner['spec'].get('volumeClaimTemplates', [])]
+            found[owner['kind']] = {'apiVersion': 'v1', 'kind': 'Pod', 'metadata': {'name': 'pod'}, 'spec': pod}
+        return found
+
+    def submit(found):
+        return release.attempt('kubectl create --dry-run=server --validate=strict --warnings-as-errors -f - <<<"$ALL"',
+                               ALL=yaml.safe_dump_all(found.values()))
+
+    def flags(found):
+        return [expand(word, {'POD_NAME': 'pod'}) for word in found['StatefulSet']['spec']['containers'][0]['args']]
+
+    yield 'the image runs, and has the version of the chart'
+    image = release.kubelet.image
+    version = yaml.safe_load((ROOT / CHART / 'Chart.yaml').read_text())['appVersion']
+    printed = subprocess.check_output(['chroot', image.root, *image.entrypoint, '--version'], text=True)
+    assert printed.split()[1] == version and image.user != 0, printed
+    archive = release.directory / 'image.tar'
+    run('tar', '-C', image.root, '-cf', archive, '.')
+    size = archive.stat().st_size
+    run('gzip', archive)
+    print(f'# image: {size / 1e6:.0f} MB as tar, {archive.with_suffix(".tar.gz").stat().st_size / 1e6:.0f} MB gzipped')
+
+    yield 'helm lint'
+    release.sh(f'helm lint --strict {CHART} --set image.repository=a')
+
+    for name, values in VALID.items():
+        yield f'the API server accepts {name}'
+        done = submit(objects(values))
+        assert done.returncode == 0, done.stderr
+
+    yield 'the API server refuses a misspelled field and a pod that may gain privileges'
+    for field, error in (('readinesProbe', 'unknown field'), ('securityContext', 'violates PodSecurity')):
+        found = objects({})
+        found['StatefulSet']['spec']['containers'][0][field] = {}
+        done = submit(found)
+        assert done.returncode != 0 and error in done.stderr, done
+
+    yield 'settings reach lockstepd as they were written'
+    found = flags(objects(VALID['all other values']))
+    assert {'--cache-bytes=67108864', '--lease-reads=true', '--audit-log=/data/$(POD_NAME) "a": #b',
+            '--backup-keep=1000000'} <= set(found), found
+    run(release.cluster.programs / 'lockstepd', '--check-config',
+        *(flag for flag in found if not flag.startswith('--audit-log')))
+
+    yield 'the chart refuses wrong values, and settings that would override its own'
+    own = {flag[2:].partition('=')[0] for flag in flags(objects({'tls': TLS}))}
+    for values, error in INVALID + [({'settings': {key: 'a'}}, key) for key in own]:
+        done = render(values)
+        assert done.returncode != 0 and error in done.stderr, (values, done.stderr)

@@ -1,0 +1,130 @@
+"""Faults under load, without TLS and with a shared backup claim. Each `yield` names the step that follows."""
+
+import json
+import secrets
+import signal
+from contextlib import closing
+
+from load import encode
+from release import CHART, page, revision_of, wait
+
+VALUES = {
+    'image': {'repository': 'lockstep'}, 'minReadySeconds': 5, 'nodeSelector': {'pool': 'faults'},
+    'backup': {'existingClaim': 'shared', 'interval': '10s', 'keep': 3},
+    # A new member needs a Raft snapshot, which takes a while.
+    'settings': {'checkpoint-entries': 100, 'entries-retained': 100, 'snapshot-part-bytes': '64KiB',
+                 'snapshot-bytes-per-second': '256KiB'},
+}
+SHARED = {'apiVersion': 'v1', 'kind': 'PersistentVolumeClaim', 'metadata': {'name': 'shared'},
+          'spec': {'accessModes': ['ReadWriteMany'], 'resources': {'requests': {'storage': '1Gi'}}}}
+
+
+def steps(release):
+    load, api = release.load, release.cluster.api
+    pods_path = f'/api/v1/namespaces/{release.namespace}/pods'
+    install = f'helm upgrade --install orders {CHART} -f values.yaml'
+    uninstall = 'helm uninstall orders --cascade foreground --wait'
+
+    def eviction(pod):
+        return api.refusal(f'{pods_path}/{pod.name}/eviction', 'POST',
+                           {'apiVersion': 'policy/v1', 'kind': 'Eviction', 'metadata': {'name': pod.name}})
+
+    def learners(pod):
+        return [member['node_id'] for member in release.members(pod) if member['standing'] == 'learner']
+
+    def backups():
+        listed = release.sh('kubectl exec orders-0 -- ls /backup/snapshots').split()
+        return [name for name in listed if name.endswith('.snapshot')]
+
+    yield 'two pods wait for the third, which needs a node of its own'
+    (release.directory / 'values.yaml').write_text(json.dumps(VALUES))
+    api.ask(f'/api/v1/namespaces/{release.namespace}/persistentvolumeclaims', 'POST', SHARED)
+    for number in range(2):
+        release.kubelet.add_node(f'faults-{number}', VALUES['nodeSelector'])
+    release.sh(install)
+    wait('two waiting pods', lambda: [(pod.directory / 'log').read_text().count('forming-waits') > 3
+                                      for pod in release.pods()] == [True, True])
+    assert not any(pod.is_ready or pod.exit_codes for pod in release.pods())
+
+    yield 'bootstrap'
+    release.kubelet.add_node('faults-2', VALUES['nodeSelector'])
+    load.start()
+    release.verify(3)
+    with closing(load.connect(release.pods()[0].container.ip, 30)) as client:
+        for number in range(40):
+            client.call('kv/put', key=encode(f'bulk/{number}'), value=encode(secrets.token_hex(100_000)))
+
+    yield 'rolling restart'
+    before = release.pods()
+    release.sh('kubectl rollout restart statefulset orders && kubectl rollout status statefulset orders')
+    assert [pod.exit_codes for pod in before] == [[0]] * 3 and release.fewest_ready == 2
+    release.verify(3)
+
+    yield 'all pods are killed, and get new addresses'
+    before = release.pods()
+    ids = list(map(release.node_id, before))
+    for pod in before:
+        pod.is_held = True
+        pod.container.signal(signal.SIGKILL)
+    release.sh('kubectl delete pod orders-0 orders-1 orders-2')
+    release.verify(3)
+    assert not {pod.container.ip for pod in before} & {pod.container.ip for pod in release.pods()}
+    assert list(map(release.node_id, release.pods())) == ids
+
+    yield "the leader's volume is lost: no pod is evicted while it is replaced"
+    lost = release.leader()
+    other = next(pod for pod in release.pods() if pod is not lost)
+    release.lose_volumes(lost)
+    [first] = wait('a learner', lambda: learners(lost))
+    wait('the budget is used', lambda: release.sh('kubectl get pdb orders -o jsonpath={.status.currentHealthy}') == '2')
+    assert eviction(other) == 429
+
+    yield 'the same volume is lost again before the learner has caught up; only a voter is ready'
+    release.lose_volumes(lost)
+    wait('a ready pod', lambda: lost.is_ready)
+    assert not learners(lost)
+    release.verify(3)
+    assert release.node_id(lost) > first
+
+    yield 'an eviction from a healthy cluster'
+    wait('the eviction', lambda: eviction(other) == 0)
+    wait('the end of the pod', lambda: other.exit_codes)
+    release.verify(3)
+
+    yield 'the liveness probe restarts a frozen leader'
+    frozen = release.leader()
+    frozen.container.signal(signal.SIGSTOP)
+    wait('the restart', lambda: frozen.killed_by_probe and frozen.is_ready)
+    release.verify(3)
+
+    yield 'TLS is turned on by a new installation on the same volumes'
+    load.stop()
+    release.sh(page()['Create certificates'][0].replace('.default.', f'.{release.namespace}.'))
+    install += ' --set tls.peerSecret=orders-peer,tls.serverSecret=orders-server'
+    release.sh(f'{uninstall} && {install}')
+    release.use_tls()
+    load.start()
+    release.verify(3)
+
+    yield 'a restore leaves a volume with data alone'
+    revision = max(written[1] for written in dict(load.acknowledged).values())
+    snapshot = wait('a later backup', lambda: revision_of((found := backups())[-1]) > revision and found)[-1]
+    load.stop()
+    restore = f'--set replicas=1,clusterName=new,restore.snapshot={snapshot} --wait --wait-for-jobs'
+    done = release.attempt(f'{uninstall} && {install} {restore}')
+    assert done.returncode != 0 and 'data-orders-0' in done.stderr, done
+    release.sh(f'{install} --wait')
+    assert not release.missing(release.pods()[0])
+
+    yield 'restore of a revision from the shared claim, as one member'
+    release.sh(f'{uninstall} && kubectl delete pvc data-orders-0 data-orders-1 data-orders-2\n'
+               f'{install} {restore} --set "restore.flags={{--revision={revision}}}"\n'
+               f'{install} --set replicas=1,clusterName=new --wait')
+    release.verify_restored(revision)
+    load.start()
+    release.verify(1)
+
+    yield 'scale from one member to three'
+    release.sh(f'{install} --set clusterName=new && kubectl rollout status statefulset orders')
+    release.verify(3)
+    assert [pod for pod in release.all_pods() if pod.killed_by_probe] == [frozen]

@@ -1,0 +1,88 @@
+"""Writes unique keys through the client Service, and remembers which writes were acknowledged."""
+
+import json
+import random
+import secrets
+import socket
+import threading
+import time
+from base64 import b64decode, b64encode
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException
+
+from kubelet import background
+
+WRITERS = 3
+
+
+def encode(text):
+    return b64encode(text.encode()).decode()
+
+
+class Client:
+    """A connection to the JSON gateway of one pod. `tls` is an SSLContext, which verifies the name `host`."""
+
+    def __init__(self, ip, host, tls=None, login=None, timeout=30):
+        self.connection = HTTPConnection(host)
+        self.connection.auto_open = False
+        self.connection.sock = socket.create_connection((ip, 7201), timeout)
+        self.connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            self.connection.sock = tls.wrap_socket(self.connection.sock, server_hostname=host)
+        self.headers: dict[str, str] = {}
+        if login:
+            self.headers = {'Authorization': self.call('auth/authenticate', **login)['token']}
+
+    def call(self, path, **request):
+        self.connection.request('POST', f'/v3/{path}', json.dumps(request), self.headers)
+        response = self.connection.getresponse()
+        body = response.read()
+        if response.status != 200:
+            raise HTTPException(f'{path}: {body!r}')
+        return json.loads(body)
+
+    def close(self):
+        self.connection.close()
+
+
+class Load:
+    """`addresses()` returns the Service's ready endpoints; `connect(ip, timeout)` returns a Client."""
+
+    def __init__(self, addresses, connect):
+        self.addresses, self.connect = addresses, connect
+        self.acknowledged: dict[str, tuple[str, int]] = {}  # value and revision by key
+        self.times: list[float] = []
+        self.is_running = False
+        self.threads: list[threading.Thread] = []
+
+    def start(self):
+        self.is_running = True
+        self.threads = [background(self.write) for _ in range(WRITERS)]
+
+    def stop(self):
+        self.is_running = False
+        for thread in self.threads:
+            thread.join()
+
+    def write(self):
+        while self.is_running:
+            try:
+                with closing(self.connect(random.choice(self.addresses()), 3)) as client:
+                    for _ in range(300):  # then another pod gets its turn
+                        if not self.is_running:
+                            break
+                        key, value = f'load/{secrets.token_hex(8)}', secrets.token_hex(8)
+                        header = client.call('kv/put', key=encode(key), value=encode(value))['header']
+                        self.acknowledged[key] = value, int(header['revision'])
+                        self.times.append(time.monotonic())
+                        time.sleep(0.02)
+            except (OSError, HTTPException, IndexError):
+                time.sleep(0.1)
+
+    def missing(self, ip):
+        """The keys of acknowledged writes that a linearizable read at this pod lacks, or has with another value."""
+        expected = dict(self.acknowledged)
+        with closing(self.connect(ip, 30)) as client:
+            rows = client.call('kv/range', key=encode('load/'), range_end=encode('load0')).get('kvs', [])
+        found = {b64decode(row['key']).decode(): b64decode(row['value']).decode() for row in rows}
+        return {key for key, (value, _) in expected.items() if found.get(key) != value}

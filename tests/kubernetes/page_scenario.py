@@ -1,0 +1,129 @@
+"""docs/kubernetes.md as written, with mutual TLS and users, under load. Each `yield` names the step that follows."""
+
+import ssl
+from contextlib import closing
+from http.client import HTTPException
+
+from load import Client, encode
+from release import page, revision_of, wait
+
+
+def is_refused(release):
+    try:
+        with closing(Client(release.pods()[0].container.ip, release.host, release.tls)) as client:
+            client.call('auth/status')
+    except (ssl.SSLError, ConnectionError):
+        return True
+    return False
+
+
+def steps(release):
+    blocks, load = page(), release.load
+    blocks['Build the image'].clear()
+
+    def follow(heading, **variables):
+        return release.sh(blocks[heading].pop(0), **variables)
+
+    def rolls(heading, count):
+        """Runs a block that must restart all pods cleanly, one at a time, at new addresses."""
+        before = release.pods()[:3]
+        follow(heading)
+        assert all(pod.is_deleted and pod.exit_codes == [0] for pod in before), [pod.exit_codes for pod in before]
+        assert release.fewest_ready == 2, release.fewest_ready
+        release.verify(count)
+
+    yield 'install with mutual TLS'
+    for number in range(4):
+        release.kubelet.add_node(f'page-{number}', {'topology.kubernetes.io/zone': f'zone-{number % 3}'})
+    follow('Create certificates')
+    assert follow('Install').count(' voter ') == 3
+    assert len({pod.pod['spec']['nodeName'] for pod in release.pods()}) == 3
+    release.sh(f'kubectl exec orders-0 -- lockstepctl --timeout 60s --endpoints {release.host}:7201 get greeting')
+
+    yield 'clients need a certificate of the client CA, and a user'
+    for certificate in (None, 'peer', 'client'):
+        release.use_tls(certificate)
+        assert is_refused(release) == (certificate != 'client'), certificate
+    release.sh('''ctl() { kubectl exec orders-0 -- lockstepctl --timeout 60s "$@"; }
+                  ctl user add root --no-password && ctl user grant-role root root
+                  echo secret | ctl user add app && ctl role add app && ctl user grant-role app app
+                  ctl role grant-permission app readwrite --prefix load/ && ctl auth enable''')
+    try:
+        load.connect(release.pods()[0].container.ip, 30).call('kv/range', key=encode('load/'))
+        raise AssertionError('a read needs no user')
+    except HTTPException as error:
+        assert 'user name is empty' in str(error), error
+    release.login = {'name': 'app', 'password': 'secret'}
+    load.start()
+    release.verify(3)
+
+    yield 'rolling restart'
+    release.sh('printf "%s\\n" "minReadySeconds: 5" "backup: {interval: 10s, keep: 3}" >>values.yaml')
+    rolls('Upgrade or change settings', 3)
+    assert all('--history-age-ms=48h' in pod.container.command for pod in release.pods())
+
+    yield 'a deleted claim'
+    old = release.node_id(release.pods()[1])
+    follow('Replace a lost volume')
+    release.verify(3)
+    assert release.node_id(release.pods()[1]) != old
+
+    yield "the leader's volume is lost"
+    leader = release.leader()
+    old = release.node_id(leader)
+    release.lose_volumes(leader)
+    release.verify(3)
+    assert release.node_id(leader) != old
+
+    yield 'scale up'
+    before = release.pods()
+    follow('Scale')
+    assert all(pod.exit_codes[-1] == 0 for pod in before) and release.fewest_ready >= 3, release.fewest_ready
+    release.verify(4)
+
+    yield 'scale down'
+    rolls('Scale', 3)
+
+    yield 'scheduled backups'
+    listing = blocks['Find backups'].pop()
+
+    def backups():
+        return [name for name in release.sh(listing).split() if name.endswith('.snapshot')]
+    first = backups()
+    snapshot = wait('three newer backups', lambda: len(found := backups()) == 3 and found[0] > first[-1] and found)[-1]
+    release.sh(f'kubectl exec orders-0 -- tar -cf - -C /backup/snapshots {snapshot} | tar -xf -\n'  # as kubectl cp does
+               f'{release.cluster.programs}/lockstepctl snapshot status {snapshot}')
+
+    yield 'total loss and restore'
+    wait('writes after the backup', lambda: max(written[1] for written in dict(load.acknowledged).values())
+         > revision_of(snapshot))
+    load.stop()
+    release.lose_volumes(*release.pods())
+    wait('a backup of the empty cluster', lambda: all(pod.is_ready for pod in release.pods())
+         and revision_of(backups()[-1]) <= 1)
+    follow('Restore a backup', snapshot=snapshot)
+    assert not release.pods()
+    assert follow('Restore a backup').split()[-1] == 'hello'
+    release.verify_restored(revision_of(snapshot))
+    load.start()
+    release.verify(3)
+
+    yield 'a later loss of the restored volume brings no old data back'
+    release.lose_volumes(release.pods()[0])
+    release.verify(3)
+
+    yield 'two lost volumes and a recovery'
+    load.stop()
+    assert not release.missing(release.pods()[2])
+    empty = release.pods()[:2]
+    logged = [pod.container.log.read_text().count('-waits') for pod in empty]
+    release.lose_volumes(*empty)
+    wait('the empty pods wait', lambda: not any(pod.is_ready for pod in release.pods()) and all(
+        pod.container.log.read_text().count('-waits') > count + 2 for pod, count in zip(empty, logged)))
+    follow('Recover from a lost quorum')
+    load.start()
+    release.verify(3)
+
+    yield 'every block of the page has run, and no probe has killed a pod'
+    assert not any(blocks.values()), blocks
+    assert not any(pod.killed_by_probe for pod in release.all_pods())
