@@ -9,9 +9,7 @@ import functools
 import json
 import os
 import pathlib
-import re
 import select
-import shlex
 import shutil
 import signal
 import socket
@@ -21,10 +19,17 @@ import sys
 
 from nodes import TIMING, Nodes, Skip, run_tests
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / 'docs' / 'security.md'
-MAKE_CERTIFICATES, CONFIGURATION, STATUS = re.findall(
-    r'```\w+\n(.*?)```', MANUAL.read_text(encoding='utf-8').replace('10.0.0.1', '127.0.0.1'), re.S)
-CLIENT_FLAGS = shlex.split(STATUS)[3:-1]
+MAKE_CERTIFICATES = '''
+new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc'
+for ca in members clients; do $new -subj /CN=$ca -out $ca.pem -keyout $ca.key; done
+new="$new -days 365 -addext basicConstraints=CA:FALSE"
+$new -subj /CN=node -out node.pem -keyout node.key -CA members.pem -CAkey members.key \\
+  -addext subjectAltName=IP:127.0.0.1
+$new -subj /CN=me -out me.pem -keyout me.key -CA clients.pem -CAkey clients.key
+'''
+TLS_FILES = {'cert-file': 'node.pem', 'key-file': 'node.key', 'trusted-ca-file': 'clients.pem',
+             'peer-cert-file': 'node.pem', 'peer-key-file': 'node.key', 'peer-trusted-ca-file': 'members.pem'}
+CLIENT_FLAGS = ['--cacert', 'members.pem', '--cert', 'me.pem', '--key', 'me.key']
 PEER_TLS = ['--peer-cert-file=node.pem', '--peer-key-file=node.key', '--peer-trusted-ca-file=members.pem']
 HTTP2_PREFACE = b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0'
 
@@ -34,14 +39,15 @@ def port_of(address):
 
 
 class Site(Nodes):
-    """Nodes in a directory with the manual's certificates and configuration."""
+    """Nodes in a directory with one CA for members and one for clients."""
 
     def __init__(self, programs):
         super().__init__(5, programs)
         self.path = pathlib.Path(self.folder)
         self.etcd = [f'{programs}/lockstepd', 'etcd']
         self.run('sh', '-ec', MAKE_CERTIFICATES).check_returncode()
-        (self.path / 'tls.toml').write_text(CONFIGURATION.replace('/etc/lockstep', self.folder))
+        (self.path / 'tls.toml').write_text(
+            ''.join(f'{setting} = "{self.path / name}"\n' for setting, name in TLS_FILES.items()))
 
     def run(self, *command, **variables):
         try:
@@ -136,8 +142,7 @@ def two_cas_bootstrap_join_and_repair(site):
     for node in (1, 2, 3):
         site.native(node, *bootstrap)
     site.put('key', 'value')
-    site.wait('the command of the manual', lambda: ', TLS' in site.lockstepctl(
-        site.client[1], *shlex.split(STATUS)[3:]).stdout)
+    site.wait('TLS in the status', lambda: ', TLS' in site.lockstepctl(site.client[1], *CLIENT_FLAGS, 'status').stdout)
     assert [name for name in ('node', 'me', None) if site.admits(site.peer[1], name)] == ['node']
     assert [name for name in ('node', 'me', None) if site.admits(site.client[1], name)] == ['me']
 

@@ -78,6 +78,7 @@ script_tests = {
   'http clients' : bin,
   'json clients' : bin,
   'kv limits' : bin,
+  'manual' : bin,
   'recovered history' : bin,
   'restarts' : bin,
   'tls layouts' : bin,
