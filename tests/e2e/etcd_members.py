@@ -135,6 +135,8 @@ class Members:
     def pause(self, members):
         for member in members:
             member.process.send_signal(signal.SIGSTOP)
+            # The other threads run on until one of them is scheduled to take the signal.
+            os.waitid(os.P_PID, member.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
 
 LEAF = ['subjectAltName=IP:127.0.0.1']
