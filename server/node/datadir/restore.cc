@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
-#include "absl/container/btree_set.h"
 #include "absl/strings/str_cat.h"
 #include "core/kv/digest.h"
 #include "core/kv/machine.h"
@@ -50,14 +49,16 @@ constexpr std::int64_t kLeaseSecondsMax = 9'000'000'000;  // as etcd has it, and
 // What a file holds, but for its keys.
 struct Survey {
   std::uint64_t index = 0;  // of the last entry that etcd had applied
-  Revision revision = {1};
+  Revision revision = {1};  // of the last change that is restored
+  Revision last;            // of the file
   Revision compacted;
   bool is_swept = true;             // what is older than that is gone
   bool has_large_revision = false;  // a row ID has a carry (core/kv/tables.h)
   std::map<std::uint64_t, Duration> leases;
   kv::AuthRows auth;
-  // Changes whose keys are still there and hang on a lease that is not.
-  absl::btree_set<std::uint64_t> without_lease;
+  // The missing leases of existing keys, by the row IDs of the keys.
+  absl::btree_map<std::uint64_t, std::uint64_t> without_lease;
+  std::uint64_t regranted_leases = 0;
 };
 
 class EtcdDatabase {
@@ -81,7 +82,30 @@ class EtcdDatabase {
       return absl::OkStatus();
     }));
     LOCKSTEP_RETURN_IF_ERROR(LookAtKeys(&survey));
+    survey.last = survey.revision;
     return survey;
+  }
+
+  // From now on, the file ends with `revision`.
+  absl::Status RewindTo(Revision revision, Survey* survey) {
+    const Revision oldest = std::max(survey->compacted, Revision{1});
+    if (revision < oldest || revision > survey->last) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          name_, ": revision ", revision.value, " is not in this snapshot, which has revisions ",
+          oldest.value, " to ", survey->last.value, "; use ",
+          revision < oldest ? "an older" : "a newer", " snapshot"));
+    }
+    if (revision == survey->last) {
+      return absl::OkStatus();
+    }
+    last_ = revision;
+    survey->revision = revision;
+    survey->without_lease.clear();
+    LOCKSTEP_RETURN_IF_ERROR(LookAtKeys(survey));
+    for (const auto& [row, lease] : std::exchange(survey->without_lease, {})) {
+      survey->regranted_leases += survey->leases.emplace(lease, kRegrantedLeaseTtl).second ? 1 : 0;
+    }
+    return absl::OkStatus();
   }
 
   // Tells `visit` of each change, in their order, with a `sub` whose row ID is free.
@@ -96,6 +120,9 @@ class EtcdDatabase {
       }
       if (id->revision == 0 || id->revision > kv::kRevisionMax) {
         return Damaged(absl::StrCat("there cannot be a revision ", id->revision));
+      }
+      if (id->revision > last_.value) {
+        return absl::OkStatus();
       }
       if (!key_value.key().empty()) {
         id->sub = std::max<std::uint64_t>(id->sub, kv::FirstFreeId({id->revision}, last_row).sub);
@@ -140,7 +167,8 @@ class EtcdDatabase {
   }
 
   absl::Status LookAtKeys(Survey* survey) const {
-    absl::btree_map<std::string, std::uint64_t> lost;  // row ids, by key
+    // Row IDs and leases, by key.
+    absl::btree_map<std::string, std::pair<std::uint64_t, std::uint64_t>> lost;
     LOCKSTEP_RETURN_IF_ERROR(WalkChanges([&](const etcd_files::ChangeKey& id,
                                              const mvccpb::KeyValue& key_value) {
       survey->revision = std::max(survey->revision, Revision{id.revision});
@@ -158,7 +186,8 @@ class EtcdDatabase {
       }
       const auto lease = static_cast<std::uint64_t>(key_value.lease());
       if (!id.is_delete && lease != 0 && survey->leases.count(lease) == 0) {
-        lost[key_value.key()] = kv::RowIdOf({{id.revision}, static_cast<std::uint32_t>(id.sub)});
+        lost[key_value.key()] = {kv::RowIdOf({{id.revision}, static_cast<std::uint32_t>(id.sub)}),
+                                 lease};
       }
       return absl::OkStatus();
     }));
@@ -171,6 +200,7 @@ class EtcdDatabase {
 
   const bolt::Reader& reader_;
   const std::string name_;
+  Revision last_ = {kv::kRevisionMax};
 };
 
 // Stores rows in their order, some at a time.
@@ -236,14 +266,16 @@ Index BeginningOf(const Survey& survey, ClusterId cluster) {
 }
 
 absl::StatusOr<kv::Summary> SummaryOf(const Survey& survey, const RestoreOptions& options) {
-  if (options.bump_revision > kv::kRevisionMax - survey.revision.value) {
+  if (options.bump_revision > kv::kRevisionMax - survey.last.value) {
     return absl::InvalidArgumentError(absl::StrCat("there are no ", options.bump_revision,
-                                                   " revisions after ", survey.revision.value));
+                                                   " revisions after ", survey.last.value));
   }
   return kv::Summary{.applied_index = BeginningOf(survey, options.identity.cluster),
                      .applied_term = kFirstTerm,
                      .time = {},
-                     .revision = {survey.revision.value + options.bump_revision},
+                     .revision = options.bump_revision == 0
+                                     ? survey.revision
+                                     : Revision{survey.last.value + options.bump_revision},
                      .digest = 0};
 }
 
@@ -480,8 +512,11 @@ absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const fs::path& path,
   if (options.checks_hash) {
     LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
   }
-  const EtcdDatabase file(&reader, path.string());
-  LOCKSTEP_ASSIGN_OR_RETURN(const Survey survey, file.Look());
+  EtcdDatabase file(&reader, path.string());
+  LOCKSTEP_ASSIGN_OR_RETURN(Survey survey, file.Look());
+  if (options.revision != Revision()) {
+    LOCKSTEP_RETURN_IF_ERROR(file.RewindTo(options.revision, &survey));
+  }
 
   LOCKSTEP_ASSIGN_OR_RETURN(const kv::Summary summary, SummaryOf(survey, options));
 
@@ -514,6 +549,7 @@ absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const fs::path& path,
     LOCKSTEP_RETURN_IF_ERROR(MoveFile(files, fresh / name, directory / name));
   }
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, fresh));
+  restored->regranted_leases = survey.regranted_leases;
   return restored;
 }
 

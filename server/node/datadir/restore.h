@@ -25,6 +25,9 @@
 
 namespace lockstep::server {
 
+// Without a lease, the key of a lock would never be released.
+inline constexpr Duration kRegrantedLeaseTtl = Seconds(60);
+
 struct RestoreOptions {
   // Made if it is not there. It may hold other files, but none of a node.
   std::filesystem::path data_dir;
@@ -34,6 +37,9 @@ struct RestoreOptions {
   // Whether the file must end with the SHA-256 of all before, as snapshots do. A file that was copied out of
   // a data directory has none.
   bool checks_hash = true;
+  // The keys are restored as of this revision; 0: as of the last one. Users and leases have no history and are
+  // as of the file, but a lease that has ended since is granted again for kRegrantedLeaseTtl if it had keys then.
+  Revision revision;
   // The cluster begins so many revisions after the file's last one, so that no revision that clients may
   // have seen since the snapshot stands for something else.
   std::uint64_t bump_revision = 0;
@@ -52,13 +58,14 @@ struct Restored {
   Revision compacted;      // the oldest that can be read; 0: all can
   std::uint64_t keys = 0;  // that are there
   std::uint64_t leases = 0;
-  std::string warning;  // about data that exceeds a default limit; usually empty
+  std::uint64_t regranted_leases = 0;  // of these, for RestoreOptions::revision
+  std::string warning;                 // about data that exceeds a default limit; usually empty
 };
 
 // Checks the whole file before it writes anything. The files are durable when this returns success. On an
 // error, or if the process ends before that, no node starts on what there is, and the same call begins anew.
 // It needs about as much memory as a node with this data.
-//   InvalidArgument     `options` contradict each other
+//   InvalidArgument     `options` contradict each other, or the history lacks their revision
 //   NotFound            there is no such file
 //   DataLoss            it is damaged or cut off: the text says where
 //   FailedPrecondition  it is no database of etcd's, holds what a node cannot (users), or

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdint>
 #include <cstdio>
@@ -168,6 +169,7 @@ absl::Status Save(const net::ClientOptions& cluster, PartFile* file) {
 struct FileStatus {
   std::uint32_t hash = 0;
   std::uint64_t revision = 0;
+  std::uint64_t oldest_revision = 1;
   std::uint64_t records = 0;
   std::uint64_t bytes = 0;
   std::string version;
@@ -195,6 +197,11 @@ absl::StatusOr<FileStatus> Look(const fs::path& path) {
           status.revision = change ? change->revision : status.revision;
         } else if (bucket == etcd_files::kMetaBucket && key == etcd_files::kStorageVersion) {
           status.version = value;
+        } else if (bucket == etcd_files::kMetaBucket && (key == etcd_files::kScheduledCompaction ||
+                                                         key == etcd_files::kFinishedCompaction)) {
+          status.oldest_revision =
+              std::max(status.oldest_revision,
+                       etcd_files::ReadChangeKey(value).value_or(etcd_files::ChangeKey()).revision);
         }
         return absl::OkStatus();
       }));
@@ -207,11 +214,13 @@ Printed Print(const FileStatus& status, bool json) {
   printed.out =
       json ? absl::StrFormat(
                  "{\"ok\":true,\"revision\":%d,\"records\":%d,\"bytes\":%d,"
-                 "\"hash\":\"%08x\",\"version\":%s}\n",
+                 "\"hash\":\"%08x\",\"version\":%s,\"oldest_revision\":%d}\n",
                  status.revision, status.records, status.bytes, status.hash,
-                 JsonString(status.version))
-           : absl::StrFormat("revision %d, %d records, %.1f MB, hash %08x\n", status.revision,
-                             status.records, static_cast<double>(status.bytes) / 1e6, status.hash);
+                 JsonString(status.version), status.oldest_revision)
+           : absl::StrFormat(
+                 "revision %d, %d records, %.1f MB, hash %08x\noldest restorable revision: %d\n",
+                 status.revision, status.records, static_cast<double>(status.bytes) / 1e6,
+                 status.hash, status.oldest_revision);
   return printed;
 }
 
@@ -265,6 +274,12 @@ struct Runner {
     Printed printed;
     if (!restored->warning.empty()) {
       printed.err = absl::StrCat("lockstepctl: warning: ", restored->warning, "\n");
+    }
+    if (restored->regranted_leases > 0) {
+      absl::StrAppend(&printed.err, "lockstepctl: warning: leases that ended after revision ",
+                      options.revision.value, " were granted again (", restored->regranted_leases,
+                      "); their keys expire ", kRegrantedLeaseTtl.ns / Seconds(1).ns,
+                      " s after the start unless they are renewed or written again\n");
     }
     printed.out =
         json ? absl::StrFormat("{\"ok\":true,\"revision\":%d,\"keys\":%d,\"leases\":%d}\n",

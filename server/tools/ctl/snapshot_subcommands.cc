@@ -1,5 +1,6 @@
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -20,6 +21,7 @@ struct RestoreArguments {
   std::string node;
   std::vector<std::string> peers;
   bool skip_hash_check = false;
+  std::optional<std::string> revision;
   std::string bump_revision;
   bool mark_compacted = false;
 };
@@ -65,6 +67,14 @@ absl::StatusOr<Command> MakeRestore(const RestoreArguments& a) {
                      .members = settings.beginning(),
                      .checks_hash = !a.skip_hash_check,
                      .mark_compacted = a.mark_compacted};
+  if (a.revision) {
+    const absl::StatusOr<std::uint64_t> revision =
+        ParseNumber("snapshot restore: --revision", *a.revision, 1, INT64_MAX);
+    if (!revision.ok()) {
+      return revision.status();
+    }
+    restore.options.revision = {*revision};
+  }
   if (!a.bump_revision.empty()) {
     const absl::StatusOr<std::uint64_t> bump =
         ParseNumber("snapshot restore: --bump-revision", a.bump_revision, 1, INT64_MAX);
@@ -105,6 +115,12 @@ void AddRestore(CLI::App& snapshot, Subcommands* all) {
       "--skip-hash-check", a->skip_hash_check,
       "For a file that was copied from etcd's data folder (member/snap/db): it has no "
       "SHA-256 at its end.");
+  restore
+      ->add_option_function<std::string>(
+          "--revision", [a](const std::string& text) { a->revision = text; },
+          "Revision to restore the keys to, for example the one before an accidental delete. "
+          "Default: the last one. 'snapshot status' shows the range.")
+      ->type_name("NUMBER");
   restore
       ->add_option("--bump-revision", a->bump_revision,
                    "Begin so many revisions later, so that none that clients have seen since the "
