@@ -25,7 +25,7 @@ struct DiskSpace {
 
 class DiskReserve {
  public:
-  // `bytes` are kept for what deletes, votes and checkpoints write: see docs/operations.md. 0: the
+  // `bytes` are kept for what deletes, votes and checkpoints write: see docs/reference/disk.md. 0: the
   // disk is never short. Data may take `data_bytes_max` and its index `index_bytes_max` of memory;
   // 0 sets no bound.
   explicit DiskReserve(std::uint64_t bytes, std::uint64_t data_bytes_max = 0,

@@ -289,7 +289,7 @@ class Client {
   Outcome<std::vector<std::int64_t>> LeaseKeepAlive(const std::vector<std::int64_t>& leases,
                                                     CallOptions options = {});
 
-  // ---- Users and roles (docs/auth.md)
+  // ---- Users and roles (docs/reference/auth.md)
   //
   // A change that may have been made is not sent again, unless a second one changes nothing.
 

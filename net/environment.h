@@ -63,7 +63,7 @@ class Environment {
 
   // The monotonic clock of all deadlines.
   virtual Instant Now() = 0;
-  // Wall-clock time since 1970, for names that people read. No decision may depend on it.
+  // Wall-clock time since 1970, for names and the backup schedule. Safety may not depend on it.
   virtual Duration UnixTime() = 0;
   virtual std::uint64_t RandomNumber() = 0;
 

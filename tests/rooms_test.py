@@ -33,7 +33,7 @@ LAYERS = {
     'sim': ('base', 'disk', 'history', 'trace', 'plan', 'workloads', 'machine', 'oracles', 'rules', 'story',
             'clients', 'drills', 'users', 'faults', 'planner', 'page', 'world', 'search', 'explore', 'cli'),
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/datadir', 'node/runtime', 'node/auth',
-               'node/native',
+               'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
                'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/auth', 'shell/config',
                'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl', 'tools/node', 'tools/bench'),

@@ -1,4 +1,4 @@
-// Which permissions each request needs, by etcd's rules (docs/auth.md has the table).
+// Which permissions each request needs, by etcd's rules (docs/reference/auth.md has the table).
 
 #ifndef LOCKSTEP_CORE_KV_AUTHORIZE_H_
 #define LOCKSTEP_CORE_KV_AUTHORIZE_H_

@@ -1,5 +1,6 @@
 # The deterministic part of a node, which lockstepd and the simulator both run. It builds without gRPC.
-foreach layer : ['base', 'rpc', 'etcd_files', 'datadir', 'runtime', 'auth', 'native', 'etcd', 'membership', 'assembly']
+foreach layer : ['base', 'rpc', 'etcd_files', 'datadir', 'runtime', 'auth', 'backup', 'native', 'etcd', 'membership',
+    'assembly']
   subdir(layer)
 endforeach
 
@@ -25,7 +26,7 @@ node_files_lib = static_library('node_files', node_files_lib_src, include_direct
   dependencies : node_base_dep)
 node_files_dep = declare_dependency(dependencies : node_base_dep, link_with : node_files_lib)
 
-node_runtime_src += node_auth_src
+node_runtime_src += node_auth_src + node_backup_src
 if grouped
   node_runtime_src = custom_target('node_runtime_groups', input : node_runtime_src, kwargs : named_groups['driver'])
 endif

@@ -1,5 +1,5 @@
 // A watch stream whose connection broke stays open on its node until keepalive closes it, and keeps its part of the
-// budget for large watch responses. Two such streams delay other watches (docs/operations.md#memory).
+// budget for large watch responses. Two such streams delay other watches (docs/reference/memory.md).
 
 #ifndef LOCKSTEP_SIM_CLIENTS_KEEPALIVE_H_
 #define LOCKSTEP_SIM_CLIENTS_KEEPALIVE_H_

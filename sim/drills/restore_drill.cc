@@ -58,7 +58,7 @@ absl::StatusOr<std::string> Export(server::FileSystem& files, std::size_t step_b
     return file->WriteBack(0, bytes);
   };
   LOCKSTEP_RETURN_IF_ERROR(
-      server::WriteEtcdDatabase(state.get(), file.get(), write_back, step_bytes));
+      server::WriteEtcdDatabase(state.get(), file.get(), write_back, step_bytes).status());
   return server::ReadFile(files, kSnapshotFile);
 }
 

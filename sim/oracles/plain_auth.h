@@ -1,4 +1,4 @@
-// Users, roles, tokens and alarms in the plainest way, from the rules in docs/auth.md. Shares no code with
+// Users, roles, tokens and alarms in the plainest way, from the rules in docs/reference/auth.md. Shares no code with
 // core/kv/auth.h and core/kv/authorize.h.
 
 #ifndef LOCKSTEP_SIM_ORACLES_PLAIN_AUTH_H_

@@ -18,6 +18,7 @@ namespace lockstep::server {
 Services::Services(const ServiceContext* context, const etcd::RunOnPort& run)
     : context_(*context),
       run_(run),
+      backups_(context),
       kv_(context),
       batcher_(context),
       leases_(&batcher_, run),
@@ -56,7 +57,7 @@ rpc::Methods Services::EtcdMethods() {
 }
 
 rpc::Methods Services::NativeMethods() {
-  rpc::Methods methods = ClusterMethods(&context_);
+  rpc::Methods methods = ClusterMethods(&context_, &backups_);
   kv_.AddTo(&methods);
   health_.AddTo(&methods);
   client_guard_.GuardClientPort(&methods, run_);
@@ -70,7 +71,7 @@ void Services::AfterTurn() {
 
 rpc::Methods Services::PeerMethods() {
   // Members ask each other where they are reached. By then, their client addresses may be wrong.
-  rpc::Methods methods = ClusterMethods(&context_);
+  rpc::Methods methods = ClusterMethods(&context_, &backups_);
   etcd::AddMemberChanges(&member_changes_, /*for_members=*/true, &methods);
   AddBootstrapService([view = ViewOfMember(*context_.files, *context_.settings)](
                           const std::string&) { return view; },
@@ -92,9 +93,11 @@ void Services::StartTasks(EventLog* log) {
     auto_compaction_ = std::make_unique<etcd::AutoCompaction>(&context_);
   }
   address_keeper_ = std::make_unique<AddressKeeper>(&context_, log);
+  backups_.Start(log);
 }
 
 void Services::StopTasks() {
+  backups_.Stop();
   address_keeper_.reset();
   auto_compaction_.reset();
   if (health_monitor_ != nullptr) {

@@ -9,6 +9,7 @@
 
 #include "server/node/assembly/access_guard.h"
 #include "server/node/auth/password_queue.h"
+#include "server/node/backup/backup_scheduler.h"
 #include "server/node/base/event_log.h"
 #include "server/node/etcd/auto_compaction.h"
 #include "server/node/etcd/call.h"
@@ -48,6 +49,8 @@ class Services {
   // REQUIRES: the client port runs; `log` outlives the tasks.
   void StartTasks(EventLog* log);
 
+  const BackupScheduler& backups() const { return backups_; }
+
   // The steps of a stop, in their order.
   // Stops the tasks, and reports to health checks that the node does not serve.
   void StopTasks();
@@ -63,6 +66,7 @@ class Services {
   const ServiceContext& context_;
   const etcd::RunOnPort run_;
 
+  BackupScheduler backups_;
   KvService kv_;
   rpc::Health health_{{{"", true}, {kKvServiceName, false}}};
   etcd::Batcher batcher_;

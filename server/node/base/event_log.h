@@ -1,4 +1,4 @@
-// Where a node reports events. The event names are listed in docs/operations.md.
+// Where a node reports events. The event names are listed in docs/reference/log-events.md.
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_EVENT_LOG_H_
 #define LOCKSTEP_SERVER_NODE_BASE_EVENT_LOG_H_

@@ -1,4 +1,4 @@
-// Derives the bounds of all that a node keeps in memory from one number (docs/operations.md, "Memory").
+// Derives the bounds of all that a node keeps in memory from one number (docs/reference/memory.md).
 
 #ifndef LOCKSTEP_SERVER_NODE_BASE_MEMORY_CEILING_H_
 #define LOCKSTEP_SERVER_NODE_BASE_MEMORY_CEILING_H_

@@ -87,6 +87,7 @@ struct Settings {
   // peer addresses are in `discover`, unless `discovery_srv` finds them.
   std::uint64_t bootstrap_expect = 0;
   std::vector<Address> discover;
+  bool auto_join = false;  // it joins if the others have bootstrapped the cluster without it
   bool join_as_learner = false;
   NodeId join_replaces;  // 0: nobody
   std::uint64_t join_priority = 0;
@@ -133,6 +134,10 @@ struct Settings {
   Duration auth_token_ttl = Seconds(300);
   std::uint64_t bcrypt_cost = 10;
   std::string audit_log;  // a path; empty: there is none
+
+  std::string backup_dir;  // empty: no scheduled backups
+  Duration backup_interval = Seconds(3600);
+  std::uint64_t backup_keep = 24;
 
   Duration shutdown_timeout = Seconds(10);
   std::uint64_t queued_requests_max = 10'000;

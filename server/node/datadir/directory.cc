@@ -6,8 +6,10 @@
 #include <memory>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/time/civil_time.h"
 #include "storage/database_file.h"
 #include "storage/status.h"
 
@@ -137,23 +139,25 @@ std::uint64_t DatabaseBytes(FileSystem& files, const fs::path& path) {
 }
 
 std::string FormatTimestamp(Duration unix_time) {
-  constexpr std::int64_t kDayMs = 86'400'000;
   const std::int64_t ms = std::max<std::int64_t>(unix_time.ns / 1'000'000, 0);
-  std::int64_t day = ms / kDayMs;
-  int year = 1970;
-  int month = 1;
-  const auto days_of_month = [&] {
-    const bool is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    return month == 2 ? (is_leap ? 29 : 28) : 30 + (month + month / 8) % 2;
+  const absl::CivilSecond time = absl::CivilSecond() + ms / 1000;
+  return absl::StrFormat("%04d%02d%02dT%02d%02d%02d.%03dZ", time.year(), time.month(), time.day(),
+                         time.hour(), time.minute(), time.second(), ms % 1000);
+}
+
+std::optional<Duration> ParseTimestamp(const std::string& text) {
+  constexpr int kYearMax = 2261;  // the last one whose nanoseconds fit
+  const auto field = [&text](std::size_t at, std::size_t digits) {
+    int number = 0;
+    return at < text.size() && absl::SimpleAtoi(text.substr(at, digits), &number) ? number : 0;
   };
-  while (day >= days_of_month()) {
-    day -= days_of_month();
-    year += month / 12;
-    month = month % 12 + 1;
+  const absl::CivilSecond civil(field(0, 4), field(4, 2), field(6, 2), field(9, 2), field(11, 2),
+                                field(13, 2));
+  if (civil < absl::CivilSecond() || civil.year() > kYearMax) {
+    return std::nullopt;
   }
-  const std::int64_t time = ms % kDayMs;
-  return absl::StrFormat("%04d%02d%02dT%02d%02d%02d.%03dZ", year, month, day + 1, time / 3'600'000,
-                         time / 60'000 % 60, time / 1000 % 60, time % 1000);
+  const Duration time = Seconds(civil - absl::CivilSecond()) + Milliseconds(field(16, 3));
+  return FormatTimestamp(time) == text ? std::optional(time) : std::nullopt;
 }
 
 }  // namespace lockstep::server

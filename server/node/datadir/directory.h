@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -50,8 +51,10 @@ absl::StatusOr<bool> IsLinkOrMountPoint(FileSystem& files, const std::filesystem
 // may ask while another writes.
 std::uint64_t DatabaseBytes(FileSystem& files, const std::filesystem::path& path);
 
-// For the names of directories: "20240131T235959.123Z".
+// For the names of files and directories: "20240131T235959.123Z".
 std::string FormatTimestamp(Duration unix_time);
+// Nullopt for any text that FormatTimestamp() does not return.
+std::optional<Duration> ParseTimestamp(const std::string& text);
 
 }  // namespace lockstep::server
 

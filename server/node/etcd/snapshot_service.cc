@@ -9,16 +9,12 @@
 #include <variant>
 
 #include "absl/status/statusor.h"
-#include "absl/strings/str_cat.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/backup/node_snapshot.h"
 #include "server/node/base/etcd_version.h"
-#include "server/node/datadir/suspicion.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"
-#include "server/node/etcd_files/export.h"
 #include "server/node/etcd_files/sha256.h"
-#include "server/node/runtime/promise.h"
-#include "storage/state_reader.h"
 #include "storage/status.h"
 
 namespace lockstep::server::etcd {
@@ -33,7 +29,6 @@ constexpr std::size_t kMessagesAtOnce = 8;
 constexpr Duration kConfirmWithin = Seconds(1);
 // How many election timeouts a restarted member gets to find a leader and replay its log.
 constexpr int kReplayTimeouts = 5;
-constexpr Duration kStoreWithin = Seconds(60);
 // A client that takes none of a piece for so long is not waited for.
 constexpr Duration kTakeWithin = Seconds(60);
 constexpr Duration kPollInterval = Milliseconds(50);
@@ -77,11 +72,17 @@ class SnapshotService::SnapshotTask {
 
  private:
   absl::Status Run() {
-    LOCKSTEP_RETURN_IF_ERROR(StoreData());
+    LOCKSTEP_RETURN_IF_ERROR(AwaitReadableState());
     LOCKSTEP_ASSIGN_OR_RETURN(
         const std::unique_ptr<File> file,
         node_.files->CreateTemporary(std::filesystem::path(node_.settings->data_dir) / kFileName));
-    LOCKSTEP_RETURN_IF_ERROR(Write(*file));
+    const absl::Status written = WriteNodeSnapshot(node_, *file, node_.settings->data_dir, [this] {
+                                   return WhyNotGoOn();
+                                 }).status();
+    if (absl::IsUnavailable(written) || absl::IsResourceExhausted(written)) {
+      return Error(written.code(), std::string(written.message()));
+    }
+    LOCKSTEP_RETURN_IF_ERROR(written);
     return Send(*file);
   }
 
@@ -113,52 +114,6 @@ class SnapshotService::SnapshotTask {
       LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
       node_.environment->Sleep(kPollInterval);
     }
-  }
-
-  // Sees to it that state.db has what there is now.
-  absl::Status StoreData() {
-    LOCKSTEP_RETURN_IF_ERROR(AwaitReadableState());
-    const Promise<bool> stored(*node_.environment);
-    node_.dispatcher->StoreApplied([stored](bool done) { stored.Set(done); });
-    for (const Instant end = node_.Now() + kStoreWithin; node_.Now() <= end;) {
-      if (const std::optional<bool> done = stored.Take(node_.Now() + kPollInterval)) {
-        return *done ? absl::OkStatus() : Error(absl::StatusCode::kUnavailable, "server stopped");
-      }
-      LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
-    }
-    return Error(absl::StatusCode::kUnavailable, "request timed out");
-  }
-
-  absl::Status Write(File& file) {
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const std::unique_ptr<storage::StateReader> state,
-        storage::StateReader::Open(node_.settings->data_dir + "/state.db", node_.files->vfs()));
-    std::uint64_t written = 0;
-    const auto go_on = [&](std::uint64_t bytes) {
-      LOCKSTEP_RETURN_IF_ERROR(file.WriteBack(written, bytes - written));
-      written = bytes;
-      LOCKSTEP_RETURN_IF_ERROR(WhyNotGoOn());
-      return CheckRoom(bytes);
-    };
-    const absl::Status exported = WriteEtcdDatabase(state.get(), &file, go_on);
-    if (absl::IsDataLoss(exported)) {
-      MarkSuspectOrLog(*node_.files, node_.settings->data_dir, node_.log);
-    }
-    LOCKSTEP_RETURN_IF_ERROR(exported);
-    // The hash is computed from what is read back, so it would vouch for pages whose write-back failed.
-    return file.Sync();
-  }
-
-  // The node itself must not get short of space.
-  absl::Status CheckRoom(std::uint64_t bytes) const {
-    const absl::StatusOr<std::uint64_t> free = node_.files->FreeBytes(node_.settings->data_dir);
-    if (!free.ok() || *free >= 2 * node_.settings->core.disk_reserve_bytes) {
-      return absl::OkStatus();
-    }
-    return Error(absl::StatusCode::kResourceExhausted,
-                 absl::StrCat("the disk of this member has no room for a snapshot: it was given up "
-                              "at ",
-                              bytes >> 20, " MiB, with ", *free >> 20, " MiB left"));
   }
 
   absl::Status Send(File& file) {

@@ -209,24 +209,33 @@ absl::Status Reader::TakeMeta(std::uint64_t at, std::uint64_t page_bytes, bool* 
   return absl::OkStatus();
 }
 
-absl::Status Reader::CheckHash() const {
-  if (!has_hash_) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        name_,
-        ": no SHA-256 follows the database, as in a snapshot: its end is missing, or it was copied "
-        "from a data folder"));
-  }
+absl::StatusOr<std::string> Reader::ComputeHash(
+    const std::function<absl::Status()>& check_canceled) const {
   Sha256 hash;
   std::string bytes(std::min<std::uint64_t>(bytes_, 1 << 20), '\0');
   for (std::uint64_t at = 0; at < bytes_; at += bytes.size()) {
     bytes.resize(std::min<std::uint64_t>(bytes.size(), bytes_ - at));
     LOCKSTEP_RETURN_IF_ERROR(Read(at, bytes.data(), bytes.size()));
     hash.Add(bytes);
+    if (check_canceled) {
+      LOCKSTEP_RETURN_IF_ERROR(check_canceled());
+    }
   }
+  return hash.Finish();
+}
+
+absl::Status Reader::CheckHash(const std::function<absl::Status()>& check_canceled) const {
+  if (!has_hash_) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        name_,
+        ": no SHA-256 follows the database, as in a snapshot: its end is missing, or it was copied "
+        "from a data folder"));
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string hash, ComputeHash(check_canceled));
   std::string told(Sha256::kBytes, '\0');
   LOCKSTEP_RETURN_IF_ERROR(Read(bytes_, told.data(), told.size()));
-  return told == hash.Finish() ? absl::OkStatus()
-                               : Damaged("its bytes do not have the SHA-256 that follows them");
+  return told == hash ? absl::OkStatus()
+                      : Damaged("its bytes do not have the SHA-256 that follows them");
 }
 
 absl::Status Reader::Walk(std::string_view bucket, const Visit& visit) const {

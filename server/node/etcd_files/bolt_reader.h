@@ -42,8 +42,11 @@ class Reader {
 
   // Whether the SHA-256 of the database follows it, as in snapshots.
   bool has_hash() const { return has_hash_; }
-  // Reads all of it once. OK only if the hash is there and right.
-  absl::Status CheckHash() const;
+  // Both read all of it once. An error of `check_canceled`, if there is one, ends that.
+  absl::StatusOr<std::string> ComputeHash(
+      const std::function<absl::Status()>& check_canceled) const;
+  // OK only if the hash is there and right.
+  absl::Status CheckHash(const std::function<absl::Status()>& check_canceled = nullptr) const;
 
   // Goes through a bucket by key, rising. One that is not there is empty.
   absl::Status Walk(std::string_view bucket, const Visit& visit) const;

@@ -33,11 +33,13 @@ absl::Status Writer::BeginBucket(std::string_view name) {
   CORE_ASSERT(name > bucket_);
   LOCKSTEP_RETURN_IF_ERROR(FinishBucket());
   bucket_ = name;
+  records_checksum_.Add(name).Add(std::string_view());
   return absl::OkStatus();
 }
 
 absl::Status Writer::Add(std::string_view key, std::string_view value) {
   CORE_ASSERT(!bucket_.empty() && !key.empty());
+  records_checksum_.Add(key).Add(value);
   return AddToLeaf(&records_, false, key, value);
 }
 

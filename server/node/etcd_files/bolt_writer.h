@@ -12,6 +12,7 @@
 
 #include "absl/status/status.h"
 #include "server/node/base/file_system.h"
+#include "storage/checksum.h"
 
 namespace lockstep::server::bolt {
 
@@ -31,6 +32,9 @@ class Writer {
 
   // That the file has so far, or is about to get.
   std::uint64_t bytes() const { return next_page_ * kPageBytes; }
+
+  // Of all bucket names, keys and values so far, to compare with what is read back.
+  std::uint64_t records_checksum() const { return records_checksum_.value(); }
 
   static constexpr std::size_t kPageBytes = 4096;
 
@@ -71,7 +75,8 @@ class Writer {
   Tree records_;        // of it
   Tree buckets_;
   std::uint64_t next_page_ = 3;  // after the metas and the list of free pages
-  std::string unwritten_;        // the last pages
+  storage::Checksum records_checksum_{storage::RowKind::kBoltRecords};
+  std::string unwritten_;  // the last pages
 };
 
 }  // namespace lockstep::server::bolt

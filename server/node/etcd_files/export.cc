@@ -23,7 +23,7 @@ class Export {
   Export(storage::StateReader* state, File* file, const GoOn& go_on, std::size_t step_bytes)
       : state_(*state), go_on_(go_on), step_bytes_(step_bytes), writer_(file, step_bytes) {}
 
-  absl::Status Run() {
+  absl::StatusOr<Exported> Run() {
     LOCKSTEP_RETURN_IF_ERROR(ReadOthers());
     // By name, as buckets are kept.
     LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(etcd_files::kAlarmBucket));
@@ -39,7 +39,9 @@ class Export {
       LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(bucket));
     }
     LOCKSTEP_RETURN_IF_ERROR(WriteMeta());
-    return writer_.Finish();
+    LOCKSTEP_RETURN_IF_ERROR(writer_.Finish());
+    return Exported{.revision = state_.summary().revision,
+                    .records_checksum = writer_.records_checksum()};
   }
 
  private:
@@ -149,8 +151,8 @@ class Export {
 
 }  // namespace
 
-absl::Status WriteEtcdDatabase(storage::StateReader* state, File* file, const GoOn& go_on,
-                               std::size_t step_bytes) {
+absl::StatusOr<Exported> WriteEtcdDatabase(storage::StateReader* state, File* file,
+                                           const GoOn& go_on, std::size_t step_bytes) {
   return Export(state, file, go_on, step_bytes).Run();
 }
 

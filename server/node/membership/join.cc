@@ -83,8 +83,8 @@ class Joiner {
  private:
   std::optional<StartFailure> ReadOrBegin() {
     if (!MayExist(files_, path_)) {
-      if (settings_.etcd && MayExist(files_, directory_ / "log.db")) {
-        // It was a member before, and was started with Lockstep's flags.
+      if ((settings_.etcd || settings_.auto_join) && MayExist(files_, directory_ / "log.db")) {
+        // It was restored, or was a member under other flags.
         return RecordFiles(
             absl::StrCat(directory_.string(), ": no member has run with this data yet"));
       }
@@ -288,7 +288,8 @@ class Joiner {
   std::optional<StartFailure> BootstrapCluster() {
     const auto outcome = Bootstrap(launcher_, settings_, record_.incarnation);
     if (const auto* failure = std::get_if<StartFailure>(&outcome)) {
-      return *failure;
+      return failure->code == ExitCode::kNotJoined && settings_.auto_join ? JoinCluster()
+                                                                          : *failure;
     }
     if (const auto* proposal = std::get_if<Proposal>(&outcome)) {
       record_.node = NodeOf(*proposal, record_.incarnation);

@@ -1,5 +1,6 @@
 #include "server/node/membership/join_client.h"
 
+#include <algorithm>
 #include <deque>
 #include <optional>
 #include <set>
@@ -12,6 +13,7 @@
 #include "net/srv.h"
 #include "server/node/base/contact.h"
 #include "server/node/rpc/invoke.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -19,6 +21,31 @@ namespace {
 constexpr Duration kJoinCallTimeout = Seconds(2);
 constexpr Duration kJoinRetryInterval = Milliseconds(200);
 constexpr Duration kJoinLogInterval = Seconds(5);
+
+// Makes `request` replace the member that had this node's address before its data was lost. Of several, that is the
+// latest: it takes the others with it.
+absl::Status ReplacePredecessor(const v1::StatusResponse& leader, v1::JoinClusterRequest* request) {
+  if (leader.role() != v1::LEADER) {
+    return absl::UnavailableError("not the leader");  // its member list may be stale
+  }
+  for (const v1::Member& member : leader.members()) {
+    if (member.peer_address() != request->peer_address()) {
+      continue;
+    }
+    if (member.incarnation() == request->incarnation()) {
+      return absl::OkStatus();  // an earlier request has succeeded
+    }
+    if (member.node_id() == leader.node_id() || !member.reached_at().empty()) {
+      return absl::UnavailableError(
+          absl::StrCat("node ", member.node_id(), " is running at ", member.peer_address(),
+                       " and is not replaced; each node needs its own advertise-peer"));
+    }
+    request->set_replaces(std::max(request->replaces(), member.node_id()));
+    request->set_priority(member.priority());
+    request->set_keeps_standing(true);
+  }
+  return absl::OkStatus();
+}
 
 // One pass over all known addresses.
 class JoinAttempt {
@@ -76,8 +103,7 @@ class JoinAttempt {
       }
       reached_member_ = true;
       if (!target.status_only) {
-        auto response = rpc::Invoke<v1::JoinClusterResponse>(
-            transport, target.address, "/lockstep.v1.Cluster/JoinCluster", request, NewCall());
+        auto response = Send(transport, target.address, *status, request);
         if (response.ok() || absl::IsInvalidArgument(response.status())) {
           return response;
         }
@@ -114,6 +140,17 @@ class JoinAttempt {
   net::CallParameters NewCall() {
     return {.deadline = launcher_.host().environment.Now() + kJoinCallTimeout,
             .cancelled = [this] { return launcher_.StopRequested(); }};
+  }
+
+  absl::StatusOr<v1::JoinClusterResponse> Send(net::Transport& transport,
+                                               const std::string& address,
+                                               const v1::StatusResponse& status,
+                                               v1::JoinClusterRequest request) {
+    if (settings_.auto_join && request.replaces() == 0) {
+      LOCKSTEP_RETURN_IF_ERROR(ReplacePredecessor(status, &request));
+    }
+    return rpc::Invoke<v1::JoinClusterResponse>(
+        transport, address, "/lockstep.v1.Cluster/JoinCluster", request, NewCall());
   }
 
   void AddEitherPort(const std::string& address) {

@@ -17,7 +17,8 @@
 namespace lockstep::server {
 
 // Tries the members in `settings` and in `known` until the cluster accepts or permanently refuses the
-// request, or until a stop is requested (monostate).
+// request, or until a stop is requested (monostate). With auto-join, a request that replaces nobody replaces
+// the member that has its peer address.
 std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
     Launcher& launcher, const Settings& settings, const raft::Membership& known,
     const v1::JoinClusterRequest& request);

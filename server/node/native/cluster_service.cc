@@ -79,6 +79,17 @@ void Encode(const ServiceContext&, const LeadershipTransferred& moved,
   response->set_node_id(moved.target.value);
 }
 
+void Encode(const ServiceContext& node, const BackupStatus& status, v1::BackupStatus* response) {
+  response->set_directory(node.settings->backup_dir);
+  response->set_interval_ns(status.interval.ns);
+  response->set_error(status.error);
+  if (status.newest) {
+    response->set_age_ns(status.age.ns);
+    response->set_file(status.newest->name);
+    response->set_revision(status.newest->revision.value);
+  }
+}
+
 // Operators' calls are rare, and ask the file system: they never hold up the data's.
 class OperatorCall : public NodeCall {
  public:
@@ -122,6 +133,9 @@ class LookingCall final : public OperatorCall {
       response.set_state_db_bytes(node->state_db_bytes());
       net::EncodeStatus(*found, &response);
       AddWhatTheServerKnows(*node, *found, &response);
+      if (const std::optional<BackupStatus> backup = backups->status()) {
+        Encode(*node, *backup, response.mutable_backup());
+      }
     } else {
       Encode(*node, MembershipChanged{.membership = found->membership, .added = {}}, &response);
       response.set_leader_id(found->leader.value);
@@ -129,14 +143,16 @@ class LookingCall final : public OperatorCall {
     Succeed(response);
   }
 
+  const BackupScheduler* backups = nullptr;
   std::optional<lockstep::Status> found;
 };
 
 template <class Response>
-rpc::Method Look(const ServiceContext* node, Method method) {
+rpc::Method Look(const ServiceContext* node, const BackupScheduler* backups, Method method) {
   using Kind = LookingCall<Response>;
-  return rpc::Unary<Kind>([node, method](std::unique_ptr<Kind> call) {
+  return rpc::Unary<Kind>([node, backups, method](std::unique_ptr<Kind> call) {
     call->node = node;
+    call->backups = backups;
     call->method = method;
     node->dispatcher->GetStatus([waiting = call.release()](const lockstep::Status* status) {
       std::unique_ptr<Kind> answered(waiting);
@@ -186,7 +202,7 @@ rpc::Method ChangeMembers(const ServiceContext* node, Method method) {
 
 }  // namespace
 
-rpc::Methods ClusterMethods(const ServiceContext* node) {
+rpc::Methods ClusterMethods(const ServiceContext* node, const BackupScheduler* backups) {
   const auto take_in =
       [node](const v1::JoinClusterRequest& request) -> absl::StatusOr<raft::MembershipChange> {
     const ClusterId cluster = node->settings->cluster_id();
@@ -198,8 +214,8 @@ rpc::Methods ClusterMethods(const ServiceContext* node) {
     return net::DecodeChange(request);
   };
   const std::pair<const char*, rpc::Method> methods[] = {
-      {"Status", Look<v1::StatusResponse>(node, Method::kStatus)},
-      {"Members", Look<v1::MembersResponse>(node, Method::kMembers)},
+      {"Status", Look<v1::StatusResponse>(node, backups, Method::kStatus)},
+      {"Members", Look<v1::MembersResponse>(node, backups, Method::kMembers)},
       {"JoinCluster", Ask<MembershipChanged, v1::JoinClusterRequest, v1::JoinClusterResponse>(
                           node, Method::kJoinCluster, take_in)},
       {"LeaveCluster", ChangeMembers<v1::LeaveClusterRequest>(node, Method::kLeaveCluster)},

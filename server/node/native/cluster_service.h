@@ -3,13 +3,14 @@
 #ifndef LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_NATIVE_CLUSTER_SERVICE_H_
 
+#include "server/node/backup/backup_scheduler.h"
 #include "server/node/rpc/call.h"
 #include "server/node/runtime/service_context.h"
 
 namespace lockstep::server {
 
-// The service's methods, for any thread. `context` must outlive them.
-rpc::Methods ClusterMethods(const ServiceContext* context);
+// The service's methods, for any thread. The arguments must outlive them.
+rpc::Methods ClusterMethods(const ServiceContext* context, const BackupScheduler* backups);
 
 }  // namespace lockstep::server
 

@@ -1,8 +1,10 @@
 #include "server/shell/config/check.h"
 
+#include <filesystem>
 #include <map>
 #include <set>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -104,6 +106,12 @@ absl::Status CheckBootstrap(const Settings& settings) {
   if (settings.listen_peer->port == 0 || settings.listen_client->port == 0) {
     return Invalid("bootstrap-expect: listen-peer and listen-client need ports that stay");
   }
+  if (settings.auto_join &&
+      (!IsDialable(settings.advertise_peer.value_or(*settings.listen_peer)) ||
+       !IsDialable(settings.advertise_client.value_or(*settings.listen_client)))) {
+    return Invalid(
+        "auto-join requires advertise-peer and advertise-client when listening on all interfaces");
+  }
   return absl::OkStatus();
 }
 
@@ -169,6 +177,29 @@ absl::Status CheckEncryption(const Settings& settings) {
   return absl::OkStatus();
 }
 
+absl::Status CheckBackups(const Settings& settings) {
+  if (settings.backup_dir.empty()) {
+    for (const char* name : {"backup-interval-ms", "backup-keep"}) {
+      if (settings.given.contains(name)) {
+        return Invalid(
+            absl::StrCat(name, " requires backup-dir: no backups are written without it"));
+      }
+    }
+    return absl::OkStatus();
+  }
+  const auto resolve = [](const std::string& path) {
+    std::error_code error;  // the result is then empty
+    return (std::filesystem::weakly_canonical(std::filesystem::absolute(path, error), error) / "")
+        .string();
+  };
+  const std::string data = resolve(settings.data_dir);
+  if (!data.empty() && resolve(settings.backup_dir).starts_with(data)) {
+    return Invalid(
+        "backup-dir is inside data-dir, and would be lost with it: choose another directory");
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::Status Check(const Settings& settings) {
@@ -191,6 +222,12 @@ absl::Status Check(const Settings& settings) {
   }
   if (const absl::Status status = CheckEncryption(settings); !status.ok()) {
     return status;
+  }
+  if (const absl::Status status = CheckBackups(settings); !status.ok()) {
+    return status;
+  }
+  if (settings.auto_join && !settings.bootstraps()) {
+    return Invalid("auto-join requires bootstrap-expect");
   }
   ReplicaConfig config = settings.replica();
   if (config.raft.heartbeat_interval * 3 > config.raft.election_timeout) {

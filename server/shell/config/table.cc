@@ -88,6 +88,11 @@ std::vector<Setting> MakeSettings() {
                  "Peer address of a machine that is to form the cluster, once for each, this one "
                  "included. Goes with bootstrap-expect.")
           .OnceMember(&NeverLapses),
+      Either("auto-join", "Joining", kOn, kOff, &S::auto_join,
+             "Whether a node with bootstrap-expect and no data joins a cluster that is already "
+             "bootstrapped, instead of exiting. It replaces the member that has its peer address, "
+             "if there is one.")
+          .OnceMember(&NeverLapses),
       Text("discovery-srv", "Joining", "DOMAIN", &net::CheckDomain, &S::discovery_srv,
            "Domain whose SRV records replace join: _lockstep-client._tcp.DOMAIN and, with peer "
            "TLS, _lockstep-peer._tcp.DOMAIN. With bootstrap-expect, the latter replace discover.")
@@ -290,6 +295,15 @@ std::vector<Setting> MakeSettings() {
       Number("disk-reserve-mib", "Disk", kMebibytes, 0, 1 << 20, &C::disk_reserve_bytes,
              "With less room than this on the disk of data-dir, the node serves reads and deletes "
              "and refuses what adds data. 0: it goes on until the disk is full, and stops."),
+
+      Text("backup-dir", "Backups", "PATH", &CheckDataDir, &S::backup_dir,
+           "Directory for scheduled backups, outside data-dir. Members may share one. Unset: no "
+           "scheduled backups."),
+      Number("backup-interval-ms", "Backups", kMilliseconds, 1000, kYear, &S::backup_interval,
+             "Interval of scheduled backups."),
+      Number("backup-keep", "Backups", "FILES", 1, 1'000'000, &S::backup_keep,
+             "Number of scheduled backups to keep. Older ones are deleted after a new one is "
+             "verified."),
 
       OneOf("log-level", "Log", "LEVEL", {"debug", "info", "warning", "error"}, &S::log_level,
             "debug, info, warning or error: the least that is logged."),

@@ -179,10 +179,10 @@ class Node::Impl {
     if (target.substr(0, target.find('?')) == "/metrics") {
       return Page{"text/plain; version=0.0.4; charset=utf-8", metrics_.Describe(sample)};
     }
-    std::optional<Page> page =
-        HealthPage(target, sample.status, !sample.other_cluster,
-                   {.can_read = [this] { return runtime_->driver().CanRead(Seconds(1)); },
-                    .must_vote = settings_.etcd ? settings_.node_id : NodeId()});
+    std::optional<Page> page = HealthPage(
+        target, sample.status, !sample.other_cluster,
+        {.can_read = [this] { return runtime_->driver().CanRead(Seconds(1)); },
+         .must_vote = settings_.etcd || settings_.auto_join ? settings_.node_id : NodeId()});
     if (page && target.substr(0, target.find('?')) == "/health") {
       metrics_.CountHealth(page->code == 200);
     }
@@ -195,6 +195,7 @@ class Node::Impl {
     sample.status = runtime_->driver().GetStatusNow(Seconds(1));
     sample.other_cluster =
         sample.status && BelongingOf(settings_, *sample.status) != Belonging::kToThem;
+    sample.backups = services_->backups().status();
     sample.queues = runtime_->driver().queues();
     sample.waiting_answers = clients_->port().waiting_answers();
     sample.links = context.links();

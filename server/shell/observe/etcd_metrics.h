@@ -1,5 +1,5 @@
 // A node's metrics under the names that etcd has for them, which dashboards, alerts and tests look for.
-// docs/metrics.md says what each of them is here.
+// docs/reference/metrics.md says what each of them is here.
 //
 // What is measured for a name of Lockstep's own (server/shell/observe/metrics.h) is told again, and not measured twice.
 

@@ -7,6 +7,7 @@
 
 #include <array>
 #include <atomic>
+#include <limits>
 #include <map>
 #include <utility>
 #include <variant>
@@ -488,6 +489,18 @@ void AddProcess(const NodeSample& sample, Scrape& scrape) {
                ToDouble(process.open_files_max));
 }
 
+void AddBackups(const BackupStatus& backups, Scrape& scrape) {
+  scrape.Gauge("lockstep_backup_age_seconds",
+               "Age of the newest verified backup in backup-dir; +Inf if there is none.",
+               backups.newest ? ToSeconds(backups.age) : std::numeric_limits<double>::infinity());
+  scrape.Gauge("lockstep_backup_interval_seconds", "Interval of scheduled backups.",
+               ToSeconds(backups.interval));
+  scrape.Gauge("lockstep_backup_size_bytes", "Size of the newest verified backup.",
+               ToDouble(backups.newest ? backups.newest->bytes : 0));
+  scrape.Count("lockstep_backup_failures_total", "Scheduled backups that failed.",
+               ToDouble(backups.failures));
+}
+
 std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& etcd,
                                    const EtcdMetrics::Counted& counted) {
   Scrape scrape;
@@ -500,6 +513,9 @@ std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& 
     scrape.Gauge("lockstep_strangers",
                  "Nodes of other clusters that have used members' numbers within a minute.",
                  ToDouble(sample.status->strangers.size()));
+  }
+  if (sample.backups) {
+    AddBackups(*sample.backups, scrape);
   }
   AddLinks(sample, scrape);
   AddQueues(sample, scrape);

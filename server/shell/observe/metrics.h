@@ -1,4 +1,4 @@
-// What Prometheus can scrape from a node. docs/metrics.md has the table of names.
+// What Prometheus can scrape from a node. docs/reference/metrics.md has the table of names.
 //
 // Counts and times are kept here as they happen. What a node simply is at a moment (its indexes,
 // its queues, its memory) is asked for when a scrape comes.
@@ -14,6 +14,7 @@
 
 #include "core/replica.h"
 #include "core/types.h"
+#include "server/node/backup/backup_status.h"
 #include "server/node/rpc/call.h"
 #include "server/node/runtime/request_metrics.h"
 #include "server/shell/driver/driver.h"
@@ -26,6 +27,7 @@ namespace lockstep::server {
 struct NodeSample {
   std::optional<Status> status;  // empty if the core thread did not answer in time
   bool other_cluster = false;    // Belonging (server/node/runtime/diagnostics.h) is not kToThem
+  std::optional<BackupStatus> backups;  // empty without backup-dir
   QueueLengths queues;
   std::size_t waiting_answers = 0;   // that nobody has encoded yet
   std::vector<PeerLinkStats> links;  // to the other members

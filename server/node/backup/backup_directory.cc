@@ -1,0 +1,167 @@
+#include "server/node/backup/backup_directory.h"
+
+#include <algorithm>
+#include <memory>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/etcd_files/snapshot_file.h"
+#include "storage/status.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr std::uint32_t kBackupMode = 0600;  // a backup has all values and password hashes
+
+std::string OriginText(Origin origin) {
+  return absl::StrCat(absl::Hex(origin.value, absl::kZeroPad16));
+}
+
+std::string BackupName(Duration time, Revision revision, Origin origin) {
+  return absl::StrCat("lockstep-", FormatTimestamp(time), "-r", revision.value, "-",
+                      OriginText(origin), ".snapshot");
+}
+
+std::optional<BackupFile> ParseBackupName(const std::string& name, Origin origin) {
+  const std::vector<std::string> fields = absl::StrSplit(name, '-');
+  Revision revision;
+  if (fields.size() != 4 || fields[2].empty() ||
+      !absl::SimpleAtoi(fields[2].substr(1), &revision.value)) {
+    return std::nullopt;
+  }
+  const std::optional<Duration> time = ParseTimestamp(fields[1]);
+  if (!time || name != BackupName(*time, revision, origin)) {
+    return std::nullopt;
+  }
+  return BackupFile{.name = name, .time = *time, .revision = revision};
+}
+
+// Another member may have removed it.
+absl::Status RemoveIfPresent(FileSystem& files, const std::filesystem::path& path) {
+  const absl::Status removed = files.Remove(path);
+  return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
+}
+
+}  // namespace
+
+absl::Status BackupDirectory::Refresh() {
+  const absl::StatusOr<std::vector<BackupFile>> listed = List();
+  if (!listed.ok()) {
+    newest_.reset();
+    return absl::IsNotFound(listed.status()) ? absl::OkStatus() : listed.status();
+  }
+  for (const BackupFile& backup : *listed) {
+    if (newest_ && backup.name == newest_->name) {
+      return absl::OkStatus();
+    }
+    const absl::StatusOr<VerifiedSnapshot> verified =
+        VerifySnapshot(host_.files, options_.path / backup.name, options_.check_canceled);
+    LOCKSTEP_RETURN_IF_ERROR(options_.check_canceled());
+    if (verified.ok()) {
+      newest_ = backup;
+      newest_->bytes = verified->bytes;
+      return absl::OkStatus();
+    }
+    if (!absl::IsNotFound(verified.status())) {
+      unusable_.insert(backup.name);
+      log_.Write(LogLevel::kError, "backup-corrupt",
+                 {Field("error", std::string(verified.status().message()))});
+    }
+  }
+  newest_.reset();
+  return absl::OkStatus();
+}
+
+bool BackupDirectory::IsDue(Duration time) const {
+  return !newest_ || newest_->time.ns / options_.interval.ns < time.ns / options_.interval.ns;
+}
+
+absl::Status BackupDirectory::Add(Duration time, const raft::Membership& members,
+                                  const WriteDatabase& write) {
+  LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(host_.files, options_.path));
+  LOCKSTEP_RETURN_IF_ERROR(RemoveStaleParts(members));
+  const std::filesystem::path part = options_.path / PartName(options_.node.value);
+  const absl::StatusOr<BackupFile> written = WritePart(time, write);
+  const absl::Status status = written.ok() ? Refresh() : written.status();
+  if (!status.ok() || !IsDue(time)) {
+    host_.files.Remove(part).IgnoreError();  // the next attempt tries again
+    return status;
+  }
+  LOCKSTEP_RETURN_IF_ERROR(MoveFile(host_.files, part, options_.path / written->name));
+  newest_ = *written;
+  log_.Write(LogLevel::kInfo, "backup-written",
+             {Field("file", (options_.path / written->name).string()),
+              Field("revision", written->revision), Field("bytes", written->bytes)});
+  return DeleteExpired(*written);
+}
+
+absl::StatusOr<std::vector<BackupFile>> BackupDirectory::List() const {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names,
+                            host_.files.ListDirectory(options_.path));
+  const Duration latest = host_.environment.UnixTime() + options_.interval;
+  std::vector<BackupFile> backups;
+  for (const std::string& name : names) {
+    std::optional<BackupFile> backup = ParseBackupName(name, options_.origin);
+    if (backup && backup->time <= latest && !unusable_.contains(name)) {
+      backups.push_back(*std::move(backup));
+    }
+  }
+  std::reverse(backups.begin(), backups.end());  // names sort by time
+  return backups;
+}
+
+std::string BackupDirectory::PartName(std::uint64_t node) const {
+  return absl::StrCat("lockstep-", OriginText(options_.origin), "-", node, ".part");
+}
+
+absl::Status BackupDirectory::RemoveStaleParts(const raft::Membership& members) const {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<std::string> names,
+                            host_.files.ListDirectory(options_.path));
+  for (const std::string& name : names) {
+    const std::vector<std::string> fields = absl::StrSplit(name, absl::ByAnyChar("-."));
+    NodeId node;
+    if (fields.size() == 4 && absl::SimpleAtoi(fields[2], &node.value) &&
+        name == PartName(node.value) && (node == options_.node || members.Find(node) == nullptr)) {
+      LOCKSTEP_RETURN_IF_ERROR(RemoveIfPresent(host_.files, options_.path / name));
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<BackupFile> BackupDirectory::WritePart(Duration time,
+                                                      const WriteDatabase& write) const {
+  const std::filesystem::path part = options_.path / PartName(options_.node.value);
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> file,
+                            host_.files.Create(part, kBackupMode));
+  LOCKSTEP_ASSIGN_OR_RETURN(const Exported exported, write(*file));
+  LOCKSTEP_RETURN_IF_ERROR(AppendSnapshotHash(host_.files, part, *file, options_.check_canceled));
+  LOCKSTEP_RETURN_IF_ERROR(file->Sync());
+  LOCKSTEP_RETURN_IF_ERROR(file->Close());
+  LOCKSTEP_ASSIGN_OR_RETURN(const VerifiedSnapshot verified,
+                            VerifySnapshot(host_.files, part, options_.check_canceled));
+  if (verified.records_checksum != exported.records_checksum) {
+    return absl::DataLossError(absl::StrCat(
+        part.string(), ": the records read back differ from those written; check the disk"));
+  }
+  const Duration named = Milliseconds(time.ns / Milliseconds(1).ns);
+  return BackupFile{.name = BackupName(named, exported.revision, options_.origin),
+                    .time = named,
+                    .revision = exported.revision,
+                    .bytes = verified.bytes};
+}
+
+// Only older ones than `added`: of two members that finish together, neither deletes the newer file.
+absl::Status BackupDirectory::DeleteExpired(const BackupFile& added) const {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<BackupFile> backups, List());
+  std::uint64_t kept = 1;
+  for (const BackupFile& backup : backups) {
+    if (backup.name < added.name && ++kept > options_.keep) {
+      LOCKSTEP_RETURN_IF_ERROR(RemoveIfPresent(host_.files, options_.path / backup.name));
+    }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace lockstep::server

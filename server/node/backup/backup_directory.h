@@ -1,0 +1,80 @@
+// One cluster's backups in a directory, which members and other clusters may share.
+//
+//   lockstep-TIME-rREVISION-ORIGIN.snapshot  a backup; it was verified before it got this name
+//   lockstep-ORIGIN-NODE.part                one that this member is writing
+//
+// The directory is the only record of the schedule, so restarts and changes of members do not disturb it. Nothing
+// with another name is read or deleted: a new cluster never rotates out the backups of a lost one.
+
+#ifndef LOCKSTEP_SERVER_NODE_BACKUP_BACKUP_DIRECTORY_H_
+#define LOCKSTEP_SERVER_NODE_BACKUP_BACKUP_DIRECTORY_H_
+
+#include <cstdint>
+#include <filesystem>
+#include <functional>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "core/raft/membership.h"
+#include "core/types.h"
+#include "server/node/backup/backup_status.h"
+#include "server/node/base/event_log.h"
+#include "server/node/base/host.h"
+#include "server/node/etcd_files/export.h"
+
+namespace lockstep::server {
+
+// For one task at a time.
+class BackupDirectory {
+ public:
+  struct Options {
+    std::filesystem::path path;
+    Duration interval;
+    std::uint64_t keep = 1;
+    Origin origin;
+    NodeId node;
+    // Called during long reads. An error ends them, and is returned.
+    std::function<absl::Status()> check_canceled;
+  };
+  // Writes a database to an empty file.
+  using WriteDatabase = std::function<absl::StatusOr<Exported>(File& file)>;
+
+  // `log` must outlive this.
+  BackupDirectory(const Host& host, Options options, EventLog* log)
+      : host_(host), options_(std::move(options)), log_(*log) {}
+
+  // Finds the newest backup that verifies. Each file is verified once.
+  absl::Status Refresh();
+  const std::optional<BackupFile>& newest() const { return newest_; }
+
+  // Whether the interval of `time` has no backup, as of the last Refresh(). Intervals are counted from 1970.
+  bool IsDue(Duration time) const;
+
+  // Writes, verifies and names the backup of `time`, unless another member does so first. Only then it deletes
+  // those beyond the retention count. It also removes the partial files of nodes that are no longer in `members`.
+  absl::Status Add(Duration time, const raft::Membership& members, const WriteDatabase& write);
+
+ private:
+  // Newest first. Leaves out those that have failed verification, and those dated more than an interval ahead,
+  // which a wrong clock has named: they would suspend the schedule and displace newer ones.
+  absl::StatusOr<std::vector<BackupFile>> List() const;
+  std::string PartName(std::uint64_t node) const;
+  absl::Status RemoveStaleParts(const raft::Membership& members) const;
+  absl::StatusOr<BackupFile> WritePart(Duration time, const WriteDatabase& write) const;
+  absl::Status DeleteExpired(const BackupFile& added) const;
+
+  const Host host_;
+  const Options options_;
+  EventLog& log_;
+  std::optional<BackupFile> newest_;
+  std::set<std::string> unusable_;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_BACKUP_BACKUP_DIRECTORY_H_
