@@ -57,6 +57,7 @@ script_tests = {
   'access' : bin,
   'auth' : bin,
   'auth routes' : [meson.project_source_root(), bin],
+  'auto join' : bin,
   'backpressure' : bin,
   'backup drill' : bin,
   'bench kubernetes' : bin,
@@ -81,6 +82,7 @@ script_tests = {
   'manual' : bin,
   'recovered history' : bin,
   'restarts' : bin,
+  'scheduled backups' : bin,
   'tls layouts' : bin,
   'two clusters' : bin,
 }
