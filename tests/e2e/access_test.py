@@ -279,11 +279,11 @@ def unenforceable_settings_stop_the_start(site):
     expect('dialed in plaintext', *plain, *PEER_TLS, f'--initial-advertise-peer-urls=https://{site.peer[1]}')
     expect('dialed in plaintext', *plain, f'{plain[-1]},m2=https://{site.peer[2]}')
     expect('value is missing', *plain, '--initial-cluster-token', '--client-cert-auth')
-    expect('contradicts', *plain, '--client-cert-auth=false', ETCD_CLIENT_CERT_AUTH='true')
+    expect('conflicts with', *plain, '--client-cert-auth=false', ETCD_CLIENT_CERT_AUTH='true')
     expect('move it into the file', site.yaml(OPEN), '--client-cert-auth')
     expect('move it into the file', site.yaml(OPEN), ETCD_TLS_MIN_VERSION='TLS1.3')
     secure_url = f'https://{site.client[1]}'
-    expect('contradicts', *plain, ETCD_LISTEN_CLIENT_URLS=secure_url)
+    expect('conflicts with', *plain, ETCD_LISTEN_CLIENT_URLS=secure_url)
     expect('move it into the file', site.yaml(OPEN), f'--listen-peer-urls={secure_url}')
     expect('given twice', *plain, '--trusted-ca-file=ca', '--trusted-ca-file=')
     expect('ETCD_CA_FILE would be ignored', *plain, ETCD_CA_FILE='ca')

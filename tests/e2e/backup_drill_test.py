@@ -123,7 +123,7 @@ def no_empty_cluster_beside_restored_data(a: Host) -> None:
     shutil.rmtree(a.data)
     (a.data / 'restored.new').mkdir(parents=True)
     a.start([a])
-    a.refuses('cut off')
+    a.refuses('was interrupted')
     # etcd's restore under Lockstep's flags.
     shutil.rmtree(a.data)
     a.restore(snapshot, [a])

@@ -249,7 +249,7 @@ TEST(BootstrapTest, WhoIsNotOneOfThemIsToldToJoin) {
                 forming.client_address(0), "--listen-peer", forming.peer_address(2),
                 "--listen-client", forming.client_address(2), "--listen-metrics", "off"});
   EXPECT_EQ(joining.exit_code, 3) << joining.err;
-  EXPECT_NE(joining.err.find("was to form a cluster"), std::string::npos) << joining.err;
+  EXPECT_NE(joining.err.find("was bootstrapping a cluster"), std::string::npos) << joining.err;
 }
 
 // Damaged files are not lost ones: the node takes its own place again, and stays what it became,

@@ -274,7 +274,7 @@ def tests(cluster: Cluster) -> dict[str, Callable[[], None]]:
         expect(five.process.wait(PATIENCE), 8)
         five.process = None
         number = cluster.members('one')[five.peer_url].ID
-        assert any('has run before' in line.get('error', '') for line in five.log()), five.log()
+        assert any('has already been started' in line.get('error', '') for line in five.log()), five.log()
         for name in ('one', 'two'):
             cluster.call(name, 'MemberRemove', ID=number)
         assert five.peer_url not in cluster.members('two')

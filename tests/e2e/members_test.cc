@@ -185,7 +185,7 @@ TEST(MembersTest, MembersAreFoundByDns) {
   EXPECT_NE(result.err.find("_lockstep-client._tcp.example.test"), std::string::npos) << result.err;
   result = with({"get", "a", "--endpoints", machines.endpoint(0)});
   EXPECT_EQ(result.exit_code, 2);
-  EXPECT_NE(result.err.find("contradict"), std::string::npos) << result.err;
+  EXPECT_NE(result.err.find("mutually exclusive"), std::string::npos) << result.err;
 }
 
 TEST(MembersTest, AClusterOfAnotherNameTakesNobodyIn) {

@@ -453,7 +453,7 @@ TEST_F(DamagedNodeTest, StaysDownWhereRepairIsOffOrTooMuchIsDamaged) {
   }
   const auto many = cluster.StartWithoutWaiting(3, {"--repair=on"});
   ASSERT_EQ(many->Wait(std::chrono::seconds(20)).value_or(Ended{}).exit_code, 3) << many->err();
-  EXPECT_NE(many->err().find("3 folders damaged-"), std::string::npos) << many->err();
+  EXPECT_NE(many->err().find("3 directories damaged-"), std::string::npos) << many->err();
   EXPECT_TRUE(fs::exists(DataOf(3) / "log.db"));
 }
 

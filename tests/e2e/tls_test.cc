@@ -216,10 +216,10 @@ TEST(TlsFlagsTest, WhatIsWrongIsToldAtTheStart) {
   const std::string cert = folder / "node.pem";
   const std::string key = folder / "node.key";
   const std::pair<std::vector<std::string>, const char*> wrong[] = {
-      {{"--cert-file", cert}, "cert-file and key-file go together"},
-      {{"--trusted-ca-file", cert}, "mean nothing without cert-file"},
-      {{"--peer-cert-file", cert, "--peer-key-file", key}, "go together"},
-      {{"--tls-min-version", "TLS1.3", "--tls-max-version", "TLS1.2"}, "later than"},
+      {{"--cert-file", cert}, "cert-file and key-file must be set together"},
+      {{"--trusted-ca-file", cert}, "require cert-file"},
+      {{"--peer-cert-file", cert, "--peer-key-file", key}, "must be set together"},
+      {{"--tls-min-version", "TLS1.3", "--tls-max-version", "TLS1.2"}, "higher than"},
       {{"--cert-file", cert, "--key-file", folder / "other.key"}, "other.key"},
       {{"--cert-file", folder / "none.pem", "--key-file", key}, "none.pem"},
       {{"--cert-file", cert, "--key-file", key, "--cipher-suites", "ROT13"}, "'ROT13'"}};

@@ -359,16 +359,16 @@ TEST(BootstrapProtocolTest, WhatItWaitsForIsSaid) {
   waits("2 addresses found (a:1, b:1) and 3 expected");
   protocol.SetAddresses({"d:1", "c:1", "b:1", "a:1"}, "a:1", "a:2");
   waits(
-      "4 addresses found (a:1, b:1, c:1, d:1) and 3 expected: which of them are meant is not for a "
-      "node to guess");
+      "4 addresses found (a:1, b:1, c:1, d:1) and 3 expected: list exactly the nodes that are to "
+      "bootstrap");
   protocol.SetAddresses({"c:1", "b:1", "a:1"}, "", "");
-  waits("none of a:1, b:1, c:1 is this machine, as far as it can tell");
+  waits("none of a:1, b:1, c:1 is recognized as this node's address");
   protocol.SetAddresses({"c:1", "b:1", "a:1"}, "a:1", "a:2");
   protocol.Miss("b:1", "no connection");
-  waits("2 of 3: b:1 (no connection), c:1 (not asked yet)");
+  waits("2 of 3: b:1 (no connection), c:1 (not contacted yet)");
   protocol.Hear("b:1", {kCluster, {2}, 5, "b:2", {}});
   protocol.Hear("c:1", {{8}, {3}, 3, "c:2", {}});
-  waits("2 of 3: b:1 (expects 5), c:1 (of a cluster of another name)");
+  waits("2 of 3: b:1 (expects 5), c:1 (has another cluster-name)");
   protocol.Hear("b:1", {kCluster, {2}, 3, "b:2", {}});
   protocol.Hear("c:1", {kCluster, {3}, 3, "c:2", {}});
   const auto next = protocol.Next();
@@ -390,18 +390,18 @@ TEST(BootstrapProtocolTest, WhoComesTooLateIsToldWhatToDo) {
     protocol.Hear("a:1", {kCluster, {1}, 0, "a:2", decided});
     return protocol.Refusal().value_or("(none)");
   };
-  EXPECT_EQ(refusal({3}, "c:1"),
-            "the cluster has formed without this node (a:1 belongs to it): use --join");
   EXPECT_EQ(
-      refusal({3}, "b:1"),
-      "the cluster has formed, with node 2 at this address, whose data-dir is gone: use --join "
-      "with --join-replaces 2");
+      refusal({3}, "c:1"),
+      "the cluster was bootstrapped without this node (a:1 is one of its members): use --join");
+  EXPECT_EQ(refusal({3}, "b:1"),
+            "the cluster is already bootstrapped, with node 2 at this address, but its data-dir is "
+            "empty: use --join with --join-replaces 2");
   EXPECT_EQ(refusal({2}, "b:1"), "(none)");
   BootstrapProtocol protocol({kCluster, {3}, 2}, {});
   protocol.SetAddresses({"a:1", "c:1"}, "c:1", "c:2");
   protocol.Hear("a:1", {kCluster, {}, 0, "", {}});
   EXPECT_EQ(protocol.Refusal(),
-            "a:1 runs already, in a cluster that was not formed by this: use --join");
+            "a:1 already runs in a cluster that was not bootstrapped by these nodes: use --join");
 }
 
 }  // namespace

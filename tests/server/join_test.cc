@@ -180,15 +180,15 @@ TEST_F(JoinTest, AFolderThatDoesNotFitIsNamedAndLeftAlone) {
   settings.cluster_name = "other";
   EXPECT_NE(FailureOf(settings).find("named 'other'"), std::string::npos);
   std::ofstream(settings.data_dir + "/join") << "lockstep-join 1\n";
-  EXPECT_NE(FailureOf(settings).find("/join: damaged"), std::string::npos);
+  EXPECT_NE(FailureOf(settings).find("/join: corrupt"), std::string::npos);
   EXPECT_EQ(Record(settings), "lockstep-join 1\n");
   std::filesystem::remove(settings.data_dir + "/join");
   std::ofstream(settings.data_dir + "/log.db") << "somebody's";
-  EXPECT_NE(FailureOf(settings).find("/log.db: of a node that was not made by joining"),
+  EXPECT_NE(FailureOf(settings).find("/log.db: belongs to a node that did not join its cluster"),
             std::string::npos);
   settings.data_dir += "2";
   settings.expects_data = true;
-  EXPECT_NE(FailureOf(settings).find("has been started before"), std::string::npos);
+  EXPECT_NE(FailureOf(settings).find("initial-cluster-state is 'existing'"), std::string::npos);
 }
 
 // Started with etcd's flags, as the second of three.
@@ -277,7 +277,7 @@ TEST_F(JoinTest, ADamagedRecordIsMadeAnewFromWholeFiles) {
   const std::string whole = Record(settings);
   ASSERT_EQ(ReplaceFile(SystemFileSystem(), settings.data_dir + "/join", whole + "x"),
             absl::OkStatus());
-  EXPECT_NE(FailureOf(settings).find("damaged"), std::string::npos) << "nobody knows the number";
+  EXPECT_NE(FailureOf(settings).find("corrupt"), std::string::npos) << "nobody knows the number";
 
   MemberFile members{.cluster = settings.cluster_id(), .node = {3}, .membership = {}};
   ASSERT_EQ(ReplaceFile(SystemFileSystem(), settings.data_dir + "/members", ToText(members)),

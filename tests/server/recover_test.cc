@@ -119,7 +119,7 @@ TEST_F(RecoverTest, NoNodeStartsWhileItRuns) {
 TEST_F(RecoverTest, TheNextRunRemovesTheCopyOfAnInterruptedOne) {
   const fs::path earlier = data_ / "before-recovery-20200101T000000.000Z";
   fs::create_directory(earlier);
-  for (const char* step : {"making the new files", "putting them in place"}) {
+  for (const char* step : {"writing the new files", "moving them into place"}) {
     RecoverOptions options = Options();
     options.progress = [step](const std::string& doing) {
       if (doing == step) {

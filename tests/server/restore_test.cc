@@ -275,9 +275,9 @@ TEST_F(RestoreTest, WhatCannotBeTakenIsRefused) {
   EXPECT_TRUE(is_refused(
       {{"key", {{ToBytes({.revision = 2, .sub = std::uint64_t{1} << 32}), PutRecord("a", 2)}}}},
       "too many changes"));
-  EXPECT_TRUE(is_refused({{"key", {{"x", PutRecord("a", 2)}}}}, "cannot be read"));
-  EXPECT_TRUE(is_refused({{"key", {{change, "\xff"}}}}, "cannot be read"));
-  EXPECT_TRUE(is_refused({{"key", {{change, PutRecord("a", 3)}}}}, "contradicts itself"));
+  EXPECT_TRUE(is_refused({{"key", {{"x", PutRecord("a", 2)}}}}, "cannot be decoded"));
+  EXPECT_TRUE(is_refused({{"key", {{change, "\xff"}}}}, "cannot be decoded"));
+  EXPECT_TRUE(is_refused({{"key", {{change, PutRecord("a", 3)}}}}, "is inconsistent"));
   EXPECT_TRUE(is_refused({{"lease", {{BigEndian(5), ""}}}}, "a lease"));
   EXPECT_TRUE(is_refused({{"meta", {{"consistent_index", "x"}}}}, "index"));
   EXPECT_TRUE(is_refused({{"meta", {{"finishedCompactRev", "x"}}}}, "compacted"));

@@ -98,7 +98,7 @@ absl::Status MakeLike(FileSystem& files, const fs::path& model, const fs::path& 
   if (wanted.owner != found.owner) {
     if (const absl::Status given = files.SetOwner(path, wanted.owner); !given.ok()) {
       return {given.code(),
-              absl::StrCat(given.message(), ": cannot give it to user ", wanted.owner.user,
+              absl::StrCat(given.message(), ": cannot change the owner to user ", wanted.owner.user,
                            ", who owns ", model.string(), ": run this as root or as that user")};
     }
   }

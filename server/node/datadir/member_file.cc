@@ -88,7 +88,7 @@ std::optional<MemberFile> ReadMemberFile(FileSystem& files, const std::filesyste
   if (!parsed) {
     log->Write(LogLevel::kWarning, "members-file-ignored",
                {Field("file", path.string()),
-                Field("reason", text.ok() ? "damaged, or of a newer version"
+                Field("reason", text.ok() ? "corrupt, or of a newer version"
                                           : std::string(text.status().message()))});
   }
   return parsed;
@@ -126,9 +126,10 @@ absl::StatusOr<storage::Identity> IdentityOfDirectory(FileSystem& files,
   const std::optional<MemberFile> known =
       ParseMemberFile(ReadFile(files, directory / kMemberFileName).value_or(""));
   if (!known && node == NodeId()) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        directory.string(),
-        ": no file 'members' that can be read says which node this is: give --node-id"));
+    return absl::FailedPreconditionError(
+        absl::StrCat(directory.string(),
+                     ": the file 'members' is missing or unreadable, so the node ID is unknown: "
+                     "give --node-id"));
   }
   storage::Identity identity;
   identity.node = node != NodeId() ? node : known->node;
@@ -137,10 +138,10 @@ absl::StatusOr<storage::Identity> IdentityOfDirectory(FileSystem& files,
   } else {
     identity.cluster = ClusterIdFromName(cluster_name);
     if (known && known->cluster != identity.cluster) {
-      return absl::FailedPreconditionError(absl::StrCat(
-          directory.string(), ": not of a cluster named '", cluster_name,
-          "'. Its name is the cluster-name that its nodes were started with; leave --cluster-name "
-          "out to take the folder for what it is"));
+      return absl::FailedPreconditionError(
+          absl::StrCat(directory.string(), ": does not belong to a cluster named '", cluster_name,
+                       "'. Give the cluster-name that its nodes were started with, or omit "
+                       "--cluster-name to skip this check"));
     }
   }
   return identity;

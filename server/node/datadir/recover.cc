@@ -60,8 +60,8 @@ absl::StatusOr<storage::Identity> FindIdentity(FileSystem& files, const RecoverO
       IdentityOfDirectory(files, options.data_dir, options.cluster_name, options.node);
   if (identity.ok() && identity->cluster == ClusterIdFromName(options.new_cluster_name)) {
     return absl::FailedPreconditionError(
-        absl::StrCat(options.data_dir.string(), ": of the cluster '", options.new_cluster_name,
-                     "' already: the new one needs another name"));
+        absl::StrCat(options.data_dir.string(), ": already belongs to the cluster '",
+                     options.new_cluster_name, "': choose another --new-cluster-name"));
   }
   return identity;
 }
@@ -239,7 +239,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   FileSystem& files = host.files;
   const std::unique_ptr<DirectoryLock> lock = files.TryLockDirectory(directory);
   if (lock == nullptr) {
-    return absl::UnavailableError(absl::StrCat(directory.string(), ": another process changes it"));
+    return absl::UnavailableError(absl::StrCat(directory.string(), ": in use by another process"));
   }
   // Closed last: a connection to the old files may take away a write-ahead log by its name.
   Locks locks;
@@ -268,7 +268,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   Tell(options, absl::StrCat("copying them to ", copy.string()));
   LOCKSTEP_RETURN_IF_ERROR(CopyOld(files, directory, directory / kUnfinishedCopy));
 
-  Tell(options, "making the new files");
+  Tell(options, "writing the new files");
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, fresh));
   const Incarnation incarnation = DrawIncarnation(host.environment);
   LOCKSTEP_RETURN_IF_ERROR(
@@ -285,7 +285,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   }
   LOCKSTEP_RETURN_IF_ERROR(MakeJoinRecord(files, options, identity.node, incarnation));
 
-  Tell(options, "putting them in place");
+  Tell(options, "moving them into place");
   LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, directory / kRecoveryName, copy.string()));
   LOCKSTEP_RETURN_IF_ERROR(KeepCopy(files, directory, copy));
   LOCKSTEP_RETURN_IF_ERROR(PutInPlace(files, directory, &locks));

@@ -76,7 +76,7 @@ class EtcdDatabase {
       leasepb::Lease lease;
       if (!id || *id == 0 || !lease.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
           static_cast<std::uint64_t>(lease.id()) != *id) {
-        return Damaged("a lease cannot be read");
+        return Damaged("a lease cannot be decoded");
       }
       survey.leases[*id] = Seconds(std::clamp<std::int64_t>(lease.ttl(), 1, kLeaseSecondsMax));
       return absl::OkStatus();
@@ -116,10 +116,10 @@ class EtcdDatabase {
     return reader_.Walk(etcd_files::kKeyBucket, [&](std::string_view key, std::string_view value) {
       std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(key);
       if (!id || !key_value.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
-        return Damaged("a change cannot be read");
+        return Damaged("a key version cannot be decoded");
       }
       if (id->revision == 0 || id->revision > kv::kRevisionMax) {
-        return Damaged(absl::StrCat("there cannot be a revision ", id->revision));
+        return Damaged(absl::StrCat("invalid revision ", id->revision));
       }
       if (id->revision > last_.value) {
         return absl::OkStatus();
@@ -136,7 +136,7 @@ class EtcdDatabase {
   }
 
   absl::Status Damaged(std::string_view what) const {
-    return absl::DataLossError(absl::StrCat(name_, ": damaged: ", std::string(what)));
+    return absl::DataLossError(absl::StrCat(name_, ": corrupt: ", std::string(what)));
   }
 
  private:
@@ -149,13 +149,13 @@ class EtcdDatabase {
           if (is_scheduled || key == etcd_files::kFinishedCompaction) {
             const std::optional<etcd_files::ChangeKey> id = etcd_files::ReadChangeKey(value);
             if (!id || id->revision > kv::kRevisionMax) {
-              return Damaged("how far it is compacted cannot be read");
+              return Damaged("the compacted revision cannot be decoded");
             }
             (is_scheduled ? scheduled : finished) = id->revision;
           } else if (key == etcd_files::kConsistentIndex) {
             const std::optional<std::uint64_t> index = etcd_files::ReadBigEndian(value);
             if (!index || *index > kv::kRowNumberMax / 2) {
-              return Damaged("the index of its last entry cannot be read");
+              return Damaged("the consistent index cannot be decoded");
             }
             survey->index = *index;
           }
@@ -179,7 +179,7 @@ class EtcdDatabase {
       if (!id.is_delete && (key_value.mod_revision() != static_cast<std::int64_t>(id.revision) ||
                             key_value.create_revision() <= 0 || key_value.version() <= 0 ||
                             static_cast<std::uint64_t>(key_value.version()) > kVersionMax)) {
-        return Damaged(absl::StrCat("a change of revision ", id.revision, " contradicts itself"));
+        return Damaged(absl::StrCat("a change of revision ", id.revision, " is inconsistent"));
       }
       if (!lost.empty()) {
         lost.erase(key_value.key());
@@ -244,15 +244,14 @@ class RowWriter {
 absl::Status CheckOptions(const RestoreOptions& options) {
   if (options.bump_revision > 0 && !options.mark_compacted) {
     return absl::InvalidArgumentError(
-        "whoever raises the revision must mark the history as compacted, too: else nobody who "
-        "watches learns of it");
+        "--bump-revision requires --mark-compacted, or watchers would not notice the restore");
   }
   if (const std::string problem = raft::Validate(options.members); !problem.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat("the members cannot be a cluster: ", problem));
+    return absl::InvalidArgumentError(absl::StrCat("invalid member list: ", problem));
   }
   if (options.members.Find(options.identity.node) == nullptr) {
     return absl::InvalidArgumentError(
-        absl::StrCat("node ", options.identity.node.value, " is none of the members"));
+        absl::StrCat("node ", options.identity.node.value, " is not in the member list"));
   }
   return absl::OkStatus();
 }
@@ -267,8 +266,9 @@ Index BeginningOf(const Survey& survey, ClusterId cluster) {
 
 absl::StatusOr<kv::Summary> SummaryOf(const Survey& survey, const RestoreOptions& options) {
   if (options.bump_revision > kv::kRevisionMax - survey.last.value) {
-    return absl::InvalidArgumentError(absl::StrCat("there are no ", options.bump_revision,
-                                                   " revisions after ", survey.last.value));
+    return absl::InvalidArgumentError(absl::StrCat("cannot bump the revision by ",
+                                                   options.bump_revision,
+                                                   ": it would overflow from ", survey.last.value));
   }
   return kv::Summary{.applied_index = BeginningOf(survey, options.identity.cluster),
                      .applied_term = kFirstTerm,
@@ -423,7 +423,7 @@ absl::Status InheritOwner(FileSystem& files, const fs::path& path, const Restore
     return absl::OkStatus();
   }
   if (const absl::Status given = files.SetOwner(path, above.owner); !given.ok()) {
-    return {given.code(), absl::StrCat(given.message(), ": cannot give it to the owner of ",
+    return {given.code(), absl::StrCat(given.message(), ": cannot change its owner to that of ",
                                        parent.string(), "; run the restore as that user")};
   }
   return absl::OkStatus();
@@ -476,7 +476,7 @@ absl::Status CheckHasNoNode(FileSystem& files, const fs::path& directory) {
     LOCKSTEP_ASSIGN_OR_RETURN(const bool exists, Exists(files, directory / name));
     if (exists) {
       return absl::FailedPreconditionError(
-          absl::StrCat(directory.string(), ": has files of a node already, such as ", name,
+          absl::StrCat(directory.string(), ": already holds a node's files, such as ", name,
                        ": stop the node and move the directory away first"));
     }
   }
@@ -526,7 +526,7 @@ absl::StatusOr<Restored> RestoreFromEtcd(const Host& host, const fs::path& path,
   const std::unique_ptr<DirectoryLock> lock =
       options.caller_holds_lock ? nullptr : files.TryLockDirectory(directory);
   if (!options.caller_holds_lock && lock == nullptr) {
-    return absl::UnavailableError(absl::StrCat(directory.string(), ": another process changes it"));
+    return absl::UnavailableError(absl::StrCat(directory.string(), ": in use by another process"));
   }
   LOCKSTEP_RETURN_IF_ERROR(CheckHasNoNode(files, directory));
   const fs::path fresh = directory / kNewDirectory;

@@ -152,7 +152,8 @@ class SnapshotService::SnapshotTask {
     Tell(std::move(messages), std::nullopt);
     const net::MonitorLock lock(*monitor_);
     if (!monitor_->Await(node_.Now() + kTakeWithin, [this] { return has_room_ || is_canceled_; })) {
-      return Error(absl::StatusCode::kDeadlineExceeded, "the client does not take the snapshot");
+      return Error(absl::StatusCode::kDeadlineExceeded,
+                   "the client has stopped reading the snapshot");
     }
     has_room_ = false;
     return is_canceled_ ? Canceled() : absl::OkStatus();

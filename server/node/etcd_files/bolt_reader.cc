@@ -46,25 +46,25 @@ struct Reader::Walker {
 
   absl::Status WalkPage(std::uint64_t page, int level, std::string_view lower) {
     if (page < 2 || page >= reader.pages_) {
-      return Damaged(page, "is named as part of a tree, and cannot be");
+      return Damaged(page, "is referenced by a tree, but out of range");
     }
     if (level > kLevelsMax) {
-      return Damaged(page, "is part of a tree without an end");
+      return Damaged(page, "is part of a cyclic or too deep tree");
     }
     const std::uint64_t at = page * reader.page_bytes_;
     std::string bytes(reader.page_bytes_, '\0');
     LOCKSTEP_RETURN_IF_ERROR(reader.Read(at, bytes.data(), bytes.size()));
     const PageHeader header = TakeHeader(bytes.data());
     if (header.number != page) {
-      return Damaged(page, "has the number of another one");
+      return Damaged(page, "has the wrong page number");
     }
     if (header.kind != kLeaf && header.kind != kBranch) {
-      return Damaged(page, "is no part of a tree");
+      return Damaged(page, "is neither a branch nor a leaf page");
     }
     const std::uint64_t size = (std::uint64_t{header.more_pages} + 1) * reader.page_bytes_;
     if (header.more_pages >= reader.pages_ - page ||
         size > (header.kind == kLeaf ? kLeafBytesMax : kBranchBytesMax)) {
-      return Damaged(page, "says that it is larger than it can be");
+      return Damaged(page, "has an invalid size");
     }
     if (header.more_pages > 0) {
       bytes.resize(size);
@@ -80,12 +80,12 @@ struct Reader::Walker {
     const PageHeader header = TakeHeader(bytes.data());
     const bool is_leaf = header.kind == kLeaf;
     if (header.elements == 0 && (!is_leaf || level > 0)) {
-      return Damaged(page, "is empty, and part of a larger tree");
+      return Damaged(page, "is empty, but not a root page");
     }
     for (std::size_t i = 0; i < header.elements; ++i) {
       const std::optional<Element> element = ElementAt(bytes, i, is_leaf);
       if (!element) {
-        return Damaged(page, "has an element that lies outside of it");
+        return Damaged(page, "has an element outside its bounds");
       }
       if (element->key.empty()) {
         return Damaged(page, "has an element without a key");
@@ -172,11 +172,11 @@ absl::Status Reader::Begin() {
   }
   if (!has_meta) {
     return absl::FailedPreconditionError(
-        absl::StrCat(name_, ": not a database of etcd's, or its beginning is damaged"));
+        absl::StrCat(name_, ": not an etcd database, or its header is corrupt"));
   }
   if (pages_ > bytes_ / page_bytes_) {
-    return Damaged(absl::StrCat("its end is missing: it has ", bytes_, " bytes of at least ",
-                                pages_, " pages with ", page_bytes_, " bytes each"));
+    return Damaged(absl::StrCat("truncated: it has ", bytes_, " bytes of at least ", pages_,
+                                " pages with ", page_bytes_, " bytes each"));
   }
   return absl::OkStatus();
 }
@@ -226,16 +226,15 @@ absl::StatusOr<std::string> Reader::ComputeHash(
 
 absl::Status Reader::CheckHash(const std::function<absl::Status()>& check_canceled) const {
   if (!has_hash_) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        name_,
-        ": no SHA-256 follows the database, as in a snapshot: its end is missing, or it was copied "
-        "from a data folder"));
+    return absl::FailedPreconditionError(
+        absl::StrCat(name_,
+                     ": the snapshot's SHA-256 trailer is missing: the file is truncated, or was "
+                     "copied from a data directory (then use --skip-hash-check)"));
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const std::string hash, ComputeHash(check_canceled));
   std::string told(Sha256::kBytes, '\0');
   LOCKSTEP_RETURN_IF_ERROR(Read(bytes_, told.data(), told.size()));
-  return told == hash ? absl::OkStatus()
-                      : Damaged("its bytes do not have the SHA-256 that follows them");
+  return told == hash ? absl::OkStatus() : Damaged("SHA-256 mismatch");
 }
 
 absl::Status Reader::Walk(std::string_view bucket, const Visit& visit) const {
@@ -257,14 +256,14 @@ absl::Status Reader::WalkBuckets(const Visit& visit) const {
   const auto visit_element = [&](const Walker::Element& element) {
     return element.is_bucket && element.value.size() >= kBucketBytes
                ? visit(element.key, element.value)
-               : Damaged("a record stands beside the buckets, and not in one");
+               : Damaged("a record lies outside any bucket");
   };
   return Walker{.reader = *this, .visit = visit_element}.WalkPage(root_, 0, {});
 }
 
 absl::Status Reader::WalkBucket(std::string_view place, const Visit& visit) const {
   const auto visit_element = [&](const Walker::Element& element) {
-    return element.is_bucket ? Damaged("a bucket lies within another one")
+    return element.is_bucket ? Damaged("unexpected nested bucket")
                              : visit(element.key, element.value);
   };
   Walker walker{.reader = *this, .visit = visit_element};
@@ -274,18 +273,18 @@ absl::Status Reader::WalkBucket(std::string_view place, const Visit& visit) cons
   }
   const std::string_view only = place.substr(kBucketBytes);
   if (only.size() < kHeaderBytes || TakeHeader(only.data()).kind != kLeaf) {
-    return Damaged("a bucket has no tree");
+    return Damaged("a bucket has no root page");
   }
   return walker.WalkNode(0, only, 0, {});
 }
 
 absl::Status Reader::Read(std::uint64_t at, char* to, std::size_t size) const {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t count, file_->Read(at, to, size));
-  return count == size ? absl::OkStatus() : Damaged("it has become shorter while it was read");
+  return count == size ? absl::OkStatus() : Damaged("truncated while it was read");
 }
 
 absl::Status Reader::Damaged(std::string_view what) const {
-  return absl::DataLossError(absl::StrCat(name_, ": damaged: ", std::string(what)));
+  return absl::DataLossError(absl::StrCat(name_, ": corrupt: ", std::string(what)));
 }
 
 }  // namespace lockstep::server::bolt

@@ -28,8 +28,7 @@ constexpr int kTriesOfSlowPace = 6;
 
 // What a file says of the node itself may be outdated, too.
 std::string NotThere(const std::string& address) {
-  return absl::StrCat("this node's settings say that it is reached at ", address,
-                      ", and it does not answer there");
+  return absl::StrCat("this node advertises ", address, ", but does not respond at that address");
 }
 
 // Whether only programs of one machine reach each other there.
@@ -330,15 +329,16 @@ std::string AddressKeeper::UpdateAsLeader(const raft::MemberUpdate& update) {
                            [failure](const ReplyResult& reply, AnswerBytes::Hold) {
                              const auto* refusal = std::get_if<Refusal>(&reply);
                              failure.Set(std::holds_alternative<MembershipChanged>(reply) ? ""
-                                         : refusal != nullptr ? refusal->text
-                                                              : "the node is busy or stops");
+                                         : refusal != nullptr
+                                             ? refusal->text
+                                             : "the node is overloaded or shutting down");
                            });
   while (!stopping()) {
     if (std::optional<std::string> text = failure.Take(node_.Now() + kTick)) {
       return *std::move(text);
     }
   }
-  return "the node stops";
+  return "the node is shutting down";
 }
 
 // ---- Asking

@@ -144,9 +144,9 @@ class Bootstrapper {
       case absl::StatusCode::kUnavailable:
         return absl::UnavailableError("no connection");
       case absl::StatusCode::kDeadlineExceeded:
-        return absl::DeadlineExceededError("no answer");
+        return absl::DeadlineExceededError("no response");
       default:
-        return absl::UnknownError("runs something else");
+        return absl::UnknownError("does not serve the bootstrap protocol");
     }
   }
 
@@ -256,7 +256,7 @@ std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
   std::optional<BootstrapState> state = ParseBootstrapState(*text);
   if (!state) {
     return StartFailure{ExitCode::kDataFolder,
-                        absl::StrCat(path.string(), ": damaged, or of a newer version")};
+                        absl::StrCat(path.string(), ": corrupt, or of a newer version")};
   }
   return *std::move(state);
 }

@@ -138,7 +138,7 @@ std::optional<BootstrapState> ParseBootstrapState(std::string_view text) {
 
 std::string Validate(const BootstrapState& state) {
   if (state.round > INT64_MAX || state.proposal.round > state.round) {
-    return "its rounds make no sense";
+    return "its rounds are inconsistent";
   }
   const std::vector<BootstrapMember>& members = state.proposal.members;
   if (state.phase == BootstrapPhase::kFree) {
@@ -158,7 +158,7 @@ std::string Validate(const BootstrapState& state) {
     }
     if (member.incarnation.value == 0 || member.incarnation.value > INT64_MAX ||
         !incarnations.insert(member.incarnation.value).second) {
-      return "its proposal has a member without an incarnation of its own";
+      return "its proposal has a missing or duplicate incarnation";
     }
   }
   return "";
@@ -366,17 +366,17 @@ std::string BootstrapProtocol::TroubleWith(const std::string& address) const {
   }
   const auto found = views_.find(address);
   if (found == views_.end()) {
-    return "not asked yet";
+    return "not contacted yet";
   }
   const BootstrapView& view = found->second;
   if (view.cluster != self_.cluster) {
-    return "of a cluster of another name";
+    return "has another cluster-name";
   }
   if (view.expects != self_.expects && view.state.phase != BootstrapPhase::kDecided) {
     return absl::StrCat("expects ", view.expects);
   }
   if (view.client_address.empty()) {
-    return "does not know yet which address is its own";
+    return "has not identified its own address yet";
   }
   return "";
 }
@@ -396,18 +396,18 @@ std::optional<std::string> BootstrapProtocol::Refusal() const {
         return member.peer_address == own_;
       });
       if (before == members.end()) {
-        return absl::StrCat("the cluster has formed without this node (", address,
-                            " belongs to it): use --join");
+        return absl::StrCat("the cluster was bootstrapped without this node (", address,
+                            " is one of its members): use --join");
       }
-      return absl::StrCat("the cluster has formed, with node ", before - members.begin() + 1,
-                          " at this address, whose data-dir is gone: use --join with "
-                          "--join-replaces ",
-                          before - members.begin() + 1);
+      return absl::StrCat(
+          "the cluster is already bootstrapped, with node ", before - members.begin() + 1,
+          " at this address, but its data-dir is empty: use --join with --join-replaces ",
+          before - members.begin() + 1);
     }
     if (view.incarnation == Incarnation()) {
-      return absl::StrCat(address,
-                          " runs already, in a cluster that was not formed by this: use "
-                          "--join");
+      return absl::StrCat(
+          address,
+          " already runs in a cluster that was not bootstrapped by these nodes: use --join");
     }
   }
   return std::nullopt;
@@ -415,15 +415,14 @@ std::optional<std::string> BootstrapProtocol::Refusal() const {
 
 std::string BootstrapProtocol::Waiting() const {
   if (addresses_.size() != self_.expects) {
-    return absl::StrCat(addresses_.size(), " addresses found (", absl::StrJoin(addresses_, ", "),
-                        ") and ", self_.expects, " expected",
-                        addresses_.size() > self_.expects
-                            ? ": which of them are meant is not for a node to guess"
-                            : "");
+    return absl::StrCat(
+        addresses_.size(), " addresses found (", absl::StrJoin(addresses_, ", "), ") and ",
+        self_.expects, " expected",
+        addresses_.size() > self_.expects ? ": list exactly the nodes that are to bootstrap" : "");
   }
   if (own_.empty()) {
     return absl::StrCat("none of ", absl::StrJoin(addresses_, ", "),
-                        " is this machine, as far as it can tell");
+                        " is recognized as this node's address");
   }
   std::vector<std::string> missing;
   const bool bound = state_.phase != BootstrapPhase::kFree;
@@ -439,7 +438,7 @@ std::string BootstrapProtocol::Waiting() const {
                                                         : NeverAgain(*member, state_.proposal));
       trouble = fine                                        ? ""
                 : state_.phase == BootstrapPhase::kAccepted ? "has yet to accept"
-                                                            : "has yet to give way";
+                                                            : "has yet to withdraw its proposal";
     }
     if (!trouble.empty()) {
       missing.push_back(absl::StrCat(address, " (", trouble, ")"));

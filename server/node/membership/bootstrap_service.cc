@@ -24,7 +24,7 @@ void EncodeView(const BootstrapView& view, v1::LookResponse* response) {
 
 absl::StatusOr<BootstrapView> DecodeView(const v1::LookResponse& response) {
   if (response.phase() < v1::LookResponse::FREE || response.phase() > v1::LookResponse::DECIDED) {
-    return absl::InvalidArgumentError("a phase of another version");
+    return absl::InvalidArgumentError("unknown bootstrap phase: the peer runs another version");
   }
   BootstrapView view{.cluster = {response.cluster_id()},
                      .incarnation = {response.incarnation()},
@@ -36,7 +36,7 @@ absl::StatusOr<BootstrapView> DecodeView(const v1::LookResponse& response) {
   view.state.proposal.round = response.proposal_round();
   if (response.members_size() > static_cast<int>(raft::kMembersMax) ||
       view.client_address.size() > raft::kAddressBytesMax) {
-    return absl::InvalidArgumentError("too much");
+    return absl::InvalidArgumentError("too many members, or too long an address");
   }
   for (const v1::FormingMember& member : response.members()) {
     view.state.proposal.members.push_back(

@@ -72,9 +72,9 @@ class MemberLookup {
               absl::StrCat("the cluster of ", address, " has no member with the peer URL ", own_,
                            ": add it first, with 'etcdctl member add'");
         } else if (self->incarnation() != 0) {
-          return NotJoined(absl::StrCat(
-              "member ", self->node_id(), " at ", own_,
-              " has run before, and its data is not here: remove it, and add it again"));
+          return NotJoined(absl::StrCat("member ", self->node_id(), " at ", own_,
+                                        " has already been started, but its data is missing: "
+                                        "remove the member and add it again"));
         } else {
           return IdentityOf(*status, *self);
         }
@@ -110,7 +110,7 @@ class MemberLookup {
           return member.node_id() == response.node_id() && member.incarnation() != 0;
         });
     if (!knows) {
-      last_error_ = absl::StrCat(address, ": its cluster is just beginning");
+      last_error_ = absl::StrCat(address, ": its cluster is still bootstrapping");
       return std::nullopt;
     }
     return response;
@@ -193,7 +193,8 @@ std::variant<std::monostate, InitialIdentity, StartFailure> FindInitialIdentity(
   }
   if (settings.etcd->initial_cluster.size() < 2) {
     return WrongFlags(
-        "--initial-cluster: with --initial-cluster-state existing it has the other members, too");
+        "--initial-cluster: with --initial-cluster-state existing, it must list the other members "
+        "too");
   }
   const auto transports = launcher.OpenTransports(settings);
   if (const auto* failure = std::get_if<StartFailure>(&transports)) {

@@ -41,8 +41,8 @@ class Joiner {
     }
     const std::unique_ptr<DirectoryLock> lock = files_.TryLockDirectory(directory_);
     if (lock == nullptr) {
-      return DataFailure(
-          absl::StrCat(directory_.string(), ": another process joins with this folder"));
+      return DataFailure(absl::StrCat(directory_.string(),
+                                      ": another process is joining with this data directory"));
     }
     // What is read here may be a name that an earlier start could not sync.
     if (const absl::Status failure = files_.SyncDirectory(directory_); !failure.ok()) {
@@ -92,15 +92,15 @@ class Joiner {
         if (MayExist(files_, directory_ / name)) {
           return DataFailure(absl::StrCat(
               (directory_ / name).string(),
-              ": of a node that was not made by joining: start it with node-id and peer. If it was "
-              "removed or has lost its data, empty the data directory and join again"));
+              ": belongs to a node that did not join its cluster: start it with node-id and peer. "
+              "If it was removed or has lost its data, empty the data directory and join again"));
         }
       }
       if (settings_.expects_data) {
         return DataFailure(
             absl::StrCat(directory_.string(),
-                         ": empty, but initial-cluster-state says that this node has been "
-                         "started before"));
+                         ": empty, but initial-cluster-state is 'existing': mount the node's data, "
+                         "or replace the member with --join-replaces"));
       }
       if (settings_.bootstraps()) {
         if (const absl::Status failure = BeginBootstrap(files_, directory_); !failure.ok()) {
@@ -120,16 +120,16 @@ class Joiner {
       return Restore();
     }
     if (!settings_.etcd && record->cluster != settings_.cluster_id()) {
-      return DataFailure(absl::StrCat(path_.string(), ": of cluster ", record->cluster.value,
-                                      ", and not of ", settings_.cluster_id().value, ", named '",
-                                      settings_.cluster_name, "'"));
+      return DataFailure(
+          absl::StrCat(path_.string(), ": belongs to cluster ", record->cluster.value, ", not to ",
+                       settings_.cluster_id().value, ", named '", settings_.cluster_name, "'"));
     }
     record_ = *record;
     return CheckBegun();
   }
 
   std::optional<StartFailure> Restore() {
-    const std::string damaged = absl::StrCat(path_.string(), ": damaged, or of a newer version");
+    const std::string damaged = absl::StrCat(path_.string(), ": corrupt, or of a newer version");
     if (std::optional<StartFailure> failure = RecordFiles(damaged)) {
       return failure;
     }
@@ -156,7 +156,7 @@ class Joiner {
                .incarnation = store->incarnation(),
                .repairs = settings_.node_id,
                .aside = {},
-               .damage = "of the record only",
+               .damage = "only the join record is corrupt",
                .node = members->node,
                .files_made = true};
     return Store();
@@ -165,15 +165,16 @@ class Joiner {
   void LogIdentity() {
     if (record_.repairs == NodeId()) {
       log_.Write(LogLevel::kInfo, "join-ignored",
-                 {Field("reason", settings_.etcd ? "this member has data: flags that begin with "
-                                                   "'initial-' have no effect any more"
-                                                 : "this node has joined already"),
+                 {Field("reason", settings_.etcd
+                                      ? "this member has data, so the 'initial-' flags are ignored"
+                                      : "this node has already joined"),
                   Field("as", record_.node)});
     } else if (record_.node != settings_.node_id) {
-      log_.Write(LogLevel::kInfo, "number-of-record",
-                 {Field("as", record_.node), Field("configured", settings_.node_id),
-                  Field("reason", absl::StrCat("it was made anew in the place of node ",
-                                               record_.repairs.value, ": ", record_.damage))});
+      log_.Write(
+          LogLevel::kInfo, "number-of-record",
+          {Field("as", record_.node), Field("configured", settings_.node_id),
+           Field("reason", absl::StrCat("the member was rebuilt from its peers to replace node ",
+                                        record_.repairs.value, ": ", record_.damage))});
     }
   }
 
@@ -254,9 +255,9 @@ class Joiner {
     if (asks && bootstrapped != settings_.bootstraps()) {
       return DataFailure(absl::StrCat(
           directory_.string(), bootstrapped
-                                   ? ": of a node that was to form a cluster: start it with "
-                                     "bootstrap-expect, or with an empty data-dir"
-                                   : ": of a node that has asked a cluster to take it in: start it "
+                                   ? ": belongs to a node that was bootstrapping a cluster: start "
+                                     "it with bootstrap-expect, or with an empty data-dir"
+                                   : ": belongs to a node that was joining a cluster: start it "
                                      "with join, or with an empty data-dir"));
     }
     if (const auto* state = std::get_if<BootstrapState>(&stored);
@@ -319,10 +320,9 @@ class Joiner {
   std::optional<StartFailure> Accept(const v1::JoinClusterResponse& response) {
     if (ClusterId{response.cluster_id()} != record_.cluster || response.node_id() == 0 ||
         response.node_id() > INT64_MAX) {
-      return StartFailure{
-          ExitCode::kNotJoined,
-          absl::StrCat("the answer of cluster ", response.cluster_id(), ", which makes this node ",
-                       response.node_id(), ", makes no sense")};
+      return StartFailure{ExitCode::kNotJoined,
+                          absl::StrCat("invalid join response from cluster ", response.cluster_id(),
+                                       ", which assigns node ID ", response.node_id())};
     }
     record_.node = {response.node_id()};
     // It must not take a leader of another cluster of this name for its own. A crash until its

@@ -227,7 +227,8 @@ std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
     }
     const std::string reason(response.status().message());
     if (absl::IsInvalidArgument(response.status())) {
-      return StartFailure{ExitCode::kNotJoined, absl::StrCat("the cluster refuses: ", reason)};
+      return StartFailure{ExitCode::kNotJoined,
+                          absl::StrCat("the cluster rejected the join: ", reason)};
     }
     if (!launcher.StopRequested()) {
       launcher.log().WriteLimited(LogLevel::kWarning, "join-waits", kJoinLogInterval, "join-waits",

@@ -74,7 +74,8 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
   const std::filesystem::path folder = settings.data_dir;
   const std::unique_ptr<DirectoryLock> lock = host.files.TryLockDirectory(folder);
   if (lock == nullptr) {
-    return DataFailure(absl::StrCat(folder.string(), ": another process repairs this folder"));
+    return DataFailure(
+        absl::StrCat(folder.string(), ": another process is repairing this data directory"));
   }
   const absl::StatusOr<std::optional<std::string>> divergence = ReadDivergence(host.files, folder);
   if (!divergence.ok()) {
@@ -88,29 +89,31 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
     return std::nullopt;
   }
   if (!absl::IsDataLoss(again) && !diverged) {
-    return DataFailure(absl::StrCat(damage, "; and read again: ", std::string(again.message())));
+    return DataFailure(absl::StrCat(damage, "; on a second read: ", std::string(again.message())));
   }
   std::optional<MemberFile> known = ReadMemberFile(host.files, folder, log);
   if (known && (known->cluster != settings.cluster_id() || known->node != settings.node_id)) {
     known.reset();
   }
   if (!HasOthers(settings, known)) {
-    return DataFailure(absl::StrCat(damage,
-                                    "; no other member has this data: make a new cluster from a "
-                                    "backup, by 'lockstepctl recover'"));
+    return DataFailure(absl::StrCat(
+        damage,
+        "; no other member has this data: restore a snapshot with 'lockstepctl snapshot restore', "
+        "or run 'lockstepctl recover' on a copy of the data directory"));
   }
   if (CountCorruptDirectories(host.files, folder) >= kCorruptDirectoriesMax) {
-    return DataFailure(absl::StrCat(
-        damage, "; ", kCorruptDirectoriesMax, " folders ", kAsidePrefix,
-        "... with damaged files are here already: look after the disk, and remove what you do not "
-        "need, before this node repairs itself again"));
+    return DataFailure(
+        absl::StrCat(damage, "; ", kCorruptDirectoriesMax, " directories ", kAsidePrefix,
+                     "... with corrupt files already exist: check the disk, and remove those you "
+                     "do not need, so that the node can repair itself again"));
   }
   const std::uint64_t needed =
       DatabaseBytes(host.files, folder / "log.db") + DatabaseBytes(host.files, folder / "state.db");
   const absl::StatusOr<std::uint64_t> available = host.files.FreeBytes(folder);
   if (available.ok() && *available < needed) {
-    return DataFailure(absl::StrCat(damage, "; a repair needs ", needed, " bytes beside them, and ",
-                                    *available, " are free"));
+    return DataFailure(absl::StrCat(damage, "; a repair needs ", needed,
+                                    " bytes of free space, but only ", *available,
+                                    " are available"));
   }
   JoinRecord record;
   record.cluster = settings.cluster_id();
@@ -120,7 +123,8 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
   record.damage = OneLine(damage);
   log->Write(LogLevel::kError, "data-damaged",
              {Field("damage", damage), Field("moved_to", (folder / record.aside).string()),
-              Field("repair", "this node joins its cluster anew, in its own place")});
+              Field("repair",
+                    "this node rejoins its cluster under a new ID and is rebuilt from its peers")});
   const absl::Status stored = ReplaceFile(host.files, folder / kJoinRecordName, ToText(record));
   return stored.ok() ? std::nullopt : std::optional(DataFailure(std::string(stored.message())));
 }

@@ -117,9 +117,8 @@ absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, Ev
   }
   if (MayExist(host.files, folder / kRecoveryName)) {
     if (!ForcesNewCluster(settings)) {
-      return absl::FailedPreconditionError(
-          absl::StrCat(settings.data_dir,
-                       ": 'lockstepctl recover' was cut off here: run it again, it will finish"));
+      return absl::FailedPreconditionError(absl::StrCat(
+          settings.data_dir, ": 'lockstepctl recover' was interrupted: run it again to finish"));
     }
     LOCKSTEP_RETURN_IF_ERROR(ForceNewCluster(host, settings, log));
   }
@@ -129,7 +128,7 @@ absl::Status PrepareDataDirectory(const Host& host, const Settings& settings, Ev
   if (is_cut_off) {
     return absl::FailedPreconditionError(absl::StrCat(
         settings.data_dir,
-        ": 'snapshot restore' was cut off here: run it again, or use an empty data-dir"));
+        ": 'snapshot restore' was interrupted: run it again, or use an empty data-dir"));
   }
   return absl::OkStatus();
 }

@@ -48,27 +48,28 @@ absl::Status CheckAddresses(const Settings& settings) {
 
 absl::Status CheckJoining(const Settings& settings) {
   if (settings.node_id != NodeId()) {
-    return Invalid("node-id: a node that joins gets its number from the cluster");
+    return Invalid("node-id cannot be set with join: the cluster assigns the ID");
   }
   if (!settings.join.empty() && !settings.discovery_srv.empty()) {
-    return Invalid("join and discovery-srv contradict each other: both say whom to ask");
+    return Invalid("join and discovery-srv are mutually exclusive");
   }
   if (!settings.members.empty()) {
-    return Invalid("join and peer contradict each other: a node that joins is told the members");
+    return Invalid(
+        "join and peer are mutually exclusive: a joining node learns the members from the cluster");
   }
   if (!settings.listen_peer || !settings.listen_client) {
     return Invalid("join: listen-peer and listen-client are required");
   }
   if (!IsDialable(settings.advertise_peer.value_or(*settings.listen_peer))) {
-    return Invalid(absl::StrCat("advertise-peer is required: nobody can reach this node at ",
+    return Invalid(absl::StrCat("advertise-peer is required: other members cannot connect to ",
                                 settings.listen_peer->ToString()));
   }
   if (!IsDialable(settings.advertise_client.value_or(*settings.listen_client))) {
-    return Invalid(absl::StrCat("advertise-client is required: nobody can reach this node at ",
+    return Invalid(absl::StrCat("advertise-client is required: clients cannot connect to ",
                                 settings.listen_client->ToString()));
   }
   if (settings.join_as_learner && settings.join_replaces != NodeId()) {
-    return Invalid("join-replaces: who joins as a learner replaces nobody");
+    return Invalid("join-replaces requires join-as voter");
   }
   return absl::OkStatus();
 }
@@ -83,12 +84,11 @@ absl::Status CheckBootstrap(const Settings& settings) {
       {settings.join_priority != 0, "join-priority"}};
   for (const auto& [given, name] : contradicts) {
     if (given) {
-      return Invalid(absl::StrCat("bootstrap-expect and ", name, " contradict each other"));
+      return Invalid(absl::StrCat("bootstrap-expect and ", name, " are mutually exclusive"));
     }
   }
   if (settings.discover.empty() == settings.discovery_srv.empty()) {
-    return Invalid(
-        "bootstrap-expect: one of discover and discovery-srv must say where to find the others");
+    return Invalid("bootstrap-expect requires either discover or discovery-srv");
   }
   std::set<std::string> addresses;
   for (const Address& address : settings.discover) {
@@ -98,13 +98,13 @@ absl::Status CheckBootstrap(const Settings& settings) {
   }
   if (!addresses.empty() && addresses.size() != settings.bootstrap_expect) {
     return Invalid(absl::StrCat("discover lists ", addresses.size(),
-                                " machines, bootstrap-expect says ", settings.bootstrap_expect));
+                                " nodes, but bootstrap-expect is ", settings.bootstrap_expect));
   }
   if (!settings.listen_peer || !settings.listen_client) {
     return Invalid("bootstrap-expect: listen-peer and listen-client are required");
   }
   if (settings.listen_peer->port == 0 || settings.listen_client->port == 0) {
-    return Invalid("bootstrap-expect: listen-peer and listen-client need ports that stay");
+    return Invalid("bootstrap-expect: listen-peer and listen-client need fixed ports, not 0");
   }
   if (settings.auto_join &&
       (!IsDialable(settings.advertise_peer.value_or(*settings.listen_peer)) ||
@@ -123,7 +123,7 @@ absl::Status CheckMembers(const Settings& settings) {
   const auto self = settings.members.find(settings.node_id);
   if (self == settings.members.end()) {
     return Invalid(
-        absl::StrCat("peer: the list does not hold this node, ", settings.node_id.value));
+        absl::StrCat("peer: the list does not include this node, ", settings.node_id.value));
   }
   if (!settings.listen_client && !self->second.client) {
     return Invalid(absl::StrCat("no address for clients: give listen-client, or add one to peer ",
@@ -139,7 +139,7 @@ absl::Status CheckMembers(const Settings& settings) {
       {settings.advertise_client.has_value(), "advertise-client"}};
   for (const auto& [given, name] : only_joining) {
     if (given) {
-      return Invalid(absl::StrCat(name, " means nothing without join or discovery-srv"));
+      return Invalid(absl::StrCat(name, " does not apply to a node with a static peer list"));
     }
   }
   if (const std::string error = raft::Validate(settings.beginning()); !error.empty()) {
@@ -150,29 +150,29 @@ absl::Status CheckMembers(const Settings& settings) {
 
 absl::Status CheckEncryption(const Settings& settings) {
   if (settings.cert_file.empty() != settings.key_file.empty()) {
-    return Invalid("cert-file and key-file go together");
+    return Invalid("cert-file and key-file must be set together");
   }
   if (!settings.clients_use_tls() &&
       (!settings.trusted_ca_file.empty() || settings.client_cert_auth)) {
-    return Invalid("trusted-ca-file and client-cert-auth mean nothing without cert-file");
+    return Invalid("trusted-ca-file and client-cert-auth require cert-file");
   }
   if (settings.peer_cert_file.empty() != settings.peer_key_file.empty() ||
       settings.peer_cert_file.empty() != settings.peer_trusted_ca_file.empty()) {
-    return Invalid("peer-cert-file, peer-key-file and peer-trusted-ca-file go together");
+    return Invalid("peer-cert-file, peer-key-file and peer-trusted-ca-file must be set together");
   }
   if (settings.auto_tls && (!settings.cert_file.empty() || !settings.trusted_ca_file.empty() ||
                             settings.client_cert_auth)) {
     return Invalid(
-        "auto-tls takes the place of cert-file, and clients' certificates are not asked for");
+        "auto-tls cannot be combined with cert-file or with client certificate authentication");
   }
   if (settings.peer_auto_tls && !settings.peer_cert_file.empty()) {
-    return Invalid("peer-auto-tls takes the place of peer-cert-file");
+    return Invalid("peer-auto-tls and peer-cert-file are mutually exclusive");
   }
   if (!settings.peer_skip_client_san_verification && settings.peer_cert_file.empty()) {
     return Invalid("peer-skip-client-san-verification: 'off' requires peer-cert-file");
   }
   if (settings.tls_version_min > settings.tls_version_max) {
-    return Invalid("tls-min-version is later than tls-max-version");
+    return Invalid("tls-min-version is higher than tls-max-version");
   }
   return absl::OkStatus();
 }
@@ -250,7 +250,7 @@ absl::Status Check(const Settings& settings) {
   }
   if (settings.memory_bytes_max != 0 && settings.memory_bytes_max < std::uint64_t{64} << 20) {
     return Invalid(absl::StrCat("memory-bytes-max (", settings.memory_bytes_max,
-                                ") is less than 64 MiB, the least that a node needs"));
+                                ") is less than the minimum of 64 MiB"));
   }
   if (joining) {
     config.raft.id = {1};  // any: the cluster has yet to give it

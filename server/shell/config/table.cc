@@ -19,11 +19,11 @@ constexpr std::uint64_t kGiB = 1 << 30;
 constexpr Word kOn{"on", true};
 constexpr Word kOff{"off", false};
 
-constexpr char kOwnPeer[] = "this node's in --peer";
+constexpr char kOwnPeer[] = "from --peer";
 
 absl::Status CheckClusterName(const std::string& name) {
   return name.empty() || name.size() > 128
-             ? absl::InvalidArgumentError("a cluster's name has 1 to 128 bytes")
+             ? absl::InvalidArgumentError("the cluster name must have 1 to 128 bytes")
              : absl::OkStatus();
 }
 
@@ -33,7 +33,7 @@ absl::Status CheckDataDir(const std::string& path) {
   }
   if (std::error_code error; path.front() == '~' && !std::filesystem::exists(path, error)) {
     return absl::InvalidArgumentError(
-        absl::StrCat("'", path, "': only a shell knows what ~ stands for"));
+        absl::StrCat("'", path, "': ~ is only expanded by a shell; give the full path"));
   }
   return absl::OkStatus();
 }
@@ -48,29 +48,29 @@ std::vector<Setting> MakeSettings() {
   using L = Limits;
   return {
       Number("node-id", "Node", "ID", 1, INT64_MAX, &S::node_id,
-             "Number of this node in the cluster. Required without join.")
+             "ID of this node in the cluster. Required unless the node joins or uses "
+             "bootstrap-expect.")
           .OnceMember(&LapseOfNodeId),
       Text("cluster-name", "Node", "NAME", &CheckClusterName, &S::cluster_name,
-           "Name of the cluster. Nodes of other clusters are not listened to, and a data folder "
-           "belongs to one cluster for ever.")
+           "Name of the cluster. Nodes with another name are rejected, and a data directory "
+           "belongs to one cluster permanently.")
           .OnceMember(&NeverLapses),
       Text("data-dir", "Node", "PATH", &CheckDataDir, &S::data_dir,
-           "Folder of this node's data. Made if absent. Required.")
+           "Path to the data directory, created if absent. Required.")
           .OnceMember(&NeverLapses),
       Either("initial-cluster-state", "Node", {"new", false}, {"existing", true}, &S::expects_data,
-             "With 'existing' the node does not start on an empty data-dir. Set it once a node has "
-             "been started: one that lost its files must not take part under its old node-id.")
+             "State expected at startup: with 'existing', the node refuses an empty data-dir. Set "
+             "it after the first start, because a node that has lost its data must not return "
+             "under its old node-id.")
           .OnceMember(&LapseOfClusterState),
-      Either(
-          "repair", "Node", kOn, kOff, &S::repair,
-          "With 'on' a member whose files are damaged moves them aside and takes its place again "
-          "under a new number, with what the other members send it. With 'off' it does not start.")
+      Either("repair", "Node", kOn, kOff, &S::repair,
+             "Automatic repair: a member with corrupt files moves them aside, rejoins under a new "
+             "ID and is rebuilt from its peers. With 'off' it refuses to start.")
           .OnceMember(&NeverLapses),
       MemberList("peer", "Node", &S::members,
-                 "A member of the cluster, this node included: where other members reach it, and "
-                 "where clients do. Once for each member, the same on all of them. Once the "
-                 "cluster is there, it knows its members; this is where they are looked for if "
-                 "they have moved. Required without join.")
+                 "ID, peer address and client address of a member. Give it once for each member, "
+                 "this node included, and the same on all of them. After bootstrap, it only serves "
+                 "to find members that have moved. Required with node-id.")
           .OnceMember(&LapseOfPeers),
 
       DialedList(
@@ -80,169 +80,171 @@ std::vector<Setting> MakeSettings() {
           "peer. After the node has joined, it only serves to find members that have moved.")
           .OnceMember(&LapseOfJoining),
       Number("bootstrap-expect", "Joining", "MACHINES", 1, raft::kMembersMax, &S::bootstrap_expect,
-             "This node and others that are started with the same flags form a cluster of so many, "
-             "once all of them are there: exactly one, exactly once. Takes the place of node-id, "
-             "peer and join. Once the cluster is there, it means nothing any more.")
+             "Number of nodes that bootstrap a new cluster together, all started with the same "
+             "flags. Exactly one cluster is created, once all are reachable. Replaces node-id, "
+             "peer and join; ignored once the node is a member.")
           .OnceMember(&LapseOfJoining),
       DialedList("discover", "Joining", &S::discover,
-                 "Peer address of a machine that is to form the cluster, once for each, this one "
-                 "included. Goes with bootstrap-expect.")
+                 "Peer address of a node that takes part in bootstrap-expect; once for each node, "
+                 "this one included.")
           .OnceMember(&NeverLapses),
       Either("auto-join", "Joining", kOn, kOff, &S::auto_join,
-             "Whether a node with bootstrap-expect and no data joins a cluster that is already "
-             "bootstrapped, instead of exiting. It replaces the member that has its peer address, "
-             "if there is one.")
+             "Join a cluster that is already bootstrapped, instead of exiting, if the node has "
+             "bootstrap-expect and no data. The node replaces the member that has its peer "
+             "address, if there is one.")
           .OnceMember(&NeverLapses),
       Text("discovery-srv", "Joining", "DOMAIN", &net::CheckDomain, &S::discovery_srv,
            "Domain whose SRV records replace join: _lockstep-client._tcp.DOMAIN and, with peer "
            "TLS, _lockstep-peer._tcp.DOMAIN. With bootstrap-expect, the latter replace discover.")
           .OnceMember(&NeverLapses),
       Text("dns-server", "Joining", "IP:PORT", &net::CheckDnsServer, &S::dns_server,
-           "The name server to ask for discovery-srv, instead of the system's.")
+           "DNS server for discovery-srv. Default: the system's.")
           .OnceMember(&NeverLapses),
       Either("join-as", "Joining", {"voter", false}, {"learner", true}, &S::join_as_learner,
-             "A voter-to-be is a learner until it has caught up. One that joins as 'learner' stays "
-             "one until it is promoted by hand.")
+             "Role after joining. A voter starts as a learner and is promoted once it has caught "
+             "up; a learner stays one until 'lockstepctl member promote'.")
           .OnceMember(&LapseOfJoinAs),
       Number("join-replaces", "Joining", "ID", 1, INT64_MAX, &S::join_replaces,
-             "The member that leaves in the same step in which this node becomes a voter.")
+             "ID of the member to replace. It is removed in the same step in which this node "
+             "becomes a voter.")
           .OnceMember(&LapseOfJoinReplaces),
       Number("join-priority", "Joining", "NUMBER", 0, UINT32_MAX, &S::join_priority,
-             "A leader hands leadership to a voter with a higher priority.")
+             "Leadership priority of a joining node. A leader transfers leadership to a voter with "
+             "a higher priority.")
           .OnceMember(&LapseOfJoinPriority),
       Dialed("advertise-peer", "Joining", &S::advertise_peer,
-             "Where other members reach this node, if that is not listen-peer.")
+             "Peer address to advertise to the other members. Default: listen-peer.")
           .OnceMember(&NeverLapses),
       Dialed("advertise-client", "Joining", &S::advertise_client,
-             "Where clients reach this node, if that is not listen-client.")
+             "Client address to advertise. Default: listen-client.")
           .OnceMember(&NeverLapses),
 
       Listen("listen-peer", "Addresses", kOwnPeer, &S::listen_peer,
-             "Where to listen for other members."),
+             "Address to listen on for peers."),
       Listen("listen-client", "Addresses", kOwnPeer, &S::listen_client,
-             "Where to listen for clients (gRPC)."),
+             "Address to listen on for clients."),
       Listen("listen-metrics", "Addresses", "off", &S::listen_metrics,
-             "Where to serve Prometheus metrics over HTTP, at /metrics."),
+             "Address to serve Prometheus metrics (/metrics) and health endpoints on, or 'off'."),
 
       Text("cert-file", "Encryption", "PATH", &TakeAny, &S::cert_file,
-           "Certificate that this node shows to clients, with those that lead to its issuer, as "
-           "PEM. With it, clients are served by TLS alone. A renewed file is used within seconds."),
+           "Path to the server certificate chain (PEM) for clients. If set, clients must use TLS. "
+           "A renewed file is loaded within seconds."),
       Text("key-file", "Encryption", "PATH", &TakeAny, &S::key_file,
-           "The key of cert-file, as PEM, without a passphrase."),
-      Text(
-          "trusted-ca-file", "Encryption", "PATH", &TakeAny, &S::trusted_ca_file,
-          "Certificates of those who sign clients' certificates. With it, a client must show one."),
+           "Path to the private key (PEM, without a passphrase) of cert-file."),
+      Text("trusted-ca-file", "Encryption", "PATH", &TakeAny, &S::trusted_ca_file,
+           "Path to the CA bundle (PEM) that verifies client certificates. If set, clients must "
+           "present one (mutual TLS)."),
       Either("client-cert-auth", "Encryption", kOn, kOff, &S::client_cert_auth,
-             "With 'on' clients must show a certificate also without trusted-ca-file: of an issuer "
-             "whom the system trusts."),
-      Either(
-          "auto-tls", "Encryption", kOn, kOff, &S::auto_tls,
-          "With 'on' the node makes a certificate for itself, in the place of cert-file. Clients "
-          "cannot know by it who answers them, and must be told not to check it."),
+             "Require client certificates even without trusted-ca-file; they are then verified by "
+             "the system's CAs."),
+      Either("auto-tls", "Encryption", kOn, kOff, &S::auto_tls,
+             "Generate a self-signed certificate for clients, in place of cert-file. This encrypts "
+             "but does not authenticate: clients must skip verification."),
       Text("peer-cert-file", "Encryption", "PATH", &TakeAny, &S::peer_cert_file,
-           "Certificate that this node shows to the other members, also where it connects to them. "
-           "With it, they speak TLS with each other: it is set on all of them or on none."),
+           "Path to the certificate (PEM) for incoming and outgoing peer connections. Enables peer "
+           "TLS; set it on all members or on none."),
       Text("peer-key-file", "Encryption", "PATH", &TakeAny, &S::peer_key_file,
-           "The key of peer-cert-file."),
+           "Path to the private key (PEM, without a passphrase) of peer-cert-file."),
       Text("peer-trusted-ca-file", "Encryption", "PATH", &TakeAny, &S::peer_trusted_ca_file,
-           "Certificates of those who sign the members' certificates. Goes with peer-cert-file."),
-      Either(
-          "peer-auto-tls", "Encryption", kOn, kOff, &S::peer_auto_tls,
-          "With 'on' members speak TLS with certificates that they make for themselves, and do not "
-          "check each other's. Set on all of them or on none."),
+           "Path to the CA bundle (PEM) that verifies peer certificates. Required with "
+           "peer-cert-file."),
+      Either("peer-auto-tls", "Encryption", kOn, kOff, &S::peer_auto_tls,
+             "Generate a self-signed certificate for peer connections. This encrypts but does not "
+             "authenticate. Set it on all members or on none."),
       Either("peer-skip-client-san-verification", "Encryption", kOn, kOff,
              &S::peer_skip_client_san_verification,
-             "With 'off' a peer must connect from an address in its certificate's subjectAltName."),
+             "Accept a peer from any source address. With 'off', the address must be in its "
+             "certificate's subjectAltName."),
       OneOf("tls-min-version", "Encryption", "TLS1.2|TLS1.3", {"TLS1.2", "TLS1.3"},
             &S::tls_version_min, "Minimum TLS version of incoming and outgoing connections."),
       OneOf("tls-max-version", "Encryption", "TLS1.2|TLS1.3", {"TLS1.2", "TLS1.3"},
             &S::tls_version_max, "Maximum TLS version of incoming and outgoing connections."),
       Text("cipher-suites", "Encryption", "NAME,...", &TakeAny, &S::cipher_suites,
-           "Ciphers for TLS 1.2, by names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256. Without "
-           "it: all that are secure."),
+           "TLS 1.2 cipher suites, by names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256. "
+           "Default: all secure ones."),
 
       Number("election-timeout-ms", "Timing", kMilliseconds, 10, kHour, &R::election_timeout,
-             "A follower that hears nothing from a leader for one to two times this starts an "
-             "election."),
+             "Election timeout. A follower that hears from no leader for one to two times this "
+             "duration starts an election."),
       Number("heartbeat-ms", "Timing", kMilliseconds, 1, kHour, &R::heartbeat_interval,
-             "A leader lets each member hear from it this often. At most a third of "
-             "election-timeout-ms."),
+             "Interval of the leader's heartbeats. At most a third of election-timeout-ms."),
       Either("fast-failover", "Timing", kOn, kOff, &R::fast_failover,
-             "Whether an election starts as soon as the leader refuses connections and has missed "
-             "a heartbeat. Has no effect with lease-reads."),
+             "Start an election as soon as the leader refuses connections and has missed a "
+             "heartbeat. No effect with lease-reads."),
       Either("early-election", "Timing", kOn, kOff, &R::early_election,
-             "Whether a restarted node looks for a majority at once, and not only after "
-             "election-timeout-ms. Has no effect with lease-reads."),
+             "Start an election immediately after a restart, without waiting for "
+             "election-timeout-ms. No effect with lease-reads."),
       Number("retransmit-ms", "Timing", kMilliseconds, 1, kHour, &R::retransmit_timeout,
-             "An append that is unanswered for so long counts as lost. On a link that takes time "
-             "for bytes, or for the way, it has longer."),
+             "Time after which an unacknowledged AppendEntries request is considered lost. "
+             "Extended automatically on slow or distant links."),
       Number("snapshot-timeout-ms", "Timing", kMilliseconds, 1, kHour, &R::snapshot_timeout,
-             "A part of a snapshot that is unanswered for so long counts as lost. On a slow link "
-             "it has longer."),
+             "Time after which an unacknowledged snapshot chunk is considered lost. Extended "
+             "automatically on slow links."),
       Number("disk-stall-timeout-ms", "Timing", kMilliseconds, 10, kHour, &R::disk_stall_timeout,
-             "A node whose disk has stored nothing for so long, while something waits for it, does "
-             "not lead. At least election-timeout-ms."),
+             "Time that a disk write may stall before the node gives up leadership. At least "
+             "election-timeout-ms."),
       Number("shutdown-timeout-ms", "Timing", kMilliseconds, 0, kHour, &S::shutdown_timeout,
-             "A clean shutdown gives up waiting for requests and the last checkpoint after this."),
+             "Maximum time that a graceful shutdown waits for requests in flight and the final "
+             "checkpoint."),
 
       Either("lease-reads", "Reads", kOn, kOff, &R::lease_reads,
-             "Whether this node may answer reads by lease when it leads, and lets other leaders do "
-             "so. Then it votes for nobody within election-timeout-ms of its start. Without it "
-             "reads by lease are served as linearizable ones. Before it is turned off or "
-             "election-timeout-ms is shortened, the node must have been down for the old "
-             "election-timeout-ms."),
+             "Serve lease reads as leader, and grant leases to other leaders; with 'off' they are "
+             "served as linearizable reads. The node then does not vote within election-timeout-ms "
+             "of its start. Before turning this off or lowering election-timeout-ms, keep the node "
+             "stopped for the old election-timeout-ms."),
       Number("clock-drift-ppm", "Reads", "MILLIONTHS", 0, 500'000, &R::clock_drift_ppm,
-             "No node's clock gains or loses more than this. Reads by lease and reads of bounded "
-             "staleness rest on it."),
+             "Maximum drift of any node's clock, in parts per million. Lease reads and "
+             "bounded-staleness reads depend on it."),
 
       Number("append-entries-max", "Replication", "ENTRIES", 1, 1'000'000, &R::append_entries_max,
-             "Entries in one append to a member, at most."),
+             "Maximum number of entries in one AppendEntries request."),
       Number("append-bytes-max", "Replication", kBytes, 1, kGiB, &R::append_bytes_max,
-             "Bytes in one append to a member, at most; one entry is always allowed."),
+             "Maximum size of one AppendEntries request; one entry is always allowed."),
       Number("appends-in-flight-max", "Replication", "APPENDS", 1, 100'000,
-             &R::appends_in_flight_max, "Appends that may be unanswered by one member."),
+             &R::appends_in_flight_max,
+             "Maximum number of unacknowledged AppendEntries requests per follower."),
       Number("uncommitted-bytes-max", "Replication", kBytes, 1, 64 * kGiB,
              &R::uncommitted_bytes_max,
              "Maximum size of uncommitted entries. Each member may fill an equal part; further "
              "writes wait."),
       Number("entries-retained", "Replication", "ENTRIES", 0, 1'000'000'000, &R::entries_retained,
-             "Applied entries that stay in the log after a checkpoint, so that members that lag a "
-             "little need no snapshot."),
-      Number("entries-retained-bytes", "Replication", kBytes, 0, 64 * kGiB,
-             &R::entries_retained_bytes,
-             "Of these entries, those stay that have no more bytes than this together. They are in "
-             "memory and in log.db."),
+             "Number of applied entries kept in the log after a checkpoint, so that a slightly "
+             "lagging follower needs no snapshot."),
+      Number(
+          "entries-retained-bytes", "Replication", kBytes, 0, 64 * kGiB, &R::entries_retained_bytes,
+          "Maximum total size of the entries that entries-retained keeps, in memory and on disk."),
 
       Number("snapshot-part-bytes", "Snapshots", kBytes, 1, 64 << 20, &R::snapshot_part_bytes,
-             "A member that needs a snapshot gets it in parts of about this size; one key is "
-             "always allowed."),
+             "Approximate size of a chunk of a snapshot sent to a follower; one key is always "
+             "allowed."),
       Number("snapshot-bytes-per-second", "Snapshots", kBytes, 1000, 64 * kGiB,
              &R::snapshot_bytes_per_second,
-             "A leader sends no more of snapshots than this, to all members together."),
+             "Maximum rate at which a leader sends snapshots, to all followers together."),
       Number("snapshot-kept-ms", "Snapshots", kMilliseconds, 1, kHour, &R::snapshot_kept,
-             "A member that was away for less than this goes on with its snapshot where it was. At "
-             "least snapshot-timeout-ms."),
+             "Time for which an interrupted snapshot transfer can be resumed. At least "
+             "snapshot-timeout-ms."),
       Number("snapshot-log-bytes-max", "Snapshots", kBytes, 0, 64 * kGiB,
              &R::snapshot_log_bytes_max,
-             "While a member gets a snapshot, the leader keeps the log that follows it. If its log "
-             "grows beyond this, the member gets a newer one."),
+             "Maximum size of the log that a leader keeps for a follower that is receiving a "
+             "snapshot. Beyond it, the follower gets a newer snapshot."),
 
       Number("memory-bytes-max", "Memory", kBytes, 0, 1024 * kGiB * 64, &S::memory_bytes_max,
-             "Ceiling of the node's memory. The index, the cache, the log, requests and responses "
-             "each get a share, unless their own setting is given. 0: the limit of the cgroup, or "
-             "the machine's memory. At least 64 MiB."),
+             "Memory limit of the node. The index, the cache, the log, requests and responses each "
+             "get a share, unless their own setting is given. 0: the limit of the cgroup, or the "
+             "machine's memory. At least 64 MiB."),
       Number("cache-bytes", "Memory", kBytes, 0, 1024 * kGiB, &C::cache_bytes,
-             "Values that stay in memory once they are on disk. Others are loaded when needed."),
+             "Size of the cache of values. Other values are read from disk when needed."),
 
       Number("key-bytes-max", "Limits", kBytes, 1, kGiB, &L::key_bytes_max,
-             "Size of a key, at most."),
+             "Maximum size of a key."),
       Number("value-bytes-max", "Limits", kBytes, 0, kRequestBytesMaxMax, &L::value_bytes_max,
-             "Size of a value, at most."),
+             "Maximum size of a value."),
       Number("transaction-operations-max", "Limits", "OPERATIONS", 1, kv::kCommandOperationsMax,
              &L::transaction_operations_max,
-             "Conditions, operations and alternative operations of a transaction, each at most."),
+             "Maximum number of conditions in a transaction, and of operations in each of its "
+             "branches."),
       Number("request-bytes-max", "Limits", kBytes, 1, kRequestBytesMaxMax, &L::request_bytes_max,
-             "Size of a request, at most."),
+             "Maximum size of a request."),
       Number("pending-requests-max", "Limits", "REQUESTS", 1, 10'000'000, &L::pending_requests_max,
              "Maximum number of requests in flight in the replica; further ones wait."),
       Number("queued-requests-max", "Limits", "REQUESTS", 1, 10'000'000, &S::queued_requests_max,
@@ -250,51 +252,49 @@ std::vector<Setting> MakeSettings() {
              "gRPC clients back, and JSON requests are refused."),
       Number("queued-peer-bytes-max", "Limits", kBytes, 1 << 20, 64 * kGiB,
              &S::queued_peer_bytes_max,
-             "Messages of other members waiting to be looked at; beyond it they are dropped, to be "
-             "sent again."),
+             "Maximum size of queued messages from peers. Beyond it, messages are dropped and "
+             "later retransmitted."),
       Number("answers-bytes-max", "Limits", kBytes, 1 << 20, 64 * kGiB, &S::answers_bytes_max,
-             "Responses that clients have not received yet. Large reads wait for one half of it, "
-             "other requests for the rest. One response is always allowed."),
+             "Maximum size of responses that clients have not received yet. Half is for large "
+             "reads, half for other requests. One response is always allowed."),
       Number("open-files-max", "Limits", "FILES", 256, 1 << 20, &S::open_files_max,
-             "Files and connections that may be open, as far as the system's hard limit allows. "
-             "Each client takes one; the last of them are kept for members, monitors and data."),
+             "Maximum number of open files and connections, up to the system's hard limit. Each "
+             "client takes one; some are reserved for peers, monitoring and data files."),
 
       Number("checkpoint-entries", "Checkpoints", "ENTRIES", 1, 1'000'000'000,
-             &C::checkpoint_entries, "A checkpoint is written after so many entries, or"),
+             &C::checkpoint_entries, "Number of log entries after which a checkpoint is written."),
       Number("checkpoint-bytes", "Checkpoints", kBytes, 1, 64 * kGiB, &C::checkpoint_bytes,
-             "after so many bytes of them."),
+             "Total size of log entries after which a checkpoint is written."),
       Number("history-age-ms", "History", kMilliseconds, 0, kYear, &C::history_age,
-             "What keys were is kept for so long, for reads of old revisions and for watches, or "
-             "until "
-             "a client compacts it. 0: without a bound. The leader's setting counts."),
+             "Retention time of key history (MVCC), for reads at old revisions and for watches; "
+             "older revisions are compacted. 0: unlimited. The leader's value applies."),
       Number("history-bytes-max", "History", kBytes, 0, 1024 * kGiB, &C::history_bytes,
-             "History beyond this size is compacted early. 0: only the disk, the quota and "
-             "memory-bytes-max bound it."),
+             "Maximum size of key history; beyond it, old revisions are compacted early. 0: "
+             "limited only by the disk, the quota and memory-bytes-max."),
       Number("watch-progress-ms", "History", kMilliseconds, 100, kYear, &C::watch_progress_interval,
-             "Watches that ask for it are told after so long without a change how far the data has "
-             "come."),
+             "Interval of progress notifications on idle watches."),
 
       Text("auth-token", "Authentication", "KIND", &TakeAny, &S::auth_token,
-           "What a login gets: simple, or "
-           "jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m]. "
-           "The same on all members."),
+           "Token type: simple, or jwt,sign-method=RS256,priv-key=FILE[,pub-key=FILE][,ttl=5m]. "
+           "Must be the same on all members."),
       Number("auth-token-ttl-ms", "Authentication", kMilliseconds, 1000, 365 * 24 * 3'600'000ULL,
-             &S::auth_token_ttl, "How long a simple token stays valid after its last use."),
+             &S::auth_token_ttl, "Time that a simple token stays valid after its last use."),
       Number("bcrypt-cost", "Authentication", "NUMBER", 4, 31, &S::bcrypt_cost,
-             "Of new password hashes. Each step doubles the time of a login."),
+             "Cost of new bcrypt password hashes. Each increment doubles the time of a login."),
       Text("audit-log", "Authentication", "PATH", &TakeAny, &S::audit_log,
-           "Appends a line of JSON to this file for each change of a key, user or role, with who "
-           "made it."),
+           "Path to the audit log: one JSON line, with the user, for each change of a key, user or "
+           "role."),
 
       Number("data-bytes-max", "Disk", kBytes, 0, 1024 * kGiB, &C::data_bytes_max,
              "Quota on the size of current values, before compression; history is compacted to fit "
              "beside them. "
              "Beyond it, writes that add data are refused. 0: unlimited."),
       Number("scrub-bytes-per-second", "Disk", kBytes, 0, kGiB, &C::scrub_bytes_per_second,
-             "How fast stored data is read and verified in the background. 0: never."),
-      Number("disk-reserve-mib", "Disk", kMebibytes, 0, 1 << 20, &C::disk_reserve_bytes,
-             "With less room than this on the disk of data-dir, the node serves reads and deletes "
-             "and refuses what adds data. 0: it goes on until the disk is full, and stops."),
+             "Rate at which stored data is read and verified in the background. 0: disabled."),
+      Number(
+          "disk-reserve-mib", "Disk", kMebibytes, 0, 1 << 20, &C::disk_reserve_bytes,
+          "Minimum free space on the disk of data-dir. Below it, the node serves reads and deletes "
+          "but refuses writes that add data. 0: the node runs until the disk is full, then exits."),
 
       Text("backup-dir", "Backups", "PATH", &CheckDataDir, &S::backup_dir,
            "Directory for scheduled backups, outside data-dir. Members may share one. Unset: no "
@@ -306,9 +306,9 @@ std::vector<Setting> MakeSettings() {
              "verified."),
 
       OneOf("log-level", "Log", "LEVEL", {"debug", "info", "warning", "error"}, &S::log_level,
-            "debug, info, warning or error: the least that is logged."),
+            "Minimum level to log: debug, info, warning or error."),
       OneOf("log-format", "Log", "FORMAT", {"logfmt", "json"}, &S::log_format,
-            "logfmt or json. One line per event, to standard error."),
+            "Log format: logfmt or json. Each event is one line on standard error."),
   };
 }
 

@@ -93,28 +93,31 @@ void AddRestore(CLI::App& snapshot, Subcommands* all) {
   const auto a = std::make_shared<RestoreArguments>();
   CLI::App* const restore = snapshot.add_subcommand(
       "restore",
-      "Make the files of a node of a new cluster. For a cluster of several, do it on each of them "
-      "with the same file and the same flags, but for --node-id and --data-dir.");
-  restore->add_option("FILE", a->file, "A snapshot of Lockstep's or etcd's.")->required();
-  restore->add_option("--data-dir", a->data_dir, "The node's data folder, without a node's files.")
+      "Create the data directory of one node of a new cluster from a snapshot. For several nodes, "
+      "run it on each with the same file and the same flags, except --node-id and --data-dir.");
+  restore->add_option("FILE", a->file, "Snapshot file of Lockstep or etcd.")->required();
+  restore
+      ->add_option("--data-dir", a->data_dir,
+                   "Data directory to create. It must not hold a node's files.")
       ->type_name("PATH")
       ->required();
   restore
-      ->add_option("--cluster-name", a->cluster_name,
-                   "Name of the new cluster: one that no other has had. Without it: lockstep.")
-      ->type_name("NAME");
-  restore->add_option("--node-id", a->node, "The node's number.")->type_name("ID")->required();
-  restore
       ->add_option(
-          "--peer", a->peers,
-          "A member of the new cluster, this node included, as lockstepd takes it; once for "
-          "each.")
+          "--cluster-name", a->cluster_name,
+          "Name of the new cluster; choose one that no other cluster has had. Default: lockstep.")
+      ->type_name("NAME");
+  restore->add_option("--node-id", a->node, "ID of this node in the new cluster.")
+      ->type_name("ID")
+      ->required();
+  restore
+      ->add_option("--peer", a->peers,
+                   "ID and addresses of a member of the new cluster, as for lockstepd --peer; once "
+                   "for each member, this node included.")
       ->type_name("ID=PEER_ADDRESS[,CLIENT_ADDRESS]")
       ->required();
-  restore->add_flag(
-      "--skip-hash-check", a->skip_hash_check,
-      "For a file that was copied from etcd's data folder (member/snap/db): it has no "
-      "SHA-256 at its end.");
+  restore->add_flag("--skip-hash-check", a->skip_hash_check,
+                    "Accept a file without the SHA-256 trailer, such as member/snap/db copied from "
+                    "etcd's data directory.");
   restore
       ->add_option_function<std::string>(
           "--revision", [a](const std::string& text) { a->revision = text; },
@@ -123,11 +126,11 @@ void AddRestore(CLI::App& snapshot, Subcommands* all) {
       ->type_name("NUMBER");
   restore
       ->add_option("--bump-revision", a->bump_revision,
-                   "Begin so many revisions later, so that none that clients have seen since the "
-                   "snapshot comes again. Needs --mark-compacted.")
+                   "Number of revisions to skip, so that none that clients have seen since the "
+                   "snapshot is reused. Requires --mark-compacted.")
       ->type_name("NUMBER");
   restore->add_flag("--mark-compacted", a->mark_compacted,
-                    "Forget all history, so that clients who watch from before begin anew.");
+                    "Compact all history, so that watchers of earlier revisions must list again.");
   all->push_back({restore, [a] { return MakeRestore(*a); }});
 }
 
@@ -150,23 +153,22 @@ void AddSave(CLI::App& snapshot, Subcommands* all) {
 void AddSnapshotStatus(CLI::App& snapshot, Subcommands* all) {
   const auto file = std::make_shared<std::string>();
   CLI::App* const status =
-      snapshot.add_subcommand("status", "Check a snapshot, and show what is in it.");
-  status->add_option("FILE", *file, "The snapshot.")->required();
+      snapshot.add_subcommand("status", "Verify a snapshot file and summarize its contents.");
+  status->add_option("FILE", *file, "Snapshot file of Lockstep or etcd.")->required();
   all->push_back({status, [file] { return SnapshotCommand{SnapshotStatus{*file}}; }});
 }
 
 }  // namespace
 
 void AddSnapshotSubcommands(CLI::App& app, Subcommands* all) {
-  CLI::App* const snapshot = app.add_subcommand(
-      "snapshot", "Save all data to a file, in etcd's format, and make clusters from such files.");
+  CLI::App* const snapshot =
+      app.add_subcommand("snapshot", "Save, verify and restore snapshots in etcd's format.");
   AddSave(*snapshot, all);
   AddSnapshotStatus(*snapshot, all);
   AddRestore(*snapshot, all);
-  all->push_back({snapshot, [] {
-                    return Invalid(
-                        "snapshot: expected one of save, status and restore; --help tells more");
-                  }});
+  all->push_back(
+      {snapshot,
+       [] { return Invalid("snapshot: expected one of save, status and restore; see --help"); }});
 }
 
 }  // namespace lockstep::server::ctl
