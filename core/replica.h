@@ -154,6 +154,7 @@ struct PeerStatus {
   std::uint64_t in_flight = 0;
   std::optional<Duration> since_contact;     // empty before the first reply in this term
   std::optional<Duration> replication_time;  // of the last answered append
+  Duration silence = {};     // since the last reply, or since this leader began to replicate to it
   bool is_outdated = false;  // its release cannot read what the cluster writes: it gets nothing
 };
 
@@ -191,6 +192,7 @@ struct Status {
   // What data may still take before this node is short of space (DiskReserve::left()).
   std::uint64_t room_left = 0;
   std::vector<kv::Alarm> alarms;  // that operators have raised
+  std::uint64_t data_bytes = 0;   // that count towards ReplicaConfig::data_bytes_max
   std::uint64_t index_bytes = 0;
   std::uint64_t cache_bytes = 0;
   std::uint64_t loaded_values = 0;  // since the start

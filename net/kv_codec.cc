@@ -328,6 +328,7 @@ void Encode(const PeerStatus& peer, v1::PeerStatus* out) {
   out->set_next_index(peer.next_index.value);
   out->set_state(peer.state);
   out->set_in_flight(peer.in_flight);
+  out->set_silence_ns(peer.silence.ns);
   if (peer.since_contact) {
     out->set_since_contact_ns(peer.since_contact->ns);
   }

@@ -228,6 +228,7 @@ class Replica::Impl {
     status.disk = disk_;
     status.room_left = reserve_.left();
     status.alarms = machine_.auth().alarms();
+    status.data_bytes = machine_.store().history().live_bytes();
     status.index_bytes = IndexBytes();
     status.cache_bytes = machine_.cache().bytes();
     status.loaded_values = loads_.loaded_values();

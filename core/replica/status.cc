@@ -26,6 +26,7 @@ PeerStatus StatusOf(NodeId id, const raft::Progress& progress, const raft::Node&
                   .in_flight = progress.in_flight(),
                   .since_contact = {},
                   .replication_time = progress.replication_time(),
+                  .silence = now - progress.last_contact(),
                   .is_outdated = node.IsOutdated(id)};
   if (progress.ever_heard()) {
     peer.since_contact = now - progress.last_contact();

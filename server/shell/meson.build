@@ -98,6 +98,7 @@ server_src = files(
   'http/open_response.cc',
   'observe/audit_log.cc',
   'observe/etcd_metrics.cc',
+  'observe/health_metrics.cc',
   'observe/health_pages.cc',
   'observe/log.cc',
   'observe/metrics.cc',

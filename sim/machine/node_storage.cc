@@ -8,6 +8,7 @@
 #include "core/raft/node.h"
 #include "server/node/datadir/suspicion.h"
 #include "sim/machine/node.h"
+#include "sim/machine/node_services.h"
 #include "storage/snapshot_part.h"
 
 namespace lockstep::sim {
@@ -39,6 +40,7 @@ void SimNode::StoreLog() {
                     std::make_move_iterator(log_queue_.end()));
   log_queue_.clear();
   Tell(&NodeListener::LogWaits, log_group_);
+  services_->log_syncs().Begin(LocalTime());
   After(DrawDiskTime(), EventKind::kLogExecute);
 }
 
@@ -65,6 +67,7 @@ void SimNode::ExecuteLog() {
 void SimNode::ReportLog() {
   const WriteId stored = log_group_.back().id;
   log_group_.clear();
+  services_->log_syncs().End(LocalTime());
   StoreLog();
   Tell(&NodeListener::LogReported, stored);
   Step([&](Replica& replica, Instant local) { replica.Persisted(stored, local); });

@@ -286,7 +286,7 @@ TEST_F(MovedClusterTest, WhoReachesNobodySaysWhomItMisses) {
   EXPECT_NE(log(1).find("event=peer-unreachable peer=3 tried=" + Peer(2)), std::string::npos);
   EXPECT_NE(log(1).find("missing: node 2 at " + Peer(1)), std::string::npos);
   const Result status = RunToEnd({Program("lockstepctl"), "--endpoints", Client(0), "status"});
-  EXPECT_NE(status.out.find("1 of 3 voters are there, 2 are needed"), std::string::npos)
+  EXPECT_NE(status.out.find("1 of 3 voters are connected, and a quorum needs 2"), std::string::npos)
       << status.out;
   EXPECT_NE(status.out.find("refused"), std::string::npos) << status.out;
 }

@@ -55,7 +55,7 @@ def tried_alone(programs, old):
         assert passes_for_serving(nodes, 1), 'only it has data'
         for node in (2, 3):
             troubles = nodes.ctl(node, 'status')['nodes'][0]['troubles']
-            assert any('is no member' in trouble and f'--join {nodes.client[1]}' in trouble
+            assert any('is not a member' in trouble and f'--join {nodes.client[1]}' in trouble
                        for trouble in troubles), troubles
 
 
@@ -79,7 +79,7 @@ def founded_meanwhile(programs, old):
         others = [nodes.ctl(node, 'status')['nodes'][0] for node in (2, 3)]
         assert all(status['healthy'] for status in others), others
         # Their leader hears from node 1; who follows need not.
-        assert any('node 1 is not' in trouble for status in others for trouble in status['troubles']), others
+        assert any('node 1 belongs to another' in trouble for status in others for trouble in status['troubles']), others
         expect_other_cluster(nodes, 1)
         assert not passes_for_serving(nodes, 1), 'a balancer would mix two clusters'
 

@@ -61,7 +61,8 @@ TEST(TroubleTest, WhoIsMissingForAMajorityIsNamed) {
   node.links = {{.peer = {2}, .addresses = {"n2:1", "m2:1"}, .error = "Connection refused"},
                 {.peer = {3}, .addresses = {"n3:1"}, .connected = true}};
   EXPECT_EQ(node.Text(),
-            "no leader: 2 of 3 voters are there, 2 are needed; missing: node 2 at n2:1 or m2:1 "
+            "no leader: 2 of 3 voters are connected, and a quorum needs 2; missing: node 2 at n2:1 "
+            "or m2:1 "
             "(Connection refused)");
 }
 
@@ -83,7 +84,7 @@ TEST(TroubleTest, ANodeWhoseListIsOfAnotherClusterIsNotHealthy) {
   node.Meet({3}, {7});
   EXPECT_EQ(BelongingOf(node.settings, node.status), Belonging::kOtherCluster);
   EXPECT_EQ(node.Events(), Events({"data-of-other-cluster"}));
-  EXPECT_NE(node.Text().find("of another cluster than that of nodes 2, 3"), std::string::npos)
+  EXPECT_NE(node.Text().find("to another cluster than that of nodes 2, 3"), std::string::npos)
       << node.Text();
   EXPECT_NE(node.Text().find("lockstepd --join n1:2 "), std::string::npos) << node.Text();
 }
@@ -92,10 +93,10 @@ TEST(TroubleTest, AMemberThatCannotReadWhatTheClusterWritesIsToBeUpgraded) {
   Case node{1, 2, 3};
   node.status.peers = {{.id = {2}}, {.id = {3}, .is_outdated = true}};
   EXPECT_EQ(node.Events(), Events({"member-outdated"}));
-  EXPECT_EQ(node.Text().substr(0, 23), "to be upgraded: node 3.");
+  EXPECT_EQ(node.Text().substr(0, 15), "upgrade node 3:");
   node.status.peers[0].is_outdated = true;
   EXPECT_EQ(node.Events(), Events({"member-outdated"}));
-  EXPECT_EQ(node.Text().substr(0, 27), "to be upgraded: nodes 2, 3.");
+  EXPECT_EQ(node.Text().substr(0, 19), "upgrade nodes 2, 3:");
 }
 
 TEST(TroubleTest, AStrangerDoesNotMakeAClusterUnhealthy) {
@@ -103,7 +104,7 @@ TEST(TroubleTest, AStrangerDoesNotMakeAClusterUnhealthy) {
   node.Meet({3}, {7});
   EXPECT_EQ(BelongingOf(node.settings, node.status), Belonging::kToThem) << "two of three are";
   EXPECT_EQ(node.Events(), Events({""}));
-  EXPECT_NE(node.Text().find("node 3 is not of this cluster: it says so"), std::string::npos);
+  EXPECT_NE(node.Text().find("node 3 belongs to another cluster: it says so"), std::string::npos);
   Case renewed{1, 4, 5};
   renewed.Meet({2}, {7});
   EXPECT_EQ(BelongingOf(renewed.settings, renewed.status), Belonging::kToThem)

@@ -1,6 +1,5 @@
 #include "server/node/native/cluster_service.h"
 
-#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
@@ -10,61 +9,18 @@
 #include "core/assert.h"
 #include "net/cluster_codec.h"
 #include "net/error.h"
-#include "net/kv_codec.h"
-#include "server/node/base/version.h"
 #include "server/node/native/call.h"
-#include "server/node/runtime/diagnostics.h"
-#include "storage/log_store.h"
-#include "storage/state_store.h"
+#include "server/node/native/node_status.h"
 
 namespace lockstep::server {
 namespace {
-
-template <class Response>
-void AddMembers(const ServiceContext& node, const raft::Membership& membership,
-                Response* response) {
-  const std::vector<PeerLinkStats> links = node.links();
-  for (const auto& [id, member] : membership.members) {
-    v1::Member& added = *response->add_members();
-    net::EncodeMember(id, member, &added);
-    // The directory also knows what this node's configuration says.
-    added.set_peer_address(node.directory->PeerAddressOf(id));
-    added.set_client_address(node.directory->ClientAddressOf(id));
-    const auto link = std::find_if(links.begin(), links.end(),
-                                   [id = id](const auto& each) { return each.peer == id; });
-    if (link != links.end() && link->connected) {
-      added.set_reached_at(link->address);
-    }
-  }
-}
-
-void AddWhatTheServerKnows(const ServiceContext& node, const lockstep::Status& status,
-                           v1::StatusResponse* response) {
-  response->set_leader_address(node.directory->ClientAddressOf(status.leader));
-  AddMembers(node, status.membership.membership, response);
-  response->set_version(kVersion);
-  response->set_log_format_version(storage::kLogFormatVersion);
-  response->set_state_format_version(storage::kStateFormatVersion);
-  response->set_uptime_ns((node.Now() - node.started).ns);
-  response->set_origin(status.membership.membership.origin.value);
-  response->set_incarnation(node.incarnation.value);
-  response->set_own_peer_address(node.settings->advertised_peer_address().ToString());
-  response->set_other_cluster(BelongingOf(*node.settings, status) != Belonging::kToThem);
-  response->set_replaying(status.is_replaying);
-  response->set_inconsistent(!status.inconsistency.empty());
-  response->set_client_tls(node.settings->clients_use_tls());
-  response->set_peer_tls(node.settings->peers_use_tls());
-  for (const Trouble& trouble : TroublesOf(*node.settings, status, node.links())) {
-    response->add_troubles(trouble.text);
-  }
-}
 
 void Encode(const ServiceContext& node, const MembershipChanged& changed,
             v1::MembersResponse* response) {
   response->set_cluster_id(node.settings->cluster_id().value);
   response->set_membership_index(changed.membership.index.value);
   response->set_leader_id(node.settings->node_id.value);
-  AddMembers(node, changed.membership.membership, response);
+  AddMembers(node, changed.membership.membership, response->mutable_members());
 }
 
 void Encode(const ServiceContext& node, const MembershipChanged& changed,
@@ -129,10 +85,7 @@ class LookingCall final : public OperatorCall {
     }
     Response response;
     if constexpr (std::is_same_v<Response, v1::StatusResponse>) {
-      response.set_log_db_bytes(node->log_db_bytes());
-      response.set_state_db_bytes(node->state_db_bytes());
-      net::EncodeStatus(*found, &response);
-      AddWhatTheServerKnows(*node, *found, &response);
+      response = DescribeNode(*node, *found);
       if (const std::optional<BackupStatus> backup = backups->status()) {
         Encode(*node, *backup, response.mutable_backup());
       }
@@ -173,7 +126,7 @@ rpc::Method Ask(const ServiceContext* node, Method method, Decode decode) {
     call->method = method;
     Request request;
     if (!request.ParseFromString(call->request)) {
-      call->Fail(net::InvalidError("the request is not what this method takes"));
+      call->Fail(net::InvalidError("the request is not a valid message for this method"));
       rpc::Call::Return(std::move(call));
       return;
     }
@@ -207,9 +160,9 @@ rpc::Methods ClusterMethods(const ServiceContext* node, const BackupScheduler* b
       [node](const v1::JoinClusterRequest& request) -> absl::StatusOr<raft::MembershipChange> {
     const ClusterId cluster = node->settings->cluster_id();
     if (ClusterId{request.cluster_id()} != cluster) {
-      return absl::InvalidArgumentError(absl::StrCat("this is cluster ", cluster.value, ", named '",
-                                                     node->settings->cluster_name, "', and not ",
-                                                     request.cluster_id()));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "this is cluster ", cluster.value, ", named '", node->settings->cluster_name,
+          "', and not ", request.cluster_id(), "; check cluster-name of the joining node"));
     }
     return net::DecodeChange(request);
   };

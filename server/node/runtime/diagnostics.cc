@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "server/node/base/health_rules.h"
 
 namespace lockstep::server {
 namespace {
@@ -60,14 +61,14 @@ std::string ClientOf(const Settings& settings, NodeId node) {
 std::string JoinCommand(const Settings& settings, NodeId through) {
   return absl::StrCat(
       kJoinCommand, ClientOf(settings, through),
-      " --listen-peer HOST:PORT --listen-client HOST:PORT --data-dir AN_EMPTY_FOLDER");
+      " --listen-peer HOST:PORT --listen-client HOST:PORT --data-dir EMPTY_DIRECTORY");
 }
 
 Trouble NoMember(const Settings& settings, const Status& status) {
   const NodeId member = status.strangers.empty() ? NodeId() : status.strangers.begin()->first;
   return {"no-member",
-          absl::StrCat("this node is no member of any cluster: ", status.waits,
-                       ". Being in `peer` lists adds nobody to a cluster that exists. To add this "
+          absl::StrCat("this node is not a member of any cluster: ", status.waits,
+                       ". A `peer` setting does not add a node to an existing cluster. To add this "
                        "machine, stop the node and start it with: ",
                        JoinCommand(settings, member))};
 }
@@ -75,27 +76,30 @@ Trouble NoMember(const Settings& settings, const Status& status) {
 Trouble OtherCluster(const Settings& settings, const Status& status, Belonging belonging) {
   const std::string others = Nodes(Outsiders(settings, status));
   if (belonging == Belonging::kOtherCluster) {
-    return {"data-of-other-cluster",
-            absl::StrCat("this node's data is of another cluster than that of ", others,
-                         ", which it was started with. Each cluster serves what it has "
-                         "acknowledged, and they never mix. If they were restored from different "
-                         "snapshots or with different options, restore all from the same one. "
-                         "Otherwise keep one: take over what you need from "
-                         "the other one with lockstepctl, then start the other's machines with: ",
-                         JoinCommand(settings, status.id))};
+    return {
+        "data-of-other-cluster",
+        absl::StrCat("this node's data belongs to another cluster than that of ", others,
+                     ", which its settings list as peers. Each cluster serves its own data, "
+                     "and they never merge. If they were restored from different "
+                     "snapshots or with different options, restore all from the same one. "
+                     "Otherwise keep one cluster: copy the keys that you need with 'lockstepctl "
+                     "import --from', then start the other cluster's machines with: ",
+                     JoinCommand(settings, status.id))};
   }
   return {"data-of-other-cluster",
-          absl::StrCat("this node's data is of a cluster that ", others,
-                       ", which it was started with, do not belong to. To add them, start them "
+          absl::StrCat("this node's data belongs to a cluster without ", others,
+                       ", which its settings list as peers. To add them, start them "
                        "with: ",
                        JoinCommand(settings, status.id),
-                       ". If this node's data is of no use, empty its folder instead")};
+                       ". If this node's data is not needed, empty its data directory instead")};
 }
 
 Trouble NoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
   const raft::Membership& membership = status.membership.membership;
   if (membership.members.empty()) {
-    return {kNoMajority, "no leader: this node has joined, and no member has sent it anything yet"};
+    return {kNoMajority, absl::StrCat(kNoLeaderPrefix,
+                                      "this node has joined, but has received nothing from the "
+                                      "leader yet; check that the members reach its peer address")};
   }
   std::vector<std::string> missing;
   std::size_t voters = 0;
@@ -113,8 +117,8 @@ Trouble NoMajority(const Status& status, const std::vector<PeerLinkStats>& links
     }
   }
   return {kNoMajority,
-          absl::StrCat("no leader: ", voters - missing.size(), " of ", voters,
-                       " voters are there, ", voters / 2 + 1, " are needed",
+          absl::StrCat(kNoLeaderPrefix, voters - missing.size(), " of ", voters,
+                       " voters are connected, and a quorum needs ", voters / 2 + 1,
                        missing.empty() ? "" : "; missing: ", absl::StrJoin(missing, ", "))};
 }
 
@@ -160,7 +164,7 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
     for (const auto& [id, stranger] : status.strangers) {
       troubles.push_back(
           {"", absl::StrCat(
-                   "node ", id.value, " is not of this cluster: ", stranger.why,
+                   "node ", id.value, " belongs to another cluster: ", stranger.why,
                    ". To add its machine, start it with: ", JoinCommand(settings, status.id))});
     }
   }
@@ -173,9 +177,9 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
   if (!outdated.empty()) {
     troubles.push_back(
         {"member-outdated",
-         absl::StrCat("to be upgraded: ", Nodes(outdated),
-                      ". By its release, such a member cannot read what this cluster writes: it "
-                      "gets nothing, and is missing for a majority")});
+         absl::StrCat("upgrade ", Nodes(outdated),
+                      ": a member that is too old for the cluster version receives no entries, and "
+                      "does not count towards the quorum")});
   }
   if (status.leader == NodeId() && status.waits.empty()) {
     troubles.push_back(NoMajority(status, links));

@@ -23,6 +23,7 @@
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/runtime/answer_bytes.h"
+#include "server/node/runtime/sync_times.h"
 
 namespace lockstep::server {
 
@@ -146,6 +147,8 @@ class Dispatcher {
   Revision revision() const { return {revision_.load()}; }
   // In that data. It is set before the replies to its changes leave.
   bool auth_is_enabled() const { return auth_is_enabled_; }
+  // The owner of the log's disk records them.
+  SyncTimes& log_syncs() { return log_syncs_; }
 
  protected:
   struct StatusQuery {
@@ -225,6 +228,7 @@ class Dispatcher {
 
   const AdmissionLimits limits_;
   net::Environment& environment_;
+  SyncTimes log_syncs_{environment_};
 
   // Owned by the core thread.
   std::unique_ptr<RequestScheduler> scheduler_;

@@ -6,4 +6,5 @@ node_runtime_src = files(
   'periodic_task.cc',
   'request_scheduler.cc',
   'shutdown.cc',
+  'sync_times.cc',
 )

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -80,6 +81,8 @@ struct ServiceContext {
   std::function<std::vector<PeerLinkStats>()> links;
   Instant started;
   EventLog* log = nullptr;
+  // Seconds until each certificate expires, by the setting that names its file. Thread-safe; may be null.
+  std::function<std::map<std::string, std::int64_t>()> certificate_expiries = nullptr;
 
   Instant Now() const { return environment->Now(); }
 

@@ -7,7 +7,7 @@
 
 #include "server/node/assembly/services.h"
 #include "server/node/base/contact.h"
-#include "server/node/runtime/diagnostics.h"
+#include "server/node/native/node_status.h"
 #include "server/node/runtime/shutdown.h"
 #include "server/shell/auth/system_crypto.h"
 #include "server/shell/daemon/client_endpoint.h"
@@ -58,8 +58,8 @@ class Node::Impl {
     if (Failure failure = BindAll()) {
       return failure;
     }
-    auto started = ReplicaRuntime::Start(
-        {settings_, certificates_->outgoing(), *crypto_, log_, metrics_, observer_});
+    auto started =
+        ReplicaRuntime::Start({settings_, *certificates_, *crypto_, log_, metrics_, observer_});
     if (const auto* failure = std::get_if<StartFailure>(&started)) {
       return *failure;
     }
@@ -180,7 +180,7 @@ class Node::Impl {
       return Page{"text/plain; version=0.0.4; charset=utf-8", metrics_.Describe(sample)};
     }
     std::optional<Page> page = HealthPage(
-        target, sample.status, !sample.other_cluster,
+        target, sample.status, !sample.described.other_cluster(),
         {.can_read = [this] { return runtime_->driver().CanRead(Seconds(1)); },
          .must_vote = settings_.etcd || settings_.auto_join ? settings_.node_id : NodeId()});
     if (page && target.substr(0, target.find('?')) == "/health") {
@@ -193,8 +193,9 @@ class Node::Impl {
     const ServiceContext& context = runtime_->context();
     NodeSample sample;
     sample.status = runtime_->driver().GetStatusNow(Seconds(1));
-    sample.other_cluster =
-        sample.status && BelongingOf(settings_, *sample.status) != Belonging::kToThem;
+    if (sample.status) {
+      sample.described = DescribeNode(context, *sample.status);
+    }
     sample.backups = services_->backups().status();
     sample.queues = runtime_->driver().queues();
     sample.waiting_answers = clients_->port().waiting_answers();

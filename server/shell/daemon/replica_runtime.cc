@@ -69,9 +69,9 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
       member_file_(SystemHost(), settings_.data_dir, settings_.cluster_id(), settings_.node_id,
                    &log_),
       directory_(settings_.node_id, settings_.members, net::SystemEnvironment()),
-      transport_(TransportOptions(surroundings.tls), {}),
-      peer_calls_(surroundings.tls.peers, settings_.dns_server),
-      client_calls_(surroundings.tls.clients, settings_.dns_server) {
+      transport_(TransportOptions(surroundings.certificates.outgoing()), {}),
+      peer_calls_(surroundings.certificates.outgoing().peers, settings_.dns_server),
+      client_calls_(surroundings.certificates.outgoing().clients, settings_.dns_server) {
   // The driver reports only changes.
   SetMembership(replica.GetStatus(Driver::Now()).membership.membership);
   directory_.Serve(&transport_);
@@ -107,7 +107,11 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
       .log_link_target = store_.log().link_target(),
       .links = [this] { return transport_.Stats(); },
       .started = Driver::Now(),
-      .log = &log_};
+      .log = &log_,
+      .certificate_expiries =
+          [&certificates = surroundings.certificates] {
+            return certificates.SecondsUntilExpiry();
+          }};
 }
 
 // The transport's threads call the driver, so they end before it is destroyed.

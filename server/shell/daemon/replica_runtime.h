@@ -29,7 +29,7 @@ class ReplicaRuntime final : private PeerSender {
   // All must outlive the runtime.
   struct Surroundings {
     const Settings& settings;
-    const OutgoingTls& tls;
+    const Certificates& certificates;
     AuthCrypto& crypto;
     NodeLog& log;
     Metrics& metrics;

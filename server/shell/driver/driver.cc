@@ -373,6 +373,7 @@ void Driver::RunLog() {
   std::vector<raft::Write> writes;
   while (log_queue_.TakeAll(std::nullopt, &writes)) {
     const Instant begin = Now();
+    log_syncs().Begin(begin);
     if (const absl::Status status = disk_->Save(writes); !status.ok()) {
       Fail(status);
       return;
@@ -381,7 +382,9 @@ void Driver::RunLog() {
     for (const raft::Write& write : writes) {
       entries += write.entries.size();
     }
-    observer_->OnLogSync(Now() - begin, writes.size(), entries);
+    const Instant end = Now();
+    log_syncs().End(end);
+    observer_->OnLogSync(end - begin, writes.size(), entries);
     std::vector<Input> persisted;
     persisted.emplace_back(LogPersisted{writes.back().id, disk_->Space()});
     HandIn(&persisted, log_queue_.size() == 0 ? Caller::kMayStandIn : Caller::kOnlyHandsIn);

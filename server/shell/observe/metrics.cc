@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/base/version.h"
 #include "server/shell/observe/etcd_metrics.h"
+#include "server/shell/observe/health_metrics.h"
 #include "server/shell/observe/scrape.h"
 #include "server/shell/os/process_stats.h"
 
@@ -497,6 +498,8 @@ void AddBackups(const BackupStatus& backups, Scrape& scrape) {
                ToSeconds(backups.interval));
   scrape.Gauge("lockstep_backup_size_bytes", "Size of the newest verified backup.",
                ToDouble(backups.newest ? backups.newest->bytes : 0));
+  scrape.Gauge("lockstep_backup_failing", "1 if the last scheduled backup failed.",
+               backups.error.empty() ? 0 : 1);
   scrape.Count("lockstep_backup_failures_total", "Scheduled backups that failed.",
                ToDouble(backups.failures));
 }
@@ -507,9 +510,10 @@ std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& 
   if (sample.status) {
     AddStatus(*sample.status, scrape);
     AddPeers(*sample.status, scrape);
+    AddHealthMetrics(sample.described, scrape);
     scrape.Gauge("lockstep_other_cluster",
                  "1 if the data is not that of most of the nodes that it was started with.",
-                 sample.other_cluster ? 1 : 0);
+                 sample.described.other_cluster() ? 1 : 0);
     scrape.Gauge("lockstep_strangers",
                  "Nodes of other clusters that have used members' numbers within a minute.",
                  ToDouble(sample.status->strangers.size()));

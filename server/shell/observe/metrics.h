@@ -14,6 +14,7 @@
 
 #include "core/replica.h"
 #include "core/types.h"
+#include "net/proto/cluster.pb.h"
 #include "server/node/backup/backup_status.h"
 #include "server/node/rpc/call.h"
 #include "server/node/runtime/request_metrics.h"
@@ -25,8 +26,8 @@ namespace lockstep::server {
 
 // A node at one moment.
 struct NodeSample {
-  std::optional<Status> status;  // empty if the core thread did not answer in time
-  bool other_cluster = false;    // Belonging (server/node/runtime/diagnostics.h) is not kToThem
+  std::optional<Status> status;         // empty if the core thread did not answer in time
+  v1::StatusResponse described;         // the same for clients; empty without `status`
   std::optional<BackupStatus> backups;  // empty without backup-dir
   QueueLengths queues;
   std::size_t waiting_answers = 0;   // that nobody has encoded yet

@@ -1,15 +1,20 @@
 #include "server/shell/rpc/certificates.h"
 
+#include <algorithm>
+#include <ctime>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "net/tls.h"
+#include "server/node/base/health_rules.h"
+#include "server/shell/rpc/pem_files.h"
 
 namespace lockstep::server {
 namespace {
 
 constexpr std::chrono::seconds kLookEvery(1);
-constexpr std::chrono::hours kWarnBefore(30 * 24);
+constexpr std::chrono::seconds kReadEvery(10);
+constexpr std::chrono::seconds kWarnBefore(kCertificateWarning.ns / Seconds(1).ns);
 constexpr std::chrono::hours kWarnEvery(24);
 constexpr Duration kRepeatInterval = Seconds(10);
 
@@ -106,7 +111,50 @@ absl::StatusOr<std::unique_ptr<Certificates>> Certificates::Load(const Settings&
     return outgoing.status();
   }
   certificates->outgoing_ = *std::move(outgoing);
+  certificates->clients_.is_from_file = !settings.cert_file.empty();
+  certificates->peers_.is_from_file = !settings.peer_cert_file.empty();
+  certificates->other_files_ = {{"trusted-ca-file", settings.trusted_ca_file},
+                                {"peer-trusted-ca-file", settings.peer_trusted_ca_file},
+                                {"peer-client-cert-file", settings.peer_client_cert_file}};
+  std::erase_if(certificates->other_files_, [](const auto& file) { return file.second.empty(); });
+  certificates->ReadExpiries();
   return certificates;
+}
+
+void Certificates::ReadExpiries() {
+  for (const auto& [setting, path] : other_files_) {
+    auto read = rpc::ReadCertificates(path);
+    if (!read.ok()) {
+      continue;  // the last valid file stays in use
+    }
+    if (!setting.ends_with("ca-file")) {
+      read->resize(1);  // the others are its issuers
+    }
+    std::int64_t latest = 0;
+    for (const rpc::SharedCertificate& certificate : *read) {
+      std::tm time{};
+      ASN1_TIME_to_tm(X509_get0_notAfter(certificate.get()), &time);
+      latest = std::max<std::int64_t>(latest, timegm(&time));
+    }
+    const std::lock_guard<std::mutex> lock(mutex_);
+    expiries_[setting] = latest;
+  }
+}
+
+std::map<std::string, std::int64_t> Certificates::SecondsUntilExpiry() const {
+  std::unique_lock<std::mutex> lock(mutex_);
+  std::map<std::string, std::int64_t> left = expiries_;
+  lock.unlock();
+  for (const Port* const port : {&clients_, &peers_}) {
+    if (port->tls != nullptr && port->is_from_file) {
+      left[port->setting] = port->tls->expires().time_since_epoch().count();
+    }
+  }
+  const std::time_t now = std::time(nullptr);
+  for (auto& [setting, seconds] : left) {
+    seconds -= now;
+  }
+  return left;
 }
 
 void Certificates::Secure(rpc::PortOptions* clients, rpc::PortOptions* peers) {
@@ -133,6 +181,10 @@ void Certificates::Look() {
     return;
   }
   next_ = now + kLookEvery;
+  if (now >= next_read_) {
+    next_read_ = now + kReadEvery;
+    ReadExpiries();
+  }
   for (Port* const port : {&clients_, &peers_}) {
     if (port->tls == nullptr) {
       continue;
@@ -147,7 +199,7 @@ void Certificates::Look() {
       port->told = {};
     }
     const auto wall = std::chrono::system_clock::now();
-    const auto left = port->tls->expires() - wall;
+    const auto left = port->tls->expires() - std::chrono::floor<std::chrono::seconds>(wall);
     if (left < kWarnBefore && wall - port->told > kWarnEvery) {
       port->told = wall;
       log_->Write(

@@ -4,7 +4,10 @@
 #define LOCKSTEP_SERVER_SHELL_RPC_CERTIFICATES_H_
 
 #include <chrono>
+#include <cstdint>
+#include <map>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <vector>
 
@@ -46,15 +49,21 @@ class Certificates {
   // To be called now and then, by one thread.
   void Look();
 
+  // By the setting that names the file; negative once expired. Of a CA bundle, the certificate that lasts
+  // longest counts. Certificates that the node renews itself are left out. Thread-safe.
+  std::map<std::string, std::int64_t> SecondsUntilExpiry() const;
+
  private:
   struct Port {
     const char* setting;  // that names its certificate
     std::unique_ptr<rpc::TlsServer> tls;
     std::chrono::system_clock::time_point told = {};  // that it expires
+    bool is_from_file = false;
   };
 
   explicit Certificates(EventLog* log) : log_(log) {}
   void Secure(Port& port, rpc::PortOptions* options);
+  void ReadExpiries();
 
   EventLog* const log_;
   Port clients_{.setting = "cert-file", .tls = nullptr};
@@ -62,6 +71,11 @@ class Certificates {
   bool verifies_peer_san_ = false;
   OutgoingTls outgoing_;
   std::chrono::steady_clock::time_point next_;
+  std::map<std::string, std::string> other_files_;  // by setting: those that no port presents
+  std::chrono::steady_clock::time_point next_read_;
+  mutable std::mutex mutex_;
+  std::map<std::string, std::int64_t>
+      expiries_;  // of other_files_, in Unix time; guarded by mutex_
 };
 
 }  // namespace lockstep::server

@@ -239,11 +239,11 @@ absl::StatusOr<bool> TlsServer::Renew() {
   return true;
 }
 
-std::chrono::system_clock::time_point TlsServer::expires() const {
+std::chrono::sys_seconds TlsServer::expires() const {
   const std::lock_guard<std::mutex> lock(mutex_);
   std::tm time{};
   ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(context_.get())), &time);
-  return std::chrono::system_clock::from_time_t(timegm(&time));
+  return std::chrono::sys_seconds(std::chrono::seconds(timegm(&time)));
 }
 
 absl::StatusOr<std::shared_ptr<const TlsClient>> TlsClient::Load(const net::TlsFiles& files,

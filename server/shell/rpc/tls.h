@@ -64,7 +64,7 @@ class TlsServer {
   absl::StatusOr<bool> Renew();
 
   // Until when the server's certificate is good.
-  std::chrono::system_clock::time_point expires() const;
+  std::chrono::sys_seconds expires() const;
 
  private:
   explicit TlsServer(TlsServerSettings settings) : settings_(std::move(settings)) {}

@@ -1,0 +1,137 @@
+#include "server/node/native/node_status.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/cluster_codec.h"
+#include "net/kv_codec.h"
+#include "server/node/base/version.h"
+#include "server/node/runtime/diagnostics.h"
+#include "storage/log_store.h"
+#include "storage/state_store.h"
+
+namespace lockstep::server {
+namespace {
+
+// Those whose difference changes what clients see, or makes elections unstable. Any user may read them.
+void AddSharedSettings(const Settings& settings, v1::StatusResponse* response) {
+  const ReplicaConfig& core = settings.core;
+  const auto ms = [](Duration time) { return std::to_string(time.ns / Milliseconds(1).ns); };
+  const auto on = [](bool is_on) { return is_on ? "on" : "off"; };
+  const std::pair<const char*, std::string> shared[] = {
+      {"election-timeout-ms", ms(core.raft.election_timeout)},
+      {"heartbeat-ms", ms(core.raft.heartbeat_interval)},
+      {"lease-reads", on(core.raft.lease_reads)},
+      {"clock-drift-ppm", std::to_string(core.raft.clock_drift_ppm)},
+      {"key-bytes-max", std::to_string(core.limits.key_bytes_max)},
+      {"value-bytes-max", std::to_string(core.limits.value_bytes_max)},
+      {"transaction-operations-max", std::to_string(core.limits.transaction_operations_max)},
+      {"request-bytes-max", std::to_string(core.limits.request_bytes_max)},
+      {"history-age-ms", ms(core.history_age)},
+      {"history-bytes-max", std::to_string(core.history_bytes)},
+      {"data-bytes-max", std::to_string(core.data_bytes_max)},
+      {"client-cert-auth", on(settings.certificates_name_users())},
+      // Its options name key files.
+      {"auth-token", settings.auth_token.starts_with("jwt") ? "jwt" : "simple"},
+      {"auth-token-ttl-ms", ms(settings.auth_token_ttl)},
+  };
+  for (const auto& [name, value] : shared) {
+    v1::SettingValue& added = *response->add_shared_settings();
+    added.set_name(name);
+    added.set_value(value);
+  }
+}
+
+// Mirrors the limits of DiskReserve (core/disk_space.h).
+void AddSpace(const ReplicaConfig& core, const Status& status, v1::StatusResponse* response) {
+  const auto add = [response](const char* resource, std::uint64_t limit, std::uint64_t used,
+                              std::uint64_t low) {
+    v1::Space& space = *response->add_space();
+    space.set_resource(resource);
+    space.set_available_bytes(limit - std::min(limit, used));
+    space.set_low_bytes(low);
+  };
+  const std::uint64_t reserve = core.disk_reserve_bytes;
+  if (status.disk) {
+    add("data-dir", status.disk->free_bytes + status.disk->state_free_bytes, reserve,
+        std::max(reserve, response->state_db_bytes() / 4));
+    if (status.disk->log_free_bytes) {
+      add("wal-dir", *status.disk->log_free_bytes, reserve / 2, reserve);
+    }
+  }
+  if (core.data_bytes_max != 0) {
+    add("quota", core.data_bytes_max, status.data_bytes, core.data_bytes_max / 5);
+  }
+  if (core.index_bytes_max != 0) {
+    add("memory", core.index_bytes_max, status.index_bytes, core.index_bytes_max / 10);
+  }
+}
+
+}  // namespace
+
+void AddMembers(const ServiceContext& node, const raft::Membership& membership,
+                google::protobuf::RepeatedPtrField<v1::Member>* members) {
+  const std::vector<PeerLinkStats> links = node.links();
+  for (const auto& [id, member] : membership.members) {
+    v1::Member& added = *members->Add();
+    net::EncodeMember(id, member, &added);
+    // The directory also knows what this node's configuration says.
+    added.set_peer_address(node.directory->PeerAddressOf(id));
+    added.set_client_address(node.directory->ClientAddressOf(id));
+    const auto link = std::find_if(links.begin(), links.end(),
+                                   [id = id](const auto& each) { return each.peer == id; });
+    if (link != links.end() && link->connected) {
+      added.set_reached_at(link->address);
+    }
+  }
+}
+
+v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status) {
+  const Settings& settings = *node.settings;
+  v1::StatusResponse response;
+  net::EncodeStatus(status, &response);
+  response.set_log_db_bytes(node.log_db_bytes());
+  response.set_state_db_bytes(node.state_db_bytes());
+  response.set_leader_address(node.directory->ClientAddressOf(status.leader));
+  AddMembers(node, status.membership.membership, response.mutable_members());
+  response.set_version(kVersion);
+  response.set_log_format_version(storage::kLogFormatVersion);
+  response.set_state_format_version(storage::kStateFormatVersion);
+  const Instant now = node.Now();
+  response.set_uptime_ns((now - node.started).ns);
+  response.set_origin(status.membership.membership.origin.value);
+  response.set_incarnation(node.incarnation.value);
+  response.set_own_peer_address(settings.advertised_peer_address().ToString());
+  response.set_other_cluster(BelongingOf(settings, status) != Belonging::kToThem);
+  response.set_replaying(status.is_replaying);
+  response.set_inconsistent(!status.inconsistency.empty());
+  response.set_client_tls(settings.clients_use_tls());
+  response.set_peer_tls(settings.peers_use_tls());
+  for (const Trouble& trouble : TroublesOf(settings, status, node.links())) {
+    response.add_troubles(trouble.text);
+  }
+
+  response.set_election_timeout_ns(settings.core.raft.election_timeout.ns);
+  response.set_log_sync_median_ns(node.dispatcher->log_syncs().Median(now).ns);
+  response.set_log_sync_in_flight_ns(node.dispatcher->log_syncs().InFlight(now).ns);
+  AddSharedSettings(settings, &response);
+  AddSpace(settings.core, status, &response);
+  for (const kv::Alarm& alarm : status.alarms) {
+    v1::RaisedAlarm& added = *response.add_alarms();
+    added.set_node_id(alarm.member.value);
+    added.set_type(alarm.type == kv::Alarm::Type::kNoSpace ? "NOSPACE" : "CORRUPT");
+  }
+  if (node.certificate_expiries) {
+    for (const auto& [setting, expires_in] : node.certificate_expiries()) {
+      v1::CertificateExpiry& added = *response.add_certificates();
+      added.set_setting(setting);
+      added.set_expires_in_seconds(expires_in);
+    }
+  }
+  return response;
+}
+
+}  // namespace lockstep::server

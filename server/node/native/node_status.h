@@ -1,0 +1,21 @@
+// A node's response to Cluster.Status. The metrics for alerts are derived from it too.
+
+#ifndef LOCKSTEP_SERVER_NODE_NATIVE_NODE_STATUS_H_
+#define LOCKSTEP_SERVER_NODE_NATIVE_NODE_STATUS_H_
+
+#include "core/replica.h"
+#include "net/proto/cluster.pb.h"
+#include "server/node/runtime/service_context.h"
+
+namespace lockstep::server {
+
+// All fields but `backup`. Reads file sizes, so not for the core thread.
+v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status);
+
+// With the addresses that this node knows.
+void AddMembers(const ServiceContext& node, const raft::Membership& membership,
+                google::protobuf::RepeatedPtrField<v1::Member>* members);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_NATIVE_NODE_STATUS_H_

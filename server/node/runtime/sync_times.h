@@ -1,0 +1,44 @@
+// How long a node's log syncs have taken recently.
+
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_SYNC_TIMES_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_SYNC_TIMES_H_
+
+#include <array>
+#include <cstddef>
+#include <memory>
+#include <optional>
+
+#include "core/types.h"
+#include "net/environment.h"
+
+namespace lockstep::server {
+
+// Thread-safe. One sync is in flight at a time.
+class SyncTimes {
+ public:
+  explicit SyncTimes(net::Environment& environment) : monitor_(environment.NewMonitor()) {}
+
+  void Begin(Instant now);
+  void End(Instant now);
+
+  // Of the last nine syncs. One that ended more than five minutes ago, or never ran, counts as 0.
+  Duration Median(Instant now) const;
+  // The age of the sync in flight; 0 if there is none.
+  Duration InFlight(Instant now) const;
+
+ private:
+  static constexpr std::size_t kKept = 9;
+  struct Sync {
+    Instant ended;
+    Duration took;
+  };
+
+  const std::unique_ptr<net::Monitor> monitor_;
+  std::optional<Instant> began_;  // guarded by monitor_, as all below
+  std::array<Sync, kKept> syncs_ = {};
+  std::size_t count_ = 0;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_SYNC_TIMES_H_

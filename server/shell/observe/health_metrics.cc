@@ -1,0 +1,92 @@
+#include "server/shell/observe/health_metrics.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+
+#include "server/node/base/health_rules.h"
+
+namespace lockstep::server {
+namespace {
+
+double SecondsOf(std::int64_t ns) { return static_cast<double>(ns) / 1e9; }
+
+void AddQuorum(const v1::StatusResponse& status, Scrape& scrape) {
+  const VoterCount voters = CountVoters(status, UnreachableMembers(status));
+  scrape.Gauge("lockstep_voters", "Voters in the cluster.", voters.all);
+  if (status.role() != v1::LEADER) {
+    return;
+  }
+  scrape.Gauge("lockstep_fault_tolerance",
+               "On the leader: how many more voters may fail without loss of the quorum.",
+               voters.fault_tolerance());
+  const auto add_for_peers = [&](const char* name, const char* help, const auto& holds) {
+    for (const v1::Member& member : status.members()) {
+      if (member.node_id() != status.node_id()) {
+        scrape.Gauge(name, help, holds(member) ? 1 : 0,
+                     {{"peer", std::to_string(member.node_id())}});
+      }
+    }
+  };
+  add_for_peers("lockstep_peer_unreachable",
+                "On the leader: 1 if a member has been silent for three election timeouts, or for "
+                "one without a connection.",
+                [&status](const v1::Member& member) { return IsUnreachable(status, member); });
+  add_for_peers("lockstep_peer_is_learner", "On the leader: 1 if a member is a learner.",
+                [](const v1::Member& member) { return member.standing() == v1::Member::LEARNER; });
+}
+
+void AddDisk(const v1::StatusResponse& status, Scrape& scrape) {
+  scrape.Gauge(
+      "lockstep_log_sync_median_seconds",
+      "Median duration of the last nine log syncs; those older than five minutes count as 0.",
+      SecondsOf(status.log_sync_median_ns()));
+  scrape.Gauge("lockstep_log_sync_in_flight_seconds",
+               "Age of the log sync in flight; 0 if there is none.",
+               SecondsOf(status.log_sync_in_flight_ns()));
+  for (const v1::Space& space : status.space()) {
+    scrape.Gauge("lockstep_space_available_bytes",
+                 "Space left in a resource (data-dir, wal-dir, quota or memory) until writes that "
+                 "add data are refused.",
+                 ToDouble(space.available_bytes()), {{"resource", space.resource()}});
+  }
+  for (const v1::Space& space : status.space()) {
+    scrape.Gauge(
+        "lockstep_space_low_bytes",
+        "Value of lockstep_space_available_bytes below which a resource counts as filling.",
+        ToDouble(space.low_bytes()), {{"resource", space.resource()}});
+  }
+}
+
+}  // namespace
+
+void AddHealthMetrics(const v1::StatusResponse& status, Scrape& scrape) {
+  AddQuorum(status, scrape);
+  AddDisk(status, scrape);
+  scrape.Gauge("lockstep_uptime_seconds", "Time since this member began to serve.",
+               SecondsOf(status.uptime_ns()));
+  scrape.Gauge("lockstep_inconsistent", "1 if the members' data is known to differ.",
+               status.inconsistent() ? 1 : 0);
+  scrape.Gauge("lockstep_alarms", "Alarms that operators have raised in the cluster.",
+               status.alarms_size());
+  const auto troubles =
+      std::count_if(status.troubles().begin(), status.troubles().end(),
+                    [](const std::string& text) { return !text.starts_with(kNoLeaderPrefix); });
+  scrape.Gauge(
+      "lockstep_troubles",
+      "Problems that this member reports in 'lockstepctl status', other than having no leader.",
+      static_cast<double>(troubles));
+  for (const v1::CertificateExpiry& certificate : status.certificates()) {
+    scrape.Gauge("lockstep_certificate_expiry_seconds",
+                 "Time until the certificate in the file that a setting names expires; negative "
+                 "afterwards. Of a CA bundle, the latest expiry.",
+                 static_cast<double>(certificate.expires_in_seconds()),
+                 {{"setting", certificate.setting()}});
+  }
+  for (const v1::SettingValue& setting : status.shared_settings()) {
+    scrape.Gauge("lockstep_setting_info", "1 for each setting that should be equal on all members.",
+                 1, {{"setting", setting.name()}, {"value", setting.value()}});
+  }
+}
+
+}  // namespace lockstep::server
