@@ -7,7 +7,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 PRODUCT = ('core', 'storage', 'net', 'server')
 NOT_SIMULATED = ('core/tools/', 'net/shell/', 'server/shell/', 'server/tools/')
-SIMULATED_TOOLS = ('server/tools/ctl/import/',)
+SIMULATED_TOOLS = ('server/tools/ctl/import/', 'server/tools/ctl/doctor/')
 
 
 def is_simulated(path: str) -> bool:

@@ -2,12 +2,13 @@ version_arg = '-DLOCKSTEP_VERSION="@0@"'.format(meson.project_version())
 
 subdir('node')
 subdir('tools/ctl/import')
+subdir('tools/ctl/doctor')
 
 if with_grpc and not is_subproject
   # What the simulator's library and the node's have in common, beside the client (docs/library.md).
   common_lib = static_library('lockstep-common', install : true,
     link_whole : [storage_lib, node_base_lib, node_files_lib, node_runtime_lib, node_membership_lib,
-      node_services_lib, import_lib])
+      node_services_lib, import_lib, doctor_lib])
   common_system_deps = [sqlite_dep, deflate_dep, zstd_dep, absl_dep]
 endif
 if 'node' not in libraries
@@ -52,6 +53,8 @@ install_symlink('etcd', pointing_to : '../../bin/lockstepd', install_dir : 'lib/
   install_tag : 'server')
 install_data('packaging/lockstepd.service', install_dir : 'lib/systemd/system',
   install_tag : 'server')
+install_data('packaging/monitoring/alerts.yml', 'packaging/monitoring/dashboard.json',
+  install_dir : get_option('datadir') / 'lockstep/monitoring', install_tag : 'server')
 install_data('packaging/node.toml', install_dir : get_option('sysconfdir') / 'lockstep',
   install_tag : 'server')
 

@@ -15,10 +15,10 @@ endif
 # run.cc is in no group: tests/rooms_test.py lets only its object file read the real clock.
 sim_lib = static_library('sim', sim_src, 'world/run.cc', page_template,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [node_services_dep, import_dep, sim_disk_dep, sim_check_dep,
+  dependencies : [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep,
     dependency('nlohmann_json')])
 sim_dep = declare_dependency(link_with : sim_lib, include_directories : root_inc,
-  dependencies : [node_services_dep, import_dep, sim_disk_dep, sim_check_dep])
+  dependencies : [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep])
 
 subdir('search')
 

@@ -80,10 +80,13 @@ test('compare_traces', import('python').find_installation('python3'),
   args : [files('compare_traces_test.py'), meson.project_source_root()], protocol : 'tap',
   timeout : 120)
 
+test('alerts', import('python').find_installation(), args : files('alerts_test.py'), protocol : 'tap', timeout : 300)
+
 # What each room may use, by its includes and by what its object files import.
 test('rooms', import('python').find_installation('python3'),
   args : [files('rooms_test.py'), meson.project_source_root(), core_lib, core_proto_lib,
     storage_lib, net_codec_lib, peer_proto_lib, net_api_lib, net_client_lib, node_base_lib, node_files_lib,
-    node_runtime_lib, node_membership_lib, node_services_lib, import_lib, sim_lib, sim_disk_lib, sim_check_lib,
+    node_runtime_lib, node_membership_lib, node_services_lib, import_lib, doctor_lib,
+    sim_lib, sim_disk_lib, sim_check_lib,
     lockstep_sim, '--', cpp.cmd_array()],
   protocol : 'tap', timeout : 120)

@@ -24,7 +24,8 @@ MAY_USE = {
     'core': ('core/',),
     'storage': ('storage/', 'core/'),
     'net': ('net/', 'core/'),
-    'sim': ('sim/', 'core/', 'storage/', 'net/', 'server/node/', 'server/tools/ctl/import/'),
+    'sim': ('sim/', 'core/', 'storage/', 'net/', 'server/node/', 'server/tools/ctl/import/',
+            'server/tools/ctl/doctor/'),
     'server': ('server/', 'core/', 'storage/', 'net/'),
 }
 
@@ -36,14 +37,16 @@ LAYERS = {
                'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
                'shell/os', 'shell/rpc', 'shell/driver', 'shell/peers', 'shell/http', 'shell/auth', 'shell/config',
-               'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl', 'tools/node', 'tools/bench'),
+               'shell/observe', 'shell/daemon', 'tools/ctl/import', 'tools/ctl/doctor', 'tools/ctl',
+               'tools/node', 'tools/bench'),
 }
 
 # Installed headers, which lie at the top of their room.
 PUBLIC = ('server/node_main.h', 'sim/application.h', 'sim/gtest.h', 'sim/rapidcheck.h', 'sim/simulator.h')
 
 # What runs in a simulation, but for the real implementations of net's interfaces.
-DETERMINISTIC = ('core/', 'storage/', 'sim/', 'server/node/', 'server/tools/ctl/import/', 'net/')
+DETERMINISTIC = ('core/', 'storage/', 'sim/', 'server/node/', 'server/tools/ctl/import/', 'server/tools/ctl/doctor/',
+                 'net/')
 REAL_NET = ('net/shell/', 'net/system_environment.h')
 
 # All that core may include from elsewhere. A header that is neither pure nor deterministic stays
@@ -486,7 +489,8 @@ def main():
         name = os.path.basename(binary)
         if name.endswith('.a'):
             room = name[len('lib'):-len('.a')].split('_')[0]  # libcore_proto.a: core
-            room = {'node': 'server/node', 'import': 'server/tools/ctl/import'}.get(room, room)
+            room = {'node': 'server/node', 'import': 'server/tools/ctl/import',
+                    'doctor': 'server/tools/ctl/doctor'}.get(room, room)
             tap.check(f'{name} imports nothing impure', import_offences(binary, room))
             tap.check(f'{name} has no static state', static_state(binary, room, text_of(root, room)))
         else:

@@ -56,6 +56,7 @@ enum class ClientAction : std::uint8_t {
   kAuthUser,
   kAlarm,
   kApplication,
+  kDoctor,
 };
 
 // A client that is busy starts it when it is free.

@@ -5,6 +5,7 @@ sim_src += files(
   'auth_scripts.cc',
   'calm.cc',
   'counters.cc',
+  'doctor_script.cc',
   'import_script.cc',
   'invalid_requests.cc',
   'kv_scripts.cc',

@@ -37,6 +37,8 @@ void WatchWithLibrary(User& user);
 void LockWithLibrary(User& user);
 // `lockstepctl import --from`.
 void Import(User& user);
+// `lockstepctl doctor`.
+void RunDoctor(User& user);
 // One of the other calls of net::Client: status, snapshot, compaction, leases, changes of a missing member.
 void AdministerWithLibrary(User& user);
 // A request that is malformed or breaks a rule of its method.

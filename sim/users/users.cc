@@ -44,6 +44,8 @@ Script ScriptOf(ClientAction action) {
       return LockWithLibrary;
     case ClientAction::kImport:
       return Import;
+    case ClientAction::kDoctor:
+      return RunDoctor;
     case ClientAction::kLibraryAdmin:
       return AdministerWithLibrary;
     case ClientAction::kInvalidRequest:

@@ -65,6 +65,7 @@ script_tests = {
   'ctl import' : bin,
   'ctl lock' : bin,
   'disk faults' : bin,
+  'doctor' : bin,
   'etcd flags' : bin,
   'etcd installers' : bin,
   'etcd program' : [meson.project_source_root(), bin],

@@ -56,6 +56,7 @@ class Nodes:
         ports = free_ports(2 * count)
         self.peer = {n: f'127.0.0.1:{ports[2 * n - 2]}' for n in range(1, count + 1)}
         self.client = {n: f'127.0.0.1:{ports[2 * n - 1]}' for n in range(1, count + 1)}
+        self.metrics = {}  # the addresses of those that serve metrics
         self.running = {}
 
     def __enter__(self):
@@ -68,7 +69,8 @@ class Nodes:
 
     def start(self, node, members, programs=None, timing=TIMING):
         command = [os.path.join(programs or self.programs, 'lockstepd'), '--node-id', str(node),
-                   '--data-dir', os.path.join(self.folder, str(node)), '--listen-metrics', 'off', *timing]
+                   '--data-dir', os.path.join(self.folder, str(node)),
+                   '--listen-metrics', self.metrics.get(node, 'off'), *timing]
         for member in members:
             command += ['--peer', f'{member}={self.peer[member]},{self.client[member]}']
         with open(os.path.join(self.folder, f'{node}.log'), 'ab') as log:

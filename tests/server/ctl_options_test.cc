@@ -108,8 +108,8 @@ TEST(CtlOptionsTest, AReadSaysHowConsistentItIs) {
 
 TEST(CtlOptionsTest, EachMistakeIsNamed) {
   EXPECT_EQ(ErrorOf({"member"}).rfind("member: expected one of list, ", 0), 0u);
-  EXPECT_EQ(ErrorOf({"leader"}), "leader: expected transfer; --help tells more");
-  EXPECT_EQ(ErrorOf({"session"}), "session: expected list or close; --help tells more");
+  EXPECT_EQ(ErrorOf({"leader"}), "leader: expected transfer; see --help");
+  EXPECT_EQ(ErrorOf({"session"}), "session: expected list or close; see --help");
   EXPECT_EQ(ErrorOf({"session", "close", "0"}),
             "session close: SESSION: '0' is not a whole number from 1 to 9223372036854775807");
   EXPECT_EQ(ErrorOf({"member", "remove", "0"}),
@@ -120,7 +120,7 @@ TEST(CtlOptionsTest, EachMistakeIsNamed) {
   EXPECT_EQ(ErrorOf({"member", "update", "2"}),
             "member update: expected --peer-address, --client-address or --priority");
   EXPECT_EQ(ErrorOf({"member", "update", "2", "--peer-address", "n:0"}),
-            "member update: 'n:0' is not an address of a member: its port is 0");
+            "member update: 'n:0' has port 0; give the port that the member listens on");
   EXPECT_NE(ErrorOf({"member", "update", "2", "--priority", "-1"}), "(no error)");
   EXPECT_NE(ErrorOf({"member", "remove"}), "(no error)");
   EXPECT_NE(ErrorOf({"leader", "transfer", "x"}), "(no error)");

@@ -28,7 +28,7 @@ if with_grpc
   # One program; each test runs the cases of its files in a process of its own (tests/main.cc).
   server_tests = {
     'server' : ['bootstrap_protocol_test.cc', 'config_test.cc', 'ctl_commands_test.cc', 'ctl_options_test.cc',
-      'etcd_codec_test.cc', 'etcd_program_test.cc', 'health_pages_test.cc',
+      'doctor_test.cc', 'etcd_codec_test.cc', 'etcd_program_test.cc', 'health_pages_test.cc',
       'inconsistency_test.cc', 'join_test.cc', 'memory_ceiling_test.cc', 'lapsed_settings_test.cc', 'listener_test.cc', 'log_test.cc',
       'node_test.cc', 'node_transport_test.cc',
       'peers/directory_test.cc', 'transaction_text_test.cc', 'trouble_test.cc'],

@@ -9,7 +9,7 @@
 namespace lockstep::server::ctl {
 namespace {
 
-constexpr char kNode[] = "The member's number.";
+constexpr char kNode[] = "Node ID of the member.";
 
 // A subcommand of `member` that takes a member's number and nothing else.
 template <class MemberCommand>
@@ -41,10 +41,10 @@ absl::StatusOr<Command> MakeReplace(const ReplaceArguments& a) {
 
 void AddReplace(CLI::App& member, Subcommands* all) {
   const auto a = std::make_shared<ReplaceArguments>();
-  CLI::App* const replace =
-      member.add_subcommand("replace", "Remove a member and make a learner a voter, in one step.");
-  replace->add_option("LEAVING", a->leaving, "The number of the member that leaves.")->required();
-  replace->add_option("LEARNER", a->learner, "The number of the learner.")->required();
+  CLI::App* const replace = member.add_subcommand(
+      "replace", "Remove a member and promote a learner in one membership change.");
+  replace->add_option("LEAVING", a->leaving, "Node ID of the member to remove.")->required();
+  replace->add_option("LEARNER", a->learner, "Node ID of the learner to promote.")->required();
   all->push_back({replace, [a] { return MakeReplace(*a); }});
 }
 
@@ -69,7 +69,7 @@ absl::StatusOr<Command> MakeUpdate(const UpdateArguments& a) {
     }
     if (address->port == 0) {
       return Invalid(absl::StrCat("member update: '", *text,
-                                  "' is not an address of a member: its port is 0"));
+                                  "' has port 0; give the port that the member listens on"));
     }
   }
   MemberUpdateCommand command{.node = {},
@@ -93,48 +93,79 @@ absl::StatusOr<Command> MakeUpdate(const UpdateArguments& a) {
 void AddUpdate(CLI::App& member, Subcommands* all) {
   const auto a = std::make_shared<UpdateArguments>();
   CLI::App* const update = member.add_subcommand(
-      "update", "Change what the cluster knows of a member; the rest stays as it is.");
+      "update", "Change a member's addresses or priority in the member list.");
   update->add_option("NODE", a->node, kNode)->required();
-  update->add_option("--peer-address", a->peer_address, "Where other members reach it.")
-      ->type_name("HOST:PORT");
-  update->add_option("--client-address", a->client_address, "Where clients reach it.")
+  update
+      ->add_option("--peer-address", a->peer_address,
+                   "Address at which other members reach the member.")
       ->type_name("HOST:PORT");
   update
-      ->add_option("--priority", a->priority,
-                   "A leader hands leadership to a voter with a higher one.")
+      ->add_option("--client-address", a->client_address,
+                   "Address at which clients reach the member.")
+      ->type_name("HOST:PORT");
+  update
+      ->add_option(
+          "--priority", a->priority,
+          "Leadership priority. A leader transfers leadership to a voter with a higher priority.")
       ->type_name("NUMBER");
   all->push_back({update, [a] { return MakeUpdate(*a); }});
 }
 
+void AddStatus(CLI::App& app, Subcommands* all) {
+  const auto command = std::make_shared<StatusCommand>();
+  CLI::App* const status = app.add_subcommand(
+      "status", "Show the status of each endpoint, and which members are unreachable.");
+  status->add_flag("--cluster", command->cluster,
+                   "Also request the status of all other members, at their client addresses.");
+  all->push_back({status, [command] { return *command; }});
+}
+
+void AddDoctor(CLI::App& app, Subcommands* all) {
+  CLI::App* const doctor = app.add_subcommand(
+      "doctor", "Check all members, and report what is wrong and the next step.");
+  doctor->footer(
+      "One endpoint is enough. Each request gets a quarter of --timeout. A finding that may be "
+      "transient is checked again for three election timeouts, or half of --timeout if that is "
+      "less.\n\n"
+      "Exit codes:\n"
+      "  0  no finding\n"
+      "  2  invalid arguments\n"
+      "  4  no endpoint returned its status\n"
+      "  7  warnings only: the cluster serves all requests\n"
+      "  8  a critical finding: requests fail, or data is at risk\n");
+  all->push_back({doctor, [] { return DoctorCommand{}; }});
+}
+
 void AddMember(CLI::App& app, Subcommands* all) {
   CLI::App* const member =
-      app.add_subcommand("member", "Show or change who belongs to the cluster.");
-  member->footer("A new member joins by itself: lockstepd --join.");
-  all->push_back({member->add_subcommand("list", "Show the members, as one node knows them."),
-                  [] { return MemberListCommand{}; }});
+      app.add_subcommand("member", "List or change the members of the cluster.");
+  member->footer("To add a member, start it with lockstepd --join.");
+  all->push_back(
+      {member->add_subcommand("list", "List the members, and mark those that are unreachable."),
+       [] { return MemberListCommand{}; }});
   AddWithNode<MemberRemoveCommand>(
-      *member, "remove", "Remove a member for good. One that leads hands leadership over first.",
+      *member, "remove", "Remove a member permanently. A leader transfers its leadership first.",
       all);
   AddWithNode<MemberPromoteCommand>(
-      *member, "promote", "Make a learner a voter. Waits until it has caught up, within --timeout.",
+      *member, "promote", "Promote a learner to a voter. Waits up to --timeout for it to catch up.",
       all);
   AddWithNode<MemberDemoteCommand>(*member, "demote",
-                                   "Make a voter a learner, which stays one until promoted.", all);
+                                   "Demote a voter to a learner, until it is promoted again.", all);
   AddReplace(*member, all);
   AddUpdate(*member, all);
   all->push_back({member, [] {
                     return Invalid(
                         "member: expected one of list, remove, promote, demote, replace and "
-                        "update; --help tells more");
+                        "update; see --help");
                   }});
 }
 
 void AddLeader(CLI::App& app, Subcommands* all) {
   const auto node = std::make_shared<std::string>();
-  CLI::App* const leader = app.add_subcommand("leader", "Move leadership.");
+  CLI::App* const leader = app.add_subcommand("leader", "Transfer leadership.");
   CLI::App* const transfer = leader->add_subcommand(
-      "transfer", "Hand leadership to a voter: the most caught-up one, or NODE.");
-  transfer->add_option("NODE", *node, "The number of the voter that is to lead.");
+      "transfer", "Transfer leadership to NODE, or to the most up-to-date voter.");
+  transfer->add_option("NODE", *node, "Node ID of the new leader, a voter.");
   all->push_back({transfer, [node]() -> absl::StatusOr<Command> {
                     if (node->empty()) {
                       return LeaderTransferCommand{};
@@ -142,7 +173,7 @@ void AddLeader(CLI::App& app, Subcommands* all) {
                     return WithNode("leader transfer: NODE", *node,
                                     [](NodeId id) { return LeaderTransferCommand{id}; });
                   }});
-  all->push_back({leader, [] { return Invalid("leader: expected transfer; --help tells more"); }});
+  all->push_back({leader, [] { return Invalid("leader: expected transfer; see --help"); }});
 }
 
 absl::StatusOr<Command> MakeSessionClose(const std::vector<std::string>& sessions) {
@@ -161,27 +192,26 @@ absl::StatusOr<Command> MakeSessionClose(const std::vector<std::string>& session
 void AddSession(CLI::App& app, Subcommands* all) {
   const auto sessions = std::make_shared<std::vector<std::string>>();
   CLI::App* const session = app.add_subcommand(
-      "session", "Show or end the sessions in which clients write: each has one while it runs.");
+      "session", "List or close client sessions, which make writes exactly-once.");
   all->push_back(
       {session->add_subcommand(
            "list",
-           "Show all sessions, and how many there can be. The one idle for longest comes first."),
+           "List all sessions, the longest idle first, and the maximum number of sessions."),
        [] { return SessionListCommand{}; }});
   CLI::App* const close = session->add_subcommand(
       "close",
-      "End sessions. A client that still runs opens another; what it was about to repeat, it "
-      "reports as unknown.");
-  close->add_option("SESSION", *sessions, "The sessions' numbers.")->required();
+      "Close sessions. A running client opens a new one, and reports the outcome of its writes in "
+      "flight as unknown.");
+  close->add_option("SESSION", *sessions, "Session IDs, as 'session list' shows them.")->required();
   all->push_back({close, [sessions] { return MakeSessionClose(*sessions); }});
-  all->push_back(
-      {session, [] { return Invalid("session: expected list or close; --help tells more"); }});
+  all->push_back({session, [] { return Invalid("session: expected list or close; see --help"); }});
 }
 
 }  // namespace
 
 void AddClusterSubcommands(CLI::App& app, Subcommands* all) {
-  all->push_back({app.add_subcommand("status", "Show what each endpoint says of itself."),
-                  [] { return StatusCommand{}; }});
+  AddStatus(app, all);
+  AddDoctor(app, all);
   AddMember(app, all);
   AddLeader(app, all);
   AddSession(app, all);

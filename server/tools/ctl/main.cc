@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <future>
 #include <iostream>
 #include <memory>
 #include <mutex>
@@ -17,6 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
 #include "server/tools/ctl/cluster.h"
+#include "server/tools/ctl/doctor_command.h"
 #include "server/tools/ctl/downgrade_command.h"
 #include "server/tools/ctl/job_supervisor.h"
 #include "server/tools/ctl/options.h"
@@ -85,17 +85,15 @@ class Runner {
         client_.Transact(command.transaction), json_,
         [this](const kv::TransactionResult& result) { return Print(result, json_); });
   }
-  // All at the same time: one that hangs must not keep the others' answers back.
-  Printed operator()(const StatusCommand&) {
-    std::vector<std::future<NodeAnswer>> asked;
-    for (const std::string& endpoint : invocation_.endpoints) {
-      asked.push_back(std::async(std::launch::async, [this, endpoint] { return Ask(endpoint); }));
+  Printed operator()(const StatusCommand& command) {
+    Survey survey = AskEndpoints(client_, invocation_.endpoints, invocation_.timeout);
+    if (command.cluster) {
+      AskOtherMembers(client_, invocation_.timeout, &survey);
     }
-    std::vector<NodeAnswer> answers;
-    for (std::future<NodeAnswer>& one : asked) {
-      answers.push_back(one.get());
-    }
-    return Print(answers, json_);
+    return Print(survey.answers, json_, AskLeader(client_, ViewTimeout(), survey));
+  }
+  Printed operator()(const DoctorCommand&) {
+    return Print(Examine(client_, invocation_.endpoints, invocation_.timeout), json_);
   }
 
   // Done before there is a client.
@@ -103,7 +101,12 @@ class Runner {
   Printed operator()(const DowngradeCommand&) { return {}; }
   Printed operator()(const SnapshotCommand&) { return {}; }
 
-  Printed operator()(const MemberListCommand&) { return PrintMembers(client_.Members()); }
+  Printed operator()(const MemberListCommand&) {
+    return PrintOutcome(client_.Members(), json_, [this](const v1::MembersResponse& members) {
+      Survey survey = AskEndpoints(client_, invocation_.endpoints, ViewTimeout());
+      return Print(members, json_, AskLeader(client_, ViewTimeout(), std::move(survey)));
+    });
+  }
   Printed operator()(const MemberRemoveCommand& command) {
     return PrintMembers(client_.LeaveCluster(command.node));
   }
@@ -158,16 +161,8 @@ class Runner {
     });
   }
 
-  NodeAnswer Ask(const std::string& endpoint) {
-    const net::Outcome<v1::StatusResponse> outcome = client_.Status(endpoint);
-    if (outcome.done()) {
-      return {endpoint, outcome.value(), ""};
-    }
-    const net::NotDone* const refusal = outcome.not_done();
-    return {endpoint, std::nullopt,
-            refusal != nullptr ? refusal->reason : outcome.unknown()->reason,
-            refusal != nullptr && refusal->cause == net::ErrorCause::kUnauthenticated};
-  }
+  // Of a request that only adds remarks to the output.
+  Duration ViewTimeout() const { return std::min(invocation_.timeout / 4, Seconds(2)); }
 
   const Invocation& invocation_;
   const bool json_;
@@ -267,7 +262,8 @@ int Main(const std::vector<std::string>& arguments) {
   TlsTrouble::Listen();
   Printed printed = std::visit(Runner(*invocation, client->get()), invocation->command);
   const std::string trouble = TlsTrouble::last();
-  if (!trouble.empty() && printed.code == ExitCode::kNotDone) {
+  if (!trouble.empty() &&
+      (printed.code == ExitCode::kNotDone || printed.code >= ExitCode::kWarning)) {
     absl::StrAppend(&printed.err, "lockstepctl: TLS: ", trouble, "\n");
   }
   return Show(printed);

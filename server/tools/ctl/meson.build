@@ -1,4 +1,5 @@
-ctl_src = files('auth_commands.cc', 'cluster.cc', 'copy_command.cc', 'downgrade_command.cc', 'export_command.cc',
+ctl_src = files('auth_commands.cc', 'cluster.cc', 'copy_command.cc', 'doctor_command.cc',
+  'downgrade_command.cc', 'export_command.cc',
   'hold_command.cc', 'import_command.cc', 'job.cc', 'job_supervisor.cc', 'json.cc', 'key_line.cc',
   'key_variables.cc', 'lease_commands.cc', 'line_reader.cc', 'output.cc', 'process_tree.cc',
   'program.cc', 'range_commands.cc', 'recover_command.cc', 'snapshot_commands.cc',
@@ -13,7 +14,7 @@ if grouped
 endif
 # lockstepctl mostly waits for the network: -O1 compiles sooner.
 tool_options = get_option('optimization') == '2' ? ['optimization=1'] : []
-ctl_deps = [net_dep, import_dep, node_files_dep, system_host_dep, process_dep, settings_dep]
+ctl_deps = [net_dep, import_dep, doctor_dep, node_files_dep, system_host_dep, process_dep, settings_dep]
 ctl_lib = static_library('ctl', ctl_src, ctl_flags_src, include_directories : root_inc,
   override_options : tool_options,
   dependencies : ctl_deps + [cli11_dep, dependency('nlohmann_json')])

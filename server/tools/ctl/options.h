@@ -37,6 +37,8 @@ enum class ExitCode : int {
   kNotDone = 4,          // it certainly had no effect
   kUnknown = 5,          // it may have had its effect, or may yet have it
   kNotWritten = 6,       // done, but the answer could not be written to standard output
+  kWarning = 7,          // doctor: findings, none of them critical
+  kCritical = 8,         // doctor: a critical finding
 };
 
 struct PutCommand {
@@ -66,7 +68,10 @@ struct CompareAndSetCommand {
 struct TransactCommand {
   kv::Transaction transaction;
 };
-struct StatusCommand {};
+struct StatusCommand {
+  bool cluster = false;  // asks all members, not only the endpoints
+};
+struct DoctorCommand {};
 struct MemberListCommand {};
 struct MemberRemoveCommand {
   NodeId node;
@@ -111,14 +116,16 @@ struct DowngradeCommand {
 
 // A command whose header has a function Run(command, invocation) needs no other mention than this one
 // and its flags (server/tools/ctl/subcommands.h).
-using Command = std::variant<
-    PutCommand, GetCommand, DeleteCommand, PutIfAbsentCommand, CompareAndSetCommand,
-    TransactCommand, StatusCommand, MemberListCommand, MemberRemoveCommand, MemberPromoteCommand,
-    MemberDemoteCommand, MemberReplaceCommand, MemberUpdateCommand, LeaderTransferCommand,
-    RecoverCommand, DowngradeCommand, SessionListCommand, SessionCloseCommand, GetRangeCommand,
-    DeleteRangeCommand, CompactCommand, WatchCommand, LeaseGrantCommand, LeaseRevokeCommand,
-    LeaseListCommand, LeaseShowCommand, LeaseKeepAliveCommand, HoldCommand, ExportCommand,
-    ImportCommand, CopyCommand, SnapshotCommand, AuthChangeCommand, AuthQueryCommand>;
+using Command =
+    std::variant<PutCommand, GetCommand, DeleteCommand, PutIfAbsentCommand, CompareAndSetCommand,
+                 TransactCommand, StatusCommand, MemberListCommand, MemberRemoveCommand,
+                 MemberPromoteCommand, MemberDemoteCommand, MemberReplaceCommand,
+                 MemberUpdateCommand, LeaderTransferCommand, RecoverCommand, DowngradeCommand,
+                 SessionListCommand, SessionCloseCommand, GetRangeCommand, DeleteRangeCommand,
+                 CompactCommand, WatchCommand, LeaseGrantCommand, LeaseRevokeCommand,
+                 LeaseListCommand, LeaseShowCommand, LeaseKeepAliveCommand, HoldCommand,
+                 ExportCommand, ImportCommand, CopyCommand, SnapshotCommand, AuthChangeCommand,
+                 AuthQueryCommand, DoctorCommand>;
 
 struct Invocation {
   // Set: print it and end with success (--help, --version, completion).

@@ -5,7 +5,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "server/node/base/health_rules.h"
 #include "server/node/base/text.h"
+#include "server/tools/ctl/doctor/finding.h"
 #include "server/tools/ctl/json.h"
 
 namespace lockstep::server::ctl {
@@ -134,13 +136,6 @@ std::string ToJson(const NodeAnswer& answer) {
   return json.Object();
 }
 
-std::string Size(std::uint64_t bytes) {
-  if (bytes < 1 << 20) {
-    return absl::StrFormat("%d KiB", (bytes + 1023) >> 10);
-  }
-  return absl::StrFormat("%.1f MiB", static_cast<double>(bytes) / (1 << 20));
-}
-
 std::string Table(const std::vector<std::vector<std::string>>& rows) {
   std::vector<std::size_t> widths;
   for (const std::vector<std::string>& row : rows) {
@@ -190,27 +185,24 @@ std::vector<std::string> Row(const NodeAnswer& answer) {
           std::to_string(status.revision()),
           std::to_string(status.keys()),
           Hex(status.digest()),
-          Size(status.log_db_bytes()),
-          Size(status.state_db_bytes()),
+          FormatSize(status.log_db_bytes()),
+          FormatSize(status.state_db_bytes()),
           DescribeHealth(status)};
 }
 
 // Members compare their digests only now and then, and those of older releases report no difference.
 std::vector<NodeAnswer> WithDigestsCompared(std::vector<NodeAnswer> answers) {
   for (NodeAnswer& answer : answers) {
-    if (!answer.status || answer.status->applied_index() == 0) {
+    if (!answer.status) {
       continue;
     }
     v1::StatusResponse& own = *answer.status;
     for (const NodeAnswer& other : answers) {
-      if (!own.inconsistent() && other.status && other.status->cluster_id() == own.cluster_id() &&
-          other.status->origin() == own.origin() &&
-          other.status->applied_index() == own.applied_index() &&
-          other.status->digest() != own.digest()) {
+      if (!own.inconsistent() && other.status && DigestsDiffer(own, *other.status)) {
         own.set_inconsistent(true);
         own.add_troubles(absl::StrCat("its digest at index ", own.applied_index(),
                                       " differs from that of node ", other.status->node_id(),
-                                      ": the two hold different data"));
+                                      ": they hold different data. Run 'lockstepctl doctor'"));
       }
     }
   }
@@ -242,7 +234,51 @@ std::string ToJson(const v1::Member& member) {
       .Object();
 }
 
-std::string NoteOf(const v1::Member& member, std::uint64_t leader) {
+using View = std::optional<v1::StatusResponse>;
+
+std::vector<std::uint64_t> UnreachableIn(const View& view) {
+  return view ? UnreachableMembers(*view) : std::vector<std::uint64_t>();
+}
+
+Json& AddAvailability(const View& view, Json& json) {
+  if (!view) {
+    return json;
+  }
+  const std::vector<std::uint64_t> unreachable = UnreachableMembers(*view);
+  return json
+      .Raw("unreachable_members",
+           JsonArray(unreachable, [](std::uint64_t id) { return std::to_string(id); }))
+      .Raw("fault_tolerance", std::to_string(CountVoters(*view, unreachable).fault_tolerance()));
+}
+
+// Empty if all members are reachable.
+std::string DescribeAvailability(const View& view) {
+  const std::vector<std::uint64_t> unreachable = UnreachableIn(view);
+  if (unreachable.empty()) {
+    return "";
+  }
+  std::string text = "\n";
+  for (const std::uint64_t id : unreachable) {
+    const std::optional<Duration> silence = SilenceOf(*view, id);
+    absl::StrAppend(&text, "node ", id,
+                    silence ? absl::StrCat(" has not been heard for ", FormatDuration(*silence))
+                            : absl::StrCat(" is not connected to node ", view->node_id()),
+                    "; ");
+  }
+  const int tolerance = CountVoters(*view, unreachable).fault_tolerance();
+  return absl::StrCat(text,
+                      tolerance < 0 ? "the other voters are no quorum"
+                      : tolerance == 0
+                          ? "one more failure loses the quorum"
+                          : absl::StrCat(tolerance + 1, " more failures lose the quorum"),
+                      ". Run 'lockstepctl doctor'.\n");
+}
+
+std::string NoteOf(const v1::Member& member, std::uint64_t leader, const View& view) {
+  if (const v1::Member* const seen = view ? FindMember(*view, member.node_id()) : nullptr;
+      seen != nullptr && IsUnreachable(*view, *seen)) {
+    return "unreachable";
+  }
   if (member.node_id() == leader) {
     return "leader";
   }
@@ -256,25 +292,27 @@ std::string NoteOf(const v1::Member& member, std::uint64_t leader) {
 
 }  // namespace
 
-Printed Print(const v1::MembersResponse& members, bool json) {
+Printed Print(const v1::MembersResponse& members, bool json, const View& view) {
   if (json) {
     const auto to_json = [](const v1::Member& member) { return ToJson(member); };
-    return Line(ExitCode::kOk, Json()
-                                   .Bool("ok", true)
-                                   .Text("cluster_id", std::to_string(members.cluster_id()))
-                                   .Number("membership_index", members.membership_index())
-                                   .Number("leader_id", members.leader_id())
-                                   .Raw("members", JsonArray(members.members(), to_json))
-                                   .Object());
+    return Line(ExitCode::kOk,
+                AddAvailability(view, Json()
+                                          .Bool("ok", true)
+                                          .Text("cluster_id", std::to_string(members.cluster_id()))
+                                          .Number("membership_index", members.membership_index())
+                                          .Number("leader_id", members.leader_id())
+                                          .Raw("members", JsonArray(members.members(), to_json)))
+                    .Object());
   }
   std::vector<std::vector<std::string>> rows = {
       {"NODE", "STANDING", "PRIORITY", "PEER", "CLIENT", "NOTE"}};
   for (const v1::Member& member : members.members()) {
     rows.push_back({std::to_string(member.node_id()), StandingName(member.standing()),
                     std::to_string(member.priority()), member.peer_address(),
-                    member.client_address(), NoteOf(member, members.leader_id())});
+                    member.client_address(), NoteOf(member, members.leader_id(), view)});
   }
-  return {ExitCode::kOk, Table(rows), ""};
+  // Scripts read the table's rows.
+  return {ExitCode::kOk, Table(rows), DescribeAvailability(view)};
 }
 
 Printed Print(const LeaderTransferCommand&, NodeId leader, bool json) {
@@ -316,7 +354,7 @@ Printed Print(const v1::SessionsResponse& response, bool json) {
   for (const v1::SessionInfo* session : sessions) {
     rows.push_back({std::to_string(session->session_id()), seconds(session->idle_ms()),
                     seconds(session->time_to_live_ms()), std::to_string(session->replies()),
-                    Size(session->reply_bytes()),
+                    FormatSize(session->reply_bytes()),
                     session->owner().empty() ? "-" : session->owner()});
   }
   return {ExitCode::kOk,
@@ -411,7 +449,7 @@ Printed Print(const kv::TransactionResult& result, bool json) {
   return {code, text, ""};
 }
 
-Printed Print(const std::vector<NodeAnswer>& answers, bool json) {
+Printed Print(const std::vector<NodeAnswer>& answers, bool json, const View& view) {
   const std::vector<NodeAnswer> nodes = WithDigestsCompared(answers);
   const bool all = std::all_of(nodes.begin(), nodes.end(),
                                [](const NodeAnswer& answer) { return answer.status.has_value(); });
@@ -425,13 +463,18 @@ Printed Print(const std::vector<NodeAnswer>& answers, bool json) {
     const auto to_json = [](const NodeAnswer& answer) { return ToJson(answer); };
     return Line(
         code,
-        Json().Bool("ok", code == ExitCode::kOk).Raw("nodes", JsonArray(nodes, to_json)).Object());
+        AddAvailability(
+            view, Json().Bool("ok", code == ExitCode::kOk).Raw("nodes", JsonArray(nodes, to_json)))
+            .Object());
   }
   std::vector<std::vector<std::string>> rows = {{"ENDPOINT", "NODE", "ROLE", "TERM", "LEADER",
                                                  "APPLIED", "COMMITTED", "REVISION", "KEYS",
                                                  "DIGEST", "LOG.DB", "STATE.DB", "HEALTH"}};
   for (const NodeAnswer& answer : nodes) {
     rows.push_back(Row(answer));
+    if (answer.status && answer.status->leader_id() != 0 && !UnreachableIn(view).empty()) {
+      rows.back().back() += ", cluster degraded";
+    }
   }
   std::string troubles;
   for (const NodeAnswer& answer : nodes) {
@@ -441,7 +484,7 @@ Printed Print(const std::vector<NodeAnswer>& answers, bool json) {
       }
     }
   }
-  return {code, Table(rows) + troubles, ""};
+  return {code, Table(rows) + troubles + DescribeAvailability(view), ""};
 }
 
 Printed Print(const net::NotDone& not_done, bool json) {

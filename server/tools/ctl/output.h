@@ -16,6 +16,7 @@
 #include "core/types.h"
 #include "net/client.h"
 #include "net/proto/cluster.pb.h"
+#include "server/tools/ctl/doctor/survey.h"
 #include "server/tools/ctl/options.h"
 
 namespace lockstep::server::ctl {
@@ -27,21 +28,16 @@ struct Printed {
   std::string err;
 };
 
-// One endpoint's answer to status.
-struct NodeAnswer {
-  std::string endpoint;
-  std::optional<v1::StatusResponse> status;
-  std::string reason;  // why there is none
-  bool is_denied = false;
-};
-
 Printed Print(const PutCommand& command, const net::PutReply& reply, bool json);
 Printed Print(const GetCommand& command, const net::GetReply& reply, bool json);
 Printed Print(const DeleteCommand& command, const net::DeleteReply& reply, bool json);
 Printed Print(const net::ConditionalReply& reply, bool json);
 Printed Print(const kv::TransactionResult& result, bool json);
-Printed Print(const std::vector<NodeAnswer>& answers, bool json);
-Printed Print(const v1::MembersResponse& members, bool json);
+// `view`, if set, says which members are unreachable.
+Printed Print(const std::vector<NodeAnswer>& answers, bool json,
+              const std::optional<v1::StatusResponse>& view = std::nullopt);
+Printed Print(const v1::MembersResponse& members, bool json,
+              const std::optional<v1::StatusResponse>& view = std::nullopt);
 Printed Print(const LeaderTransferCommand& command, NodeId leader, bool json);
 Printed Print(const v1::SessionsResponse& sessions, bool json);
 // How many of the sessions that were to be closed existed.

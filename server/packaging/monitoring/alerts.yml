@@ -1,0 +1,159 @@
+# Prometheus alert rules for Lockstep. Each has the name of its `lockstepctl doctor` finding as the label `finding`.
+# Scrape each cluster as one job whose name contains "lockstep". On Kubernetes, each namespace may have such a job.
+groups:
+  - name: lockstep
+    rules:
+      - alert: LockstepClusterUnreachable
+        expr: max by (job, namespace) (up{job=~".*lockstep.*"}) == 0
+        for: 1m
+        labels: {severity: critical, finding: cluster-unreachable}
+        annotations:
+          summary: No member of {{ $labels.job }} can be scraped.
+          next_step: Check that lockstepd runs, and that listen-metrics is an address that Prometheus reaches.
+      - alert: LockstepQuorumLost
+        expr: max by (job, namespace) (lockstep_leader_id) == 0
+        for: 1m
+        labels: {severity: critical, finding: quorum-lost}
+        annotations:
+          summary: No member of {{ $labels.job }} has a leader, so writes fail.
+          next_step: Start the stopped members, and check the network between them. Run 'lockstepctl doctor'.
+      - alert: LockstepNoFaultTolerance
+        expr: max by (job, namespace) (lockstep_fault_tolerance and lockstep_voters > 1) == 0
+        for: 5m
+        labels: {severity: warning, finding: no-fault-tolerance}
+        annotations:
+          summary: One more failure loses the quorum of {{ $labels.job }}.
+          next_step: Restore, replace or add a voter. Until then, do not restart or upgrade a member.
+      - alert: LockstepMemberUnreachable
+        expr: max by (job, namespace, peer) (lockstep_peer_unreachable) == 1
+        for: 3m
+        labels: {severity: warning, finding: member-unreachable}
+        annotations:
+          summary: The leader of {{ $labels.job }} does not hear from node {{ $labels.peer }}.
+          next_step: Start or replace that member. 'lockstepctl doctor' says whether it is down or partitioned.
+      - alert: LockstepMemberPartitioned
+        expr: lockstep_leader_id == 0 and on (job, namespace) lockstep_is_leader == 1
+        for: 3m
+        labels: {severity: warning, finding: member-partitioned}
+        annotations:
+          summary: '{{ $labels.instance }} has no leader, while its cluster has one.'
+          next_step: Check the network to its peer address, and its peer certificate.
+      - alert: LockstepMemberLagging
+        expr: >-
+          (lockstep_peer_match_index < ignoring (peer) group_left lockstep_commit_index offset 1m)
+          unless lockstep_peer_unreachable == 1 unless lockstep_peer_is_learner == 1
+        for: 3m
+        labels: {severity: warning, finding: member-lagging}
+        annotations:
+          summary: Node {{ $labels.peer }} of {{ $labels.job }} lacks entries that were committed a minute ago.
+          next_step: Check its disk and its link to the leader. Stop no other member until it has caught up.
+      - alert: LockstepSlowDisk
+        expr: lockstep_log_sync_median_seconds >= 0.1
+        for: 10m
+        labels: {severity: warning, finding: slow-disk}
+        annotations:
+          summary: The log syncs of {{ $labels.instance }} take a median of {{ $value | humanizeDuration }}.
+          next_step: Move other load off its disk, or move the member to a faster disk.
+      - alert: LockstepDiskStalled
+        expr: lockstep_log_sync_in_flight_seconds >= 5
+        labels: {severity: critical, finding: disk-stalled}
+        annotations:
+          summary: A log sync of {{ $labels.instance }} has been in flight for {{ $value | humanizeDuration }}.
+          next_step: Check its disk with 'iostat -x 1' and 'dmesg'.
+      - alert: LockstepDiskFilling
+        expr: lockstep_space_available_bytes{resource=~"data-dir|wal-dir"} < lockstep_space_low_bytes
+        for: 5m
+        labels: {severity: warning, finding: disk-filling}
+        annotations:
+          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B left on the disk of {{ $labels.resource }}.'
+          next_step: Free space on that disk or enlarge it, or delete keys and run 'lockstepctl compact'.
+      - alert: LockstepQuotaFilling
+        expr: lockstep_space_available_bytes{resource="quota"} < lockstep_space_low_bytes
+        for: 5m
+        labels: {severity: warning, finding: quota-filling}
+        annotations:
+          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B left in its quota.'
+          next_step: Raise data-bytes-max on all members, or delete keys.
+      - alert: LockstepMemoryFilling
+        expr: lockstep_space_available_bytes{resource="memory"} < lockstep_space_low_bytes
+        for: 5m
+        labels: {severity: warning, finding: memory-filling}
+        annotations:
+          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of memory left for the key index.'
+          next_step: Raise memory-bytes-max, or delete keys and run 'lockstepctl compact'.
+      - alert: LockstepNoSpace
+        expr: lockstep_no_space == 1
+        labels: {severity: critical, finding: no-space}
+        annotations:
+          summary: '{{ $labels.instance }} refuses writes that add data.'
+          next_step: Run 'lockstepctl doctor' to see whether its disk, its quota or its memory is full.
+      - alert: LockstepCertificateExpiring
+        expr: lockstep_certificate_expiry_seconds < 2592000 > 0
+        for: 1h
+        labels: {severity: warning, finding: certificate-expiring}
+        annotations:
+          summary: '{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
+          next_step: Replace the file with a renewed certificate. No restart is needed.
+      - alert: LockstepCertificateExpired
+        expr: lockstep_certificate_expiry_seconds <= 0
+        labels: {severity: critical, finding: certificate-expired}
+        annotations:
+          summary: '{{ $labels.setting }} of {{ $labels.instance }} has expired, so new connections fail.'
+          next_step: Replace the file with a renewed certificate. No restart is needed.
+      - alert: LockstepVersionMismatch
+        expr: count by (job, namespace) (count by (job, namespace, version) (lockstep_build_info)) > 1
+        for: 1h
+        labels: {severity: warning, finding: version-mismatch}
+        annotations:
+          summary: The members of {{ $labels.job }} run different versions.
+          next_step: Finish the rolling upgrade, one member at a time.
+      - alert: LockstepSettingMismatch
+        expr: count by (job, namespace, setting) (count by (job, namespace, setting, value) (lockstep_setting_info)) > 1
+        for: 1h
+        labels: {severity: warning, finding: setting-mismatch}
+        annotations:
+          summary: '{{ $labels.setting }} differs between the members of {{ $labels.job }}.'
+          next_step: Set the same value on all members, and restart them one at a time.
+      - alert: LockstepDigestMismatch
+        expr: lockstep_inconsistent == 1
+        labels: {severity: critical, finding: digest-mismatch}
+        annotations:
+          summary: '{{ $labels.instance }} reports that members hold different data.'
+          next_step: Stop the clients' writes, and run 'lockstepctl doctor'.
+      - alert: LockstepBackupOverdue
+        # The age is infinite until the first backup is written.
+        expr: >-
+          lockstep_backup_age_seconds > 2 * lockstep_backup_interval_seconds
+          unless (lockstep_backup_age_seconds == Inf and lockstep_uptime_seconds <= 2 * lockstep_backup_interval_seconds)
+        for: 5m
+        labels: {severity: warning, finding: backup-overdue}
+        annotations:
+          summary: '{{ $labels.instance }} has no verified backup from the last two intervals.'
+          next_step: Look for backup-failed in its log. Until it is fixed, run 'lockstepctl snapshot save FILE'.
+      - alert: LockstepBackupFailing
+        expr: lockstep_backup_failing == 1
+        for: 5m
+        labels: {severity: warning, finding: backup-failing}
+        annotations:
+          summary: The last backup of {{ $labels.instance }} failed.
+          next_step: Make sure that backup-dir is writable and has free space. 'lockstepctl doctor' shows the error.
+      - alert: LockstepAlarmRaised
+        expr: max by (job, namespace) (lockstep_alarms) > 0
+        labels: {severity: critical, finding: alarm-raised}
+        annotations:
+          summary: An alarm was raised in {{ $labels.job }}, which refuses writes.
+          next_step: Remove its cause, then run 'etcdctl alarm disarm'.
+      - alert: LockstepOtherCluster
+        expr: lockstep_other_cluster == 1
+        for: 1m
+        labels: {severity: critical, finding: other-cluster}
+        annotations:
+          summary: The data of {{ $labels.instance }} belongs to another cluster than that of its peers.
+          next_step: Remove it from the clients' endpoints, and run 'lockstepctl doctor'.
+      - alert: LockstepMemberTrouble
+        expr: lockstep_troubles > 0 unless lockstep_inconsistent == 1 unless lockstep_other_cluster == 1
+        for: 5m
+        labels: {severity: warning, finding: member-trouble}
+        annotations:
+          summary: '{{ $labels.instance }} reports a problem with a peer or with its membership.'
+          next_step: Run 'lockstepctl doctor', which shows the report and its advice.

@@ -1,0 +1,266 @@
+#include "server/tools/ctl/doctor/availability.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "server/node/base/health_rules.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+constexpr char kRestoreQuorum[] =
+    "Start the stopped members, and check the network between the peer addresses. Only if a "
+    "majority is lost permanently, and not merely cut off, run 'lockstepctl recover' on a survivor "
+    "(disaster-recovery.md).";
+
+Finding NobodyResponded(const Survey& survey) {
+  const std::string reasons =
+      absl::StrJoin(survey.answers, "; ", [](std::string* text, const NodeAnswer& answer) {
+        absl::StrAppend(text, answer.endpoint, ": ", answer.reason);
+      });
+  const auto any = [&survey](bool NodeAnswer::*flag) {
+    return std::any_of(survey.answers.begin(), survey.answers.end(),
+                       [flag](const NodeAnswer& answer) { return answer.*flag; });
+  };
+  if (any(&NodeAnswer::lacks_leader)) {
+    return {
+        &findings::kQuorumLost, 0,
+        absl::StrCat("the login needs a leader, and no endpoint has one (", reasons, ")"),
+        absl::StrCat("Pass all members in --endpoints, or use a client certificate, which needs "
+                     "no login. ",
+                     kRestoreQuorum)};
+  }
+  return {
+      &findings::kClusterUnreachable, 0,
+      absl::StrCat("no endpoint returned its status (", reasons, ")"),
+      any(&NodeAnswer::is_denied)
+          ? "Pass valid credentials with --user or --cert."
+          : "Check that lockstepd runs there, and check --endpoints, --user and the TLS flags."};
+}
+
+class Availability {
+ public:
+  // REQUIRES: somebody responded in `latest`.
+  Availability(const Survey& first, const Survey& latest)
+      : first_(first), latest_(latest), view_(*latest.View()), leader_(FindLeader()) {}
+
+  Findings Check() && {
+    for (const v1::Member& member : view_.members()) {
+      CheckMember(member);
+    }
+    CheckQuorum();
+    for (const NodeAnswer& answer : latest_.answers) {
+      CheckEndpoint(answer);
+    }
+    return std::move(found_);
+  }
+
+ private:
+  bool LeaderResponded() const { return view_.role() == v1::LEADER; }
+
+  // 0 if there is none. A leader that did not respond counts if one of its followers is connected to it.
+  std::uint64_t FindLeader() const {
+    if (LeaderResponded()) {
+      return view_.node_id();
+    }
+    for (const v1::StatusResponse* const status : latest_.OfMembers()) {
+      const v1::Member* const leader = FindMember(*status, status->leader_id());
+      if (leader != nullptr && latest_.Of(leader->node_id()) == nullptr &&
+          !IsUnreachable(*status, *leader)) {
+        return leader->node_id();
+      }
+    }
+    return 0;
+  }
+
+  bool IsReachedByPeers(const v1::Member& member) const {
+    if (LeaderResponded()) {
+      return !IsUnreachable(view_, member);
+    }
+    const std::vector<const v1::StatusResponse*> peers = latest_.OfMembers();
+    return std::any_of(peers.begin(), peers.end(), [&member](const v1::StatusResponse* peer) {
+      const v1::Member* const known = FindMember(*peer, member.node_id());
+      return known != nullptr && !IsUnreachable(*peer, *known);
+    });
+  }
+
+  std::string DescribeSilence(const v1::Member& member) const {
+    const std::optional<Duration> silence = SilenceOf(view_, member.node_id());
+    return silence ? absl::StrCat("the leader has not heard from it for ", FormatDuration(*silence))
+                   : "its peers have no connection to it";
+  }
+
+  std::string WhyNoResponse(const v1::Member& member) const {
+    for (const NodeAnswer& answer : latest_.answers) {
+      if (answer.endpoint == member.client_address()) {
+        return absl::StrCat(answer.endpoint, ": ",
+                            answer.status ? "another node responds there" : answer.reason);
+      }
+    }
+    return "its client address is not known";
+  }
+
+  std::string AdviseOnRestart(const v1::Member& member) const {
+    std::string advice = absl::StrCat("Start or restart lockstepd on the machine of ",
+                                      member.peer_address(), "; its log says why it stopped.");
+    if (leader_ != 0) {  // a membership change needs a quorum
+      absl::StrAppend(&advice,
+                      " If the machine or its data is lost, start a new member with 'lockstepd "
+                      "--join ADDRESS --join-replaces ",
+                      member.node_id(), "' (members.md).");
+    }
+    return advice;
+  }
+
+  void CheckMember(const v1::Member& member) {
+    const std::uint64_t id = member.node_id();
+    const std::string name = FormatNodes({id});
+    const bool responded = latest_.Of(id) != nullptr;
+    if (!IsReachedByPeers(member)) {
+      unreachable_.push_back(id);
+      if (responded) {
+        found_.push_back(
+            {&findings::kMemberPartitioned, id,
+             absl::StrCat(name, " responds to clients, but ", DescribeSilence(member)),
+             absl::StrCat("Check the network to its peer address ", member.peer_address(),
+                          " and its peer certificate. The members log the cause as "
+                          "peer-unreachable or tls-refused.")});
+      } else {
+        found_.push_back({&findings::kMemberUnreachable, id,
+                          absl::StrCat(name, " does not respond (", WhyNoResponse(member),
+                                       "), and ", DescribeSilence(member)),
+                          AdviseOnRestart(member)});
+      }
+      return;
+    }
+    if (!responded) {
+      found_.push_back(
+          {&findings::kClientPortUnreachable, id,
+           absl::StrCat("its peers reach ", name, ", but it returns no status to this client (",
+                        WhyNoResponse(member), "), so its disk and certificates are not checked"),
+           absl::StrCat("Check the firewall and its client certificate. If it has another address, "
+                        "pass that in --endpoints or run 'lockstepctl member update ",
+                        id, " --client-address HOST:PORT'.")});
+    }
+    // A learner is expected to lag while it catches up.
+    if (member.standing() == v1::Member::VOTER && LeaderResponded()) {
+      CheckLag(id);
+    }
+  }
+
+  void CheckLag(std::uint64_t id) {
+    std::uint64_t reached = view_.commit_index();
+    bool gets_snapshot = false;
+    for (const v1::PeerStatus& peer : view_.peers()) {
+      if (peer.node_id() == id) {
+        reached = peer.match_index();
+        gets_snapshot = peer.state() == "snapshot";
+      }
+    }
+    if (const v1::StatusResponse* const own = latest_.Of(id)) {
+      reached = std::min(reached, own->applied_index());
+    }
+    const v1::StatusResponse* const earlier = first_.View();
+    if (earlier == nullptr || reached >= std::min(earlier->commit_index(), view_.commit_index())) {
+      return;
+    }
+    found_.push_back(
+        {&findings::kMemberLagging, id,
+         absl::StrCat("node ", id, " is ", view_.commit_index() - reached,
+                      " entries behind the commit index, and has lagged for at least ",
+                      FormatDuration(latest_.began - first_.began),
+                      gets_snapshot ? "; it is receiving a snapshot" : ""),
+         "Stop no other member until it has caught up: watch APPLIED in 'lockstepctl status "
+         "--cluster'. If the gap does not shrink, check its disk and its link to the leader."});
+  }
+
+  void CheckQuorum() {
+    const VoterCount voters = CountVoters(view_, unreachable_);
+    const std::string count =
+        absl::StrCat(voters.reachable, " of ", voters.all,
+                     " voters are reachable, and a quorum needs ", voters.quorum());
+    if (leader_ == 0 || (LeaderResponded() && voters.fault_tolerance() < 0)) {
+      std::string message =
+          "no member that responded has a leader with a quorum, so they accept no writes";
+      if (voters.fault_tolerance() < 0 && voters.all > 0) {
+        absl::StrAppend(&message, ": ", count);
+      }
+      for (const v1::StatusResponse* const status : latest_.OfMembers()) {
+        for (const std::string& trouble : status->troubles()) {
+          if (trouble.starts_with(kNoLeaderPrefix)) {
+            absl::StrAppend(&message, ". Node ", status->node_id(), " reports: ", trouble);
+          }
+        }
+      }
+      found_.push_back({&findings::kQuorumLost, 0, message, kRestoreQuorum});
+      return;
+    }
+    if (voters.fault_tolerance() <= 0 && voters.all > 1) {
+      found_.push_back(
+          {&findings::kNoFaultTolerance, 0,
+           absl::StrCat("one more failure loses the quorum: ", count),
+           voters.reachable == voters.all
+               ? "Add a third voter with 'lockstepd --join ADDRESS' (members.md)."
+               : absl::StrCat("Restore or replace ", FormatNodes(unreachable_),
+                              ". Until then, do not restart or upgrade another member.")});
+    }
+    // The leader may hear a member that does not hear the leader.
+    for (const v1::StatusResponse* const status : latest_.OfMembers()) {
+      const std::uint64_t id = status->node_id();
+      if (status->leader_id() == 0 &&
+          std::find(unreachable_.begin(), unreachable_.end(), id) == unreachable_.end()) {
+        found_.push_back(
+            {&findings::kMemberPartitioned, id,
+             absl::StrCat("node ", id, " has no leader, while node ", leader_, " leads"),
+             "Check the network and the peer certificates between the two."});
+      }
+    }
+  }
+
+  void CheckEndpoint(const NodeAnswer& answer) {
+    const bool is_of_member = std::any_of(
+        view_.members().begin(), view_.members().end(),
+        [&answer](const v1::Member& member) { return member.client_address() == answer.endpoint; });
+    if (answer.is_discovered && !is_of_member) {
+      return;  // from a stale list
+    }
+    if (answer.status && !IsSameCluster(view_, *answer.status)) {
+      found_.push_back(
+          {&findings::kOtherCluster, 0,
+           absl::StrCat("the node at ", answer.endpoint, " belongs to another cluster than node ",
+                        view_.node_id(), ", so clients see different data there"),
+           "Remove it from the clients' endpoints. To make it a member, start it with an empty "
+           "data "
+           "directory and 'lockstepd --join ADDRESS'."});
+    } else if (!answer.status && !is_of_member) {
+      found_.push_back({&findings::kClientPortUnreachable, 0,
+                        absl::StrCat("the endpoint ", answer.endpoint, " returns no status (",
+                                     answer.reason, ")"),
+                        "Compare --endpoints with 'lockstepctl member list'."});
+    }
+  }
+
+  const Survey& first_;
+  const Survey& latest_;
+  const v1::StatusResponse& view_;
+  const std::uint64_t leader_;
+  std::vector<std::uint64_t> unreachable_;  // for their peers
+  Findings found_;
+};
+
+}  // namespace
+
+Findings CheckAvailability(const Survey& first, const Survey& latest) {
+  if (latest.View() == nullptr) {
+    return {NobodyResponded(latest)};
+  }
+  return Availability(first, latest).Check();
+}
+
+}  // namespace lockstep::server::ctl

@@ -1,0 +1,246 @@
+#include "server/tools/ctl/doctor/member_checks.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <cstdlib>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "server/node/base/health_rules.h"
+#include "server/node/base/text.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+using Responses = std::vector<const v1::StatusResponse*>;
+using NodesByValue = std::map<std::string, std::vector<std::uint64_t>>;
+
+constexpr char kResolveDigests[] =
+    "Stop the clients' writes, and save each member's data with 'lockstepctl --endpoints MEMBER "
+    "snapshot save FILE'. Replace the member that differs from the majority (members.md). Without "
+    "a majority, run 'lockstepctl recover' on the member whose data is right "
+    "(disaster-recovery.md).";
+
+void CheckLogSyncs(const v1::StatusResponse& status, Findings* found) {
+  const std::uint64_t id = status.node_id();
+  const std::string next_step = absl::StrCat(
+      "Check its disk with 'iostat -x 1' and 'dmesg', and move other load off it, or move the "
+      "member to a faster disk.",
+      status.role() == v1::LEADER && CountVoters(status, {}).all > 1
+          ? " It is the leader: run 'lockstepctl leader transfer'."
+          : "");
+  const Duration in_flight{status.log_sync_in_flight_ns()};
+  const Duration median{status.log_sync_median_ns()};
+  if (in_flight >= kStalledLogSync) {
+    found->push_back({&findings::kDiskStalled, id,
+                      absl::StrCat("a log sync of node ", id, " has been in flight for ",
+                                   FormatDuration(in_flight), ", so it acknowledges no write"),
+                      next_step});
+  } else if (median >= kSlowLogSync) {
+    found->push_back({&findings::kSlowDisk, id,
+                      absl::StrCat("the recent log syncs of node ", id, " took a median of ",
+                                   FormatDuration(median)),
+                      next_step});
+  }
+}
+
+struct SpaceAdvice {
+  const FindingKind* kind;
+  std::string where;
+  std::string remedy;
+};
+
+SpaceAdvice AdviceFor(const std::string& resource) {
+  const std::string shrink = ", or delete keys and run 'lockstepctl compact REVISION'.";
+  if (resource == "quota") {
+    return {&findings::kQuotaFilling, "in its quota",
+            "Raise data-bytes-max on all members" + shrink};
+  }
+  if (resource == "memory") {
+    return {&findings::kMemoryFilling, "in memory for the key index",
+            "Raise memory-bytes-max" + shrink};
+  }
+  return {&findings::kDiskFilling, "on the disk of " + resource,
+          "Free space on that disk or enlarge it" + shrink};
+}
+
+void CheckSpace(const v1::StatusResponse& status, Findings* found) {
+  const std::uint64_t id = status.node_id();
+  const std::string refuses = absl::StrCat("node ", id, " refuses writes that add data");
+  bool is_explained = false;
+  for (const v1::Space& space : status.space()) {
+    if (space.available_bytes() >= space.low_bytes()) {
+      continue;
+    }
+    is_explained = true;
+    const SpaceAdvice advice = AdviceFor(space.resource());
+    const std::string left =
+        absl::StrCat(FormatSize(space.available_bytes()), " left ", advice.where);
+    found->push_back(
+        status.no_space()
+            ? Finding{&findings::kNoSpace, id, absl::StrCat(refuses, ": it has ", left),
+                      advice.remedy}
+            : Finding{advice.kind, id,
+                      absl::StrCat("node ", id, " has ", left, " until it refuses writes"),
+                      advice.remedy});
+  }
+  if (status.no_space() && !is_explained) {
+    found->push_back({&findings::kNoSpace, id, refuses + ": its disk or its quota is full",
+                      AdviceFor("data-dir").remedy});
+  }
+}
+
+void CheckCertificates(const v1::StatusResponse& status, Findings* found) {
+  constexpr std::int64_t kCentury = std::int64_t{100} * 365 * 86'400;  // a Duration holds no more
+  for (const v1::CertificateExpiry& certificate : status.certificates()) {
+    const std::int64_t seconds = std::clamp(certificate.expires_in_seconds(), -kCentury, kCentury);
+    if (Seconds(seconds) >= kCertificateWarning) {
+      continue;
+    }
+    const std::string time = FormatDuration(Seconds(std::abs(seconds)));
+    found->push_back(
+        {seconds <= 0 ? &findings::kCertificateExpired : &findings::kCertificateExpiring,
+         status.node_id(),
+         absl::StrCat("the certificate in ", certificate.setting(), " of node ", status.node_id(),
+                      seconds <= 0 ? " expired " + time + " ago, so new connections fail"
+                                   : " expires in " + time),
+         "Replace the file with a renewed certificate; lockstepd loads it within seconds, without "
+         "a "
+         "restart (security.md)."});
+  }
+}
+
+void CheckBackup(const v1::StatusResponse& status, Findings* found) {
+  if (!status.has_backup()) {
+    return;
+  }
+  const v1::BackupStatus& backup = status.backup();
+  const std::uint64_t id = status.node_id();
+  const std::string directory = Quoted(backup.directory());
+  const std::string next_step =
+      absl::StrCat("Make sure that ", directory,
+                   " is writable and has free space, and that the member has a leader; it retries "
+                   "automatically. Until then, run 'lockstepctl snapshot save FILE'.");
+  if (!backup.error().empty()) {
+    found->push_back({&findings::kBackupFailing, id,
+                      absl::StrCat("the last backup of node ", id, " failed: ", backup.error()),
+                      next_step});
+  }
+  const Duration interval{backup.interval_ns()};
+  const Duration age{backup.has_age_ns() ? backup.age_ns() : status.uptime_ns()};
+  if (age / kBackupOverdueAfterIntervals > interval) {
+    found->push_back(
+        {&findings::kBackupOverdue, id,
+         absl::StrCat("node ", id, " has no verified backup in ", directory, " from the last ",
+                      FormatDuration(age), "; its interval is ", FormatDuration(interval)),
+         next_step});
+  }
+}
+
+// Those that no other finding covers.
+void CheckTroubles(const v1::StatusResponse& status, Findings* found) {
+  const std::uint64_t id = status.node_id();
+  for (int i = 0; i < status.troubles_size(); ++i) {
+    const std::string message = absl::StrCat("node ", id, " reports: ", status.troubles(i));
+    if (i == 0 && status.inconsistent()) {
+      found->push_back({&findings::kDigestMismatch, id, message, kResolveDigests});
+    } else if (!status.troubles(i).starts_with(kNoLeaderPrefix)) {
+      found->push_back(
+          {status.other_cluster() ? &findings::kOtherCluster : &findings::kMemberTrouble, id,
+           message, "Follow the advice in this message; its log has details."});
+    }
+  }
+}
+
+void CheckAlarms(const v1::StatusResponse& view, Findings* found) {
+  for (const v1::RaisedAlarm& alarm : view.alarms()) {
+    found->push_back({&findings::kAlarmRaised, alarm.node_id(),
+                      absl::StrCat("the alarm ", alarm.type(), " was raised for node ",
+                                   alarm.node_id(), ", so the cluster refuses writes"),
+                      "Remove its cause, then run 'etcdctl alarm disarm'."});
+  }
+}
+
+// "1000 on nodes 1, 2; 500 on node 3"
+std::string ListValues(const NodesByValue& values) {
+  return absl::StrJoin(values, "; ", [](std::string* text, const auto& each) {
+    absl::StrAppend(text, each.first, " on ", FormatNodes(each.second));
+  });
+}
+
+void CompareDigests(const Responses& members, Findings* found) {
+  std::map<std::uint64_t, NodesByValue> by_index;
+  for (const v1::StatusResponse* const own : members) {
+    if (std::any_of(members.begin(), members.end(), [own](const v1::StatusResponse* other) {
+          return DigestsDiffer(*own, *other);
+        })) {
+      by_index[own->applied_index()][absl::StrFormat("%016x", own->digest())].push_back(
+          own->node_id());
+    }
+  }
+  for (const auto& [index, digests] : by_index) {
+    found->push_back({&findings::kDigestMismatch, 0,
+                      absl::StrCat("members hold different data at index ", index,
+                                   ": the digest is ", ListValues(digests)),
+                      kResolveDigests});
+  }
+}
+
+void CompareVersionsAndSettings(const Responses& members, Findings* found) {
+  NodesByValue versions;
+  std::map<std::string, NodesByValue> settings;
+  for (const v1::StatusResponse* const status : members) {
+    versions[status->version()].push_back(status->node_id());
+    for (const v1::SettingValue& setting : status->shared_settings()) {
+      settings[setting.name()][setting.value()].push_back(status->node_id());
+    }
+  }
+  if (versions.size() > 1) {
+    found->push_back({&findings::kVersionMismatch, 0,
+                      "members run different versions: " + ListValues(versions),
+                      "Finish the rolling upgrade, one member at a time (upgrades.md)."});
+  }
+  for (const auto& [name, values] : settings) {
+    if (values.size() > 1) {
+      found->push_back({&findings::kSettingMismatch, 0,
+                        absl::StrCat(name, " differs between members: ", ListValues(values)),
+                        absl::StrCat("Set the same ", name,
+                                     " on all members, and restart them one at a time.")});
+    }
+  }
+}
+
+}  // namespace
+
+Findings CheckMembers(const Survey& survey) {
+  Findings found;
+  const v1::StatusResponse* const view = survey.View();
+  if (view == nullptr) {
+    return found;
+  }
+  const Responses members = survey.OfMembers();
+  for (const v1::StatusResponse* const status : members) {
+    CheckLogSyncs(*status, &found);
+    CheckSpace(*status, &found);
+    CheckCertificates(*status, &found);
+    CheckBackup(*status, &found);
+    CheckTroubles(*status, &found);
+  }
+  // An endpoint that is no member says why.
+  for (const NodeAnswer& answer : survey.answers) {
+    if (answer.status && !answer.is_discovered &&
+        FindMember(*view, answer.status->node_id()) == nullptr) {
+      CheckTroubles(*answer.status, &found);
+    }
+  }
+  CheckAlarms(*view, &found);
+  CompareDigests(members, &found);
+  CompareVersionsAndSettings(members, &found);
+  return found;
+}
+
+}  // namespace lockstep::server::ctl

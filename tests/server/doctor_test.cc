@@ -1,0 +1,220 @@
+// The rules of `lockstepctl doctor`, on given responses.
+
+#include "server/tools/ctl/doctor/doctor.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "net/system_environment.h"
+#include "server/node/runtime/sync_times.h"
+#include "server/tools/ctl/doctor_command.h"
+
+namespace lockstep::server::ctl {
+namespace {
+
+// A healthy cluster that node 1 leads, with an election timeout of a second.
+class Surveyed {
+ public:
+  explicit Surveyed(std::uint64_t voters, std::uint64_t learners = 0) {
+    v1::StatusResponse status;
+    status.set_leader_id(1);
+    status.set_role(v1::FOLLOWER);
+    status.set_commit_index(100);
+    status.set_applied_index(100);
+    status.set_version("0.3.0");
+    status.set_election_timeout_ns(Seconds(1).ns);
+    for (std::uint64_t id = 1; id <= voters + learners; ++id) {
+      v1::Member& member = *status.add_members();
+      member.set_node_id(id);
+      member.set_standing(id <= voters ? v1::Member::VOTER : v1::Member::LEARNER);
+      member.set_client_address(absl::StrCat("client:", id));
+      member.set_reached_at("peer:1");
+    }
+    for (const v1::Member& member : status.members()) {
+      NodeAnswer& answer = survey.answers.emplace_back();
+      answer.endpoint = member.client_address();
+      answer.status = status;
+      answer.status->set_node_id(member.node_id());
+      if (member.node_id() > 1) {
+        v1::PeerStatus& added = *node(1).add_peers();
+        added.set_node_id(member.node_id());
+        added.set_match_index(100);
+        added.set_silence_ns(0);
+      }
+    }
+    node(1).set_role(v1::LEADER);
+  }
+
+  v1::StatusResponse& node(int id) { return *survey.answers[id - 1].status; }
+  v1::PeerStatus& peer(int id) { return *node(1).mutable_peers(id - 2); }
+  void BlockClientPort(int id) { survey.answers[id - 1].status.reset(); }
+  void Disconnect(int id) {
+    for (NodeAnswer& answer : survey.answers) {
+      if (answer.status) {
+        answer.status->mutable_members(id - 1)->clear_reached_at();
+      }
+    }
+  }
+  void Kill(int id) {
+    if (id != 1) {
+      peer(id).set_silence_ns(Seconds(1).ns);
+    }
+    Disconnect(id);
+    BlockClientPort(id);
+  }
+
+  // "name" or "name:node" of each finding.
+  std::string Found(const Surveyed* first = nullptr) const {
+    return absl::StrJoin(Diagnose(first != nullptr ? first->survey : survey, survey), " ",
+                         [](std::string* text, const Finding& each) {
+                           EXPECT_FALSE(each.next_step.empty());
+                           absl::StrAppend(text, each.kind->name,
+                                           each.node == 0 ? "" : absl::StrCat(":", each.node));
+                         });
+  }
+  Printed Output(bool json) const {
+    return Print(Diagnosis{survey, Diagnose(survey, survey)}, json);
+  }
+
+  Survey survey;
+};
+
+TEST(DoctorTest, FaultToleranceCountsVotersOnly) {
+  EXPECT_EQ(Surveyed(1).Found(), "");
+  EXPECT_EQ(Surveyed(1, 2).Found(), "");
+  EXPECT_EQ(Surveyed(2, 1).Found(), "no-fault-tolerance");
+  Surveyed cluster(5, 1);
+  cluster.Kill(6);
+  cluster.Kill(5);
+  EXPECT_EQ(cluster.Found(), "member-unreachable:5 member-unreachable:6");
+  cluster.Kill(4);
+  EXPECT_TRUE(cluster.Found().ends_with(" no-fault-tolerance"));
+  cluster.Kill(3);
+  EXPECT_TRUE(cluster.Found().starts_with("quorum-lost ")) << "before the leader steps down";
+}
+
+TEST(DoctorTest, ClientPortsAndPeerLinksAreToldApart) {
+  Surveyed cluster(5);
+  cluster.peer(2).set_silence_ns(Seconds(3).ns - 1);
+  cluster.BlockClientPort(3);
+  EXPECT_EQ(cluster.Found(), "client-port-unreachable:3");
+  cluster.peer(2).set_silence_ns(Seconds(3).ns);
+  cluster.node(4).set_leader_id(0);
+  EXPECT_EQ(cluster.Found(), "member-partitioned:2 client-port-unreachable:3 member-partitioned:4");
+}
+
+TEST(DoctorTest, ALeaderThatDoesNotRespondCountsWhileAFollowerIsConnectedToIt) {
+  Surveyed cluster(3);
+  cluster.BlockClientPort(1);
+  EXPECT_EQ(cluster.Found(), "client-port-unreachable:1");
+  cluster.Disconnect(1);
+  EXPECT_EQ(cluster.Found(), "quorum-lost member-unreachable:1");
+}
+
+TEST(DoctorTest, TheLeaderWithTheHighestTermIsBelieved) {
+  Surveyed cluster(3);
+  cluster.node(3).set_role(v1::LEADER);
+  cluster.node(1).set_term(2);
+  EXPECT_EQ(cluster.survey.View()->node_id(), 1U);
+  cluster.node(3).set_term(3);
+  EXPECT_EQ(cluster.survey.View()->node_id(), 3U);
+}
+
+TEST(DoctorTest, AVoterLagsIfItLacksWhatTheFirstSurveySawCommitted) {
+  const Surveyed first(3, 1);
+  Surveyed latest(3, 1);
+  latest.node(1).set_commit_index(1'000'000);
+  latest.peer(4).set_match_index(0);
+  EXPECT_EQ(latest.Found(&first), "");
+  latest.peer(2).set_match_index(99);
+  latest.node(3).set_applied_index(99);
+  EXPECT_EQ(latest.Found(&first), "member-lagging:2 member-lagging:3");
+}
+
+TEST(DoctorTest, DigestsAreComparedAtEqualIndexesOfOneCluster) {
+  Surveyed cluster(3);
+  cluster.node(3).set_digest(7);
+  EXPECT_EQ(cluster.Found(), "digest-mismatch");
+  cluster.node(3).set_applied_index(101);
+  EXPECT_EQ(cluster.Found(), "");
+  cluster.node(3).set_applied_index(100);
+  cluster.node(3).set_cluster_id(9);
+  EXPECT_EQ(cluster.Found(), "other-cluster client-port-unreachable:3");
+}
+
+TEST(DoctorTest, EarlierReleasesAreJudgedByWhatTheyReport) {
+  Surveyed cluster(3);
+  cluster.node(1).clear_election_timeout_ns();
+  cluster.node(1).set_version("0.1.0");
+  cluster.node(1).set_no_space(true);
+  for (const int id : {2, 3}) {
+    cluster.Disconnect(id);
+    cluster.peer(id).clear_silence_ns();
+    v1::SettingValue& setting = *cluster.node(id).add_shared_settings();
+    setting.set_name("heartbeat-ms");
+    setting.set_value("100");
+  }
+  cluster.peer(2).set_since_contact_ns(Milliseconds(100).ns);
+  EXPECT_EQ(cluster.Found(), "no-space:1 member-partitioned:3 no-fault-tolerance version-mismatch");
+}
+
+TEST(DoctorTest, Thresholds) {
+  Surveyed cluster(1);
+  v1::StatusResponse& node = cluster.node(1);
+  v1::Space& space = *node.add_space();
+  space.set_resource("memory");
+  space.set_low_bytes(100);
+  v1::CertificateExpiry& certificate = *node.add_certificates();
+  node.mutable_backup()->set_interval_ns(Seconds(10).ns);
+  const auto found_beyond = [&](std::int64_t by) {
+    node.set_log_sync_median_ns(Milliseconds(99 + by).ns);
+    space.set_available_bytes(static_cast<std::uint64_t>(100 - by));
+    certificate.set_expires_in_seconds(std::int64_t{30} * 86'400 - by);
+    node.set_uptime_ns(Seconds(20 + by).ns);
+    return cluster.Found();
+  };
+  EXPECT_EQ(found_beyond(0), "");
+  EXPECT_EQ(found_beyond(1),
+            "slow-disk:1 memory-filling:1 certificate-expiring:1 backup-overdue:1");
+  node.set_log_sync_in_flight_ns(Seconds(5).ns);
+  node.set_no_space(true);
+  certificate.set_expires_in_seconds(INT64_MIN);
+  node.mutable_backup()->set_age_ns(Seconds(20).ns);
+  EXPECT_EQ(cluster.Found(), "disk-stalled:1 no-space:1 certificate-expired:1");
+}
+
+TEST(DoctorTest, AMembersTextCannotForgeLines) {
+  Surveyed cluster(1);
+  cluster.node(1).add_troubles("a\nno findings\x1b[0m");
+  const Printed text = cluster.Output(false);
+  EXPECT_EQ(text.code, ExitCode::kWarning);
+  EXPECT_TRUE(text.out.starts_with("warning member-trouble: node 1 reports: a?no findings?[0m\n"));
+  EXPECT_NE(cluster.Output(true).out.find(R"(a\nno findings\u001b)"), std::string::npos);
+}
+
+TEST(SyncTimesTest, FiveOfTheLastNineRecentSyncsMakeTheMedian) {
+  SyncTimes times(net::SystemEnvironment());
+  Instant now{};
+  const auto sync = [&](int count, Duration took) {
+    for (int i = 0; i < count; ++i) {
+      times.Begin(now);
+      now = now + took;
+      EXPECT_EQ(times.InFlight(now), took);
+      times.End(now);
+    }
+    EXPECT_EQ(times.InFlight(now + Seconds(1)), Duration{});
+    return times.Median(now);
+  };
+  EXPECT_EQ(sync(4, Seconds(1)), Duration{});
+  EXPECT_EQ(sync(1, Seconds(1)), Seconds(1));
+  EXPECT_EQ(times.Median(now + Seconds(300)), Duration{});
+  EXPECT_EQ(sync(4, Milliseconds(1)), Seconds(1));
+  EXPECT_EQ(sync(1, Milliseconds(1)), Milliseconds(1));
+}
+
+}  // namespace
+}  // namespace lockstep::server::ctl
