@@ -381,6 +381,9 @@ void Judge::Heard(NodeId id, NodeId from, const Replica& replica) {
 }
 
 void Judge::ReadAsked(NodeId id, RequestId request, const Read& read) {
+  if (At(id).is_lost) {
+    return;
+  }
   At(id).asked_reads.insert_or_assign(
       request,
       AskedRead{.read = read,

@@ -43,6 +43,12 @@ class SnapshotRule : public NodeListener {
       state_ = {};
       return;
     }
+    // After a timeout the window is empty, also if the transfer resumes at the next offset.
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == raft::Event::Kind::kSnapshotResumed) {
+        state_.transfers.erase(event.peer);
+      }
+    }
     for (const raft::Message& message : effects.messages) {
       if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
         Note(raft, snapshot->part);
