@@ -30,12 +30,13 @@ absl::Status Checkpoint(const ServiceContext& node,
   return absl::UnavailableError("request timed out");
 }
 
-// The directory may share its disk with the node, which must not run short of space.
+// The node must not run short of space. If only one of the two directories is, they are on different disks.
 absl::Status CheckFreeSpace(const ServiceContext& node, const std::filesystem::path& directory,
                             std::uint64_t written) {
   const std::uint64_t reserve = 2 * node.settings->core.disk_reserve_bytes;
   const absl::StatusOr<std::uint64_t> free = node.files->FreeBytes(directory);
-  if (!free.ok() || *free >= reserve) {
+  if (!free.ok() || *free >= reserve ||
+      node.files->FreeBytes(node.settings->data_dir).value_or(0) >= reserve) {
     return absl::OkStatus();
   }
   return absl::ResourceExhaustedError(absl::StrCat(

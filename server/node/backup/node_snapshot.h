@@ -17,7 +17,7 @@ namespace lockstep::server {
 // Writes all that the node has applied to the empty `file`, and syncs it. `directory` is that of the file. An
 // error of `check_canceled` ends the work, and is returned.
 //   Unavailable        the node is stopping, or its checkpoint timed out
-//   ResourceExhausted  the file would leave less than twice the disk reserve
+//   ResourceExhausted  the disk is full, or the node's would have less than twice its reserve
 absl::StatusOr<Exported> WriteNodeSnapshot(const ServiceContext& node, File& file,
                                            const std::filesystem::path& directory,
                                            const std::function<absl::Status()>& check_canceled);
