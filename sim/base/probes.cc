@@ -372,6 +372,12 @@ const char* Name(Probe probe) {
       return "watch ended by a revocation";
     case Probe::kRefusedByAlarm:
       return "write refused by an alarm";
+    case Probe::kBackupWritten:
+      return "scheduled backup written";
+    case Probe::kBackupsRotated:
+      return "shared backup directory rotated";
+    case Probe::kVolumeLost:
+      return "volume lost with auto join";
     case Probe::kCopyCorrupted:
       return "corrupt copies of a disk opened";
     case Probe::kDiskReverted:

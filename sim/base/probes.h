@@ -198,6 +198,9 @@ enum class Probe : std::uint8_t {
   kRequestDenied,
   kWatchRevoked,
   kRefusedByAlarm,
+  kBackupWritten,
+  kBackupsRotated,
+  kVolumeLost,
   kCount,
 };
 

@@ -97,10 +97,7 @@ Instant Process::Now() {
   return latest_;
 }
 
-Duration Process::UnixTime() {
-  constexpr Duration kYear2000 = Seconds(946'684'800);
-  return kYear2000 + Duration{scheduler_.now().ns};
-}
+Duration Process::UnixTime() { return kUnixTimeAtStart + Duration{scheduler_.now().ns}; }
 
 std::unique_ptr<net::Monitor> Process::NewMonitor() {
   return std::make_unique<FiberMonitor>(*this);

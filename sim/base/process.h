@@ -20,6 +20,8 @@ namespace lockstep::sim {
 
 class Process final : public net::Environment {
  public:
+  static constexpr Duration kUnixTimeAtStart = Seconds(946'684'800);  // the year 2000
+
   // `clock` is null for true time. `scheduler` and `clock` must outlive the process, and the process
   // its monitors and tasks.
   Process(Scheduler& scheduler, const Clock* clock, const Random& random);

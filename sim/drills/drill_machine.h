@@ -52,6 +52,7 @@ class DrillMachine final : private net::Environment {
   server::FileSystem& files() { return files_; }
   server::Host host() { return {.environment = *this, .files = files_}; }
   Random& random() { return random_; }
+  void SetUnixTime(Duration time) { seconds_ = time.ns / Seconds(1).ns; }
 
   // A copy, for a look that must leave no trace.
   std::unique_ptr<DrillMachine> Fork();

@@ -1,4 +1,5 @@
 sim_src += files(
+  'backup_drill.cc',
   'clean_stop_drill.cc',
   'corruption_drill.cc',
   'drill_machine.cc',

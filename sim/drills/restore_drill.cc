@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <span>
 #include <utility>
@@ -113,6 +114,7 @@ class RestoreDrill {
                                  ", but the highest committed index is ",
                                  judge_.canonical().last_index().value));
     }
+    model_.SetBounds(ReplicaConfigOf(settings_, NodeId{1}).bounds);
     model_.Host(StateMachineOf(settings_));
     while (model_.last_index() < index) {
       model_.Apply(judge_.canonical().At(model_.last_index().Next()).entry);
@@ -135,6 +137,10 @@ class RestoreDrill {
     options_.mark_compacted = random_.Chance(1, 3);
     if (options_.mark_compacted) {
       options_.bump_revision = static_cast<std::uint64_t>(Pick(random_, {0, 1, 1'000'000'000}));
+    }
+    if (random_.Chance(1, 3)) {
+      options_.revision = {OldestRevision().value +
+                           random_.Below(model_.revision().value - OldestRevision().value + 1)};
     }
     options_.inherits_owner = random_.Chance(1, 2);
     options_.batch_bytes =
@@ -213,8 +219,11 @@ class RestoreDrill {
 
   void OfferWrongOptions() {
     server::RestoreOptions options = options_;
-    if (const std::uint64_t kind = random_.Below(3); kind == 0) {
+    if (const std::uint64_t kind = random_.Below(4); kind == 0) {
       options.identity.node = NodeId{9};
+    } else if (kind == 3) {
+      const bool is_compacted = OldestRevision() > Revision{1} && random_.Chance(1, 2);
+      options.revision = {is_compacted ? OldestRevision().value - 1 : model_.revision().value + 1};
     } else {
       options.bump_revision = kind == 1 ? 1 : kv::kRevisionMax;
       options.mark_compacted = kind != 1;
@@ -277,7 +286,34 @@ class RestoreDrill {
     CheckData(*node);
   }
 
-  Revision ExpectedRevision() const { return {model_.revision().value + options_.bump_revision}; }
+  Revision OldestRevision() const {
+    return model_.store().keeps_history() ? std::max(model_.store().compacted(), Revision{1})
+                                          : model_.revision();
+  }
+  // Of the data that is restored.
+  Revision DataRevision() const {
+    return options_.revision == Revision() ? model_.revision() : options_.revision;
+  }
+  Revision ExpectedRevision() const {
+    return options_.bump_revision == 0 ? DataRevision()
+                                       : Revision{model_.revision().value + options_.bump_revision};
+  }
+
+  // Each has its keys, and its whole TTL, which etcd's format rounds up to seconds.
+  std::map<LeaseId, kv::LeaseInfo> ExpectedLeases() const {
+    std::map<LeaseId, kv::LeaseInfo> leases;
+    for (const auto& [id, lease] : model_.store().leases()) {
+      leases[id] = {.lease = id,
+                    .time_to_live = Seconds((lease.time_to_live.ns - 1) / Seconds(1).ns + 1)};
+    }
+    for (const auto& [key, value] : model_.store().At(DataRevision())) {
+      if (value.lease != LeaseId()) {
+        const kv::LeaseInfo ended{.lease = value.lease, .time_to_live = Seconds(60)};
+        leases.try_emplace(value.lease, ended).first->second.keys.push_back(key);
+      }
+    }
+    return leases;
+  }
 
   Revision ExpectedCompaction() const {
     const bool has_only_present = options_.mark_compacted || !model_.store().keeps_history();
@@ -286,15 +322,15 @@ class RestoreDrill {
   }
 
   void CheckReport() const {
+    const std::size_t keys = model_.store().At(DataRevision()).size();
+    const std::size_t leases = ExpectedLeases().size();
     if (reported_->revision != ExpectedRevision() || reported_->compacted != ExpectedCompaction() ||
-        reported_->keys != model_.store().keys().size() ||
-        reported_->leases != model_.store().leases().size()) {
+        reported_->keys != keys || reported_->leases != leases) {
       machine_.Fail(absl::StrCat(
           "the restore reported revisions ", reported_->compacted.value, " to ",
           reported_->revision.value, " with ", reported_->keys, " keys and ", reported_->leases,
           " leases, but the snapshot gives revisions ", ExpectedCompaction().value, " to ",
-          ExpectedRevision().value, " with ", model_.store().keys().size(), " keys and ",
-          model_.store().leases().size(), " leases"));
+          ExpectedRevision().value, " with ", keys, " keys and ", leases, " leases"));
     }
   }
 
@@ -366,7 +402,7 @@ class RestoreDrill {
   void CheckKeysAt(Revision revision, const kv::Machine& data) const {
     kv::Range all{.keys = {std::string(kv::kNoEnd), std::string(kv::kNoEnd)}, .revision = revision};
     const auto read = data.Read(all);
-    all.revision = std::min(revision, model_.revision());
+    all.revision = std::min(revision, DataRevision());
     const auto* result = std::get_if<kv::RangeResult>(&read);
     if (result == nullptr || *result != model_.store().Select(all, all.revision)) {
       machine_.Fail(absl::StrCat(
@@ -379,14 +415,14 @@ class RestoreDrill {
 
   // Each change that can be watched, in order.
   void CheckHistory(const kv::Machine& data) const {
-    const Revision compacted = std::min(ExpectedCompaction(), model_.revision());
+    const Revision compacted = std::min(ExpectedCompaction(), DataRevision());
     std::string error;
     std::vector<kv::KeyRow> rows =
         kv::ReadRows(data.ToImage().rows, &error).value_or(kv::Contents()).keys;
     std::erase_if(rows,
                   [compacted](const kv::KeyRow& row) { return row.id.revision <= compacted; });
     const std::span<const PlainStore::Change> changes =
-        model_.store().ChangesBetween(compacted, model_.revision());
+        model_.store().ChangesBetween(compacted, DataRevision());
     const auto is_same = [](const kv::KeyRow& row, const PlainStore::Change& change) {
       return row.id.revision == change.id.revision && row.key_value.key == change.key &&
              (change.made ? row.key_value == *change.made : row.key_value.version == 0);
@@ -398,19 +434,15 @@ class RestoreDrill {
     }
   }
 
-  // Each has its keys, and its whole TTL, which etcd's format rounds up to seconds.
   void CheckLeases(const kv::Machine& data) const {
-    if (data.store().leases().size() != model_.store().leases().size()) {
+    std::map<LeaseId, kv::LeaseInfo> leases = ExpectedLeases();
+    if (data.store().leases().size() != leases.size()) {
       machine_.Fail(absl::StrCat("the restored node has ", data.store().leases().size(),
-                                 " leases, but ", model_.store().leases().size(),
-                                 " were committed at index ", model_.last_index().value));
+                                 " leases, but the snapshot and the options give ", leases.size()));
     }
-    for (const auto& [id, lease] : model_.store().leases()) {
-      const Duration ttl = Seconds((lease.time_to_live.ns - 1) / Seconds(1).ns + 1);
-      const kv::LeaseInfo expected{.lease = id,
-                                   .time_to_live = ttl,
-                                   .ends = {data.time().value + static_cast<std::uint64_t>(ttl.ns)},
-                                   .keys = model_.store().KeysOf(id)};
+    for (auto& [id, expected] : leases) {
+      const Duration ttl = expected.time_to_live;
+      expected.ends = {data.time().value + static_cast<std::uint64_t>(ttl.ns)};
       if (data.FindLease(id) != expected) {
         machine_.Fail(absl::StrCat(
             "restored lease ", id.value, " is missing or changed, but must keep its ",

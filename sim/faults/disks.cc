@@ -57,6 +57,14 @@ bool MayStartAnew(const Targets& targets, NodeId id) {
          });
 }
 
+// Whether the cluster is bootstrapped for good, and lists the node at its address.
+bool MayAutoJoin(const Targets& targets, const SimNode& node) {
+  const Settings& settings = targets.plan.settings;
+  return settings.repair != 0 && settings.upgrade == 0 && settings.bootstrap != kBootstrapAsEtcd &&
+         node.running() && !node.is_another() && !node.has_moved() &&
+         targets.judge.canonical().last_index() > Index();
+}
+
 void PutForeignLog(Strike& strike) {
   SimNode& node = strike.node();
   if (!node.running()) {
@@ -325,6 +333,21 @@ std::vector<FaultRow> DiskFaults() {
            [](Strike& strike) {
              if (MayStartAnew(strike.at, strike.id)) {
                strike.Crash(&SimNode::WipeAndForget);
+             }
+           }},
+      {.kind = FaultKind::kLoseVolume,
+       .name = "lose-volume",
+       .help = "A wipe, after which the node starts with `auto-join` and replaces itself under the "
+               "ID of a spare. Needs `repair`.",
+       .node = true,
+       .lasts = true,
+       .harms_node = true,
+       .damages_files = true,
+       .in_company = true,
+       .begin =
+           [](Strike& strike) {
+             if (MayAutoJoin(strike.at, strike.node())) {
+               strike.Crash(&SimNode::LoseVolume);
              }
            }},
       {.kind = FaultKind::kAlterMemory,

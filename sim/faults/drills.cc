@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/drills/backup_drill.h"
 #include "sim/drills/clean_stop_drill.h"
 #include "sim/drills/corruption_drill.h"
 #include "sim/drills/member_directory_drill.h"
@@ -67,6 +68,11 @@ void CorruptCopy(Strike& strike) {
   }
 }
 
+void RotateBackups(Strike& strike) {
+  RehearseBackupRotation(DrawsOf(strike));
+  strike.at.probes.Count(Probe::kBackupsRotated);
+}
+
 FaultRow DrillRow(FaultKind kind, const char* name, const char* help, bool of_node,
                   const char* amount, void (*begin)(Strike&)) {
   return {
@@ -103,6 +109,10 @@ std::vector<FaultRow> DrillFaults() {
                "copies of the node start with a flipped bit, a missing file, a wrong row or "
                "another node's flags.",
                true, "variant", CorruptCopy),
+      DrillRow(FaultKind::kRotateBackups, "rotate-backups",
+               "two members write scheduled backups to one directory, with interruptions, "
+               "corruption and wrong clocks.",
+               false, "variant", RotateBackups),
   };
 }
 

@@ -229,6 +229,8 @@ class SimNode {
   void Wipe();
   // The same, and whoever starts it next does so as if it had never been there: it makes new files.
   void WipeAndForget();
+  // As Wipe(). Its next start has auto-join, and gets a new ID as a repair does.
+  void LoseVolume();
   // Whether what runs under its id is not the member of that id, by WipeAndForget() or TryAlone().
   bool is_another() const { return is_another_; }
   // Puts a key that nobody wrote into what the node reads in its next start, on the way from its

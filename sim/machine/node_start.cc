@@ -18,6 +18,7 @@
 #include "sim/machine/launcher.h"
 #include "sim/machine/node.h"
 #include "sim/machine/node_services.h"
+#include "sim/machine/server_settings.h"
 
 namespace lockstep::sim {
 
@@ -51,7 +52,7 @@ void SimNode::Start() {
 
 void SimNode::Launch(bool cut) {
   server::Settings server = flags_;
-  server.expects_data = has_started_;
+  server.expects_data = has_started_ && !(repairs_ && disk_is_gone_);
   server.repair = server.repair && !is_another_;
   judged_failure_.reset();
   const auto result = server::StartMember(*launcher_, &server);
@@ -108,7 +109,7 @@ void SimNode::AwaitSpareId() {
       disk_.Exists(server::kJoinRecordName)
           ? server::ParseJoinRecord(disk_.Content(server::kJoinRecordName))
           : std::nullopt;
-  if (!record.has_value() || record->repairs == NodeId()) {
+  if (!record.has_value() || (record->repairs == NodeId() && !(repairs_ && disk_is_gone_))) {
     return;
   }
   if (!std::exchange(repairs_, true)) {
@@ -119,6 +120,16 @@ void SimNode::AwaitSpareId() {
   repair_turn_ = process_->NewMonitor();
   const net::MonitorLock lock(*repair_turn_);
   repair_turn_->Await(Instant::Never(), [this] { return may_rejoin_; });
+}
+
+void SimNode::LoseVolume() {
+  Wipe();
+  world_.probes.Count(Probe::kVolumeLost);
+  flags_ = AutoJoinSettings(settings_, id_, addresses_);
+  repairs_ = true;
+  refusals_ = 0;
+  stop_reason_ = "its volume is lost";
+  Tell(&NodeListener::GivenUp);
 }
 
 void SimNode::AllowRejoin() {
@@ -137,7 +148,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
     crash_is_due_ = true;
     return server::StartFailure{.text = stop_reason_};
   }
-  if (!disk_is_gone_) {
+  if (!disk_is_gone_ || repairs_) {
     Tell(&NodeListener::Identified, server);
   }
   if (repairs_) {

@@ -21,6 +21,11 @@ server::Settings CommonSettings(const Settings& settings, NodeId id) {
   server.repair = settings.repair != 0;
   server.core = ReplicaConfigOf(settings, id);
   server.history_revisions_max = static_cast<std::uint64_t>(settings.history_revisions_max);
+  if (settings.backup_interval_us != 0) {
+    server.backup_dir = "/backups";
+    server.backup_interval = Microseconds(settings.backup_interval_us);
+    server.backup_keep = 2;
+  }
   server.client_cert_auth = settings.auth != 0;
   server.auth_token_ttl = Microseconds(4 * settings.election_timeout_us);
   server.listen_peer = AddressesOf(id).peer;
@@ -101,6 +106,19 @@ server::Settings JoinSettings(const Settings& settings, NodeId id, NodeId replac
       server.join.push_back(other.peer);
     }
     server.join.push_back(other.client);
+  }
+  return server;
+}
+
+server::Settings AutoJoinSettings(const Settings& settings, NodeId id,
+                                  const MachineAddresses& own) {
+  server::Settings server = CommonSettings(settings, id);
+  server.listen_peer = own.peer;
+  server.listen_client = own.client;
+  server.auto_join = true;
+  server.bootstrap_expect = static_cast<std::uint64_t>(settings.nodes);
+  for (NodeId each{1}; each.value <= server.bootstrap_expect; each = each.Next()) {
+    server.discover.push_back(AddressesOf(each).peer);
   }
   return server;
 }

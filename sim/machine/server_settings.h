@@ -27,6 +27,8 @@ server::Settings FounderSettings(const Settings& settings, NodeId id);
 
 // For a spare machine with --join or --discovery-srv. `replaces` is 0 or a member.
 server::Settings JoinSettings(const Settings& settings, NodeId id, NodeId replaces, Random& random);
+// Of the machine at `own`, with auto-join and the addresses of all machines.
+server::Settings AutoJoinSettings(const Settings& settings, NodeId id, const MachineAddresses& own);
 
 // For a spare machine that MemberAdd has added to the members at `peers`.
 server::Settings AddedMemberSettings(const Settings& settings, NodeId id,

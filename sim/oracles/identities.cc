@@ -1,6 +1,7 @@
 #include "sim/oracles/identities.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/member_file.h"
@@ -28,6 +29,23 @@ bool HoldsData(const std::string& name) {
 
 bool HasMemberFile(const Disk& disk) {
   return disk.Exists(server::kMemberFileName) && !disk.MayBeCorrupt(server::kMemberFileName);
+}
+
+// A member that stayed at the address of its successor would count as a failed voter for ever.
+void CheckReplacesPredecessor(const SimNode& node, const raft::Membership& membership) {
+  const raft::Member& self = membership.members.at(node.id());
+  NodeId predecessor;
+  for (const auto& [id, member] : membership.members) {
+    if (id < node.id() && member.peer_address == self.peer_address) {
+      predecessor = id;
+    }
+  }
+  if (predecessor != NodeId() && self.replaces != predecessor) {
+    Fail("auto-join replaces the member at its address", node,
+         absl::StrCat(
+             "should replace node ", predecessor.value, ", but replaces ",
+             self.replaces == NodeId() ? "nobody" : absl::StrCat("node ", self.replaces.value)));
+  }
 }
 
 }  // namespace
@@ -117,7 +135,9 @@ void Identities::CheckAdded(const SimNode& node) const {
   bool was_added = false;
   for (const raft::MembershipAt& committed : CommittedConfigurations(judge_, Index())) {
     for (const auto& [id, member] : committed.membership.members) {
-      was_added = was_added || id == node.id();
+      if (id == node.id() && !std::exchange(was_added, true) && node.flags().auto_join) {
+        CheckReplacesPredecessor(node, committed.membership);
+      }
       const bool is_unknown = member.incarnation == Incarnation();
       if (!is_unknown && (id == node.id()) != (member.incarnation == incarnation)) {
         Fail(kOneId, node,
@@ -197,6 +217,7 @@ void Identities::DiskEmptied(const SimNode& node) {
   Machine& machine = machines_[node.id()];
   machine.was_wiped = true;
   machine.beginning.reset();
+  machine.corrupt_files.clear();
 }
 
 }  // namespace lockstep::sim

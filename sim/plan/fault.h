@@ -82,6 +82,8 @@ enum class FaultKind : std::uint8_t {
   kStop,
   kRevertDisk,
   kCorruptCopy,
+  kRotateBackups,
+  kLoseVolume,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

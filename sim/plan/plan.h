@@ -96,6 +96,7 @@ struct Settings {
   std::int64_t tiny_thresholds =
       0;  // 1: each start draws tiny sizes; 2: also tiny admission limits
   std::int64_t history_revisions_max = 0;
+  std::int64_t backup_interval_us = 0;
   // Above 0, all clients and operators but those of sim/users/auth_scripts.cc are root. 1: members have
   // certificates; 2: they have none, so that nobody can join.
   std::int64_t auth = 0;

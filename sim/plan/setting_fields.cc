@@ -124,6 +124,9 @@ const std::vector<SettingField>& SettingFields() {
        &Settings::tiny_thresholds, 0, 2},
       {"history_revisions_max", "Revisions that auto-compaction retains; 0: it is off.",
        &Settings::history_revisions_max, 0, kMany},
+      {"backup_interval_us",
+       "Interval of scheduled backups, which need `node_tasks`; 0: they are off.",
+       &Settings::backup_interval_us, 0, kMany},
       {"auth",
        "Above 0 the run has users and roles, and all clients but `auth-admin`, `auth-user` and "
        "`alarm` are root. 1: members have peer certificates; 2: they have none, so no machine "

@@ -8,7 +8,15 @@
 namespace lockstep::sim {
 namespace {
 
-enum Stream : std::uint64_t { kSettings = 1, kBootstrap, kJoins, kRepairs, kMoves };
+enum Stream : std::uint64_t {
+  kSettings = 1,
+  kBootstrap,
+  kJoins,
+  kRepairs,
+  kMoves,
+  kLostVolumes,
+  kBackups
+};
 
 // About as many changes as a disk is asked for until a machine has joined.
 constexpr std::int64_t kChangesInJoin = 100;
@@ -75,15 +83,40 @@ void CauseRepairs(Random random, const std::vector<std::uint64_t>& victims, Plan
   }
 }
 
+void LoseVolumes(Random random, const std::vector<std::uint64_t>& victims, Plan& plan) {
+  const Settings& settings = plan.settings;
+  if (settings.repair == 0 || settings.spares == 0 || victims.empty() || !random.Chance(1, 2)) {
+    return;
+  }
+  const std::uint64_t node = victims[random.Below(victims.size())];
+  const std::int64_t at_us = random.Between(0, settings.fault_phase_us / 2);
+  const std::int64_t lasts_us = random.Between(2, 2 * settings.election_timeout_us);
+  plan.faults.push_back(NewFault(FaultKind::kLoseVolume, node, at_us, lasts_us));
+  if (random.Chance(1, 2)) {
+    CutStart(node, at_us + lasts_us / 2, random, plan);
+  }
+  if (random.Chance(1, 2)) {
+    // Its successor loses the volume too, perhaps before it is a voter.
+    Fault again = NewFault(FaultKind::kLoseVolume, Founders(settings) + 1, at_us, lasts_us);
+    again.at = again.at +
+               Microseconds(std::min(lasts_us + random.Between(0, 3 * settings.election_timeout_us),
+                                     settings.fault_phase_us - 1 - at_us));
+    plan.faults.push_back(again);
+  }
+}
+
+bool Has(const Plan& plan, FaultKind kind) {
+  return std::any_of(plan.faults.begin(), plan.faults.end(),
+                     [kind](const Fault& fault) { return fault.kind == kind; });
+}
+
 }  // namespace
 
 void DrawMembership(const Random& random, const std::vector<std::uint64_t>& victims, Plan& plan) {
   Settings& settings = plan.settings;
   DisturbJoins(random.Child(kJoins), plan);
   // A machine that was tried alone must stay intact.
-  const bool tries_alone =
-      std::any_of(plan.faults.begin(), plan.faults.end(),
-                  [](const Fault& fault) { return fault.kind == FaultKind::kTriedAlone; });
+  const bool tries_alone = Has(plan, FaultKind::kTriedAlone);
   if (!tries_alone) {
     CauseRepairs(random.Child(kRepairs), victims, plan);
   }
@@ -99,6 +132,13 @@ void DrawMembership(const Random& random, const std::vector<std::uint64_t>& vict
   // A member with etcd's flags has no client URLs until its address keeper has published them.
   if (settings.bootstrap == kBootstrapAsEtcd) {
     settings.node_tasks = 1;
+  }
+  // A node whose disk forgets its join record would get the ID of a second spare.
+  if (!tries_alone && !Has(plan, FaultKind::kLyingDisk)) {
+    LoseVolumes(random.Child(kLostVolumes), victims, plan);
+  }
+  if (Random backups = random.Child(kBackups); settings.node_tasks != 0 && backups.Chance(1, 4)) {
+    settings.backup_interval_us = settings.election_timeout_us * Pick(backups, {3, 10});
   }
   if (Random moves = random.Child(kMoves); !tries_alone && moves.Chance(1, 10)) {
     settings.node_tasks = 1;

@@ -1,5 +1,6 @@
 sim_src += files(
   'addresses.cc',
+  'backups.cc',
   'catching_up.cc',
   'liveness.cc',
   'pace.cc',

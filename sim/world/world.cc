@@ -149,7 +149,8 @@ void World::Run(std::optional<std::uint64_t> events_max) {
       CheckLiveness(*this, std::max({faults_end, clients_.waiting_since(), users_.idle_since()}));
     }
   }
-  for (const SimTime since = now(); MajorityIsLeft() && !AddressesAreListed(*this, since);) {
+  for (const SimTime since = now(); MajorityIsLeft() && !(AddressesAreListed(*this, since) &&
+                                                          backups_.AreCurrent(*this, since));) {
     RunUntil(now() + Milliseconds(100));
   }
   if (!MajorityIsLeft()) {
@@ -217,6 +218,7 @@ void World::Step() {
   Dispatch(event);
   users_.Check();
   nemesis_.CrashWhatIsDue();
+  backups_.Look(*this, probes_);
   BeginTriggeredFaults();
   if (judges_service_) {
     service_.Look(*this);

@@ -37,6 +37,7 @@
 #include "sim/trace/trace.h"
 #include "sim/users/calm.h"
 #include "sim/users/users.h"
+#include "sim/world/backups.h"
 #include "sim/world/catching_up.h"
 #include "sim/world/pace.h"
 #include "sim/world/refused_connections.h"
@@ -158,6 +159,7 @@ class World {
   std::size_t operations_begun_ = 0;
   std::size_t next_fault_ = 0;
   bool healed_ = false;
+  Backups backups_;
   CatchingUp catching_up_;
   Leadership leadership_;
   Service service_{Service::Disks::kFast};

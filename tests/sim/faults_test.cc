@@ -106,6 +106,7 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kRecover, Probe::kRecovered},
       {FaultKind::kRestore, Probe::kRestored},
       {FaultKind::kCorruptCopy, Probe::kCopyCorrupted},
+      {FaultKind::kRotateBackups, Probe::kBackupsRotated},
       {FaultKind::kReplaceMember, Probe::kMemberDirectoryReplaced},
       {FaultKind::kClientPause, Probe::kClientPaused},
       {FaultKind::kClientCut, Probe::kClientCutOff},

@@ -1,0 +1,238 @@
+#include "sim/drills/backup_drill.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "server/node/backup/backup_directory.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/etcd_files/bolt_writer.h"
+#include "server/node/etcd_files/sha256.h"
+#include "sim/base/pick.h"
+#include "sim/drills/drill_machine.h"
+#include "sim/machine/node_services.h"
+#include "storage/status.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr std::int64_t kBackupSeconds = 1000;
+constexpr int kBackupAttempts = 12;
+constexpr char kBackedUpValue[] = "the value that is backed up";
+constexpr char kOwnBackupSuffix[] = "-000000000000000a.snapshot";
+constexpr char kPartOfRemovedNode[] = "backups/lockstep-000000000000000a-9.part";
+// Of another cluster, of a third member, and of the operator.
+constexpr const char* kForeignFiles[] = {
+    "backups/lockstep-19700101T000000.000Z-r1-000000000000000b.snapshot",
+    "backups/lockstep-000000000000000b-9.part", "backups/lockstep-000000000000000a-3.part",
+    "backups/lockstep-19700101T000000.000Z-r1-000000000000000a.snapshot.copy"};
+
+Violation RotationFailure(const std::string& why) {
+  return {"scheduled backups keep the newest good ones", why};
+}
+
+class BackupDrill {
+ public:
+  explicit BackupDrill(Random random)
+      : machine_(std::make_unique<Disk>(), random, RotationFailure),
+        random_(machine_.random()),
+        keep_(1 + random_.Below(3)) {}
+
+  void Run() {
+    machine_.Check(server::MakeDirectories(machine_.files(), "backups"));
+    machine_.disk().Replace(kPartOfRemovedNode, "");
+    for (const char* name : kForeignFiles) {
+      machine_.disk().Replace(name, "foreign");
+    }
+    std::int64_t seconds = 10 * kBackupSeconds + 100;
+    for (int attempt = 0; attempt < kBackupAttempts; ++attempt) {
+      seconds += kBackupSeconds * Pick(random_, {0, 1, 1, 1, 3});
+      now_ = Seconds(seconds + 30 * attempt + kBackupSeconds * Pick(random_, {0, 0, 0, 0, -2, 99}));
+      if (random_.Chance(1, 8)) {
+        RotNewest();
+      }
+      Attempt(random_.Below(2));
+    }
+  }
+
+ private:
+  using Names = std::set<std::string>;
+
+  void Attempt(std::uint64_t member) {
+    const Names before = Backups();
+    const bool was_due = !HasCurrent(before);
+    const bool corrupts = random_.Chance(1, 6);
+    const bool is_overtaken = !corrupts && random_.Chance(1, 6);
+    if (random_.Chance(1, 3)) {
+      machine_.Interrupt(7);
+    }
+    machine_.SetUnixTime(now_);
+    const absl::Status status =
+        machine_.Run([&] { return BackUp(member, corrupts, is_overtaken); });
+    const bool was_interrupted = machine_.was_interrupted();
+    if (!was_interrupted) {
+      if (status.ok() == (was_due && corrupts)) {
+        machine_.Fail(absl::StrCat("a backup that was ", was_due ? "due" : "not due", " and ",
+                                   corrupts ? "corrupted" : "intact", " returned ",
+                                   status.ToString()));
+      }
+      CheckOutcome(member, before, was_due && status.ok());
+    }
+    if (was_interrupted || random_.Chance(1, 3)) {
+      const Names listed = Backups();
+      machine_.CutPower(random_.Chance(1, 2) ? CrashMode::kDropAll : CrashMode::kRandom);
+      members_[0].reset();
+      members_[1].reset();
+      if (!was_interrupted && was_due && status.ok() && !HasCurrent(Backups())) {
+        machine_.Fail("a power cut took a finished backup, of " + absl::StrJoin(listed, ", "));
+      }
+    }
+    CheckNothingLost(before);
+  }
+
+  absl::Status BackUp(std::uint64_t member, bool corrupts, bool is_overtaken) {
+    std::optional<server::BackupDirectory>& directory = members_[member];
+    if (!directory) {
+      directory.emplace(
+          machine_.host(),
+          server::BackupDirectory::Options{.path = "backups",
+                                           .interval = Seconds(kBackupSeconds),
+                                           .keep = keep_,
+                                           .origin = {0xa},
+                                           .node = {member + 1},
+                                           .check_canceled = [] { return absl::OkStatus(); }},
+          &log_);
+    }
+    LOCKSTEP_RETURN_IF_ERROR(directory->Refresh());
+    if (!directory->IsDue(now_)) {
+      return absl::OkStatus();
+    }
+    const auto write = [&](server::File& file) -> absl::StatusOr<server::Exported> {
+      if (is_overtaken) {
+        LOCKSTEP_RETURN_IF_ERROR(BackUp(1 - member, false, false));
+      }
+      server::bolt::Writer writer(&file, 1);
+      LOCKSTEP_RETURN_IF_ERROR(writer.BeginBucket("key"));
+      LOCKSTEP_RETURN_IF_ERROR(writer.Add("k", kBackedUpValue));
+      LOCKSTEP_RETURN_IF_ERROR(writer.Finish());
+      if (corrupts) {
+        const std::string part =
+            absl::StrCat("backups/lockstep-000000000000000a-", member + 1, ".part");
+        LOCKSTEP_RETURN_IF_ERROR(
+            file.Write(machine_.disk().Content(part).find(kBackedUpValue), "?"));
+      }
+      return server::Exported{.revision = {member + 1},
+                              .records_checksum = writer.records_checksum()};
+    };
+    return directory->Add(now_, raft::MembershipOf({{1}, {2}, {3}}), write);
+  }
+
+  // Members verify a file once, so they restart.
+  void RotNewest() {
+    if (const Names names = Backups(); !names.empty() && rotten_.insert(*names.rbegin()).second) {
+      std::string bytes = machine_.disk().Content("backups/" + *names.rbegin());
+      bytes[random_.Below(bytes.size())] ^= 1;
+      machine_.disk().Replace("backups/" + *names.rbegin(), bytes);
+      members_[0].reset();
+      members_[1].reset();
+    }
+  }
+
+  Names Backups() {
+    Names names;
+    for (const std::string& path : machine_.disk().List()) {
+      if (path.ends_with(kOwnBackupSuffix)) {
+        names.insert(path.substr(path.find('/') + 1));
+      }
+    }
+    return names;
+  }
+
+  static std::string NameAt(Duration time) { return "lockstep-" + server::FormatTimestamp(time); }
+
+  // Whether the backup is of this interval, or at most one interval ahead. The clock advances during an attempt.
+  bool IsCurrent(const std::string& name) const {
+    const Duration interval = Seconds(kBackupSeconds);
+    return !rotten_.contains(name) && name >= NameAt(interval * (now_.ns / interval.ns)) &&
+           name < NameAt(now_ + interval);
+  }
+  bool HasCurrent(const Names& names) const {
+    return std::any_of(names.begin(), names.end(),
+                       [this](const auto& name) { return IsCurrent(name); });
+  }
+
+  void CheckOutcome(std::uint64_t member, const Names& before, bool must_add) {
+    const Names after = Backups();
+    const auto added = std::count_if(after.begin(), after.end(),
+                                     [&](const auto& name) { return !before.contains(name); });
+    const auto retained = std::count_if(after.begin(), after.end(), [&](const auto& name) {
+      return !rotten_.contains(name) && name < NameAt(now_ + Seconds(1));
+    });
+    if (added != (must_add ? 1 : 0) || (must_add && static_cast<std::uint64_t>(retained) > keep_)) {
+      machine_.Fail(absl::StrCat("an attempt at ", NameAt(now_), " should add ", must_add ? 1 : 0,
+                                 " backups and keep at most ", keep_, ", but turned (",
+                                 absl::StrJoin(before, ", "), ") into (",
+                                 absl::StrJoin(after, ", "), ")"));
+    }
+    const std::optional<server::BackupFile>& newest = members_[member]->newest();
+    if (HasCurrent(after) != (newest && after.contains(newest->name) && IsCurrent(newest->name))) {
+      machine_.Fail(absl::StrCat("a member reports ", newest ? newest->name : "no backup",
+                                 " as the newest good one of (", absl::StrJoin(after, ", "), ")"));
+    }
+    const std::string own_part =
+        absl::StrCat("backups/lockstep-000000000000000a-", member + 1, ".part");
+    if (must_add &&
+        (machine_.disk().Exists(kPartOfRemovedNode) || machine_.disk().Exists(own_part))) {
+      machine_.Fail(
+          "a finished backup must leave no partial file of its own or of a removed member");
+    }
+  }
+
+  void CheckNothingLost(const Names& before) {
+    const Names after = Backups();
+    for (const std::string& name : after) {
+      const std::string& bytes = machine_.disk().Content("backups/" + name);
+      const std::size_t size = bytes.size() - std::min(bytes.size(), server::Sha256::kBytes);
+      server::Sha256 hash;
+      hash.Add(bytes.substr(0, size));
+      if (!rotten_.contains(name) && (hash.Finish() != bytes.substr(size) ||
+                                      bytes.find(kBackedUpValue) == std::string::npos)) {
+        machine_.Fail(name + " has the name of a verified backup, but is corrupt or incomplete");
+      }
+    }
+    for (const std::string& name : before) {
+      const Names newer(after.upper_bound(name),
+                        after.upper_bound(std::max(name, NameAt(now_ + Seconds(1)))));
+      if (!after.contains(name) && (newer.size() < keep_ || !HasCurrent(newer))) {
+        machine_.Fail(absl::StrCat(name, " may be deleted only after a good backup, when ", keep_,
+                                   " are newer, but (", absl::StrJoin(after, ", "), ") remain"));
+      }
+    }
+    for (const char* name : kForeignFiles) {
+      if (!machine_.disk().Exists(name)) {
+        machine_.Fail(absl::StrCat(name, " was deleted, but is not this member's to delete"));
+      }
+    }
+  }
+
+  DrillMachine machine_;
+  Random& random_;
+  const std::uint64_t keep_;
+  NullLog log_;
+  std::array<std::optional<server::BackupDirectory>, 2> members_;
+  Duration now_;
+  Names rotten_;
+};
+
+}  // namespace
+
+void RehearseBackupRotation(Random random) { BackupDrill(random).Run(); }
+
+}  // namespace lockstep::sim

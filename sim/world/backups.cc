@@ -1,0 +1,106 @@
+#include "sim/world/backups.h"
+
+#include <cstdint>
+#include <iterator>
+#include <vector>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "server/node/datadir/directory.h"
+#include "sim/base/process.h"
+#include "sim/base/violation.h"
+#include "sim/drills/restore_drill.h"
+#include "sim/world/world.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr int kBackupsRestoredMax = 2;  // in a run: each costs as much as many starts
+
+// "backups/lockstep-TIME-rREVISION-ORIGIN.snapshot"
+struct BackupName {
+  explicit BackupName(const std::string& path) {
+    const std::vector<std::string> fields = absl::StrSplit(path, '-');
+    time = {(server::ParseTimestamp(fields.at(1)).value() - Process::kUnixTimeAtStart).ns};
+    CORE_ASSERT(absl::SimpleAtoi(fields.at(2).substr(1), &revision.value));
+  }
+
+  SimTime time;
+  Revision revision;
+};
+
+}  // namespace
+
+void Backups::Look(const World& world, ProbeCounts& probes) {
+  const Duration interval = Microseconds(world.plan().settings.backup_interval_us);
+  if (interval == Duration() || world.judge().promises_are_void()) {
+    return;
+  }
+  const Revision revision = world.judge().exactly_once().reference().revision();
+  if (committed_.empty() || committed_.rbegin()->second != revision) {
+    committed_[world.now()] = revision;
+  }
+  if (world.now() < next_listing_) {
+    return;
+  }
+  next_listing_ = world.now() + interval / 4;
+  for (NodeId id{1}; id.value <= world.node_count(); id = id.Next()) {
+    const SimNode& node = world.node(id);
+    if (!node.running() || node.is_another()) {
+      continue;
+    }
+    for (const std::string& path : node.disk().List()) {
+      if (path.ends_with(".snapshot") && path > newest_[id]) {
+        newest_[id] = path;
+        probes.Count(Probe::kBackupWritten);
+        Check(world, node, path);
+      }
+    }
+  }
+}
+
+void Backups::Check(const World& world, const SimNode& node, const std::string& path) {
+  const BackupName name(path);
+  const auto later = committed_.lower_bound(name.time);
+  if (later != committed_.begin() && name.revision < std::prev(later)->second &&
+      !world.judge().HasSeenAlteredData()) {
+    throw Violation("a scheduled backup is up to date",
+                    absl::StrCat("node ", node.id().value, " wrote ", path, ", but revision ",
+                                 std::prev(later)->second.value, " was committed before that time"),
+                    {{.kind = Evidence::Kind::kStored, .node = node.id()}});
+  }
+  Random random = Random(world.plan().seed).Child(world.events());
+  if (restores_ < kBackupsRestoredMax && random.Chance(1, 8) && !node.disk().may_have_forgotten() &&
+      !node.disk().MayBeCorrupt(path)) {
+    ++restores_;
+    RehearseRestore(node.disk().Content(path), name.revision, world.plan().settings, world.judge(),
+                    random);
+  }
+}
+
+bool Backups::AreCurrent(const World& world, SimTime since) const {
+  const Duration interval = Microseconds(world.plan().settings.backup_interval_us);
+  if (interval == Duration() || world.judge().promises_are_void() ||
+      world.judge().HasSeenAlteredData() || world.judge().WasAnother()) {
+    return true;
+  }
+  for (const auto& [id, member] : world.judge().committed_membership().members) {
+    const auto newest = newest_.find(id);
+    if (!world.node(id).running() ||
+        (newest != newest_.end() && BackupName(newest->second).time >= since)) {
+      continue;
+    }
+    if (world.now() > since + interval * 3 + world.SettlingBound()) {
+      throw Violation("scheduled backups are written",
+                      absl::StrCat("node ", id.value,
+                                   " should write a backup in each interval, but has written none "
+                                   "in three intervals of a healthy cluster"),
+                      {{.kind = Evidence::Kind::kStarted, .node = id}});
+    }
+    return false;
+  }
+  return true;
+}
+
+}  // namespace lockstep::sim
