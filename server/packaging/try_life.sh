@@ -40,6 +40,7 @@ end
 /usr/lib/lockstep/etcd --version | grep -q '^etcd Version: ' || fail 'it does not run under the name of etcd'
 [[ $(stat -c '%U %a' /var/lib/lockstep) == 'lockstep 750' ]] || fail 'everybody can read the data'
 lockstep-sim run --seed 7 >/dev/null
+[[ -e /usr/share/doc/lockstep-server/reference/lockstepd.md ]] || fail 'the manual is missing'
 
 apt_get install --reinstall "$server" "$tools"
 serve

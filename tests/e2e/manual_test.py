@@ -16,14 +16,15 @@ from typing import Callable
 
 from manual_machines import SOURCE, Machine, isolate
 from manual_pages import ADDRESS, Block, Link, parse
+from manual_stand_ins import SITE
 from nodes import Skip, run_tests
 from restore_hosts import PATIENCE
 
 # Each story begins on new machines, and each of its pages continues where the previous one has ended.
 STORIES = [
     ['getting-started.md'],
-    ['three-machines.md', 'security.md', 'backup.md', 'troubleshooting.md', 'upgrades.md', 'restore.md',
-     'disaster-recovery.md', 'members.md'],
+    ['three-machines.md', 'security.md', 'backup.md', 'monitoring.md', 'troubleshooting.md', 'upgrades.md',
+     'restore.md', 'disaster-recovery.md', 'members.md'],
     ['migrate-from-etcd.md'],
 ]
 # These need etcd's unit, so they run only where migrate-from-etcd.md links to them.
@@ -57,6 +58,7 @@ class Reader:
         if addresses[0] in ('each member', 'the new member'):
             addresses = members
         code = block.code.replace(f'for ip in {" ".join(MEMBERS)};', f'for ip in {" ".join(members)};')
+        code = code.replace('/usr/share/lockstep/', f'{SITE}/packaging/')  # the machines share /usr
         for address in addresses:
             assert re.fullmatch(ADDRESS, address), f'{block.place}: which machine is "{address}"?'
             end = time.monotonic() + PATIENCE
