@@ -3,6 +3,7 @@
 import itertools
 import json
 import os
+import queue
 import signal
 import subprocess
 import threading
@@ -231,12 +232,13 @@ class Dns:
         self.slices: dict[str, dict] = {}
         self.hosts = directory / 'hosts'
         self.hosts.touch()
-        self.changing = threading.Lock()
+        self.changes: queue.Queue[tuple[float, str]] = queue.Queue()
         self.server = subprocess.Popen(
             ['dnsmasq', '--keep-in-foreground', '--conf-file=/dev/null', '--no-resolv', '--no-hosts', '--pid-file=',
              '--user=root', '--local=/#/', '--bind-interfaces', f'--listen-address={BRIDGE}',
              f'--addn-hosts={self.hosts}', f'--log-facility={directory}/dnsmasq.log'])
         watch(api, '/apis/discovery.k8s.io/v1/endpointslices', self.on_slice)
+        background(self.publish)
 
     def records(self):
         for found in list(self.slices.values()):
@@ -252,10 +254,12 @@ class Dns:
         self.slices[found['metadata']['uid']] = found
         if kind == 'DELETED':
             del self.slices[found['metadata']['uid']]
-        threading.Timer(DNS_DELAY, self.publish, [''.join(f'{ip} {name}\n' for ip, name in self.records())]).start()
+        self.changes.put((time.monotonic() + DNS_DELAY, ''.join(f'{ip} {name}\n' for ip, name in self.records())))
 
-    def publish(self, text):
-        with self.changing:
+    def publish(self):
+        while True:
+            due, text = self.changes.get()
+            time.sleep(max(0, due - time.monotonic()))
             self.hosts.with_suffix('.new').write_text(text)
             self.hosts.with_suffix('.new').replace(self.hosts)
             self.server.send_signal(signal.SIGHUP)
