@@ -107,7 +107,7 @@ def steps(release):
     release.verify(3)
 
     yield 'a restore leaves a volume with data alone'
-    revision = max(written[1] for written in dict(load.acknowledged).values())
+    revision = load.revision()
     snapshot = wait('a later backup', lambda: revision_of((found := backups())[-1]) > revision and found)[-1]
     load.stop()
     restore = f'--set replicas=1,clusterName=new,restore.snapshot={snapshot} --wait --wait-for-jobs'

@@ -147,6 +147,7 @@ class Pod:
 
     def run_container(self):
         while not self.is_deleted:
+            self.kubelet.on_start(self)
             self.container.start(self.kubelet.directory / f'exec.{self.namespace}.{self.name}')
             self.report('Running', False)
             self.probe()
@@ -193,7 +194,7 @@ class Kubelet:
         self.api, self.image, self.directory = api, image, directory
         self.pods: dict[str, Pod] = {}  # by UID, deleted ones too
         self.numbers = itertools.count()
-        self.on_readiness = lambda pod: None
+        self.on_start = self.on_readiness = lambda pod: None
         directory.mkdir()
         watch(api, '/api/v1/persistentvolumeclaims', self.provision)
         watch(api, '/api/v1/pods', self.on_pod)

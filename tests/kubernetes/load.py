@@ -79,6 +79,10 @@ class Load:
             except (OSError, HTTPException, IndexError):
                 time.sleep(0.1)
 
+    def revision(self):
+        """Of the last acknowledged write."""
+        return max((revision for _, revision in dict(self.acknowledged).values()), default=0)
+
     def missing(self, ip):
         """The keys of acknowledged writes that a linearizable read at this pod lacks, or has with another value."""
         expected = dict(self.acknowledged)

@@ -24,13 +24,11 @@ def steps(release):
     def follow(heading, **variables):
         return release.sh(blocks[heading].pop(0), **variables)
 
-    def rolls(heading, count):
-        """Runs a block that must restart all pods cleanly, one at a time, at new addresses."""
-        before = release.pods()[:3]
-        follow(heading)
+    def verify_rolled(before):
+        """The pods have stopped cleanly, one at a time."""
         assert all(pod.is_deleted and pod.exit_codes == [0] for pod in before), [pod.exit_codes for pod in before]
         assert release.fewest_ready == 2, release.fewest_ready
-        release.verify(count)
+        release.verify(3)
 
     yield 'install with mutual TLS'
     for number in range(4):
@@ -59,7 +57,11 @@ def steps(release):
 
     yield 'rolling restart'
     release.sh('printf "%s\\n" "minReadySeconds: 5" "backup: {interval: 10s, keep: 3}" >>values.yaml')
-    rolls('Upgrade or change settings', 3)
+    before, values = release.pods(), release.directory / 'values.yaml'
+    upgrade, text = blocks['Upgrade or change settings'].pop(), values.read_text()
+    # doctor stops the upgrade while it has a finding, such as a slow disk on a loaded machine.
+    wait('an upgrade', lambda: values.write_text(text) and 'no findings' in release.sh(upgrade))
+    verify_rolled(before)
     assert all('--history-age-ms=48h' in pod.container.command for pod in release.pods())
 
     yield 'a deleted claim'
@@ -82,7 +84,9 @@ def steps(release):
     release.verify(4)
 
     yield 'scale down'
-    rolls('Scale', 3)
+    before = release.pods()[:3]
+    follow('Scale')
+    verify_rolled(before)
 
     yield 'scheduled backups'
     listing = blocks['Find backups'].pop()
@@ -95,8 +99,7 @@ def steps(release):
                f'{release.cluster.programs}/lockstepctl snapshot status {snapshot}')
 
     yield 'total loss and restore'
-    wait('writes after the backup', lambda: max(written[1] for written in dict(load.acknowledged).values())
-         > revision_of(snapshot))
+    wait('writes after the backup', lambda: load.revision() > revision_of(snapshot))
     load.stop()
     release.lose_volumes(*release.pods())
     wait('a backup of the empty cluster', lambda: all(pod.is_ready for pod in release.pods())

@@ -8,13 +8,14 @@ import signal
 import ssl
 import subprocess
 import time
+from contextlib import closing, suppress
 from http.client import HTTPException
 from pathlib import Path
 
 from container import Image, create_network, run
 from control_plane import Kubernetes
 from kubelet import Dns, Kubelet, errors
-from load import Client, Load
+from load import Client, Load, encode
 
 ROOT = Path(__file__).resolve().parents[2]
 CHART = 'server/packaging/helm/lockstep'
@@ -73,7 +74,8 @@ class Release:
         self.login: dict[str, str] | None = None
         self.load = Load(self.endpoints, lambda ip, timeout: Client(ip, self.host, self.tls, self.login, timeout))
         self.fewest_ready = 0
-        self.kubelet.on_readiness = self.on_readiness
+        self.revision_at_start: dict[str, int] = {}
+        self.kubelet.on_start, self.kubelet.on_readiness = self.on_start, self.on_readiness
         if namespace != 'default':
             self.sh(f'kubectl create namespace {namespace}')
         self.sh(f'kubectl label namespace {namespace} pod-security.kubernetes.io/enforce=restricted')
@@ -114,8 +116,8 @@ class Release:
         return [ip for ip, name in self.cluster.dns.records() if name == self.host]
 
     def members(self, pod):
-        """The members that have the pod's address."""
-        asked = next(each for each in [pod, *self.pods()] if each.is_ready)
+        """The members that have the pod's address, as another pod lists them."""
+        asked = wait('a ready pod', lambda: [each for each in self.pods() if each.is_ready and each is not pod])[0]
         return [member for member in self.ctl(asked, 'member list')['members']
                 if member['peer_address'].startswith(f'{pod.name}.')]
 
@@ -127,8 +129,17 @@ class Release:
         leader = wait('a leader', lambda: self.ctl(self.pods()[0], 'status')['nodes'][0].get('leader_id'))
         return next(pod for pod in self.pods() if self.node_id(pod) == leader)
 
-    def on_readiness(self, _):
-        self.fewest_ready = min(self.fewest_ready, sum(pod.is_ready for pod in self.pods()))
+    def on_start(self, pod):
+        self.revision_at_start[pod.uid] = self.load.revision() if self.load.is_running else 0
+
+    def on_readiness(self, pod):
+        """A pod that becomes ready must have caught up with the writes that preceded its start."""
+        self.fewest_ready = min(self.fewest_ready, sum(each.is_ready for each in self.pods()))
+        if pod.is_ready:
+            with suppress(OSError, HTTPException), closing(self.load.connect(pod.container.ip, 3)) as client:
+                header = client.call('kv/range', key=encode('load/'), serializable=True)['header']
+                if int(header.get('revision', 0)) < self.revision_at_start[pod.uid]:
+                    errors.append(f'{pod.name} is ready, but has not caught up')
 
     def lose_volumes(self, *pods):
         """Kills the containers, which restart on empty data volumes. Nobody tells Kubernetes."""

@@ -41,7 +41,7 @@ backup:
   enabled: true
   interval: 1h
   keep: 24
-  # A claim for each pod, with space for keep + 1 snapshots and 256 MiB.
+  # A claim for each pod, with space for keep + 1 snapshots.
   storage:
     size: 20Gi
     className: ""
