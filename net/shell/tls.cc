@@ -6,6 +6,7 @@
 #include <grpcpp/security/tls_certificate_verifier.h>
 #include <grpcpp/security/tls_credentials_options.h>
 #include <openssl/crypto.h>
+#include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
@@ -28,6 +29,24 @@ absl::Status CheckReadable(const std::string& path) {
   return file.good() && file.rdbuf()->in_avail() >= 0
              ? absl::OkStatus()
              : absl::InvalidArgumentError(absl::StrCat(path, ": ", std::strerror(errno)));
+}
+
+// False if either file cannot be parsed: gRPC reports that.
+bool KeyIsOfAnotherCertificate(const TlsFiles& files) {
+  using File = std::unique_ptr<BIO, decltype(&BIO_free)>;
+  const File cert_file(BIO_new_file(files.cert_file.c_str(), "r"), &BIO_free);
+  const File key_file(BIO_new_file(files.key_file.c_str(), "r"), &BIO_free);
+  if (cert_file == nullptr || key_file == nullptr) {
+    return false;
+  }
+  std::string no_passphrase;  // or OpenSSL would prompt for one
+  const std::unique_ptr<X509, decltype(&X509_free)> certificate(
+      PEM_read_bio_X509(cert_file.get(), nullptr, nullptr, no_passphrase.data()), &X509_free);
+  const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key(
+      PEM_read_bio_PrivateKey(key_file.get(), nullptr, nullptr, no_passphrase.data()),
+      &EVP_PKEY_free);
+  return certificate != nullptr && key != nullptr &&
+         X509_check_private_key(certificate.get(), key.get()) != 1;
 }
 
 // The host of HOST:PORT as certificates have it: without brackets, IPv6 zone or trailing dot.
@@ -95,6 +114,16 @@ absl::Status Check(const TlsFiles& files) {
         !readable.ok()) {
       return readable;
     }
+  }
+  if (files.cert_file.empty()) {
+    return absl::OkStatus();
+  }
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
+  const bool mismatched = KeyIsOfAnotherCertificate(files);
+  ERR_clear_error();
+  if (mismatched) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        files.key_file, ": the key does not match the certificate in ", files.cert_file));
   }
   return absl::OkStatus();
 }

@@ -44,6 +44,16 @@ std::optional<Duration> ParseTime(const std::string& text) {
   return time && time->ns > 0 ? time : std::nullopt;
 }
 
+// CLI::PositiveNumber's own error spells out the largest double.
+CLI::Validator Positive() {
+  return {[](std::string& text) {
+            return CLI::PositiveNumber(text).empty()
+                       ? std::string()
+                       : "expected a positive number, not '" + text + "'";
+          },
+          "POSITIVE"};
+}
+
 // Memory that a run gives back is kept for the next: else a third of the time goes to the operating
 // system, which takes back and clears the pages of every database that is closed and opened again.
 void KeepFreedMemory() {
@@ -85,7 +95,7 @@ int Main(int argc, char** argv, const Application* application) {
   run_app
       ->add_option("--stop-at", run.stop_at,
                    "Number of the trace event, from 1, at which to stop for a debugger")
-      ->check(CLI::PositiveNumber);
+      ->check(Positive());
   auto* history =
       run_app->add_option("--history", run.history_file,
                           "Path to write the history of client operations to (docs/histories.md)");
@@ -103,7 +113,7 @@ int Main(int argc, char** argv, const Application* application) {
   bool hunt_dry_run = false;
   hunt.jobs = ProcessorCount();
   CLI::App* hunt_app = app.add_subcommand("hunt", "Run many seeds, until one fails");
-  hunt_app->add_option("--seeds", hunt.seeds, "Number of seeds")->check(CLI::PositiveNumber);
+  hunt_app->add_option("--seeds", hunt.seeds, "Number of seeds")->check(Positive());
   hunt_app->add_option("--time", hunt_time, "Time limit, such as 90s, 10m or 2h");
   hunt_app->add_option("--start-seed", hunt.first_seed, "First seed")->capture_default_str();
   hunt_app
@@ -201,14 +211,14 @@ int Main(int argc, char** argv, const Application* application) {
   budget("--duplicates", explore.duplicates,
          "Maximum number of duplicated messages; default: unlimited");
   explore_app->add_option("--depth", explore.depth, "Maximum number of steps in a history")
-      ->check(CLI::PositiveNumber);
+      ->check(Positive());
   explore_app->add_option("--states", explore.states, "Maximum number of distinct states per scope")
-      ->check(CLI::PositiveNumber)
+      ->check(Positive())
       ->capture_default_str();
   explore_app
       ->add_option("--memory", explore.memory_megabytes,
                    "Memory limit of the process, in megabytes")
-      ->check(CLI::PositiveNumber)
+      ->check(Positive())
       ->capture_default_str();
   explore_app->add_option(
       "--time", explore_time,

@@ -184,6 +184,10 @@ def lockstepctl_works_inside_a_command(cluster: Cluster) -> None:
         start(nodes, 1, '--cert-file', cert, '--key-file', key, '--trusted-ca-file', cert, '--client-cert-auth', 'on')
         check_nested_calls(nodes, CACERT=cert, CERT=cert, KEY=key)
         check_nested_calls(nodes, CACERT=cert, CERT=cert, TLS_KEY=key, KEY='overridden')
+        other = os.path.join(nodes.folder, 'other.pem')
+        subprocess.run(['openssl', 'genpkey', '-algorithm', 'ed25519', '-out', other], check=True)
+        error = cluster.explained('--cert', cert, '--key', other, 'get', 'a', code=2)
+        assert f'{other}: the key does not match the certificate in {cert}' in error, error
 
 
 def a_permanent_refusal_ends_the_wait(cluster: Cluster) -> None:

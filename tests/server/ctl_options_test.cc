@@ -71,6 +71,13 @@ TEST(CtlOptionsTest, WordsAreTakenAsTheyAre) {
   }
 }
 
+TEST(CtlOptionsTest, AnUnknownFlagIsNamedBeforeTheArgumentThatItLeavesMissing) {
+  EXPECT_EQ(ErrorOf({"put", "-k", "v"}),
+            "unknown argument '-k'; a key or value that begins with a dash must follow --");
+  EXPECT_EQ(ErrorOf({"put", "--", "-k"}), "VALUE is required");
+  EXPECT_EQ(ErrorOf({"put", "k", "v", "more"}), "unknown argument 'more'");
+}
+
 TEST(CtlOptionsTest, TimesAndEndpointsAsPeopleWriteThem) {
   const auto parse = [](const Arguments& arguments) { return *ParseCommandLine(arguments); };
   EXPECT_EQ(parse({"--timeout", "1m30s", "get", "a"}).timeout, Seconds(90));

@@ -183,7 +183,7 @@ const Scope& ScopeOf(const std::string& name) {
       return scope;
     }
   }
-  ADD_FAILURE() << "unknown scope " << name;
+  ADD_FAILURE() << "there is no scope " << name;
   return Scopes().front();
 }
 

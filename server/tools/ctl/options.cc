@@ -27,7 +27,7 @@ constexpr char kFooter[] =
     "A key or value that begins with a dash must follow --, as in: lockstepctl put -- -k -v\n\n"
     "Exit codes:\n"
     "  0  done\n"
-    "  1  key, lease or session not found\n"
+    "  1  key, lease or session not found (put with an unknown --lease: 4)\n"
     "  2  invalid arguments; nothing was sent (import: nothing from the invalid line on)\n"
     "  3  put-if-absent, cas, txn: the condition did not hold (txn: 'else' was executed); import: "
     "existing keys have other values or leases\n"
@@ -35,6 +35,8 @@ constexpr char kFooter[] =
     "  5  unknown: the request may have taken effect, or still may; lock, elect: lost while held; "
     "import: only partly done\n"
     "  6  done, but writing the result to standard output failed\n"
+    "  7  doctor: warnings only\n"
+    "  8  doctor: critical findings\n"
     "lock and elect exit with the status of their command.\n";
 
 absl::StatusOr<std::vector<std::string>> ParseEndpoints(const std::string& text) {
@@ -341,12 +343,18 @@ absl::StatusOr<Invocation> ParseCommandLine(const std::vector<std::string>& argu
     }
     invocation.print = path.empty() ? app.help() : chosen->help(path.substr(0, path.size() - 1));
     return invocation;
-  } catch (const CLI::ExtrasError&) {
-    const std::vector<std::string> extras = app.remaining(true);
-    return Invalid(
-        absl::StrCat("unknown argument '", extras.empty() ? std::string() : extras.front(), "'"));
   } catch (const CLI::ParseError& error) {
-    return Invalid(OneLine(error.what()));
+    // CLI11 reports a missing argument first, even if an unknown flag was meant as that argument.
+    const std::vector<std::string> extras = app.remaining(true);
+    const auto unknown = std::find_if(extras.begin(), extras.end(),
+                                      [](const std::string& word) { return word != "--"; });
+    if (unknown == extras.end()) {
+      return Invalid(OneLine(error.what()));
+    }
+    return Invalid(absl::StrCat("unknown argument '", *unknown, "'",
+                                unknown->starts_with('-')
+                                    ? "; a key or value that begins with a dash must follow --"
+                                    : ""));
   }
   if (parsed.version) {
     invocation.print = DescribeVersion("lockstepctl");
