@@ -94,6 +94,10 @@ foreach name, arguments : script_tests
     depends : [lockstepd, lockstepctl] + (name.startswith('bench') ? [lockstep_bench] : []))
 endforeach
 
+test('reference pages', debian_python,
+  args : [files('reference_pages_test.py'), meson.project_source_root(), meson.project_build_root()],
+  protocol : 'tap', timeout : 300, depends : [lockstepd, lockstepctl, lockstep_bench, lockstep_sim])
+
 installed_libs = [client_lib, common_lib, node_lib, simulator_lib]
 # What docs/api.md shows to programs elsewhere.
 test('api page', debian_python,

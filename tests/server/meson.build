@@ -44,7 +44,6 @@ if with_grpc
     server_test_src = custom_target('server_test_groups', input : server_test_src, kwargs : named_groups['server'])
   endif
   server_test = executable('server_test', server_test_src,
-    cpp_args : '-DLOCKSTEP_SOURCE_ROOT="@0@"'.format(meson.project_source_root()),
     include_directories : root_inc,
     dependencies : [ctl_dep, server_dep, stubs_dep, e2e_dep, gtest_main_dep, rapidcheck_dep])
   foreach name, sources : server_tests

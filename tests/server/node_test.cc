@@ -9,7 +9,6 @@
 #include <atomic>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
 #include <functional>
 #include <future>
 #include <iterator>
@@ -526,27 +525,6 @@ TEST_F(NodeTest, TheQuotaIsThatOfTheDataIfItHasOne) {
   StartAndLead();
   const std::string text = e2e::HttpGet(node_->addresses().metrics->port, "/metrics");
   EXPECT_NE(text.find("\netcd_server_quota_backend_bytes 123456789\n"), std::string::npos);
-}
-
-// Every name that is served is in the table, so that the table can be trusted.
-TEST_F(NodeTest, EveryMetricIsDocumented) {
-  StartAndLead();
-  std::ifstream file(LOCKSTEP_SOURCE_ROOT "/docs/metrics.md");
-  const std::string documented((std::istreambuf_iterator<char>(file)),
-                               std::istreambuf_iterator<char>());
-  ASSERT_FALSE(documented.empty());
-  std::istringstream text(e2e::HttpGet(node_->addresses().metrics->port, "/metrics"));
-  int names = 0;
-  for (std::string line; std::getline(text, line);) {
-    std::istringstream words(line);
-    std::string hash, type, name;
-    words >> hash >> type >> name;
-    if (hash == "#" && type == "TYPE" && name.rfind("exposer_", 0) != 0) {
-      ++names;
-      EXPECT_NE(documented.find("`" + name + "`"), std::string::npos) << name;
-    }
-  }
-  EXPECT_GT(names, 40);
 }
 
 TEST_F(NodeTest, AnAddressInUseIsNamedBeforeDataIsTouched) {

@@ -56,13 +56,13 @@ const char* TypeOf(const std::string& full_name) {
 
 EtcdMetrics::EtcdMetrics(prometheus::Registry* registry)
     : log_sync_time_(HistogramFamily(registry, "etcd_disk_wal_fsync_duration_seconds",
-                                     "As lockstep_log_sync_duration_seconds.")
+                                     "Same as lockstep_log_sync_duration_seconds.")
                          .Add({}, Doubling(0.001, 14))),
       checkpoint_time_(HistogramFamily(registry, "etcd_disk_backend_commit_duration_seconds",
-                                       "As lockstep_checkpoint_duration_seconds.")
+                                       "Same as lockstep_checkpoint_duration_seconds.")
                            .Add({}, Doubling(0.001, 14))),
       round_trip_family_(HistogramFamily(registry, "etcd_network_peer_round_trip_time_seconds",
-                                         "As lockstep_replication_duration_seconds.")) {}
+                                         "Same as lockstep_replication_duration_seconds.")) {}
 
 void EtcdMetrics::AddMethods(const rpc::Methods& methods) {
   for (const auto& [path, method] : methods) {
@@ -120,65 +120,74 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
       const char* help;
       double value;
     } kGauges[] = {
-        {"etcd_server_has_leader", "1 if lockstep_leader_id is known.",
+        {"etcd_server_has_leader", "1 if this node knows a leader.",
          status.leader == NodeId() ? 0.0 : 1.0},
-        {"etcd_server_is_leader", "As lockstep_is_leader.",
+        {"etcd_server_is_leader", "Same as lockstep_is_leader.",
          status.role == Role::kLeader ? 1.0 : 0.0},
-        {"etcd_server_is_learner", "1 if this node has no vote.",
+        {"etcd_server_is_learner", "1 if this node is a learner.",
          self != nullptr && self->learner ? 1.0 : 0.0},
-        {"etcd_server_proposals_committed_total", "As lockstep_commit_index.",
+        {"etcd_server_proposals_committed_total", "Same as lockstep_commit_index.",
          ToDouble(status.commit_index.value)},
-        {"etcd_server_proposals_applied_total", "As lockstep_applied_index.",
+        {"etcd_server_proposals_applied_total", "Same as lockstep_applied_index.",
          ToDouble(status.summary.applied_index.value)},
-        {"etcd_server_proposals_pending", "As lockstep_pending_requests.",
+        {"etcd_server_proposals_pending", "Same as lockstep_pending_requests.",
          ToDouble(status.pending_requests)},
-        {"etcd_server_quota_backend_bytes", "data-bytes-max, or what state.db may grow to.",
+        {"etcd_server_quota_backend_bytes",
+         "The quota data-bytes-max or, without one, the size to which state.db can grow on its "
+         "disk.",
          ToDouble(sample.quota_bytes)},
-        {"etcd_mvcc_db_total_size_in_bytes", "As lockstep_database_size_bytes of state.db.",
-         ToDouble(size)},
-        {"etcd_mvcc_db_total_size_in_use_in_bytes", "The same without lockstep_state_free_bytes.",
+        {"etcd_mvcc_db_total_size_in_bytes",
+         "Size of state.db, as in lockstep_database_size_bytes.", ToDouble(size)},
+        {"etcd_mvcc_db_total_size_in_use_in_bytes",
+         "Size of state.db minus lockstep_state_free_bytes.",
          ToDouble(size - std::min(size, disk.state_free_bytes))},
-        {"etcd_debugging_mvcc_current_revision", "As lockstep_revision.",
+        {"etcd_debugging_mvcc_current_revision", "Same as lockstep_revision.",
          ToDouble(status.summary.revision.value)},
-        {"etcd_debugging_mvcc_keys_total", "As lockstep_keys.", ToDouble(status.keys)},
+        {"etcd_debugging_mvcc_keys_total", "Same as lockstep_keys.", ToDouble(status.keys)},
     };
     for (const auto& [name, help, value] : kGauges) {
       scrape.Gauge(name, help, value);
     }
   }
-  scrape.Gauge("etcd_server_version", "Whose API is served.", 1,
+  scrape.Gauge("etcd_server_version",
+               "Always 1; the label is the etcd version whose API is served.", 1,
                {{"server_version", etcd::kEtcdVersion}});
   const std::string_view cluster = etcd::kEtcdClusterVersion;
-  scrape.Gauge("etcd_cluster_version", "The same of the cluster.", 1,
+  scrape.Gauge("etcd_cluster_version",
+               "Always 1; the label is the etcd cluster version that is reported.", 1,
                {{"cluster_version", std::string(cluster.substr(0, cluster.rfind('.')))}});
-  scrape.Gauge("etcd_debugging_mvcc_watcher_total", "Open watches.",
+  scrape.Gauge("etcd_debugging_mvcc_watcher_total", "Open watches of this node's clients.",
                static_cast<double>(watches_.load()));
-  scrape.Gauge("etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.",
+  scrape.Gauge("etcd_debugging_mvcc_watch_stream_total",
+               "Open watch streams of this node's clients.",
                static_cast<double>(watch_streams_.load()));
   const struct {
     const char* name;
     const char* help;
     double value;
   } kCounts[] = {
-      {"etcd_server_leader_changes_seen_total", "As lockstep_leader_changes_total.",
+      {"etcd_server_leader_changes_seen_total", "Same as lockstep_leader_changes_total.",
        counted.leader_changes},
-      {"etcd_server_proposals_failed_total", "Writes that were not carried out, or maybe not.",
+      {"etcd_server_proposals_failed_total",
+       "Writes that failed with UNAVAILABLE, ABORTED, DEADLINE_EXCEEDED or UNKNOWN.",
        counted.failed_proposals},
-      {"etcd_server_health_success", "Times /health said that all is well.", ToDouble(healthy_)},
-      {"etcd_server_health_failures", "Times /health said what is wrong.", ToDouble(unhealthy_)},
-      {"etcd_mvcc_put_total", "Puts for clients of this node.", ToDouble(puts_)},
-      {"etcd_mvcc_delete_total", "Deletes for clients of this node.", ToDouble(deletes_)},
-      {"etcd_mvcc_range_total", "Reads for clients of this node.",
+      {"etcd_server_health_success", "Successful /health checks.", ToDouble(healthy_)},
+      {"etcd_server_health_failures", "Failed /health checks.", ToDouble(unhealthy_)},
+      {"etcd_mvcc_put_total", "Puts by this node's clients, including those in transactions.",
+       ToDouble(puts_)},
+      {"etcd_mvcc_delete_total", "Deletes by this node's clients, including those in transactions.",
+       ToDouble(deletes_)},
+      {"etcd_mvcc_range_total", "Reads by this node's clients, including those in transactions.",
        counted.ranges + ToDouble(ranges_)},
-      {"etcd_mvcc_txn_total", "Transactions of several operations for clients of this node.",
+      {"etcd_mvcc_txn_total", "Transactions of more than one operation by this node's clients.",
        ToDouble(transactions_)},
       {"etcd_debugging_lease_granted_total", "Leases granted to clients of this node.",
        counted.leases_granted},
       {"etcd_debugging_lease_revoked_total", "Leases revoked by clients of this node.",
        counted.leases_revoked},
-      {"etcd_network_client_grpc_received_bytes_total", "Bytes from clients that speak gRPC.",
+      {"etcd_network_client_grpc_received_bytes_total", "Bytes received from gRPC clients.",
        ToDouble(sample.received_bytes)},
-      {"etcd_network_client_grpc_sent_bytes_total", "Bytes to clients that speak gRPC.",
+      {"etcd_network_client_grpc_sent_bytes_total", "Bytes sent to gRPC clients.",
        ToDouble(sample.sent_bytes)},
   };
   for (const auto& [name, help, value] : kCounts) {
@@ -186,7 +195,7 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
   }
   for (const PeerLinkStats& link : sample.links) {
     scrape.Count("etcd_network_peer_sent_failures_total",
-                 "As lockstep_peer_dropped_messages_total.", ToDouble(link.dropped_messages),
+                 "Same as lockstep_peer_dropped_messages_total.", ToDouble(link.dropped_messages),
                  {{"To", Hex(link.peer)}});
   }
   DescribeCalls(scrape);
@@ -194,8 +203,8 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
 
 void EtcdMetrics::DescribeCalls(Scrape& scrape) const {
   for (const auto& [labels, counts] : calls_) {
-    scrape.Count("grpc_server_started_total", "Calls that clients began.", ToDouble(counts->begun),
-                 labels);
+    scrape.Count("grpc_server_started_total", "RPCs started by clients, including JSON requests.",
+                 ToDouble(counts->begun), labels);
   }
   for (const auto& [labels, counts] : calls_) {
     for (std::size_t code = 0; code < kCodes.size(); ++code) {
@@ -203,7 +212,7 @@ void EtcdMetrics::DescribeCalls(Scrape& scrape) const {
       if (ended != 0 || code == 0) {  // few of the codes ever come
         Scrape::Labels all = labels;
         all.emplace("grpc_code", kCodes[code]);
-        scrape.Count("grpc_server_handled_total", "Calls that are over, by how they ended.",
+        scrape.Count("grpc_server_handled_total", "Completed RPCs, by status code.",
                      ToDouble(ended), all);
       }
     }

@@ -129,15 +129,15 @@ class Metrics::Impl {
   EtcdMetrics etcd{registry.get()};
 
   Family<Counter>& request_family =
-      CounterFamily(*registry, "lockstep_requests_total", "Requests answered.");
-  Family<Counter>& read_family =
-      CounterFamily(*registry, "lockstep_reads_total", "Reads answered, by what vouched for them.");
+      CounterFamily(*registry, "lockstep_requests_total", "Completed requests.");
+  Family<Counter>& read_family = CounterFamily(*registry, "lockstep_reads_total",
+                                               "Completed reads, by how they were validated.");
   Family<Histogram>& request_time_family =
       HistogramFamily(*registry, "lockstep_request_duration_seconds",
-                      "Time from a request's arrival to its answer.");
+                      "Time from a request's arrival to its response.");
   Family<Histogram>& replication_time_family =
       HistogramFamily(*registry, "lockstep_replication_duration_seconds",
-                      "Time from an append's sending to its answer, of a sample of appends.");
+                      "Round-trip time of AppendEntries from the leader to a follower, sampled.");
   Family<Counter>& snapshot_family =
       CounterFamily(*registry, "lockstep_snapshots_sent_total", "Snapshots sent to a member.");
   std::vector<std::vector<Counter*>> requests;  // by method and code
@@ -147,11 +147,13 @@ class Metrics::Impl {
 
   Histogram& commit_time =
       OneHistogram(*registry, "lockstep_commit_duration_seconds",
-                   "Time from an entry's append to its commit on a leader, of a sample.");
-  Histogram& log_sync_time = OneHistogram(*registry, "lockstep_log_sync_duration_seconds",
-                                          "Time of one save of the log, with its sync.");
-  Counter& log_writes =
-      OneCounter(*registry, "lockstep_log_writes_total", "Writes made durable in the log.");
+                   "Time from appending an entry to committing it on the leader, sampled.");
+  Histogram& log_sync_time =
+      OneHistogram(*registry, "lockstep_log_sync_duration_seconds",
+                   "Duration of one write to the Raft log, including its fsync.");
+  Counter& log_writes = OneCounter(*registry, "lockstep_log_writes_total",
+                                   "Writes made durable in the Raft log; divided by the number of "
+                                   "syncs, the group commit size.");
   Counter& log_entries =
       OneCounter(*registry, "lockstep_log_entries_written_total", "Entries written to the log.");
   Histogram& checkpoint_time =
@@ -159,43 +161,46 @@ class Metrics::Impl {
                    "Time to add the changes since the last checkpoint to state.db.");
   Histogram& installation_time =
       OneHistogram(*registry, "lockstep_snapshot_installation_duration_seconds",
-                   "Time to check a received snapshot and make it the data.");
+                   "Time to verify and install a received snapshot.");
   Histogram& part_read_time =
       OneHistogram(*registry, "lockstep_snapshot_part_read_duration_seconds",
-                   "Time to read a part of a snapshot from state.db for a follower.");
+                   "Time to read a snapshot chunk from state.db for a follower.");
   Counter& part_read_bytes = OneCounter(*registry, "lockstep_snapshot_read_bytes_total",
                                         "Bytes of snapshots read from state.db.");
   Histogram& part_stored_time =
       OneHistogram(*registry, "lockstep_snapshot_part_stored_duration_seconds",
-                   "Time to keep a received part of a snapshot in state.db.");
+                   "Time to store a received snapshot chunk in state.db.");
   Counter& part_stored_bytes = OneCounter(*registry, "lockstep_snapshot_stored_bytes_total",
-                                          "Bytes of received snapshots kept in state.db.");
+                                          "Bytes of received snapshots stored in state.db.");
   Counter& pre_elections =
       OneCounter(*registry, "lockstep_pre_elections_total", "Pre-votes this node started.");
   Counter& elections =
       OneCounter(*registry, "lockstep_elections_total", "Elections this node started.");
   Counter& elections_won =
       OneCounter(*registry, "lockstep_elections_won_total", "Elections this node won.");
-  Counter& leader_changes = OneCounter(*registry, "lockstep_leader_changes_total",
-                                       "Times this node learnt of a new leader, itself included.");
+  Counter& leader_changes =
+      OneCounter(*registry, "lockstep_leader_changes_total",
+                 "Leader changes seen by this node, including its own elections.");
   Counter& step_downs = OneCounter(*registry, "lockstep_step_downs_total",
                                    "Times this node stopped being the leader.");
-  Counter& truncations = OneCounter(*registry, "lockstep_log_truncations_total",
-                                    "Times another leader's entries replaced entries here.");
+  Counter& truncations =
+      OneCounter(*registry, "lockstep_log_truncations_total",
+                 "Times a new leader's entries replaced entries in this node's log.");
   Counter& compactions = OneCounter(*registry, "lockstep_log_compactions_total",
-                                    "Times entries were dropped that a checkpoint covers.");
+                                    "Compactions of the Raft log after a checkpoint.");
   Counter& early_compactions =
       OneCounter(*registry, "lockstep_early_compactions_total",
                  "Compactions that this node proposed because the history was too large.");
   Counter& snapshots_installed =
       OneCounter(*registry, "lockstep_snapshots_installed_total", "Snapshots installed here.");
   Counter& snapshots_rejected = OneCounter(*registry, "lockstep_snapshots_rejected_total",
-                                           "Received parts of snapshots that could not be used.");
+                                           "Received snapshot chunks that were rejected.");
   Counter& snapshots_resumed =
       OneCounter(*registry, "lockstep_snapshots_resumed_total",
-                 "Times a snapshot for a member went on where it had been interrupted.");
-  Counter& snapshots_replaced = OneCounter(*registry, "lockstep_snapshots_replaced_total",
-                                           "Times a member had to begin with a newer snapshot.");
+                 "Interrupted snapshot transfers to a follower that were resumed.");
+  Counter& snapshots_replaced =
+      OneCounter(*registry, "lockstep_snapshots_replaced_total",
+                 "Snapshot transfers to a follower that restarted with a newer snapshot.");
 };
 
 Metrics::Metrics() : impl_(std::make_unique<Impl>()) {}
@@ -340,24 +345,25 @@ namespace {
 void AddStatus(const Status& status, Scrape& scrape) {
   const bool leads = status.role == Role::kLeader;
   scrape.Gauge("lockstep_term", "The current term.", ToDouble(status.term.value));
-  scrape.Gauge("lockstep_is_leader", "1 if this node leads.", leads ? 1 : 0);
-  scrape.Gauge("lockstep_leader_id", "The leader's node id, 0 if not known.",
+  scrape.Gauge("lockstep_is_leader", "1 if this node is the leader.", leads ? 1 : 0);
+  scrape.Gauge("lockstep_leader_id", "Node ID of the leader, 0 if unknown.",
                ToDouble(status.leader.value));
-  scrape.Gauge("lockstep_log_first_index", "The first entry in the log.",
+  scrape.Gauge("lockstep_log_first_index", "Index of the first entry in the Raft log.",
                ToDouble(status.first_index.value));
-  scrape.Gauge("lockstep_log_last_index", "The last entry in the log.",
+  scrape.Gauge("lockstep_log_last_index", "Index of the last entry in the Raft log.",
                ToDouble(status.last_index.value));
-  scrape.Gauge("lockstep_log_durable_index", "The last entry that is durable here.",
+  scrape.Gauge("lockstep_log_durable_index",
+               "Index of the last entry that is durable on this node.",
                ToDouble(status.durable_index.value));
-  scrape.Gauge("lockstep_commit_index", "The last entry known to be committed.",
+  scrape.Gauge("lockstep_commit_index", "Index of the last entry known to be committed.",
                ToDouble(status.commit_index.value));
-  scrape.Gauge("lockstep_applied_index", "The last entry applied to the data.",
+  scrape.Gauge("lockstep_applied_index", "Index of the last applied entry.",
                ToDouble(status.summary.applied_index.value));
-  scrape.Gauge("lockstep_checkpoint_index", "The last entry whose effects state.db holds.",
+  scrape.Gauge("lockstep_checkpoint_index", "Index of the last entry included in a checkpoint.",
                ToDouble(status.checkpoint_index.value));
   scrape.Gauge("lockstep_apply_lag_entries", "Entries committed and not yet applied here.",
                ToDouble(status.commit_index.value - status.summary.applied_index.value));
-  scrape.Gauge("lockstep_revision", "The data's revision.",
+  scrape.Gauge("lockstep_revision", "Current revision of the key-value store.",
                ToDouble(status.summary.revision.value));
   scrape.Gauge("lockstep_keys", "Keys in the store.", ToDouble(status.keys));
   scrape.Gauge("lockstep_sessions", "Open client sessions.", ToDouble(status.sessions));
@@ -367,37 +373,42 @@ void AddStatus(const Status& status, Scrape& scrape) {
   scrape.Count("lockstep_values_loaded_total",
                "Values read from state.db because they were not cached.",
                ToDouble(status.loaded_values));
-  scrape.Gauge("lockstep_pending_requests", "Requests accepted and not yet answered.",
+  scrape.Gauge("lockstep_pending_requests", "Requests in flight in the replica.",
                ToDouble(status.pending_requests));
   scrape.Gauge("lockstep_log_memory_bytes", "Size of the log's entries in memory.",
                ToDouble(status.log_bytes));
   if (status.disk) {
-    scrape.Gauge("lockstep_disk_free_bytes", "Room on the disk by which the databases may grow.",
+    scrape.Gauge("lockstep_disk_free_bytes", "Free disk space available to the databases.",
                  ToDouble(status.disk->free_bytes));
-    scrape.Gauge("lockstep_state_free_bytes", "Room within state.db, used before it grows.",
+    scrape.Gauge("lockstep_state_free_bytes",
+                 "Free space inside state.db, reused before the file grows.",
                  ToDouble(status.disk->state_free_bytes));
   }
-  scrape.Gauge("lockstep_no_space", "1 if this node's disk has no room for more data.",
+  scrape.Gauge("lockstep_no_space",
+               "1 if this node refuses writes for lack of space, as with etcd's NOSPACE alarm.",
                status.short_of_space ? 1 : 0);
 }
 
 void AddPeers(const Status& status, Scrape& scrape) {
   for (const PeerStatus& peer : status.peers) {
-    scrape.Gauge("lockstep_peer_match_index", "The last entry known to be durable on a member.",
+    scrape.Gauge("lockstep_peer_match_index",
+                 "On the leader: index of the last entry known to be durable on a follower.",
                  ToDouble(peer.match_index.value), {{"peer", Text(peer.id)}});
   }
   for (const PeerStatus& peer : status.peers) {
-    scrape.Gauge("lockstep_peer_lag_entries", "Entries of the leader's log a member lacks.",
+    scrape.Gauge("lockstep_peer_lag_entries", "On the leader: log entries that a follower lacks.",
                  ToDouble(status.last_index.value - peer.match_index.value),
                  {{"peer", Text(peer.id)}});
   }
   for (const PeerStatus& peer : status.peers) {
-    scrape.Gauge("lockstep_peer_in_flight", "Appends a member has not answered.",
+    scrape.Gauge("lockstep_peer_in_flight",
+                 "On the leader: unacknowledged AppendEntries requests to a follower.",
                  ToDouble(peer.in_flight), {{"peer", Text(peer.id)}});
   }
   for (const PeerStatus& peer : status.peers) {
     if (peer.since_contact) {
-      scrape.Gauge("lockstep_peer_since_contact_seconds", "Time since a member's last answer.",
+      scrape.Gauge("lockstep_peer_since_contact_seconds",
+                   "On the leader: time since a follower's last response.",
                    ToSeconds(*peer.since_contact), {{"peer", Text(peer.id)}});
     }
   }
@@ -437,10 +448,10 @@ void AddLinks(const NodeSample& sample, Scrape& scrape) {
   }
   scrape.Gauge("lockstep_incoming_streams", "Open streams from other members.",
                ToDouble(sample.incoming.streams));
-  scrape.Count("lockstep_received_messages_total", "Messages of members handed to the replica.",
+  scrape.Count("lockstep_received_messages_total", "Messages from peers delivered to the replica.",
                ToDouble(sample.incoming.delivered));
   constexpr char kRejectedName[] = "lockstep_rejected_messages_total";
-  constexpr char kRejectedHelp[] = "Messages of members that were not listened to.";
+  constexpr char kRejectedHelp[] = "Messages from peers that were rejected.";
   scrape.Count(kRejectedName, kRejectedHelp, ToDouble(sample.incoming.foreign),
                {{"reason", "foreign"}});
   scrape.Count(kRejectedName, kRejectedHelp, ToDouble(sample.incoming.mangled),
@@ -460,33 +471,39 @@ void AddQueues(const NodeSample& sample, Scrape& scrape) {
     scrape.Gauge("lockstep_queue_length", "Items waiting in a queue of this node.",
                  ToDouble(length), {{"queue", queue}});
   }
-  scrape.Gauge("lockstep_queued_peer_bytes", "Bytes of members' messages waiting in the inbox.",
+  scrape.Gauge("lockstep_queued_peer_bytes", "Bytes of messages from peers waiting in the inbox.",
                ToDouble(queues.peer_bytes));
-  scrape.Count("lockstep_refused_requests_total", "Requests refused because a queue was full.",
+  scrape.Count("lockstep_refused_requests_total",
+               "Requests refused because a queue was full, or expired while queued.",
                ToDouble(queues.refused + queues.answers_refused));
 }
 
 void AddProcess(const NodeSample& sample, Scrape& scrape) {
-  scrape.Gauge("lockstep_database_size_bytes", "Size of a database's files.",
+  scrape.Gauge("lockstep_database_size_bytes",
+               "Size of a database's files, write-ahead log included.",
                ToDouble(sample.log_db_bytes), {{"database", "log"}});
-  scrape.Gauge("lockstep_database_size_bytes", "Size of a database's files.",
+  scrape.Gauge("lockstep_database_size_bytes",
+               "Size of a database's files, write-ahead log included.",
                ToDouble(sample.state_db_bytes), {{"database", "state"}});
   scrape.Count("lockstep_refused_connections_total",
-               "Connections refused for want of file descriptors.",
+               "Connections refused for lack of file descriptors.",
                ToDouble(sample.refused_connections));
-  scrape.Count("lockstep_log_lines_dropped_total", "Log lines dropped because nobody read them.",
+  scrape.Count("lockstep_log_lines_dropped_total",
+               "Log lines dropped because the log output was blocked.",
                ToDouble(sample.dropped_log_lines));
-  scrape.Gauge("lockstep_build_info", "1, with what this program is.", 1, {{"version", kVersion}});
+  scrape.Gauge("lockstep_build_info", "Always 1; the label is the Lockstep version.", 1,
+               {{"version", kVersion}});
   const ProcessStats process = ReadProcessStats();
   scrape.Count("process_cpu_seconds_total", "User and system CPU time.", process.cpu_seconds);
   scrape.Gauge("process_resident_memory_bytes", "Resident memory.",
                ToDouble(process.resident_bytes));
   scrape.Gauge("process_virtual_memory_bytes", "Virtual memory.", ToDouble(process.virtual_bytes));
-  scrape.Gauge("process_start_time_seconds", "Start of the process, since 1970.",
+  scrape.Gauge("process_start_time_seconds",
+               "Start time of the process, in seconds since the Unix epoch.",
                process.start_time_seconds);
   scrape.Gauge("process_threads", "Threads of the process.", ToDouble(process.threads));
   scrape.Gauge("process_open_fds", "Open file descriptors.", ToDouble(process.open_files));
-  scrape.Gauge("process_max_fds", "File descriptors that may be open.",
+  scrape.Gauge("process_max_fds", "Maximum number of open file descriptors.",
                ToDouble(process.open_files_max));
 }
 
@@ -512,10 +529,11 @@ std::vector<MetricFamily> Families(const NodeSample& sample, const EtcdMetrics& 
     AddPeers(*sample.status, scrape);
     AddHealthMetrics(sample.described, scrape);
     scrape.Gauge("lockstep_other_cluster",
-                 "1 if the data is not that of most of the nodes that it was started with.",
+                 "1 if this node's data belongs to another cluster than most of its configured "
+                 "peers; see lockstepctl status.",
                  sample.described.other_cluster() ? 1 : 0);
     scrape.Gauge("lockstep_strangers",
-                 "Nodes of other clusters that have used members' numbers within a minute.",
+                 "Nodes of other clusters that have used a member's ID within the last minute.",
                  ToDouble(sample.status->strangers.size()));
   }
   if (sample.backups) {
