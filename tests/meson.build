@@ -61,6 +61,9 @@ test('mutants', import('python').find_installation('python3'),
 test('counting', import('python').find_installation('python3'), args : files('counting_test.py'),
   protocol : 'tap', timeout : 120)
 
+test('docs', import('python').find_installation('python3'), args : files('docs_test.py'),
+  protocol : 'tap', timeout : 120)
+
 test('groups', import('python').find_installation('python3'), args : files('group_sources_test.py'),
   protocol : 'tap')
 
