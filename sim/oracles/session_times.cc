@@ -45,7 +45,7 @@ Duration UntilFirstEnd(const kv::Machine& machine) {
   return left;
 }
 
-// How long a leader may write nothing: an election loses that time (docs/etcd.md).
+// How long a leader may write nothing: an election loses that time (docs/reference/etcd-compatibility.md).
 Duration SilenceMax(const kv::Machine& machine) {
   const bool needs_time = machine.store().history().is_sweeping() || machine.session_count() != 0 ||
                           !machine.ListLeases().empty() || machine.auth().NextExpiry().has_value();
