@@ -88,8 +88,8 @@ class DoctorVisit {
     Expect(!Has(findings::kDigestMismatch), "the replicas are consistent");
     if (diagnosis_.survey.View() != nullptr && SawCommittedMembership()) {
       CheckDownMembersAreNamed();
-      CheckLostQuorumIsNamed();
     }
+    CheckLostQuorumIsNamed();
     if (IsSettled()) {
       CheckSettledCluster();
     }
@@ -147,18 +147,15 @@ class DoctorVisit {
   }
 
   void CheckLostQuorumIsNamed() const {
-    int voters = 0;
-    int down = 0;
-    for (const auto& [id, member] : membership_.members) {
-      if (!WasDownThroughout(id) && diagnosis_.survey.Of(id.value) == nullptr) {
-        return;  // a follower may still take it for the leader
+    for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
+      const std::uint64_t named = status->leader_id();
+      if (named != 0 && diagnosis_.survey.Of(named) == nullptr && !WasDownThroughout({named})) {
+        return;  // nothing tells doctor that this node leads no more
       }
-      voters += member.voter ? 1 : 0;
-      down += member.voter && WasDownThroughout(id) ? 1 : 0;
     }
-    if (2 * down >= voters && !had_leader_ && terms_led_ == judge_.terms_led()) {
-      Expect(Has(findings::kQuorumLost),
-             absl::StrCat(down, " of ", voters, " voters were down throughout"));
+    if (!had_leader_ && terms_led_ == judge_.terms_led()) {
+      Expect(Has(findings::kQuorumLost) || Has(findings::kClusterUnreachable),
+             "the cluster had no leader throughout");
     }
   }
 
