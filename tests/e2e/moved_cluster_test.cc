@@ -272,7 +272,7 @@ TEST_F(MovedClusterTest, AThirdMachineInTheListsIsToldHowToJoin) {
   StartListed({0, 1, 2});
   ASSERT_TRUE(Eventually([this] { return log(3).find("event=no-member") != std::string::npos; }));
   const Result status = RunToEnd({Program("lockstepctl"), "--endpoints", Client(2), "status"});
-  EXPECT_NE(status.out.find("no member"), std::string::npos) << status.out;
+  EXPECT_NE(status.out.find("is not a member"), std::string::npos) << status.out;
   EXPECT_NE(status.out.find("lockstepd --join " + Client(0)), std::string::npos) << status.out;
   const auto after = ClientOf({0, 1})->Put("after", "1");
   EXPECT_TRUE(after.done());
