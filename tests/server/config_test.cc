@@ -130,8 +130,8 @@ TEST(FlagsTest, EachMistakeIsNamed) {
       {Valid({"--listen-client",
               "node\xE2\x80\x93"
               "1:7201"}),
-       "--listen-client: 'node\xE2\x80\x931:7201' is not an address: the host has an invalid "
-       "character"},
+       "--listen-client: 'node\xE2\x80\x93"
+       "1:7201' is not an address: the host has an invalid character"},
       {Valid({"--heartbeat-ms", "500"}),
        "heartbeat-ms (500) is more than a third of election-timeout-ms (1000)"},
       {Valid({"--value-bytes-max", "2000000"}),
