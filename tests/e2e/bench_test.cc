@@ -172,7 +172,7 @@ TEST(BenchTest, AProgramThatIsNoNodeIsToldInWords) {
   const storage::TemporaryFolder folder;
   const Result result = Bench({"compare", "--against", "/bin/false", "--dir", folder / "."});
   EXPECT_EQ(result.exit_code, 1);
-  EXPECT_NE(result.err.find("/bin/false has ended"), std::string::npos) << result.err;
+  EXPECT_NE(result.err.find("/bin/false has exited"), std::string::npos) << result.err;
 }
 
 }  // namespace

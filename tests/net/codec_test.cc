@@ -296,11 +296,11 @@ std::vector<Spoiled> SpoiledAppends() {
       {"cluster_time_ns",
        With(GoodAppend(), [](auto* m) { EntryOf(m, 1)->set_cluster_time_ns(kMax63 + 1); })},
       {"kind", With(GoodAppend(), [](auto* m) { EntryOf(m, 0)->clear_kind(); })},
-      {"kind: 4",
+      {"kind: unknown value 4",
        With(GoodAppend(), [](auto* m) { EntryOf(m, 0)->set_kind(static_cast<v1::EntryKind>(4)); })},
       {"payload: is not a membership",
        With(GoodAppend(), [](auto* m) { EntryOf(m, 0)->set_kind(v1::ENTRY_KIND_MEMBERSHIP); })},
-      {"payload: a no-op",
+      {"payload: not empty in a no-op",
        With(GoodAppend(), [](auto* m) { EntryOf(m, 0)->set_kind(v1::ENTRY_KIND_NO_OP); })},
       {"index", With(GoodAppend(),
                      [](auto* m) {

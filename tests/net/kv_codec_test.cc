@@ -286,6 +286,7 @@ TEST(KvCodecTest, TheStatusHoldsAllThatTheReplicaSays) {
   status.short_of_space = true;
   status.disk = DiskSpace{.free_bytes = 29, .log_file_bytes = 30, .state_free_bytes = 31};
   status.peers.push_back({{19}, {20}, {21}, "probe", 22, Duration{23}, Duration{24}});
+  status.peers.back().silence = Duration{32};
   status.peers.push_back({{25}, {26}, {27}, "snapshot", 28, std::nullopt, std::nullopt});
   v1::StatusResponse response;
   EncodeStatus(status, &response);
@@ -295,9 +296,9 @@ TEST(KvCodecTest, TheStatusHoldsAllThatTheReplicaSays) {
             "applied_index: 9 applied_term: 10 cluster_time_ns: 11 revision: 12 digest: 13 "
             "keys: 14 sessions: 15 pending_requests: 16 commit_time_ns: 18 "
             "peers { node_id: 19 match_index: 20 next_index: 21 state: \"probe\" in_flight: 22 "
-            "since_contact_ns: 23 replication_time_ns: 24 } "
+            "since_contact_ns: 23 replication_time_ns: 24 silence_ns: 32 } "
             "peers { node_id: 25 match_index: 26 next_index: 27 state: \"snapshot\" "
-            "in_flight: 28 } no_space: true disk_free_bytes: 29");
+            "in_flight: 28 silence_ns: 0 } no_space: true disk_free_bytes: 29");
 }
 
 }  // namespace

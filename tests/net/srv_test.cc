@@ -140,7 +140,7 @@ TEST(SrvClientTest, OptionsAreChecked) {
   EXPECT_NE(error(options).find("'localhost:53'"), std::string::npos);
   options.dns.server = "";
   options.endpoints = {"a:1"};
-  EXPECT_NE(error(options).find("contradict"), std::string::npos);
+  EXPECT_NE(error(options).find("mutually exclusive"), std::string::npos);
 }
 
 TEST(SrvQuestionTest, WhatCannotBeAskedIsNotAsked) {

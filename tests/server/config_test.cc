@@ -325,7 +325,7 @@ TEST_F(ConfigFileTest, FlagsOverrideIt) {
 }
 
 TEST_F(ConfigFileTest, EveryNumberCanBeGiven) {
-  std::string text = kValidFile;
+  std::string text = kValidFile + std::string("backup-dir = \"/backups\"\n");
   for (const Setting& setting : AllSettings()) {
     const std::string shown = setting.show(Settings());
     if (setting.kind == SettingKind::kNumber && !shown.empty() &&

@@ -195,7 +195,7 @@ TEST(CtlDataTest, EachBadLineIsExplained) {
   EXPECT_EQ(error(R"({"key":"a"})"), R"(expected either "value" or "value_base64")");
   EXPECT_EQ(error(R"({"key":"a","key_base64":"YQ==","value":""})"),
             R"(expected either "key" or "key_base64")");
-  EXPECT_EQ(error(R"({"key":1,"value":""})"), R"("key" is not a text)");
+  EXPECT_EQ(error(R"({"key":1,"value":""})"), R"("key" is not a string)");
   EXPECT_EQ(error(R"({"key":"","value":""})"), "the key is empty");
   EXPECT_EQ(error(R"({"key":"a","value_base64":"?"})"), R"("value_base64" is not base64)");
   EXPECT_NE(error(R"({"key":"a","value":"","lease":"1"})"), "");
