@@ -1,5 +1,5 @@
 // log.db as the first releases keep it, in format 2: it is lifted to the format of today when a node
-// starts, and written again for who goes back (docs/upgrades.md). Such a file is the same as one of
+// starts, and written again for who goes back (docs/reference/formats.md). Such a file is the same as one of
 // today (storage/log_store.h) but for its entries, each of which has a row:
 //
 //   entry           one row per log entry, and before the base some that are waste

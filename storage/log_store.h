@@ -1,5 +1,5 @@
 // A node's Raft log and its vote: log.db, which says whose they are and has the node's lock, and log.db-entries, which
-// holds them (design §4). SQLite has the former. What is saved at a time is one batch of the latter
+// holds them (docs/internals/storage.md). SQLite has the former. What is saved at a time is one batch of the latter
 // (storage/batch_file.h), as storage/log_batch.h says; its owner is the node's incarnation.
 //
 // LAYOUT of log.db  (PRAGMA application_id = "LKlg", user_version = 4; see also storage/database_file.h)

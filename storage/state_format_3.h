@@ -1,5 +1,5 @@
 // state.db as the first release keeps it, in format 3: it is lifted to the format of today when a
-// node starts, and written again for who goes back (docs/upgrades.md). Such a file is the same as
+// node starts, and written again for who goes back (docs/reference/formats.md). Such a file is the same as
 // one of today (storage/state_store.h) but for its rows, which have kinds:
 //
 //   key_value_a     one row per key

@@ -1,4 +1,4 @@
-// state.db: a node's data as of one applied index, on SQLite (design §4).
+// state.db: a node's data as of one applied index, on SQLite (docs/internals/storage.md).
 // It is the node's snapshot: brought up to date by what changed since the last checkpoint.
 //
 // LAYOUT  (PRAGMA application_id = "LKst", user_version = 7; see also storage/database_file.h)

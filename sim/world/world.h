@@ -85,7 +85,7 @@ class World {
   // there is and know the same leader.
   bool Settled() const;
   // How long that may take after Heal(), and after an operation began, counted for each operation
-  // on its own (docs/simulator.md).
+  // on its own (docs/simulator/model.md).
   Duration SettlingBound() const;
   // Whether the nodes that can work, now or once they are started, are a majority of each
   // configuration that somebody goes by: without that, nothing can be demanded but safety.
