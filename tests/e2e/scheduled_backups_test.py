@@ -148,10 +148,10 @@ def a_new_cluster_keeps_the_backups_of_a_lost_one(programs):
 def wrong_settings_are_refused(programs):
     with Nodes(1, programs) as nodes:
         data = pathlib.Path(nodes.folder, 'data')
-        for flags, text in ((['--backup-dir', data / 'x/../backups'], 'inside data-dir'),
-                            (['--backup-dir', data], 'inside data-dir'),
-                            (['--backup-keep', 3], 'requires backup-dir'),
-                            (['--backup-dir', f'{data}-backups', '--backup-keep', 0], 'backup-keep'),
+        for flags, text in ((['--backup-dir', f'{data}/x/../backups'], 'inside data-dir'),
+                            (['--backup-dir', str(data)], 'inside data-dir'),
+                            (['--backup-keep', '3'], 'requires backup-dir'),
+                            (['--backup-dir', f'{data}-backups', '--backup-keep', '0'], 'backup-keep'),
                             (['--backup-dir', f'{data}-backups'], None)):
             result = run(nodes, 'lockstepd', '--check-config', '--node-id', 1, '--data-dir', data,
                          '--peer', f'1={nodes.peer[1]},{nodes.client[1]}', *flags)

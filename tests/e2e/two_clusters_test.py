@@ -79,7 +79,8 @@ def founded_meanwhile(programs, old):
         others = [nodes.ctl(node, 'status')['nodes'][0] for node in (2, 3)]
         assert all(status['healthy'] for status in others), others
         # Their leader hears from node 1; who follows need not.
-        assert any('node 1 belongs to another' in trouble for status in others for trouble in status['troubles']), others
+        troubles = [trouble for status in others for trouble in status['troubles']]
+        assert any('node 1 belongs to another' in trouble for trouble in troubles), others
         expect_other_cluster(nodes, 1)
         assert not passes_for_serving(nodes, 1), 'a balancer would mix two clusters'
 
