@@ -153,8 +153,7 @@ void Watchers::Handle(const Event& event) {
     if (scheduler_.now() >= KeepaliveBegin(plan_.settings) &&
         scheduler_.now() <= KeepaliveEnd(plan_.settings)) {
       for (const auto& node : nodes_) {
-        const bool is_tiny = HasTinyWatchBudget(*node);
-        for (WatchStreamId stream{1}; is_tiny && stream <= last_stream_; stream = stream.Next()) {
+        for (WatchStreamId stream{1}; stream <= last_stream_; stream = stream.Next()) {
           if (!by_stream_.contains(stream) && !node->crash_is_due() && !node->is_another()) {
             node->EndWatch(stream);
           }
