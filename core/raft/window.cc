@@ -84,13 +84,16 @@ Duration Window::Aim(const Config& config) const {
 }
 
 void Window::Learn(const Append& answered, Duration took, const Config& config) {
+  // `took` includes any pause of the leader, and the retransmission timeout follows from fastest_.
+  const Duration doubled = fastest_ == kNone ? Duration() : fastest_ * 2;
+  const Duration round_trip = std::min(took, std::max(config.election_timeout, doubled));
   if (measures_ && answered.with_it == answered.bytes) {
     const bool changed = took > fastest_ * 5 / 4;  // nothing of ours was in its way
     late_until_measured_ = changed ? kLateAfterChange : kLate;
-    fastest_ = took;
+    fastest_ = round_trip;
     measures_ = false;
   }
-  fastest_ = std::min(fastest_, took);
+  fastest_ = std::min(fastest_, round_trip);
   if (answered.with_it < bytes_min_) {
     return;
   }

@@ -63,6 +63,19 @@ void CheckLossDeadline(const SimNode& node, NodeId follower, const raft::Progres
   }
 }
 
+// One late response may mean only that the leader was paused.
+void CheckTimeoutGrowth(const SimNode& node, NodeId follower, const raft::Window& window,
+                        Duration before) {
+  const raft::Config& config = RaftOf(node).config();
+  const Duration bound = std::max(config.election_timeout, before) * 2;
+  if (const Duration timeout = window.LossTimeout(config); timeout > bound) {
+    Break(kLoss, node,
+          absl::StrCat("raised the retransmission timeout for node ", follower.value, " from ",
+                       Micros(before), " to ", Micros(timeout),
+                       " us, but one response may raise it only to ", Micros(bound), " us"));
+  }
+}
+
 class FlowControlRule : public NodeListener {
  public:
   explicit FlowControlRule(const RuleContext& context) : context_(context) {}
@@ -72,9 +85,13 @@ class FlowControlRule : public NodeListener {
   void MessageArrives(const SimNode& node, const raft::Message& message) override {
     repeats_.erase(message.from);
     before_.reset();
+    timeout_before_.reset();
     if (std::holds_alternative<raft::AppendEntriesReply>(message.body)) {
-      if (const raft::Progress* progress = SenderOf(context_, node, message);
-          Replicates(progress) && progress->in_flight() > 0) {
+      const raft::Progress* progress = SenderOf(context_, node, message);
+      if (progress != nullptr) {
+        timeout_before_ = progress->window().LossTimeout(RaftOf(node).config());
+      }
+      if (Replicates(progress) && progress->in_flight() > 0) {
         before_ = Before{progress->window().appends().front(), progress->in_flight(),
                          progress->window().bytes_max()};
       }
@@ -83,6 +100,9 @@ class FlowControlRule : public NodeListener {
 
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
     const raft::Progress* progress = RaftOf(node).progress(message.from);
+    if (timeout_before_.has_value() && progress != nullptr) {
+      CheckTimeoutGrowth(node, message.from, progress->window(), *timeout_before_);
+    }
     if (!before_.has_value() || !Replicates(progress) ||
         progress->in_flight() >= before_->in_flight) {
       return;
@@ -172,6 +192,7 @@ class FlowControlRule : public NodeListener {
 
   const RuleContext context_;
   std::optional<Before> before_;  // a response of a follower to which appends are in flight
+  std::optional<Duration> timeout_before_;  // any response of a follower
   std::map<NodeId, Repeats> repeats_;
 };
 

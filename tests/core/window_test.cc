@@ -104,5 +104,15 @@ TEST(WindowTest, AWayThatTakesLongerThanTheTimeoutIsMeasured) {
   EXPECT_EQ(sent_again, 1);
 }
 
+TEST(WindowTest, APauseOfTheLeaderIsNotTakenForTheRoundTripTime) {
+  const Config config;
+  const Instant resumed = Instant() + Seconds(600);
+  Progress follower(Index{5}, Instant());
+  follower.Sent(Index{6}, 100, Instant());
+  follower.Acknowledged(Index{6}, 1, config, resumed);
+  follower.Sent(Index{7}, 100, resumed);
+  EXPECT_LT(follower.LossDeadline(config), resumed + config.election_timeout * 3);
+}
+
 }  // namespace
 }  // namespace lockstep::raft
