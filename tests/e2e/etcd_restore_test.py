@@ -238,6 +238,8 @@ def upgrade_and_rollback(a: Host, b: Host, c: Host) -> None:
     for step, a.programs in enumerate((new, old, new, old, new)):
         a.put('k', str(step))
         a.kill()
+        if a.programs == old:
+            run(new / 'lockstepctl', 'downgrade', '--data-dir', a.data)
         if step == 3:
             shutil.rmtree(a.data / 'member')  # 0.2 ignores this, so the next upgrade must too
         a.start(hosts)

@@ -102,7 +102,7 @@ def upgrades(programs: str, old: str) -> None:
         expect_all(nodes, writer)
         nodes.stop(1)
         refused = downgrade(nodes, 1)
-        assert refused.returncode == 4 and 'release 0.1 cannot read' in refused.stderr, refused
+        assert refused.returncode == 4 and 'the cluster is at version 5' in refused.stderr, refused
         nodes.start(1, MEMBERS)
         nodes.wait('node 1 goes on as it is', lambda: nodes.get(1, 'w-0') == '0')
 

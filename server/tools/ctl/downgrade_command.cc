@@ -44,7 +44,7 @@ absl::StatusOr<storage::NodeFiles> LockIfOldEnough(const DowngradeCommand& comma
   if (rules > raft::kRulesOfRelease02) {
     return absl::FailedPreconditionError(
         absl::StrCat(command.data_dir.string(), ": the cluster is at version ", rules,
-                     ", which 0.2 and the first release cannot read. To roll back, restore a "
+                     ", which releases 0.1 and 0.2 cannot read. To roll back, restore a "
                      "snapshot with the older release"));
   }
   return files;
