@@ -1,5 +1,7 @@
 #include <algorithm>
+#include <memory>
 #include <utility>
+#include <vector>
 
 #include "sim/base/pick.h"
 #include "sim/users/scripts.h"
@@ -201,6 +203,39 @@ void CallSingle(User& user, std::string_view method, const google::protobuf::Mes
   CheckTxn(user, txn, AsTxn(called, slot));
 }
 
+// Writes more keys than a response holds, and reads them while puts are in flight.
+void CallLargeRange(User& user) {
+  constexpr std::int64_t kKeys = 8;
+  const auto put_of = [&user](std::int64_t key) {
+    pb::PutRequest put;
+    put.set_key("u" + std::to_string(key));
+    put.set_value(user.UniqueValue());
+    return put;
+  };
+  pb::TxnRequest fill;
+  for (std::int64_t key = 0; key < kKeys; ++key) {
+    *fill.add_success()->mutable_request_put() = put_of(key);
+  }
+  const Instant began = user.process.Now();
+  CheckTxn(user, fill, user.Call<pb::TxnResponse>(user.DrawMember(), "/etcdserverpb.KV/Txn", fill));
+  const Duration write_time = user.process.Now() - began;
+
+  std::vector<std::unique_ptr<net::CallStream>> puts;
+  for (std::int64_t key = 0; key < 4; ++key) {
+    puts.push_back(user.Open(user.DrawMember(), "/etcdserverpb.KV/Put"));
+    puts.back()->Write(put_of(key).SerializeAsString());
+    puts.back()->CloseWrites();
+    user.process.Sleep(user.DrawTime(write_time / 3));
+  }
+  pb::TxnRequest txn;
+  pb::RangeRequest& range = *txn.add_success()->mutable_request_range();
+  range.set_key("u");
+  range.set_range_end("v");
+  range.set_limit(user.OneIn(2) ? user.random.Between(kKeys / 2, kKeys) : 0);
+  range.set_serializable(user.OneIn(2));
+  CallSingle(user, "/etcdserverpb.KV/Range", range, txn, &pb::ResponseOp::mutable_response_range);
+}
+
 void CallCompact(User& user) {
   pb::CompactionRequest request;
   request.set_revision(user.OneIn(20) ? -1 : user.DrawRevision());
@@ -391,7 +426,9 @@ void CheckTxn(User& user, const pb::TxnRequest& request, const Called<pb::TxnRes
 void CallKv(User& user) {
   pb::TxnRequest txn;
   const std::uint64_t kind = user.random.Below(40);
-  if (kind < 8) {
+  if (kind < 2 && user.store().bounds_replies()) {
+    CallLargeRange(user);
+  } else if (kind < 8) {
     pb::RangeRequest& range = *txn.add_success()->mutable_request_range() = DrawRange(user);
     if (user.store().bounds_replies() && user.OneIn(2)) {
       range.set_range_end("v");

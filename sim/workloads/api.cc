@@ -9,7 +9,7 @@ std::vector<ActionRow> ApiActions() {
   return {
       {.action = ClientAction::kEtcdKv,
        .name = "etcd-kv",
-       .help = "Script: one call of etcd's KV service.",
+       .help = "Script: one call of etcd's KV service, or a large range during puts.",
        .is_script = true},
       {.action = ClientAction::kEtcdScan,
        .name = "etcd-scan",
