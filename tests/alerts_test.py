@@ -22,6 +22,7 @@ from prometheus_server import ALERTS, ROOT, alert_rules  # noqa: E402
 MINUTES = 90
 BACKUP = 'backup_interval_seconds=3600 uptime_seconds={} backup_age_seconds={}'.format
 LAG = 'commit_index=0+100 peer_match_index[peer=2]={} peer_unreachable[peer=2]={} peer_is_learner[peer=2]={}'.format
+LINK = 'peer_connected[peer=2]={} leader_id={} | peer_unreachable[peer=2]={}'.format
 SPACE = 'space_low_bytes[resource={0}]=100 space_available_bytes[resource={0}]={1}'.format
 SETTING = 'setting_info[setting={},value={}]=1'.format
 
@@ -37,6 +38,7 @@ CASES = {
                            ['peer_unreachable[peer=2]=0', 'peer_unreachable[peer=2]=1~0']),
     'member-partitioned': (['leader_id=0 is_leader=0 | leader_id=2 is_leader=1'],
                            ['leader_id=0 is_leader=0 | leader_id=0 is_leader=0', 'leader_id=1 is_leader=1']),
+    'peer-link-down': ([LINK(0, 1, 0)], [LINK(1, 1, 0), LINK('0~1', 1, 0), LINK(0, 0, 0), LINK(0, 1, 1)]),
     'member-lagging': ([LAG('0', 0, 0), LAG('0+90', 0, 0)], [LAG('-50+100', 0, 0), LAG('0', 1, 0), LAG('0', 0, 1)]),
     'slow-disk': (['log_sync_median_seconds=0.1'], ['log_sync_median_seconds=0.099', 'log_sync_median_seconds=1~0']),
     'disk-stalled': (['log_sync_in_flight_seconds=5~0'], ['log_sync_in_flight_seconds=4.9']),

@@ -88,6 +88,7 @@ class DoctorVisit {
     Expect(!Has(findings::kDigestMismatch), "the replicas are consistent");
     if (diagnosis_.survey.View() != nullptr && SawCommittedMembership()) {
       CheckDownMembersAreNamed();
+      CheckBrokenLinksAreNamed();
     }
     CheckLostQuorumIsNamed();
     if (IsSettled()) {
@@ -142,6 +143,26 @@ class DoctorVisit {
         // A leader with a slow clock, or with late messages, may believe that it still hears it.
         Expect(Has(findings::kMemberUnreachable, id) || Has(findings::kClientPortUnreachable, id),
                absl::StrCat("node ", id.value, " was down throughout"));
+      }
+    }
+  }
+
+  // Links come and go during a visit, so the truth is what the virtual network showed each follower as it responded.
+  void CheckBrokenLinksAreNamed() const {
+    const v1::StatusResponse& view = *diagnosis_.survey.View();
+    for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
+      if (view.role() != v1::LEADER || status->role() == v1::LEADER ||
+          status->leader_id() != view.node_id() || status->version().starts_with("0.1.")) {
+        continue;
+      }
+      const NodeId from{status->node_id()};
+      for (const v1::Member& member : status->members()) {
+        const NodeId to{member.node_id()};
+        if (to != from && member.reached_at().empty() && membership_.Find(to) != nullptr) {
+          Expect(Has(findings::kPeerLinkDown, from) || Has(findings::kMemberPartitioned, from) ||
+                     Has(findings::kMemberPartitioned, to) || Has(findings::kMemberUnreachable, to),
+                 absl::StrCat("node ", from.value, " had no connection to node ", to.value));
+        }
       }
     }
   }

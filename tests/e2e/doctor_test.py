@@ -178,6 +178,22 @@ def partitioned_member(cluster):
         cluster.expect(WARNING, {('member-partitioned', 3): cluster.peer[3], ('no-fault-tolerance', 0): ''}, node=node)
 
 
+def broken_link_between_followers(cluster):
+    """Each member has its own CA, and nodes 2 and 3 do not trust each other's."""
+    files = Certificates(cluster.folder)
+    for node in ALL:
+        files.make(f'ca{node}', extensions=AUTHORITY, options=['-days', '365'])
+        files.make(f'node{node}', f'ca{node}', options=['-days', '365'])
+    for node, trusted in ((1, ALL), (2, [1, 2]), (3, [1, 3])):
+        bundle = Path(files.path(f'trusted{node}.pem'))
+        bundle.write_text(''.join(Path(files.path(f'ca{each}.pem')).read_text() for each in trusted))
+        own = files.path(f'node{node}')
+        cluster.launch(f'--peer-cert-file={own}.pem', f'--peer-key-file={own}.key', f'--peer-trusted-ca-file={bundle}',
+                       nodes=[node], members=ALL)
+    cluster.expect(WARNING, {('peer-link-down', 2): 'to node 3', ('peer-link-down', 3): 'to node 2'},
+                   meanwhile=lambda: cluster.run('leader', 'transfer', '1'))
+
+
 def unreachable_client_port(cluster):
     cluster.launch(nodes=[1, 2], members=ALL)
     cluster.launch('--auto-tls=on', nodes=[3], members=ALL)
@@ -305,6 +321,7 @@ def raised_alarm(cluster):
     subprocess.run(['curl', '-sSf', '--noproxy', '*', f'http://{cluster.client[1]}/v3/maintenance/alarm', '--data',
                     '{"action": "ACTIVATE", "memberID": 1, "alarm": "NOSPACE"}'], check=True, capture_output=True)
     cluster.expect(CRITICAL, {('alarm-raised', 1): 'etcdctl alarm disarm'})
+    assert 'alarm raised' in cluster.run('status').stdout
 
 
 def member_with_data_of_another_cluster(cluster):
@@ -316,6 +333,7 @@ def member_with_data_of_another_cluster(cluster):
     cluster.launch(nodes=[3], members=ALL)
     cluster.wait('doctor names it', lambda: all(
         f'{text}: ' in cluster.run('doctor').stdout for text in ('critical other-cluster', 'warning member-trouble')))
+    cluster.wait('the advice replaces it', lambda: 'DIRECTORY --join-replaces 3' in cluster.run('doctor').stdout)
     for finding in ('other-cluster', 'member-trouble'):
         wait('the alert', lambda finding=finding: cluster.prometheus.holds(finding, cluster.job), PATIENCE)
 
@@ -372,7 +390,8 @@ def mismatched_versions(cluster):
 def main():
     tests = [stalled_disk_and_lagging_member, expired_peer_ca, frozen_leader, killed_member_then_lost_quorum,
              healthy_under_load_and_with_a_new_learner, single_node_is_healthy_until_it_stops, partitioned_member,
-             unreachable_client_port, slow_disk, filling_then_full_disk, filling_then_full_quota,
+             broken_link_between_followers, unreachable_client_port,
+             slow_disk, filling_then_full_disk, filling_then_full_quota,
              expiring_certificate_is_renewed, mismatched_setting, two_histories, failing_and_overdue_backup,
              raised_alarm, member_with_data_of_another_cluster, etcd_flags_and_passwords, dashboard_has_data]
     if 'LOCKSTEP_OLD' in os.environ:

@@ -107,6 +107,26 @@ TEST(DoctorTest, ClientPortsAndPeerLinksAreToldApart) {
   EXPECT_EQ(cluster.Found(), "member-partitioned:2 client-port-unreachable:3 member-partitioned:4");
 }
 
+TEST(DoctorTest, ABrokenLinkBetweenFollowersIsReportedUnlessOneIsCutOff) {
+  Surveyed cluster(5);
+  cluster.node(3).mutable_members(1)->clear_reached_at();
+  EXPECT_EQ(cluster.Found(), "peer-link-down:3");
+  cluster.peer(3).set_silence_ns(Seconds(3).ns);
+  EXPECT_EQ(cluster.Found(), "member-partitioned:3");
+  cluster.peer(3).set_silence_ns(0);
+  cluster.Kill(2);
+  EXPECT_EQ(cluster.Found(), "member-unreachable:2");
+}
+
+TEST(DoctorTest, NextStepsNameTheVoterToReplace) {
+  Surveyed cluster(3, 1);
+  cluster.node(3).set_cluster_id(9);
+  EXPECT_NE(cluster.Output(false).out.find("--join-replaces 3"), std::string::npos);
+  cluster.Kill(3);
+  cluster.Kill(4);
+  EXPECT_NE(cluster.Output(false).out.find("or replace node 3."), std::string::npos);
+}
+
 TEST(DoctorTest, ALeaderThatDoesNotRespondCountsWhileAFollowerIsConnectedToIt) {
   Surveyed cluster(3);
   cluster.BlockClientPort(1);

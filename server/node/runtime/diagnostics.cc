@@ -162,10 +162,12 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
     troubles.push_back(OtherCluster(settings, status, belonging));
   } else if (!status.strangers.empty()) {
     for (const auto& [id, stranger] : status.strangers) {
+      const bool is_member = status.membership.membership.Find(id) != nullptr;
       troubles.push_back(
-          {"", absl::StrCat(
-                   "node ", id.value, " belongs to another cluster: ", stranger.why,
-                   ". To add its machine, start it with: ", JoinCommand(settings, status.id))});
+          {"",
+           absl::StrCat("node ", id.value, " belongs to another cluster: ", stranger.why,
+                        ". To add its machine, start it with: ", JoinCommand(settings, status.id),
+                        is_member ? absl::StrCat(" --join-replaces ", id.value) : "")});
     }
   }
   std::vector<NodeId> outdated;

@@ -23,7 +23,7 @@ groups:
         labels: {severity: warning, finding: no-fault-tolerance}
         annotations:
           summary: One more failure loses the quorum of {{ $labels.job }}.
-          next_step: Restore, replace or add a voter. Until then, do not restart or upgrade a member.
+          next_step: Restart, reconnect, replace or add a voter. Until then, do not restart or upgrade a member.
       - alert: LockstepMemberUnreachable
         expr: max by (job, namespace, peer) (lockstep_peer_unreachable) == 1
         for: 3m
@@ -38,6 +38,15 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no leader, while its cluster has one.'
           next_step: Check the network to its peer address, and its peer certificate.
+      - alert: LockstepPeerLinkDown
+        expr: >-
+          lockstep_peer_connected == 0 and on (job, namespace, peer) lockstep_peer_unreachable == 0
+          and ignoring (peer) lockstep_leader_id > 0
+        for: 3m
+        labels: {severity: warning, finding: peer-link-down}
+        annotations:
+          summary: '{{ $labels.instance }} has no connection to node {{ $labels.peer }}, which the leader reaches.'
+          next_step: Check the firewall and the peer certificates between them. Until then, do not restart the leader.
       - alert: LockstepMemberLagging
         expr: >-
           (lockstep_peer_match_index < ignoring (peer) group_left lockstep_commit_index offset 1m)

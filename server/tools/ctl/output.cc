@@ -166,7 +166,7 @@ std::string DescribeHealth(const v1::StatusResponse& status) {
                                 : status.client_tls()                    ? ", TLS with clients"
                                 : status.peer_tls()                      ? ", TLS with peers"
                                                                          : "";
-  return absl::StrCat(health, encrypted);
+  return absl::StrCat(health, encrypted, status.alarms().empty() ? "" : ", alarm raised");
 }
 
 std::vector<std::string> Row(const NodeAnswer& answer) {

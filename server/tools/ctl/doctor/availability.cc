@@ -19,6 +19,13 @@ constexpr char kRestoreQuorum[] =
     "majority is lost permanently, and not merely cut off, run 'lockstepctl recover' on a survivor "
     "(disaster-recovery.md).";
 
+// Ends a sentence. `replaced` is 0 for an additional member.
+std::string JoinFlags(std::uint64_t replaced) {
+  return absl::StrCat("an empty data directory and the flags '--join ADDRESS",
+                      replaced == 0 ? "" : absl::StrCat(" --join-replaces ", replaced),
+                      "' (members.md).");
+}
+
 Finding NobodyResponded(const Survey& survey) {
   const std::string reasons =
       absl::StrJoin(survey.answers, "; ", [](std::string* text, const NodeAnswer& answer) {
@@ -55,6 +62,9 @@ class Availability {
       CheckMember(member);
     }
     CheckQuorum();
+    for (const v1::StatusResponse* const status : latest_.OfMembers()) {
+      CheckPeerLinks(*status);
+    }
     for (const NodeAnswer& answer : latest_.answers) {
       CheckEndpoint(answer);
     }
@@ -90,6 +100,10 @@ class Availability {
     });
   }
 
+  bool IsCutOff(std::uint64_t id) const {
+    return std::find(unreachable_.begin(), unreachable_.end(), id) != unreachable_.end();
+  }
+
   std::string DescribeSilence(const v1::Member& member) const {
     const std::optional<Duration> silence = SilenceOf(view_, member.node_id());
     return silence ? absl::StrCat("the leader has not heard from it for ", FormatDuration(*silence))
@@ -110,10 +124,8 @@ class Availability {
     std::string advice = absl::StrCat("Start or restart lockstepd on the machine of ",
                                       member.peer_address(), "; its log says why it stopped.");
     if (leader_ != 0) {  // a membership change needs a quorum
-      absl::StrAppend(&advice,
-                      " If the machine or its data is lost, start a new member with 'lockstepd "
-                      "--join ADDRESS --join-replaces ",
-                      member.node_id(), "' (members.md).");
+      absl::StrAppend(&advice, " If the machine or its data is lost, start a new member with ",
+                      JoinFlags(member.node_id()));
     }
     return advice;
   }
@@ -144,7 +156,7 @@ class Availability {
           {&findings::kClientPortUnreachable, id,
            absl::StrCat("its peers reach ", name, ", but it returns no status to this client (",
                         WhyNoResponse(member), "), so its disk and certificates are not checked"),
-           absl::StrCat("Check the firewall and its client certificate. If it has another address, "
+           absl::StrCat("Check the firewall and its cert-file. If it has another address, "
                         "pass that in --endpoints or run 'lockstepctl member update ",
                         id, " --client-address HOST:PORT'.")});
     }
@@ -202,19 +214,22 @@ class Availability {
       return;
     }
     if (voters.fault_tolerance() <= 0 && voters.all > 1) {
+      std::vector<std::uint64_t> missing = unreachable_;
+      std::erase_if(missing, [this](std::uint64_t id) {
+        return FindMember(view_, id)->standing() != v1::Member::VOTER;
+      });
       found_.push_back(
           {&findings::kNoFaultTolerance, 0,
            absl::StrCat("one more failure loses the quorum: ", count),
            voters.reachable == voters.all
-               ? "Add a third voter with 'lockstepd --join ADDRESS' (members.md)."
-               : absl::StrCat("Restore or replace ", FormatNodes(unreachable_),
+               ? "Start a third voter with " + JoinFlags(0)
+               : absl::StrCat("Restart, reconnect or replace ", FormatNodes(missing),
                               ". Until then, do not restart or upgrade another member.")});
     }
     // The leader may hear a member that does not hear the leader.
     for (const v1::StatusResponse* const status : latest_.OfMembers()) {
       const std::uint64_t id = status->node_id();
-      if (status->leader_id() == 0 &&
-          std::find(unreachable_.begin(), unreachable_.end(), id) == unreachable_.end()) {
+      if (status->leader_id() == 0 && !IsCutOff(id)) {
         found_.push_back(
             {&findings::kMemberPartitioned, id,
              absl::StrCat("node ", id, " has no leader, while node ", leader_, " leads"),
@@ -223,10 +238,32 @@ class Availability {
     }
   }
 
+  // Followers need each other only once the leader changes, so nothing else shows a broken link between them.
+  void CheckPeerLinks(const v1::StatusResponse& status) {
+    const std::uint64_t id = status.node_id();
+    if (!LeaderResponded() || status.leader_id() != leader_ || IsCutOff(id)) {
+      return;
+    }
+    std::vector<std::uint64_t> peers;
+    for (const std::uint64_t peer : UnreachableMembers(status)) {
+      if (FindMember(view_, peer) != nullptr && !IsCutOff(peer)) {
+        peers.push_back(peer);
+      }
+    }
+    if (!peers.empty()) {
+      found_.push_back({&findings::kPeerLinkDown, id,
+                        absl::StrCat("node ", id, " has no connection to ", FormatNodes(peers),
+                                     ", so the quorum may be lost when the leader stops"),
+                        "Check the firewall and the peer certificates between them; the log has "
+                        "peer-unreachable or tls-refused. Until then, do not restart the leader."});
+    }
+  }
+
   void CheckEndpoint(const NodeAnswer& answer) {
-    const bool is_of_member = std::any_of(
+    const auto member = std::find_if(
         view_.members().begin(), view_.members().end(),
-        [&answer](const v1::Member& member) { return member.client_address() == answer.endpoint; });
+        [&answer](const v1::Member& each) { return each.client_address() == answer.endpoint; });
+    const bool is_of_member = member != view_.members().end();
     if (answer.is_discovered && !is_of_member) {
       return;  // from a stale list
     }
@@ -235,9 +272,9 @@ class Availability {
           {&findings::kOtherCluster, 0,
            absl::StrCat("the node at ", answer.endpoint, " belongs to another cluster than node ",
                         view_.node_id(), ", so clients see different data there"),
-           "Remove it from the clients' endpoints. To make it a member, start it with an empty "
-           "data "
-           "directory and 'lockstepd --join ADDRESS'."});
+           absl::StrCat(
+               "Remove it from the clients' endpoints. To make it a member, start it with ",
+               JoinFlags(is_of_member ? member->node_id() : 0))});
     } else if (!answer.status && !is_of_member) {
       found_.push_back({&findings::kClientPortUnreachable, 0,
                         absl::StrCat("the endpoint ", answer.endpoint, " returns no status (",

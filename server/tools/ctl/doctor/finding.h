@@ -31,6 +31,7 @@ inline constexpr FindingKind kQuorumLost{"quorum-lost", kCritical, true};
 inline constexpr FindingKind kNoFaultTolerance{"no-fault-tolerance", kWarning};
 inline constexpr FindingKind kMemberUnreachable{"member-unreachable", kWarning, true};
 inline constexpr FindingKind kMemberPartitioned{"member-partitioned", kWarning, true};
+inline constexpr FindingKind kPeerLinkDown{"peer-link-down", kWarning, true};
 inline constexpr FindingKind kClientPortUnreachable{"client-port-unreachable", kWarning, true};
 inline constexpr FindingKind kMemberLagging{"member-lagging", kWarning, true};
 inline constexpr FindingKind kSlowDisk{"slow-disk", kWarning};

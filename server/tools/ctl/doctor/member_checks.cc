@@ -64,7 +64,7 @@ SpaceAdvice AdviceFor(const std::string& resource) {
     return {&findings::kMemoryFilling, "in memory for the key index",
             "Raise memory-bytes-max" + shrink};
   }
-  return {&findings::kDiskFilling, "on the disk of " + resource,
+  return {&findings::kDiskFilling, "beyond disk-reserve-mib on the disk of " + resource,
           "Free space on that disk or enlarge it" + shrink};
 }
 
@@ -109,8 +109,7 @@ void CheckCertificates(const v1::StatusResponse& status, Findings* found) {
                       seconds <= 0 ? " expired " + time + " ago, so new connections fail"
                                    : " expires in " + time),
          "Replace the file with a renewed certificate; lockstepd loads it within seconds, without "
-         "a "
-         "restart (security.md)."});
+         "a restart (security.md)."});
   }
 }
 
@@ -123,8 +122,9 @@ void CheckBackup(const v1::StatusResponse& status, Findings* found) {
   const std::string directory = Quoted(backup.directory());
   const std::string next_step =
       absl::StrCat("Make sure that ", directory,
-                   " is writable and has free space, and that the member has a leader; it retries "
-                   "automatically. Until then, run 'lockstepctl snapshot save FILE'.");
+                   " is writable (under systemd: in ReadWritePaths) and has free space, and that "
+                   "the member has a leader; it retries automatically. Until then, run "
+                   "'lockstepctl snapshot save FILE'.");
   if (!backup.error().empty()) {
     found->push_back({&findings::kBackupFailing, id,
                       absl::StrCat("the last backup of node ", id, " failed: ", backup.error()),
@@ -161,7 +161,7 @@ void CheckAlarms(const v1::StatusResponse& view, Findings* found) {
     found->push_back({&findings::kAlarmRaised, alarm.node_id(),
                       absl::StrCat("the alarm ", alarm.type(), " was raised for node ",
                                    alarm.node_id(), ", so the cluster refuses writes"),
-                      "Remove its cause, then run 'etcdctl alarm disarm'."});
+                      "Remove its cause, then run 'etcdctl alarm disarm' (package etcd-client)."});
   }
 }
 
