@@ -143,6 +143,7 @@ def a_new_cluster_keeps_the_backups_of_a_lost_one(programs):
         start(nodes, 1, directory)
         await_backups(nodes, 5)
         assert backups(directory)[:len(old)] == old
+        assert 'has no keys' in run(nodes, 'lockstepctl', 'snapshot', 'status', directory / old[-1]).stderr
 
 
 def wrong_settings_are_refused(programs):

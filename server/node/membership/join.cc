@@ -120,9 +120,11 @@ class Joiner {
       return Restore();
     }
     if (!settings_.etcd && record->cluster != settings_.cluster_id()) {
-      return DataFailure(
-          absl::StrCat(path_.string(), ": belongs to cluster ", record->cluster.value, ", not to ",
-                       settings_.cluster_id().value, ", named '", settings_.cluster_name, "'"));
+      return DataFailure(absl::StrCat(
+          path_.string(), ": belongs to cluster ", record->cluster.value, ", not to ",
+          settings_.cluster_id().value, ", named '", settings_.cluster_name,
+          "'. Correct cluster-name; or, if the cluster was recovered or restored under "
+          "that name, start this node with an empty data directory"));
     }
     record_ = *record;
     return CheckBegun();

@@ -26,7 +26,9 @@ constexpr Duration kJoinLogInterval = Seconds(5);
 // latest: it takes the others with it.
 absl::Status ReplacePredecessor(const v1::StatusResponse& leader, v1::JoinClusterRequest* request) {
   if (leader.role() != v1::LEADER) {
-    return absl::UnavailableError("not the leader");  // its member list may be stale
+    // Its member list may be stale.
+    return absl::UnavailableError(leader.leader_id() == 0 ? "no leader: joining needs a quorum"
+                                                          : "not the leader");
   }
   for (const v1::Member& member : leader.members()) {
     if (member.peer_address() != request->peer_address()) {

@@ -221,6 +221,9 @@ Printed Print(const FileStatus& status, bool json) {
                  "revision %d, %d records, %.1f MB, hash %08x\noldest restorable revision: %d\n",
                  status.revision, status.records, static_cast<double>(status.bytes) / 1e6,
                  status.hash, status.oldest_revision);
+  if (status.revision == 0) {
+    printed.err = "lockstepctl: warning: the snapshot has no keys\n";
+  }
   return printed;
 }
 
