@@ -67,6 +67,11 @@ std::string ValidateOperation(const Plan& plan, const PlannedOperation& operatio
       !HasAction(plan.settings.application, operation.name)) {
     return name + ": there is no action \"" + operation.name + "\"";
   }
+  if ((operation.action == ClientAction::kAuthAdmin ||
+       operation.action == ClientAction::kAuthUser) &&
+      plan.settings.auth == 0) {
+    return name + ": needs the setting auth, without which clients have no credentials";
+  }
   if (operation.keys.size() < row.keys_min || operation.keys.size() > row.keys_max) {
     return name + ": " + std::to_string(operation.keys.size()) + " keys";
   }

@@ -229,8 +229,15 @@ class Hunter {
       }
     };
     shrink.stop = Interrupted;
+    if (!show_progress_) {
+      std::fprintf(stderr, "shrinking seed %" PRIu64 "\n", seed);
+    }
     finding.shrunk = sim::Shrink(DrawPlan(seed, options_.budget, options_.application), shrink);
     ClearProgress();
+    if (finding.shrunk.has_value() &&
+        !SameWay(finding.shrunk->failure, finding.quickest().failure)) {
+      finding.shrunk.reset();
+    }
     if (finding.shrunk.has_value() && !options_.folder.has_value()) {
       Say(DescribeShrunkPlan(*finding.shrunk, NameOf(finding.quickest(), options_),
                              program_ + " run --plan FILE"));

@@ -93,8 +93,10 @@ void PrintFinding(const Finding& finding, const std::string& to_repeat, std::str
   const std::size_t times = finding.cause.failures.size();
   Print(text, "broken: %s, %zu time%s\n", quickest.failure.property.c_str(), times,
         times == 1 ? "" : "s");
-  const std::string& verdict = (finding.shrunk ? finding.shrunk->failure : quickest.failure).text;
-  text += "  " + verdict.substr(0, verdict.find('\n')) + "\n";
+  const auto verdict = [](const Failure& failure) {
+    return failure.text.substr(0, failure.text.find('\n')) + "\n";
+  };
+  text += "  " + verdict(quickest.failure);
   Print(text, "  quickest with seed %" PRIu64 ", after %" PRIu64 " events\n", quickest.seed,
         quickest.events);
   text += "  to repeat: " + to_repeat + "\n";
@@ -103,6 +105,9 @@ void PrintFinding(const Finding& finding, const std::string& to_repeat, std::str
   }
   if (finding.shrunk.has_value()) {
     text += "  shrunk: " + Describe(*finding.shrunk) + "\n";
+    if (verdict(finding.shrunk->failure) != verdict(quickest.failure)) {
+      text += "  in the shrunk plan: " + verdict(finding.shrunk->failure);
+    }
   }
   if (!finding.folder.empty()) {
     text += "  artifacts: " + finding.folder + "\n";

@@ -27,6 +27,8 @@ constexpr std::uint64_t kEventsMore = 3'000;
 // For a plan whose failure is a hang, the time after which a run counts as hanging, else a bound
 // that only a hang reaches.
 constexpr Duration kHangTime = Seconds(10);
+// The original plan gets at least this, or a short time limit would make it look like a hang.
+constexpr Duration kFirstRunTime = Seconds(60);
 
 // Each round tries every step with so many seeds of the run, and cuts lists into so many pieces at
 // most. Coarse ones come first: as long as the plan is large, each run is dear.
@@ -79,7 +81,7 @@ class Shrinker {
     const auto work = [this](std::string_view order) { return Work(order); };
     {
       // What the failure is; with patience, since it may be slow.
-      WorkerPool pool(1, options_.time, work);
+      WorkerPool pool(1, std::max(options_.time, kFirstRunTime), work);
       pool.Order(0, "\n" + WritePlan(best_));
       std::vector<WorkerPool::Outcome> outcomes;
       while (outcomes.empty() && !options_.stop()) {

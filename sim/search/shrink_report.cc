@@ -43,7 +43,7 @@ std::string Describe(const ShrinkResult& result) {
                 static_cast<double>(result.took.ns) / 1e9, result.runs);
   return SizeInBrief(result.before, result.events_before) + " -> " +
          SizeInBrief(result.after, result.events_after) + took +
-         (result.finished ? "" : ", time was up");
+         (result.finished ? "" : ", stopped early");
 }
 
 std::string ToJson(const ShrinkResult& result) {

@@ -15,6 +15,7 @@
 #include "net/status.h"
 #include "sim/machine/rpc_port.h"
 #include "sim/trace/describe.h"
+#include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 namespace {
@@ -104,7 +105,13 @@ class TracedMethod {
         is_request ? TakeTransaction<v1::ExecuteRequest, etcdserverpb::TxnRequest>(*message)
                    : TakeTransaction<v1::ExecuteResponse, etcdserverpb::TxnResponse>(*message);
     const std::string fields = FieldsText(*message) + transaction;
-    return (fields.size() > kTextMax ? fields.substr(0, kTextMax) + " ..." : fields) + revision;
+    // So that requests that differ only in the omitted part are different events.
+    const bool is_cut = fields.size() > kTextMax || fields.find("<truncated>") != std::string::npos;
+    const std::string checksum =
+        is_request && is_cut ? absl::StrCat(" (checksum ", absl::Hex(FingerprintOf(bytes)), ")")
+                             : "";
+    return (fields.size() > kTextMax ? fields.substr(0, kTextMax) + " ..." : fields) + checksum +
+           revision;
   }
 
   const std::string path_;

@@ -142,8 +142,10 @@ RunResult RunPlanTwice(const Plan& plan, const RunOptions& options) {
   const auto property = [](const RunResult& result) {
     return result.failure.has_value() ? result.failure->property : "";
   };
+  // That verdict names the command, which says more than the first event that differs.
+  const bool is_explained = property(first) == "the state machine is deterministic";
   const bool differ = property(first) != property(second) ||
-                      (!first.failure.has_value() && first.fingerprint != second.fingerprint);
+                      (!is_explained && first.fingerprint != second.fingerprint);
   if (differ && !records) {
     Execute(plan, silent, &one);
     Execute(plan, silent, &other);

@@ -224,6 +224,22 @@ TEST(ApplicationTest, NondeterminismNamesTheFirstEventThatDiffers) {
   EXPECT_NE(verdict.find("late", verdict.find("in the first run")), std::string::npos) << verdict;
 }
 
+TEST(ApplicationTest, TwoRunsThatFailAtDifferentEventsAreNondeterministic) {
+  int actions = 0;
+  const std::string verdict = VerdictOf(ApplicationOf(
+      {[&actions](Actor&) { Require(++actions == 2, "flaky", "it is not the second"); }}));
+  EXPECT_TRUE(verdict.starts_with("determinism: two runs of the same plan first differ"))
+      << verdict;
+}
+
+TEST(ApplicationTest, ADifferenceAtTheEndOfALongValueIsNamed) {
+  char last = 'a';
+  const std::string verdict = VerdictOf(ApplicationOf(
+      {[&last](Actor& actor) { actor.client().Put("key", std::string(300, 'x') + last++); }}));
+  EXPECT_TRUE(verdict.starts_with("determinism: two runs of the same plan first differ"))
+      << verdict;
+}
+
 TEST(ApplicationTest, PlansAreValidKeepTheirTextAndNeedTheirApplication) {
   const Application application = ApplicationOf({[](Actor&) {}});
   std::string error;

@@ -67,6 +67,25 @@ TEST(ShrinkTest, APlanThatDoesNotFailIsRefused) {
   EXPECT_FALSE(Shrink(DrawPlan(1), options).has_value());
 }
 
+TEST(ShrinkTest, ARunThatOutlastsTheTimeLimitIsNoHang) {
+  ShrinkOptions options{.time = Milliseconds(1), .run = FailsIf([](const Plan&) {
+                                                   usleep(400'000);
+                                                   return false;
+                                                 })};
+  EXPECT_FALSE(Shrink(DrawPlan(1), options).has_value());
+}
+
+TEST(ShrinkTest, AuthenticationStaysOnWhileAnOperationNeedsIt) {
+  Plan plan = PlanWith({});
+  plan.settings.auth = 1;
+  plan.operations = {{.action = ClientAction::kAuthUser, .keys = {0}}};
+  const ShrinkResult result = ShrinkIf(plan, [](const Plan& candidate) {
+    return !candidate.operations.empty() &&
+           candidate.operations[0].action == ClientAction::kAuthUser;
+  });
+  EXPECT_EQ(result.plan.settings.auth, 1);
+}
+
 TEST(ShrinkTest, WhatFailsWithoutAnythingBecomesAlmostNothing) {
   const ShrinkResult result = ShrinkIf(DrawPlan(3), [](const Plan&) { return true; });
   EXPECT_EQ(result.after, (PlanSize{.nodes = 1, .clients = 1, .keys = 1}));
