@@ -12,7 +12,7 @@ void CheckFresh(NodeId node, const AskedRead& asked, Revision revision) {
     throw Violation("reads are fresh",
                     absl::StrCat("node ", node.value, " served a read at revision ", revision.value,
                                  ", but revision ", asked.committed.value,
-                                 " was committed before the read began"),
+                                 " was committed before the node began the read"),
                     {{.kind = Evidence::Kind::kAnswered, .node = node}});
   }
 }
@@ -23,7 +23,7 @@ void CheckNotCompacted(NodeId node, const AskedRead& asked, Revision revision) {
     throw Violation("reads are fresh",
                     absl::StrCat("node ", node.value, " served a read of revision ", wanted.value,
                                  ", but the history was compacted at revision ",
-                                 asked.compacted.value, " before the read began"),
+                                 asked.compacted.value, " before the node began the read"),
                     {{.kind = Evidence::Kind::kAnswered, .node = node}});
   }
 }

@@ -56,7 +56,10 @@ class Explanation {
 
   // [from, to] in microseconds.
   view() {
-    const span = Math.max(this.last - this.first, 4000);
-    return [this.last - span * 1.12, this.last + span * 0.3];
+    // The violation may be noticed after the last event of its proof.
+    const {end, packed} = this.story;
+    const last = end - this.last <= 8 * packed.election_timeout_us ? end : this.last;
+    const span = Math.max(last - this.first, 4000);
+    return [last - span * 1.12, last + span * 0.3];
   }
 }

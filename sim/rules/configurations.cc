@@ -2,28 +2,42 @@
 // after a committed proposal, and whoever has another origin is known for a stranger.
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <variant>
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
+#include "sim/base/violation.h"
 #include "sim/rules/rule.h"
 
 namespace lockstep::sim {
 namespace {
 
 // Of the entries up to `last`. REQUIRES: `last` is not before what is applied.
-bool IsLastConfiguration(const raft::MembershipAt& configuration, const Replica& replica,
-                         Index last) {
-  for (Index index = last; index > replica.machine().applied_index(); index = index.Previous()) {
+void CheckIsLastConfiguration(const SimNode& node, const char* which,
+                              const raft::MembershipAt& used, Index last) {
+  const Replica& replica = node.replica();
+  std::optional<raft::MembershipAt> in_log;
+  for (Index index = last; !in_log && index > replica.machine().applied_index();
+       index = index.Previous()) {
     const raft::Entry& entry = replica.node().log().At(index);
     if (entry.kind == raft::EntryKind::kMembership) {
-      return configuration ==
-             raft::MembershipAt{index, *raft::DecodeMembership(entry.payload.view())};
+      in_log = raft::MembershipAt{index, *raft::DecodeMembership(entry.payload.view())};
     }
   }
-  return configuration == replica.machine().membership();
+  const raft::MembershipAt& expected = in_log ? *in_log : replica.machine().membership();
+  if (used != expected) {
+    throw Violation(
+        "members are those of the log",
+        absl::StrCat("node ", node.id().value, " uses a configuration of index ", used.index.value,
+                     " as its ", which, " one, but must use the one that its log has at index ",
+                     expected.index.value),
+        {{.kind = Evidence::Kind::kAppended, .node = node.id(), .index = expected.index},
+         {.kind = Evidence::Kind::kLed, .term = replica.node().current_term()},
+         {.kind = Evidence::Kind::kSent, .node = node.id()}});
+  }
 }
 
 class ConfigurationRule : public NodeListener {
@@ -53,13 +67,8 @@ class ConfigurationRule : public NodeListener {
       return;
     }
     const raft::MembershipAt& latest = raft.membership();
-    if (!IsLastConfiguration(latest, node.replica(), raft.log().last_index()) ||
-        !IsLastConfiguration(raft.committed_membership(), node.replica(), raft.commit_index())) {
-      Break("members are those of the log", node,
-            absl::StrCat("uses the configurations of index ", latest.index.value, " (latest) and ",
-                         raft.committed_membership().index.value,
-                         " (committed), but those are not the last ones in its log"));
-    }
+    CheckIsLastConfiguration(node, "latest", latest, raft.log().last_index());
+    CheckIsLastConfiguration(node, "committed", raft.committed_membership(), raft.commit_index());
     if (latest.index == before_.index) {
       return;
     }

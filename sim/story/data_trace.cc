@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "core/kv/codec.h"
 #include "sim/history/history.h"
 #include "sim/oracles/lease_ends.h"
 #include "sim/trace/describe.h"
@@ -32,6 +33,13 @@ std::string RevisionText(std::span<const PlainStore::Change> changes) {
     absl::StrAppend(&text, " and ", changes.size() - kListedMax, " more");
   }
   return text;
+}
+
+// REQUIRES: the entry holds a command.
+bool InvokesStateMachine(const raft::Entry& entry) {
+  const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view());
+  const auto* const transact = command.has_value() ? std::get_if<kv::Transact>(&*command) : nullptr;
+  return transact != nullptr && transact->invocation.has_value();
 }
 
 }  // namespace
@@ -63,6 +71,8 @@ std::vector<Event> ExecutionOf(Index index, const CanonicalLog& log, const Refer
       add("revoke", {}, Describe(entry));
     } else if (std::holds_alternative<kv::Compacted>(*result)) {
       add("compact", {}, Describe(entry));
+    } else if (!reference.ChangesBy(index).empty() && InvokesStateMachine(entry)) {
+      add("command", {}, Describe(entry));
     }
   }
   for (std::span<const PlainStore::Change> left = reference.ChangesBy(index); !left.empty();) {

@@ -81,6 +81,55 @@ Positions LastStored(const std::vector<Event>& events, NodeId node) {
   return found;
 }
 
+Positions LastNotice(const std::vector<Event>& events, raft::Event::Kind kind,
+                     const Matches& matches) {
+  return Last(events, [&](const Event& event) {
+    return event.kind == Kind::kNotice && event.what == sim::Name(kind) && matches(event);
+  });
+}
+
+// The message or the end of a pause that the node was handling at the violation, if any.
+Positions LastInput(const std::vector<Event>& events, NodeId node) {
+  return Last(events, [&](const Event& event) {
+    return event.node == node && event.at == events.back().at &&
+           (event.kind == Kind::kReceive || event.kind == Kind::kResume);
+  });
+}
+
+// If the node still acts as the leader although another was elected since: both elections.
+Positions StaleLeadership(const std::vector<Event>& events, NodeId node) {
+  const auto is_own = [node](const Event& event) { return event.node == node; };
+  const Positions state =
+      Last(events, [&](const Event& event) { return event.kind == Kind::kState && is_own(event); });
+  if (state.empty() || events[state.front()].state->role != Role::kLeader) {
+    return {};
+  }
+  const Term term = events[state.front()].state->term;
+  Positions found = LastNotice(events, raft::Event::Kind::kBecameLeader,
+                               [term](const Event& event) { return event.term > term; });
+  if (!found.empty()) {
+    Append(found, LastNotice(events, raft::Event::Kind::kBecameLeader, is_own));
+  }
+  return found;
+}
+
+// The last two writes of an index of the node's log, and the last truncation that removed it.
+Positions WritesOfEntry(const std::vector<Event>& events, NodeId node, Index index) {
+  Positions found = All(events, [&](const Event& event) {
+    return event.kind == Kind::kAppend && event.node == node && HoldsEntry(event, {.index = index});
+  });
+  if (found.size() > 2) {
+    found.erase(found.begin(), found.end() - 2);
+  }
+  if (!found.empty()) {
+    const SimTime written = events[found.front()].at;
+    Append(found, LastNotice(events, raft::Event::Kind::kTruncatedLog, [&](const Event& event) {
+             return event.node == node && event.index <= index && event.at >= written;
+           }));
+  }
+  return found;
+}
+
 // The last response of a node. If it went to a client, also the sending and the arrival of its request.
 Positions LastResponse(const std::vector<Event>& events, NodeId node) {
   Positions found = Last(events, [&](const Event& event) {
@@ -93,6 +142,7 @@ Positions LastResponse(const std::vector<Event>& events, NodeId node) {
                     event.number == request;
            }));
   }
+  Append(found, StaleLeadership(events, node));
   return found;
 }
 
@@ -112,7 +162,7 @@ Positions Election(const std::vector<Event>& events, const Evidence& evidence) {
   return found;
 }
 
-// With the expiries and the revocation of leases by the same entry, which may be its cause.
+// With its possible causes in the same entry: expired or revoked leases, or a state machine's command.
 Positions MadeRevision(const std::vector<Event>& events, std::uint64_t revision) {
   Positions found = Last(events, [&](const Event& event) {
     return event.kind == Kind::kExecute && event.number != 0 && event.number == revision;
@@ -121,7 +171,7 @@ Positions MadeRevision(const std::vector<Event>& events, std::uint64_t revision)
     const Index index = events[found.front()].index;
     Append(found, All(events, [&](const Event& event) {
              return event.kind == Kind::kExecute && event.index == index &&
-                    (event.what == "expire" || event.what == "revoke");
+                    (event.what == "expire" || event.what == "revoke" || event.what == "command");
            }));
   }
   return found;
@@ -205,8 +255,11 @@ Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
       Append(found, Last(events, is(Kind::kStart)));
       return found;
     }
-    case Evidence::Kind::kSent:
-      return Last(events, is(Kind::kSend));
+    case Evidence::Kind::kSent: {
+      Positions found = Last(events, is(Kind::kSend));
+      Append(found, LastInput(events, evidence.node));
+      return found;
+    }
     case Evidence::Kind::kAnswered:
       return LastResponse(events, evidence.node);
     case Evidence::Kind::kOperation:
@@ -280,6 +333,10 @@ std::vector<std::size_t> ProofOf(const std::vector<Event>& events) {
   }
   for (const Evidence& evidence : events.back().evidence) {
     Append(proof, EventsOf(events, evidence));
+    // Errors of the storage name a corrupt entry this way.
+    for (const std::uint64_t index : NamedIn(events.back().text, "log_index ")) {
+      Append(proof, WritesOfEntry(events, evidence.node, {index}));
+    }
   }
   if (proof.empty()) {
     proof = LastEventsOfNamed(events);

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "net/client.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/lock.pb.h"
@@ -204,8 +205,20 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
                                  static_cast<std::uint64_t>(event.kv().mod_revision())) {
         made = made.Previous();
       }
-      user.Require(judge.AnySince(made, [&](const PlainAuth& auth) { return !is_denied(auth); }),
-                   kPermissionsHold, start, "the watch has lost its permission, and gets", event);
+      if (judge.AnySince(made, [&](const PlainAuth& auth) { return !is_denied(auth); })) {
+        continue;
+      }
+      Index revoked;
+      for (auto each = reference.auth_history().rbegin();
+           each != reference.auth_history().rend() && is_denied(each->second); ++each) {
+        revoked = each->first;
+      }
+      user.Fail(kPermissionsHold,
+                absl::StrCat("got the change of ", event.kv().key(), " at revision ",
+                             event.kv().mod_revision(), " on a watch of user '", owner.name,
+                             "', but entry ", revoked.value,
+                             " had revoked its permission and must have canceled it"),
+                {{.kind = Evidence::Kind::kAppended, .index = revoked}});
     }
   }
 }

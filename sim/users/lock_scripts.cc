@@ -286,9 +286,9 @@ void FailAsSecondHolder(const User& user, const std::string& name, const std::st
   }
   user.Fail(kOneHolder,
             absl::StrCat(got, first->key, ", created at revision ", first->create_revision.value,
-                         ", still held it"),
-            {RevisionEvidence(first->create_revision), LastChangeOf(user, key),
-             RevisionEvidence(revision)});
+                         ", held it at that revision"),
+            {RevisionEvidence(first->create_revision), LastChangeOf(user, first->key),
+             LastChangeOf(user, key), RevisionEvidence(revision)});
 }
 
 std::string QueueName(const User& user, const char* kind) {

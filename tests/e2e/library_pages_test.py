@@ -56,6 +56,7 @@ def try_tutorial(page, project, pkg_config, programs):
 
 
 def try_artifacts(project):
+    assert re.search(r'command "transfer .*\(entry \d+\)', read(glob.glob(f'{project}/ledger-hunt/01-*/output.txt')[0]))
     for hunt, name in (('hunt', 'worker 1.0'), ('ledger-hunt', 'ledger')):
         folder = glob.glob(os.path.join(project, hunt, '01-*'))[0]
         shrunk = read(folder, 'shrunk.txt')

@@ -267,6 +267,32 @@ TEST(ProofTest, TwoLeadersOfATermAreBothShown) {
   EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{1, 3}));
 }
 
+TEST(ProofTest, AResponseOfAStaleLeaderComesWithBothElections) {
+  std::vector<Event> events = WithVerdict(
+      {{.kind = Kind::kNotice, .what = "became-leader", .node = {1}, .term = {1}},
+       {.kind = Kind::kState, .node = {1}, .state = State{.role = Role::kLeader, .term = {1}}},
+       {.kind = Kind::kNotice, .what = "became-leader", .node = {2}, .term = {2}},
+       {.kind = Kind::kServe, .node = {1}}},
+      {{.kind = Evidence::Kind::kAnswered, .node = {1}}});
+  EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{0, 2, 3}));
+  events[1].state->role = Role::kFollower;
+  EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{3}));
+}
+
+TEST(ProofTest, ACorruptEntryComesWithItsWriteAndItsTruncation) {
+  const auto append = [](std::uint64_t index) {
+    return Event{.kind = Kind::kAppend, .node = {1}, .entries = {{.index = {index}}}};
+  };
+  std::vector<Event> events =
+      WithVerdict({append(6),
+                   append(7),
+                   {.kind = Kind::kNotice, .what = "truncated-log", .node = {1}, .index = {6}},
+                   append(6)},
+                  {{.kind = Evidence::Kind::kStored, .node = {1}}});
+  events.back().text = "log_index 7: its term is too low";
+  EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{1, 2, 3}));
+}
+
 TEST(ProofTest, ACommitIsShownWhereItWasReachedFirstAndLast) {
   const NodeId node{1};
   const std::vector<Event> events =

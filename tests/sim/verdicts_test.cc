@@ -131,9 +131,9 @@ TEST(VerdictsTest, AFalseMatchIndexNamesTheFollower) {
 
 TEST(VerdictsTest, AStaleReadNamesBothRevisions) {
   const AskedRead asked{.read = {}, .at = {}, .committed = {6}, .committed_at_age = {}};
-  EXPECT_EQ(
-      VerdictOf([&] { CheckFresh(kNode1, asked, Revision{5}); }),
-      "node 1 served a read at revision 5, but revision 6 was committed before the read began");
+  EXPECT_EQ(VerdictOf([&] { CheckFresh(kNode1, asked, Revision{5}); }),
+            "node 1 served a read at revision 5, but revision 6 was committed before the node "
+            "began the read");
 }
 
 TEST(VerdictsTest, AWrongReadNamesTheKeyAndItsCommittedValue) {
