@@ -6,7 +6,7 @@ import signal
 from contextlib import closing
 
 from load import encode
-from release import CHART, page, revision_of, wait
+from release import CHART, UNINSTALL, page, revision_of, wait
 
 VALUES = {
     'image': {'repository': 'lockstep'}, 'minReadySeconds': 5, 'nodeSelector': {'pool': 'faults'},
@@ -23,7 +23,6 @@ def steps(release):
     load, api = release.load, release.cluster.api
     pods_path = f'/api/v1/namespaces/{release.namespace}/pods'
     install = f'helm upgrade --install orders {CHART} -f values.yaml'
-    uninstall = 'helm uninstall orders --cascade foreground --wait'
 
     def eviction(pod):
         return api.refusal(f'{pods_path}/{pod.name}/eviction', 'POST',
@@ -101,7 +100,7 @@ def steps(release):
     load.stop()
     release.sh(page()['Create certificates'][0].replace('.default.', f'.{release.namespace}.'))
     install += ' --set tls.peerSecret=orders-peer,tls.serverSecret=orders-server'
-    release.sh(f'{uninstall} && {install}')
+    release.sh(f'{UNINSTALL} && {install}')
     release.use_tls()
     load.start()
     release.verify(3)
@@ -111,13 +110,13 @@ def steps(release):
     snapshot = wait('a later backup', lambda: revision_of((found := backups())[-1]) > revision and found)[-1]
     load.stop()
     restore = f'--set replicas=1,clusterName=new,restore.snapshot={snapshot} --wait --wait-for-jobs'
-    done = release.attempt(f'{uninstall} && {install} {restore}')
+    done = release.attempt(f'{UNINSTALL} && {install} {restore}')
     assert done.returncode != 0 and 'data-orders-0' in done.stderr, done
     release.sh(f'{install} --wait')
     assert not release.missing(release.pods()[0])
 
     yield 'restore of a revision from the shared claim, as one member'
-    release.sh(f'{uninstall} && kubectl delete pvc data-orders-0 data-orders-1 data-orders-2\n'
+    release.sh(f'{UNINSTALL} && kubectl delete pvc data-orders-0 data-orders-1 data-orders-2\n'
                f'{install} {restore} --set "restore.flags={{--revision={revision}}}"\n'
                f'{install} --set replicas=1,clusterName=new --wait')
     release.verify_restored(revision)

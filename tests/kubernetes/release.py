@@ -20,6 +20,8 @@ from load import Client, Load, encode
 ROOT = Path(__file__).resolve().parents[2]
 CHART = 'server/packaging/helm/lockstep'
 PATIENCE = 600
+# With --wait, Helm 4.2 sometimes fails immediately because the StatefulSet is still terminating.
+UNINSTALL = 'helm uninstall orders && kubectl wait pod -l app.kubernetes.io/instance=orders --for delete --timeout 5m'
 
 # The API server cannot reach the stand-in, so `kubectl exec POD -- COMMAND` enters the container directly.
 PRELUDE = '''kubectl() {

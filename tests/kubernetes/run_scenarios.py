@@ -15,7 +15,7 @@ import chart_checks  # noqa: E402
 import fault_scenario  # noqa: E402
 import page_scenario  # noqa: E402
 from kubelet import errors  # noqa: E402
-from release import Cluster, Release  # noqa: E402
+from release import UNINSTALL, Cluster, Release  # noqa: E402
 
 SCENARIOS = {'chart': (chart_checks, 'chart'), 'page': (page_scenario, 'default'), 'faults': (fault_scenario, 'faults')}
 
@@ -40,7 +40,7 @@ def run_scenario(cluster, name):
               + (f'; {len(times)} acknowledged writes, longest pause {pause:.1f} s)' if times else ')'), flush=True)
         step, passed = following, passed + 1
     release.load.stop()
-    release.attempt('helm uninstall orders --cascade foreground --wait')
+    release.attempt(UNINSTALL)
     return passed, 1 if step else 0
 
 
