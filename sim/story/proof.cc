@@ -141,6 +141,11 @@ Positions LastResponse(const std::vector<Event>& events, NodeId node) {
              return (event.kind == Kind::kRequest || event.kind == Kind::kArrive) &&
                     event.number == request;
            }));
+    // A paused node begins a request only when it resumes.
+    const SimTime arrived = events[found.back()].at;
+    Append(found, Last(events, [&](const Event& event) {
+             return event.kind == Kind::kResume && event.node == node && event.at > arrived;
+           }));
   }
   Append(found, StaleLeadership(events, node));
   return found;

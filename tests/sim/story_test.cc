@@ -279,6 +279,16 @@ TEST(ProofTest, AResponseOfAStaleLeaderComesWithBothElections) {
   EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{3}));
 }
 
+TEST(ProofTest, AResponseComesWithThePauseThatDelayedItsRequest) {
+  const std::vector<Event> events =
+      WithVerdict({{.at = {1}, .kind = Kind::kResume, .node = {1}},
+                   {.at = {2}, .kind = Kind::kArrive, .node = {1}, .number = 5},
+                   {.at = {3}, .kind = Kind::kResume, .node = {1}},
+                   {.at = {3}, .kind = Kind::kAnswer, .node = {1}, .number = 5}},
+                  {{.kind = Evidence::Kind::kAnswered, .node = {1}}});
+  EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{1, 2, 3}));
+}
+
 TEST(ProofTest, ACorruptEntryComesWithItsWriteAndItsTruncation) {
   const auto append = [](std::uint64_t index) {
     return Event{.kind = Kind::kAppend, .node = {1}, .entries = {{.index = {index}}}};
