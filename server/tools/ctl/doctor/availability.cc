@@ -251,11 +251,12 @@ class Availability {
       }
     }
     if (!peers.empty()) {
-      found_.push_back({&findings::kPeerLinkDown, id,
-                        absl::StrCat("node ", id, " has no connection to ", FormatNodes(peers),
-                                     ", so the quorum may be lost when the leader stops"),
-                        "Check the firewall and the peer certificates between them; the log has "
-                        "peer-unreachable or tls-refused. Until then, do not restart the leader."});
+      found_.push_back(
+          {&findings::kPeerLinkDown, id,
+           absl::StrCat("node ", id, " has no connection to ", FormatNodes(peers),
+                        ", so the quorum may be lost when the leader stops"),
+           "Check the firewall and the peer certificates between them; the log has "
+           "peer-lost, peer-unreachable or tls-refused. Until then, do not restart the leader."});
     }
   }
 

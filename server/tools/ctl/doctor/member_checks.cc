@@ -122,7 +122,7 @@ void CheckBackup(const v1::StatusResponse& status, Findings* found) {
   const std::string directory = Quoted(backup.directory());
   const std::string next_step =
       absl::StrCat("Make sure that ", directory,
-                   " is writable (under systemd: in ReadWritePaths) and has free space, and that "
+                   " is writable (in systemd's sandbox: backup.md) and has free space, and that "
                    "the member has a leader; it retries automatically. Until then, run "
                    "'lockstepctl snapshot save FILE'.");
   if (!backup.error().empty()) {
@@ -202,7 +202,7 @@ void CompareVersionsAndSettings(const Responses& members, Findings* found) {
   if (versions.size() > 1) {
     found->push_back({&findings::kVersionMismatch, 0,
                       "members run different versions: " + ListValues(versions),
-                      "Finish the rolling upgrade, one member at a time (upgrades.md)."});
+                      "Once all members are up, finish the rolling upgrade (upgrades.md)."});
   }
   for (const auto& [name, values] : settings) {
     if (values.size() > 1) {
