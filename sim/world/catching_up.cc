@@ -28,6 +28,16 @@ Duration UntilCalm(const Settings& settings) {
                       settings.delay_tail_us);
 }
 
+// After slow responses the retransmission timeout is up to two election timeouts, and repeated timeouts double
+// it twice. One more election timeout allows for the size of the request.
+bool IsBackingOff(const raft::Node& leader, const raft::Progress& progress) {
+  const raft::Window& window = progress.window();
+  const raft::Config& config = leader.config();
+  return progress.state() == raft::Progress::State::kProbe && !window.empty() &&
+         window.LossTimeout(config) > config.retransmit_timeout &&
+         leader.now() < window.appends().front().sent + config.election_timeout * 9;
+}
+
 // Whether it lags because it is sent nothing: its disk, which may be in a stall that began before,
 // has nothing to do.
 bool NeedsEntries(const raft::Node& leader, const raft::Progress& progress, const SimNode& node) {
@@ -37,7 +47,7 @@ bool NeedsEntries(const raft::Node& leader, const raft::Progress& progress, cons
     return false;
   }
   return node.running() && !node.stores_log() && !node.replica().node().installing() &&
-         progress.state() != raft::Progress::State::kSnapshot &&
+         progress.state() != raft::Progress::State::kSnapshot && !IsBackingOff(leader, progress) &&
          progress.match_index() < leader.log().last_index();
 }
 
