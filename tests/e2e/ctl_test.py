@@ -251,7 +251,7 @@ def a_cluster_is_taken_over(source: Cluster, programs: str) -> None:
 
 def a_copy_that_was_away_for_long_is_mended(source: Cluster, programs: str) -> None:
     """The source has forgotten what has changed since, and the target has lost a lease."""
-    lease = source.run('lease', 'grant', '8s').strip()
+    lease = source.run('lease', 'grant', '3s').strip()
     with source.begin('lease', 'keep-alive', lease), Nodes(1, programs) as nodes:
         source.run('put', 'alive', 'yes', '--lease', lease)
         source.run('put', 'old', 'before')

@@ -69,7 +69,7 @@ def write_until_injected(nodes: Nodes, call: str, how: str, file: str) -> list[s
         if nodes.ctl(1, 'put', key, LARGE, timeout='1s')['ok']:
             keys.append(key)
         return was_injected(nodes)
-    nodes.wait(f'a failed {call}', write, seconds=120)
+    nodes.wait(f'a failed {call}', write)
     return keys
 
 
