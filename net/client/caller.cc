@@ -40,6 +40,11 @@ bool IsTemporary(ErrorKind kind) {
          kind == ErrorKind::kTooManySessions;
 }
 
+bool KnowsNoLeader(const Error& error) {
+  return error.kind == ErrorKind::kNotLeader && error.leader == NodeId() &&
+         error.leader_address.empty();
+}
+
 }  // namespace
 
 bool ParseResponse(const std::string& bytes, MessageLite* response) {
@@ -112,7 +117,10 @@ std::optional<Error> Caller::Retry(Call& call, const Method& method, const Attem
     }
     call.last_error_ =
         absl::StrCat(*address, ": ", std::string(Name(error->kind)), ": ", error->text);
-    if (error->kind == ErrorKind::kUnreachable && error->cause == ErrorCause::kUnspecified) {
+    if (error->kind == ErrorKind::kNotLeader || IsTemporary(error->kind)) {
+      call.leaderless_ = KnowsNoLeader(*error) ? *address : "";
+    } else if (error->kind == ErrorKind::kUnreachable && error->cause == ErrorCause::kUnspecified &&
+               call.leaderless_.empty()) {
       absl::StrAppend(&call.last_error_, "; check the endpoints and the TLS settings");
     }
     const Next next = AfterError(method.repeated, *error, maybe_done);
@@ -263,7 +271,12 @@ std::optional<Error> Caller::Over(const Call& call) {
     return over(ErrorKind::kClosed, "the call was cancelled");
   }
   if (environment_.Now() >= call.deadline_) {
-    return over(ErrorKind::kDeadline, "timed out");
+    Error error = over(ErrorKind::kDeadline, "timed out");
+    if (!call.leaderless_.empty()) {
+      absl::StrAppend(&error.text, "; ", call.leaderless_,
+                      " had no leader: check the quorum with 'lockstepctl doctor'");
+    }
+    return error;
   }
   return std::nullopt;
 }
@@ -278,8 +291,7 @@ void Caller::Pause(Call& call) {
 void Caller::TryElsewhere(Call& call, const std::string& address, const Error& error) {
   const Instant now = environment_.Now();
   const bool names_leader = error.kind == ErrorKind::kNotLeader &&
-                            error.leader_address != address &&
-                            (error.leader != NodeId() || !error.leader_address.empty());
+                            error.leader_address != address && !KnowsNoLeader(error);
   if (names_leader && endpoints_.Follow(error.leader_address, now)) {
     if (!std::exchange(call.redirected_, true)) {
       return;  // at once, but not in circles

@@ -70,7 +70,9 @@ class Caller {
     bool redirected_ = false;  // since the last pause
     bool needs_turn_ = true;
     bool has_turn_ = false;
-    std::string last_error_;  // for people
+    // For the error's text.
+    std::string last_error_;
+    std::string leaderless_;  // the member that refused last, if it knew no leader
   };
 
   // Makes a request ready for the next attempt, given the error of the last one, if any. An error ends

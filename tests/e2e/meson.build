@@ -81,6 +81,7 @@ script_tests = {
   'json clients' : bin,
   'kv limits' : bin,
   'manual' : bin,
+  'next steps' : bin,
   'recovered history' : bin,
   'restarts' : bin,
   'scheduled backups' : bin,

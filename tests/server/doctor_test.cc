@@ -127,6 +127,16 @@ TEST(DoctorTest, NextStepsNameTheVoterToReplace) {
   EXPECT_NE(cluster.Output(false).out.find("or replace node 3."), std::string::npos);
 }
 
+TEST(DoctorTest, ANodeWithOtherDataIsNotCalledStopped) {
+  Surveyed cluster(3);
+  cluster.node(3).set_cluster_id(9);
+  cluster.peer(3).set_silence_ns(Seconds(3).ns);
+  EXPECT_NE(cluster.Output(false).out.find("Check the data-dir"), std::string::npos);
+  EXPECT_EQ(cluster.Output(false).out.find("why it stopped"), std::string::npos);
+  cluster.Kill(3);
+  EXPECT_NE(cluster.Output(false).out.find("why it stopped"), std::string::npos);
+}
+
 TEST(DoctorTest, ALeaderThatDoesNotRespondCountsWhileAFollowerIsConnectedToIt) {
   Surveyed cluster(3);
   cluster.BlockClientPort(1);

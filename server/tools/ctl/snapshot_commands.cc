@@ -229,6 +229,16 @@ Printed Print(const FileStatus& status, bool json) {
 
 // ---- the commands
 
+// For an error in verifying or restoring a snapshot file.
+absl::Status WithNextStep(const absl::Status& status) {
+  const char* const step =
+      absl::IsDataLoss(status) ? "; use another copy of the snapshot, or an earlier backup"
+      : absl::IsResourceExhausted(status)
+          ? "; check the free disk space and memory, then run the command again"
+          : "";
+  return {status.code(), absl::StrCat(status.message(), step)};
+}
+
 struct Runner {
   Printed operator()(const SnapshotSave& save) const {
     const Duration search = save.require_quorum ? cluster.call_timeout : cluster.call_timeout / 2;
@@ -263,7 +273,7 @@ struct Runner {
 
   Printed operator()(const SnapshotStatus& status) const {
     const absl::StatusOr<FileStatus> found = Look(status.file);
-    return found.ok() ? Print(*found, json) : NotDone(found.status(), json);
+    return found.ok() ? Print(*found, json) : NotDone(WithNextStep(found.status()), json);
   }
 
   Printed operator()(const SnapshotRestore& restore) const {
@@ -272,7 +282,7 @@ struct Runner {
     options.inherits_owner = geteuid() == 0;
     const absl::StatusOr<Restored> restored = RestoreFromEtcd(SystemHost(), restore.file, options);
     if (!restored.ok()) {
-      return NotDone(restored.status(), json);
+      return NotDone(WithNextStep(restored.status()), json);
     }
     Printed printed;
     if (!restored->warning.empty()) {

@@ -121,8 +121,15 @@ class Availability {
   }
 
   std::string AdviseOnRestart(const v1::Member& member) const {
-    std::string advice = absl::StrCat("Start or restart lockstepd on the machine of ",
-                                      member.peer_address(), "; its log says why it stopped.");
+    const bool is_displaced = std::any_of(
+        latest_.answers.begin(), latest_.answers.end(), [&member](const NodeAnswer& answer) {
+          return answer.status && answer.endpoint == member.client_address();
+        });
+    std::string advice =
+        is_displaced ? absl::StrCat("Check the data-dir and node-id of the lockstepd at ",
+                                    member.client_address(), ".")
+                     : absl::StrCat("Start or restart lockstepd on the machine of ",
+                                    member.peer_address(), "; its log says why it stopped.");
     if (leader_ != 0) {  // a membership change needs a quorum
       absl::StrAppend(&advice, " If the machine or its data is lost, start a new member with ",
                       JoinFlags(member.node_id()));

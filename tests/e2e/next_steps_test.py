@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+"""Errors that an operator meets during an outage name their cause and the next step.
+
+usage: next_steps_test.py BIN
+
+BIN holds lockstepd and lockstepctl. Speaks TAP.
+"""
+
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+from nodes import Nodes, Skip, run_tests
+
+NOT_DONE = 4
+
+
+def error_of(nodes, *arguments, wrapper=()):
+    result = subprocess.run([*wrapper, Path(nodes.programs, 'lockstepctl'), *arguments], capture_output=True,
+                            text=True, check=False, timeout=120)
+    assert result.returncode == NOT_DONE, result
+    return result.stderr
+
+
+def save_snapshot(nodes):
+    nodes.start(1, [1])
+    nodes.put('k', 'v')
+    snapshot = Path(nodes.folder, 'snapshot')
+    assert nodes.ctl(1, 'snapshot', 'save', str(snapshot), timeout='60s')['ok']
+    return snapshot
+
+
+def restore_arguments(nodes, snapshot, data):
+    return ['snapshot', 'restore', snapshot, '--data-dir', data, '--node-id', '1', '--peer', f'1={nodes.peer[1]}']
+
+
+def put_without_a_quorum(nodes):
+    for node in nodes.peer:
+        nodes.start(node, nodes.peer)
+    nodes.put('k', 'v')
+    nodes.stop(2, signal.SIGKILL)
+    nodes.stop(3, signal.SIGKILL)
+    nodes.wait('no leader', lambda: not nodes.ctl(1, 'status')['nodes'][0].get('leader_id'))
+    for order in ([1], [1, 2, 3], [3, 2, 1]):
+        endpoints = ','.join(nodes.client[node] for node in order)
+        error = error_of(nodes, '--endpoints', endpoints, '--timeout', '3s', 'put', 'k', 'w')
+        assert f'{nodes.client[1]} had no leader' in error and 'lockstepctl doctor' in error, error
+        assert 'TLS' not in error, error
+    error = error_of(nodes, '--endpoints', nodes.client[2], '--timeout', '3s', 'put', 'k', 'w')
+    assert 'check the endpoints' in error and 'quorum' not in error, error
+
+
+def corrupt_snapshot(nodes):
+    snapshot = save_snapshot(nodes)
+    content = bytearray(snapshot.read_bytes())
+    content[len(content) // 2] ^= 1
+    snapshot.write_bytes(content)
+    for arguments in (['snapshot', 'status', snapshot], restore_arguments(nodes, snapshot, Path(nodes.folder, 'new'))):
+        error = error_of(nodes, *arguments)
+        assert 'corrupt' in error and 'an earlier backup' in error, error
+    assert 'an earlier backup' not in error_of(nodes, 'snapshot', 'status', Path(nodes.folder, 'missing'))
+
+
+def restore_onto_a_full_disk(nodes):
+    disk = Path(nodes.folder, 'disk')
+    disk.mkdir()
+    mounted = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs -o size=16k none "$0" && exec "$@"', disk]
+    if subprocess.run([*mounted, 'true'], capture_output=True, check=False).returncode != 0:
+        raise Skip('needs a mount namespace')
+    error = error_of(nodes, *restore_arguments(nodes, save_snapshot(nodes), disk / 'new'), wrapper=mounted)
+    assert 'free disk space' in error, error
+
+
+def main():
+    def run(test):
+        with Nodes(3, sys.argv[1]) as nodes:
+            test(nodes)
+    tests = (put_without_a_quorum, corrupt_snapshot, restore_onto_a_full_disk)
+    return run_tests({test.__name__: lambda test=test: run(test) for test in tests})
+
+
+if __name__ == '__main__':
+    sys.exit(main())
