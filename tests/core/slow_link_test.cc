@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <ostream>
 #include <string>
 #include <utility>
 #include <variant>
@@ -89,6 +90,12 @@ struct Case {
   std::uint64_t value_bytes;
   std::uint64_t writes_per_second;
   bool elected_anew = false;  // the leader, when the follower comes back
+
+  // Otherwise GoogleTest prints the raw bytes, including the uninitialized padding.
+  friend std::ostream& operator<<(std::ostream& out, const Case& c) {
+    return out << c.lacks << " values of " << c.value_bytes << " bytes at " << c.bytes_per_second
+               << " bytes/s";
+  }
 };
 
 // 20 Mbit/s and 300 ms; a value that takes longer than an append has to be answered; a fast link;
