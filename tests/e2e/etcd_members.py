@@ -173,6 +173,8 @@ class Certificates:
         signer = ['-CA', f'{issuer}.pem', '-CAkey', f'{issuer}.key'] if issuer else ['-key', f'{name}.key']
         self.openssl(*'x509 -req -in request -extfile extensions'.split(), *signer, *options,
                      '-set_serial', str(self.serials[name]), '-out', f'{name}.pem')
+        if list(options) == ['-days', '0']:
+            time.sleep(1)  # until it has expired; Debian 13's OpenSSL refuses a negative number of days
 
     def join(self, name, *parts):
         self.write(f'{name}.pem', b''.join(self.read(f'{part}.pem') for part in parts))
