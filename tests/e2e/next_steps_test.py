@@ -65,7 +65,7 @@ def corrupt_snapshot(nodes):
 def restore_onto_a_full_disk(nodes):
     disk = Path(nodes.folder, 'disk')
     disk.mkdir()
-    mounted = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs -o size=16k none "$0" && exec "$@"', disk]
+    mounted = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs -o size=16k none "$0" && exec "$@"', str(disk)]
     if subprocess.run([*mounted, 'true'], capture_output=True, check=False).returncode != 0:
         raise Skip('needs a mount namespace')
     error = error_of(nodes, *restore_arguments(nodes, save_snapshot(nodes), disk / 'new'), wrapper=mounted)
