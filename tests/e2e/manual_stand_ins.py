@@ -34,7 +34,7 @@ def become(user: str | int) -> list[str]:
 
 
 def login(address: str, script: str) -> list[str]:
-    return ['nsenter', '--mount', '--net', '--target', (SITE / address / 'pid').read_text(), *become(USER),
+    return ['nsenter', '--mount', '--root', '--net', '--target', (SITE / address / 'pid').read_text(), *become(USER),
             '--inh-caps=+setuid,+setgid', '--ambient-caps=+setuid,+setgid',
             'env', '-i', '-C', HOME, PATH, f'HOME={HOME}', 'bash', '-c', script]
 
