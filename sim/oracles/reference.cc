@@ -43,6 +43,7 @@ void Reference::Apply(const raft::Entry& entry) {
   }
   std::erase_if(auth_.tokens, [this](const auto& each) { return each.second.ends <= now_; });
   results_.emplace_back();
+  revisions_.push_back(store_.revision());  // now, since a hosted state machine may throw
   if (entry.kind == raft::EntryKind::kMembership) {
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
     CORE_ASSERT(membership.has_value());
@@ -64,7 +65,7 @@ void Reference::Apply(const raft::Entry& entry) {
       results_.back() = ExecuteIfPermitted(*command, entry.index);
     }
   }
-  revisions_.push_back(store_.revision());
+  revisions_.back() = store_.revision();
   if (auth_ != auth()) {
     auth_history_.emplace(entry.index, auth_);
   }
