@@ -189,6 +189,13 @@ def contents(cluster: Cluster) -> dict[str, str]:
     return {key.get('key', ''): key.get('value', '') for key in keys}
 
 
+def revoke_leases(cluster: Cluster) -> None:
+    """Those of earlier tests, whose keys could expire between an import and the comparison."""
+    for lease in cluster.run('lease', 'list').split():
+        subprocess.run(cluster.command('lease', 'revoke', lease), capture_output=True, check=False)  # may have expired
+    assert cluster.run('lease', 'list') == ''
+
+
 def take_over(source: str, put: Callable[[str, str], None], target: Cluster, trouble: Callable[[], None]) -> None:
     """Imports while a client goes on to write, and something happens."""
     writing = threading.Event()
@@ -227,6 +234,7 @@ def take_over(source: str, put: Callable[[str, str], None], target: Cluster, tro
 
 def a_cluster_is_taken_over(source: Cluster, programs: str) -> None:
     """Leaders of both die meanwhile."""
+    revoke_leases(source)
     source.fill('data/', 5000, size=20)
     lease = source.run('lease', 'grant', '20s').strip()
     source.run('put', 'leased', 'kept', '--lease', lease)
@@ -251,6 +259,7 @@ def a_cluster_is_taken_over(source: Cluster, programs: str) -> None:
 
 def a_copy_that_was_away_for_long_is_mended(source: Cluster, programs: str) -> None:
     """The source has forgotten what has changed since, and the target has lost a lease."""
+    revoke_leases(source)
     lease = source.run('lease', 'grant', '3s').strip()
     with source.begin('lease', 'keep-alive', lease), Nodes(1, programs) as nodes:
         source.run('put', 'alive', 'yes', '--lease', lease)
