@@ -27,6 +27,17 @@ SLOW_EXIT = 'trap "" TERM; sleep 1; echo stopped; exit'
 NO_EXIT = 'echo ignored'
 # Runs it as an orphan in a session of its own.
 DETACHED = '(setsid "$@" &); while [ -e "$5" ]; do sleep 0.3; done'
+# Echoes lines and reports SIGINT. Python would delay a handler until the next line if the signal came just before
+# read(2).
+INTERACTIVE = '''import os, signal, threading
+signal.signal(signal.SIGINT, signal.SIG_DFL)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+def report():
+    while signal.sigwait([signal.SIGINT]): os.write(1, b"<sigint>")
+threading.Thread(target=report, daemon=True).start()
+print(f"<pid {os.getpid()}><ready>")
+while line := input(): print(f"<{line}>")
+raise SystemExit(9)'''
 
 
 def hand_over(cluster: Cluster, event: Callable[[Running, Proxy], None], handler: str, wrapper: str = DETACHED,
@@ -101,12 +112,9 @@ def is_stopped(screen: bytes) -> bool:
 
 def a_job_uses_the_terminal(cluster: Cluster) -> None:
     """Under an interactive shell: input, Ctrl-Z and fg, and a Ctrl-C that arrives once."""
-    job = ('import signal, os; signal.signal(2, lambda *_: os.write(1, b"<sigint>"))\n'
-           'print(f"<pid {os.getpid()}><ready>")\n'
-           'while line := input(): print(f"<{line}>")\nraise SystemExit(9)')
     master, terminal = os.openpty()
     shell = subprocess.Popen(['setsid', '--ctty', 'sh', '-is', *cluster.command(
-        'lock', 'tty', '--ttl', '60s', '--', sys.executable, '-c', job)],
+        'lock', 'tty', '--ttl', '60s', '--', sys.executable, '-c', INTERACTIVE)],
         stdin=terminal, stdout=terminal, stderr=terminal)
     screen = b''
     try:
