@@ -260,7 +260,7 @@ def expiring_certificate_is_renewed(cluster):
 
 def expired_peer_ca(cluster):
     files, flags = cluster.certificates(days=100_000)  # beyond what nanoseconds count
-    files.make('old-ca', extensions=AUTHORITY, options=['-days', '0'])
+    files.make('old-ca', extensions=AUTHORITY, expired=True)
     files.join('bundle', 'old-ca', 'ca')
     cluster.launch(*flags[:-1], f'--peer-trusted-ca-file={files.path("bundle.pem")}', nodes=[1])
     cluster.expect_silence()

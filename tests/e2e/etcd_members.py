@@ -165,7 +165,9 @@ class Certificates:
     def openssl(self, *arguments):
         subprocess.run(['openssl', *arguments], cwd=self.directory, check=True, capture_output=True)
 
-    def make(self, name, issuer=None, extensions=LEAF, subject=None, options=('-days', '2')):
+    def make(self, name, issuer=None, extensions=LEAF, subject=None, options=('-days', '2'), expired=False):
+        if expired:
+            options = [*options, '-days', '0']  # Debian 13's OpenSSL refuses a negative number
         self.serials[name] = len(self.serials) + 16
         self.write('extensions', '\n'.join(extensions).encode())
         self.openssl(*'req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -out request'.split(),
@@ -173,8 +175,8 @@ class Certificates:
         signer = ['-CA', f'{issuer}.pem', '-CAkey', f'{issuer}.key'] if issuer else ['-key', f'{name}.key']
         self.openssl(*'x509 -req -in request -extfile extensions'.split(), *signer, *options,
                      '-set_serial', str(self.serials[name]), '-out', f'{name}.pem')
-        if list(options) == ['-days', '0']:
-            time.sleep(1)  # until it has expired; Debian 13's OpenSSL refuses a negative number of days
+        if expired:
+            time.sleep(1)
 
     def join(self, name, *parts):
         self.write(f'{name}.pem', b''.join(self.read(f'{part}.pem') for part in parts))
