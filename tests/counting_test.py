@@ -50,6 +50,14 @@ def check_stages(script, counts):
     expect_counts(['bash', '-c', f'. scripts/common.sh; . scripts/stages.sh; {script}; report_stages'], counts)
 
 
+def check_bare_assertion(project):
+    script = project / 'bare.py'
+    script.write_text('import nodes\ndef test():\n    assert 1 > 2\nnodes.run_tests({"a": test})\n')
+    output = subprocess.check_output([sys.executable, script], text=True,
+                                     env={**os.environ, 'PYTHONPATH': str(ROOT / 'tests' / 'e2e')})
+    assert output == 'not ok 1 - a\n# bare.py:3: assert 1 > 2\n1..1\n', output
+
+
 def main():
     with tempfile.TemporaryDirectory() as directory:
         project = pathlib.Path(directory)
@@ -57,7 +65,8 @@ def main():
             "project('lockstep')\ntest('clients', find_program('cat'), args : '../output', protocol : 'tap')\n")
         subprocess.run(['meson', 'setup', 'build'], cwd=project, capture_output=True, check=True)
         return run_tests({name: functools.partial(check_output, project, *case) for name, case in OUTPUTS.items()}
-                         | {name: functools.partial(check_stages, *case) for name, case in STAGES.items()})
+                         | {name: functools.partial(check_stages, *case) for name, case in STAGES.items()}
+                         | {'an assertion without a message': functools.partial(check_bare_assertion, project)})
 
 
 if __name__ == '__main__':

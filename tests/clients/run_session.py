@@ -33,7 +33,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), 'e2e'))
 
 import proxies  # noqa: E402
-from nodes import Nodes  # noqa: E402
+from nodes import Nodes, describe_failure  # noqa: E402
 from secure import SecureNodes  # noqa: E402
 
 MEMBERS = [1, 2, 3]
@@ -140,7 +140,7 @@ class Session:
         try:
             self.follow()
         except AssertionError as error:
-            why = str(error)
+            why = describe_failure(error)
         if self.skipped and not why:
             print(f'1..0 # SKIP {self.skipped}')
             return 0

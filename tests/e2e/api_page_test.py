@@ -18,7 +18,7 @@ import sys
 import tempfile
 
 from installed import install, run, write
-from nodes import Nodes
+from nodes import Nodes, describe_failure
 
 
 class Page:
@@ -128,7 +128,7 @@ def main() -> int:
                 print(f'ok {number} - {name}', flush=True)
             except AssertionError as error:
                 failed += 1
-                print(f'not ok {number} - {name}\n# ' + str(error).replace('\n', '\n# '), flush=True)
+                print(f'not ok {number} - {name}\n# ' + describe_failure(error).replace('\n', '\n# '), flush=True)
     return 1 if failed else 0
 
 

@@ -10,6 +10,7 @@ import socket
 import subprocess
 import tempfile
 import time
+import traceback
 
 TIMING = ['--election-timeout-ms', '300', '--heartbeat-ms', '50']
 PORTS_IN_BLOCK = 500
@@ -141,6 +142,12 @@ class Skip(Exception):
     """A test cannot run here. tests/allowed_skips.toml must list it."""
 
 
+def describe_failure(error):
+    """The location of a failed assertion, and its message or else its source text. Never empty."""
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    return f'{os.path.basename(frame.filename)}:{frame.lineno}: {str(error) or frame.line}'
+
+
 def run_tests(tests):
     """Runs functions by their names and speaks TAP of them. The exit code: 1 if one has failed."""
     failed = 0
@@ -153,7 +160,7 @@ def run_tests(tests):
         except AssertionError as error:
             failed += 1
             print(f'not ok {number} - {name}')
-            for line in str(error).splitlines():
+            for line in describe_failure(error).splitlines():
                 print(f'# {line}', flush=True)
     print(f'1..{len(tests)}')
     return 1 if failed else 0
