@@ -16,6 +16,7 @@ import subprocess
 import sys
 import tempfile
 import types
+import unittest.mock
 
 # The rows of the catalogue that the README accounts for.
 ROWS = '''
@@ -137,6 +138,41 @@ def check_planted(tap, root):
               [] if readme_offences('| E01 | why not, in five words |\n', []) else ['not found'])
 
 
+def check_resume(tap, score):
+    mutant = score.load_mutants(['E01'])[0]
+    options = {'tests': False, 'start_seed': 1, 'stall': 60, 'shrink_seconds': 2}
+    with tempfile.TemporaryDirectory() as directory, unittest.mock.patch.object(score, 'ROOT', directory):
+        def commit(name):
+            path = pathlib.Path(directory, name)
+            path.parent.mkdir(exist_ok=True)
+            path.touch()
+            for command in (['init'], ['add', name], ['commit', '--no-gpg-sign', '-m', name]):
+                subprocess.run(['git', '-c', 'user.name=test', '-c', 'user.email=test@localhost', *command],
+                               cwd=directory, check=True, capture_output=True)
+
+        def check(what, reused, killed=True, budget=60, **changed):
+            score.remember(directory, {**stored, 'killed': killed})
+            current = score.conditions(types.SimpleNamespace(**options | changed))
+            result = score.recall(directory, mutant, current, budget)
+            tap.check(f'--resume {"reuses" if reused else "discards"} {what}',
+                      [] if (result is not None) == reused else [f'returned {result}'])
+
+        commit('core/a.cc')
+        commit('tests/a.cc')
+        stored = {'name': mutant.name, 'patch': score.fingerprint(mutant), 'budget': 60, 'seconds': 30,
+                  'conditions': score.conditions(types.SimpleNamespace(**options))}
+        check('a kill within the budget', True, budget=900)
+        check('a kill beyond the budget', False, budget=10)
+        check('a survivor of the same budget', True, killed=False)
+        check('a survivor of a smaller budget', False, killed=False, budget=900)
+        check('a survivor that no test has run on', False, killed=False, tests=True)
+        check('a hunt of other seeds', False, start_seed=2)
+        commit('docs/a.md')
+        check('a result after a change to the docs', True)
+        commit('sim/a.cc')
+        check('a result after a change to the simulator', False)
+
+
 def main():
     root = sys.argv[1]
     folder = os.path.join(root, 'tests', 'mutants')
@@ -162,6 +198,7 @@ def main():
               [] if score.with_score('a\n**0 killed of 9**\nb\n', '| E01-x | 1 | liveness |\n') ==
               'a\n**1 killed of 1 (100.0 %)**\nb\n' else ['differs'])
     check_planted(tap, root)
+    check_resume(tap, score)
     return tap.finish()
 
 
