@@ -34,6 +34,10 @@ endif
 
 if get_option('fuzzers')
   add_project_arguments('-fsanitize=fuzzer-no-link', language : 'cpp')
+  if cpp.version().version_compare('<15')
+    # This check does not compile with coroutines here (LLVM bug 49689).
+    add_project_arguments('-fno-sanitize=function', language : 'cpp')
+  endif
 endif
 
 # Includes read "room/file.h"; generated headers lie at the same place in the build tree.
