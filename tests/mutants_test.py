@@ -167,7 +167,7 @@ def check_resume(tap, score):
         check('a survivor of a smaller budget', False, killed=False, budget=900)
         check('a survivor that no test has run on', False, killed=False, tests=True)
         check('a hunt of other seeds', False, start_seed=2)
-        commit('docs/a.md')
+        commit('docs/strength.md')
         check('a result after a change to the docs', True)
         commit('sim/a.cc')
         check('a result after a change to the simulator', False)
