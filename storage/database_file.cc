@@ -276,8 +276,9 @@ absl::Status CheckIdentity(const Connection& connection, const Format& format,
         absl::StrFormat("%s: table identity: more than one row", connection.path()));
   }
   if (stored != identity) {
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "%s: belongs to %s, not to %s", connection.path(), ToText(stored), ToText(identity)));
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s: belongs to %s, not to %s: check data-dir, node-id and cluster-name",
+                        connection.path(), ToText(stored), ToText(identity)));
   }
   return absl::OkStatus();
 }

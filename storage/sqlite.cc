@@ -48,7 +48,7 @@ std::string Explain(int code) {
   switch (code & 0xff) {
     case SQLITE_BUSY:
     case SQLITE_LOCKED:
-      return ": in use by another process or connection";
+      return ": in use by another process or connection: stop the other process, or check data-dir";
     case SQLITE_NOTADB:
       return ": not a Lockstep database, or its header is corrupt";
     default:

@@ -11,7 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from nodes import Nodes, Skip, run_tests
+from nodes import TIMING, Nodes, Skip, run_tests
 
 NOT_DONE = 4
 
@@ -72,11 +72,54 @@ def restore_onto_a_full_disk(nodes):
     assert 'free disk space' in error, error
 
 
+def empty_snapshot(nodes):
+    snapshot = Path(nodes.folder, 'snapshot')
+    snapshot.touch()
+    for arguments in (['snapshot', 'status', snapshot], restore_arguments(nodes, snapshot, Path(nodes.folder, 'new'))):
+        error = error_of(nodes, *arguments)
+        assert 'the file is empty' in error and 'an earlier backup' in error, error
+
+
+def wrong_data_directory(nodes):
+    for node in nodes.peer:
+        nodes.start(node, nodes.peer)
+    # The entries that record the members' incarnations are committed one at a time, between these writes.
+    for value in 'abcd':
+        nodes.put('k', value)
+        nodes.wait('the write', lambda value=value: all(nodes.get(node, 'k') == value for node in nodes.peer))
+    command = nodes.running[3].args
+    nodes.stop(3)
+
+    def refusal(name, code):
+        command[command.index('--data-dir') + 1] = Path(nodes.folder, name)
+        result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
+        assert result.returncode == code, result
+        return result.stderr
+    error = refusal('mistyped', 7)
+    assert 'mistyped' in error.partition('lockstepd: ')[2] and 'check data-dir' in error, error
+    assert 'stop the other process' in refusal('2', 3)
+    nodes.stop(2)
+    assert 'check data-dir, node-id and cluster-name' in refusal('2', 3)
+
+
+def status_of_two_clusters(nodes):
+    for node in (1, 2):
+        nodes.start(node, [node], timing=[*TIMING, '--cluster-name', f'cluster-{node}'])
+        nodes.wait('a leader', lambda node=node: nodes.ctl(node, 'put', 'k', 'v')['ok'])
+
+    def status(*members):
+        return subprocess.check_output([Path(nodes.programs, 'lockstepctl'), 'status', '--timeout', '60s',
+                                        '--endpoints', ','.join(nodes.client[node] for node in members)], text=True)
+    assert f'{nodes.client[1]} and {nodes.client[2]} belong to different clusters' in status(1, 2)
+    assert 'different clusters' not in status(1)
+
+
 def main():
     def run(test):
         with Nodes(3, sys.argv[1]) as nodes:
             test(nodes)
-    tests = (put_without_a_quorum, corrupt_snapshot, restore_onto_a_full_disk)
+    tests = (put_without_a_quorum, corrupt_snapshot, restore_onto_a_full_disk, empty_snapshot, wrong_data_directory,
+             status_of_two_clusters)
     return run_tests({test.__name__: lambda test=test: run(test) for test in tests})
 
 

@@ -119,12 +119,24 @@ def goes_back(programs: str, old: str) -> None:
         expect_all(nodes, writer)
 
 
+def roles_wait_for_the_upgrade(programs: str, old: str) -> None:
+    """Under a leader of either release, the error names the next step."""
+    with Nodes(3, programs) as nodes:
+        start_all(nodes, old)
+        nodes.stop(1)
+        nodes.start(1, MEMBERS)
+        for leader in (1, 2):
+            nodes.wait(f'node {leader} leads', lambda leader=leader: nodes.ctl(
+                nodes.leader(), 'leader', 'transfer', str(leader))['ok'])
+            nodes.wait('the advice', lambda: 'finish the upgrade' in str(nodes.ctl(1, 'role', 'add', 'reader')))
+
+
 def main() -> int:
     if len(sys.argv) != 3:
         print(__doc__, file=sys.stderr)
         return 2
     return run_tests({test.__name__: lambda test=test: test(*sys.argv[1:])
-                      for test in (upgrades, goes_back)})
+                      for test in (upgrades, goes_back, roles_wait_for_the_upgrade)})
 
 
 if __name__ == '__main__':

@@ -105,6 +105,7 @@ TEST(TroubleTest, AStrangerDoesNotMakeAClusterUnhealthy) {
   EXPECT_EQ(BelongingOf(node.settings, node.status), Belonging::kToThem) << "two of three are";
   EXPECT_EQ(node.Events(), Events({""}));
   EXPECT_NE(node.Text().find("node 3 belongs to another cluster: it says so"), std::string::npos);
+  EXPECT_NE(node.Text().find("which cluster has the data to keep"), std::string::npos);
   Case renewed{1, 4, 5};
   renewed.Meet({2}, {7});
   EXPECT_EQ(BelongingOf(renewed.settings, renewed.status), Belonging::kToThem)

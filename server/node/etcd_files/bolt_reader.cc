@@ -158,6 +158,10 @@ absl::Status Reader::Begin() {
     return absl::UnavailableError(absl::StrCat(name_, ": in use by another process"));
   }
   const std::uint64_t size = info.size;
+  if (size == 0) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(name_, ": the file is empty; use another copy, or an earlier backup"));
+  }
   has_hash_ = size % kPagesGranularity == Sha256::kBytes;
   bytes_ = has_hash_ ? size - Sha256::kBytes : size;
 

@@ -164,10 +164,11 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
     for (const auto& [id, stranger] : status.strangers) {
       const bool is_member = status.membership.membership.Find(id) != nullptr;
       troubles.push_back(
-          {"",
-           absl::StrCat("node ", id.value, " belongs to another cluster: ", stranger.why,
-                        ". To add its machine, start it with: ", JoinCommand(settings, status.id),
-                        is_member ? absl::StrCat(" --join-replaces ", id.value) : "")});
+          {"", absl::StrCat("node ", id.value, " belongs to another cluster: ", stranger.why,
+                            ". Check which cluster has the data to keep. To move that machine into "
+                            "this one, start it with: ",
+                            JoinCommand(settings, status.id),
+                            is_member ? absl::StrCat(" --join-replaces ", id.value) : "")});
     }
   }
   std::vector<NodeId> outdated;

@@ -289,8 +289,9 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
   if (expelled != nullptr) {
     // The event was logged; this is for who started the node by hand.
     output->error.Put(absl::StrCat(
-        "lockstepd: ", expelled->why,
-        ": its data directory can no longer be used; to rejoin, empty it and start with --join"));
+        "lockstepd: ", expelled->why, ": the data directory ", settings.data_dir,
+        " can no longer be used. If the node's data should be elsewhere, check data-dir and its "
+        "mount. Otherwise, to rejoin, empty it and start with --join (members.md)"));
   }
   if (const auto* signal = std::get_if<Signal>(&received.front())) {
     *ended_by = signal->number;

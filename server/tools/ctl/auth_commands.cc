@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "server/node/etcd_files/auth_records.h"
@@ -46,6 +47,15 @@ std::optional<net::Error> Send(const AuthChangeCommand& command, net::Client& cl
           .error();
   }
   CORE_ASSERT(false);
+}
+
+Printed PrintAuthFailure(net::Error error, bool json) {
+  // What a leader of this release and one of release 0.2 respond during a rolling upgrade.
+  if (absl::StrContains(error.text, "not capable") ||
+      absl::StrContains(error.text, "it is no command")) {
+    error.text += "; users and roles need release 0.3 on all members: finish the upgrade first";
+  }
+  return PrintIncomplete(error, /*had_effect=*/false, json);
 }
 
 Printed PrintNames(const char* field, const google::protobuf::RepeatedPtrField<std::string>& names,
@@ -120,7 +130,7 @@ std::optional<std::string> ReadLine() {
 
 Printed Run(const AuthChangeCommand& command, const Invocation& invocation, net::Client& client) {
   if (const std::optional<net::Error> error = Send(command, client)) {
-    return PrintIncomplete(*error, /*had_effect=*/false, invocation.json);
+    return PrintAuthFailure(*error, invocation.json);
   }
   return {ExitCode::kOk, invocation.json ? Json().Bool("ok", true).Object() + "\n" : "ok\n", ""};
 }
@@ -128,7 +138,8 @@ Printed Run(const AuthChangeCommand& command, const Invocation& invocation, net:
 Printed Run(const AuthQueryCommand& command, const Invocation& invocation, net::Client& client) {
   const bool json = invocation.json;
   const auto print = [json](const auto& outcome, auto print_value) {
-    return outcome.done() ? print_value(outcome.value(), json) : PrintFailure(outcome, json);
+    const std::optional<net::Error> error = outcome.error();
+    return error ? PrintAuthFailure(*error, json) : print_value(outcome.value(), json);
   };
   const auto print_roles = [](const auto& response, bool as_json) {
     return PrintNames("roles", response.roles(), as_json);

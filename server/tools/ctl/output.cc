@@ -290,6 +290,20 @@ std::string NoteOf(const v1::Member& member, std::uint64_t leader, const View& v
                                                " once it has caught up");
 }
 
+// Empty if all responses are from one cluster.
+std::string DescribeDifferentClusters(const std::vector<NodeAnswer>& answers) {
+  for (const NodeAnswer& a : answers) {
+    for (const NodeAnswer& b : answers) {
+      if (a.status && b.status && !IsSameCluster(*a.status, *b.status)) {
+        return absl::StrCat(
+            "\n", a.endpoint, " and ", b.endpoint,
+            " belong to different clusters: check --endpoints, and run 'lockstepctl doctor'\n");
+      }
+    }
+  }
+  return "";
+}
+
 }  // namespace
 
 Printed Print(const v1::MembersResponse& members, bool json, const View& view) {
@@ -484,7 +498,9 @@ Printed Print(const std::vector<NodeAnswer>& answers, bool json, const View& vie
       }
     }
   }
-  return {code, Table(rows) + troubles + DescribeAvailability(view), ""};
+  return {code,
+          Table(rows) + DescribeDifferentClusters(nodes) + troubles + DescribeAvailability(view),
+          ""};
 }
 
 Printed Print(const net::NotDone& not_done, bool json) {

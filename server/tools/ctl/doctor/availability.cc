@@ -110,21 +110,28 @@ class Availability {
                    : "its peers have no connection to it";
   }
 
-  std::string WhyNoResponse(const v1::Member& member) const {
+  // Null if the member's client address was not asked.
+  const NodeAnswer* AnswerAt(const v1::Member& member) const {
     for (const NodeAnswer& answer : latest_.answers) {
       if (answer.endpoint == member.client_address()) {
-        return absl::StrCat(answer.endpoint, ": ",
-                            answer.status ? "another node responds there" : answer.reason);
+        return &answer;
       }
     }
-    return "its client address is not known";
+    return nullptr;
+  }
+
+  std::string WhyNoResponse(const v1::Member& member) const {
+    const NodeAnswer* const answer = AnswerAt(member);
+    if (answer == nullptr) {
+      return "its client address is not known";
+    }
+    return absl::StrCat(answer->endpoint, ": ",
+                        answer->status ? "another node responds there" : answer->reason);
   }
 
   std::string AdviseOnRestart(const v1::Member& member) const {
-    const bool is_displaced = std::any_of(
-        latest_.answers.begin(), latest_.answers.end(), [&member](const NodeAnswer& answer) {
-          return answer.status && answer.endpoint == member.client_address();
-        });
+    const NodeAnswer* const answer = AnswerAt(member);
+    const bool is_displaced = answer != nullptr && answer->status;
     std::string advice =
         is_displaced ? absl::StrCat("Check the data-dir and node-id of the lockstepd at ",
                                     member.client_address(), ".")
