@@ -24,6 +24,10 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
+// Read at startup: in a chroot, the link names a path outside of the root once a test has entered
+// another mount namespace.
+const std::filesystem::path kSelf = std::filesystem::read_symlink("/proc/self/exe");
+
 [[noreturn]] void Fail(const std::string& what) {
   throw std::runtime_error(what + ": " + std::strerror(errno));
 }
@@ -180,8 +184,7 @@ std::string Program(const std::string& name) {
     return std::string(folder) + "/" + name;
   }
   // BUILD/tests/ROOM/PROGRAM_TEST and BUILD/server/NAME.
-  const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe");
-  return (self.parent_path().parent_path().parent_path() / "server" / name).string();
+  return (kSelf.parent_path().parent_path().parent_path() / "server" / name).string();
 }
 
 std::vector<int> FreePorts(int count) {
