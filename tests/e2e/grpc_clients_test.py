@@ -132,6 +132,8 @@ class Tests:
         return Client(self.messages, self.nodes.client[node or self.leader], **options)
 
     def find_leader(self):
+        # Restarted nodes may follow a leader that has not heard from them yet and is about to step down.
+        self.nodes.put('quorum', 'restored')
         self.leader = self.nodes.leader()
 
     def a_call_is_answered(self):
