@@ -121,14 +121,17 @@ def goes_back(programs: str, old: str) -> None:
 
 def roles_wait_for_the_upgrade(programs: str, old: str) -> None:
     """Under a leader of either release, the error names the next step."""
+    version = subprocess.check_output([os.path.join(old, 'lockstepd'), '--version'], text=True)
+    # A leader of 0.1 takes no forwarded request, so the cause is unknown until doctor compares the versions.
+    under_old = 'lockstepctl doctor' if version.startswith('lockstepd 0.1.') else 'finish the upgrade'
     with Nodes(3, programs) as nodes:
         start_all(nodes, old)
         nodes.stop(1)
         nodes.start(1, MEMBERS)
-        for leader in (1, 2):
+        for leader, advice in ((1, 'finish the upgrade'), (2, under_old)):
             nodes.wait(f'node {leader} leads', lambda leader=leader: nodes.ctl(
                 nodes.leader(), 'leader', 'transfer', str(leader))['ok'])
-            nodes.wait('the advice', lambda: 'finish the upgrade' in str(nodes.ctl(1, 'role', 'add', 'reader')))
+            nodes.wait('the advice', lambda advice=advice: advice in str(nodes.ctl(1, 'role', 'add', 'reader')))
 
 
 def main() -> int:
