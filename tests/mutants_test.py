@@ -7,8 +7,10 @@ usage: mutants_test.py SOURCE_ROOT
 Builds nothing: scripts/mutation-score does that. Speaks TAP.
 """
 
+import contextlib
 import importlib.machinery
 import importlib.util
+import io
 import os
 import pathlib
 import re
@@ -173,6 +175,23 @@ def check_resume(tap, score):
         check('a result after a change to the simulator', False)
 
 
+def check_refresh(tap, score):
+    original = '# Row: E01\n--- a/file\n+++ b/file\n@@ -1,6 +1,7 @@\n a\n b\n c\n+bug\n d\n e\n f\n'
+    with tempfile.TemporaryDirectory() as directory, unittest.mock.patch.object(score, 'ROOT', directory):
+        def refresh(lines):
+            pathlib.Path(directory, 'file').write_text('\n'.join(lines) + '\n', 'utf-8')
+            patch = pathlib.Path(directory, 'E01-x.patch')
+            patch.write_text(original, 'utf-8')
+            with contextlib.redirect_stdout(io.StringIO()):
+                return score.refresh([score.Mutant(str(patch))]), patch.read_text('utf-8')
+
+        code, text = refresh('xyzAbcdeF')
+        tap.check('--refresh follows code that has moved',
+                  [] if code == 0 and ' A\n b\n c\n+bug\n d\n' in text else [text])
+        code, text = refresh('xyzabcDef')
+        tap.check('--refresh does not insert by line number alone', [] if (code, text) == (3, original) else [text])
+
+
 def main():
     root = sys.argv[1]
     folder = os.path.join(root, 'tests', 'mutants')
@@ -199,6 +218,7 @@ def main():
               'a\n**1 killed of 1 (100.0 %)**\nb\n' else ['differs'])
     check_planted(tap, root)
     check_resume(tap, score)
+    check_refresh(tap, score)
     return tap.finish()
 
 
