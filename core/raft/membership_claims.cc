@@ -33,8 +33,14 @@ std::optional<std::uint32_t> MembershipClaims::RulesOf(NodeId peer, Term term) c
 
 bool MembershipClaims::Met(NodeId peer, Stranger stranger, Instant now) {
   const Stranger* known = Find(peer, stranger.incarnation);
-  const bool report = known == nullptr || now >= known->reported + kReportEvery;
-  stranger.reported = report ? now : known->reported;
+  const auto last = last_reports_.find(peer);
+  const bool report = last == last_reports_.end() ||
+                      last->second.incarnation != stranger.incarnation ||
+                      now >= last->second.at + kReportEvery;
+  if (report) {
+    last_reports_[peer] = {stranger.incarnation, now};
+    Bound(last_reports_);
+  }
   stranger.met = now;
   if (known != nullptr) {
     if (stranger.origin == Origin()) {

@@ -22,7 +22,6 @@ class MembershipClaims {
     std::string why;       // that is known
     bool says_so = false;  // it refuses this node for the same reason
     bool lasts = false;    // it is refused whatever it says: not every message shows what it is
-    Instant reported;      // to this node's operator, last
     Instant met;           // last
   };
 
@@ -47,7 +46,13 @@ class MembershipClaims {
     Term term;
     std::uint32_t rules = 0;
   };
+  struct Report {
+    Incarnation incarnation;
+    Instant at;
+  };
   std::map<NodeId, Rules> rules_;
+  // Not erased by Heard(): a member and a stranger with its ID may send in turns.
+  std::map<NodeId, Report> last_reports_;
   std::map<NodeId, Stranger> strangers_;  // not without end
 };
 

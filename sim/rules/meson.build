@@ -19,6 +19,7 @@ sim_src += files(
   'sizes.cc',
   'snapshots.cc',
   'state_machine.cc',
+  'stranger_reports.cc',
   'terms.cc',
   'votes.cc',
   'waiters.cc',

@@ -47,6 +47,7 @@ Rule MakeLogFileRule();
 Rule MakeSnapshotRule();
 Rule MakeConfigurationRule(const RuleContext& context);
 Rule MakeDigestRule(const RuleContext& context);
+Rule MakeStrangerReportRule();
 Rule MakeRefusalRule();
 Rule MakeMemberChangeRule();
 Rule MakeReadResultRule(const RuleContext& context);

@@ -25,6 +25,7 @@ void Rules::Watch(SimNode& node, const RuleContext& context) {
   add(MakeSnapshotRule());
   add(MakeConfigurationRule(context));
   add(MakeDigestRule(context));
+  add(MakeStrangerReportRule());
   add(MakeRefusalRule());
   add(MakeMemberChangeRule());
   add(MakeReadResultRule(context));

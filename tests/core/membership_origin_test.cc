@@ -403,6 +403,26 @@ TEST_F(StrangerTest, AnotherOriginIsRefusedWhateverItSaysAndInWhateverTerm) {
   }
 }
 
+TEST_F(StrangerTest, ItIsReportedOnceWhileTheMemberWithItsIdAlsoSends) {
+  Message message = From(2, 3, Term{1}, Knock{});
+  message.incarnation = {900};
+  message.origin = {77};
+  for (int round = 0; round < 3; ++round) {
+    cluster_.Receive(message);
+    cluster_.Receive(From(2, 3, Term{1}, Knock{}));
+  }
+  EXPECT_EQ(Met(cluster_, 3), 1U);
+}
+
+TEST(MembershipClaimsTest, AStrangerIsReportedOnceAMinute) {
+  MembershipClaims claims;
+  for (int second = 0; second < 150; ++second) {
+    EXPECT_EQ(claims.Met({2}, {.incarnation = {900}}, Instant() + Seconds(second)),
+              second % 60 == 0)
+        << second;
+  }
+}
+
 TEST_F(StrangerTest, WhatAnotherClusterSaysOfThisNodeEndsNothing) {
   for (const auto reason : {Refused::Reason::kRemoved, Refused::Reason::kOtherIncarnation,
                             Refused::Reason::kForgotten, Refused::Reason::kOtherCluster}) {
