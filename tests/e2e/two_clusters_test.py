@@ -7,10 +7,14 @@ BIN holds lockstepd and lockstepctl. OLD_BIN holds those of another release, by 
 first. What was acknowledged must be there, or be refused; it must never be denied. Speaks TAP.
 """
 
+import os
+import re
+import shutil
+import subprocess
 import sys
 import time
 
-from nodes import Nodes, run_tests
+from nodes import TIMING, Nodes, run_tests
 
 
 def expect(nodes, node, key, allowed):
@@ -85,11 +89,54 @@ def founded_meanwhile(programs, old):
         assert not passes_for_serving(nodes, 1), 'a balancer would mix two clusters'
 
 
+def advice_of(nodes, node, text):
+    """Waits for the trouble that contains the text."""
+    found = []
+
+    def is_reported():
+        found[:] = [each for each in nodes.ctl(node, 'status')['nodes'][0].get('troubles', []) if text in each]
+        return found
+    nodes.wait(f'node {node} reports "{text}"', is_reported)
+    return found[0]
+
+
+def misplaced_directory(programs, _):
+    """Node 3 starts on the directory of another cluster's node 3. The operator follows its advice."""
+    members = [1, 2, 3]
+    with Nodes(3, programs) as nodes, Nodes(3, programs) as others:
+        for cluster in (nodes, others):
+            for node in members:
+                cluster.start(node, members)
+            # The members' incarnations are committed one at a time, between these writes.
+            for value in 'abcd':
+                cluster.put('k', value)
+                cluster.wait('the write', lambda cluster=cluster, value=value: all(
+                    cluster.get(node, 'k') == value for node in members))
+            cluster.stop(3)
+        nodes.put('k', 'ours')
+        others.stop(1)
+        others.stop(2)
+        shutil.rmtree(os.path.join(nodes.folder, '3'))
+        shutil.move(os.path.join(others.folder, '3'), nodes.folder)
+        nodes.start(3, members)
+        command = re.search(r'lockstepd (--join.*?)(\. |$)', advice_of(nodes, 3, "this node's data belongs"))[1]
+        nodes.stop(3)
+        for blank, value in (('HOST:PORT', nodes.peer[3]), ('HOST:PORT', nodes.client[3]), ('EMPTY_DIRECTORY', 'new')):
+            command = command.replace(blank, value, 1)
+        with open(os.path.join(nodes.folder, '3.log'), 'ab') as log:
+            nodes.running[3] = subprocess.Popen(
+                [os.path.abspath(os.path.join(programs, 'lockstepd')), *command.split(), '--listen-metrics', 'off',
+                 *TIMING], cwd=nodes.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        nodes.wait("it has this cluster's data", lambda: nodes.get(3, 'k') == 'ours')
+        nodes.wait('node 3 is replaced', lambda: [
+            each['node_id'] for each in nodes.ctl(1, 'member', 'list').get('members', [])] == [1, 2, 4])
+
+
 def main():
     programs = sys.argv[1]
     old = sys.argv[2] if len(sys.argv) > 2 else None
     return run_tests({test.__name__: lambda test=test: test(programs, old)
-                      for test in (tried_alone, founded_meanwhile)})
+                      for test in (tried_alone, founded_meanwhile, misplaced_directory)})
 
 
 if __name__ == '__main__':

@@ -89,6 +89,32 @@ TEST(TroubleTest, ANodeWhoseListIsOfAnotherClusterIsNotHealthy) {
   EXPECT_NE(node.Text().find("lockstepd --join n1:2 "), std::string::npos) << node.Text();
 }
 
+TEST(TroubleTest, NobodyIsToldToJoinAClusterWithoutALeader) {
+  Case node{1, 2, 3};
+  node.status.leader = NodeId();
+  node.Meet({2}, Origin());
+  node.Meet({3}, {7});
+  EXPECT_NE(node.Text().find("lockstepd --join n3:2 "), std::string::npos) << node.Text();
+  EXPECT_EQ(node.Text().find("--join n1:2"), std::string::npos) << node.Text();
+}
+
+TEST(TroubleTest, AConnectedOrRemovedMemberIsNotToBeReplaced) {
+  Case node{1, 2, 3};
+  raft::Membership& membership = node.status.membership.membership;
+  const auto replaces = [&node] { return node.Text().find("--join") != std::string::npos; };
+  node.Meet({3}, {7});
+  node.links = {{.peer = {3}, .connected = true}};
+  EXPECT_TRUE(replaces()) << "without an incarnation, the link may lead to the stranger";
+  membership.members[{3}].incarnation = node.status.strangers[{3}].incarnation;
+  EXPECT_TRUE(replaces()) << "a copy of the member's data directory";
+  membership.members[{3}].incarnation = {33};
+  EXPECT_FALSE(replaces()) << node.Text();
+  node.links[0].connected = false;
+  EXPECT_TRUE(replaces()) << node.Text();
+  membership.members.erase({3});
+  EXPECT_FALSE(replaces()) << node.Text();
+}
+
 TEST(TroubleTest, AMemberThatCannotReadWhatTheClusterWritesIsToBeUpgraded) {
   Case node{1, 2, 3};
   node.status.peers = {{.id = {2}}, {.id = {3}, .is_outdated = true}};

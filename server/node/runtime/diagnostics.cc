@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -73,18 +74,29 @@ Trouble NoMember(const Settings& settings, const Status& status) {
                        JoinCommand(settings, member))};
 }
 
+// A stranger whose cluster is bootstrapped, or 0.
+NodeId StrangerWithData(const Status& status) {
+  const auto found = std::find_if(status.strangers.begin(), status.strangers.end(),
+                                  [](const auto& each) { return each.second.origin != Origin(); });
+  return found == status.strangers.end() ? NodeId() : found->first;
+}
+
 Trouble OtherCluster(const Settings& settings, const Status& status, Belonging belonging) {
   const std::string others = Nodes(Outsiders(settings, status));
   if (belonging == Belonging::kOtherCluster) {
-    return {
-        "data-of-other-cluster",
-        absl::StrCat("this node's data belongs to another cluster than that of ", others,
-                     ", which its settings list as peers. Each cluster serves its own data, "
-                     "and they never merge. If they were restored from different "
-                     "snapshots or with different options, restore all from the same one. "
-                     "Otherwise keep one cluster: copy the keys that you need with 'lockstepctl "
-                     "import --from', then start the other cluster's machines with: ",
-                     JoinCommand(settings, status.id))};
+    std::string text = absl::StrCat(
+        "this node's data belongs to another cluster than that of ", others,
+        ", which its settings list as peers. Clusters never merge. First check data-dir (",
+        settings.data_dir,
+        "). If the nodes were restored from different snapshots or with different options, "
+        "restore all from the same one. Otherwise choose one cluster, and delete no data directory "
+        "until you have verified the result. To keep the peers' data, start this machine with: ",
+        JoinCommand(settings, StrangerWithData(status)), " --join-replaces ", status.id.value);
+    if (status.leader != NodeId()) {  // nobody can join a cluster without one
+      absl::StrAppend(&text, ". To keep this node's data instead, start the peers with: ",
+                      JoinCommand(settings, status.id));
+    }
+    return {"data-of-other-cluster", std::move(text)};
   }
   return {"data-of-other-cluster",
           absl::StrCat("this node's data belongs to a cluster without ", others,
@@ -92,6 +104,34 @@ Trouble OtherCluster(const Settings& settings, const Status& status, Belonging b
                        "with: ",
                        JoinCommand(settings, status.id),
                        ". If this node's data is not needed, empty its data directory instead")};
+}
+
+std::string DescribeStranger(const Settings& settings, const Status& status,
+                             const std::vector<PeerLinkStats>& links, NodeId id) {
+  const raft::Membership& membership = status.membership.membership;
+  const raft::Member* const member = membership.Find(id);
+  const auto& stranger = status.strangers.at(id);
+  if (membership.IsRemoved(id)) {
+    return absl::StrCat("a node of another cluster has used the ID of the removed node ", id.value,
+                        ". If it was stopped or replaced, this warning clears within a minute; "
+                        "otherwise check its data-dir and peer settings");
+  }
+  // A link can tell the member from the stranger only by its incarnation.
+  if (member != nullptr && member->incarnation != Incarnation() &&
+      member->incarnation != stranger.incarnation &&
+      std::any_of(links.begin(), links.end(),
+                  [id](const auto& link) { return link.peer == id && link.connected; })) {
+    return absl::StrCat("node ", id.value,
+                        " of another cluster expects one of its members at this node's address. "
+                        "Check that data-dir (",
+                        settings.data_dir,
+                        ") is the intended one; if it is, correct that cluster's member list");
+  }
+  return absl::StrCat("node ", id.value, " belongs to another cluster: ", stranger.why,
+                      ". Check the data-dir of both nodes, and which cluster has the data to keep. "
+                      "To move that machine into this one, start it with: ",
+                      JoinCommand(settings, status.id),
+                      member != nullptr ? absl::StrCat(" --join-replaces ", id.value) : "");
 }
 
 Trouble NoMajority(const Status& status, const std::vector<PeerLinkStats>& links) {
@@ -139,9 +179,7 @@ Belonging BelongingOf(const Settings& settings, const Status& status) {
       own > Outsiders(settings, status).size()) {
     return Belonging::kToThem;
   }
-  const bool founded = std::any_of(status.strangers.begin(), status.strangers.end(),
-                                   [](const auto& each) { return each.second.origin != Origin(); });
-  return founded ? Belonging::kOtherCluster : Belonging::kNotToThem;
+  return StrangerWithData(status) != NodeId() ? Belonging::kOtherCluster : Belonging::kNotToThem;
 }
 
 std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
@@ -162,13 +200,7 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
     troubles.push_back(OtherCluster(settings, status, belonging));
   } else if (!status.strangers.empty()) {
     for (const auto& [id, stranger] : status.strangers) {
-      const bool is_member = status.membership.membership.Find(id) != nullptr;
-      troubles.push_back(
-          {"", absl::StrCat("node ", id.value, " belongs to another cluster: ", stranger.why,
-                            ". Check which cluster has the data to keep. To move that machine into "
-                            "this one, start it with: ",
-                            JoinCommand(settings, status.id),
-                            is_member ? absl::StrCat(" --join-replaces ", id.value) : "")});
+      troubles.push_back({"", DescribeStranger(settings, status, links, id)});
     }
   }
   std::vector<NodeId> outdated;
