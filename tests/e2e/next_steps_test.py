@@ -62,6 +62,23 @@ def corrupt_snapshot(nodes):
     assert 'an earlier backup' not in error_of(nodes, 'snapshot', 'status', Path(nodes.folder, 'missing'))
 
 
+def snapshot_without_its_trailer(nodes):
+    snapshot = save_snapshot(nodes)
+    content = snapshot.read_bytes()
+    assert nodes.ctl(1, 'snapshot', 'status', snapshot).get('verified') is True
+    restore = restore_arguments(nodes, snapshot, Path(nodes.folder, 'new'))
+    for changed in (content[:-1], content[:-31], content + b'\n'):
+        snapshot.write_bytes(changed)
+        for arguments in (['snapshot', 'status', snapshot], restore):
+            error = error_of(nodes, *arguments)
+            assert 'trailer' in error and 'an earlier backup' in error, error
+    # Like a database from etcd's data directory, which has no trailer.
+    snapshot.write_bytes(content[:-32])
+    result = subprocess.run([Path(nodes.programs, 'lockstepctl'), '--json', 'snapshot', 'status', snapshot],
+                            capture_output=True, text=True, check=True, timeout=120)
+    assert '"verified":false' in result.stdout and 'not verified' in result.stderr, result
+
+
 def restore_onto_a_full_disk(nodes):
     disk = Path(nodes.folder, 'disk')
     disk.mkdir()
@@ -119,7 +136,7 @@ def main():
         with Nodes(3, sys.argv[1]) as nodes:
             test(nodes)
     tests = (put_without_a_quorum, corrupt_snapshot, restore_onto_a_full_disk, empty_snapshot, wrong_data_directory,
-             status_of_two_clusters)
+             status_of_two_clusters, snapshot_without_its_trailer)
     return run_tests({test.__name__: lambda test=test: run(test) for test in tests})
 
 

@@ -197,7 +197,7 @@ TEST(BoltTest, EitherMetaIsEnough) {
 TEST(BoltTest, TheHashIsChecked) {
   const std::string bytes = BytesOf(SomeBuckets());
   const std::string whole = WithHash(bytes);
-  EXPECT_TRUE(ReaderOf(whole)->has_hash());
+  EXPECT_FALSE(ReaderOf(whole)->is_bare_database());
   EXPECT_TRUE(ReaderOf(whole)->CheckHash().ok()) << ReaderOf(whole)->CheckHash();
   EXPECT_EQ(Read(whole).value(), SomeBuckets());
   EXPECT_TRUE(absl::IsFailedPrecondition(ReaderOf(bytes)->CheckHash()));

@@ -228,12 +228,15 @@ absl::StatusOr<std::string> Reader::ComputeHash(
   return hash.Finish();
 }
 
+bool Reader::is_bare_database() const { return !has_hash_ && bytes_ % kPagesGranularity == 0; }
+
 absl::Status Reader::CheckHash(const std::function<absl::Status()>& check_canceled) const {
   if (!has_hash_) {
     return absl::FailedPreconditionError(
         absl::StrCat(name_,
-                     ": the snapshot's SHA-256 trailer is missing: the file is truncated, or was "
-                     "copied from a data directory (then use --skip-hash-check)"));
+                     ": the snapshot's SHA-256 trailer is missing or truncated: use another copy, "
+                     "or an earlier backup. If the file was "
+                     "copied from a data directory, restore it with --skip-hash-check"));
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const std::string hash, ComputeHash(check_canceled));
   std::string told(Sha256::kBytes, '\0');

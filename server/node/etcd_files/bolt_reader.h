@@ -40,8 +40,8 @@ class Reader {
   // Of the database alone.
   std::uint64_t bytes() const { return bytes_; }
 
-  // Whether the SHA-256 of the database follows it, as in snapshots.
-  bool has_hash() const { return has_hash_; }
+  // Whether nothing follows the pages, as in etcd's data directory. In a snapshot, a SHA-256 does.
+  bool is_bare_database() const;
   // Both read all of it once. An error of `check_canceled`, if there is one, ends that.
   absl::StatusOr<std::string> ComputeHash(
       const std::function<absl::Status()>& check_canceled) const;

@@ -173,15 +173,17 @@ struct FileStatus {
   std::uint64_t records = 0;
   std::uint64_t bytes = 0;
   std::string version;
+  bool is_verified = false;
 };
 
 absl::StatusOr<FileStatus> Look(const fs::path& path) {
   LOCKSTEP_ASSIGN_OR_RETURN(const bolt::Reader reader,
                             bolt::Reader::Open(SystemFileSystem(), path));
-  if (reader.has_hash()) {
-    LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
-  }
   FileStatus status{.bytes = reader.bytes()};
+  if (!reader.is_bare_database()) {
+    LOCKSTEP_RETURN_IF_ERROR(reader.CheckHash());
+    status.is_verified = true;
+  }
   Crc32c crc;
   LOCKSTEP_RETURN_IF_ERROR(
       reader.WalkAll([&](std::string_view bucket, std::string_view key, std::string_view value) {
@@ -214,15 +216,21 @@ Printed Print(const FileStatus& status, bool json) {
   printed.out =
       json ? absl::StrFormat(
                  "{\"ok\":true,\"revision\":%d,\"records\":%d,\"bytes\":%d,"
-                 "\"hash\":\"%08x\",\"version\":%s,\"oldest_revision\":%d}\n",
+                 "\"hash\":\"%08x\",\"version\":%s,\"oldest_revision\":%d,\"verified\":%s}\n",
                  status.revision, status.records, status.bytes, status.hash,
-                 JsonString(status.version), status.oldest_revision)
+                 JsonString(status.version), status.oldest_revision,
+                 status.is_verified ? "true" : "false")
            : absl::StrFormat(
                  "revision %d, %d records, %.1f MB, hash %08x\noldest restorable revision: %d\n",
                  status.revision, status.records, static_cast<double>(status.bytes) / 1e6,
                  status.hash, status.oldest_revision);
   if (status.revision == 0) {
     printed.err = "lockstepctl: warning: the snapshot has no keys\n";
+  }
+  if (!status.is_verified) {
+    printed.err +=
+        "lockstepctl: warning: the contents were not verified, because the file has no SHA-256 "
+        "trailer. Unless it was copied from a data directory, it is truncated: use another copy\n";
   }
   return printed;
 }
