@@ -132,6 +132,7 @@ def roles_wait_for_the_upgrade(programs: str, old: str) -> None:
             nodes.wait(f'node {leader} leads', lambda leader=leader: nodes.ctl(
                 nodes.leader(), 'leader', 'transfer', str(leader))['ok'])
             nodes.wait('the advice', lambda advice=advice: advice in str(nodes.ctl(1, 'role', 'add', 'reader')))
+        nodes.wait('the advice from an old member', lambda: 'finish the upgrade' in str(nodes.ctl(2, 'role', 'list')))
 
 
 def main() -> int:

@@ -43,8 +43,10 @@ TEST(ListenerTest, NobodyConnectsBeforeItStartsOrAfterItEnds) {
   std::unique_ptr<Listener> listener = Greeting({"127.0.0.1", 0});
   const Address address = listener->address();
   const absl::StatusOr<std::unique_ptr<Listener>> second = Listener::Bind(address);
-  EXPECT_EQ(second.status().message(),
-            "cannot listen on " + address.ToString() + ": Address already in use");
+  EXPECT_EQ(
+      second.status().message(),
+      "cannot listen on " + address.ToString() +
+          ": Address already in use; stop the process that listens there, or choose another port");
   listener->Stop();
   EXPECT_FALSE(e2e::Connection(address.port).connected());
 }

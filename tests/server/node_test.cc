@@ -535,8 +535,10 @@ TEST_F(NodeTest, AnAddressInUseIsNamedBeforeDataIsTouched) {
   ASSERT_TRUE(std::holds_alternative<StartFailure>(started));
   const StartFailure& failure = std::get<StartFailure>(started);
   EXPECT_EQ(failure.code, ExitCode::kAddressInUse);
-  EXPECT_EQ(failure.text, "listen-client: cannot listen on " +
-                              node_->addresses().client.ToString() + ": Address already in use");
+  EXPECT_EQ(
+      failure.text,
+      "listen-client: cannot listen on " + node_->addresses().client.ToString() +
+          ": Address already in use; stop the process that listens there, or choose another port");
   EXPECT_FALSE(std::filesystem::exists(second.data_dir));
 }
 

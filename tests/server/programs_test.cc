@@ -140,7 +140,8 @@ TEST(LockstepdTest, ASecondProcessOnTheFolderOrThePortIsRefused) {
   same_ports[3] = folder / "e";
   const Result in_use = Lockstepd(same_ports);
   EXPECT_EQ(in_use.exit_code, 4);
-  EXPECT_NE(in_use.err.find("Address already in use"), std::string::npos) << in_use.err;
+  EXPECT_NE(in_use.err.find("Address already in use; stop the process"), std::string::npos)
+      << in_use.err;
   EXPECT_FALSE(std::filesystem::exists(folder / "e"));
   EXPECT_TRUE(process->running());
 }

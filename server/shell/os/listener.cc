@@ -120,6 +120,9 @@ bool IsMissing(int error) {
   return error == EADDRNOTAVAIL || error == EAFNOSUPPORT || error == EPROTONOSUPPORT;
 }
 
+constexpr char kAdviceForPortInUse[] =
+    "; stop the process that listens there, or choose another port";
+
 absl::Status CannotListen(const Address& address, std::string_view reason) {
   return absl::FailedPreconditionError(
       absl::StrCat("cannot listen on ", address.ToString(), ": ", std::string(reason)));
@@ -173,7 +176,8 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::Bind(const Address& address)
       } else if (IsMissing(-bound)) {
         missing = -bound;
       } else {
-        return CannotListen(address, std::strerror(-bound));
+        return CannotListen(address, absl::StrCat(std::strerror(-bound),
+                                                  -bound == EADDRINUSE ? kAdviceForPortInUse : ""));
       }
     }
   }

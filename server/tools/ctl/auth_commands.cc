@@ -54,6 +54,8 @@ Printed PrintAuthFailure(net::Error error, bool json) {
   if (absl::StrContains(error.text, "not capable") ||
       absl::StrContains(error.text, "it is no command")) {
     error.text += "; users and roles need release 0.3 on all members: finish the upgrade first";
+  } else if (absl::StrContains(error.text, "runs an earlier release")) {
+    error.text += "; users and roles need release 0.3: if a member is older, finish the upgrade";
   }
   return PrintIncomplete(error, /*had_effect=*/false, json);
 }
