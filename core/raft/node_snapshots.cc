@@ -265,7 +265,9 @@ void Node::SnapshotInstalled(AppliedState applied, Instant now) {
   CORE_ASSERT(applied.position.index > commit_index_);
   receiver_.Installed();
   log_.Reset(applied.position, applied.time);
+  MembershipClaims claims = std::move(history_.claims());  // they do not come from the log
   history_ = MembershipHistory(applied.membership);
+  history_.claims() = std::move(claims);
   durability_.Reset(applied.position.index);
   commit_index_ = applied.position.index;
   covered_ = applied.position.index;
