@@ -2,10 +2,12 @@
 // killed leaves its target to the next one.
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "server/tools/ctl/import/copier.h"
 #include "server/tools/ctl/import/copy_mark.h"
@@ -30,7 +32,14 @@ class ScriptedConsole final : public ctl::ImportConsole {
         at_(process_.Now() + user.DrawTime(user.election_timeout() * 20)),
         request_(user.OneIn(4) ? Request::kAbort : Request::kFinish) {}
 
-  void Tell(const std::string&) override {}
+  // Called once, when the import has read the mark of an earlier run.
+  void OnResume(std::function<void()> action) { on_resume_ = std::move(action); }
+
+  void Tell(const std::string& text) override {
+    if (on_resume_ && text.starts_with("resuming")) {
+      std::exchange(on_resume_, nullptr)();
+    }
+  }
   void ShowProgress(const std::string&) override {}
   Request request() override { return process_.Now() >= at_ ? request_ : Request::kNone; }
   void Finishing() override {}
@@ -39,6 +48,7 @@ class ScriptedConsole final : public ctl::ImportConsole {
   Process& process_;
   const Instant at_;
   const Request request_;
+  std::function<void()> on_resume_;
 };
 
 // The revision that removed the mark after `start`; 0 if none did.
@@ -49,6 +59,15 @@ Revision EndOfImport(const PlainStore& store, Revision start) {
     }
   }
   return {};
+}
+
+// Whether the mark was written exactly once after `start`, and not removed.
+bool MarkWasWrittenOnce(const PlainStore& store, Revision start) {
+  int changes = 0;
+  for (const PlainStore::Change& change : store.ChangesBetween(start, store.revision())) {
+    changes += change.key == InTarget(ctl::kCopyMarkKey) ? 1 : 0;
+  }
+  return changes == 1 && EndOfImport(store, start) == Revision();
 }
 
 void CheckEqual(const User& user, const ctl::CopyResult& result, Revision end) {
@@ -114,6 +133,15 @@ void Import(User& user) {
                            });
   const CallStart call = user.Begin(user.DrawMember());
   ScriptedConsole console(user);
+  if (resumes && user.OneIn(2)) {
+    // The earlier run's last write commits late.
+    console.OnResume([&] {
+      ctl::MarkedWriter earlier(&target.client(), &console);
+      if (earlier.Load().done() && earlier.marked()) {
+        static_cast<void>(earlier.Write(ctl::Batch(1), earlier.mark()));
+      }
+    });
+  }
 
   const ctl::CopyResult result =
       ctl::CopyCluster(options, source.client(), target.client(), console);
@@ -132,6 +160,11 @@ void Import(User& user) {
   } else {
     Require(user, result.is_unfinished || !result.has_changed_keys, kImportProperty,
             "it was abandoned though nobody else writes to the target: " + result.error->text);
+    Require(user,
+            !absl::StrContains(result.error->text, "another import is in progress") ||
+                !MarkWasWrittenOnce(user.store(), start),
+            "an import resumes",
+            "it has taken the last write of an earlier run for another import");
   }
   target.Shutdown();
 }

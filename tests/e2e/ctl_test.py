@@ -218,7 +218,8 @@ def take_over(source: str, put: Callable[[str, str], None], target: Cluster, tro
             first.end(signal.SIGKILL)
         with target.begin('import', '--from', source) as second:
             trouble()
-            target.nodes.wait('all but the last changes', lambda: second.said('caught up'), seconds=120)
+            target.nodes.wait('all but the last changes',
+                              lambda: second.said('caught up') or second.process.poll() is not None, seconds=120)
             writing.clear()
             writer.join()
             assert second.end(signal.SIGTERM) == 0, second.err
@@ -284,6 +285,26 @@ def a_copy_that_was_away_for_long_is_mended(source: Cluster, programs: str) -> N
         assert contents(target) == contents(source)
 
 
+def an_import_resumes_before_its_last_write_commits(programs: str) -> None:
+    with Nodes(1, programs) as source_nodes, Nodes(1, programs) as nodes:
+        source, target = Cluster(source_nodes), Cluster(nodes)
+        target.run('delete', '--all')
+        with target.begin('import', '--from', source_nodes.client[1]) as first:
+            nodes.wait('all keys', lambda: first.said('caught up'))
+            first.end(signal.SIGKILL)
+        source.run('put', 'late', 'v')
+        mark = json.loads(nodes.get(1, 'lockstep/import'))
+        source_nodes.running[1].send_signal(signal.SIGSTOP)
+        with target.begin('import', '--once', '--from', source_nodes.client[1]) as second:
+            nodes.wait('it has read the mark', lambda: second.said('resuming'))
+            # What the killed process could have had in flight.
+            target.run('put', 'late', 'v')
+            target.run('put', 'lockstep/import', json.dumps({**mark, 'step': mark['step'] + 1}))
+            source_nodes.running[1].send_signal(signal.SIGCONT)
+            assert second.end() == 0, second.err
+        assert contents(target) == contents(source)
+
+
 def void(_: object) -> None:
     """For a call whose answer nobody needs."""
 
@@ -342,6 +363,8 @@ def main() -> int:
         known['a_cluster_is_taken_over'] = lambda: a_cluster_is_taken_over(cluster, programs)
         known['a_copy_that_was_away_for_long_is_mended'] = \
             lambda: a_copy_that_was_away_for_long_is_mended(cluster, programs)
+        known['an_import_resumes_before_its_last_write_commits'] = \
+            lambda: an_import_resumes_before_its_last_write_commits(programs)
         known['a_distant_member_is_reached'] = lambda: a_distant_member_is_reached(cluster)
         known['a_follower_is_enough'] = lambda: a_follower_is_enough(programs)
         known['the_server_is_not_linked'] = lambda: the_server_is_not_linked(programs)

@@ -57,6 +57,9 @@ class Copier {
     return Synchronize(/*verify=*/true) ? Finish() : Failure();
   }
 
+  bool loaded_stale_mark() const { return writer_.loaded_stale_mark(); }
+  bool is_finishing() const { return finishing_; }
+
  private:
   bool Passed(const std::optional<net::Error>& error) {
     if (error) {
@@ -546,7 +549,15 @@ class Copier {
 
 CopyResult CopyCluster(const CopyOptions& options, net::Client& source, net::Client& target,
                        ImportConsole& console) {
-  return Copier(options, source, target, console).Run();
+  Copier first(options, source, target, console);
+  CopyResult result = first.Run();
+  // A killed import can have one write in flight, which may commit after this one has read the mark.
+  if (first.loaded_stale_mark()) {
+    CopyOptions again = options;
+    again.once = options.once || first.is_finishing();
+    result = Copier(again, source, target, console).Run();
+  }
+  return result;
 }
 
 }  // namespace lockstep::server::ctl

@@ -138,6 +138,8 @@ net::Outcome<pb::TxnResponse> MarkedWriter::Execute(pb::TxnRequest request,
     text_ = next;
     return outcome;  // it was done by an attempt whose answer was lost
   }
+  // Without a mark, another import has finished, and there is nothing to resume.
+  loaded_stale_mark_ = mark_.writer != id_ && !there.kvs().empty();
   return net::NotDone{net::ErrorKind::kInvalid,
                       absl::StrCat("another client has changed the key ", kCopyMarkKey,
                                    ": another import is in progress")};

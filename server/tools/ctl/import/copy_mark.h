@@ -48,6 +48,8 @@ class MarkedWriter {
   const CopyMark& mark() const { return mark_; }
   // Whether the target has a mark, as far as is known.
   bool marked() const { return !text_.empty(); }
+  // Whether the first write has failed because the mark had changed since Load().
+  bool loaded_stale_mark() const { return loaded_stale_mark_; }
   // Whether another client has made this revision of the target. Known only for those after the first
   // mark that was loaded or written.
   bool IsForeign(std::int64_t revision) const;
@@ -61,6 +63,7 @@ class MarkedWriter {
   std::map<std::int64_t, std::int64_t> own_revisions_;  // ranges: first to last
   CopyMark mark_;
   std::string text_;  // of the mark that is there; empty: none
+  bool loaded_stale_mark_ = false;
 };
 
 }  // namespace lockstep::server::ctl
