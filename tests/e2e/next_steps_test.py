@@ -129,6 +129,10 @@ def status_of_two_clusters(nodes):
                                         '--endpoints', ','.join(nodes.client[node] for node in members)], text=True)
     assert f'{nodes.client[1]} and {nodes.client[2]} belong to different clusters' in status(1, 2)
     assert 'different clusters' not in status(1)
+    advice = subprocess.run([Path(nodes.programs, 'lockstepctl'), 'doctor', '--timeout', '60s', '--endpoints',
+                             f'{nodes.client[1]},{nodes.client[2]}'],
+                            capture_output=True, text=True, check=False).stdout
+    assert 'Only if its own cluster does not need this node' in advice, advice
 
 
 def main():

@@ -125,7 +125,8 @@ std::string DescribeStranger(const Settings& settings, const Status& status,
                         " of another cluster expects one of its members at this node's address. "
                         "Check that data-dir (",
                         settings.data_dir,
-                        ") is the intended one; if it is, correct that cluster's member list");
+                        ") is the intended one; if it is, check that cluster's nodes. This warning "
+                        "clears a minute after their last message");
   }
   return absl::StrCat("node ", id.value, " belongs to another cluster: ", stranger.why,
                       ". Check the data-dir of both nodes, and which cluster has the data to keep. "

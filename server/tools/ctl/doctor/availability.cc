@@ -288,7 +288,9 @@ class Availability {
            absl::StrCat("the node at ", answer.endpoint, " belongs to another cluster than node ",
                         view_.node_id(), ", so clients see different data there"),
            absl::StrCat(
-               "Remove it from the clients' endpoints. To make it a member, start it with ",
+               "Do not give clients the endpoints of both. Either side may be the misplaced one: "
+               "check --endpoints and each node's data-dir. Only if its own cluster does not need "
+               "this node, make it a member here: keep its old directory, and start it with ",
                JoinFlags(is_of_member ? member->node_id() : 0))});
     } else if (!answer.status && !is_of_member) {
       found_.push_back({&findings::kClientPortUnreachable, 0,
