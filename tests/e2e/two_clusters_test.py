@@ -91,7 +91,7 @@ def founded_meanwhile(programs, old):
 
 def advice_of(nodes, node, text):
     """Waits for the trouble that contains the text."""
-    found = []
+    found: list[str] = []
 
     def is_reported():
         found[:] = [each for each in nodes.ctl(node, 'status')['nodes'][0].get('troubles', []) if text in each]
@@ -119,7 +119,7 @@ def misplaced_directory(programs, _):
         shutil.rmtree(os.path.join(nodes.folder, '3'))
         shutil.move(os.path.join(others.folder, '3'), nodes.folder)
         nodes.start(3, members)
-        command = re.search(r'lockstepd (--join.*?)(\. |$)', advice_of(nodes, 3, "this node's data belongs"))[1]
+        command = re.findall(r'lockstepd (--join.*?)(?:\. |$)', advice_of(nodes, 3, "this node's data belongs"))[0]
         nodes.stop(3)
         for blank, value in (('HOST:PORT', nodes.peer[3]), ('HOST:PORT', nodes.client[3]), ('EMPTY_DIRECTORY', 'new')):
             command = command.replace(blank, value, 1)
