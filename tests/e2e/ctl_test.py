@@ -220,6 +220,7 @@ def take_over(source: str, put: Callable[[str, str], None], target: Cluster, tro
             trouble()
             target.nodes.wait('all but the last changes',
                               lambda: second.said('caught up') or second.process.poll() is not None, seconds=120)
+            assert second.said('caught up'), second.err
             writing.clear()
             writer.join()
             assert second.end(signal.SIGTERM) == 0, second.err
