@@ -101,9 +101,9 @@ std::optional<Replica> Replica::Start(const ReplicaConfig& config, StoredState s
     may_have_applied = *stored.applied_at_stop;
     node->RestoreCommitIndex(may_have_applied.index);
   }
-  return Replica(std::make_unique<Impl>(config, *std::move(node), *std::move(machine),
-                                        Replay(config.raft.id, may_have_applied, stopped_cleanly),
-                                        random));
+  const Replay replay(config.raft.id, may_have_applied, stopped_cleanly);
+  return Replica(
+      std::make_unique<Impl>(config, *std::move(node), *std::move(machine), replay, random));
 }
 
 Replica::Replica(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -139,6 +139,7 @@ void Replica::Maintained(Instant now) { impl_->Maintained(now); }
 void Replica::ResponseTaken(RequestId id) { impl_->ResponseTaken(id); }
 bool Replica::awaits_taken_responses() const { return impl_->awaits_taken_responses(); }
 bool Replica::is_applying() const { return impl_->is_applying(); }
+bool Replica::may_require_auth() const { return impl_->MayRequireAuth(); }
 void Replica::DiskHas(const DiskSpace& space, Instant now) { impl_->DiskHas(space, now); }
 void Replica::RequestCheckpoint(Instant now) { impl_->RequestCheckpoint(now); }
 bool Replica::defers_checkpoint() const { return impl_->defers_checkpoint(); }

@@ -49,8 +49,8 @@ struct ReplicaConfig {
   std::uint64_t checkpoint_entries = 25'000;
   std::uint64_t checkpoint_bytes = 16 << 20;
   // Replicas compare their digests at the indexes that are multiples of this
-  // (core/replica/digest_watch.h). The same on all nodes, or they compare at common multiples only.
-  // Not 0.
+  // (core/replica/digest_watch.h), and when they are idle. The same on all nodes, or they compare at common multiples
+  // only. Not 0.
   std::uint64_t digest_interval = 256;
   // Of the history of keys (core/kv/history.h), what is older than this, or beyond so many bytes,
   // is forgotten: 0 sets no such bound. The leader's count.
@@ -278,6 +278,10 @@ class Replica {
 
   // Whether committed entries wait: for their next slice, for values, for a read or for a watch.
   bool is_applying() const;
+
+  // False only if authentication is disabled in the newest state that this member has ever applied. During the replay
+  // after a start, that is not the current one.
+  bool may_require_auth() const;
 
   // The applied state; see kv::Machine::is_applying(). Valid until the next input.
   const kv::Machine& machine() const;

@@ -13,6 +13,16 @@ void DigestExchange::EntryApplied(const raft::Entry& entry, const kv::Machine& m
   }
 }
 
+void DigestExchange::NoteIfIdle(const kv::Machine& machine, const raft::Node& node) {
+  if (idle_at_ != machine.applied_index()) {
+    idle_at_ = machine.applied_index();
+    idle_since_ = node.now();
+  } else if (watch_.latest().index < idle_at_ && !machine.is_applying() &&
+             node.now() >= idle_since_ + node.config().heartbeat_interval) {
+    watch_.Note({idle_at_, machine.summary().digest});
+  }
+}
+
 void DigestExchange::Receive(const raft::Message& message, const raft::Node& node) {
   if (!IsOfThisTerm(message, node)) {
     return;

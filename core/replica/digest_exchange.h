@@ -24,6 +24,9 @@ class DigestExchange {
   explicit DigestExchange(std::uint64_t interval) : interval_(interval) {}
 
   void EntryApplied(const raft::Entry& entry, const kv::Machine& machine);
+  // Notes the current digest once nothing has been applied for a heartbeat interval: the members of a quiet cluster
+  // are all at this index. To be called with each message.
+  void NoteIfIdle(const kv::Machine& machine, const raft::Node& node);
   // The state is now that of a snapshot.
   void SnapshotApplied() { watch_.Forget(); }
 
@@ -47,6 +50,8 @@ class DigestExchange {
   Term reports_of_;           // the term in which followers reported
   raft::StateDigest agreed_;  // what this leader tells
   Index disputed_;
+  Index idle_at_;
+  Instant idle_since_;
 };
 
 }  // namespace lockstep

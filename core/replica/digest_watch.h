@@ -1,8 +1,8 @@
 // Replicas that have applied the same entries must hold the same data. This finds one that does
 // not, while it runs: bits that flipped in memory, and bugs, pass by every checksum on disk.
 //
-// Every replica notes its digest after the first entry of each term and at each multiple of
-// ReplicaConfig::digest_interval, and sends the latest note with its messages. The leader counts:
+// Every replica notes its digest after the first entry of each term, at each multiple of
+// ReplicaConfig::digest_interval and when idle, and sends the latest note. The leader counts:
 // what a quorum of the voters notes of one index is the truth of that index, and goes along with
 // what the leader sends. Whoever has another note of the same index has diverged there, or before;
 // this may be the leader itself.

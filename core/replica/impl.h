@@ -64,6 +64,7 @@ class Replica::Impl {
       Apply();
     } while (CanApply());
     applier_.slice().Renew();
+    replay_.Scan(node_.log(), applied());
   }
 
   void Advance(Instant now) {
@@ -80,6 +81,7 @@ class Replica::Impl {
 
   void Receive(const raft::Message& message, Instant now) {
     node_.Receive(message, now);
+    digests_.NoteIfIdle(machine_, node_);
     digests_.Receive(message, node_);
     forwarding_.Heard(message.from);
     if (IsOfThisCluster(message, node_)) {
@@ -174,6 +176,9 @@ class Replica::Impl {
   void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }
   bool awaits_taken_responses() const { return reads_.budget().has_waiting(); }
   bool is_applying() const { return applied() < node_.appliable_index(); }
+  bool MayRequireAuth() const {
+    return machine_.auth().is_enabled() || replay_.MayEnableAuth(machine_, node_.log());
+  }
 
   void DiskHas(const DiskSpace& space, Instant now) {
     const bool was_short = reserve_.is_short();
@@ -300,6 +305,13 @@ class Replica::Impl {
   bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
 
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
+
+  // Whether this node leads, and committed entries may be missing from its applied state.
+  bool LeadsWithStaleState() const {
+    return node_.role() == raft::Role::kLeader &&
+           (applied() < node_.commit_index() ||
+            node_.log().TermAt(applied()) != node_.current_term());
+  }
 
   // Whether a higher cluster version than the applied one is in the log, or is about to be.
   bool AwaitsVersion() const {

@@ -61,15 +61,6 @@ void Replica::Impl::Submit(Request request, Instant now) {
   CORE_ASSERT(!requests_.Holds(request.id));
   node_.TimeIs(now);
   std::string problem = Problem(request, config_.limits);
-  if (const auto* read = std::get_if<Read>(&request.body); read && read->query && problem.empty()) {
-    problem = ConflictWithMachine(*read->query);
-    // Without a permission, a client must not learn which state machine the cluster runs.
-    if (const auto denial =
-            problem.empty() ? std::nullopt : machine_.Authorize(request.credentials).Check(*read)) {
-      requests_.Answer(request.id, kv::CommandResult(*denial));
-      return Proceed();
-    }
-  }
   if (!problem.empty()) {
     requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(problem));
   } else if (requests_.size() >= config_.limits.pending_requests_max) {
@@ -91,8 +82,21 @@ void Replica::Impl::Begin(Request request, Instant now, bool is_confirmed) {
     const bool is_behind =
         machine_.auth().IsNewer(request.credentials, applied()) &&
         (!machine_.auth().is_enabled() || machine_.Authorize(request.credentials).Check(*read));
-    if (is_behind && !is_confirmed && read->consistency != Consistency::kLinearizable) {
+    // Without a permission, a client must not learn which state machine the cluster runs.
+    std::string conflict = read->query ? ConflictWithMachine(*read->query) : std::string();
+    const bool must_confirm = conflict.empty()
+                                  ? is_behind && read->consistency != Consistency::kLinearizable
+                                  : MayRequireAuth();
+    if (must_confirm && !is_confirmed) {
       reads_.Confirm(std::move(request), node_, requests_);
+      return;
+    }
+    if (!conflict.empty()) {
+      if (const auto denial = machine_.Authorize(request.credentials).Check(*read)) {
+        requests_.Answer(request.id, kv::CommandResult(*denial));
+      } else {
+        requests_.Refuse(request.id, RefusalKind::kInvalid, std::move(conflict));
+      }
       return;
     }
     reads_.Submit(std::move(request), node_,
@@ -111,8 +115,8 @@ void Replica::Impl::Begin(Request request, Instant now, bool is_confirmed) {
 }
 
 void Replica::Impl::Administer(Request request, Instant now, bool is_confirmed) {
-  if (machine_.auth().is_enabled() && request.credentials != kv::Credentials::Member() &&
-      !is_confirmed) {
+  if ((machine_.auth().is_enabled() || LeadsWithStaleState()) &&
+      request.credentials != kv::Credentials::Member() && !is_confirmed) {
     reads_.Confirm(std::move(request), node_, requests_);
   } else if (const auto denial = machine_.Authorize(request.credentials).RequireRoot()) {
     requests_.Answer(request.id, kv::CommandResult(*denial));

@@ -6,8 +6,11 @@
 #define LOCKSTEP_CORE_REPLICA_REPLAY_H_
 
 #include <optional>
+#include <variant>
 
+#include "core/kv/command_view.h"
 #include "core/kv/machine.h"
+#include "core/raft/log.h"
 #include "core/raft/message.h"
 #include "core/types.h"
 
@@ -36,6 +39,27 @@ class Replay {
   // Whether the state is at least as new as any that this member has served.
   bool is_done() const { return is_done_; }
 
+  // To be called once, at the start: examines the entries of `log` that the replay has yet to apply.
+  void Scan(const raft::Log& log, Index applied) {
+    kv::CommandView command;
+    for (Index index = applied.Next(); index <= last_.index && !enables_auth_;
+         index = index.Next()) {
+      const raft::Entry& entry = log.At(index);
+      const auto* change =
+          entry.kind == raft::EntryKind::kCommand && kv::ReadCommand(entry.payload.view(), command)
+              ? std::get_if<kv::AuthChange>(&command)
+              : nullptr;
+      enables_auth_ = change != nullptr && change->action == kv::AuthChange::Action::kEnable;
+    }
+  }
+
+  // Whether the rest of the replay may enable authentication. A member that is rebuilt from its peers does not know
+  // what it had applied, but has nothing to protect until it receives an entry.
+  bool MayEnableAuth(const kv::Machine& machine, const raft::Log& log) const {
+    return !is_done_ && (enables_auth_ || (log.last_index() != Index() &&
+                                           machine.membership().membership.Find(self_) == nullptr));
+  }
+
   // If the replay needs no leader and only waits for values: the index at which it is done.
   std::optional<Index> EndsAt(Index applied) const {
     return is_committed_ && applied < last_.index ? std::optional(last_.index) : std::nullopt;
@@ -45,6 +69,7 @@ class Replay {
   NodeId self_;
   raft::LogPosition last_;
   bool is_committed_;
+  bool enables_auth_ = false;
   bool is_done_ = false;
 };
 

@@ -1,5 +1,5 @@
 // A leader tells its followers the latest digest that a quorum has reported, and that digests differ
-// where none has a quorum (core/replica/digest_watch.h).
+// where none has a quorum (core/replica/digest_watch.h). An idle follower reports its current digest.
 
 #include <cstddef>
 #include <cstdint>
@@ -23,7 +23,10 @@ class DigestRule : public NodeListener {
  public:
   explicit DigestRule(const RuleContext& context) : context_(context) {}
 
-  void Started(const SimNode&) override { state_ = {}; }
+  void Started(const SimNode&) override {
+    state_ = {};
+    idle_ = {};
+  }
 
   // A slice of applying may follow the message, and is too late for it.
   void MessageArrives(const SimNode& node, const raft::Message&) override {
@@ -31,6 +34,10 @@ class DigestRule : public NodeListener {
   }
 
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    if (applied_before_ != idle_.at || node.replica().machine().is_applying()) {
+      idle_ = {.at = applied_before_, .since = RaftOf(node).now()};
+    }
+    idle_.has_lasted = RaftOf(node).now() >= idle_.since + RaftOf(node).config().election_timeout;
     if (!std::holds_alternative<raft::AppendEntriesReply>(message.body) ||
         message.state.index == Index()) {
       return;
@@ -69,6 +76,14 @@ class DigestRule : public NodeListener {
   }
 
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (std::holds_alternative<raft::AppendEntriesReply>(message.body) && idle_.has_lasted &&
+        idle_.at == node.replica().machine().applied_index() && message.state.index < idle_.at &&
+        !node.IsOfFirstRelease()) {
+      Break("digests are compared", node,
+            absl::StrCat("reported the digest of index ", message.state.index.value,
+                         ", but has been idle at index ", idle_.at.value,
+                         " for an election timeout"));
+    }
     const auto* append = std::get_if<raft::AppendEntries>(&message.body);
     if (append == nullptr || node.IsOfFirstRelease() || context_.judge.WasAnother()) {
       return;
@@ -118,7 +133,15 @@ class DigestRule : public NodeListener {
     Index agreed;  // if all digests are equal
   };
 
+  // As of the last message.
+  struct Idle {
+    Index at;
+    Instant since;
+    bool has_lasted = false;
+  };
+
   const RuleContext context_;
+  Idle idle_;
   State state_;
   Index applied_before_;
 };

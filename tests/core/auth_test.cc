@@ -268,6 +268,32 @@ TEST_F(AuthReplicasTest, OnlyRootTransfersTheLeadership) {
   EXPECT_EQ(Await(Send(leader_, As(kRoot), TransferLeadership{{follower_}})), kDone);
 }
 
+TEST_F(AuthReplicasTest, AMemberRequiresCredentialsWhileItReplaysTheEnabling) {
+  replicas_.Restart(follower_);
+  ASSERT_FALSE(replicas_.replica(follower_).machine().auth().is_enabled());
+  EXPECT_TRUE(replicas_.replica(follower_).may_require_auth());
+}
+
+TEST_F(AuthReplicasTest, ALeaderThatReplaysTheEnablingDeniesAnAnonymousTransfer) {
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    replicas_.RestartWith(id, [](ReplicaConfig& config) { config.slice_units = 1; });
+  }
+  const auto replaying_leader = [this]() -> std::uint64_t {
+    for (std::uint64_t id = 1; id <= 3; ++id) {
+      if (replicas_.replica(id).node().role() == Role::kLeader) {
+        return id;
+      }
+    }
+    return 0;
+  };
+  while (replaying_leader() == 0) {
+    replicas_.Run(Milliseconds(10));
+  }
+  const std::uint64_t leader = replaying_leader();
+  ASSERT_FALSE(replicas_.replica(leader).machine().auth().is_enabled());
+  EXPECT_EQ(Await(Send(leader, {}, TransferLeadership{})), CommandError::kNoCredentials);
+}
+
 TEST_F(AuthReplicasTest, AWatchEndsExactlyAtTheRevocation) {
   replicas_.replica(follower_).Watch(WatchStreamId{1},
                                      CreateWatch{.keys = {"a/", "a0"}, .credentials = As("alice")},
@@ -280,6 +306,14 @@ TEST_F(AuthReplicasTest, AWatchEndsExactlyAtTheRevocation) {
   ASSERT_EQ(answers.size(), 3U);
   EXPECT_EQ(std::get<WatchEvents>(answers[1].said).events.size(), 1U);
   EXPECT_EQ(std::get<WatchCanceled>(answers[2].said).denial, kDenied);
+}
+
+TEST(AuthReplayTest, AReplayWithoutAnEnablingRequiresNoCredentials) {
+  Replicas replicas(3);
+  replicas.Put(replicas.Leader(), "k", "v");
+  replicas.Restart(1);
+  ASSERT_TRUE(replicas.replica(1).GetStatus(replicas.now()).is_replaying);
+  EXPECT_FALSE(replicas.replica(1).may_require_auth());
 }
 
 TEST(AuthVersionTest, NothingIsEnabledBeforeAllMembersCanEnforceIt) {

@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/kv/codec.h"
 #include "core/kv/types.h"
 #include "core/raft/event.h"
 #include "core/raft/membership.h"
@@ -202,6 +203,22 @@ TEST(InconsistencyTest, AllMembersReportDigestsWithoutAMajority) {
     EXPECT_NE(StatusAt(replicas, id).inconsistency, "");
   }
   EXPECT_TRUE(replicas.diverged().empty());
+}
+
+TEST(InconsistencyTest, AQuietClusterFindsADifferenceWithinASecond) {
+  Replicas replicas(3);
+  const std::uint64_t leader = replicas.Leader();
+  const std::uint64_t follower = leader == 1 ? 2 : 1;
+  replicas.Submit(leader, PutCommand("k", "v"));
+  for (raft::Message& message : replicas.network()) {
+    if (message.to == NodeId{follower}) {
+      std::get<raft::AppendEntries>(message.body).entries.at(0).payload =
+          kv::EncodeCommand(PutCommand("k", "other"));
+    }
+  }
+  replicas.Run(Seconds(1));
+  EXPECT_EQ(replicas.diverged().size(), 1U);
+  EXPECT_TRUE(replicas.diverged().contains(follower));
 }
 
 TEST(InconsistencyTest, AMajorityEndsTheDispute) {

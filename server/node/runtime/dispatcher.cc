@@ -229,9 +229,9 @@ bool Dispatcher::has_requests_in_flight() const {
   return scheduler_->has_in_flight() || scheduler_->has_waiting();
 }
 
-void Dispatcher::SetApplied(const kv::Machine& machine) {
-  revision_ = machine.revision().value;
-  auth_is_enabled_ = machine.auth().is_enabled();
+void Dispatcher::SetApplied(const Replica& replica) {
+  revision_ = replica.machine().revision().value;
+  auth_is_enabled_ = replica.may_require_auth();
 }
 
 void Dispatcher::Accept(StoreQuery query, const Replica& replica) {

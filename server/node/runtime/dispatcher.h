@@ -145,7 +145,7 @@ class Dispatcher {
   bool has_leader() const { return has_leader_; }
   // Of the data that the replica has applied.
   Revision revision() const { return {revision_.load()}; }
-  // In that data. It is set before the replies to its changes leave.
+  // Replica::may_require_auth(). It is set before the replies to its changes leave.
   bool auth_is_enabled() const { return auth_is_enabled_; }
   // The owner of the log's disk records them.
   SyncTimes& log_syncs() { return log_syncs_; }
@@ -207,7 +207,7 @@ class Dispatcher {
     term_ = term.value;
     has_leader_ = leader != NodeId();
   }
-  void SetApplied(const kv::Machine& machine);
+  void SetApplied(const Replica& replica);
 
   // Including those that wait.
   bool has_requests_in_flight() const;

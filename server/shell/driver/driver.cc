@@ -280,7 +280,7 @@ void Driver::Handle(EndedWatch ended) {
 }
 
 void Driver::CarryOut(Effects effects) {
-  SetApplied(replica_.machine());
+  SetApplied(replica_);
   if (effects.write) {
     log_queue_.Put(std::move(*effects.write));
   }
