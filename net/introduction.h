@@ -23,6 +23,8 @@ struct PeerAddress {
 // As the header of the stream.
 std::string DescribeSender(ClusterId cluster, const PeerAddress& self);
 
+inline constexpr char kExchangeMethod[] = "/lockstep.v1.Peer/Exchange";
+
 // The headers of a stream: the one that its sender says it with, and the one of the answer.
 inline constexpr char kIntroductionKey[] = "lockstep-peer";
 inline constexpr char kAnswerKey[] = "lockstep-node";

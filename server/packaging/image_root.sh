@@ -26,8 +26,8 @@ install -d -o "$user" -g "$user" "$image/data" "$image/backup"
 install -s "$programs/lockstepd" "$programs/lockstepctl" "$image/usr/bin"
 install -D -m 644 "$root/LICENSE" "$image/usr/share/doc/lockstep/copyright"
 
-# ls finds backups, and `kubectl cp` runs tar.
-tools=(/usr/bin/ls /usr/bin/tar)
+# ls lists backups, find deletes files, and `kubectl cp` runs tar.
+tools=(/usr/bin/find /usr/bin/ls /usr/bin/tar)
 libraries=$(ldd "$image"/usr/bin/* "${tools[@]}")
 [[ $libraries != *'not found'* ]] || die "missing libraries: $(grep 'not found' <<<"$libraries" | sort -u | xargs)"
 packages=(base-files ca-certificates)

@@ -21,7 +21,8 @@ VALID = {
         'fullnameOverride': 'n' * 52, 'clusterDomain': 'example.org', 'storage': {'size': '1Ti', 'className': 'fast'},
         'backup': {'existingClaim': 'shared', 'interval': '1h30m', 'keep': 1000000}, 'shutdownTimeoutSeconds': 60,
         'settings': {'cache-bytes': 67108864, 'lease-reads': True, 'audit-log': '/data/$(POD_NAME) "a": #b'},
-        'minReadySeconds': 0, 'resources': {'limits': {'memory': '4Gi'}}, 'antiAffinity': 'preferred',
+        'allowMove': True, 'minReadySeconds': 0,
+        'resources': {'limits': {'memory': '4Gi'}}, 'antiAffinity': 'preferred',
         'nodeSelector': {'disk': 'ssd'}, 'tolerations': [{'operator': 'Exists'}], 'podAnnotations': {'a': 'b: c'},
         'priorityClassName': 'system-cluster-critical',
         'podSecurityContext': {'runAsUser': None, 'runAsGroup': None, 'fsGroup': None},
@@ -105,7 +106,7 @@ def steps(release):
     yield 'settings reach lockstepd as they were written'
     found = flags(objects(VALID['all other values']))
     assert {'--cache-bytes=67108864', '--lease-reads=true', '--audit-log=/data/$(POD_NAME) "a": #b',
-            '--backup-keep=1000000'} <= set(found), found
+            '--backup-keep=1000000', '--auto-move=on'} <= set(found), found
     run(release.cluster.programs / 'lockstepd', '--check-config',
         *(flag for flag in found if not flag.startswith('--audit-log')))
 

@@ -102,13 +102,23 @@ def steps(release):
     wait('writes after the backup', lambda: load.revision() > revision_of(snapshot))
     load.stop()
     release.lose_volumes(*release.pods())
-    wait('a backup of the empty cluster', lambda: all(pod.is_ready for pod in release.pods())
-         and revision_of(backups()[-1]) <= 1)
+    wait('the pods refuse an empty cluster', lambda: all(
+        not pod.is_ready and 'allow-empty-cluster' in pod.container.log.read_text() for pod in release.pods()))
     follow('Restore a backup', snapshot=snapshot)
     assert not release.pods()
     assert follow('Restore a backup').split()[-1] == 'hello'
     release.verify_restored(revision_of(snapshot))
     load.start()
+    release.verify(3)
+
+    yield 'old backups and corrupt files are deleted'
+    old_id = snapshot.removesuffix('.snapshot').rpartition('-')[2]
+    assert snapshot in follow('Delete files', old_id=old_id) and not any(old_id in name for name in backups())
+    release.sh('mkdir damaged-1 && touch damaged-1/damage && tar -cf damaged.tar damaged-1 && '
+               'kubectl exec orders-1 -- tar -xf - -C /data/node <damaged.tar')
+    follow('Delete files')
+    wait('the deletion', lambda: 'damaged-' not in release.sh('kubectl exec orders-1 -- ls /data/node'))
+    follow('Delete files')
     release.verify(3)
 
     yield 'a later loss of the restored volume brings no old data back'

@@ -287,7 +287,7 @@ TEST_F(JoinTest, ADamagedRecordIsMadeAnewFromWholeFiles) {
   EXPECT_EQ(Record(settings), whole);
 }
 
-TEST_F(JoinTest, ARepairPutsTheOldFilesAsideBeforeAnybodyIsAsked) {
+TEST_F(JoinTest, ARepairKeepsTheOldFilesInPlaceUntilItIsAccepted) {
   Settings settings = UnansweredSettings();
   ASSERT_EQ(MakeDirectories(SystemFileSystem(), settings.data_dir), absl::OkStatus());
   {
@@ -312,10 +312,8 @@ TEST_F(JoinTest, ARepairPutsTheOldFilesAsideBeforeAnybodyIsAsked) {
   const JoinRecord record = ParseJoinRecord(Record(settings)).value();
   EXPECT_EQ(record.repairs, NodeId{2});
   EXPECT_EQ(record.damage, "two lines");
-  const std::string aside = settings.data_dir + "/" + record.aside;
-  EXPECT_TRUE(std::filesystem::exists(aside + "/state.db"));
-  EXPECT_TRUE(std::filesystem::exists(aside + "/damage"));
-  EXPECT_FALSE(std::filesystem::exists(settings.data_dir + "/state.db"));
+  EXPECT_FALSE(std::filesystem::exists(settings.data_dir + "/" + record.aside));
+  EXPECT_TRUE(std::filesystem::exists(settings.data_dir + "/state.db"));
 }
 
 }  // namespace

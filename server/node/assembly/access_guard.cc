@@ -11,6 +11,18 @@
 #include "server/node/native/call.h"
 
 namespace lockstep::server {
+namespace {
+
+constexpr char kClaimed[] =
+    "this node belongs to a second cluster at the address of another cluster's member, and does "
+    "not serve clients: run 'lockstepctl doctor'";
+
+bool IsDiagnostic(std::string_view path) {
+  return path == "/lockstep.v1.Cluster/Status" || path == "/lockstep.v1.Cluster/Members" ||
+         path.starts_with("/grpc.health.v1.Health/");
+}
+
+}  // namespace
 
 enum class AccessGuard::Need : std::uint8_t {
   kNothing,     // anybody may call it, or the replica checks its requests
@@ -139,9 +151,25 @@ void AccessGuard::Ask(Need need, kv::Credentials credentials, Instant deadline,
        .credentials = std::move(credentials)});
 }
 
+std::optional<rpc::Status> AccessGuard::RefusalForClaim(std::string_view path) const {
+  if (!node_.directory->is_claimed() || IsDiagnostic(path)) {
+    return std::nullopt;
+  }
+  return path.starts_with("/lockstep.")
+             ? StatusOf({.kind = net::ErrorKind::kNotLeader, .certain = true, .text = kClaimed})
+             : etcd::ToStatus(absl::UnavailableError(kClaimed));
+}
+
+void AccessGuard::EndStreams() {
+  held_.ForEach([](Held& stream) { stream.Refuse(absl::UnavailableError(kClaimed)); });
+}
+
 void AccessGuard::GuardUnary(const std::string& path, rpc::Method& method) {
-  method.serve = [this, need = NeedOf(path), is_native = path.starts_with("/lockstep."),
+  method.serve = [this, path, need = NeedOf(path), is_native = path.starts_with("/lockstep."),
                   serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
+    if (const std::optional<rpc::Status> refusal = RefusalForClaim(path)) {
+      return rpc::Refuse(std::move(call), *refusal);
+    }
     call->credentials = authenticator_.Resolve(call->metadata);
     if (!MustAsk(need, call->credentials)) {
       serve(std::move(call));
@@ -163,17 +191,25 @@ void AccessGuard::GuardUnary(const std::string& path, rpc::Method& method) {
 }
 
 void AccessGuard::GuardStream(const std::string& path, rpc::Method& method) {
-  method.open = [this, need = NeedOf(path), open = std::move(method.open)](
+  method.open = [this, path, need = NeedOf(path), open = std::move(method.open)](
                     rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
+    if (const std::optional<rpc::Status> refusal = RefusalForClaim(path)) {
+      client->Finish(*refusal);
+      return nullptr;
+    }
     client->credentials = [this, metadata = client->Metadata()] {
       return authenticator_.Resolve(metadata);
     };
     std::unique_ptr<rpc::Exchange> serving = open(client);
     kv::Credentials credentials = client->credentials();
-    if (serving == nullptr || !MustAsk(need, credentials)) {
+    if (serving == nullptr || IsDiagnostic(path)) {
       return serving;
     }
     auto held = std::make_unique<Held>(this, client, std::move(serving));
+    if (!MustAsk(need, credentials)) {
+      held->Release();
+      return held;
+    }
     Ask(need, std::move(credentials), Instant::Never(),
         [this, need, number = held->number()](const ReplyResult& reply) {
           Held* const open_stream = held_.Find(number);
@@ -206,7 +242,13 @@ void AccessGuard::GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run) {
 
 void AccessGuard::GuardPeerPort(rpc::Methods* methods) {
   for (auto& [path, method] : *methods) {
-    method.serve = [this, serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
+    method.serve = [this, path = path,
+                    serve = std::move(method.serve)](std::unique_ptr<rpc::Call> call) {
+      // An empty node is to join the cluster that claims this one's address.
+      if (const std::optional<rpc::Status> refusal = RefusalForClaim(path);
+          refusal && path == "/lockstep.v1.Cluster/JoinCluster") {
+        return rpc::Refuse(std::move(call), *refusal);
+      }
       call->metadata.common_name = nullptr;
       call->credentials =
           node_.verifies_peers ? kv::Credentials::Member() : authenticator_.Resolve(call->metadata);

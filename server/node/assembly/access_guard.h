@@ -1,11 +1,14 @@
 // Stands before all methods of a port, and gives each call its credentials. The replica checks them with every
 // request that it gets. For a method that a member serves without one, the guard asks it first.
+//
+// While another cluster claims the node's address (server/node/membership/identity.h), it admits only diagnostics.
 
 #ifndef LOCKSTEP_SERVER_NODE_ASSEMBLY_ACCESS_GUARD_H_
 #define LOCKSTEP_SERVER_NODE_ASSEMBLY_ACCESS_GUARD_H_
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -26,6 +29,8 @@ class AccessGuard {
   void GuardClientPort(rpc::Methods* methods, etcd::RunOnPort run);
   // A caller with a verified certificate is a member. Others need root's token for a change.
   void GuardPeerPort(rpc::Methods* methods);
+  // Ends the client port's streams, for a node whose address has been claimed.
+  void EndStreams();
 
  private:
   class Held;
@@ -36,6 +41,8 @@ class AccessGuard {
   // Calls `next` on the port's thread with the replica's verdict.
   void Ask(Need need, kv::Credentials credentials, Instant deadline,
            std::function<void(const ReplyResult&)> next);
+  // Nullopt unless the node's address is claimed and the method is none of the diagnostics.
+  std::optional<rpc::Status> RefusalForClaim(std::string_view path) const;
   void GuardUnary(const std::string& path, rpc::Method& method);
   void GuardStream(const std::string& path, rpc::Method& method);
 

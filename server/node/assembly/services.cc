@@ -93,11 +93,14 @@ void Services::StartTasks(EventLog* log) {
     auto_compaction_ = std::make_unique<etcd::AutoCompaction>(&context_);
   }
   address_keeper_ = std::make_unique<AddressKeeper>(&context_, log);
+  claim_monitor_ = std::make_unique<ClaimMonitor>(
+      &context_, [this] { run_([this] { client_guard_.EndStreams(); }); });
   backups_.Start(log);
 }
 
 void Services::StopTasks() {
   backups_.Stop();
+  claim_monitor_.reset();
   address_keeper_.reset();
   auto_compaction_.reset();
   if (health_monitor_ != nullptr) {

@@ -21,6 +21,7 @@
 #include "server/node/etcd/streams.h"
 #include "server/node/etcd/watch_service.h"
 #include "server/node/membership/address_keeper.h"
+#include "server/node/membership/claim_monitor.h"
 #include "server/node/native/kv_service.h"
 #include "server/node/rpc/call.h"
 #include "server/node/rpc/health.h"
@@ -83,6 +84,7 @@ class Services {
   std::unique_ptr<HealthMonitor> health_monitor_;
   std::unique_ptr<etcd::AutoCompaction> auto_compaction_;
   std::unique_ptr<AddressKeeper> address_keeper_;
+  std::unique_ptr<ClaimMonitor> claim_monitor_;
 };
 
 }  // namespace lockstep::server

@@ -88,6 +88,8 @@ struct Settings {
   std::uint64_t bootstrap_expect = 0;
   std::vector<Address> discover;
   bool auto_join = false;  // it joins if the others have bootstrapped the cluster without it
+  bool auto_move = true;   // it may start at another peer address than its listed one
+  bool allow_empty_cluster = false;  // it may bootstrap although backup_dir has backups
   bool join_as_learner = false;
   NodeId join_replaces;  // 0: nobody
   std::uint64_t join_priority = 0;

@@ -27,6 +27,13 @@ class OpenStreams {
     const auto found = open_.find(number);
     return found == open_.end() ? nullptr : found->second;
   }
+  // `visit` may end the call that it is given.
+  template <class Visit>
+  void ForEach(Visit visit) const {
+    for (const auto& [number, stream] : std::map(open_)) {
+      visit(*stream);
+    }
+  }
 
  private:
   std::map<std::uint64_t, Stream*> open_;

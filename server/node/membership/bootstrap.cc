@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/raft/membership.h"
 #include "net/environment.h"
+#include "net/introduction.h"
 #include "net/proto/forming.pb.h"
 #include "net/srv.h"
 #include "server/node/base/address.h"
@@ -20,6 +21,7 @@
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/membership/bootstrap_service.h"
+#include "server/node/membership/identity.h"
 #include "server/node/rpc/call.h"
 #include "server/node/rpc/invoke.h"
 
@@ -31,6 +33,7 @@ constexpr Duration kPollTimeout = Seconds(2);  // includes the TCP and TLS hands
 constexpr Duration kResolveInterval = Seconds(2);
 constexpr Duration kResolveTimeout = Seconds(1);
 constexpr Duration kLogInterval = Seconds(5);
+constexpr Duration kMembersConnectWithin = Milliseconds(1500);  // three times their longest backoff
 
 const char* Name(BootstrapPhase phase) {
   switch (phase) {
@@ -68,9 +71,12 @@ class Bootstrapper {
         IsDialable(address)) {
       configured_own_ = address.ToString();
     }
+    for (const Address& address : settings.join) {
+      protocol_.Notice(address.ToString());
+    }
   }
 
-  std::variant<std::monostate, Proposal, StartFailure> Run() {
+  BootstrapOutcome Run() {
     const auto ports = launcher_.Listen(settings_, PeerMethods());
     if (const auto* failure = std::get_if<StartFailure>(&ports)) {
       return *failure;
@@ -78,29 +84,62 @@ class Bootstrapper {
     log_.Write(
         LogLevel::kInfo, "forming",
         {Field("cluster", settings_.cluster_name), Field("expects", settings_.bootstrap_expect)});
+    const std::string backups = WhyNoEmptyCluster(launcher_.host().files, settings_);
+    const Instant listens_until =
+        environment_.Now() + (settings_.auto_join ? kMembersConnectWithin : Duration());
     while (!launcher_.StopRequested()) {
+      const bool has_listened = environment_.Now() >= listens_until;
       Resolve();
       Record(PollAll());
-      if (std::optional<StartFailure> failure = Advance()) {
+      const BootstrapState& state = protocol_.state();
+      const bool is_held =
+          state.phase == BootstrapPhase::kFree && (!has_listened || !backups.empty());
+      if (std::optional<StartFailure> failure = is_held ? std::nullopt : Advance()) {
         return *failure;
       }
-      const BootstrapState& state = protocol_.state();
       if (state.phase == BootstrapPhase::kDecided) {
         return state.proposal;
       }
-      if (const std::optional<std::string> refusal = protocol_.Refusal()) {
-        return StartFailure{ExitCode::kNotJoined, *refusal};
+      if (std::optional<std::string> refusal = protocol_.Refusal()) {
+        return Existing(*std::move(refusal));
       }
-      log_.WriteLimited(LogLevel::kInfo, "forming-waits", kLogInterval, "forming-waits",
-                        {Field("for", dns_error_.empty() ? protocol_.Waiting() : dns_error_)});
+      if (is_held && !settings_.auto_join) {
+        return StartFailure{ExitCode::kDataFolder, backups};
+      }
+      if (has_listened) {
+        log_.WriteLimited(is_held ? LogLevel::kWarning : LogLevel::kInfo, "forming-waits",
+                          kLogInterval, "forming-waits",
+                          {Field("for", is_held              ? backups
+                                        : dns_error_.empty() ? protocol_.Waiting()
+                                                             : dns_error_)});
+      }
       environment_.Sleep(kPollInterval);
     }
     return std::monostate();
   }
 
  private:
+  ExistingCluster Existing(std::string refusal) {
+    ExistingCluster existing{.refusal = std::move(refusal), .members = {}};
+    const net::MonitorLock lock(*monitor_);
+    for (const std::string& address : protocol_.Others()) {
+      existing.members.push_back({.peer_address = address});
+    }
+    return existing;
+  }
+
   rpc::Methods PeerMethods() {
     rpc::Methods methods;
+    // Members of a running cluster that lists this address keep connecting, and announce their own.
+    methods[net::kExchangeMethod].open = [this](rpc::Client* client) {
+      if (const std::optional<net::PeerAddress> member = net::ParseIntroduction(
+              client->Header(net::kIntroductionKey), settings_.cluster_id())) {
+        const net::MonitorLock lock(*monitor_);
+        protocol_.Notice(member->address);
+      }
+      client->Finish({.code = absl::StatusCode::kUnavailable, .text = "the node has no data yet"});
+      return nullptr;
+    };
     AddBootstrapService(
         [this](const std::string& from) {
           const net::MonitorLock lock(*monitor_);
@@ -265,9 +304,7 @@ absl::Status BeginBootstrap(FileSystem& files, const std::filesystem::path& dire
   return ReplaceFile(files, directory / kBootstrapFileName, ToText(BootstrapState()));
 }
 
-std::variant<std::monostate, Proposal, StartFailure> Bootstrap(Launcher& launcher,
-                                                               const Settings& settings,
-                                                               Incarnation incarnation) {
+BootstrapOutcome Bootstrap(Launcher& launcher, const Settings& settings, Incarnation incarnation) {
   auto stored = ReadBootstrapState(launcher.host().files, settings.data_dir);
   if (const auto* failure = std::get_if<StartFailure>(&stored)) {
     return *failure;

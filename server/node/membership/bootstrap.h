@@ -5,7 +5,9 @@
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_
 
 #include <filesystem>
+#include <string>
 #include <variant>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "core/types.h"
@@ -18,11 +20,17 @@
 
 namespace lockstep::server {
 
-// Blocks until the cluster is decided. Returns monostate a few seconds after a stop was requested.
+// A cluster that runs without this node.
+struct ExistingCluster {
+  std::string refusal;                // for an operator
+  std::vector<raft::Member> members;  // peer addresses at which they may be
+};
+
+using BootstrapOutcome = std::variant<std::monostate, Proposal, ExistingCluster, StartFailure>;
+
+// Blocks until the cluster is decided, or found to exist. Returns monostate a few seconds after a stop was requested.
 // REQUIRES: Check(settings) is OK; settings.bootstraps(); settings.data_dir exists, and is locked.
-std::variant<std::monostate, Proposal, StartFailure> Bootstrap(Launcher& launcher,
-                                                               const Settings& settings,
-                                                               Incarnation incarnation);
+BootstrapOutcome Bootstrap(Launcher& launcher, const Settings& settings, Incarnation incarnation);
 
 // The stored state; monostate if the node has not taken part in a bootstrap.
 std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(

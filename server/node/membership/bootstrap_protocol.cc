@@ -280,7 +280,7 @@ std::optional<BootstrapState> BootstrapProtocol::Next() const {
   }
   switch (state_.phase) {
     case BootstrapPhase::kFree:
-      return NextIfFree();
+      return Refusal() ? std::nullopt : NextIfFree();
     case BootstrapPhase::kAccepted:
       return NextIfAccepted();
     default:

@@ -63,11 +63,8 @@ class Joiner {
         return std::monostate();
       }
     } else if (record_.node == NodeId()) {
-      if (std::optional<StartFailure> failure = MoveAside()) {
-        return *failure;
-      }
       const bool bootstraps = settings_.bootstraps() && record_.repairs == NodeId();
-      if (std::optional<StartFailure> failure = bootstraps ? BootstrapCluster() : JoinCluster()) {
+      if (std::optional<StartFailure> failure = bootstraps ? BootstrapCluster() : JoinCluster({})) {
         return *failure;
       }
       if (record_.node == NodeId()) {
@@ -227,9 +224,6 @@ class Joiner {
     request.set_replaces(settings_.join_replaces.value);
     request.set_rules_known(raft::kRulesKnown);
     if (record_.repairs != NodeId()) {
-      const raft::Member* old =
-          known_ ? known_->membership.Find(record_.repairs) : static_cast<raft::Member*>(nullptr);
-      request.set_priority(old != nullptr ? old->priority : 0);
       request.set_stay_learner(false);
       request.set_replaces(record_.repairs.value);
       request.set_keeps_standing(true);
@@ -291,8 +285,11 @@ class Joiner {
   std::optional<StartFailure> BootstrapCluster() {
     const auto outcome = Bootstrap(launcher_, settings_, record_.incarnation);
     if (const auto* failure = std::get_if<StartFailure>(&outcome)) {
-      return failure->code == ExitCode::kNotJoined && settings_.auto_join ? JoinCluster()
-                                                                          : *failure;
+      return *failure;
+    }
+    if (const auto* existing = std::get_if<ExistingCluster>(&outcome)) {
+      return settings_.auto_join ? JoinCluster(existing->members)
+                                 : StartFailure{ExitCode::kNotJoined, existing->refusal};
     }
     if (const auto* proposal = std::get_if<Proposal>(&outcome)) {
       record_.node = NodeOf(*proposal, record_.incarnation);
@@ -305,12 +302,17 @@ class Joiner {
   }
 
   // Leaves record_.node 0 if a stop was requested.
-  std::optional<StartFailure> JoinCluster() {
+  std::optional<StartFailure> JoinCluster(std::vector<raft::Member> others) {
     if (record_.repairs != NodeId()) {
       known_ = ReadMemberFile(files_, directory_, &log_);
     }
-    raft::Membership others = known_ ? known_->membership : raft::Membership();
-    others.members.erase(record_.repairs);
+    if (known_) {
+      for (const auto& [id, member] : known_->membership.members) {
+        if (id != record_.repairs) {
+          others.push_back(member);
+        }
+      }
+    }
     const auto outcome = RequestJoin(launcher_, settings_, others, MakeRequest());
     if (const auto* failure = std::get_if<StartFailure>(&outcome)) {
       return *failure;
@@ -325,6 +327,10 @@ class Joiner {
       return StartFailure{ExitCode::kNotJoined,
                           absl::StrCat("invalid join response from cluster ", response.cluster_id(),
                                        ", which assigns node ID ", response.node_id())};
+    }
+    // Not earlier: without a leader they may be the last copy. Not later: with an ID, a start creates new files.
+    if (std::optional<StartFailure> failure = MoveAside()) {
+      return failure;
     }
     record_.node = {response.node_id()};
     // It must not take a leader of another cluster of this name for its own. A crash until its

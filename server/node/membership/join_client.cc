@@ -1,6 +1,5 @@
 #include "server/node/membership/join_client.h"
 
-#include <algorithm>
 #include <deque>
 #include <optional>
 #include <set>
@@ -12,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "net/srv.h"
 #include "server/node/base/contact.h"
+#include "server/node/membership/identity.h"
 #include "server/node/rpc/invoke.h"
 #include "storage/status.h"
 
@@ -22,38 +22,11 @@ constexpr Duration kJoinCallTimeout = Seconds(2);
 constexpr Duration kJoinRetryInterval = Milliseconds(200);
 constexpr Duration kJoinLogInterval = Seconds(5);
 
-// Makes `request` replace the member that had this node's address before its data was lost. Of several, that is the
-// latest: it takes the others with it.
-absl::Status ReplacePredecessor(const v1::StatusResponse& leader, v1::JoinClusterRequest* request) {
-  if (leader.role() != v1::LEADER) {
-    // Its member list may be stale.
-    return absl::UnavailableError(leader.leader_id() == 0 ? "no leader: joining needs a quorum"
-                                                          : "not the leader");
-  }
-  for (const v1::Member& member : leader.members()) {
-    if (member.peer_address() != request->peer_address()) {
-      continue;
-    }
-    if (member.incarnation() == request->incarnation()) {
-      return absl::OkStatus();  // an earlier request has succeeded
-    }
-    if (member.node_id() == leader.node_id() || !member.reached_at().empty()) {
-      return absl::UnavailableError(
-          absl::StrCat("node ", member.node_id(), " is running at ", member.peer_address(),
-                       " and is not replaced; each node needs its own advertise-peer"));
-    }
-    request->set_replaces(std::max(request->replaces(), member.node_id()));
-    request->set_priority(member.priority());
-    request->set_keeps_standing(true);
-  }
-  return absl::OkStatus();
-}
-
 // One pass over all known addresses.
 class JoinAttempt {
  public:
   JoinAttempt(Launcher& launcher, const Settings& settings, const Transports& transports,
-              const raft::Membership& known)
+              const std::vector<raft::Member>& known)
       : launcher_(launcher), settings_(settings), transports_(transports) {
     for (const Address& address : settings.join) {
       AddEitherPort(address.ToString());
@@ -63,7 +36,7 @@ class JoinAttempt {
         AddMember(member.peer.ToString(), member.client ? member.client->ToString() : "");
       }
     }
-    for (const auto& [id, member] : known.members) {
+    for (const raft::Member& member : known) {
       AddMember(member.peer_address, ClientAddressIn(member.client_address));
     }
     // A repair may have lost the member file too, or find it outdated.
@@ -87,7 +60,7 @@ class JoinAttempt {
 
   bool has_targets() const { return !targets_.empty(); }
 
-  // InvalidArgument is a permanent refusal. Unavailable lists the failure of each address.
+  // InvalidArgument and NotFound are permanent refusals. Unavailable lists the failure of each address.
   absl::StatusOr<v1::JoinClusterResponse> Run(const v1::JoinClusterRequest& request) {
     std::set<Target> tried;
     while (!targets_.empty() && !launcher_.StopRequested()) {
@@ -106,7 +79,8 @@ class JoinAttempt {
       reached_member_ = true;
       if (!target.status_only) {
         auto response = Send(transport, target.address, *status, request);
-        if (response.ok() || absl::IsInvalidArgument(response.status())) {
+        if (response.ok() || absl::IsInvalidArgument(response.status()) ||
+            absl::IsNotFound(response.status())) {
           return response;
         }
         NoteFailure(target.address, response.status());
@@ -148,8 +122,8 @@ class JoinAttempt {
                                                const std::string& address,
                                                const v1::StatusResponse& status,
                                                v1::JoinClusterRequest request) {
-    if (settings_.auto_join && request.replaces() == 0) {
-      LOCKSTEP_RETURN_IF_ERROR(ReplacePredecessor(status, &request));
+    if (settings_.auto_join || request.keeps_standing()) {
+      LOCKSTEP_RETURN_IF_ERROR(ChoosePredecessor(settings_, status, &request));
     }
     return rpc::Invoke<v1::JoinClusterResponse>(
         transport, address, "/lockstep.v1.Cluster/JoinCluster", request, NewCall());
@@ -209,7 +183,7 @@ class JoinAttempt {
 }  // namespace
 
 std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
-    Launcher& launcher, const Settings& settings, const raft::Membership& known,
+    Launcher& launcher, const Settings& settings, const std::vector<raft::Member>& known,
     const v1::JoinClusterRequest& request) {
   const auto transports = launcher.OpenTransports(settings);
   if (const auto* failure = std::get_if<StartFailure>(&transports)) {
@@ -231,6 +205,9 @@ std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
     if (absl::IsInvalidArgument(response.status())) {
       return StartFailure{ExitCode::kNotJoined,
                           absl::StrCat("the cluster rejected the join: ", reason)};
+    }
+    if (absl::IsNotFound(response.status())) {
+      return StartFailure{ExitCode::kExpelled, reason};
     }
     if (!launcher.StopRequested()) {
       launcher.log().WriteLimited(LogLevel::kWarning, "join-waits", kJoinLogInterval, "join-waits",

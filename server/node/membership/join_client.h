@@ -7,6 +7,7 @@
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_JOIN_CLIENT_H_
 
 #include <variant>
+#include <vector>
 
 #include "core/raft/membership.h"
 #include "net/proto/cluster.pb.h"
@@ -17,10 +18,10 @@
 namespace lockstep::server {
 
 // Tries the members in `settings` and in `known` until the cluster accepts or permanently refuses the
-// request, or until a stop is requested (monostate). With auto-join, a request that replaces nobody replaces
-// the member that has its peer address.
+// request, or until a stop is requested (monostate). For auto-join and for a repair, ChoosePredecessor()
+// (identity.h) decides which member it replaces.
 std::variant<std::monostate, v1::JoinClusterResponse, StartFailure> RequestJoin(
-    Launcher& launcher, const Settings& settings, const raft::Membership& known,
+    Launcher& launcher, const Settings& settings, const std::vector<raft::Member>& known,
     const v1::JoinClusterRequest& request);
 
 }  // namespace lockstep::server

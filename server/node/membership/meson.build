@@ -3,6 +3,8 @@ node_membership_src = files(
   'bootstrap.cc',
   'bootstrap_protocol.cc',
   'bootstrap_service.cc',
+  'claim_monitor.cc',
+  'identity.cc',
   'initial_cluster.cc',
   'join.cc',
   'join_client.cc',

@@ -124,7 +124,8 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
   log->Write(LogLevel::kError, "data-damaged",
              {Field("damage", damage), Field("moved_to", (folder / record.aside).string()),
               Field("repair",
-                    "this node rejoins its cluster under a new ID and is rebuilt from its peers")});
+                    "once a leader accepts it under a new ID, this node moves the files aside and "
+                    "is rebuilt from its peers")});
   const absl::Status stored = ReplaceFile(host.files, folder / kJoinRecordName, ToText(record));
   return stored.ok() ? std::nullopt : std::optional(DataFailure(std::string(stored.message())));
 }

@@ -1,5 +1,5 @@
-// Repair of a node with corrupt files: it moves them aside and rejoins its cluster under a new ID, replacing the
-// member that it was. It needs no operator, and reuses nothing from the old files.
+// Repair of a node with corrupt files: it rejoins its cluster under a new ID, replacing the member that it was, and
+// then moves them aside. It needs no operator, and reuses nothing from the old files.
 
 #ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_REPAIR_H_
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_REPAIR_H_

@@ -18,6 +18,7 @@
 #include "server/node/datadir/restore.h"
 #include "server/node/datadir/wal_directory.h"
 #include "server/node/membership/bootstrap.h"
+#include "server/node/membership/identity.h"
 #include "server/node/membership/join.h"
 #include "server/node/membership/repair.h"
 #include "storage/status.h"
@@ -154,6 +155,7 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
                                                                Settings* settings) {
   const Host host = launcher.host();
   EventLog* const log = &launcher.log();
+  const Address configured = settings->advertised_peer_address();
   if (settings->bootstraps()) {
     SetAdvertised(host.files, NodeId(), settings, log);
   }
@@ -168,6 +170,12 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
                         absl::StrCat("--force-new-cluster: ", forced.message())};
   }
   LearnCluster(host, settings, log);
+  if (std::optional<StartFailure> refused = CheckNotCopy(launcher, *settings, configured)) {
+    return *refused;
+  }
+  if (std::optional<StartFailure> refused = CheckNoLostCluster(launcher, *settings)) {
+    return *refused;
+  }
   for (int starts = 1;; ++starts) {
     const absl::StatusOr<bool> record_decides = RecordDecides(host.files, settings->data_dir);
     if (!record_decides.ok()) {

@@ -105,12 +105,13 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   response.set_origin(status.membership.membership.origin.value);
   response.set_incarnation(node.incarnation.value);
   response.set_own_peer_address(settings.advertised_peer_address().ToString());
-  response.set_other_cluster(BelongingOf(settings, status) != Belonging::kToThem);
+  const std::string claim = node.directory->claim();
+  response.set_other_cluster(!claim.empty() || BelongingOf(settings, status) != Belonging::kToThem);
   response.set_replaying(status.is_replaying);
   response.set_inconsistent(!status.inconsistency.empty());
   response.set_client_tls(settings.clients_use_tls());
   response.set_peer_tls(settings.peers_use_tls());
-  for (const Trouble& trouble : TroublesOf(settings, status, node.links())) {
+  for (const Trouble& trouble : TroublesOf(settings, status, node.links(), claim)) {
     response.add_troubles(trouble.text);
   }
 

@@ -184,7 +184,7 @@ Belonging BelongingOf(const Settings& settings, const Status& status) {
 }
 
 std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
-                                const std::vector<PeerLinkStats>& links) {
+                                const std::vector<PeerLinkStats>& links, const std::string& claim) {
   std::vector<Trouble> troubles;
   if (!status.inconsistency.empty()) {
     troubles.push_back(
@@ -195,7 +195,9 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
                       "others with empty data directories")});
   }
   const Belonging belonging = BelongingOf(settings, status);
-  if (!status.waits.empty()) {
+  if (!claim.empty()) {
+    troubles.push_back({"data-of-other-cluster", claim});
+  } else if (!status.waits.empty()) {
     troubles.push_back(NoMember(settings, status));
   } else if (belonging != Belonging::kToThem) {
     troubles.push_back(OtherCluster(settings, status, belonging));

@@ -21,9 +21,10 @@ struct Trouble {
   std::string text;
 };
 
-// `links` are those to the other members.
+// `links` are those to the other members. `claim` is PeerDirectory::claim().
 std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
-                                const std::vector<PeerLinkStats>& links);
+                                const std::vector<PeerLinkStats>& links,
+                                const std::string& claim = "");
 
 // Where the data of a node belongs, as far as the nodes that it was started with go.
 enum class Belonging : std::uint8_t {

@@ -74,7 +74,8 @@ void HealthMonitor::LookAtLeader() {
     LookAtSessions(*status);
     LookForTroubles(*status);
   }
-  const bool serving = status && IsReady(*node_.settings, *status);
+  const bool serving =
+      status && IsReady(*node_.settings, *status) && !node_.directory->is_claimed();
   if (serving != serving_) {
     serving_ = serving;
     log_.Write(serving ? LogLevel::kInfo : LogLevel::kWarning, serving ? "serving" : "not-serving",
@@ -94,7 +95,8 @@ void HealthMonitor::LookForTroubles(const Status& status) {
   if (leaderless_since_ && now >= *leaderless_since_ + election_timeout_ * kEndsWatchesAfter) {
     callbacks_.lost_leader();
   }
-  const std::vector<Trouble> troubles = TroublesOf(*node_.settings, status, node_.links());
+  const std::vector<Trouble> troubles =
+      TroublesOf(*node_.settings, status, node_.links(), node_.directory->claim());
   std::erase_if(troubles_, [&troubles](const auto& told) {
     return std::none_of(troubles.begin(), troubles.end(),
                         [&told](const Trouble& trouble) { return trouble.event == told.first; });

@@ -31,6 +31,9 @@ void PeerDirectory::SetPresent(const net::PeerAddress& peer, bool here) {
   const net::MonitorLock lock(*monitor_);
   if (here && present_.size() < kPresentMax) {
     present_.push_back(peer);
+    if (callers_.size() < kPresentMax) {
+      callers_.insert(peer.address);
+    }
     if (membership_.Find(peer.id) != nullptr) {
       said_[peer.id] = peer.address;
     }
@@ -41,6 +44,25 @@ void PeerDirectory::SetPresent(const net::PeerAddress& peer, bool here) {
     }
   }
   TellTransport();
+}
+
+std::set<std::string> PeerDirectory::TakeCallers() {
+  const net::MonitorLock lock(*monitor_);
+  for (const net::PeerAddress& peer : present_) {
+    callers_.insert(peer.address);
+  }
+  return std::exchange(callers_, {});
+}
+
+void PeerDirectory::SetClaim(std::string claim) {
+  const net::MonitorLock lock(*monitor_);
+  is_claimed_ = !claim.empty();
+  claim_ = std::move(claim);
+}
+
+std::string PeerDirectory::claim() const {
+  const net::MonitorLock lock(*monitor_);
+  return claim_;
 }
 
 std::vector<PeerTarget> PeerDirectory::Peers() const {

@@ -11,8 +11,10 @@
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_PEER_DIRECTORY_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_PEER_DIRECTORY_H_
 
+#include <atomic>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -44,6 +46,15 @@ class PeerDirectory {
   // For PeerService: a peer has connected, or one of its streams has ended.
   void SetPresent(const net::PeerAddress& peer, bool here);
 
+  // The announced addresses of the nodes that are connected to this one, or were since the last call.
+  std::set<std::string> TakeCallers();
+
+  // Why this node must not serve clients: another cluster claims its address
+  // (server/node/membership/identity.h). Empty if none does.
+  void SetClaim(std::string claim);
+  std::string claim() const;
+  bool is_claimed() const { return is_claimed_; }
+
   // Whom to be connected to, in the order of ids.
   std::vector<PeerTarget> Peers() const;
 
@@ -73,6 +84,9 @@ class PeerDirectory {
   // What members said last, also when they are gone: this node may be connected to them there.
   std::map<NodeId, std::string> said_;
   std::vector<net::PeerAddress> present_;  // one for each stream, in the order of their opening
+  std::set<std::string> callers_;
+  std::string claim_;
+  std::atomic<bool> is_claimed_ = false;
 };
 
 }  // namespace lockstep::server

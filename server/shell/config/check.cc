@@ -78,7 +78,7 @@ absl::Status CheckBootstrap(const Settings& settings) {
   const std::pair<bool, const char*> contradicts[] = {
       {settings.node_id != NodeId(), "node-id"},
       {!settings.members.empty(), "peer"},
-      {!settings.join.empty(), "join"},
+      {!settings.join.empty() && !settings.auto_join, "join"},
       {settings.join_as_learner, "join-as"},
       {settings.join_replaces != NodeId(), "join-replaces"},
       {settings.join_priority != 0, "join-priority"}};

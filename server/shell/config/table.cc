@@ -64,8 +64,17 @@ std::vector<Setting> MakeSettings() {
              "under its old node-id.")
           .OnceMember(&LapseOfClusterState),
       Either("repair", "Node", kOn, kOff, &S::repair,
-             "Automatic repair: a member with corrupt files moves them aside, rejoins under a new "
-             "ID and is rebuilt from its peers. With 'off' it refuses to start.")
+             "Automatic repair: a member with corrupt files rejoins under a new ID, moves them "
+             "aside and is rebuilt from its peers. With 'off' it refuses to start.")
+          .OnceMember(&NeverLapses),
+      Either("auto-move", "Node", kOn, kOff, &S::auto_move,
+             "Start at another peer address than the one in the member list, as a member that has "
+             "moved. With 'off' the node refuses, so that a copied or misplaced volume cannot "
+             "take a member's place.")
+          .OnceMember(&NeverLapses),
+      Either("allow-empty-cluster", "Node", kOn, kOff, &S::allow_empty_cluster,
+             "Bootstrap an empty cluster although backup-dir holds backups. By default the node "
+             "refuses, because they suggest that the data was lost.")
           .OnceMember(&NeverLapses),
       MemberList("peer", "Node", &S::members,
                  "ID, peer address and client address of a member. Give it once for each member, "
@@ -77,7 +86,8 @@ std::vector<Setting> MakeSettings() {
           "join", "Joining", &S::join,
           "Peer or client address of a member of the cluster to join; once for each member to try. "
           "Use the peer address if clients and members have different CAs. Replaces node-id and "
-          "peer. After the node has joined, it only serves to find members that have moved.")
+          "peer. After the node has joined, it only serves to find members that have moved. With "
+          "auto-join: a peer address beyond discover at which to look for the cluster first.")
           .OnceMember(&LapseOfJoining),
       Number("bootstrap-expect", "Joining", "MACHINES", 1, raft::kMembersMax, &S::bootstrap_expect,
              "Number of nodes that bootstrap a new cluster together, all started with the same "

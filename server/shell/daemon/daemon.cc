@@ -29,6 +29,7 @@
 #include "server/node/base/version.h"
 #include "server/node/datadir/divergence.h"
 #include "server/node/datadir/suspicion.h"
+#include "server/node/membership/identity.h"
 #include "server/node/membership/start.h"
 #include "server/shell/auth/system_crypto.h"
 #include "server/shell/config/command_line.h"
@@ -287,6 +288,10 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
   }
   const auto* expelled = std::get_if<Expelled>(&received.front());
   if (expelled != nullptr) {
+    if (const absl::Status status = RecordExpulsion(SystemFileSystem(), settings); !status.ok()) {
+      log->Write(LogLevel::kError, "divergence-not-noted",
+                 {Field("error", std::string(status.message()))});
+    }
     // The event was logged; this is for who started the node by hand.
     output->error.Put(absl::StrCat(
         "lockstepd: ", expelled->why, ": the data directory ", settings.data_dir,

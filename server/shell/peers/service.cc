@@ -59,7 +59,7 @@ PeerService::PeerService(ClusterId cluster, NodeId self, Sink sink, Acquaintance
       acquaintance_(std::move(acquaintance)) {}
 
 void PeerService::AddTo(rpc::Methods* methods) {
-  (*methods)["/lockstep.v1.Peer/Exchange"] = {
+  (*methods)[net::kExchangeMethod] = {
       .open = [this](rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
         if (refuses_) {
           client->Finish({.code = absl::StatusCode::kUnavailable, .text = "the node is stopping"});

@@ -78,7 +78,7 @@ void PeerStream::Connect(const Address& address, const PeerTransportOptions& opt
     headers[net::kIntroductionKey] = net::DescribeSender(options.cluster, options.self);
   }
   call_.KeepOpen(std::move(headers), net::kAnswerKey);
-  connection_->Begin("/lockstep.v1.Peer/Exchange", &call_);
+  connection_->Begin(net::kExchangeMethod, &call_);
   due_ = Clock::now() + std::chrono::nanoseconds(options.backoff_max.ns) + 2 * ping_after_;
   Check(connection_->Flush());
 }

@@ -15,6 +15,10 @@ replicas: 3
 # Lockstep's cluster-name. It changes only with a restore or a recovery. Default: the name of the StatefulSet.
 clusterName: ""
 
+# Lets pods start on volumes that were last used under another namespace, name or domain. Set it for one installation,
+# and only if the pods that used them are gone.
+allowMove: false
+
 # Name of the StatefulSet and of the client Service. Default: the name of the release.
 fullnameOverride: ""
 

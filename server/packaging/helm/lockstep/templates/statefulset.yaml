@@ -54,6 +54,12 @@ spec:
             {{- range until (int .Values.replicas) }}
             - --discover={{ $name }}-{{ . }}.{{ $domain }}:7101
             {{- end }}
+            # `kubectl scale` adds pods without changing these flags.
+            {{- range until 2 }}
+            - --join={{ $name }}-{{ add $.Values.replicas . }}.{{ $domain }}:7101
+            {{- end }}
+            # The address has the namespace, so a copy of a volume starts in no other namespace and in no other pod.
+            - --auto-move={{ .Values.allowMove | default false | ternary "on" "off" }}
             - --advertise-peer=$(POD_NAME).{{ $domain }}:7101
             - --advertise-client=$(POD_NAME).{{ $domain }}:7201
             - --listen-peer=0.0.0.0:7101

@@ -1,0 +1,255 @@
+#include "server/node/membership/identity.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <filesystem>
+#include <variant>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "server/node/base/health_rules.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/divergence.h"
+#include "server/node/datadir/join_record.h"
+#include "server/node/datadir/member_file.h"
+#include "server/node/rpc/invoke.h"
+#include "storage/database_file.h"
+#include "storage/recovery.h"
+
+namespace lockstep::server {
+namespace {
+
+constexpr Duration kQueryTimeout = Seconds(1);
+
+// Nullopt without a response. Unusable certificates count as that: the start reports them.
+std::optional<v1::StatusResponse> QueryPeer(Launcher& launcher, const Settings& settings,
+                                            const std::string& address) {
+  const auto opened = launcher.OpenTransports(settings);
+  const auto* transports = std::get_if<Transports>(&opened);
+  if (transports == nullptr) {
+    return std::nullopt;
+  }
+  const auto status = rpc::Invoke<v1::StatusResponse>(
+      *transports->peers, address, "/lockstep.v1.Cluster/Status", v1::StatusRequest(),
+      {.deadline = launcher.host().environment.Now() + kQueryTimeout});
+  return status.ok() ? std::optional(*status) : std::nullopt;
+}
+
+// The newest of several: a learner that is to replace another member has the same address.
+const v1::Member* MemberAt(const v1::StatusResponse& status, const std::string& address) {
+  const v1::Member* newest = nullptr;
+  for (const v1::Member& member : status.members()) {
+    if (member.peer_address() == address &&
+        (newest == nullptr || member.node_id() > newest->node_id())) {
+      newest = &member;
+    }
+  }
+  return newest;
+}
+
+// Whether the responding node joined later, and the member of `directory` was removed since.
+bool IsSuccessor(const v1::StatusResponse& status, const MemberFile& directory) {
+  return Origin{status.origin()} == directory.membership.origin &&
+         status.node_id() > directory.node.value &&
+         FindMember(status, status.node_id()) != nullptr &&
+         FindMember(status, directory.node.value) == nullptr;
+}
+
+std::vector<std::string> InitialPeers(const Settings& settings) {
+  std::vector<std::string> peers;
+  peers.reserve(settings.members.size());
+  for (const auto& [id, member] : settings.members) {
+    peers.push_back(member.peer.ToString());
+  }
+  if (settings.etcd) {
+    for (const StartedAsEtcd::Peer& peer : settings.etcd->initial_cluster) {
+      peers.push_back(peer.address.ToString());
+    }
+  }
+  return peers;
+}
+
+}  // namespace
+
+std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& settings,
+                                         const Address& configured) {
+  FileSystem& files = launcher.host().files;
+  const std::filesystem::path directory = settings.data_dir;
+  const std::optional<MemberFile> known =
+      ParseMemberFile(ReadFile(files, directory / kMemberFileName).value_or(""));
+  const raft::Member* const self = known && known->cluster == settings.cluster_id()
+                                       ? known->membership.Find(known->node)
+                                       : nullptr;
+  if (self == nullptr || self->peer_address.empty() ||
+      self->peer_address == configured.ToString()) {
+    return std::nullopt;
+  }
+  const std::string own = settings.advertised_peer_address().ToString();
+  if (!settings.auto_move && own != self->peer_address) {
+    return StartFailure{
+        ExitCode::kDataFolder,
+        absl::StrCat(settings.data_dir, ": belongs to node ", known->node.value, " at ",
+                     self->peer_address, ", but this node's peer address is ", own,
+                     ". If the member has moved and will never run at its old address again, "
+                     "start once with auto-move on")};
+  }
+  const auto member_responds = [&] {
+    const std::optional<v1::StatusResponse> status =
+        QueryPeer(launcher, settings, self->peer_address);
+    return status && (Incarnation{status->incarnation()} == self->incarnation ||
+                      IsSuccessor(*status, *known));
+  };
+  if (self->incarnation == Incarnation() || !member_responds()) {
+    return std::nullopt;
+  }
+  // It may be a process on this very directory, unless it also responds while this one has the lock.
+  const auto lock = storage::LockDatabase((directory / "log.db").string(), files.vfs());
+  if (!lock.ok() || !member_responds()) {
+    return std::nullopt;
+  }
+  // The member may be down at the next start.
+  const absl::Status marked =
+      MarkDiverged(files, directory,
+                   absl::StrCat("only a copy of the data of the node at ", self->peer_address));
+  return StartFailure{
+      ExitCode::kDataFolder,
+      absl::StrCat(settings.data_dir, ": is a copy of the data directory of node ",
+                   known->node.value, ", which runs or was replaced at ", self->peer_address,
+                   ". To make a separate cluster of it, run 'lockstepctl recover' on it",
+                   marked.ok() ? "" : "; ", marked.message())};
+}
+
+absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusResponse& leader,
+                               v1::JoinClusterRequest* request) {
+  if (leader.role() != v1::LEADER) {
+    // Its member list may be stale.
+    return absl::UnavailableError(leader.leader_id() == 0 ? "no leader: joining needs a quorum"
+                                                          : "not the leader");
+  }
+  const std::string& address = request->peer_address();
+  const v1::Member* const listed = MemberAt(leader, address);
+  if (listed != nullptr && listed->incarnation() == request->incarnation()) {
+    return absl::OkStatus();  // an earlier request has succeeded
+  }
+  const v1::Member* const previous = FindMember(leader, request->replaces());
+  if (previous != nullptr && previous->peer_address() != address) {
+    return absl::UnavailableError(absl::StrCat(
+        "node ", previous->node_id(), " is listed at ", previous->peer_address(),
+        " and is not replaced from ", address, ". If it has moved here, run 'lockstepctl member ",
+        "update ", previous->node_id(), " --peer-address ", address, "'"));
+  }
+  if (previous == nullptr && !settings.auto_join) {
+    return absl::OkStatus();  // the leader rejects it
+  }
+  if (listed == nullptr) {
+    return request->replaces() == 0
+               ? absl::OkStatus()
+               : absl::NotFoundError(absl::StrCat("node ", request->replaces(),
+                                                  " was removed from the cluster: to rejoin, ",
+                                                  "empty the data directory ", settings.data_dir));
+  }
+  for (const v1::Member& member : leader.members()) {
+    if (member.peer_address() == address &&
+        (member.node_id() == leader.node_id() || !member.reached_at().empty())) {
+      return absl::UnavailableError(
+          absl::StrCat("node ", member.node_id(), " is running at ", address,
+                       " and is not replaced; each node needs its own advertise-peer"));
+    }
+  }
+  request->set_replaces(listed->node_id());  // which takes its own predecessors with it
+  request->set_priority(listed->priority());
+  request->set_keeps_standing(true);
+  return absl::OkStatus();
+}
+
+absl::Status RecordExpulsion(FileSystem& files, const Settings& settings) {
+  return settings.auto_join && settings.repair
+             ? MarkDiverged(files, settings.data_dir, "the data of a former member")
+             : absl::OkStatus();
+}
+
+std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings) {
+  if (settings.backup_dir.empty() || settings.allow_empty_cluster) {
+    return "";
+  }
+  const absl::StatusOr<std::vector<std::string>> names = files.ListDirectory(settings.backup_dir);
+  if (!names.ok()) {
+    return IsDirectory(files, settings.backup_dir)
+               ? absl::StrCat("cannot check backup-dir for the backups of a lost cluster: ",
+                              names.status().message())
+               : "";
+  }
+  const auto newest = std::find_if(names->rbegin(), names->rend(), [](const std::string& name) {
+    return name.starts_with("lockstep-") && name.ends_with(".snapshot");
+  });
+  if (newest == names->rend()) {
+    return "";
+  }
+  return absl::StrCat(settings.data_dir, " has no data, but ", settings.backup_dir,
+                      " has backups, such as ", *newest,
+                      ". Mount the data, rejoin the cluster, or restore a backup. To bootstrap an "
+                      "empty cluster without users, set allow-empty-cluster");
+}
+
+std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Settings& settings) {
+  FileSystem& files = launcher.host().files;
+  const std::filesystem::path directory = settings.data_dir;
+  const bool has_initial_list = settings.etcd ? !settings.etcd->joins : !settings.members.empty();
+  if (!has_initial_list || settings.expects_data || MayExist(files, directory / "log.db") ||
+      RecordDecides(files, directory).value_or(true)) {
+    return std::nullopt;
+  }
+  const std::string reason = WhyNoEmptyCluster(files, settings);
+  if (reason.empty()) {
+    return std::nullopt;
+  }
+  const std::string own = settings.advertised_peer_address().ToString();
+  for (const std::string& peer : InitialPeers(settings)) {
+    const std::optional<v1::StatusResponse> status =
+        peer == own ? std::nullopt : QueryPeer(launcher, settings, peer);
+    const v1::Member* const self = status ? MemberAt(*status, own) : nullptr;
+    if (self != nullptr && self->incarnation() == 0 && status->origin() != 0) {
+      return std::nullopt;
+    }
+  }
+  return StartFailure{ExitCode::kDataFolder, reason};
+}
+
+bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
+  const raft::Membership& membership = own.membership.membership;
+  // An old copy of a volume has the same origin.
+  const bool is_other_cluster = ClusterId{other.cluster_id()} == own.cluster &&
+                                membership.origin != Origin() && other.origin() != 0 &&
+                                (Origin{other.origin()} != membership.origin ||
+                                 own.strangers.contains(NodeId{other.node_id()}));
+  // The list of a node that has moved is outdated. And where each cluster claims the other's node, that node has
+  // the wrong directory.
+  const v1::Member* const claimant = FindMember(other, other.node_id());
+  if (!is_other_cluster || claimant == nullptr ||
+      claimant->peer_address() != other.own_peer_address() ||
+      HasStartedMemberAt(membership, other.own_peer_address())) {
+    return false;
+  }
+  // A restored or recovered cluster is meant to succeed one that has lost its quorum.
+  if (own.last_index.value >= storage::kNumbersSkipped && other.leader_id() == 0) {
+    return false;
+  }
+  std::size_t voters = 0;
+  std::size_t claimed = 0;
+  for (const auto& [id, member] : membership.members) {
+    const v1::Member* const theirs = MemberAt(other, member.peer_address);
+    voters += member.voter ? 1 : 0;
+    claimed += member.voter && theirs != nullptr && theirs->incarnation() != 0 ? 1 : 0;
+  }
+  // Fewer are only addresses that were reused.
+  return claimed > 0 && 2 * claimed >= voters;
+}
+
+bool HasStartedMemberAt(const raft::Membership& membership, const std::string& address) {
+  return std::any_of(membership.members.begin(), membership.members.end(), [&](const auto& each) {
+    return each.second.peer_address == address && each.second.incarnation != Incarnation();
+  });
+}
+
+}  // namespace lockstep::server

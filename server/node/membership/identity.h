@@ -1,0 +1,62 @@
+// The rule that decides who a node is. Bootstrap, join, repair and restore all follow it.
+//
+// A member is one data directory at one peer address, and its cluster's member list records both.
+//
+//   1. A directory with data is the member that it names. At another address than the listed one it has moved, unless
+//      that member or its replacement runs there: then it is a copy, and never starts.
+//   2. A directory that is empty, corrupt or outdated is nobody. Without an operator, it replaces only the member
+//      that is listed at its own address and does not run. Its files stay in place until a leader has accepted that.
+//   3. An empty directory bootstraps a cluster only if nothing shows that one exists or existed: no member that it
+//      finds or that connects to it, and no backup.
+//   4. A cluster that was bootstrapped or restored at the addresses of another one's members stops serving once one
+//      of the other members reaches it.
+
+#ifndef LOCKSTEP_SERVER_NODE_MEMBERSHIP_IDENTITY_H_
+#define LOCKSTEP_SERVER_NODE_MEMBERSHIP_IDENTITY_H_
+
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "core/replica.h"
+#include "net/proto/cluster.pb.h"
+#include "server/node/base/address.h"
+#include "server/node/base/file_system.h"
+#include "server/node/base/settings.h"
+#include "server/node/base/start_failure.h"
+#include "server/node/membership/launcher.h"
+
+namespace lockstep::server {
+
+// Rule 1, before a start. `configured` is the node's peer address by its settings alone. Unless that is the listed
+// one, this queries the listed address, and blocks for up to two seconds.
+std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& settings,
+                                         const Address& configured);
+
+// Rule 2: sets the member that `request` replaces, from the status of the node that is to receive it. On entry the
+// request of a repair replaces the node's previous ID, and that of an auto-join none.
+//   Unavailable  the node must wait, for the given reason
+//   NotFound     an operator has removed the member
+absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusResponse& leader,
+                               v1::JoinClusterRequest* request);
+
+// Rule 2, for a node that its cluster no longer accepts. With auto-join the directory may be an outdated volume of the
+// member at this address, so the next start attempts a repair.
+absl::Status RecordExpulsion(FileSystem& files, const Settings& settings);
+
+// Rule 3: why backup-dir rules out an empty cluster. Empty if it does not.
+std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings);
+
+// Rule 3, before a start with a static member list or etcd's flags. If there are backups but no data, this queries
+// the other members, whose cluster may be waiting for this node's first start.
+std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Settings& settings);
+
+// Rule 4: whether the node with the status `own` must stop serving because of the node with the status `other`.
+bool IsClaimedBy(const Status& own, const v1::StatusResponse& other);
+
+// Whether a member with this peer address has ever started.
+bool HasStartedMemberAt(const raft::Membership& membership, const std::string& address);
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_MEMBERSHIP_IDENTITY_H_
