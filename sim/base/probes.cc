@@ -384,6 +384,14 @@ const char* Name(Probe probe) {
       return "disk reverted to an earlier copy";
     case Probe::kImportResumed:
       return "import completed after an interruption";
+    case Probe::kVolumeRebuilt:
+      return "lost or outdated volume rebuilt";
+    case Probe::kCopyRefused:
+      return "copy of a volume refused";
+    case Probe::kEmptyClusterRefused:
+      return "empty cluster refused beside backups";
+    case Probe::kSecondClusterYielded:
+      return "second cluster stopped serving";
     case Probe::kCount:
       break;
   }

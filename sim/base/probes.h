@@ -201,6 +201,10 @@ enum class Probe : std::uint8_t {
   kBackupWritten,
   kBackupsRotated,
   kVolumeLost,
+  kVolumeRebuilt,
+  kCopyRefused,
+  kEmptyClusterRefused,
+  kSecondClusterYielded,
   kCount,
 };
 

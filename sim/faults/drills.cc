@@ -11,7 +11,9 @@
 #include "sim/drills/corruption_drill.h"
 #include "sim/drills/member_directory_drill.h"
 #include "sim/drills/recovery_drill.h"
+#include "sim/drills/replay_drill.h"
 #include "sim/drills/restore_drill.h"
+#include "sim/drills/volume_drill.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"
@@ -113,6 +115,16 @@ std::vector<FaultRow> DrillFaults() {
                "two members write scheduled backups to one directory, with interruptions, "
                "corruption and wrong clocks.",
                false, "variant", RotateBackups),
+      DrillRow(
+          FaultKind::kVolumeAccidents, "volume-accidents",
+          "an operator copies, loses, corrupts and restores volumes of a cluster with the Helm "
+          "chart's flags or etcd's, and changes its size.",
+          false, "variant",
+          [](Strike& strike) { RehearseVolumeAccidents(DrawsOf(strike), strike.at.probes); }),
+      DrillRow(FaultKind::kAnonymousReplay, "anonymous-replay",
+               "a client without credentials calls the members of a cluster with authentication "
+               "while they replay their logs.",
+               false, "variant", [](Strike& strike) { RehearseAnonymousReplay(DrawsOf(strike)); }),
   };
 }
 

@@ -417,6 +417,12 @@ void SimNode::ConnectionRefused(NodeId peer) {
   });
 }
 
+// Raft's messages go by node ID. A peer counts as connected if it listens at the address.
+bool SimNode::IsConnected(NodeId peer, const std::string& address) const {
+  const RpcPort* const port = world_.calls.PortAt(address);
+  return port != nullptr && port->machine() == peer && !world_.network.IsCut(id_, peer);
+}
+
 bool SimNode::IsWell() const { return harms_ == 0 && IsWellOrSlow(); }
 
 bool SimNode::IsWellOrSlow() const {

@@ -31,6 +31,7 @@
 #include "sim/disk/vfs.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node_listener.h"
+#include "sim/machine/replica_host.h"
 #include "sim/machine/server_settings.h"
 #include "sim/plan/plan.h"
 #include "sim/trace/trace.h"
@@ -69,14 +70,14 @@ enum class CrashPoint : std::uint8_t {
   kAfterStoring,   // it is on the disk, and the replica does not know yet
 };
 
-class SimNode {
+class SimNode final : public ReplicaHost {
  public:
   // Clients are told through `replies`. `random` is the parent of the machine's own streams.
   // REQUIRES: the listeners outlive this.
   SimNode(NodeId id, const Settings& settings, const ClockError& clock, const Random& random,
           Surroundings surroundings, std::vector<NodeListener*> listeners,
           std::function<void(NodeId, Reply)> replies);
-  ~SimNode();
+  ~SimNode() override;
   SimNode(const SimNode&) = delete;
   SimNode& operator=(const SimNode&) = delete;
 
@@ -105,15 +106,14 @@ class SimNode {
   bool paused() const { return pauses_ > 0; }
   bool stores_log() const { return !log_group_.empty(); }
   std::size_t loads_in_flight() const { return loads_.size(); }
-  // The next write to state.db that is not done; null if there is none.
-  const StateWrite* storing_state() const;
+  const StateWrite* storing_state() const override;
   // Whether state.db is still to be read, or closed, for followers.
   bool reads_parts() const;
   // Counts the crashes so far, which tells the processes of one machine apart.
   std::uint32_t life() const { return life_; }
 
   // The power went during the last event, or was planned to: Crash() is due.
-  bool crash_is_due() const { return crash_is_due_ || (has_process() && disk_.crashed()); }
+  bool crash_is_due() const override { return crash_is_due_ || (has_process() && disk_.crashed()); }
   // It is due because the disk has failed: the process ends without a power cut.
   bool stops_by_itself() const { return stops_by_itself_; }
   // Whether it runs the first release still. REQUIRES: running().
@@ -169,21 +169,20 @@ class SimNode {
   // Handles an event for this machine: a deadline, something stored, a snapshot read.
   void Handle(const Event& event);
   void Receive(const raft::Message& message);
-  // Without `patience`, the request keeps its deadline.
-  void Submit(Request request, std::optional<Duration> patience);
-  // As Replica has them.
-  void Watch(WatchStreamId stream, const WatchRequest& request);
-  void WatchTaken(WatchStreamId stream, std::uint64_t bytes);
-  void EndWatch(WatchStreamId stream);
+  void Submit(Request request, std::optional<Duration> patience) override;
+  void Watch(WatchStreamId stream, const WatchRequest& request) override;
+  void WatchTaken(WatchStreamId stream, std::uint64_t bytes) override;
+  void EndWatch(WatchStreamId stream) override;
   // Who is told what streams are told; nobody, if this is not called.
   void TellWatchers(std::function<void(NodeId, WatchAnswer)> watchers) {
     watchers_ = std::move(watchers);
   }
-  void RequestCheckpoint();
-  void ResponsesTaken(const std::vector<RequestId>& ids);
+  void RequestCheckpoint() override;
+  void ResponsesTaken(const std::vector<RequestId>& ids) override;
   // What was sent to `peer` may not have arrived, as the transport says.
   void MessagesLost(NodeId peer);
   void ConnectionRefused(NodeId peer);
+  bool IsConnected(NodeId peer, const std::string& address) const override;
 
   // ---- Faults
 
@@ -224,7 +223,7 @@ class SimNode {
   // Whether its disk was replaced, with what the node had promised.
   bool disk_is_gone() const { return disk_is_gone_; }
   // Tells the replica what room its disk has; it also learns that with each write that is done.
-  void LookAtDisk();
+  void LookAtDisk() override;
   // The power is cut and the disk is replaced by an empty one.
   void Wipe();
   // The same, and whoever starts it next does so as if it had never been there: it makes new files.
@@ -248,14 +247,14 @@ class SimNode {
   void StepClockBack(Duration by);
 
   // REQUIRES: running().
-  const Replica& replica() const { return *replica_; }
+  const Replica& replica() const override { return *replica_; }
   const NodeServices& services() const { return *services_; }
   // The process, from the beginning of Start() until Crash().
-  Process& process() { return *process_; }
+  Process& process() override { return *process_; }
   // What its process was last started with.
-  const ReplicaConfig& config() const { return config_; }
+  const ReplicaConfig& config() const override { return config_; }
   // What its clock shows, and the true time.
-  Instant LocalTime() const;
+  Instant LocalTime() const override;
   SimTime now() const { return world_.scheduler.now(); }
   // When the replica wants to be told the time.
   Instant deadline() const { return deadline_; }

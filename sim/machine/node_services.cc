@@ -9,7 +9,6 @@
 #include "server/node/runtime/shutdown.h"
 #include "sim/base/pick.h"
 #include "sim/base/violation.h"
-#include "sim/machine/node.h"
 
 namespace lockstep::sim {
 namespace {
@@ -72,18 +71,20 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   return limits;
 }
 
-NodeServices::NodeServices(SimNode& node, server::Settings settings, const ServiceLimits& limits,
-                           server::FileSystem& files, const Network& network, RpcNetwork& calls)
+NodeServices::NodeServices(ReplicaHost& node, server::Settings settings,
+                           const ServiceLimits& limits, server::FileSystem& files,
+                           RpcNetwork& calls, NodeId machine)
     : Dispatcher(WithinReplica(limits.admission, node.config()), &node.process(), kIdBase),
       node_(node),
       process_(node.process()),
       thread_switch_(limits.thread_switch),
-      network_(network),
+      window_bytes_(limits.window_bytes),
       calls_(calls),
+      machine_(machine),
       settings_(std::move(settings)),
-      transport_(calls, process_, {.machine = node.id()}),
+      transport_(calls, process_, {.machine = machine}),
       crypto_(process_, limits.hash_time, limits.uses_jwt),
-      directory_(node.id(), settings_.members, process_),
+      directory_(settings_.node_id, settings_.members, process_),
       context_{.settings = &settings_,
                .thresholds = limits.thresholds,
                .environment = &process_,
@@ -107,22 +108,21 @@ NodeServices::NodeServices(SimNode& node, server::Settings settings, const Servi
       }) {
   directory_.SetMembership(node.replica().node().membership().membership);
   directory_.Serve(this);
-  // Clients are told where the cluster is, and not of a machine that is tried alone.
-  if (node.was_tried_alone()) {
-    return;
-  }
-  peer_port_.emplace(calls, process_,
-                     RpcPort::Options{.machine = node.id(),
-                                      .address = node.addresses().peer.ToString(),
+}
+
+void NodeServices::Listen(const MachineAddresses& addresses) {
+  peer_port_.emplace(calls_, process_,
+                     RpcPort::Options{.machine = machine_,
+                                      .address = addresses.peer.ToString(),
                                       .methods = services_.PeerMethods()});
   server::rpc::Methods methods = services_.EtcdMethods();
   methods.merge(services_.NativeMethods());
-  client_port_.emplace(calls, process_,
-                       RpcPort::Options{.machine = node.id(),
-                                        .address = node.addresses().client.ToString(),
+  client_port_.emplace(calls_, process_,
+                       RpcPort::Options{.machine = machine_,
+                                        .address = addresses.client.ToString(),
                                         .methods = std::move(methods),
                                         .after_turn = [this] { services_.AfterTurn(); },
-                                        .window_bytes = limits.window_bytes});
+                                        .window_bytes = window_bytes_});
 }
 
 void NodeServices::ClosePorts() {
@@ -175,11 +175,11 @@ void NodeServices::DrainStep(server::Drain drain, Index applied,
   const Index stored = node_.replica().GetStatus(now).checkpoint_index;
   if (drain.is_complete() && stored < applied) {
     throw Violation("a clean stop stores all that was applied",
-                    "node " + std::to_string(node_.id().value) +
+                    "node " + std::to_string(machine_.value) +
                         " stopped cleanly with a checkpoint at index " +
                         std::to_string(stored.value) + ", but had applied index " +
                         std::to_string(applied.value),
-                    {{.kind = Evidence::Kind::kStored, .node = node_.id()}});
+                    {{.kind = Evidence::Kind::kStored, .node = machine_}});
   }
   process_.Start([this, exit] {
     services_.ReplicaStopped();
@@ -197,7 +197,7 @@ void NodeServices::DrainStep(server::Drain drain, Index applied,
 void NodeServices::Update() {
   const Replica& replica = node_.replica();
   SetTerm(replica.node().current_term(), replica.node().leader());
-  SetApplied(replica.machine());
+  SetApplied(replica);
   CompleteStores(replica, node_.LocalTime());
 }
 
@@ -302,16 +302,12 @@ void NodeServices::Handle(Control control) {
   }
 }
 
-// Raft's messages go by node ID. A peer counts as connected if it listens at one of its addresses.
 std::vector<server::PeerLinkStats> NodeServices::Stats() const {
   std::vector<server::PeerLinkStats> links;
   for (const server::PeerTarget& peer : peers_) {
-    const auto reached =
-        std::find_if(peer.addresses.begin(), peer.addresses.end(), [&](const std::string& address) {
-          const RpcPort* const port = calls_.PortAt(address);
-          return port != nullptr && port->machine() == peer.id &&
-                 !network_.IsCut(node_.id(), peer.id);
-        });
+    const auto reached = std::find_if(
+        peer.addresses.begin(), peer.addresses.end(),
+        [&](const std::string& address) { return node_.IsConnected(peer.id, address); });
     const bool connected = reached != peer.addresses.end();
     links.push_back({.peer = peer.id,
                      .address = connected ? *reached : peer.addresses.front(),

@@ -1,5 +1,5 @@
 // What a simulated process serves while it has a replica: the same server::Services as lockstepd, behind two
-// RpcPorts, with a Dispatcher that feeds the SimNode.
+// RpcPorts, with a Dispatcher that feeds the ReplicaHost.
 
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_SERVICES_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_SERVICES_H_
@@ -21,14 +21,14 @@
 #include "server/node/runtime/drain.h"
 #include "server/node/runtime/peer_directory.h"
 #include "sim/base/process.h"
+#include "sim/machine/replica_host.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/machine/rpc_port.h"
+#include "sim/machine/server_settings.h"
 #include "sim/machine/sim_crypto.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim {
-
-class SimNode;
 
 // Discards all events.
 class NullLog final : public server::EventLog {
@@ -60,14 +60,15 @@ class NodeServices final : public server::Dispatcher,
   // The IDs of its requests and watch streams lie above this.
   static constexpr std::uint64_t kIdBase = std::uint64_t{1} << 49;
 
-  // Listens at once. REQUIRES: `node` runs; everything named outlives this.
-  NodeServices(SimNode& node, server::Settings settings, const ServiceLimits& limits,
-               server::FileSystem& files, const Network& network, RpcNetwork& calls);
+  // `machine` is the process's place in the Network. REQUIRES: `node` has a replica; everything named outlives this.
+  NodeServices(ReplicaHost& node, server::Settings settings, const ServiceLimits& limits,
+               server::FileSystem& files, RpcNetwork& calls, NodeId machine);
   // REQUIRES: the node's process was killed.
   ~NodeServices() override;
   NodeServices(const NodeServices&) = delete;
   NodeServices& operator=(const NodeServices&) = delete;
 
+  void Listen(const MachineAddresses& addresses);
   void StartTasks() { services_.StartTasks(&log_); }
 
   // Shuts down as lockstepd does on SIGTERM, and then calls `exit` outside any task.
@@ -113,11 +114,12 @@ class NodeServices final : public server::Dispatcher,
   void AddWatches(std::int64_t number) override { watches_ += number; }
   void AddWatchStreams(std::int64_t number) override { watch_streams_ += number; }
 
-  SimNode& node_;
+  ReplicaHost& node_;
   Process& process_;
   const Duration thread_switch_;
-  const Network& network_;
-  const RpcNetwork& calls_;
+  const std::size_t window_bytes_;
+  RpcNetwork& calls_;
+  const NodeId machine_;
   const server::Settings settings_;
   NullLog log_;
   SimTransport transport_;

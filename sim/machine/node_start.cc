@@ -109,7 +109,8 @@ void SimNode::AwaitSpareId() {
       disk_.Exists(server::kJoinRecordName)
           ? server::ParseJoinRecord(disk_.Content(server::kJoinRecordName))
           : std::nullopt;
-  if (!record.has_value() || (record->repairs == NodeId() && !(repairs_ && disk_is_gone_))) {
+  if (!record.has_value() || record->files_made ||
+      (record->repairs == NodeId() && !(repairs_ && disk_is_gone_))) {
     return;
   }
   if (!std::exchange(repairs_, true)) {
@@ -236,7 +237,11 @@ void SimNode::StartServices(server::Settings server) {
   }
   services_ = std::make_unique<NodeServices>(
       *this, std::move(server), DrawServiceLimits(settings_, process_random_.Child(life_).Child(0)),
-      file_system_, world_.network, world_.calls);
+      file_system_, world_.calls, id_);
+  // Clients are told where the cluster is, and not of a machine that is tried alone.
+  if (!was_tried_alone()) {
+    services_->Listen(addresses_);
+  }
   if (settings_.node_tasks != 0) {
     services_->StartTasks();
   }

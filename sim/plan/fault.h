@@ -84,6 +84,8 @@ enum class FaultKind : std::uint8_t {
   kCorruptCopy,
   kRotateBackups,
   kLoseVolume,
+  kVolumeAccidents,
+  kAnonymousReplay,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

@@ -1,0 +1,73 @@
+#include "sim/drills/replay_drill.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "core/raft/node.h"
+#include "net/proto/cluster.pb.h"
+#include "sim/drills/deployment.h"
+
+namespace lockstep::sim {
+namespace {
+
+void RequireDenial(Deployment& deployment, const server::Address& address, const char* method,
+                   const google::protobuf::MessageLite& request) {
+  if (deployment
+          .Call<v1::MembersResponse>(address, absl::StrCat("/lockstep.v1.Cluster/", method),
+                                     request, Deployment::Client::kAnonymous)
+          .ok()) {
+    deployment.Fail("permissions hold",
+                    absl::StrCat(address.ToString(), " served ", method,
+                                 " without credentials, but authentication is enabled"));
+  }
+}
+
+}  // namespace
+
+void RehearseAnonymousReplay(Random random) {
+  Deployment deployment(random.Child(0), /*verifies_peers=*/false);
+  const std::size_t members = random.Chance(1, 3) ? 1 : 3;
+  deployment.Note(absl::StrCat("enable authentication on ", members, " members; kill all"));
+  for (std::size_t i = 0; i < members; ++i) {
+    server::Settings flags = deployment.EtcdFlags(i, members);
+    flags.core.slice_units = 1;  // for a long replay
+    deployment.Node(i).Start(flags);
+  }
+  for (std::int64_t writes = random.Between(10, 30); writes > 0; --writes) {
+    if (!deployment.Await(Seconds(30), [&] { return deployment.Put(deployment.Node(0), "v"); })) {
+      deployment.Fail("a drill's cluster serves", "a put failed for 30 s, but nothing is faulty");
+    }
+  }
+  deployment.EnableAuth(deployment.Node(0));
+  deployment.RunFor(Seconds(1));
+  for (std::size_t i = 0; i < members; ++i) {
+    deployment.Node(i).Kill();
+  }
+
+  const std::size_t first = random.Below(members);
+  for (std::size_t i = 0; i < members; ++i) {
+    DeployedNode& node = deployment.Node((first + i) % members);
+    node.Restart();
+    if (members > 1 && i == 0) {
+      RequireDenial(deployment, node.addresses().client, "Members", v1::MembersRequest());
+    }
+  }
+  // Without peer certificates, only the replica checks the permission of a change at the peer port.
+  v1::UpdateMemberRequest change;
+  change.set_node_id(1);
+  change.set_priority(7);
+  for (int polls = 0; polls < 5000; ++polls) {
+    deployment.RunFor(Milliseconds(1));
+    for (std::size_t i = 0; i < members; ++i) {
+      const DeployedNode& node = deployment.Node(i);
+      if (node.has_replica() && node.replica().node().role() == Role::kLeader &&
+          node.replica().node().commit_index() == node.replica().node().log().last_index()) {
+        return RequireDenial(deployment, node.addresses().peer, "UpdateMember", change);
+      }
+    }
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,476 @@
+#include "sim/drills/volume_drill.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "net/proto/cluster.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "server/node/datadir/directory.h"
+#include "server/node/datadir/restore.h"
+#include "sim/drills/deployment.h"
+
+namespace lockstep::sim {
+namespace {
+
+using Subset = std::set<std::size_t>;
+
+constexpr char kOneClusterServes[] = "volumes yield one cluster";
+constexpr char kVolumeBackups[] = "/backups";
+constexpr char kVolumeState[] = "/data/state.db";
+constexpr std::size_t kReplicasMax = 5;
+constexpr Duration kSettlesWithin = Seconds(40);
+constexpr Duration kObservation = Seconds(8);
+
+class VolumeDrill {
+ public:
+  VolumeDrill(const Random& random, ProbeCounts& probes)
+      : random_(random.Child(0)),
+        probes_(probes),
+        deployment_(random.Child(1), /*verifies_peers=*/true),
+        uses_chart_(random_.Chance(2, 3)),
+        is_chart_of_release_03_(uses_chart_ && random_.Chance(1, 2)),
+        has_backups_(random_.Chance(1, 2)),
+        size_(random_.Chance(1, 2) ? 1 : 3),
+        listed_(size_) {}
+
+  void Run() {
+    deployment_.Note(absl::StrCat("bootstrap ", size_, " with ",
+                                  is_chart_of_release_03_ ? "the chart of release 0.3"
+                                  : uses_chart_           ? "the chart"
+                                                          : "etcd's flags",
+                                  has_backups_ ? " and backups" : ""));
+    for (std::size_t i = 0; i < size_; ++i) {
+      Node(i).Start(Flags(i));
+    }
+    Write();
+    AwaitHealthy();
+    SaveVolumes();
+    if (size_ == 1 && random_.Chance(3, 4)) {
+      Grow();
+    }
+    constexpr bool (VolumeDrill::*kSteps[])() = {
+        &VolumeDrill::Grow,          &VolumeDrill::Shrink,         &VolumeDrill::StartCopies,
+        &VolumeDrill::LoseVolumes,   &VolumeDrill::LoseVolumes,    &VolumeDrill::RevertVolumes,
+        &VolumeDrill::RevertVolumes, &VolumeDrill::CorruptVolumes, &VolumeDrill::RestoreBackup};
+    for (int steps = 0; steps < 3 && (this->*kSteps[random_.Below(std::size(kSteps))])(); ++steps) {
+      if (random_.Chance(1, 3)) {
+        SaveVolumes();
+      }
+    }
+  }
+
+ private:
+  DeployedNode& Node(std::size_t number) { return deployment_.Node(number); }
+
+  server::Settings Flags(std::size_t number, std::size_t site = 0) {
+    server::Settings flags = uses_chart_ ? deployment_.ChartFlags(number, listed_, site)
+                                         : deployment_.EtcdFlags(number, listed_, site);
+    if (is_chart_of_release_03_) {
+      flags.auto_move = true;
+      flags.join.clear();
+    }
+    flags.backup_dir = has_backups_ ? kVolumeBackups : "";
+    return flags;
+  }
+
+  Subset DrawSubset() {
+    Subset subset = {random_.Below(size_)};
+    while (random_.Chance(1, 2)) {
+      subset.insert(random_.Below(size_));
+    }
+    return subset;
+  }
+
+  bool LeavesQuorum(const Subset& harmed) const { return 2 * harmed.size() < size_; }
+
+  // ---- Steps. Each returns whether the cluster is healthy again.
+
+  void SaveVolumes() {
+    deployment_.Note("snapshot the volumes");
+    saved_.clear();
+    for (std::size_t i = 0; i < size_; ++i) {
+      saved_.push_back(Node(i).disk().Clone());
+    }
+    Write();
+  }
+
+  bool Grow() {
+    const std::size_t size = std::min(size_ + 2, kReplicasMax);
+    const bool updates_flags = uses_chart_ && random_.Chance(1, 3);  // kubectl scale does not
+    deployment_.Note(absl::StrCat("grow to ", size, updates_flags ? " with new flags" : ""));
+    listed_ = updates_flags ? size : listed_;
+    while (size_ < size) {
+      Add(size_++);
+      if (!uses_chart_) {
+        AwaitHealthy();
+      }
+    }
+    AwaitHealthy();
+    if (updates_flags) {
+      RestartEach(Duration());
+    }
+    return true;
+  }
+
+  void Add(std::size_t number) {
+    server::Settings flags = Flags(number);
+    if (!uses_chart_) {
+      etcdserverpb::MemberAddRequest request;
+      request.add_peerurls("http://" + Node(number).addresses().peer.ToString());
+      deployment_.Check(
+          deployment_
+              .Call<etcdserverpb::MemberAddResponse>(Node(0).addresses().client,
+                                                     "/etcdserverpb.Cluster/MemberAdd", request)
+              .status());
+      flags.etcd = deployment_.EtcdFlags(number, number + 1).etcd;
+      flags.etcd->joins = true;
+    }
+    Node(number).Start(flags);
+  }
+
+  bool Shrink() {
+    if (size_ == 1) {
+      return true;
+    }
+    deployment_.Note(absl::StrCat("shrink to ", size_ - 1));
+    DeployedNode& last = Node(size_ - 1);
+    v1::LeaveClusterRequest request;
+    request.set_node_id(last.config().raft.id.value);
+    const auto has_left = [&] {
+      for (std::size_t i = 0; i < size_; ++i) {
+        deployment_
+            .Call<v1::MembersResponse>(Node(i).addresses().client,
+                                       "/lockstep.v1.Cluster/LeaveCluster", request)
+            .IgnoreError();  // only the leader accepts it
+      }
+      return last.last_exit() && last.last_exit()->code == server::ExitCode::kExpelled;
+    };
+    if (!deployment_.Await(kSettlesWithin, has_left)) {
+      deployment_.Fail(kOneClusterServes, "the removed member should have exited, but has not");
+    }
+    --size_;
+    deployment_.RunFor(Seconds(5));  // its supervisor restarts it, and it must not rejoin
+    AwaitHealthy();
+    last.Kill();
+    last.disk().Wipe();
+    if (uses_chart_) {
+      listed_ = size_;
+      RestartEach(Duration());
+    }
+    return true;
+  }
+
+  void RestartEach(Duration downtime) {
+    for (std::size_t i = 0; i < size_; ++i) {
+      server::Settings flags = uses_chart_ ? Flags(i) : Node(i).flags();
+      Node(i).Kill();
+      deployment_.RunFor(downtime);
+      Node(i).Start(flags);
+      AwaitHealthy();
+    }
+  }
+
+  // As a restore of volume snapshots into another namespace does.
+  bool StartCopies() {
+    Subset copies = DrawSubset();
+    std::erase_if(copies, [this](std::size_t i) { return i >= saved_.size(); });
+    // With auto-move, a copy of a member that is down cannot be told from a move.
+    const bool stops_all = !Flags(0).auto_move && random_.Chance(1, 2);
+    deployment_.Note(absl::StrCat("start copies of {", absl::StrJoin(copies, " "), "}",
+                                  stops_all ? " while all are down" : "", " and restart each"));
+    for (std::size_t i = 0; stops_all && i < size_; ++i) {
+      Node(i).Kill();
+    }
+    for (const std::size_t i : copies) {
+      DeployedNode& copy = *copies_.emplace_back(&deployment_.Node(i, 1));
+      copy.disk().CopyFilesOf(*saved_[i]);
+      server::Settings flags = Flags(i, 1);
+      flags.etcd = uses_chart_ ? flags.etcd : deployment_.EtcdFlags(i, size_, 1).etcd;
+      copy.Start(flags);
+    }
+    deployment_.RunFor(Seconds(2));
+    for (std::size_t i = 0; stops_all && i < size_; ++i) {
+      Node(i).Restart();
+    }
+    RestartEach(Seconds(6));
+    for (DeployedNode* const copy : std::exchange(copies_, {})) {
+      copy->Kill();
+      probes_.Count(Probe::kCopyRefused);
+    }
+    Write();
+    AwaitHealthy();
+    return true;
+  }
+
+  bool LoseVolumes() {
+    const Subset lost = DrawSubset();
+    const bool others_are_down = random_.Chance(1, 3);
+    deployment_.Note(absl::StrCat("lose {", absl::StrJoin(lost, " "), "}",
+                                  others_are_down ? " while the others are down" : ""));
+    AwaitBackups();
+    for (std::size_t i = 0; i < size_; ++i) {
+      if (others_are_down || lost.contains(i)) {
+        Node(i).Kill();
+      }
+    }
+    for (const std::size_t i : lost) {
+      EmptyDataDirectory(i);
+      Node(i).Restart();
+    }
+    // Whether they can find any sign of their cluster, before it reaches them.
+    const bool has_survivor = lost.size() < size_;
+    const bool may_bootstrap = !has_backups_ && (!uses_chart_ || others_are_down || !has_survivor);
+    if (others_are_down) {
+      Observe(lost, may_bootstrap);
+      for (std::size_t i = 0; i < size_; ++i) {
+        if (!lost.contains(i)) {
+          Node(i).Restart();
+        }
+      }
+    }
+    if (!has_survivor && !has_backups_) {
+      return false;
+    }
+    if (uses_chart_ && !may_bootstrap && LeavesQuorum(lost)) {
+      return AwaitRebuilt(lost);
+    }
+    Observe(lost, may_bootstrap);
+    CheckOneCluster(lost);
+    if (!has_survivor) {
+      probes_.Count(Probe::kEmptyClusterRefused);
+    }
+    return false;
+  }
+
+  bool RevertVolumes() {
+    Subset reverted = DrawSubset();
+    std::erase_if(reverted, [this](std::size_t i) { return i >= saved_.size(); });
+    deployment_.Note(absl::StrCat("revert {", absl::StrJoin(reverted, " "), "}"));
+    for (const std::size_t i : reverted) {
+      Node(i).Kill();
+      Node(i).disk().CopyFilesOf(*saved_[i]);
+    }
+    deployment_.RunFor(Seconds(3));  // the others elect a leader first, if they can
+    for (const std::size_t i : reverted) {
+      Node(i).Restart();
+    }
+    Observe(reverted, /*may_bootstrap=*/false);
+    CheckOneCluster(reverted);
+    // The volume of a smaller cluster may elect a leader of its own, and then needs an operator.
+    return uses_chart_ && LeavesQuorum(reverted) && saved_.size() >= size_ &&
+           AwaitRebuilt(reverted);
+  }
+
+  bool CorruptVolumes() {
+    const Subset corrupt = DrawSubset();
+    deployment_.Note(absl::StrCat("corrupt {", absl::StrJoin(corrupt, " "), "}"));
+    for (const std::size_t i : corrupt) {
+      Node(i).Kill();
+      Node(i).disk().Corrupt("/data/log.db-entries", 0, Corruption::kTruncation);
+    }
+    for (const std::size_t i : corrupt) {
+      Node(i).Restart();
+    }
+    if (LeavesQuorum(corrupt)) {
+      return AwaitRebuilt(corrupt);
+    }
+    Observe(corrupt, /*may_bootstrap=*/false);
+    for (const std::size_t i : corrupt) {
+      if (!Node(i).disk().Exists(kVolumeState)) {
+        deployment_.Fail(
+            "a repair deletes nothing",
+            absl::StrCat("machine ", i,
+                         " moved its files aside, but no leader can have accepted it"));
+      }
+    }
+    return false;
+  }
+
+  // The operator keeps the cluster's name and the other volumes.
+  bool RestoreBackup() {
+    if (!has_backups_ || !uses_chart_ || size_ < 3) {
+      return true;
+    }
+    deployment_.Note("restore a backup on machine 0");
+    AwaitBackups();
+    DeployedNode& node = Node(0);
+    node.Kill();
+    EmptyDataDirectory(0);
+    raft::Membership members = raft::MembershipOf({NodeId{1}});
+    members.members.at({1}).peer_address = node.addresses().peer.ToString();
+    members.members.at({1}).client_address = node.addresses().client.ToString();
+    deployment_.Check(server::RestoreFromEtcd({deployment_.environment(), node.files()},
+                                              *BackupOf(0),
+                                              {.data_dir = Deployment::kDataDirectory,
+                                               .identity = {node.flags().cluster_id(), NodeId{1}},
+                                               .members = members})
+                          .status());
+    node.Restart();
+    Observe({0}, /*may_bootstrap=*/true);
+    CheckOneCluster({0});
+    return false;
+  }
+
+  void EmptyDataDirectory(std::size_t number) {
+    deployment_.Check(server::RemoveAll(Node(number).files(), Deployment::kDataDirectory));
+  }
+
+  std::optional<std::filesystem::path> BackupOf(std::size_t number) {
+    for (const std::string& path : Node(number).disk().List()) {
+      if (path.ends_with(".snapshot")) {
+        return "/" + path;
+      }
+    }
+    return std::nullopt;
+  }
+
+  void AwaitBackups() {
+    for (std::size_t i = 0; has_backups_ && i < size_; ++i) {
+      if (!deployment_.Await(Seconds(120), [&] { return BackupOf(i).has_value(); })) {
+        deployment_.Fail(kOneClusterServes,
+                         absl::StrCat("machine ", i, " should have a backup, but has none"));
+      }
+    }
+  }
+
+  // ---- Checks
+
+  void Write() {
+    value_ = absl::StrCat("v", ++writes_);
+    if (!deployment_.Await(kSettlesWithin, [this] { return deployment_.Put(Node(0), value_); })) {
+      deployment_.Fail(kOneClusterServes, "a put should succeed, but " + Describe(0));
+    }
+  }
+
+  std::string Describe(std::size_t number) {
+    const std::optional<std::string> value = deployment_.Get(Node(number));
+    const std::optional<server::StartFailure>& exit = Node(number).last_exit();
+    return absl::StrCat("machine ", number, value ? " returns '" + *value + "'" : " does not serve",
+                        exit ? ", and has exited with: " + exit->text : "");
+  }
+
+  // What holds at all times.
+  void CheckIntact(const Subset& harmed) {
+    for (std::size_t i = 0; i < size_; ++i) {
+      const std::optional<server::StartFailure>& exit = Node(i).last_exit();
+      if (!harmed.contains(i) && exit && exit->code == server::ExitCode::kExpelled) {
+        deployment_.Fail("no intact member is expelled",
+                         Describe(i) + ", but its volume is intact");
+      }
+    }
+    for (const DeployedNode* const copy : copies_) {
+      if (deployment_.Get(*copy)) {
+        deployment_.Fail(kOneClusterServes,
+                         absl::StrCat("the node at ", copy->addresses().peer.ToString(),
+                                      " serves, but its volume is a copy"));
+      }
+    }
+  }
+
+  // Whether machine `number` is one voter of exactly size_ members, and has the last write.
+  bool IsHealthy(std::size_t number) {
+    const auto list = deployment_.Call<v1::MembersResponse>(
+        Node(number).addresses().client, "/lockstep.v1.Cluster/Members", v1::MembersRequest());
+    const auto is_voter = [](const v1::Member& member) {
+      return member.standing() == v1::Member::VOTER && member.incarnation() != 0;
+    };
+    return list.ok() && static_cast<std::size_t>(list->members_size()) == size_ &&
+           std::all_of(list->members().begin(), list->members().end(), is_voter) &&
+           deployment_.Get(Node(number)) == value_;
+  }
+
+  void AwaitHealthy(const Subset& harmed = {}) {
+    for (std::size_t i = 0; i < size_; ++i) {
+      if (!deployment_.Await(kSettlesWithin, [&] {
+            CheckIntact(harmed);
+            return IsHealthy(i);
+          })) {
+        deployment_.Fail(kOneClusterServes, absl::StrCat("all ", size_, " should be voters with '",
+                                                         value_, "', but ", Describe(i)));
+      }
+    }
+  }
+
+  bool AwaitRebuilt(const Subset& harmed) {
+    AwaitHealthy(harmed);
+    for (const std::size_t i : harmed) {
+      Node(i).Restart();  // clears its last exit
+      probes_.Count(Probe::kVolumeRebuilt);
+    }
+    Write();
+    AwaitHealthy();
+    return true;
+  }
+
+  // Lets the nodes find each other.
+  void Observe(const Subset& harmed, bool may_bootstrap) {
+    deployment_.Await(kObservation, [&] {
+      CheckIntact(harmed);
+      for (const std::size_t i : harmed) {
+        if (!may_bootstrap && deployment_.Get(Node(i)) == "") {
+          deployment_.Fail(kOneClusterServes, absl::StrCat("machine ", i,
+                                                           " serves an empty cluster, but can find "
+                                                           "a member or a backup"));
+        }
+      }
+      return false;
+    });
+  }
+
+  void CheckOneCluster(const Subset& harmed) {
+    std::optional<std::size_t> first;
+    for (std::size_t i = 0; i < size_; ++i) {
+      const std::optional<std::string> value = deployment_.Get(Node(i));
+      if (value == "" ||
+          (LeavesQuorum(harmed) && (value || !harmed.contains(i)) && value != value_)) {
+        deployment_.Fail(kOneClusterServes,
+                         absl::StrCat(Describe(i), ", but the last write was '", value_, "'"));
+      }
+      if (value && !first) {
+        first = i;
+      } else if (!value && Node(i).is_claimed()) {
+        probes_.Count(Probe::kSecondClusterYielded);
+      }
+    }
+    value_ = absl::StrCat("v", ++writes_);
+    if (!first || !deployment_.Put(Node(*first), value_)) {
+      return;
+    }
+    for (std::size_t i = 0; i < size_; ++i) {
+      if (deployment_.Get(Node(i)).value_or(value_) != value_) {
+        deployment_.Fail(kOneClusterServes, absl::StrCat(Describe(i), ", but machine ", *first,
+                                                         " has acknowledged '", value_, "'"));
+      }
+    }
+  }
+
+  Random random_;
+  ProbeCounts& probes_;
+  Deployment deployment_;
+  const bool uses_chart_;
+  const bool is_chart_of_release_03_;  // without auto-move off and join
+  const bool has_backups_;
+  std::size_t size_;
+  std::size_t listed_;  // machines in the flags
+  std::uint64_t writes_ = 0;
+  std::string value_;  // of the last write
+  std::vector<std::unique_ptr<Disk>> saved_;
+  std::vector<DeployedNode*> copies_;  // that run
+};
+
+}  // namespace
+
+void RehearseVolumeAccidents(Random random, ProbeCounts& probes) {
+  VolumeDrill(random, probes).Run();
+}
+
+}  // namespace lockstep::sim
