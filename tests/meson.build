@@ -53,10 +53,13 @@ if with_grpc
     protocol : 'tap', timeout : 600, depends : [lockstepd])
 endif
 
-# Whether the known bugs still fit the tree; scripts/mutation-score builds and hunts them.
+# The form of the known bugs, and their tools. Only scripts/check-release requires that they fit the code.
 test('mutants', import('python').find_installation('python3'),
   args : [files('mutants_test.py'), meson.project_source_root()], protocol : 'tap',
   timeout : 120)
+
+test('mutant refit', import('python').find_installation('python3'), args : files('mutant_refit_test.py'),
+  protocol : 'tap', timeout : 120)
 
 test('counting', import('python').find_installation('python3'), args : files('counting_test.py'),
   protocol : 'tap', timeout : 120)

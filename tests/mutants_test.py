@@ -1,16 +1,14 @@
 #!/usr/bin/env python3
-"""Checks the known bugs in tests/mutants: that each patch still fits the tree and says what it is,
-and that their results and the score in docs/strength.md cover exactly these.
+"""Checks the known bugs in tests/mutants: that each is well-formed and says what it is, and that their results and the
+score in docs/strength.md agree. Whether they fit the code is a release check.
 
 usage: mutants_test.py SOURCE_ROOT
 
 Builds nothing: scripts/mutation-score does that. Speaks TAP.
 """
 
-import contextlib
 import importlib.machinery
 import importlib.util
-import io
 import os
 import pathlib
 import re
@@ -19,6 +17,11 @@ import sys
 import tempfile
 import types
 import unittest.mock
+
+sys.dont_write_bytecode = True  # the source tree stays as it is
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'scripts'))
+
+from mutant_format import NAME, REQUIRED_REMARKS, SUFFIX, Mutant, MutantError  # noqa: E402
 
 # The rows of the catalogue that the README accounts for.
 ROWS = '''
@@ -33,34 +36,22 @@ K01 K02 K04 K05 K07 K08 K10 K11 K13 K14 K16 K17 K19 K20 K22 K23 K25 K26
 # The letters of rows that are in no catalogue.
 OWN = 'ABDHMNOPQUVWX'
 
-NAME = re.compile(r'^([A-Z]\d\d)(-[a-z0-9]+)+\.patch$')
-REMARKS = ('Row', 'Mutant', 'Breaks', 'Tier', 'Seen in')
-
-
-def apply_offence(root, path):
-    """Why the patch does not fit the tree; empty if it does."""
-    result = subprocess.run(['git', 'apply', '--check', '-p1', path], cwd=root, check=False,
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    if result.returncode == 0:
-        return ''
-    why = result.stdout.strip().splitlines()[0]
-    return f'{why}; see scripts/mutation-score --refresh'
-
 
 def name_offence(name):
-    found = NAME.match(name)
-    if not found:
-        return 'is not named ROW-what-it-does.patch'
-    if found.group(1) not in ROWS and found.group(1)[0] not in OWN:
-        return f'there is no row {found.group(1)}'
+    if not NAME.fullmatch(name):
+        return f'is not named ROW-what-it-does{SUFFIX}'
+    if name[:3] not in ROWS and name[0] not in OWN:
+        return f'there is no row {name[:3]}'
     return ''
 
 
-def remark_offences(name, text):
-    head = ''.join(re.findall(r'^#.*\n', text.split('\n--- ')[0] + '\n', re.MULTILINE))
-    missing = [f'no remark "{field}"' for field in REMARKS
-               if not re.search(rf'^# {field}: \S', head, re.MULTILINE)]
-    if not missing and f'# Row: {name[:3]}\n' not in head:
+def form_offences(name, text):
+    try:
+        mutant = Mutant(name, text)
+    except MutantError as error:
+        return [str(error)]
+    missing = [f'no remark "{field}"' for field in REQUIRED_REMARKS if field not in mutant.fields]
+    if not missing and mutant.fields['Row'] != mutant.row:
         missing = ['is named after another row than it says']
     return missing
 
@@ -74,9 +65,9 @@ def readme_offences(readme, names):
     for row, text in lines:
         named = re.findall(r'`([A-Z]\d\d-[a-z0-9-]+)`', text)
         offences += [f'row {row} names {name}, which is not there' for name in named
-                     if name + '.patch' not in names]
+                     if name not in names]
         offences += [f'row {row} does not name {name}' for name in names
-                     if name.startswith(row) and name[:-len('.patch')] not in named]
+                     if name.startswith(row) and name not in named]
         if not named and len(text.split()) < 5:
             offences.append(f'row {row} has neither a mutant nor a reason')
     offences += [f'{name} has no row' for name in names if name[:3] not in rows]
@@ -84,7 +75,6 @@ def readme_offences(readme, names):
 
 
 def load_mutation_score(root: str) -> types.ModuleType:
-    sys.dont_write_bytecode = True  # the source tree stays as it is
     path = os.path.join(root, 'scripts', 'mutation-score')
     loader = importlib.machinery.SourceFileLoader('mutation_score', path)
     spec = importlib.util.spec_from_loader('mutation_score', loader)
@@ -96,11 +86,10 @@ def load_mutation_score(root: str) -> types.ModuleType:
 
 def strength_offences(text: str, names: list[str]) -> list[str]:
     """Mutants that the document names and that are not there."""
-    known = [name[:-len('.patch')] for name in names]
     rows = [name[:3] for name in names]
     return [f'names {name}, which is not there'
             for name in sorted(set(re.findall(r'\b[A-Z]\d\d(?:-[a-z0-9-]+)?\b', text)))
-            if name not in known and name not in rows]
+            if name not in names and name not in rows]
 
 
 class Tap:
@@ -119,22 +108,17 @@ class Tap:
         return 1 if self.failed else 0
 
 
-def check_planted(tap, root):
+def check_planted(tap):
     """This test finds what it looks for."""
-    with tempfile.TemporaryDirectory() as folder:
-        path = os.path.join(folder, 'planted.patch')
-        with open(path, 'w', encoding='utf-8') as file:
-            file.write('# Row: E01\n--- a/meson.build\n+++ b/meson.build\n@@ -1 +1 @@\n'
-                       "-project('something else')\n+project('mutant')\n")
-        tap.check('finds a patch that does not fit',
-                  [] if apply_offence(root, path) else ['not found'])
-    tap.check('finds wrong names', [
-        name for name in ('E01.patch', 'E03-no-row.patch', 'e01-small.patch')
-        if not name_offence(name)])
-    tap.check('finds missing remarks', [] if len(remark_offences('E01-x.patch', '# Row: E01\n')) ==
-              len(REMARKS) - 1 else ['not found'])
+    edit = '@@ a.cc F\n-a;\n+b;\n'
+    tap.check('finds wrong names', [name for name in ('E01', 'E03-no-row', 'e01-small') if not name_offence(name)])
+    tap.check('finds missing remarks', [] if len(form_offences('E01-x', '# Row: E01\n# Tier:\n' + edit)) ==
+              len(REQUIRED_REMARKS) - 1 else ['not found'])
+    tap.check('finds malformed edits', [
+        text for text in ('', '@@ a.cc\n+b;\n', '@@ a.cc\n a;\n', edit + '-c;\n', '--- a/a.cc\n' + edit)
+        if 'expected' not in form_offences('E01-x', text)[0]])
     tap.check('finds a mutant that is not there',
-              [] if strength_offences('| E01, E99-nothing |', ['E01-x.patch']) ==
+              [] if strength_offences('| E01, E99-nothing |', ['E01-x']) ==
               ['names E99-nothing, which is not there'] else ['not found'])
     tap.check('finds a row that nobody accounts for',
               [] if readme_offences('| E01 | why not, in five words |\n', []) else ['not found'])
@@ -175,34 +159,15 @@ def check_resume(tap, score):
         check('a result after a change to the simulator', False)
 
 
-def check_refresh(tap, score):
-    original = '# Row: E01\n--- a/file\n+++ b/file\n@@ -1,6 +1,7 @@\n a\n b\n c\n+bug\n d\n e\n f\n'
-    with tempfile.TemporaryDirectory() as directory, unittest.mock.patch.object(score, 'ROOT', directory):
-        def refresh(lines):
-            pathlib.Path(directory, 'file').write_text('\n'.join(lines) + '\n', 'utf-8')
-            patch = pathlib.Path(directory, 'E01-x.patch')
-            patch.write_text(original, 'utf-8')
-            with contextlib.redirect_stdout(io.StringIO()):
-                return score.refresh([score.Mutant(str(patch))]), patch.read_text('utf-8')
-
-        code, text = refresh('xyzAbcdeF')
-        tap.check('--refresh follows code that has moved',
-                  [] if code == 0 and ' A\n b\n c\n+bug\n d\n' in text else [text])
-        code, text = refresh('xyzabcDef')
-        tap.check('--refresh does not insert by line number alone', [] if (code, text) == (3, original) else [text])
-
-
 def main():
     root = sys.argv[1]
     folder = os.path.join(root, 'tests', 'mutants')
-    names = sorted(name for name in os.listdir(folder) if name.endswith('.patch'))
+    paths = sorted(path for path in pathlib.Path(folder).iterdir() if path.suffix != '.md')
+    names = [path.name.removesuffix(SUFFIX) for path in paths]
     tap = Tap()
-    for name in names:
-        path = os.path.join(folder, name)
-        with open(path, encoding='utf-8') as file:
-            text = file.read()
-        problems = [name_offence(name), apply_offence(root, path)] + remark_offences(name, text)
-        tap.check(name[:-len('.patch')], [problem for problem in problems if problem])
+    for name, path in zip(names, paths):
+        problems = [name_offence(name)] + form_offences(name, path.read_text('utf-8'))
+        tap.check(name, [problem for problem in problems if problem])
     with open(os.path.join(folder, 'README.md'), encoding='utf-8') as file:
         tap.check('the README accounts for every row and mutant',
                   readme_offences(file.read(), names))
@@ -210,15 +175,19 @@ def main():
     results, strength, detection = (pathlib.Path(root, path).read_text('utf-8') for path in (
         score.RESULTS, score.DOCUMENT, 'tests/mutants/detection.md'))
     tap.check('the pages name mutants that are there', strength_offences(results + strength + detection, names))
-    outdated = ['outdated: run scripts/mutation-score --update-docs with the new mutants']
-    tap.check('results.md has a row for each mutant', [] if score.results_page({}, results) == results else outdated)
+    outdated = ['outdated: run scripts/mutation-score --update-docs with a mutant']
+    # A new mutant needs no row yet.
+    tap.check('results.md has only generated lines',
+              [] if set(results.splitlines()) <= set(score.results_page({}, results).splitlines()) else outdated)
+    unmeasured = score.table_rows(score.results_page({}, ''))
+    tap.check('a mutant without a result counts as not measured',
+              [name for name, cells in unmeasured.items() if cells[1] != score.NOT_KILLED + ': not measured'])
     tap.check('docs/strength.md has their score', [] if score.with_score(strength, results) == strength else outdated)
     tap.check('--update-docs changes only the score',
               [] if score.with_score('a\n**0 killed of 9**\nb\n', '| E01-x | 1 | liveness |\n') ==
               'a\n**1 killed of 1 (100.0 %)**\nb\n' else ['differs'])
-    check_planted(tap, root)
+    check_planted(tap)
     check_resume(tap, score)
-    check_refresh(tap, score)
     return tap.finish()
 
 
