@@ -42,7 +42,7 @@ class Repository:
         return self.reader.stdout.read(size + 1)[:-1].decode()
 
     def working_tree(self, patch: str = '') -> 'Tree':
-        """The files as they are on disk, also untracked ones, with `patch` applied. Changes neither them nor the index."""
+        """The files on disk, also untracked ones, with `patch` applied. Changes neither them nor the index."""
         with tempfile.TemporaryDirectory() as directory:
             index = os.path.join(directory, 'index')
             shutil.copy2(os.path.join(self.root, self.git('rev-parse', '--git-path', 'index').strip()), index)

@@ -9,13 +9,15 @@ import collections
 import contextlib
 import difflib
 import functools
+import hashlib
+import pathlib
 import re
 from dataclasses import dataclass
 from typing import Callable, Iterator
 
 from cpp_outline import Outline, Scope, Words, is_name, outline, shape
 from git_sources import Repository, Tree, vocabulary
-from mutant_format import DIRECTORY, SUFFIX, Change, Misfit, Mutant, MutantError, apply, load_all, path_of, text_of
+from mutant_format import DIRECTORY, SUFFIX, Change, Misfit, Mutant, MutantError, apply, path_of, text_of
 
 
 class Reordered(Misfit):
@@ -286,24 +288,35 @@ class Refitter:
         self.repository, self.target, self.head = repository, target, head
         self.step = functools.cache(Step)
         self.commits = functools.cache(lambda *arguments: repository.git('rev-list', *arguments).split())
+        self.notes = pathlib.Path(repository.root, repository.git('rev-parse', '--git-path', 'mutant-refits').strip())
 
-    def base(self, mutant: Mutant, written: str) -> tuple[Tree, list[Change]]:
-        """The commit that wrote the mutant, or else the last one that it fits."""
-        def candidates() -> Iterator[str]:
-            yield written
-            for start in (written, self.head):
-                yield from self.commits(start, '--', *sorted({edit.path for edit in mutant.edits}))
+    def note(self, text: str) -> pathlib.Path:
+        """Names the tree for which a refit wrote this text, since that tree may never be committed."""
+        return self.notes / hashlib.sha256(text.encode()).hexdigest()
 
-        for revision in candidates():
-            with contextlib.suppress(Misfit):
+    def base(self, mutant: Mutant, written: str | None) -> tuple[Tree, list[Change], list[str]]:
+        """The tree for which the mutant was written, or else the last that it fits; and the commits since then."""
+        def candidates() -> Iterator[tuple[str, bool]]:
+            if written:
+                yield written, True
+            if self.note(mutant.text).exists():
+                yield self.note(mutant.text).read_text('utf-8'), False
+            if not written:
+                yield self.target.revision, False
+            for start in (written or self.head, self.head):
+                for commit in self.commits(start, '--', *sorted({edit.path for edit in mutant.edits})):
+                    yield commit, True
+
+        for revision, is_commit in candidates():
+            with contextlib.suppress(MutantError):  # also a noted tree that git has pruned
                 tree = self.repository.tree(revision)
-                return tree, mutant.locate(tree.read)
-        raise Misfit('it fits no commit. If an uncommitted refit wrote it, undo that with git restore and refit again')
+                return tree, mutant.locate(tree.read), self.commits(
+                    '--reverse', '--first-parent', '--ancestry-path', f'{revision}..{self.head}') if is_commit else []
+        raise Misfit('it fits no commit')
 
-    def refit(self, mutant: Mutant, written: str) -> str:
-        """The mutant's text for the target; unchanged if that is still right."""
-        tree, changes = self.base(mutant, written)
-        later = self.commits('--reverse', '--first-parent', '--ancestry-path', f'{tree.revision}..{self.head}')
+    def refit(self, mutant: Mutant, written: str | None) -> str:
+        """The mutant's text for the target; unchanged if that is still right. `written` is its commit, if any."""
+        tree, changes, later = self.base(mutant, written)
         for following in [*map(self.repository.tree, later), self.target]:
             step = self.step(tree, following)
             try:
@@ -328,9 +341,8 @@ def fits(mutant: Mutant, tree: Tree) -> bool:
         return False
 
 
-def refit_all(root: str, mutants: list[Mutant] | None = None, check: bool = False) -> int:
+def refit_all(root: str, mutants: list[Mutant], check: bool = False) -> int:
     """Prints what it changes and what it cannot refit. Returns the number of mutants that do not fit afterwards."""
-    mutants = load_all(root) if mutants is None else mutants
     with Repository(root) as repository:
         if repository.git('rev-parse', '--is-shallow-repository').strip() == 'true':
             raise MutantError('refitting needs the whole history, and this clone is shallow: git fetch --unshallow')
@@ -344,11 +356,8 @@ def refit_all(root: str, mutants: list[Mutant] | None = None, check: bool = Fals
         failed = 0
         for mutant in mutants:
             path = f'{DIRECTORY}/{mutant.name}{SUFFIX}'
-            is_committed = path in last_commit and path not in uncommitted
-            if not is_committed and fits(mutant, refitter.target):
-                continue
             try:
-                text = refitter.refit(mutant, last_commit[path] if is_committed else head)
+                text = refitter.refit(mutant, None if path in uncommitted else last_commit.get(path))
             except Misfit as error:
                 failed += 1
                 print(f'{mutant.name}: cannot refit: {error}')
@@ -360,6 +369,8 @@ def refit_all(root: str, mutants: list[Mutant] | None = None, check: bool = Fals
                 print(f'{mutant.name}: outdated: run scripts/mutants.py refit')
             elif text != mutant.text:
                 path_of(root, mutant.name).write_text(text, 'utf-8')
+                refitter.notes.mkdir(exist_ok=True)
+                refitter.note(text).write_text(refitter.target.revision, 'utf-8')
                 print(f'{mutant.name}: refitted')
     print(f'{len(mutants) - failed} passed, {failed} failed')
     return failed

@@ -95,11 +95,11 @@ def main() -> int:
     refit.add_argument('--check', action='store_true', help='change nothing; fail if a mutant is outdated')
     new = commands.add_parser('new', help='create or replace mutants')
     new.add_argument('sources', nargs='+', metavar='NAME|NAME.patch',
-                     help='NAME: from the uncommitted changes to C++ files; NAME.patch: from that file, with its remarks')
+                     help='NAME: from the uncommitted C++ changes; NAME.patch: from that file and its remarks')
     commands.add_parser('diff', help='print a mutant as a patch, for git apply').add_argument('name', help='or row')
     options = parser.parse_args()
     if options.command == 'refit':
-        return 1 if refit_all(ROOT, check=options.check) else 0
+        return 1 if refit_all(ROOT, load_all(ROOT), options.check) else 0
     if options.command == 'new':
         return 1 if add(options.sources) else 0
     print_patch(options.name)
