@@ -6,10 +6,13 @@ usage: etcd_snapshots_test.py BIN SNAPSHOT.xz [TEST...]
 BIN holds lockstepd and lockstepctl. SNAPSHOT.xz is etcd's (tests/formats). Speaks TAP.
 """
 
+import bz2
+import gzip
 import http.client
 import json
 import lzma
 import os
+import shutil
 import subprocess
 import sys
 import threading
@@ -213,6 +216,24 @@ class Tests:
                                    '--peer', '1=127.0.0.1:1,127.0.0.1:2')
             assert refused['code'] == 4 and half in refused['message'], (name, refused)
             assert not os.path.exists(folder), name
+
+    def an_archive_is_to_be_unpacked(self) -> None:
+        with open(self.file, 'rb') as file:
+            whole = file.read()
+        directory, name = os.path.split(self.file)
+        archives = {kind: shutil.make_archive(self.file, kind, directory, name) for kind in ('tar', 'zip')}
+        empty_zstd_frame = bytes.fromhex('28b52ffd2000010000')
+        for kind, content in (('gzip', gzip.compress(whole, 1)), ('xz', lzma.compress(whole, preset=0)),
+                              ('bzip2', bz2.compress(whole[:4096])), ('zstd', empty_zstd_frame)):
+            archives[kind] = f'{self.file}.packed{len(archives)}'
+            with open(archives[kind], 'wb') as archive:
+                archive.write(content)
+        restore = ('--data-dir', os.path.join(directory, 'refused'), '--node-id', '1',
+                   '--peer', '1=127.0.0.1:1,127.0.0.1:2')
+        for kind, path in archives.items():
+            for refused in (self.run_ctl('snapshot', 'status', path),
+                            self.run_ctl('snapshot', 'restore', path, *restore)):
+                assert refused['code'] == 4 and f'in {kind} format; unpack it' in refused['message'], refused
 
     def only_so_many_are_made_at_once(self) -> None:
         for number in range(30):

@@ -27,6 +27,29 @@ constexpr int kLevelsMax = 24;
 // bbolt writes whole pages, and a hash of 32 bytes may follow.
 constexpr std::uint64_t kPagesGranularity = 512;
 
+struct ArchiveFormat {
+  std::string_view name;
+  std::size_t magic_offset;
+  std::string_view magic;
+  std::string_view unpack_command;
+};
+constexpr ArchiveFormat kArchiveFormats[] = {
+    {"gzip", 0, "\x1f\x8b", "gunzip"}, {"zip", 0, "PK\x03\x04", "unzip"},
+    {"xz", 0, "\xfd\x37zXZ", "unxz"},  {"zstd", 0, "\x28\xb5\x2f\xfd", "unzstd"},
+    {"bzip2", 0, "BZh", "bunzip2"},    {"tar", 257, "ustar", "tar -xf"}};
+constexpr std::size_t kArchiveHeaderBytes = 512;
+
+// Why a file that begins with `header` has no meta page.
+std::string WhyNoDatabase(std::string_view header) {
+  for (const ArchiveFormat& format : kArchiveFormats) {
+    if (header.substr(std::min(format.magic_offset, header.size())).starts_with(format.magic)) {
+      return absl::StrCat("the file is in ", std::string(format.name), " format; unpack it with '",
+                          std::string(format.unpack_command), "', and use the snapshot inside");
+    }
+  }
+  return "not an etcd database, or its header is corrupt";
+}
+
 }  // namespace
 
 // Goes through one tree.
@@ -175,8 +198,9 @@ absl::Status Reader::Begin() {
     }
   }
   if (!has_meta) {
-    return absl::FailedPreconditionError(
-        absl::StrCat(name_, ": not an etcd database, or its header is corrupt"));
+    std::string header(std::min<std::uint64_t>(size, kArchiveHeaderBytes), '\0');
+    LOCKSTEP_RETURN_IF_ERROR(Read(0, header.data(), header.size()));
+    return absl::FailedPreconditionError(absl::StrCat(name_, ": ", WhyNoDatabase(header)));
   }
   if (pages_ > bytes_ / page_bytes_) {
     return Damaged(absl::StrCat("truncated: it has ", bytes_, " bytes of at least ", pages_,
