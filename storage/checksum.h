@@ -27,7 +27,6 @@ enum class RowKind : std::uint64_t {
   kPlacedBlock = 14,  // of state.db's format 6
   kBlockIndex = 15,   // of storage/block_format.h
   kBlockValues = 16,
-  kBoltRecords = 17,  // of a backup, while it is verified; never stored
 };
 
 class Checksum {

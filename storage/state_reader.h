@@ -28,7 +28,10 @@ class StateReader {
   const kv::Summary& summary() const { return stored_.summary; }
 
   // Goes to before the first row whose id is greater.
-  void Start(std::uint64_t after) { rows_.Start(after); }
+  void Start(std::uint64_t after, Values values = Values::kJoined) {
+    rows_ = RowReader(*connection_, stored_.side, values);
+    rows_.Start(after);
+  }
   // Goes to the next row; false after the last one. DataLoss names what is damaged.
   absl::StatusOr<bool> Next() { return rows_.Next(); }
   // Until the next call of any of these.
@@ -36,9 +39,7 @@ class StateReader {
 
  private:
   StateReader(std::unique_ptr<Connection> connection, StoredSummary stored)
-      : connection_(std::move(connection)),
-        stored_(std::move(stored)),
-        rows_(*connection_, stored_.side) {}
+      : connection_(std::move(connection)), stored_(std::move(stored)) {}
 
   std::unique_ptr<Connection> connection_;
   const StoredSummary stored_;

@@ -80,12 +80,6 @@ absl::StatusOr<std::unique_ptr<server::File>> SimFileSystem::Create(const Path& 
   return std::make_unique<SimFile>(std::move(handle), path);
 }
 
-absl::StatusOr<std::unique_ptr<server::File>> SimFileSystem::CreateTemporary(const Path& path) {
-  std::unique_ptr<FileHandle> handle;
-  LOCKSTEP_RETURN_IF_ERROR(ToStatus(disk_.Open("", {}, handle), path));
-  return std::make_unique<SimFile>(std::move(handle), path);
-}
-
 absl::Status SimFileSystem::Rename(const Path& from, const Path& to) {
   return ToStatus(disk_.Rename(from.native(), to.native()), from);
 }

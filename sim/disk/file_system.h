@@ -27,7 +27,6 @@ class SimFileSystem final : public server::FileSystem {
   absl::StatusOr<std::unique_ptr<server::File>> OpenForReading(const Path& path) override;
   absl::StatusOr<std::unique_ptr<server::File>> Create(const Path& path,
                                                        std::uint32_t mode) override;
-  absl::StatusOr<std::unique_ptr<server::File>> CreateTemporary(const Path& path) override;
 
   absl::Status Rename(const Path& from, const Path& to) override;
   absl::Status Remove(const Path& path) override;

@@ -13,9 +13,9 @@
 #include "absl/strings/str_join.h"
 #include "server/node/backup/backup_directory.h"
 #include "server/node/datadir/directory.h"
-#include "server/node/etcd_files/bolt_writer.h"
 #include "server/node/etcd_files/sha256.h"
 #include "sim/base/pick.h"
+#include "sim/drills/bolt_files.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/machine/node_services.h"
 #include "storage/status.h"
@@ -60,10 +60,32 @@ class BackupDrill {
       }
       Attempt(random_.Below(2));
     }
+    now_ = Seconds(seconds + 200 * kBackupSeconds);
+    LowerRetentionOnFullDisk();
   }
 
  private:
   using Names = std::set<std::string>;
+
+  // Only the expired backups make space for the next one.
+  void LowerRetentionOnFullDisk() {
+    const Names before = Backups();
+    if (std::count_if(before.begin(), before.end(),
+                      [this](const auto& name) { return !rotten_.contains(name); }) < 2) {
+      return;
+    }
+    keep_ = 1;
+    members_[0].reset();
+    machine_.SetUnixTime(now_);
+    machine_.disk().SetRoom(0);
+    if (const absl::Status status = machine_.Run([&] { return BackUp(0, false, false); });
+        !status.ok()) {
+      machine_.Fail(absl::StrCat("a backup must make space by deleting expired ones of (",
+                                 absl::StrJoin(before, ", "), "), but returned ",
+                                 status.ToString()));
+    }
+    CheckNothingLost(before);
+  }
 
   void Attempt(std::uint64_t member) {
     const Names before = Backups();
@@ -114,22 +136,18 @@ class BackupDrill {
     if (!directory->IsDue(now_)) {
       return absl::OkStatus();
     }
-    const auto write = [&](server::File& file) -> absl::StatusOr<server::Exported> {
+    const auto write = [&](const server::ExportSink& sink) -> absl::StatusOr<server::Exported> {
       if (is_overtaken) {
         LOCKSTEP_RETURN_IF_ERROR(BackUp(1 - member, false, false));
       }
-      server::bolt::Writer writer(&file, 1);
-      LOCKSTEP_RETURN_IF_ERROR(writer.BeginBucket("key"));
-      LOCKSTEP_RETURN_IF_ERROR(writer.Add("k", kBackedUpValue));
-      LOCKSTEP_RETURN_IF_ERROR(writer.Finish());
+      std::string database = server::bolt::BytesOf({{"key", {{"k", kBackedUpValue}}}});
+      server::Sha256 hash;
+      hash.Add(database);
       if (corrupts) {
-        const std::string part =
-            absl::StrCat("backups/lockstep-000000000000000a-", member + 1, ".part");
-        LOCKSTEP_RETURN_IF_ERROR(
-            file.Write(machine_.disk().Content(part).find(kBackedUpValue), "?"));
+        database[database.find(kBackedUpValue)] = '?';
       }
-      return server::Exported{.revision = {member + 1},
-                              .records_checksum = writer.records_checksum()};
+      LOCKSTEP_RETURN_IF_ERROR(sink(database, 0));
+      return server::Exported{.revision = {member + 1}, .hash = hash.Finish()};
     };
     return directory->Add(now_, raft::MembershipOf({{1}, {2}, {3}}), write);
   }
@@ -210,9 +228,12 @@ class BackupDrill {
     for (const std::string& name : before) {
       const Names newer(after.upper_bound(name),
                         after.upper_bound(std::max(name, NameAt(now_ + Seconds(1)))));
-      if (!after.contains(name) && (newer.size() < keep_ || !HasCurrent(newer))) {
-        machine_.Fail(absl::StrCat(name, " may be deleted only after a good backup, when ", keep_,
-                                   " are newer, but (", absl::StrJoin(after, ", "), ") remain"));
+      const bool has_good = std::any_of(
+          newer.begin(), newer.end(), [this](const auto& each) { return !rotten_.contains(each); });
+      if (!after.contains(name) && (newer.size() < keep_ || !has_good)) {
+        machine_.Fail(absl::StrCat(name, " may be deleted only when ", keep_,
+                                   " are newer and one of them is good, but (",
+                                   absl::StrJoin(after, ", "), ") remain"));
       }
     }
     for (const char* name : kForeignFiles) {
@@ -224,7 +245,7 @@ class BackupDrill {
 
   DrillMachine machine_;
   Random& random_;
-  const std::uint64_t keep_;
+  std::uint64_t keep_;
   NullLog log_;
   std::array<std::optional<server::BackupDirectory>, 2> members_;
   Duration now_;

@@ -50,8 +50,12 @@ class MemoryFile final : public File {
 
 // The bytes of a database that holds these.
 inline std::string BytesOf(const Buckets& buckets) {
-  MemoryFile file;
-  Writer writer(&file, 4 * Writer::kPageBytes);
+  std::string pages;
+  const auto append = [&pages](std::string_view more) {
+    pages.append(more);
+    return absl::OkStatus();
+  };
+  Writer writer(append, 4 * Writer::kPageBytes);
   for (const auto& [name, records] : buckets) {
     CORE_ASSERT(writer.BeginBucket(name).ok());
     for (const auto& [key, value] : records) {
@@ -59,8 +63,9 @@ inline std::string BytesOf(const Buckets& buckets) {
     }
   }
   CORE_ASSERT(writer.Finish().ok());
-  CORE_ASSERT(file.bytes().size() == writer.bytes());
-  return file.bytes();
+  pages.insert(0, writer.head());
+  CORE_ASSERT(pages.size() == writer.bytes());
+  return pages;
 }
 
 inline absl::StatusOr<Reader> ReaderOf(std::string_view bytes) {

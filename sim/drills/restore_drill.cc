@@ -53,14 +53,14 @@ std::string WithHash(std::string database) {
 absl::StatusOr<std::string> Export(server::FileSystem& files, std::size_t step_bytes) {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<storage::StateReader> state,
                             storage::StateReader::Open("/state.db", files.vfs()));
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<server::File> file,
-                            files.Create(kSnapshotFile, 0600));
-  const server::GoOn write_back = [&file](std::uint64_t bytes) {
-    return file->WriteBack(0, bytes);
+  std::string database;
+  const auto append = [&database](std::string_view bytes, std::uint64_t /*remaining*/) {
+    database.append(bytes);
+    return absl::OkStatus();
   };
   LOCKSTEP_RETURN_IF_ERROR(
-      server::WriteEtcdDatabase(state.get(), file.get(), write_back, step_bytes).status());
-  return server::ReadFile(files, kSnapshotFile);
+      server::WriteEtcdDatabase(state.get(), append, absl::OkStatus, step_bytes).status());
+  return database;
 }
 
 class RestoreDrill {
@@ -521,13 +521,7 @@ std::optional<std::string> RehearseBackup(const storage::Identity& identity, con
   }
   const auto step_bytes = static_cast<std::size_t>(Pick(machine.random(), {1, 10'000, 1 << 20}));
   if (machine.random().Chance(1, 2)) {
-    machine.disk().Arm(
-        {.kinds = {OperationKind::kSync}, .nth = 1 + machine.random().Below(3), .evicts = true});
-  } else {
-    machine.disk().Arm(
-        {.kinds = {OperationKind::kRead, OperationKind::kWrite, OperationKind::kSync},
-         .nth = 1 + machine.random().Below(40),
-         .evicts = true});
+    machine.disk().Arm({.kinds = {OperationKind::kRead}, .nth = 1 + machine.random().Below(20)});
   }
   absl::StatusOr<std::string> database = Export(machine.files(), step_bytes);
   machine.disk().DisarmFaults();

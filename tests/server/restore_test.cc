@@ -92,11 +92,17 @@ class RestoreTest : public testing::Test {
                     Bytes(kv::EncodeCommand(kv::Transact{{}, 0, 0, Put("later", "x")}))});
     EXPECT_TRUE(store->state().Apply(machine->TakeDelta()).ok());
 
-    bolt::MemoryFile file;
-    EXPECT_TRUE(WriteEtcdDatabase(state->get(), &file, [](std::uint64_t) {
-                  return absl::OkStatus();
-                }).ok());
-    return Write(file.bytes());
+    std::string database;
+    std::optional<std::uint64_t> announced;
+    const auto append = [&](std::string_view bytes, std::uint64_t remaining) {
+      database.append(bytes);
+      EXPECT_EQ(database.size() + remaining, announced.value_or(database.size() + remaining));
+      announced = database.size() + remaining;
+      return absl::OkStatus();
+    };
+    EXPECT_TRUE(WriteEtcdDatabase(state->get(), append, absl::OkStatus).ok());
+    EXPECT_EQ(announced, database.size());
+    return Write(database);
   }
 
   kv::OpenImage Restored(const fs::path& folder) const {

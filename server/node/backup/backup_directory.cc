@@ -56,12 +56,12 @@ absl::Status BackupDirectory::Refresh() {
     if (newest_ && backup.name == newest_->name) {
       return absl::OkStatus();
     }
-    const absl::StatusOr<VerifiedSnapshot> verified =
+    const absl::StatusOr<std::uint64_t> verified =
         VerifySnapshot(host_.files, options_.path / backup.name, options_.check_canceled);
     LOCKSTEP_RETURN_IF_ERROR(options_.check_canceled());
     if (verified.ok()) {
       newest_ = backup;
-      newest_->bytes = verified->bytes;
+      newest_->bytes = *verified;
       return absl::OkStatus();
     }
     if (!absl::IsNotFound(verified.status())) {
@@ -82,6 +82,10 @@ absl::Status BackupDirectory::Add(Duration time, const raft::Membership& members
                                   const WriteDatabase& write) {
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(host_.files, options_.path));
   LOCKSTEP_RETURN_IF_ERROR(RemoveStaleParts(members));
+  if (newest_) {
+    // The new file may need their space. An error must not prevent it, and recurs below.
+    DeleteExpired(*newest_).IgnoreError();
+  }
   const std::filesystem::path part = options_.path / PartName(options_.node.value);
   const absl::StatusOr<BackupFile> written = WritePart(time, write);
   const absl::Status status = written.ok() ? Refresh() : written.status();
@@ -135,29 +139,31 @@ absl::StatusOr<BackupFile> BackupDirectory::WritePart(Duration time,
   const std::filesystem::path part = options_.path / PartName(options_.node.value);
   LOCKSTEP_ASSIGN_OR_RETURN(const std::unique_ptr<File> file,
                             host_.files.Create(part, kBackupMode));
-  LOCKSTEP_ASSIGN_OR_RETURN(const Exported exported, write(*file));
-  LOCKSTEP_RETURN_IF_ERROR(AppendSnapshotHash(host_.files, part, *file, options_.check_canceled));
+  std::uint64_t size = 0;
+  const auto append = [&](std::string_view bytes, std::uint64_t /*remaining*/) {
+    const std::uint64_t offset = std::exchange(size, size + bytes.size());
+    LOCKSTEP_RETURN_IF_ERROR(file->Write(offset, bytes));
+    return file->WriteBack(offset, bytes.size());
+  };
+  LOCKSTEP_ASSIGN_OR_RETURN(const Exported exported, write(append));
+  LOCKSTEP_RETURN_IF_ERROR(append(exported.hash, 0));
   LOCKSTEP_RETURN_IF_ERROR(file->Sync());
   LOCKSTEP_RETURN_IF_ERROR(file->Close());
-  LOCKSTEP_ASSIGN_OR_RETURN(const VerifiedSnapshot verified,
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::uint64_t bytes,
                             VerifySnapshot(host_.files, part, options_.check_canceled));
-  if (verified.records_checksum != exported.records_checksum) {
-    return absl::DataLossError(absl::StrCat(
-        part.string(), ": the records read back differ from those written; check the disk"));
-  }
   const Duration named = Milliseconds(time.ns / Milliseconds(1).ns);
   return BackupFile{.name = BackupName(named, exported.revision, options_.origin),
                     .time = named,
                     .revision = exported.revision,
-                    .bytes = verified.bytes};
+                    .bytes = bytes};
 }
 
-// Only older ones than `added`: of two members that finish together, neither deletes the newer file.
-absl::Status BackupDirectory::DeleteExpired(const BackupFile& added) const {
+// Only older ones than `verified`: of two members that finish together, neither deletes the newer file.
+absl::Status BackupDirectory::DeleteExpired(const BackupFile& verified) const {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<BackupFile> backups, List());
   std::uint64_t kept = 1;
   for (const BackupFile& backup : backups) {
-    if (backup.name < added.name && ++kept > options_.keep) {
+    if (backup.name < verified.name && ++kept > options_.keep) {
       LOCKSTEP_RETURN_IF_ERROR(RemoveIfPresent(host_.files, options_.path / backup.name));
     }
   }

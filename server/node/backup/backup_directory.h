@@ -41,8 +41,7 @@ class BackupDirectory {
     // Called during long reads. An error ends them, and is returned.
     std::function<absl::Status()> check_canceled;
   };
-  // Writes a database to an empty file.
-  using WriteDatabase = std::function<absl::StatusOr<Exported>(File& file)>;
+  using WriteDatabase = std::function<absl::StatusOr<Exported>(const ExportSink& sink)>;
 
   // `log` must outlive this.
   BackupDirectory(const Host& host, Options options, EventLog* log)
@@ -55,8 +54,9 @@ class BackupDirectory {
   // Whether the interval of `time` has no backup, as of the last Refresh(). Intervals are counted from 1970.
   bool IsDue(Duration time) const;
 
-  // Writes, verifies and names the backup of `time`, unless another member does so first. Only then it deletes
-  // those beyond the retention count. It also removes the partial files of nodes that are no longer in `members`.
+  // Writes, verifies and names the backup of `time`, unless another member does so first. It deletes those beyond the
+  // retention count before, counted from newest(), and again afterwards. It also removes the partial files of nodes
+  // that are no longer in `members`. REQUIRES: Refresh() has succeeded.
   absl::Status Add(Duration time, const raft::Membership& members, const WriteDatabase& write);
 
  private:
@@ -66,7 +66,7 @@ class BackupDirectory {
   std::string PartName(std::uint64_t node) const;
   absl::Status RemoveStaleParts(const raft::Membership& members) const;
   absl::StatusOr<BackupFile> WritePart(Duration time, const WriteDatabase& write) const;
-  absl::Status DeleteExpired(const BackupFile& added) const;
+  absl::Status DeleteExpired(const BackupFile& verified) const;
 
   const Host host_;
   const Options options_;

@@ -4,6 +4,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "server/node/backup/node_snapshot.h"
 #include "server/node/runtime/health_monitor.h"
 #include "storage/status.h"
@@ -17,6 +18,21 @@ constexpr Duration kStartDelayMax = Seconds(60);
 constexpr Duration kRetryDelayMin = Seconds(5);
 constexpr Duration kRetryDelayMax = Seconds(300);
 constexpr Duration kQueryTimeout = Seconds(1);
+
+// A backup must not make the node short of space. If only one of the two directories is, they are on different disks.
+absl::Status CheckFreeSpace(const ServiceContext& node) {
+  const std::string& directory = node.settings->backup_dir;
+  const std::uint64_t reserve = 2 * node.settings->core.disk_reserve_bytes;
+  const absl::StatusOr<std::uint64_t> free = node.files->FreeBytes(directory);
+  if (!free.ok() || *free >= reserve ||
+      node.files->FreeBytes(node.settings->data_dir).value_or(0) >= reserve) {
+    return absl::OkStatus();
+  }
+  return absl::ResourceExhaustedError(absl::StrCat(
+      "no space for a snapshot in ", directory, ": ", *free >> 20, " MiB are free, and ",
+      reserve >> 20,
+      " MiB (twice disk-reserve-mib) must remain; free some space or enlarge the disk"));
+}
 
 }  // namespace
 
@@ -109,8 +125,12 @@ absl::Status BackupScheduler::BackUpIfDue() {
   if (!members) {
     return absl::OkStatus();
   }
-  LOCKSTEP_RETURN_IF_ERROR(directory_->Add(time, *members, [&](File& file) {
-    return WriteNodeSnapshot(node_, file, node_.settings->backup_dir, check_canceled);
+  LOCKSTEP_RETURN_IF_ERROR(directory_->Add(time, *members, [&](const ExportSink& sink) {
+    absl::StatusOr<NodeSnapshot> snapshot = NodeSnapshot::Open(node_, [this] {
+      LOCKSTEP_RETURN_IF_ERROR(CheckCanceled());
+      return CheckFreeSpace(node_);
+    });
+    return snapshot.ok() ? snapshot->Write(sink) : snapshot.status();
   }));
   start_at_.reset();
   return absl::OkStatus();

@@ -1,13 +1,11 @@
 #include "server/node/backup/node_snapshot.h"
 
-#include <cstdint>
-#include <memory>
 #include <optional>
+#include <string>
 
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/suspicion.h"
 #include "server/node/runtime/promise.h"
-#include "storage/state_reader.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -30,45 +28,51 @@ absl::Status Checkpoint(const ServiceContext& node,
   return absl::UnavailableError("request timed out");
 }
 
-// The node must not run short of space. If only one of the two directories is, they are on different disks.
-absl::Status CheckFreeSpace(const ServiceContext& node, const std::filesystem::path& directory,
-                            std::uint64_t written) {
-  const std::uint64_t reserve = 2 * node.settings->core.disk_reserve_bytes;
-  const absl::StatusOr<std::uint64_t> free = node.files->FreeBytes(directory);
-  if (!free.ok() || *free >= reserve ||
-      node.files->FreeBytes(node.settings->data_dir).value_or(0) >= reserve) {
-    return absl::OkStatus();
-  }
-  return absl::ResourceExhaustedError(absl::StrCat(
-      "no space for a snapshot in ", directory.string(), ": ", *free >> 20, " MiB are free after ",
-      written >> 20, " MiB were written, and ", reserve >> 20,
-      " MiB (twice disk-reserve-mib) must remain; free some space or enlarge the disk"));
+std::string StatePath(const ServiceContext& node) { return node.settings->data_dir + "/state.db"; }
+
+std::uint64_t WalBytes(const ServiceContext& node) {
+  return node.files->Stat(StatePath(node) + "-wal").value_or(FileInfo()).size;
 }
 
 }  // namespace
 
-absl::StatusOr<Exported> WriteNodeSnapshot(const ServiceContext& node, File& file,
-                                           const std::filesystem::path& directory,
-                                           const std::function<absl::Status()>& check_canceled) {
+absl::StatusOr<NodeSnapshot> NodeSnapshot::Open(const ServiceContext& node,
+                                                std::function<absl::Status()> check_canceled) {
   LOCKSTEP_RETURN_IF_ERROR(Checkpoint(node, check_canceled));
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      const std::unique_ptr<storage::StateReader> state,
-      storage::StateReader::Open(node.settings->data_dir + "/state.db", node.files->vfs()));
-  std::uint64_t written = 0;
-  const auto go_on = [&](std::uint64_t bytes) {
-    LOCKSTEP_RETURN_IF_ERROR(file.WriteBack(written, bytes - written));
-    written = bytes;
-    LOCKSTEP_RETURN_IF_ERROR(check_canceled());
-    return CheckFreeSpace(node, directory, bytes);
-  };
-  absl::StatusOr<Exported> exported = WriteEtcdDatabase(state.get(), &file, go_on);
+  LOCKSTEP_ASSIGN_OR_RETURN(std::unique_ptr<storage::StateReader> state,
+                            storage::StateReader::Open(StatePath(node), node.files->vfs()));
+  return NodeSnapshot(node, std::move(check_canceled), std::move(state));
+}
+
+NodeSnapshot::NodeSnapshot(const ServiceContext& node, std::function<absl::Status()> check_canceled,
+                           std::unique_ptr<storage::StateReader> state)
+    : node_(node),
+      check_canceled_(std::move(check_canceled)),
+      state_(std::move(state)),
+      initial_wal_bytes_(WalBytes(node)) {}
+
+absl::StatusOr<Exported> NodeSnapshot::Write(const ExportSink& sink) {
+  absl::StatusOr<Exported> exported =
+      WriteEtcdDatabase(state_.get(), sink, [this] { return Check(); });
   if (absl::IsDataLoss(exported.status())) {
-    MarkSuspectOrLog(*node.files, node.settings->data_dir, node.log);
+    MarkSuspectOrLog(*node_.files, node_.settings->data_dir, node_.log);
   }
-  LOCKSTEP_RETURN_IF_ERROR(exported.status());
-  // The hash is computed from what is read back, so it would vouch for pages whose write-back failed.
-  LOCKSTEP_RETURN_IF_ERROR(file.Sync());
   return exported;
+}
+
+absl::Status NodeSnapshot::Check() const {
+  LOCKSTEP_RETURN_IF_ERROR(check_canceled_());
+  const std::uint64_t wal_bytes = WalBytes(node_);
+  const absl::StatusOr<std::uint64_t> free = node_.files->FreeBytes(node_.settings->data_dir);
+  // Moving the write-ahead log into state.db may take as much again.
+  if (!free.ok() || wal_bytes <= initial_wal_bytes_ || wal_bytes <= *free / 2) {
+    return absl::OkStatus();
+  }
+  return absl::ResourceExhaustedError(absl::StrCat(
+      "no space for a snapshot in ", node_.settings->data_dir,
+      ": concurrent writes have grown state.db-wal to ", wal_bytes >> 20, " MiB, and only ",
+      *free >> 20,
+      " MiB are free; retry with fewer writes or a faster destination, or enlarge the disk"));
 }
 
 }  // namespace lockstep::server

@@ -79,8 +79,6 @@ class FileSystem {
   virtual absl::StatusOr<std::unique_ptr<File>> OpenForReading(const Path& path) = 0;
   // Opens for writing, and truncates an existing file.
   virtual absl::StatusOr<std::unique_ptr<File>> Create(const Path& path, std::uint32_t mode) = 0;
-  // An empty file without a name, for reading and writing. It may have the name `path` during this call.
-  virtual absl::StatusOr<std::unique_ptr<File>> CreateTemporary(const Path& path) = 0;
 
   // Replaces a file at `to` atomically.
   virtual absl::Status Rename(const Path& from, const Path& to) = 0;

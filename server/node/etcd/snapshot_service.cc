@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <atomic>
-#include <filesystem>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
 
@@ -14,13 +14,12 @@
 #include "server/node/base/etcd_version.h"
 #include "server/node/etcd/call.h"
 #include "server/node/etcd/errors.h"
-#include "server/node/etcd_files/sha256.h"
 #include "storage/status.h"
 
 namespace lockstep::server::etcd {
 namespace {
 
-// Each needs room for a copy of the data on the disk.
+// Each has a thread, and pins the write-ahead log of state.db.
 constexpr std::size_t kAtOnceMax = 2;
 
 constexpr std::size_t kMessagesAtOnce = 8;
@@ -32,8 +31,6 @@ constexpr int kReplayTimeouts = 5;
 // A client that takes none of a piece for so long is not waited for.
 constexpr Duration kTakeWithin = Seconds(60);
 constexpr Duration kPollInterval = Milliseconds(50);
-
-constexpr char kFileName[] = "snapshot.tmp";
 
 }  // namespace
 
@@ -73,17 +70,10 @@ class SnapshotService::SnapshotTask {
  private:
   absl::Status Run() {
     LOCKSTEP_RETURN_IF_ERROR(AwaitReadableState());
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        const std::unique_ptr<File> file,
-        node_.files->CreateTemporary(std::filesystem::path(node_.settings->data_dir) / kFileName));
-    const absl::Status written = WriteNodeSnapshot(node_, *file, node_.settings->data_dir, [this] {
-                                   return WhyNotGoOn();
-                                 }).status();
-    if (absl::IsUnavailable(written) || absl::IsResourceExhausted(written)) {
-      return Error(written.code(), std::string(written.message()));
-    }
-    LOCKSTEP_RETURN_IF_ERROR(written);
-    return Send(*file);
+    const absl::Status sent = Send();
+    return absl::IsUnavailable(sent) || absl::IsResourceExhausted(sent)
+               ? Error(sent.code(), std::string(sent.message()))
+               : sent;
   }
 
   // Whether the client is root, by a read of this consistency.
@@ -116,27 +106,28 @@ class SnapshotService::SnapshotTask {
     }
   }
 
-  absl::Status Send(File& file) {
-    LOCKSTEP_ASSIGN_OR_RETURN(const FileInfo info, file.Stat());
-    const std::uint64_t size = info.size;
-    Sha256 hash;
+  absl::Status Send() {
+    LOCKSTEP_ASSIGN_OR_RETURN(NodeSnapshot snapshot,
+                              NodeSnapshot::Open(node_, [this] { return WhyNotGoOn(); }));
+    const std::size_t message_bytes = node_.thresholds.snapshot_message_bytes;
+    std::string unsent;
     std::vector<std::string> messages;
-    for (std::uint64_t at = 0; at < size;) {
-      std::string bytes(std::min<std::uint64_t>(node_.thresholds.snapshot_message_bytes, size - at),
-                        '\0');
-      LOCKSTEP_ASSIGN_OR_RETURN(const std::size_t count, file.Read(at, bytes.data(), bytes.size()));
-      if (count < bytes.size()) {
-        return absl::InternalError("reading a snapshot: unexpected end of file");
+    const auto sink = [&](std::string_view bytes, std::uint64_t remaining) {
+      std::string_view rest = unsent.append(bytes);
+      while (rest.size() >= (remaining == 0 ? 1 : message_bytes)) {
+        const std::string blob(rest.substr(0, message_bytes));
+        rest.remove_prefix(blob.size());
+        messages.push_back(Message(blob, rest.size() + remaining));
+        if (messages.size() == kMessagesAtOnce) {
+          LOCKSTEP_RETURN_IF_ERROR(SendPiece(std::exchange(messages, {}), snapshot));
+        }
       }
-      hash.Add(bytes);
-      at += bytes.size();
-      messages.push_back(Message(bytes, size - at));
-      if (messages.size() == kMessagesAtOnce) {
-        LOCKSTEP_RETURN_IF_ERROR(SendPiece(std::exchange(messages, {})));
-      }
-    }
-    messages.push_back(Message(hash.Finish(), 0));
-    return SendPiece(std::move(messages));
+      unsent.erase(0, unsent.size() - rest.size());
+      return absl::OkStatus();
+    };
+    LOCKSTEP_ASSIGN_OR_RETURN(const Exported exported, snapshot.Write(sink));
+    messages.push_back(Message(exported.hash, 0));
+    return SendPiece(std::move(messages), snapshot);
   }
 
   static std::string Message(const std::string& bytes, std::uint64_t left) {
@@ -148,15 +139,23 @@ class SnapshotService::SnapshotTask {
   }
 
   // Returns once the client has room for the next.
-  absl::Status SendPiece(std::vector<std::string> messages) {
+  absl::Status SendPiece(std::vector<std::string> messages, const NodeSnapshot& snapshot) {
     Tell(std::move(messages), std::nullopt);
-    const net::MonitorLock lock(*monitor_);
-    if (!monitor_->Await(node_.Now() + kTakeWithin, [this] { return has_room_ || is_canceled_; })) {
-      return Error(absl::StatusCode::kDeadlineExceeded,
-                   "the client has stopped reading the snapshot");
+    for (const Instant end = node_.Now() + kTakeWithin; !AwaitRoom();) {
+      LOCKSTEP_RETURN_IF_ERROR(snapshot.Check());
+      if (node_.Now() >= end) {
+        return Error(absl::StatusCode::kDeadlineExceeded,
+                     "the client has stopped reading the snapshot");
+      }
     }
-    has_room_ = false;
-    return is_canceled_ ? Canceled() : absl::OkStatus();
+    return WhyNotGoOn();
+  }
+
+  // False if the client has no room yet after a moment.
+  bool AwaitRoom() {
+    const net::MonitorLock lock(*monitor_);
+    monitor_->Await(node_.Now() + kPollInterval, [this] { return has_room_ || is_canceled_; });
+    return std::exchange(has_room_, false);
   }
 
   absl::Status WhyNotGoOn() const {

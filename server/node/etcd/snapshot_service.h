@@ -1,9 +1,8 @@
 // etcd's Maintenance.Snapshot: all data as a file that etcd's tools, and lockstepctl, take
 // (server/node/etcd_files/export.h).
 //
-// Each call has a thread. It has the data stored as it is when the call comes, writes the file, and hands it
-// on in pieces, as fast as the client takes them. The file has no name, so that the system takes it away
-// with the process at the latest.
+// Each call has a thread. It has the data stored as it is when the call comes, and streams it as fast as
+// the client reads (server/node/backup/node_snapshot.h).
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_SNAPSHOT_SERVICE_H_

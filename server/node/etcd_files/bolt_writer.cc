@@ -33,22 +33,18 @@ absl::Status Writer::BeginBucket(std::string_view name) {
   CORE_ASSERT(name > bucket_);
   LOCKSTEP_RETURN_IF_ERROR(FinishBucket());
   bucket_ = name;
-  records_checksum_.Add(name).Add(std::string_view());
   return absl::OkStatus();
 }
 
 absl::Status Writer::Add(std::string_view key, std::string_view value) {
   CORE_ASSERT(!bucket_.empty() && !key.empty());
-  records_checksum_.Add(key).Add(value);
   return AddToLeaf(&records_, false, key, value);
 }
 
 absl::Status Writer::Finish() {
   LOCKSTEP_RETURN_IF_ERROR(FinishBucket());
-  std::uint64_t root = 0;
-  LOCKSTEP_RETURN_IF_ERROR(FinishTree(&buckets_, &root));
-  LOCKSTEP_RETURN_IF_ERROR(Flush());
-  return WriteMetas(root);
+  LOCKSTEP_RETURN_IF_ERROR(FinishTree(&buckets_, &root_));
+  return Flush();
 }
 
 absl::Status Writer::AddToLeaf(Tree* tree, bool is_bucket, std::string_view key,
@@ -156,7 +152,7 @@ absl::Status Writer::FinishBucket() {
   return AddToLeaf(&buckets_, true, bucket_, {value, sizeof value});
 }
 
-absl::Status Writer::WriteMetas(std::uint64_t root) {
+std::string Writer::head() const {
   std::string pages(3 * kPageBytes, '\0');
   for (std::uint64_t number = 0; number < 2; ++number) {
     char* const page = pages.data() + number * kPageBytes;
@@ -164,7 +160,7 @@ absl::Status Writer::WriteMetas(std::uint64_t root) {
     char* to = PutNumber<4>(kMagic, meta);
     to = PutNumber<4>(kVersion, to);
     to = PutNumber<8>(kPageBytes, to);
-    to = PutNumber<8>(root, to);
+    to = PutNumber<8>(root_, to);
     to = PutNumber<8>(0, to);
     to = PutNumber<8>(kFreeListPage, to);
     to = PutNumber<8>(next_page_, to);
@@ -172,7 +168,7 @@ absl::Status Writer::WriteMetas(std::uint64_t root) {
     PutNumber<8>(ChecksumOfMeta({meta, kMetaBytes}), to);
   }
   Put({.number = kFreeListPage, .kind = kFreeList}, pages.data() + kFreeListPage * kPageBytes);
-  return file_.Write(0, pages);
+  return pages;
 }
 
 absl::Status Writer::Append(std::string_view pages) {
@@ -182,8 +178,7 @@ absl::Status Writer::Append(std::string_view pages) {
 }
 
 absl::Status Writer::Flush() {
-  const std::uint64_t at = bytes() - unwritten_.size();
-  LOCKSTEP_RETURN_IF_ERROR(file_.Write(at, unwritten_));
+  LOCKSTEP_RETURN_IF_ERROR(sink_(unwritten_));
   unwritten_.clear();
   return absl::OkStatus();
 }

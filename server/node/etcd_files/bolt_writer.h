@@ -6,35 +6,37 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
-#include "server/node/base/file_system.h"
-#include "storage/checksum.h"
 
 namespace lockstep::server::bolt {
 
-// After an error the object and what it has written are of no use. Errors name what the system says.
+// After an error the object and what it has written are of no use. Errors are those of the sink.
 class Writer {
  public:
-  // Writes to an empty file, which must outlive this, about `buffer_bytes` at a time.
-  Writer(File* file, std::size_t buffer_bytes) : file_(*file), buffer_bytes_(buffer_bytes) {}
+  using Sink = std::function<absl::Status(std::string_view pages)>;
+
+  // Gives `sink` all pages after head(), in their order, about `buffer_bytes` at a time.
+  Writer(Sink sink, std::size_t buffer_bytes)
+      : sink_(std::move(sink)), buffer_bytes_(buffer_bytes) {}
 
   // The records that follow are this bucket's. REQUIRES: its name is above those before it.
   absl::Status BeginBucket(std::string_view name);
   // REQUIRES: a bucket was begun; the key is not empty, and above those before it; key and value have less
   // than 2^31 bytes.
   absl::Status Add(std::string_view key, std::string_view value);
-  // What there is, is a database from then on. Not synced. REQUIRES: nothing follows.
+  // Writes the last pages. REQUIRES: nothing follows.
   absl::Status Finish();
+  // The first pages of the file. They depend only on the sizes of the records. REQUIRES: Finish() has succeeded.
+  std::string head() const;
 
   // That the file has so far, or is about to get.
   std::uint64_t bytes() const { return next_page_ * kPageBytes; }
-
-  // Of all bucket names, keys and values so far, to compare with what is read back.
-  std::uint64_t records_checksum() const { return records_checksum_.value(); }
 
   static constexpr std::size_t kPageBytes = 4096;
 
@@ -64,18 +66,17 @@ class Writer {
   // Writes the rest, and returns the page of the root.
   absl::Status FinishTree(Tree* tree, std::uint64_t* root);
   absl::Status FinishBucket();
-  absl::Status WriteMetas(std::uint64_t root);
   // Adds a page to the end, and those that belong to it.
   absl::Status Append(std::string_view pages);
   absl::Status Flush();
 
-  File& file_;
+  const Sink sink_;
   const std::size_t buffer_bytes_;
   std::string bucket_;  // empty: none was begun
   Tree records_;        // of it
   Tree buckets_;
   std::uint64_t next_page_ = 3;  // after the metas and the list of free pages
-  storage::Checksum records_checksum_{storage::RowKind::kBoltRecords};
+  std::uint64_t root_ = 0;
   std::string unwritten_;  // the last pages
 };
 

@@ -13,17 +13,19 @@
 #include "server/node/etcd_files/auth_records.h"
 #include "server/node/etcd_files/bolt_writer.h"
 #include "server/node/etcd_files/records.h"
+#include "server/node/etcd_files/sha256.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
 
+// One pass over the rows. With Values::kSkipped, zeros stand in for the values.
 class Export {
  public:
-  Export(storage::StateReader* state, File* file, const GoOn& go_on, std::size_t step_bytes)
-      : state_(*state), go_on_(go_on), step_bytes_(step_bytes), writer_(file, step_bytes) {}
+  Export(storage::StateReader* state, storage::Values values, bolt::Writer* writer)
+      : state_(*state), values_(values), writer_(*writer) {}
 
-  absl::StatusOr<Exported> Run() {
+  absl::Status Run() {
     LOCKSTEP_RETURN_IF_ERROR(ReadOthers());
     // By name, as buckets are kept.
     LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(etcd_files::kAlarmBucket));
@@ -39,33 +41,32 @@ class Export {
       LOCKSTEP_RETURN_IF_ERROR(writer_.BeginBucket(bucket));
     }
     LOCKSTEP_RETURN_IF_ERROR(WriteMeta());
-    LOCKSTEP_RETURN_IF_ERROR(writer_.Finish());
-    return Exported{.revision = state_.summary().revision,
-                    .records_checksum = writer_.records_checksum()};
+    return writer_.Finish();
   }
 
  private:
   absl::Status WriteKeys() {
     Revision last;
-    state_.Start(0);
+    std::string zeros;
+    state_.Start(0, values_);
     while (true) {
       LOCKSTEP_ASSIGN_OR_RETURN(const bool more, state_.Next());
       if (!more || state_.row().id >= kv::kKeyRowsEnd) {
         break;
       }
-      const std::optional<kv::KeyRowView> change = kv::ReadKeyRow(state_.row());
+      std::optional<kv::KeyRowView> change = kv::ReadKeyRow(state_.row());
       if (!change) {
         return Unreadable(state_.row().id);
+      }
+      if (state_.row().value_bytes != 0) {
+        zeros.resize(state_.row().value_bytes);
+        change->value = zeros;
       }
       last = change->id.revision;
       LOCKSTEP_RETURN_IF_ERROR(writer_.Add(
           etcd_files::ToBytes(
               {.revision = last.value, .sub = change->id.sub, .is_delete = change->version == 0}),
           etcd_files::ValueOf(*change)));
-      if (writer_.bytes() - asked_at_ >= step_bytes_) {
-        asked_at_ = writer_.bytes();
-        LOCKSTEP_RETURN_IF_ERROR(go_on_(asked_at_));
-      }
     }
     // etcd goes on after the last change that it finds. What made the revision may be forgotten, or have been
     // skipped: the delete of no key stands for it.
@@ -140,10 +141,8 @@ class Export {
   }
 
   storage::StateReader& state_;
-  const GoOn& go_on_;
-  const std::size_t step_bytes_;
-  bolt::Writer writer_;
-  std::uint64_t asked_at_ = 0;  // bytes
+  const storage::Values values_;
+  bolt::Writer& writer_;
   std::optional<kv::HistoryRow> history_;
   kv::AuthRows auth_;
   std::vector<std::pair<LeaseId, Duration>> leases_;
@@ -151,9 +150,27 @@ class Export {
 
 }  // namespace
 
-absl::StatusOr<Exported> WriteEtcdDatabase(storage::StateReader* state, File* file,
-                                           const GoOn& go_on, std::size_t step_bytes) {
-  return Export(state, file, go_on, step_bytes).Run();
+absl::StatusOr<Exported> WriteEtcdDatabase(storage::StateReader* state, const ExportSink& sink,
+                                           const std::function<absl::Status()>& check,
+                                           std::size_t step_bytes) {
+  bolt::Writer layout([&check](std::string_view) { return check(); }, step_bytes);
+  LOCKSTEP_RETURN_IF_ERROR(Export(state, storage::Values::kSkipped, &layout).Run());
+
+  Sha256 hash;
+  std::uint64_t remaining = layout.bytes();
+  const auto send = [&](std::string_view bytes) {
+    hash.Add(bytes);
+    remaining -= bytes.size();
+    LOCKSTEP_RETURN_IF_ERROR(check());
+    return sink(bytes, remaining);
+  };
+  LOCKSTEP_RETURN_IF_ERROR(send(layout.head()));
+  bolt::Writer writer(send, step_bytes);
+  LOCKSTEP_RETURN_IF_ERROR(Export(state, storage::Values::kJoined, &writer).Run());
+  if (writer.head() != layout.head()) {
+    return absl::InternalError("state.db: two reads of one view have returned different rows");
+  }
+  return Exported{.revision = state->summary().revision, .hash = hash.Finish()};
 }
 
 }  // namespace lockstep::server

@@ -7,27 +7,30 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <string>
+#include <string_view>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/types.h"
-#include "server/node/base/file_system.h"
 #include "storage/state_reader.h"
 
 namespace lockstep::server {
 
-// Is told the size of the file after about every `step_bytes`. An error ends the writing.
-using GoOn = std::function<absl::Status(std::uint64_t bytes)>;
+// Takes the next bytes of the database, and how many follow them. An error ends the export.
+using ExportSink = std::function<absl::Status(std::string_view bytes, std::uint64_t remaining)>;
 
 struct Exported {
   Revision revision;
-  std::uint64_t records_checksum = 0;  // as bolt::Writer computes it
+  std::string hash;  // the database's SHA-256, which follows it in a snapshot file
 };
 
-// Writes to an open file without content, and does not sync it. Memory is needed for a few pages, and for the
-// ids of all leases.
-absl::StatusOr<Exported> WriteEtcdDatabase(storage::StateReader* state, File* file,
-                                           const GoOn& go_on, std::size_t step_bytes = 1 << 20);
+// Streams the database from its first byte to its last, about `step_bytes` at a time. Its first pages describe the
+// rest, so a pass over the index lays it out before. `check` is called after each step of both passes; its error ends
+// the export. Memory is needed for a step, and for the IDs of all leases.
+absl::StatusOr<Exported> WriteEtcdDatabase(storage::StateReader* state, const ExportSink& sink,
+                                           const std::function<absl::Status()>& check,
+                                           std::size_t step_bytes = 1 << 20);
 
 }  // namespace lockstep::server
 

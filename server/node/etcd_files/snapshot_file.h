@@ -13,21 +13,10 @@
 
 namespace lockstep::server {
 
-// In both functions, an error of `check_canceled` ends the reading, and is returned.
-
-// Makes a snapshot of the database at `path`, which `file` has open for writing. Does not sync it.
-absl::Status AppendSnapshotHash(FileSystem& files, const std::filesystem::path& path, File& file,
-                                const std::function<absl::Status()>& check_canceled);
-
-struct VerifiedSnapshot {
-  std::uint64_t bytes = 0;
-  std::uint64_t records_checksum = 0;  // as bolt::Writer computes it
-};
-
-// Checks the hash, and reads every record. The errors are those of bolt::Reader.
-absl::StatusOr<VerifiedSnapshot> VerifySnapshot(
-    FileSystem& files, const std::filesystem::path& path,
-    const std::function<absl::Status()>& check_canceled);
+// Checks the hash, reads every record, and returns the file's size. The errors are those of bolt::Reader, and of
+// `check_canceled`.
+absl::StatusOr<std::uint64_t> VerifySnapshot(FileSystem& files, const std::filesystem::path& path,
+                                             const std::function<absl::Status()>& check_canceled);
 
 }  // namespace lockstep::server
 

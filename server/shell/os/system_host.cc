@@ -12,7 +12,6 @@
 #include <cstdio>
 #include <filesystem>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -120,9 +119,7 @@ class PosixFile final : public File, public DirectoryLock {
     return error ? PathError(path_, error.value()) : absl::OkStatus();
   }
 
-  absl::Status Sync() override {
-    return Checked(has_name_ ? fsync(descriptor_) : fdatasync(descriptor_), path_);
-  }
+  absl::Status Sync() override { return Checked(fsync(descriptor_), path_); }
 
   absl::StatusOr<FileInfo> Stat() override {
     struct stat found = {};
@@ -137,15 +134,9 @@ class PosixFile final : public File, public DirectoryLock {
 
   absl::Status Close() override { return Checked(close(std::exchange(descriptor_, -1)), path_); }
 
-  void Unlink() {
-    unlink(path_.c_str());  // a leftover is removed by the next CreateTemporary()
-    has_name_ = false;
-  }
-
  private:
   int descriptor_;
   const fs::path path_;
-  bool has_name_ = true;
   server::WriteBack write_back_;
 };
 
@@ -159,19 +150,6 @@ class PosixFileSystem final : public FileSystem {
 
   absl::StatusOr<std::unique_ptr<File>> Create(const Path& path, std::uint32_t mode) override {
     return PosixFile::Open(path, O_WRONLY | O_CREAT | O_TRUNC, mode);
-  }
-
-  absl::StatusOr<std::unique_ptr<File>> CreateTemporary(const Path& path) override {
-    // The name is gone before another thread can come across it.
-    const std::lock_guard<std::mutex> lock(temporary_mutex_);
-    unlink(path.c_str());  // a process may have ended between the next two calls
-    absl::StatusOr<std::unique_ptr<PosixFile>> file =
-        PosixFile::Open(path, O_RDWR | O_CREAT | O_EXCL, 0600);
-    if (!file.ok()) {
-      return file.status();
-    }
-    (*file)->Unlink();
-    return std::unique_ptr<File>(*std::move(file));
   }
 
   absl::Status Rename(const Path& from, const Path& to) override {
@@ -269,9 +247,6 @@ class PosixFileSystem final : public FileSystem {
   absl::Status SetMode(const Path& path, std::uint32_t mode) override {
     return Checked(chmod(path.c_str(), mode), path);
   }
-
- private:
-  std::mutex temporary_mutex_;
 };
 
 }  // namespace
