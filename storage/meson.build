@@ -2,7 +2,7 @@ storage_src = files('batch_file.cc', 'block_format.cc', 'checksum.cc', 'compress
   'database_file.cc', 'identity.cc',
   'joined_delta.cc', 'log_batch.cc', 'log_format_2.cc', 'log_link.cc', 'log_store.cc',
   'log_tables.cc', 'node_store.cc',
-  'raw_file.cc', 'recovery.cc', 'sqlite.cc', 'standard_files.cc', 'state_jobs.cc',
+  'raw_file.cc', 'recovery.cc', 'salvage.cc', 'sqlite.cc', 'standard_files.cc', 'state_jobs.cc',
   'state_blocks.cc', 'state_format_3.cc', 'state_format_6.cc', 'snapshot_part.cc', 'state_rows.cc', 'value_reader.cc',
   'state_lift.cc', 'state_reader.cc',
   'state_store.cc', 'state_tables.cc', 'state_view.cc', 'store_disk.cc', 'wal_check.cc')

@@ -11,7 +11,6 @@
 #include "core/kv/machine.h"
 #include "core/kv/successor.h"
 #include "core/kv/tables.h"
-#include "storage/state_jobs.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
@@ -30,40 +29,30 @@ bool LogContinuesData(const raft::DurableState& log, const kv::Summary& data) {
          (covered == 0 ? log.base.term : log.entries[covered - 1].term) == data.applied_term;
 }
 
-// As a replica applies it, but waits for the values.
-absl::Status Apply(const raft::Entry& entry, kv::Machine& machine, StateStore& state) {
-  if (const std::optional<std::string> why = machine.WhyNotAppliable(entry)) {
-    return absl::FailedPreconditionError(*why);
-  }
-  kv::Work work(machine.store().history());
-  auto task = machine.Apply(entry, /*is_awaited=*/false, /*audit=*/nullptr, work);
-  while (!task.is_done()) {
-    const std::vector<std::uint64_t> rows = work.TakeMissing();
-    LOCKSTEP_ASSIGN_OR_RETURN(const std::vector<Bytes> loaded, state.LoadValues(rows));
-    if (!work.Loaded(rows, loaded)) {
-      return LostValueError();
-    }
-    work.Resume(kv::kUnlimited);
-  }
-  task.Take();
-  return absl::OkStatus();
-}
-
 // Leaves in state.db what need not be in memory.
-void TakeData(const kv::Machine& machine, StateStore* state, LastState* old) {
+void TakeData(const kv::Machine& machine, Salvage::Result salvaged, StateStore* state,
+              LastState* old) {
   const kv::History& history = machine.store().history();
+  std::vector<std::uint64_t> removed = history.removed();
+  removed.insert(removed.end(), salvaged.dropped_rows.begin(), salvaged.dropped_rows.end());
+  std::sort(removed.begin(), removed.end());
+  auto is_removed = [removed = std::move(removed)](std::uint64_t row) {
+    return std::binary_search(removed.begin(), removed.end(), row);
+  };
+  old->image = machine.ToImage(history.cache().has_all() ? 0 : history.delta_id());
+  std::erase_if(old->image.rows, [&](const kv::Row& row) { return is_removed(row.id); });
+  old->image.summary.digest -= salvaged.dropped_digest;
+  old->keys = machine.key_count() - salvaged.losses.lost.size();
+  old->losses = std::move(salvaged.losses);
   if (history.cache().has_all()) {
-    old->image = machine.ToImage();
     return;
   }
-  old->image = machine.ToImage(history.delta_id());
-  std::vector<std::uint64_t> removed = history.removed();
-  std::sort(removed.begin(), removed.end());
-  old->read_stored = [state, removed = std::move(removed)](const TakeRow& take) {
-    return state->ReadKeyRows([&](kv::Row row) {
-      return std::binary_search(removed.begin(), removed.end(), row.id) ? absl::OkStatus()
-                                                                        : take(std::move(row));
-    });
+  old->read_stored = [state, is_removed = std::move(is_removed)](const TakeRow& take) {
+    return state->ReadKeyRows(
+        [&](kv::Row row) { return is_removed(row.id) ? absl::OkStatus() : take(std::move(row)); },
+        [&](const kv::RowView& head, const absl::Status& why) {
+          return is_removed(head.id) ? absl::OkStatus() : why;
+        });
   };
 }
 
@@ -120,14 +109,15 @@ absl::StatusOr<LastState> ReadLastState(NodeFiles* files, const std::string& fol
     return absl::DataLossError(absl::StrCat(folder, "/state.db: ", problem));
   }
   machine->Host(state_machine);
+  Salvage salvage(&*machine, &files->state);
+  LOCKSTEP_RETURN_IF_ERROR(salvage.FindCorruptValues());
   for (const raft::Entry& entry : stored.log.entries) {
     if (entry.index > old.applied) {
-      LOCKSTEP_RETURN_IF_ERROR(Apply(entry, *machine, files->state));
+      LOCKSTEP_RETURN_IF_ERROR(salvage.Apply(entry));
     }
   }
   old.members = machine->membership().membership;
-  TakeData(*machine, &files->state, &old);
-  old.keys = machine->key_count();
+  TakeData(*machine, salvage.Finish(), &files->state, &old);
   old.last = {old.image.summary.applied_index, old.image.summary.applied_term};
   return old;
 }

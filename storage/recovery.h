@@ -19,6 +19,7 @@
 #include "storage/identity.h"
 #include "storage/node_store.h"
 #include "storage/page_size.h"
+#include "storage/salvage.h"
 
 namespace lockstep::storage {
 
@@ -40,6 +41,7 @@ struct LastState {
   std::size_t keys = 0;    // in it
   // If it is set, `image` leaves out the rows of keys that state.db has, and this reads them.
   std::function<absl::Status(const TakeRow&)> read_stored = nullptr;
+  Losses losses = {};  // by corrupt values, if the files were locked with Data::kIndex
 };
 
 // Takes what `files`, those in `folder`, held when they were locked; they must outlive the result. DataLoss, which names the

@@ -300,15 +300,16 @@ absl::Status Connection::CheckpointWal() {
   return absl::IsUnavailable(pages.status()) ? absl::OkStatus() : pages.status();
 }
 
-absl::Status Connection::RestartWal(WalFile file, std::uint64_t milliseconds,
-                                    std::uint64_t then_milliseconds) {
+absl::StatusOr<bool> Connection::RestartWal(WalFile file, std::uint64_t milliseconds,
+                                            std::uint64_t then_milliseconds) {
   LOCKSTEP_RETURN_IF_ERROR(WaitForLocks(milliseconds));
   const absl::Status status =
       Checkpoint(file == WalFile::kKept ? SQLITE_CHECKPOINT_RESTART : SQLITE_CHECKPOINT_TRUNCATE)
           .status();
   wal_pages_ = status.ok() ? 0 : wal_pages_;
   LOCKSTEP_RETURN_IF_ERROR(WaitForLocks(then_milliseconds));
-  return absl::IsUnavailable(status) ? absl::OkStatus() : status;
+  LOCKSTEP_RETURN_IF_ERROR(absl::IsUnavailable(status) ? absl::OkStatus() : status);
+  return status.ok();
 }
 
 absl::Status Connection::EmptyWal(std::optional<std::uint64_t> frames) const {

@@ -111,10 +111,11 @@ class Connection {
   // reader's view still needs stays for the next time, and all of it if somebody else is at it.
   absl::Status CheckpointWal();
   // The same, but waits so long for readers, so that the next write starts the log over: short reads that overlap
-  // would otherwise let it grow for ever. Afterwards locks are waited for `then_milliseconds`.
+  // would otherwise let it grow for ever. Afterwards locks are waited for `then_milliseconds`. False if a reader
+  // has outlasted the wait.
   enum class WalFile : std::uint8_t { kKept, kTruncated };
-  absl::Status RestartWal(WalFile file, std::uint64_t milliseconds,
-                          std::uint64_t then_milliseconds);
+  absl::StatusOr<bool> RestartWal(WalFile file, std::uint64_t milliseconds,
+                                  std::uint64_t then_milliseconds);
   // Moves all of it and empties the write-ahead log, or fails. What was moved is durable when this
   // returns; that the log is empty need not be, and to move it again does no harm. `frames` is how
   // many the log is known to hold, if it is known: DataLoss if SQLite has found another number,

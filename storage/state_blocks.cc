@@ -21,6 +21,8 @@ constexpr std::size_t kBytesLeftMin = kBlockBytes / 4;
 // It is left alone as long as these are so many times as large: they would be written again for it.
 constexpr std::size_t kMuchLarger = 4;
 
+bool IsSparse(const StateBlock& block) { return block.bytes_in_use < block.bytes / 4; }
+
 std::vector<RowView> Merge(const std::vector<RowView>& a, const std::vector<RowView>& b) {
   std::vector<RowView> merged;
   merged.reserve(a.size() + b.size());
@@ -66,6 +68,15 @@ BlockWriter::BlockWriter(const Connection& connection, Side side)
           connection.Declare(Of(side, "REPLACE INTO gone@(id, rows, checksum) VALUES(?, ?, ?)"))),
       delete_gone_(connection.Declare(Of(side, "DELETE FROM gone@ WHERE id = ?"))) {}
 
+void BlockWriter::Resume(StateBlockMap blocks) {
+  blocks_ = std::move(blocks);
+  for (const auto& [id, block] : blocks_) {
+    if (IsSparse(block)) {
+      deferred_.insert(id);
+    }
+  }
+}
+
 absl::Status BlockWriter::Append(std::uint64_t id, std::string_view content) {
   return Append(kv::Split({id, content}, &head_));
 }
@@ -108,7 +119,7 @@ absl::Status BlockWriter::Flush() {
   return absl::OkStatus();
 }
 
-absl::Status BlockWriter::Apply(const kv::Delta& delta) {
+absl::Status BlockWriter::Apply(const kv::Delta& delta, std::uint64_t tidy_bytes_max) {
   changed_.clear();
   for (const std::uint64_t id : delta.removed) {
     LOCKSTEP_RETURN_IF_ERROR(Remove(id));
@@ -118,13 +129,17 @@ absl::Status BlockWriter::Apply(const kv::Delta& delta) {
   }
   LOCKSTEP_RETURN_IF_ERROR(Insert(Merge(ViewsOf(delta.added), ViewsOf(delta.changed))));
   for (const std::uint64_t block : std::exchange(changed_, {})) {
-    LOCKSTEP_RETURN_IF_ERROR(Tidy(block));
+    LOCKSTEP_RETURN_IF_ERROR(Tidy(block, &tidy_bytes_max));
+  }
+  while (!deferred_.empty() && tidy_bytes_max > 0) {
+    LOCKSTEP_RETURN_IF_ERROR(Tidy(deferred_.extract(deferred_.begin()).value(), &tidy_bytes_max));
   }
   return absl::OkStatus();
 }
 
 absl::Status BlockWriter::Clear() {
   blocks_.clear();
+  deferred_.clear();
   // SQLite does not write the pages that this frees.
   for (const char* table : {"gone@", "values@", "index@"}) {
     LOCKSTEP_RETURN_IF_ERROR(connection_->Execute("DELETE FROM " + Of(side_, table)));
@@ -234,7 +249,7 @@ absl::Status BlockWriter::Delete(Place first, Place last) {
   return absl::OkStatus();
 }
 
-absl::Status BlockWriter::Tidy(std::uint64_t block) {
+absl::Status BlockWriter::Tidy(std::uint64_t block, std::uint64_t* budget) {
   const Place place = blocks_.find(block);
   if (place == blocks_.end()) {
     return absl::OkStatus();
@@ -259,10 +274,15 @@ absl::Status BlockWriter::Tidy(std::uint64_t block) {
       bytes += last->second.bytes_in_use;
     }
   }
-  if (std::next(first) != last || bytes < place->second.bytes / 4) {
-    return Rewrite(first, last, {});
+  if (std::next(first) != last || IsSparse(place->second)) {
+    if (*budget > 0) {
+      *budget -= std::min<std::uint64_t>(*budget, bytes);
+      return Rewrite(first, last, {});
+    }
+    deferred_.insert(block);
   }
-  return bytes == place->second.bytes ? absl::OkStatus() : WriteGone(place->first, place->second);
+  return place->second.bytes_in_use == place->second.bytes ? absl::OkStatus()
+                                                           : WriteGone(place->first, place->second);
 }
 
 absl::Status BlockWriter::WriteGone(std::uint64_t block, const StateBlock& content) {

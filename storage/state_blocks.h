@@ -6,13 +6,14 @@
 //   (2) Rows whose ids differ in the highest byte are in different blocks. Those of one table of
 //       the data (core/kv/tables.h) are then changed without writing those of another.
 //   (3) At least a quarter of each block is in use, and where there is less than 8 KiB in one, there
-//       is much more or much less in its neighbours.
+//       is much more or much less in its neighbours. This may be restored later if the disk lacks space.
 
 #ifndef LOCKSTEP_STORAGE_STATE_BLOCKS_H_
 #define LOCKSTEP_STORAGE_STATE_BLOCKS_H_
 
 #include <cstddef>
 #include <cstdint>
+#include <limits>
 #include <map>
 #include <set>
 #include <string>
@@ -61,15 +62,17 @@ class BlockWriter {
   BlockWriter(const Connection& connection, Side side);
 
   // The side holds these blocks: to be told once, unless it is empty.
-  void Resume(StateBlockMap blocks) { blocks_ = std::move(blocks); }
+  void Resume(StateBlockMap blocks);
 
   // Adds a row after all that are there, or are pending; Flush() writes what is pending.
   absl::Status Append(std::uint64_t id, std::string_view content);
   absl::Status Flush();
 
   // Removes, changes and adds rows. DataLoss for one that should be there and is not: it was lost
-  // by the file, or never there.
-  absl::Status Apply(const kv::Delta& delta);
+  // by the file, or never there. It rewrites about `tidy_bytes_max` for INVARIANT 3, and defers the rest to later calls.
+  absl::Status Apply(const kv::Delta& delta,
+                     std::uint64_t tidy_bytes_max = std::numeric_limits<std::uint64_t>::max());
+  bool has_deferred() const { return !deferred_.empty(); }
 
   // Removes all rows.
   absl::Status Clear();
@@ -84,8 +87,9 @@ class BlockWriter {
   // whose ids are between theirs.
   absl::Status Rewrite(Place first, Place last, const std::vector<RowView>& added);
   absl::Status Delete(Place first, Place last);
-  // Keeps INVARIANT 3 around a block that has changed, and writes which of its rows are gone.
-  absl::Status Tidy(std::uint64_t block);
+  // Keeps INVARIANT 3 around a block that has changed, and writes which of its rows are gone. Subtracts what it
+  // rewrites from `budget`.
+  absl::Status Tidy(std::uint64_t block, std::uint64_t* budget);
   absl::Status WriteGone(std::uint64_t block, const StateBlock& content);
 
   const Connection* connection_;
@@ -99,7 +103,8 @@ class BlockWriter {
   Statement delete_gone_;
 
   StateBlockMap blocks_;
-  std::set<std::uint64_t> changed_;  // blocks, by Apply()
+  std::set<std::uint64_t> changed_;   // blocks, by Apply()
+  std::set<std::uint64_t> deferred_;  // blocks that may violate INVARIANT 3
   // The block that Append() fills.
   StateBlock pending_;
   std::string pending_index_;

@@ -30,14 +30,15 @@ absl::StatusOr<bool> RowReader::Next() {
   }
   const kv::SplitRow& split = cursor_.rows()[next_++];
   row_ = split.head;
-  if (values_ == Values::kSkipped || row_.value_bytes == 0) {
+  if (!has_values_ || row_.value_bytes == 0) {
     return true;
   }
   std::optional<std::string> content = kv::Join(split);
   if (!content.has_value()) {
-    return cursor_.Corrupt("values@", "a value does not match its digest");
+    corruption_ = cursor_.Corrupt("values@", "a value does not match its digest");
+    return values_ == Values::kJoinedIfIntact ? absl::StatusOr<bool>(true) : corruption_;
   }
-  if (values_ == Values::kJoined) {
+  if (values_ != Values::kVerified) {
     content_ = *std::move(content);
     row_ = {row_.id, content_};
   }
@@ -56,7 +57,12 @@ absl::StatusOr<bool> RowReader::NextBlock() {
     return cursor_.Corrupt("index@", "its rows do not match its position");
   }
   if (values_ != Values::kSkipped) {
-    LOCKSTEP_RETURN_IF_ERROR(cursor_.ReadValues());
+    corruption_ = cursor_.ReadValues();
+    has_values_ = corruption_.ok();
+    // An I/O error is no proof that the values are lost.
+    if (!has_values_ && (values_ != Values::kJoinedIfIntact || !absl::IsDataLoss(corruption_))) {
+      return corruption_;
+    }
   }
   if (blocks_ != nullptr) {
     StateBlock& block =

@@ -20,9 +20,10 @@
 namespace lockstep::storage {
 
 enum class Values : std::uint8_t {
-  kJoined,    // rows are whole
-  kVerified,  // rows are heads; their values are read and checked
-  kSkipped,   // rows are heads
+  kJoined,          // rows are whole
+  kJoinedIfIntact,  // the same, but a row whose value is corrupt is a head, and no error
+  kVerified,        // rows are heads; their values are read and checked
+  kSkipped,         // rows are heads
 };
 
 class RowReader {
@@ -40,6 +41,8 @@ class RowReader {
   absl::StatusOr<bool> Next();
   // The row, until the next call of Next() or Stop().
   const RowView& row() const { return row_; }
+  // With kJoinedIfIntact: why row() is a head.
+  const absl::Status& corruption() const { return corruption_; }
   // Ends the walk, so that it holds on to nothing.
   void Stop();
 
@@ -55,6 +58,8 @@ class RowReader {
   std::size_t count_ = 0;
   std::string content_;
   RowView row_;
+  bool has_values_ = false;  // of the block
+  absl::Status corruption_;
 };
 
 // All rows of one side, of which there are `count`, and where they are.

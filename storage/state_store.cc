@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <limits>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -28,8 +29,8 @@
 namespace lockstep::storage {
 namespace {
 
-// Apply() moves the write-ahead log into the file once it has this many pages, 4 MiB.
-constexpr int kWalPagesWorthMoving = 1000;
+// Apply() moves the write-ahead log into the file once it has this many pages, 4 MiB, or earlier on a full disk.
+constexpr std::uint64_t kWalPagesWorthMoving = 1000;
 // It waits so long for loads in flight. A snapshot's view lasts longer, and is not waited for to its end.
 constexpr std::uint64_t kLoadWaitMs = 50;
 
@@ -37,7 +38,7 @@ struct Statements {
   explicit Statements(const Connection& connection)
       : transaction(connection),
         set_summary(connection.Declare(kUpdateSummary)),
-        free_pages(connection),
+        pages(connection),
         a(connection, Side::kA),
         b(connection, Side::kB) {}
 
@@ -45,7 +46,7 @@ struct Statements {
 
   TransactionStatements transaction;
   Statement set_summary;
-  FreePages free_pages;
+  PageCounter pages;
   BlockWriter a;
   BlockWriter b;
 };
@@ -78,9 +79,8 @@ class StateStore::Impl {
   Incarnation incarnation() const { return incarnation_; }
   std::uint64_t found_format() const { return found_format_; }
   std::uint64_t size_bytes() const { return writer_->size_bytes(); }
-  absl::StatusOr<std::uint64_t> FreeBytes() const {
-    return statements_ != nullptr ? statements_->free_pages.Bytes() : FreePages(*writer_).Bytes();
-  }
+  void SetDiskFreeBytes(std::uint64_t bytes) { disk_free_bytes_ = bytes; }
+  absl::StatusOr<StateSpace> Space() const;
 
   absl::Status SetMade();
   absl::Status Create(const FirstStart& first);
@@ -99,7 +99,7 @@ class StateStore::Impl {
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                 std::size_t loader);
   absl::Status Maintain(const Maintenance& maintenance);
-  absl::Status ReadKeyRows(const TakeRow& take) const;
+  absl::Status ReadKeyRows(const TakeRow& take, const TakeCorruptRow& take_corrupt) const;
 
  private:
   absl::Status TryCreate(const FirstStart& first);
@@ -119,8 +119,13 @@ class StateStore::Impl {
   // Makes what `stored` says durable together with all that the transaction has written.
   absl::Status Commit(const StoredSummary& stored, Transaction* transaction);
   absl::Status MoveWal();
-  absl::Status RestartWal(Connection::WalFile file) {
-    return writer_->RestartWal(file, kLoadWaitMs, kForeignLockMsMax);
+  absl::Status RestartWal(Connection::WalFile file);
+  // Records that the write-ahead log has been moved into the file.
+  absl::Status NoteWalMoved();
+  // The last merge may exceed this by a block.
+  std::uint64_t TidyBytesMax() const {
+    return is_pinned_ || disk_free_bytes_ < 2 * kBlockBytes ? 0
+                                                            : OptionalWriteBytes(disk_free_bytes_);
   }
 
   // Keeps the first error: INVARIANT 2.
@@ -146,6 +151,9 @@ class StateStore::Impl {
   std::unique_ptr<Statements> statements_;  // null before StartWriting()
   int idle_steps_ = 0;                      // of maintenance since the last commit
   std::uint64_t scrubbed_ = 0;              // the last row that was verified in this pass
+  std::uint64_t disk_free_bytes_ = std::numeric_limits<std::uint64_t>::max();
+  bool is_pinned_ = false;  // a reader has prevented the last RestartWal()
+  PageCounts moved_;        // when the write-ahead log was last moved into the file
 
   absl::Status failure_;
 
@@ -309,6 +317,7 @@ absl::Status StateStore::Impl::TryStartWriting() {
   } else {
     statements_->At(stored_.side).Resume(std::exchange(blocks_, {}));
   }
+  LOCKSTEP_RETURN_IF_ERROR(NoteWalMoved());
   // Of format 6: a lift, or a downgrade that was interrupted, leaves it behind.
   LOCKSTEP_ASSIGN_OR_RETURN(const bool has_blocks, HasContent(path + kBlocksSuffix, vfs_));
   return has_blocks ? RawFile::Delete(path + kBlocksSuffix, vfs_) : absl::OkStatus();
@@ -367,14 +376,41 @@ absl::Status StateStore::Impl::TryMaintain(const Maintenance& maintenance) {
   if (maintenance.scrub_bytes > 0) {
     LOCKSTEP_RETURN_IF_ERROR(Scrub(maintenance.scrub_bytes));
   }
-  LOCKSTEP_ASSIGN_OR_RETURN(const bool has_shrunk, Shrink(*writer_));
+  LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
+  const std::uint64_t to_shrink = PagesToShrink(pages, disk_free_bytes_);
+  const bool tidies = statements_->At(stored_.side).has_deferred() && TidyBytesMax() > 0;
+  // Both free space only once the write-ahead log is moved. Until then they take space.
+  if (is_pinned_ || tidies || to_shrink > 0) {
+    LOCKSTEP_RETURN_IF_ERROR(RestartWal(Connection::WalFile::kKept));
+  }
+  if (is_pinned_) {
+    return absl::OkStatus();
+  }
+  if (tidies) {
+    kv::Delta unchanged;
+    unchanged.summary = stored_.summary;
+    unchanged.membership = stored_.membership;
+    LOCKSTEP_RETURN_IF_ERROR(TryApply(unchanged));
+  }
+  const bool has_shrunk = to_shrink > 0;
+  if (has_shrunk) {
+    LOCKSTEP_RETURN_IF_ERROR(Shrink(*writer_, to_shrink));
+  }
   // A busy node reuses its write-ahead log, and an idle one gives that space back too.
   constexpr int kIdleSteps = 3;
   idle_steps_ = std::min(idle_steps_ + 1, kIdleSteps + 1);
   if (idle_steps_ == kIdleSteps || (has_shrunk && idle_steps_ > kIdleSteps)) {
     return RestartWal(Connection::WalFile::kTruncated);
   }
-  return has_shrunk ? RestartWal(Connection::WalFile::kKept) : absl::OkStatus();
+  return has_shrunk || tidies ? RestartWal(Connection::WalFile::kKept) : absl::OkStatus();
+}
+
+absl::StatusOr<StateSpace> StateStore::Impl::Space() const {
+  CORE_ASSERT(statements_ != nullptr);
+  LOCKSTEP_ASSIGN_OR_RETURN(const PageCounts pages, statements_->pages.Count());
+  return StateSpace{
+      .reusable_bytes = is_pinned_ ? 0 : pages.free * pages.page_bytes,
+      .pending_bytes = (pages.all - std::min(pages.all, moved_.all)) * pages.page_bytes};
 }
 
 absl::Status StateStore::Impl::Scrub(std::uint64_t bytes) {
@@ -407,15 +443,18 @@ absl::StatusOr<std::vector<Bytes>> StateStore::Impl::LoadValues(std::span<const 
   return own.values->Read(rows);
 }
 
-absl::Status StateStore::Impl::ReadKeyRows(const TakeRow& take) const {
-  RowReader reader(*writer_, stored_.side);
+absl::Status StateStore::Impl::ReadKeyRows(const TakeRow& take,
+                                           const TakeCorruptRow& take_corrupt) const {
+  RowReader reader(*writer_, stored_.side, Values::kJoinedIfIntact);
   reader.Start(0);
   while (true) {
     LOCKSTEP_ASSIGN_OR_RETURN(const bool more, reader.Next());
     if (!more || reader.row().id >= kv::kKeyRowsEnd) {
       return absl::OkStatus();
     }
-    LOCKSTEP_RETURN_IF_ERROR(take({reader.row().id, std::string(reader.row().content)}));
+    LOCKSTEP_RETURN_IF_ERROR(reader.row().value_bytes != 0
+                                 ? take_corrupt(reader.row(), reader.corruption())
+                                 : take({reader.row().id, std::string(reader.row().content)}));
   }
 }
 
@@ -447,12 +486,30 @@ absl::Status StateStore::Impl::ForgetParts() {
 absl::Status StateStore::Impl::EmptyWal() {
   LOCKSTEP_RETURN_IF_ERROR(failure_);
   CORE_ASSERT(statements_ != nullptr);
-  return Remember(writer_->EmptyWal(std::nullopt));
+  LOCKSTEP_RETURN_IF_ERROR(Remember(writer_->EmptyWal(std::nullopt)));
+  return Remember(NoteWalMoved());
 }
 
 absl::Status StateStore::Impl::MoveWal() {
-  return writer_->wal_pages() < kWalPagesWorthMoving ? absl::OkStatus()
-                                                     : RestartWal(Connection::WalFile::kKept);
+  const std::uint64_t pages_max =
+      std::min(kWalPagesWorthMoving, OptionalWriteBytes(disk_free_bytes_) / moved_.page_bytes);
+  return std::cmp_less(writer_->wal_pages(), pages_max) ? absl::OkStatus()
+                                                        : RestartWal(Connection::WalFile::kKept);
+}
+
+absl::Status StateStore::Impl::RestartWal(Connection::WalFile file) {
+  // What a reader has made it grow to is given back.
+  LOCKSTEP_ASSIGN_OR_RETURN(const bool is_restarted,
+                            writer_->RestartWal(is_pinned_ ? Connection::WalFile::kTruncated : file,
+                                                kLoadWaitMs, kForeignLockMsMax));
+  is_pinned_ = !is_restarted;
+  return is_restarted ? NoteWalMoved() : absl::OkStatus();
+}
+
+absl::Status StateStore::Impl::NoteWalMoved() {
+  LOCKSTEP_ASSIGN_OR_RETURN(moved_, statements_->pages.Count());
+  is_pinned_ = false;
+  return absl::OkStatus();
 }
 
 absl::StatusOr<Transaction> StateStore::Impl::Begin() {
@@ -466,7 +523,7 @@ absl::Status StateStore::Impl::TryApply(const kv::Delta& delta) {
   stored.summary = delta.summary;
   stored.membership = delta.membership;
   LOCKSTEP_ASSIGN_OR_RETURN(Transaction transaction, Begin());
-  LOCKSTEP_RETURN_IF_ERROR(statements_->At(stored_.side).Apply(delta));
+  LOCKSTEP_RETURN_IF_ERROR(statements_->At(stored_.side).Apply(delta, TidyBytesMax()));
   stored.rows = stored.rows + delta.added.size() - delta.removed.size();
   return Commit(stored, &transaction);
 }
@@ -587,7 +644,11 @@ absl::StatusOr<std::vector<Bytes>> StateStore::LoadValues(std::span<const std::u
                                                           std::size_t loader) {
   return impl_->LoadValues(rows, loader);
 }
-absl::Status StateStore::ReadKeyRows(const TakeRow& take) const { return impl_->ReadKeyRows(take); }
+absl::Status StateStore::ReadKeyRows(const TakeRow& take,
+                                     const TakeCorruptRow& take_corrupt) const {
+  return impl_->ReadKeyRows(take, take_corrupt);
+}
+void StateStore::SetDiskFreeBytes(std::uint64_t bytes) { impl_->SetDiskFreeBytes(bytes); }
 absl::Status StateStore::Maintain(const Maintenance& maintenance) {
   return impl_->Maintain(maintenance);
 }
@@ -602,7 +663,7 @@ absl::StatusOr<raft::SnapshotPart> StateStore::ReadPart(const raft::PartWanted& 
 }
 absl::Status StateStore::EmptyWal() { return impl_->EmptyWal(); }
 absl::Status StateStore::CloseView() { return impl_->CloseView(); }
-absl::StatusOr<std::uint64_t> StateStore::FreeBytes() const { return impl_->FreeBytes(); }
+absl::StatusOr<StateSpace> StateStore::Space() const { return impl_->Space(); }
 std::uint64_t StateStore::size_bytes() const { return impl_->size_bytes(); }
 
 }  // namespace lockstep::storage

@@ -58,6 +58,17 @@ inline constexpr std::uint64_t kStateFormatVersion = 7;
 inline constexpr std::size_t kLoaders = 4;
 
 using TakeRow = std::function<absl::Status(kv::Row)>;
+// Takes a row without its value (core/kv/row_values.h), and the reason why that cannot be read.
+using TakeCorruptRow =
+    std::function<absl::Status(const kv::RowView& head, const absl::Status& why)>;
+
+// How state.db changes what the file system's free space means.
+struct StateSpace {
+  // Its free pages, which are used before it grows. 0 while a reader pins the write-ahead log, which cannot use them.
+  std::uint64_t reusable_bytes = 0;
+  // By which it will grow when the write-ahead log is moved into it.
+  std::uint64_t pending_bytes = 0;
+};
 
 enum class Release : std::uint8_t { k01, k02 };
 
@@ -155,16 +166,19 @@ class StateStore {
   absl::StatusOr<std::vector<Bytes>> LoadValues(std::span<const std::uint64_t> rows,
                                                 std::size_t loader = 0);
 
-  // Gives `take` the rows of all keys, in their order. REQUIRES: LoadMachine() has succeeded on a file of today's
-  // format.
-  absl::Status ReadKeyRows(const TakeRow& take) const;
+  // Gives `take` the rows of all keys, in their order, and `take_corrupt` those whose value is corrupt.
+  // REQUIRES: LoadMachine() has succeeded on a file of today's format.
+  absl::Status ReadKeyRows(const TakeRow& take, const TakeCorruptRow& take_corrupt) const;
+
+  // What the write-ahead log may still take from the file system; unlimited until the first call. Shrinking the file
+  // and merging its blocks use only a part of that, and wait while a reader pins the write-ahead log.
+  void SetDiskFreeBytes(std::uint64_t bytes);
 
   // On an error as Apply(). REQUIRES: StartWriting() has succeeded.
   absl::Status Maintain(const Maintenance& maintenance);
 
-  // Of what holds nothing in the file: it is used before the file grows.
   // REQUIRES: StartWriting() has succeeded.
-  absl::StatusOr<std::uint64_t> FreeBytes() const;
+  absl::StatusOr<StateSpace> Space() const;
 
   // Of the file and the write-ahead log.
   std::uint64_t size_bytes() const;

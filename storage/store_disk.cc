@@ -1,8 +1,11 @@
 #include "storage/store_disk.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/kv/machine.h"
+#include "storage/free_space.h"
+#include "storage/status.h"
 
 namespace lockstep::storage {
 
@@ -16,20 +19,31 @@ absl::Status StoreDisk::Save(const std::vector<raft::Write>& writes) {
 }
 
 absl::Status StoreDisk::Store(const kv::Delta& delta) {
-  return LookIntoState(store_.state().Apply(delta));
+  return LookIntoState(StateToWrite().Apply(delta));
 }
 
 absl::Status StoreDisk::LookIntoState(absl::Status status) {
-  if (status.ok()) {
-    const absl::StatusOr<std::uint64_t> free = store_.state().FreeBytes();
-    status = free.status();
-    SetStateFreeBytes(free.value_or(0));
-  }
-  return status;
+  LOCKSTEP_RETURN_IF_ERROR(std::move(status));
+  LOCKSTEP_ASSIGN_OR_RETURN(const StateSpace space, store_.state().Space());
+  reusable_bytes_ = space.reusable_bytes;
+  pending_bytes_ = space.pending_bytes;
+  return absl::OkStatus();
+}
+
+DiskSpace StoreDisk::WithState(DiskSpace space) const {
+  space.free_bytes -= std::min(space.free_bytes, pending_bytes_.load());
+  space.state_free_bytes =
+      std::min(reusable_bytes_.load(), kReusableBytesPerDiskByte * space.free_bytes);
+  return space;
+}
+
+StateStore& StoreDisk::StateToWrite() {
+  store_.state().SetDiskFreeBytes(Space().free_bytes);
+  return store_.state();
 }
 
 absl::StatusOr<PartOutcome> StoreDisk::StorePart(const raft::SnapshotPart& part) {
-  absl::StatusOr<PartOutcome> outcome = store_.state().StorePart(part);
+  absl::StatusOr<PartOutcome> outcome = StateToWrite().StorePart(part);
   if (absl::Status status = LookIntoState(outcome.status()); !status.ok()) {
     return status;
   }
@@ -48,7 +62,7 @@ absl::StatusOr<std::vector<Bytes>> StoreDisk::LoadValues(std::span<const std::ui
 }
 
 absl::Status StoreDisk::Maintain(const Maintenance& maintenance) {
-  return LookIntoState(store_.state().Maintain(maintenance));
+  return LookIntoState(StateToWrite().Maintain(maintenance));
 }
 
 absl::Status StoreDisk::CloseView() { return store_.state().CloseView(); }

@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_STORAGE_STORE_DISK_H_
 #define LOCKSTEP_STORAGE_STORE_DISK_H_
 
+#include <atomic>
 #include <cstdint>
 #include <vector>
 
@@ -28,18 +29,21 @@ class StoreDisk : public Disk {
   absl::Status Maintain(const Maintenance& maintenance) final;
 
  protected:
-  // So much is free within state.db now. On the thread that has changed it; Space() may run on
-  // another one.
-  virtual void SetStateFreeBytes(std::uint64_t bytes) = 0;
+  // Completes a measurement of the file system with what state.db can reuse and has yet to take. Any thread.
+  DiskSpace WithState(DiskSpace space) const;
 
-  // Calls SetStateFreeBytes(), as every change of state.db does; for the constructor of who has it.
+  // Measures state.db, as every change of it does; for the constructor of the derived class.
   void LookIntoState();
 
  private:
   // The same if `status` is success; returns it, or why it is not known what is free.
   absl::Status LookIntoState(absl::Status status);
+  // The store, which knows the file system's free space.
+  StateStore& StateToWrite();
 
   NodeStore& store_;
+  std::atomic<std::uint64_t> reusable_bytes_ = 0;  // StateSpace
+  std::atomic<std::uint64_t> pending_bytes_ = 0;
 };
 
 }  // namespace lockstep::storage

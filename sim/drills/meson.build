@@ -10,5 +10,7 @@ sim_src += files(
   'recovery_drill.cc',
   'replay_drill.cc',
   'restore_drill.cc',
+  'salvage_drill.cc',
+  'space_drill.cc',
   'volume_drill.cc',
 )

@@ -28,6 +28,7 @@
 #include "server/node/datadir/recover.h"
 #include "sim/base/violation.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/drills/salvage_drill.h"
 #include "sim/machine/lone_node.h"
 #include "sim/oracles/key_value_text.h"
 #include "storage/node_store.h"
@@ -49,6 +50,7 @@ class RecoveryDrill {
         node_(identity.node),
         settings_(settings),
         judge_(judge),
+        salvage_random_(random.Child(2)),
         machine_(disk.Clone(), random,
                  [node = identity.node](const std::string& why) {
                    return Violation(
@@ -88,6 +90,9 @@ class RecoveryDrill {
       Fail("the files could not be read, but no disk fault explains it: " + why);
     }
     WriteNotes(*old);
+    if (salvage_random_.Chance(1, 2)) {
+      RehearseSalvage(identity_, disk_, Options(), old->image, salvage_random_);
+    }
     RecoverUntilDone(*old);
     machine_.CutPower(CrashMode::kDropAll);
     CheckDirectory();
@@ -156,14 +161,19 @@ class RecoveryDrill {
     disk_.SetUser(random.Chance(1, 2) ? kServiceUser : server::FileOwner());
   }
 
-  void RecoverUntilDone(const storage::LastState& old) {
+  server::RecoverOptions Options() const {
     server::RecoverOptions options;
     options.state_machine = StateMachineOf(settings_);
     options.data_dir = kDirectory;
     options.new_cluster_name = kNewCluster;
-    options.node = machine_.random().Chance(1, 2) ? node_ : NodeId();
     options.peer_address = "drill:2380";
     options.client_address = "drill:2379";
+    return options;
+  }
+
+  void RecoverUntilDone(const storage::LastState& old) {
+    server::RecoverOptions options = Options();
+    options.node = machine_.random().Chance(1, 2) ? node_ : NodeId();
     const auto command = [&]() -> absl::Status {
       const absl::StatusOr<server::RecoverPlan> plan =
           server::PlanRecovery(machine_.files(), options);
@@ -522,6 +532,7 @@ class RecoveryDrill {
   const NodeId node_;
   const Settings& settings_;
   const Judge& judge_;
+  Random salvage_random_;
   DrillMachine machine_;
   Disk& disk_;
   server::Settings flags_;                        // of the recovered node

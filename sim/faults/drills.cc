@@ -13,6 +13,7 @@
 #include "sim/drills/recovery_drill.h"
 #include "sim/drills/replay_drill.h"
 #include "sim/drills/restore_drill.h"
+#include "sim/drills/space_drill.h"
 #include "sim/drills/volume_drill.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
@@ -72,6 +73,7 @@ void CorruptCopy(Strike& strike) {
 
 void RotateBackups(Strike& strike) {
   RehearseBackupRotation(DrawsOf(strike));
+  RehearseFullDisk(DrawsOf(strike));
   strike.at.probes.Count(Probe::kBackupsRotated);
 }
 
@@ -96,7 +98,8 @@ std::vector<FaultRow> DrillFaults() {
   return {
       // Plans of format 1 call this amount "change".
       DrillRow(FaultKind::kRecover, "recover",
-               "`lockstepctl recover` on a copy of the node's files.", true, "change", RecoverCopy),
+               "`lockstepctl recover` on a copy of the node's files, also with flipped bits.", true,
+               "change", RecoverCopy),
       DrillRow(FaultKind::kRestore, "restore",
                "a snapshot of the node's state is restored, with drawn options.", true, "variant",
                BackUpAndRestore),
@@ -113,7 +116,7 @@ std::vector<FaultRow> DrillFaults() {
                true, "variant", CorruptCopy),
       DrillRow(FaultKind::kRotateBackups, "rotate-backups",
                "two members write scheduled backups to one directory, with interruptions, "
-               "corruption and wrong clocks.",
+               "corruption and wrong clocks; and a nearly full disk is emptied beside a reader.",
                false, "variant", RotateBackups),
       DrillRow(
           FaultKind::kVolumeAccidents, "volume-accidents",

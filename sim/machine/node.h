@@ -348,10 +348,7 @@ class SimNode final : public ReplicaHost {
     DiskSpace Space() const override;
 
    private:
-    void SetStateFreeBytes(std::uint64_t bytes) override { state_free_bytes_ = bytes; }
-
     const sim::Disk& disk_;
-    std::uint64_t state_free_bytes_ = 0;
   };
 
   // A read that went wrong does so once: damage is what is found again.

@@ -233,9 +233,11 @@ Duration SimNode::DrawDiskTime() {
 // ---- Room
 
 DiskSpace SimNode::Files::Space() const {
-  return {.free_bytes = disk_.room(),
-          .log_file_bytes = disk_.Content("/log.db-entries").size(),
-          .state_free_bytes = state_free_bytes_};
+  const std::uint64_t room = disk_.room();
+  DiskSpace space =
+      WithState({.free_bytes = room, .log_file_bytes = disk_.Content("/log.db-entries").size()});
+  space.free_bytes = room == sim::Disk::kPlenty ? room : space.free_bytes;
+  return space;
 }
 
 void SimNode::LookAtDisk() {

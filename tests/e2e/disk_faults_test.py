@@ -1,16 +1,18 @@
 #!/usr/bin/env python3
-"""Real processes with system calls that fail (injected by strace), and with a corrupt log.
+"""Real processes with system calls that fail (injected by strace), and with corrupt files.
 
 Usage: disk_faults_test.py DIRECTORY_OF_PROGRAMS [TEST...]
 """
 
 import functools
+import json
 import os
 import random
 import shlex
 import signal
 import subprocess
 import sys
+from base64 import b64encode
 from collections.abc import Callable
 from pathlib import Path
 
@@ -107,12 +109,51 @@ def failed_backup_keeps_the_previous_one(nodes: Nodes) -> None:
         assert Path(nodes.folder, 'backup').read_bytes() == previous, call
 
 
-def server_sends_no_snapshot_that_it_could_not_write(nodes: Nodes) -> None:
-    nodes.start(1, [1], failing(nodes, 'fdatasync', 'error=EIO', '1/snapshot.tmp'))
-    nodes.put('first', LARGE)
-    saved = ctl(nodes, nodes.programs, 'snapshot', 'save', './backup')
-    assert saved.returncode != 0 and 'Input/output error' in saved.stderr, saved
-    assert not Path(nodes.folder, 'backup').exists()
+def last_copy_is_salvaged(nodes: Nodes) -> None:
+    data = Path(nodes.folder, '1')
+    nodes.start(1, [1])
+    nodes.put('kept', 'v')
+    key = b'line\nbreak \xff"'
+    values = [random.Random(number).randbytes(40_000) for number in range(2)]
+    for value in values:
+        subprocess.run([os.path.join(nodes.programs, 'lockstepctl'), '--endpoints', nodes.client[1], 'put', key, '-'],
+                       input=value, capture_output=True, check=True)
+    assert ctl(nodes, nodes.programs, 'snapshot', 'save', 'backup').returncode == 0  # makes a checkpoint
+    nodes.stop(1)
+
+    def corrupt(value: bytes) -> bytes:
+        file = bytearray((data / 'state.db').read_bytes())
+        file[file.index(value[:16])] ^= 1
+        (data / 'state.db').write_bytes(file)
+        return bytes(file)
+
+    def recover(*flags: str) -> subprocess.CompletedProcess[str]:
+        return ctl(nodes, nodes.programs, 'recover', '--data-dir', str(data), '--new-cluster-name', 'new',
+                   '--peer-address', nodes.peer[1], '--client-address', nodes.client[1], *flags)
+
+    corrupt(values[0])
+    assert 'with 2 keys' in recover().stderr, 'the history is not needed'
+    corrupted = corrupt(values[1])
+    refused = recover('--yes-lose-what-only-others-had')
+    assert refused.returncode == 4 and '--salvage' in refused.stderr, refused
+    assert 'lost "line\\nbreak \\xff\\""\n' in recover('--salvage').stderr
+
+    aside = data / 'damaged-20240131T235959.123Z'
+    aside.mkdir()
+    for path in list(data.glob('*.db*')):
+        path.rename(aside / path.name)
+    hint = recover().stderr
+    assert aside.name in hint, hint
+    subprocess.run(hint.split("'")[1], shell=True, check=True)
+
+    salvaged = recover('--salvage', '--yes-lose-what-only-others-had', '--json')
+    assert json.loads(salvaged.stdout) == {
+        'ok': True, 'lost': [{'key_base64': b64encode(key).decode()}], 'uncertain': []}, salvaged
+    [copy] = data.glob('before-recovery-*')
+    assert (copy / 'state.db').read_bytes() == corrupted
+    nodes.start(1, [1], timing=[*TIMING, '--cluster-name', 'new'])
+    nodes.put('later', 'v')
+    assert ctl(nodes, nodes.programs, 'get', '--all', '--keys-only').stdout.split() == ['kept', 'later']
 
 
 def corrupt_log_is_refused(how: str, nodes: Nodes) -> None:
@@ -142,7 +183,7 @@ def corrupt_log_is_refused(how: str, nodes: Nodes) -> None:
 def main() -> int:
     tests: dict[str, Callable[[Nodes], None]] = {test.__name__: test for test in (
         missing_system_call_is_no_error, failed_directory_sync_stops_the_start,
-        failed_backup_keeps_the_previous_one, server_sends_no_snapshot_that_it_could_not_write)}
+        failed_backup_keeps_the_previous_one, last_copy_is_salvaged)}
     # strace counts for each thread; `when` is past the calls of the start. Each error occurs once.
     for call, how, file in (('sync_file_range', 'error=ENOSPC:when=2', 'state.db-wal'),
                             ('fdatasync', 'error=EIO:when=2', 'state.db'),

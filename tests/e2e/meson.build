@@ -85,6 +85,7 @@ script_tests = {
   'recovered history' : bin,
   'restarts' : bin,
   'scheduled backups' : bin,
+  'small disk' : bin,
   'tls layouts' : bin,
   'two clusters' : bin,
 }

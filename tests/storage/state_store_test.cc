@@ -247,10 +247,15 @@ TEST(StateStoreTest, AViewKeepsTheRoomOfWhatItSees) {
     overwrite(byte);
   }
   EXPECT_EQ(*ReadView(&file.store(), 7, 1'000'000), seen);
+  const std::uint64_t pinned = file.store().size_bytes();
   ASSERT_TRUE(file.store().CloseView().ok());
   overwrite('j');
-  const std::uint64_t before = file.store().size_bytes();
+  EXPECT_LT(file.store().size_bytes(), pinned / 2) << "the write-ahead log is given back";
   for (char byte = 'k'; byte < 's'; ++byte) {
+    overwrite(byte);
+  }
+  const std::uint64_t before = file.store().size_bytes();
+  for (char byte = 's'; byte <= 'z'; ++byte) {
     overwrite(byte);
   }
   EXPECT_EQ(file.store().size_bytes(), before);

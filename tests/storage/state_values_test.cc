@@ -12,6 +12,7 @@
 #include "storage/node_store.h"
 #include "storage/snapshot_part.h"
 #include "storage/sqlite.h"
+#include "storage/state_reader.h"
 #include "tests/core/kv_log.h"
 #include "tests/storage/models.h"
 #include "tests/storage/temporary_folder.h"
@@ -120,12 +121,56 @@ TEST_F(StateValuesTest, FreeBytesFollowEachCommitAndHoldNoReadLock) {
     Checkpoint();
   };
   fill(10'000);
-  EXPECT_LT(state().FreeBytes().value(), 100'000U);
+  EXPECT_LT(state().Space().value().reusable_bytes, 100'000U);
   fill(10);
-  EXPECT_GT(state().FreeBytes().value(), 900'000U);
+  EXPECT_GT(state().Space().value().reusable_bytes, 900'000U);
   EXPECT_EQ(state().EmptyWal(), absl::OkStatus());
   fill(10'000);
-  EXPECT_LT(state().FreeBytes().value(), 100'000U);
+  EXPECT_LT(state().Space().value().reusable_bytes, 100'000U);
+}
+
+TEST_F(StateValuesTest, AReaderSuspendsShrinkingAndReuse) {
+  for (int i = 0; i < 200; ++i) Put(std::to_string(i), DrawBytes(random_, 10'000));
+  Checkpoint();
+  EXPECT_GT(state().Space().value().pending_bytes, 2'000'000U);
+  ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
+  EXPECT_EQ(state().Space().value().pending_bytes, 0U);
+
+  auto reader = StateReader::Open(folder_ / "state.db", "").value();
+  for (int i = 0; i < 100; ++i) Put(std::to_string(i), "");
+  Checkpoint();
+  const std::uint64_t pinned = state().size_bytes();
+  for (int step = 0; step < 5; ++step) ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  EXPECT_EQ(state().size_bytes(), pinned);
+  EXPECT_EQ(state().Space().value().reusable_bytes, 0U);
+
+  reader.reset();
+  ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+  EXPECT_LT(FileBytes(), 1'200'000U);
+}
+
+TEST_F(StateValuesTest, ScatteredDeletesFreeSpaceInStepsThatFitTheDisk) {
+  constexpr std::uint64_t kDiskFreeBytes = 400'000;
+  for (int i = 0; i < 2000; ++i) Put(std::to_string(i), DrawBytes(random_, 2000));
+  Checkpoint();
+  ASSERT_EQ(state().EmptyWal(), absl::OkStatus());
+  const auto wal_bytes = [&] { return std::filesystem::file_size(folder_ / "state.db-wal"); };
+  for (int i = 0; i < 2000; ++i) {
+    if (i % 5 != 0) logged_.Transact(kv::DeleteTransaction(std::to_string(i)));
+  }
+  state().SetDiskFreeBytes(kDiskFreeBytes);
+  Checkpoint();
+  EXPECT_LT(wal_bytes(), kDiskFreeBytes);
+
+  ASSERT_EQ(Open(Data::kIndex), absl::OkStatus());  // a restart does not forget the rest
+  state().SetDiskFreeBytes(kDiskFreeBytes);
+  for (int step = 0; FileBytes() > 2'000'000; ++step) {
+    ASSERT_LT(step, 100);
+    ASSERT_EQ(state().Maintain({}), absl::OkStatus());
+    ASSERT_LT(wal_bytes(), kDiskFreeBytes);
+  }
+  ASSERT_EQ(Open(Data::kRows), absl::OkStatus());
+  EXPECT_EQ(store_->TakeStored().image, logged_.machine.ToImage());
 }
 
 TEST_F(StateValuesTest, SnapshotsAreCompressedOnceAllMembersCanReadThem) {

@@ -7,8 +7,12 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "server/node/base/settings.h"
+#include "server/node/base/text.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/divergence.h"
 #include "server/node/datadir/join_record.h"
@@ -30,6 +34,10 @@ constexpr char kNewDirectory[] = "recovered.new";
 constexpr char kCopyPrefix[] = "before-recovery-";
 // The copy, until the note is written. Without a note, the next run removes it.
 constexpr char kUnfinishedCopy[] = "before-recovery.new";
+// Of the directories into which a repair moves corrupt files (server/node/membership/repair.h).
+constexpr char kDamagedPrefix[] = "damaged-";
+constexpr char kLostLabel[] = "lost";
+constexpr char kUncertainLabel[] = "uncertain";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};
 // Of the old cluster, and of no use to the new one.
 constexpr const char* kNotes[] = {kJoinRecordName, "members", kBootstrapFileName, kDivergedName,
@@ -49,7 +57,22 @@ bool AwaitsFirstStart(FileSystem& files, const fs::path& directory) {
          !MayExist(files, directory / kMemberFileName);
 }
 
+absl::Status CheckNotMovedAside(FileSystem& files, const fs::path& directory) {
+  std::vector<std::string> names =
+      files.ListDirectory(directory).value_or(std::vector<std::string>());
+  std::erase_if(names, [](const std::string& name) { return !name.starts_with(kDamagedPrefix); });
+  if (names.empty() || MayExist(files, directory / "log.db")) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(absl::StrCat(
+      directory.string(), ": has no log.db, because a repair has moved corrupt files to ",
+      absl::StrJoin(names, ", "), ". Move the newest ones back with 'mv ",
+      (directory / names.back()).string(), "/*.db* ", directory.string(),
+      "', and run this command again with --salvage"));
+}
+
 absl::StatusOr<storage::Identity> FindIdentity(FileSystem& files, const RecoverOptions& options) {
+  LOCKSTEP_RETURN_IF_ERROR(CheckNotMovedAside(files, options.data_dir));
   if (options.node == NodeId() && AwaitsFirstStart(files, options.data_dir)) {
     return absl::FailedPreconditionError(absl::StrCat(
         options.data_dir.string(),
@@ -185,11 +208,54 @@ absl::Status PutInPlace(FileSystem& files, const fs::path& directory, Locks* loc
   return absl::OkStatus();
 }
 
+// Corrupt values are dealt with later, so this is corruption of something else.
+absl::Status Unsalvageable(const absl::Status& status) {
+  return absl::IsDataLoss(status)
+             ? absl::DataLossError(absl::StrCat(status.message(),
+                                                "; --salvage cannot help with this: recover from "
+                                                "another member, or restore a backup"))
+             : status;
+}
+
 absl::StatusOr<storage::NodeFiles> LockOld(FileSystem& files, const RecoverOptions& options,
                                            const storage::Identity& identity) {
-  return storage::LockNodeFiles(options.data_dir.string(), files.vfs(), identity,
-                                storage::Expect::kFiles, storage::kPageBytesDefault,
-                                storage::Data::kMachine);
+  absl::StatusOr<storage::NodeFiles> locked = storage::LockNodeFiles(
+      options.data_dir.string(), files.vfs(), identity, storage::Expect::kFiles,
+      storage::kPageBytesDefault, storage::Data::kIndex);
+  LOCKSTEP_RETURN_IF_ERROR(Unsalvageable(locked.status()));
+  return locked;
+}
+
+absl::StatusOr<storage::LastState> ReadOld(storage::NodeFiles* databases,
+                                           const RecoverOptions& options) {
+  absl::StatusOr<storage::LastState> old =
+      storage::ReadLastState(databases, options.data_dir.string(), options.state_machine);
+  LOCKSTEP_RETURN_IF_ERROR(Unsalvageable(old.status()));
+  const storage::Losses& losses = old->losses;
+  if (losses.empty() || options.salvage) {
+    return old;
+  }
+  return absl::DataLossError(absl::StrCat(
+      (options.data_dir / "state.db").string(), ": corrupt values affect ",
+      losses.lost.size() + losses.uncertain.size(), " of its keys, such as ",
+      Quoted(*(losses.lost.empty() ? losses.uncertain : losses.lost).begin()),
+      ". Recover from another member, or run 'lockstepctl recover' with --salvage, which lists "
+      "them and keeps all other keys"));
+}
+
+absl::Status WriteLosses(FileSystem& files, const fs::path& copy, const storage::Losses& losses) {
+  if (losses.empty()) {
+    return absl::OkStatus();
+  }
+  std::string text;
+  for (const auto& [label, keys] :
+       {std::pair(+kLostLabel, &losses.lost), std::pair(+kUncertainLabel, &losses.uncertain)}) {
+    for (const std::string& key : *keys) {
+      absl::StrAppend(&text, label, " ", absl::CEscape(key), "\n");
+    }
+  }
+  LOCKSTEP_RETURN_IF_ERROR(ReplaceFile(files, copy / kLossesName, text));
+  return MakeLike(files, copy / "state.db", copy / kLossesName);
 }
 
 void Tell(const RecoverOptions& options, const std::string& doing) {
@@ -220,9 +286,7 @@ absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(files, options));
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles databases, LockOld(files, options, identity));
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      const storage::LastState old,
-      storage::ReadLastState(&databases, options.data_dir.string(), options.state_machine));
+  LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old, ReadOld(&databases, options));
   plan.node = identity.node;
   plan.had_joined = HadJoined(files, options.data_dir);
   plan.members = old.members;
@@ -231,6 +295,7 @@ absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions
   plan.held = old.image.summary;
   plan.summary = storage::BeginningOf(old, plan.node, NewMember(options, {1})).summary;
   plan.keys = old.keys;
+  plan.losses = old.losses;
   return plan;
 }
 
@@ -257,9 +322,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   LOCKSTEP_ASSIGN_OR_RETURN(
       storage::NodeFiles databases,
       LockAndRecallLog(files, directory, {}, [&] { return LockOld(files, options, identity); }));
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      const storage::LastState old,
-      storage::ReadLastState(&databases, directory.string(), options.state_machine));
+  LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old, ReadOld(&databases, options));
   // What an interrupted run has left goes first: the disk may need its space.
   const fs::path fresh = directory / kNewDirectory;
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, fresh));
@@ -267,6 +330,7 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   LOCKSTEP_ASSIGN_OR_RETURN(const fs::path copy, NameOfCopy(host, directory));
   Tell(options, absl::StrCat("copying them to ", copy.string()));
   LOCKSTEP_RETURN_IF_ERROR(CopyOld(files, directory, directory / kUnfinishedCopy));
+  LOCKSTEP_RETURN_IF_ERROR(WriteLosses(files, directory / kUnfinishedCopy, old.losses));
 
   Tell(options, "writing the new files");
   LOCKSTEP_RETURN_IF_ERROR(MakeDirectories(files, fresh));
@@ -291,6 +355,24 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   LOCKSTEP_RETURN_IF_ERROR(PutInPlace(files, directory, &locks));
   Tell(options, "done");
   return copy;
+}
+
+absl::StatusOr<storage::Losses> ReadLosses(FileSystem& files, const fs::path& copy) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadText(files, copy / kLossesName));
+  const std::vector<std::string> lines = absl::StrSplit(text, '\n', absl::SkipEmpty());
+  storage::Losses losses;
+  for (const std::string& line : lines) {
+    const std::pair<std::string, std::string> fields =
+        absl::StrSplit(line, absl::MaxSplits(' ', 1));
+    std::string key;
+    if ((fields.first != kLostLabel && fields.first != kUncertainLabel) ||
+        !absl::CUnescape(fields.second, &key)) {
+      return absl::DataLossError(
+          absl::StrCat((copy / kLossesName).string(), ": invalid line ", Quoted(line)));
+    }
+    (fields.first == kLostLabel ? losses.lost : losses.uncertain).insert(std::move(key));
+  }
+  return losses;
 }
 
 }  // namespace lockstep::server

@@ -24,11 +24,14 @@
 #include "core/types.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/host.h"
+#include "storage/salvage.h"
 
 namespace lockstep::server {
 
 // The note's name in a data directory.
 inline constexpr char kRecoveryName[] = "recovery-under-way";
+// In the copy of the old files, if keys were lost. Each line has "lost" or "uncertain", a space, and a key with C's escapes.
+inline constexpr char kLossesName[] = "lost-keys";
 
 struct RecoverOptions {
   std::filesystem::path data_dir;
@@ -40,6 +43,7 @@ struct RecoverOptions {
   // Told what comes next, for people.
   std::function<void(const std::string& doing)> progress = nullptr;
   const StateMachineType* state_machine = nullptr;  // applies its commands in the log
+  bool salvage = false;                             // go on even if corrupt values cost keys
 };
 
 // What the directory holds, looked at without a change.
@@ -54,15 +58,19 @@ struct RecoverPlan {
   kv::Summary held;          // of what the node has, as the old cluster counted
   kv::Summary summary;       // what the new cluster begins with
   std::size_t keys = 0;
+  storage::Losses losses;
   std::string unfinished;  // not empty: an earlier run was cut off, this is what it had made
 };
 
 // Reads and checks all files. Unavailable if a node runs on the directory; DataLoss if they are
-// damaged; FailedPrecondition if they are not of that cluster and node.
+// corrupt, except for values that are not needed or may be given up; FailedPrecondition if they are not of that cluster and node.
 absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions& options);
 
 // Does it. Returns the directory with the copy of the old files.
 absl::StatusOr<std::filesystem::path> Recover(const Host& host, const RecoverOptions& options);
+
+// What the recovery has lost that returned `copy`, even if it only finished an interrupted one.
+absl::StatusOr<storage::Losses> ReadLosses(FileSystem& files, const std::filesystem::path& copy);
 
 }  // namespace lockstep::server
 

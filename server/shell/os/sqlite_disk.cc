@@ -39,12 +39,12 @@ SqliteDisk::SqliteDisk(storage::NodeStore* store, std::string folder)
 }
 
 DiskSpace SqliteDisk::Space() const {
-  return {.free_bytes = FreeBytesAt(folder_),
-          .log_file_bytes =
-              SizeOf(log_link_target_.value_or(folder_ + "/log.db" + storage::kEntriesSuffix)),
-          .state_free_bytes = state_free_bytes_,
-          .log_free_bytes =
-              log_link_target_ ? std::optional(FreeBytesAt(*log_link_target_)) : std::nullopt};
+  return WithState(
+      {.free_bytes = FreeBytesAt(folder_),
+       .log_file_bytes =
+           SizeOf(log_link_target_.value_or(folder_ + "/log.db" + storage::kEntriesSuffix)),
+       .log_free_bytes =
+           log_link_target_ ? std::optional(FreeBytesAt(*log_link_target_)) : std::nullopt});
 }
 
 }  // namespace lockstep::server

@@ -3,8 +3,6 @@
 #ifndef LOCKSTEP_SERVER_SHELL_OS_SQLITE_DISK_H_
 #define LOCKSTEP_SERVER_SHELL_OS_SQLITE_DISK_H_
 
-#include <atomic>
-#include <cstdint>
 #include <optional>
 #include <string>
 
@@ -21,11 +19,8 @@ class SqliteDisk final : public storage::StoreDisk {
   DiskSpace Space() const override;
 
  private:
-  void SetStateFreeBytes(std::uint64_t bytes) override { state_free_bytes_ = bytes; }
-
   const std::string folder_;
   const std::optional<std::string> log_link_target_;
-  std::atomic<std::uint64_t> state_free_bytes_ = 0;
 };
 
 }  // namespace lockstep::server

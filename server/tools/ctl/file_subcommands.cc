@@ -16,6 +16,7 @@ struct RecoverArguments {
   std::string peer_address;
   std::string client_address;
   bool confirmed = false;
+  bool salvage = false;
 };
 
 absl::StatusOr<Command> MakeRecover(const RecoverArguments& a) {
@@ -27,6 +28,7 @@ absl::StatusOr<Command> MakeRecover(const RecoverArguments& a) {
                      .node = {},
                      .peer_address = a.peer_address,
                      .client_address = a.client_address};
+  command.options.salvage = a.salvage;
   if (a.new_cluster_name.empty() || a.new_cluster_name == a.cluster_name) {
     return Invalid("recover: --new-cluster-name must differ from --cluster-name");
   }
@@ -84,6 +86,9 @@ void AddRecover(CLI::App& app, Subcommands* all) {
                    "Client address that the node will advertise.")
       ->type_name("HOST:PORT")
       ->required();
+  recover->add_flag("--salvage", a->salvage,
+                    "Continue if current values are corrupt: delete their keys, keep all others, "
+                    "and list the keys that are lost.");
   recover->add_flag("--yes-lose-what-only-others-had", a->confirmed,
                     "Skip the confirmation prompt. Required without a terminal.");
   all->push_back({recover, [a] { return MakeRecover(*a); }});

@@ -5,16 +5,34 @@
 #include <cerrno>
 #include <filesystem>
 #include <iostream>
+#include <set>
 #include <string>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "server/node/base/text.h"
 #include "server/node/datadir/recover.h"
 #include "server/shell/os/system_host.h"
+#include "server/tools/ctl/json.h"
 
 namespace lockstep::server::ctl {
 namespace {
+
+std::string ListLosses(const storage::Losses& losses) {
+  std::string text;
+  for (const std::string& key : losses.lost) {
+    absl::StrAppend(&text, "lost ", Quoted(key), "\n");
+  }
+  for (const std::string& key : losses.uncertain) {
+    absl::StrAppend(&text, "uncertain ", Quoted(key), "\n");
+  }
+  return text;
+}
+
+std::string KeysAsJson(const std::set<std::string>& keys) {
+  return JsonArray(keys, [](const std::string& key) { return Json().Bytes("key", key).Object(); });
+}
 
 void Explain(const RecoverCommand& command, const RecoverPlan& plan) {
   std::cerr
@@ -36,6 +54,12 @@ void Explain(const RecoverCommand& command, const RecoverPlan& plan) {
       << ". Do not restart its other members: the new cluster rejects them,\n"
       << "and a quorum of them would continue as the old cluster. Move their data directories "
          "away.\n";
+  if (!plan.losses.empty()) {
+    std::cerr << ListLosses(plan.losses)
+              << "Keys that are LOST, because their values are corrupt: " << plan.losses.lost.size()
+              << ". Keys that may be wrong, because a transaction compared a corrupt value: "
+              << plan.losses.uncertain.size() << ".\n";
+  }
 }
 
 // Whether the person at the terminal means it.
@@ -91,10 +115,27 @@ Printed RunRecover(const RecoverCommand& command, bool json) {
   if (!copy.ok()) {
     return fail(copy.status());
   }
+  const absl::StatusOr<storage::Losses> losses = ReadLosses(SystemFileSystem(), *copy);
+  if (!losses.ok()) {
+    return Print(net::Unknown{.reason = absl::StrCat(
+                                  "the recovery is complete, but its lost keys cannot be listed: ",
+                                  losses.status().message())},
+                 json);
+  }
   Printed printed;
-  printed.out = json ? "{\"ok\": true}\n"
-                     : absl::StrCat("done; the old files are in ", copy->string(), "\n",
-                                    HowToGoOn(command.options, *plan));
+  if (!json) {
+    printed.out = absl::StrCat(ListLosses(*losses), "done; the old files are in ", copy->string(),
+                               "\n", HowToGoOn(command.options, *plan));
+  } else if (command.options.salvage || !losses->empty()) {
+    printed.out = Json()
+                      .Bool("ok", true)
+                      .Raw("lost", KeysAsJson(losses->lost))
+                      .Raw("uncertain", KeysAsJson(losses->uncertain))
+                      .Object() +
+                  "\n";
+  } else {
+    printed.out = "{\"ok\": true}\n";
+  }
   return printed;
 }
 
