@@ -77,6 +77,7 @@ settings_dep = declare_dependency(link_with : settings_lib, dependencies : setti
 cli11_dep = dependency('CLI11')
 server_src = files(
   'auth/jwt.cc',
+  'auth/signing_method.cc',
   'auth/system_crypto.cc',
   'config/check.cc',
   'config/etcd/command_line.cc',
@@ -115,7 +116,7 @@ if grouped
   server_src = custom_target('server_groups', input : server_src, kwargs : in_groups)
 endif
 server_system_deps = [dependency('prometheus-cpp-core'), dependency('libmicrohttpd'), dependency('libxcrypt'),
-  dependency('librhonabwy'), dependency('tomlplusplus'), dependency('yaml-0.1')]
+  dependency('tomlplusplus'), dependency('yaml-0.1')]
 server_deps = [node_services_dep, server_driver_dep, node_files_dep, peers_dep, settings_dep,
   cpp.find_library('wslay')] + server_system_deps
 server_lib = static_library('server', server_src, include_directories : root_inc,

@@ -6,9 +6,6 @@ usage: auth_test.py BIN
 BIN holds lockstepd and lockstepctl. Speaks TAP.
 """
 
-import base64
-import hashlib
-import hmac
 import http.client
 import json
 import os
@@ -82,50 +79,6 @@ def a_token_expires_unless_it_is_used(programs):
             done(member.put('alice/k', **used))
             time.sleep(0.2)
         assert member.put('alice/k', **unused).get('message') == INVALID_TOKEN
-
-
-def each_kind_of_key_signs_jwts(programs):
-    for method, key in (('RS256', ['RSA']), ('PS384', ['RSA']), ('EdDSA', ['ED25519']),
-                        ('ES256', ['EC', '-pkeyopt', 'ec_paramgen_curve:P-256'])):
-        with lockstep(programs) as members:
-            files = Certificates(members.directory)
-            for name in ('own', 'other'):
-                files.openssl('genpkey', '-algorithm', *key, '-out', f'{name}.key')
-                files.openssl('pkey', '-in', f'{name}.key', '-pubout', '-out', f'{name}.pub')
-            flag = f'--auth-token=jwt,sign-method={method},priv-key=own.key,pub-key='
-            code, output = members.check(flag + 'other.pub')
-            assert code != 0 and 'other.pub does not match own.key' in output, output
-            member = members.start(FAST, flag + 'own.pub')
-            enable(member)
-            check_users(member)
-
-
-def a_jwt_needs_its_signature_and_expires(programs):
-    secret = b'0123456789abcdef0123456789abcdef'
-
-    def encode(data):
-        return base64.urlsafe_b64encode(data).decode().rstrip('=')
-
-    def jwt(claims, method='HS256', key=secret):
-        signed = '.'.join(encode(json.dumps(part).encode()) for part in ({'alg': method, 'typ': 'JWT'}, claims))
-        digest = {'HS256': hashlib.sha256, 'HS384': hashlib.sha384}.get(method)
-        return with_token(f'{signed}.{encode(hmac.digest(key, signed.encode(), digest)) if digest else ""}')
-
-    with lockstep(programs) as members:
-        Certificates(members.directory).write('secret', secret)
-        member = members.start(FAST, '--auth-token=jwt,sign-method=HS256,priv-key=secret')
-        enable(member)
-        claims = {'username': 'alice', 'revision': int(member.call('auth/status')['authRevision']),
-                  'exp': int(time.time()) + 600}
-        done(member.put('alice/k', **jwt(claims)))
-        for wrong in (jwt(claims, key=secret[::-1]), jwt(claims, 'none'), jwt(claims, 'HS384'),
-                      jwt({**claims, 'exp': 1}), jwt({**claims, 'username': 7}), with_token('a.b.c'),
-                      with_token('')):
-            assert member.put('alice/k', **wrong).get('message') == INVALID_TOKEN, wrong
-        brief = jwt({**claims, 'exp': int(time.time()) + 2})
-        wait('the token expires', lambda: member.put('alice/k', **brief).get('message') == INVALID_TOKEN)
-        add_user(member, 'bob', **log_in(member, 'root'))
-        assert 'revision of auth store is old' in member.put('alice/k', **jwt(claims))['message']
 
 
 def a_certificate_names_the_user_except_at_the_gateway(programs):
@@ -274,7 +227,6 @@ def a_member_is_added_with_authentication_enabled(programs):
 def main():
     programs = os.path.abspath(sys.argv[1])
     tests = (a_token_survives_the_loss_of_the_leader_and_restarts, a_token_expires_unless_it_is_used,
-             each_kind_of_key_signs_jwts, a_jwt_needs_its_signature_and_expires,
              a_certificate_names_the_user_except_at_the_gateway, lockstepctl_manages_users_and_the_audit_log_tells,
              a_watch_ends_with_its_permission, an_audit_log_that_cannot_be_written_is_reported,
              a_flood_of_logins_delays_only_its_host, users_travel_from_and_to_etcd,

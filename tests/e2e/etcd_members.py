@@ -65,6 +65,11 @@ class Member:
     def put(self, key, value='v', **options):
         return self.call('kv/put', {'key': b64(key), 'value': b64(value)}, **options)
 
+    def peak_mib(self):
+        """The highest resident set size so far."""
+        with open(f'/proc/{self.process.pid}/status', encoding='ascii') as status:
+            return next(int(line.split()[1]) for line in status if line.startswith('VmHWM:')) // 1024
+
     def is_listening(self):
         assert self.process.poll() is None, f'{self.name} has exited:\n{self.log()[-2000:]}'
         with socket.socket() as probe:

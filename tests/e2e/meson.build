@@ -79,6 +79,7 @@ script_tests = {
   'grpc clients' : [meson.project_source_root(), bin],
   'http clients' : bin,
   'json clients' : bin,
+  'jwt' : bin,
   'kv limits' : bin,
   'manual' : bin,
   'next steps' : bin,

@@ -27,11 +27,12 @@ extern const Target kSnapshots;     // and the rows of state.db
 extern const Target kEtcdDatabases;
 extern const Target kGateway;     // requests as JSON
 extern const Target kPeerClient;  // what a member receives on a connection that it has opened
+extern const Target kTokens;      // JSON Web Tokens and simple tokens
 
 inline const std::vector<const Target*>& AllTargets() {
-  static const std::vector<const Target*> all = {&kHttp2,         &kGrpcWire, &kRequests,
-                                                 &kPeerMessages,  &kCommands, &kSnapshots,
-                                                 &kEtcdDatabases, &kGateway,  &kPeerClient};
+  static const std::vector<const Target*> all = {
+      &kHttp2,     &kGrpcWire,      &kRequests, &kPeerMessages, &kCommands,
+      &kSnapshots, &kEtcdDatabases, &kGateway,  &kPeerClient,   &kTokens};
   return all;
 }
 

@@ -1,18 +1,21 @@
 #include "server/node/auth/authenticator.h"
 
-#include <cstddef>
 #include <optional>
 #include <utility>
 
 #include "server/node/auth/simple_token.h"
+#include "server/node/etcd_files/sha256.h"
 
 namespace lockstep::server {
 namespace {
 
 using Proof = kv::Credentials::Proof;
 
-// Above what keys of 16,384 bits sign with any sensible name.
-constexpr std::size_t kTokenBytesMax = 16 << 10;
+std::string CacheKeyOf(const std::string& token) {
+  Sha256 hash;
+  hash.Add(token);
+  return hash.Finish();
+}
 
 }  // namespace
 
@@ -24,15 +27,15 @@ kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
                     : kv::Credentials();
   }
   const Instant now = node_.Now();
-  auto found = tokens_.find(metadata.token);
+  std::string key = CacheKeyOf(metadata.token);
+  auto found = tokens_.find(key);
   if (found == tokens_.end()) {
     Known known{.credentials = {}, .due = now};
     if (std::optional<kv::Credentials> simple = ParseSimpleToken(metadata.token)) {
       known.credentials = *std::move(simple);
-    } else if (const std::optional<JwtClaims> claims =
-                   node_.crypto->uses_jwt() && metadata.token.size() <= kTokenBytesMax
-                       ? node_.crypto->VerifyJwt(metadata.token)
-                       : std::nullopt) {
+    } else if (const std::optional<JwtClaims> claims = node_.crypto->uses_jwt()
+                                                           ? node_.crypto->VerifyJwt(metadata.token)
+                                                           : std::nullopt) {
       known = {{Proof::kJwt, claims->user, claims->revision}, claims->expires};
     } else {
       return {Proof::kInvalid};
@@ -40,7 +43,7 @@ kv::Credentials Authenticator::Resolve(const rpc::CallMetadata& metadata) {
     if (tokens_.size() >= node_.thresholds.cached_tokens_max) {
       tokens_.clear();
     }
-    found = tokens_.emplace(metadata.token, std::move(known)).first;
+    found = tokens_.emplace(std::move(key), std::move(known)).first;
   }
   Known& known = found->second;
   if (now < known.due) {

@@ -35,6 +35,7 @@ class Authenticator {
   };
 
   const ServiceContext& node_;
+  // By their SHA-256, so that the time of a lookup reveals nothing of a token, and an entry has a fixed size.
   std::map<std::string, Known, std::less<>> tokens_;
 };
 

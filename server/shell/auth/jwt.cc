@@ -1,47 +1,32 @@
 #include "server/shell/auth/jwt.h"
 
-#include <rhonabwy.h>
+#include <openssl/evp.h>
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <map>
-#include <mutex>
 #include <nlohmann/json.hpp>
+#include <string_view>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "core/tools/spelling.h"
+#include "server/shell/auth/signing_method.h"
 #include "server/shell/os/read_file.h"
+#include "server/shell/rpc/pem_files.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
 
-struct Free {
-  void operator()(jwk_t* key) const { r_jwk_free(key); }
-  void operator()(jwt_t* token) const { r_jwt_free(token); }
-  void operator()(char* text) const { r_free(text); }
-};
-using Key = std::unique_ptr<jwk_t, Free>;
-using Token = std::unique_ptr<jwt_t, Free>;
-using Text = std::unique_ptr<char, Free>;
+using SharedKey = std::shared_ptr<EVP_PKEY>;
 
-// A token's header must never make the library fetch or trust a key.
-constexpr int kLocalOnly = R_FLAG_IGNORE_REMOTE;
-
-Key NewKey() {
-  jwk_t* key = nullptr;
-  r_jwk_init(&key);
-  return Key(key);
-}
-
-Token NewToken() {
-  jwt_t* token = nullptr;
-  r_jwt_init(&token);
-  return Token(token);
-}
+// Above what keys of 16,384 bits sign with any sensible name.
+constexpr std::size_t kTokenBytesMax = 16 << 10;
 
 double UnixSeconds() {
   return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
@@ -64,137 +49,62 @@ absl::StatusOr<std::map<std::string, std::string>> ParseOptions(const std::strin
   return options;
 }
 
-// Null for an empty path. `types` are Rhonabwy's, and are tried in turn; none: the bytes are a secret.
-absl::StatusOr<Key> ReadKey(const std::string& path, const std::vector<int>& types) {
-  if (path.empty()) {
-    return Key();
-  }
+absl::StatusOr<SharedKey> ReadSecret(const std::string& path) {
   LOCKSTEP_ASSIGN_OR_RETURN(const std::string bytes, ReadFile(path));
-  const auto* const data = reinterpret_cast<const unsigned char*>(bytes.data());
-  if (Key key = NewKey();
-      types.empty() && r_jwk_import_from_symmetric_key(key.get(), data, bytes.size()) == RHN_OK) {
-    return key;
+  if (bytes.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(path, ": the file is empty"));
   }
-  for (const int type : types) {
-    if (Key key = NewKey();
-        r_jwk_import_from_pem_der(key.get(), type, R_FORMAT_PEM, data, bytes.size()) == RHN_OK) {
-      return key;
-    }
-  }
-  return absl::InvalidArgumentError(
-      absl::StrCat(path, types.empty() ? ": the file is empty"
-                                       : ": not an unencrypted PEM key of the required type"));
+  return SharedKey(EVP_PKEY_new_raw_private_key(
+                       EVP_PKEY_HMAC, nullptr, reinterpret_cast<const unsigned char*>(bytes.data()),
+                       bytes.size()),
+                   &EVP_PKEY_free);
 }
 
-}  // namespace
-
-struct JwtKeys::State {
-  jwa_alg method = R_JWA_ALG_UNKNOWN;
-  Duration time_to_live = Seconds(300);
-  // The library counts references within a key without synchronization.
-  std::mutex signing_mutex;
-  Key signing;
-  std::mutex verifying_mutex;
-  Key verifying;
-};
-
-JwtKeys::JwtKeys(std::unique_ptr<State> state) : state_(std::move(state)) {}
-JwtKeys::~JwtKeys() = default;
-
-absl::StatusOr<std::unique_ptr<JwtKeys>> JwtKeys::Load(const std::string& text) {
-  LOCKSTEP_ASSIGN_OR_RETURN(auto options, ParseOptions(text));
-  auto state = std::make_unique<State>();
-  state->method = r_str_to_jwa_alg(options["sign-method"].c_str());
-  if (state->method < R_JWA_ALG_HS256 || state->method > R_JWA_ALG_PS512) {
-    return absl::InvalidArgumentError(
-        "sign-method must be EdDSA, or RS, PS, ES or HS followed by 256, 384 or 512");
-  }
-  if (!options["ttl"].empty()) {
-    const std::optional<Duration> ttl = ParseDuration(options["ttl"], Seconds(1));
-    if (!ttl || *ttl <= Duration()) {
-      return absl::InvalidArgumentError("ttl is not a duration such as 10m");
-    }
-    state->time_to_live = *ttl;
-  }
-  const bool is_symmetric = state->method <= R_JWA_ALG_HS512;
-  LOCKSTEP_ASSIGN_OR_RETURN(
-      state->signing,
-      ReadKey(options["priv-key"],
-              is_symmetric ? std::vector<int>() : std::vector<int>{R_X509_TYPE_PRIVKEY}));
-  if (!is_symmetric) {
-    LOCKSTEP_ASSIGN_OR_RETURN(
-        state->verifying,
-        ReadKey(options["pub-key"], {R_X509_TYPE_PUBKEY, R_X509_TYPE_CERTIFICATE}));
-  }
-  if (state->verifying == nullptr && state->signing == nullptr) {
-    return absl::InvalidArgumentError(is_symmetric ? "priv-key is required"
-                                                   : "pub-key or priv-key is required");
-  }
-  if (is_symmetric) {
-    state->verifying.reset(r_jwk_copy(state->signing.get()));
-  } else if (state->verifying == nullptr) {
-    state->verifying = NewKey();
-    r_jwk_extract_pubkey(state->signing.get(), state->verifying.get(), kLocalOnly);
-  }
-  std::unique_ptr<JwtKeys> keys(new JwtKeys(std::move(state)));
-  if (keys->state_->signing != nullptr) {
-    const Duration ttl = std::exchange(keys->state_->time_to_live, Seconds(60));
-    const absl::StatusOr<std::string> token = keys->Sign("trial", 1);
-    keys->state_->time_to_live = ttl;
-    if (!token.ok() || !keys->Verify(*token)) {
-      return absl::InvalidArgumentError(
-          token.ok() ? absl::StrCat(options["pub-key"], " does not match ", options["priv-key"])
-                     : absl::StrCat(options["priv-key"], " is not a key for this sign-method"));
-    }
-  }
-  return keys;
+absl::Status UnsuitableKey(const std::string& path) {
+  return absl::InvalidArgumentError(absl::StrCat(path, " is not a key for this sign-method"));
 }
 
-absl::StatusOr<std::string> JwtKeys::Sign(const std::string& user, std::uint64_t revision) const {
-  if (state_->signing == nullptr) {
-    return absl::UnknownError("auth: token signing attempted with verify-only key");
+// Null for an empty path.
+absl::StatusOr<SharedKey> ReadKey(const std::string& path, const SigningMethod& method,
+                                  absl::StatusOr<SharedKey> (*read)(const std::string&)) {
+  if (path.empty()) {
+    return SharedKey();
   }
-  const auto expires =
-      static_cast<std::int64_t>(UnixSeconds() + static_cast<double>(state_->time_to_live.ns) / 1e9);
-  const nlohmann::json claims = {{"username", user}, {"revision", revision}, {"exp", expires}};
-  const std::lock_guard lock(state_->signing_mutex);
-  const Token token = NewToken();
-  r_jwt_set_sign_alg(token.get(), state_->method);
-  const bool has_claims =
-      r_jwt_set_full_claims_json_str(
-          token.get(),
-          claims.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace).c_str()) == RHN_OK;
-  const Text text(has_claims
-                      ? r_jwt_serialize_signed(token.get(), state_->signing.get(), kLocalOnly)
-                      : nullptr);
-  if (text == nullptr) {
-    return absl::InternalError("the token cannot be signed");
+  LOCKSTEP_ASSIGN_OR_RETURN(SharedKey key, read(path));
+  if (key == nullptr || !method.Accepts(key.get())) {
+    return UnsuitableKey(path);
   }
-  return std::string(text.get());
+  return key;
 }
 
-std::optional<JwtKeys::Claims> JwtKeys::Verify(const std::string& text) const {
-  // An encrypted token has more parts.
-  if (std::count(text.begin(), text.end(), '.') != 2) {
-    return std::nullopt;
-  }
-  const std::lock_guard lock(state_->verifying_mutex);
-  const Token token = NewToken();
-  if (r_jwt_advanced_parse(token.get(), text.c_str(), R_PARSE_NONE, kLocalOnly) != RHN_OK ||
-      r_jwt_get_sign_alg(token.get()) != state_->method ||
-      r_jwt_verify_signature(token.get(), state_->verifying.get(), kLocalOnly) != RHN_OK) {
-    return std::nullopt;
-  }
-  const Text payload(r_jwt_get_full_claims_str(token.get()));
-  nlohmann::json json = nlohmann::json::parse(payload == nullptr ? "" : payload.get(), nullptr,
-                                              /*allow_exceptions=*/false);
+std::string EncodePart(const nlohmann::json& json) {
+  return absl::WebSafeBase64Escape(
+      json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+}
+
+// Not an object if the part is malformed.
+nlohmann::json DecodePart(absl::string_view part) {
+  std::string text;
+  return absl::WebSafeBase64Unescape(part, &text)
+             ? nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false)
+             : nlohmann::json();
+}
+
+// Compression and critical extensions are not supported. Keys that a header names are ignored.
+bool IsSupportedHeader(nlohmann::json header, const SigningMethod& method) {
+  return header.is_object() && header["alg"] == method.name && !header.contains("zip") &&
+         !header.contains("crit");
+}
+
+// Nullopt unless they are valid now.
+std::optional<JwtKeys::Claims> ClaimsOf(nlohmann::json json) {
   if (!json.is_object() || !json["username"].is_string() || !json["revision"].is_number()) {
     return std::nullopt;
   }
   constexpr double kRevisionMax = 1e18;
-  Claims claims{.user = json["username"].get<std::string>(),
-                .revision = static_cast<std::uint64_t>(
-                    std::clamp(json["revision"].get<double>(), 0.0, kRevisionMax))};
+  JwtKeys::Claims claims{.user = json["username"].get<std::string>(),
+                         .revision = static_cast<std::uint64_t>(
+                             std::clamp(json["revision"].get<double>(), 0.0, kRevisionMax))};
   const double now = UnixSeconds();
   if (json.contains("nbf") && (!json["nbf"].is_number() || json["nbf"].get<double>() > now)) {
     return std::nullopt;
@@ -208,6 +118,94 @@ std::optional<JwtKeys::Claims> JwtKeys::Verify(const std::string& text) const {
         static_cast<std::int64_t>(std::min(json["exp"].get<double>() - now, kSecondsMax) * 1e9)};
   }
   return claims;
+}
+
+}  // namespace
+
+struct JwtKeys::State {
+  const SigningMethod* method = nullptr;
+  Duration time_to_live = Seconds(300);
+  SharedKey signing;  // null if tokens are only verified
+  SharedKey verifying;
+};
+
+JwtKeys::JwtKeys(std::unique_ptr<State> state) : state_(std::move(state)) {}
+JwtKeys::~JwtKeys() = default;
+
+absl::StatusOr<std::unique_ptr<JwtKeys>> JwtKeys::Load(const std::string& text) {
+  LOCKSTEP_ASSIGN_OR_RETURN(auto options, ParseOptions(text));
+  auto state = std::make_unique<State>();
+  state->method = SigningMethod::Find(options["sign-method"]);
+  if (state->method == nullptr) {
+    return absl::InvalidArgumentError(
+        "sign-method must be EdDSA, or RS, PS, ES or HS followed by 256, 384 or 512");
+  }
+  if (!options["ttl"].empty()) {
+    const std::optional<Duration> ttl = ParseDuration(options["ttl"], Seconds(1));
+    if (!ttl || *ttl <= Duration()) {
+      return absl::InvalidArgumentError("ttl is not a duration such as 10m");
+    }
+    state->time_to_live = *ttl;
+  }
+  const SigningMethod& method = *state->method;
+  const bool is_symmetric = method.family == SigningMethod::Family::kHmac;
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      state->signing,
+      ReadKey(options["priv-key"], method, is_symmetric ? &ReadSecret : &rpc::ReadPrivateKey));
+  if (!is_symmetric) {
+    LOCKSTEP_ASSIGN_OR_RETURN(state->verifying,
+                              ReadKey(options["pub-key"], method, &rpc::ReadPublicKey));
+  }
+  if (state->verifying == nullptr) {
+    state->verifying = state->signing;
+  }
+  if (state->verifying == nullptr) {
+    return absl::InvalidArgumentError(is_symmetric ? "priv-key is required"
+                                                   : "pub-key or priv-key is required");
+  }
+  if (state->signing != nullptr) {
+    const std::optional<std::string> signature = method.Sign(state->signing.get(), "trial");
+    if (!signature) {
+      return UnsuitableKey(options["priv-key"]);
+    }
+    if (!method.Verify(state->verifying.get(), "trial", *signature)) {
+      return absl::InvalidArgumentError(
+          absl::StrCat(options["pub-key"], " does not match ", options["priv-key"]));
+    }
+  }
+  return std::unique_ptr<JwtKeys>(new JwtKeys(std::move(state)));
+}
+
+absl::StatusOr<std::string> JwtKeys::Sign(const std::string& user, std::uint64_t revision) const {
+  if (state_->signing == nullptr) {
+    return absl::UnknownError("auth: token signing attempted with verify-only key");
+  }
+  const auto expires =
+      static_cast<std::int64_t>(UnixSeconds() + static_cast<double>(state_->time_to_live.ns) / 1e9);
+  const std::string content =
+      absl::StrCat(EncodePart({{"alg", state_->method->name}, {"typ", "JWT"}}), ".",
+                   EncodePart({{"username", user}, {"revision", revision}, {"exp", expires}}));
+  const std::optional<std::string> signature = state_->method->Sign(state_->signing.get(), content);
+  if (!signature) {
+    return absl::InternalError("the token cannot be signed");
+  }
+  return absl::StrCat(content, ".", absl::WebSafeBase64Escape(*signature));
+}
+
+std::optional<JwtKeys::Claims> JwtKeys::Verify(const std::string& token) const {
+  if (token.size() > kTokenBytesMax || std::count(token.begin(), token.end(), '.') != 2) {
+    return std::nullopt;
+  }
+  const std::vector<absl::string_view> parts = absl::StrSplit(token, '.');
+  // The method is the configured one, so not even the header is decoded before the signature is verified.
+  std::string signature;
+  if (!absl::WebSafeBase64Unescape(parts[2], &signature) ||
+      !state_->method->Verify(state_->verifying.get(),
+                              std::string_view(token).substr(0, token.rfind('.')), signature) ||
+      !IsSupportedHeader(DecodePart(parts[0]), *state_->method)) {
+    return std::nullopt;
+  }
+  return ClaimsOf(DecodePart(parts[1]));
 }
 
 }  // namespace lockstep::server

@@ -1,4 +1,4 @@
-// Signs and verifies JSON Web Tokens with etcd's claims, on the library Rhonabwy.
+// Signs and verifies JSON Web Tokens with etcd's claims.
 
 #ifndef LOCKSTEP_SERVER_SHELL_AUTH_JWT_H_
 #define LOCKSTEP_SERVER_SHELL_AUTH_JWT_H_
@@ -31,7 +31,8 @@ class JwtKeys {
 
   // Fails without a private key.
   absl::StatusOr<std::string> Sign(const std::string& user, std::uint64_t revision) const;
-  // Nullopt unless it is signed by the configured method and key, and valid now.
+  // Nullopt unless it is signed by the configured method and key, and valid now. Nothing of it is parsed
+  // before its signature is verified.
   std::optional<Claims> Verify(const std::string& token) const;
 
  private:

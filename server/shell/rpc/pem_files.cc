@@ -125,6 +125,25 @@ absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPrivateKey(const std::string& path
   return std::shared_ptr<EVP_PKEY>(key, &EVP_PKEY_free);
 }
 
+absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPublicKey(const std::string& path) {
+  const absl::StatusOr<std::string> bytes = ReadBytes(path);
+  if (!bytes.ok()) {
+    return bytes.status();
+  }
+  EVP_PKEY* key = nullptr;
+  if (absl::StrContains(*bytes, "PUBLIC KEY-----")) {
+    key = PEM_read_bio_PUBKEY(OpenPem(*bytes).get(), nullptr, &NoPassphrase, nullptr);
+  } else if (X509* const certificate =
+                 PEM_read_bio_X509_AUX(OpenPem(*bytes).get(), nullptr, &NoPassphrase, nullptr)) {
+    key = X509_get_pubkey(certificate);
+    X509_free(certificate);
+  }
+  if (key == nullptr) {
+    return Invalid(path, WhyNone(*bytes, "public key or certificate"));
+  }
+  return std::shared_ptr<EVP_PKEY>(key, &EVP_PKEY_free);
+}
+
 absl::StatusOr<std::set<std::string>> ReadRevokedSerials(const std::string& path) {
   const absl::StatusOr<std::string> bytes = ReadBytes(path);
   if (!bytes.ok()) {

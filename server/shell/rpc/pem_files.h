@@ -23,6 +23,9 @@ absl::StatusOr<std::vector<SharedCertificate>> ReadCertificates(const std::strin
 // Without a passphrase.
 absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPrivateKey(const std::string& path);
 
+// The first public key, also in PKCS #1 form, or else the key of the first certificate.
+absl::StatusOr<std::shared_ptr<EVP_PKEY>> ReadPublicKey(const std::string& path);
+
 // As SerialOf() gives them. The file is DER, or PEM with one list or more.
 absl::StatusOr<std::set<std::string>> ReadRevokedSerials(const std::string& path);
 
