@@ -46,6 +46,7 @@ rpc_src = files(
   'rpc/san_verifier.cc',
   'rpc/socket.cc',
   'rpc/tls.cc',
+  'rpc/tls_context.cc',
 )
 if grouped
   rpc_src = custom_target('rpc_groups', input : rpc_src, kwargs : few_in_groups)

@@ -9,6 +9,7 @@ BIN holds lockstepd. Speaks TAP.
 import base64
 import functools
 import os
+import resource
 import shutil
 import socket
 import ssl
@@ -156,6 +157,43 @@ def clients_are_limited_and_revoked(program):
         assert not accepts(member, files.context('second'))
 
 
+def each_file_is_reloaded_although_another_is_unusable(program):
+    with Members(program) as members:
+        files = with_server(members)
+        files.make('next-ca', extensions=AUTHORITY)
+        for name, issuer in (('first', 'ca'), ('second', 'ca'), ('third', 'next-ca')):
+            files.make(name, issuer)
+        files.join('trusted', 'ca')
+        files.revoke('crl', 'ca')
+        member = members.start(*SERVER, '--trusted-ca-file=trusted.pem', '--client-crl-file=crl', client='https')
+        assert accepts(member, files.context('first'))
+        files.write('server.key', files.read('second.key'))
+        wait('the key is refused', lambda: 'does not match' in member.log())
+        files.revoke('crl', 'ca', 'first')
+        wait('the new list counts', lambda: not accepts(member, files.context('first')))
+        files.write('crl', b'no list')
+        files.join('trusted', 'ca', 'next-ca')
+        wait('the new CA counts', lambda: accepts(member, files.context('third')))
+        assert [accepts(member, files.context(name)) for name in ('first', 'second')] == [False, True]
+        assert member.log().count('does not match') == 1, member.log()
+
+
+def a_failed_reload_is_retried(program):
+    with Members(program) as members:
+        files = with_server(members)
+        files.make('client', 'ca')
+        files.revoke('crl', 'ca')
+        member = members.start(*SERVER, '--trusted-ca-file=ca.pem', '--client-crl-file=crl', client='https')
+        assert accepts(member, files.context('client'))
+        limits = resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+        files.revoke('crl', 'ca', 'client')
+        wait('the list cannot be opened', lambda: 'certificate-refused' in member.log())
+        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, limits)
+        wait('the list is read again', lambda: 'certificate-renewed' in member.log())
+        assert not accepts(member, files.context('client'))
+
+
 def limits_that_cannot_be_enforced_stop_the_start(program):
     with Members(program) as members:
         with_server(members)
@@ -220,6 +258,7 @@ def main():
     program = [os.path.abspath(os.path.join(sys.argv[1], 'lockstepd')), 'etcd']
     tests = (client_certificates, etcd_agrees, peer_certificates, peers_are_limited,
              a_peer_may_have_a_client_certificate, clients_are_limited_and_revoked,
+             each_file_is_reloaded_although_another_is_unusable, a_failed_reload_is_retried,
              limits_that_cannot_be_enforced_stop_the_start, a_tls_12_client_may_offer_to_resume,
              ciphers_have_the_names_of_go, a_wrong_file_is_named_with_the_cause)
     return run_tests({test.__name__.replace('_', ' '): lambda test=test: test(program) for test in tests})

@@ -189,12 +189,12 @@ void Certificates::Look() {
     if (port->tls == nullptr) {
       continue;
     }
-    const absl::StatusOr<bool> renewed = port->tls->Renew();
-    if (!renewed.ok()) {
+    const rpc::TlsReload reload = port->tls->Renew();
+    for (const absl::Status& error : reload.errors) {
       log_->Write(LogLevel::kError, "certificate-refused",
-                  {Field("setting", port->setting),
-                   Field("reason", std::string(renewed.status().message()))});
-    } else if (*renewed) {
+                  {Field("setting", port->setting), Field("reason", std::string(error.message()))});
+    }
+    if (reload.is_renewed) {
       log_->Write(LogLevel::kInfo, "certificate-renewed", {Field("setting", port->setting)});
       port->told = {};
     }

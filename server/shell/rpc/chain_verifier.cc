@@ -8,10 +8,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <set>
 #include <utility>
 
-#include "absl/status/statusor.h"
 #include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
 #include "server/shell/rpc/pem_files.h"
@@ -64,13 +62,9 @@ std::string HostOf(SSL* connection) {
 // All functions return one of OpenSSL's X509_V_ codes.
 class ChainVerifier {
  public:
-  ChainVerifier(TrustSettings settings, std::vector<SharedCertificate> anchors,
-                std::set<std::string> revoked)
-      : settings_(std::move(settings)),
-        anchors_(std::move(anchors)),
-        revoked_(std::move(revoked)),
-        store_(StoreOf(anchors_)) {
-    if (anchors_.empty()) {
+  explicit ChainVerifier(TrustSettings settings)
+      : settings_(std::move(settings)), store_(StoreOf(settings_.anchors)) {
+    if (settings_.anchors.empty()) {
       X509_STORE_set_default_paths(store_.get());
     }
   }
@@ -82,9 +76,9 @@ class ChainVerifier {
         .level = SSL_get_security_level(connection)};
     int result = VerifyChain(store_, leaf, presented, purpose);
     // OpenSSL tries only the first anchor of a name, and takes a certificate with its CA's subject for self-signed.
-    for (auto anchor = anchors_.begin(); result != X509_V_OK && anchor != anchors_.end();
-         ++anchor) {
-      if ((anchors_.size() > 1 &&
+    for (auto anchor = settings_.anchors.begin();
+         result != X509_V_OK && anchor != settings_.anchors.end(); ++anchor) {
+      if ((settings_.anchors.size() > 1 &&
            VerifyChain(StoreOf({*anchor}), leaf, presented, purpose) == X509_V_OK) ||
           IsIssuedUnderOwnName(leaf, *anchor, purpose)) {
         result = X509_V_OK;
@@ -157,9 +151,9 @@ class ChainVerifier {
   }
 
   bool IsRevoked(const X509* leaf, const STACK_OF(X509) * presented) const {
-    bool is_revoked = revoked_.contains(SerialOf(leaf));
+    bool is_revoked = settings_.revoked.contains(SerialOf(leaf));
     for (int i = 0; i < sk_X509_num(presented); ++i) {
-      is_revoked = is_revoked || revoked_.contains(SerialOf(sk_X509_value(presented, i)));
+      is_revoked = is_revoked || settings_.revoked.contains(SerialOf(sk_X509_value(presented, i)));
     }
     return is_revoked;
   }
@@ -175,8 +169,6 @@ class ChainVerifier {
   }
 
   const TrustSettings settings_;
-  const std::vector<SharedCertificate> anchors_;
-  const std::set<std::string> revoked_;
   const Store store_;
 };
 
@@ -236,30 +228,16 @@ AltNames AltNamesOf(const X509* certificate) {
   return names;
 }
 
-absl::Status RequireCertificate(SSL_CTX* context, const TrustSettings& settings) {
-  absl::StatusOr<std::vector<SharedCertificate>> anchors = std::vector<SharedCertificate>();
-  if (!settings.ca_file.empty()) {
-    anchors = ReadCertificates(settings.ca_file);
-  }
-  if (!anchors.ok()) {
-    return anchors.status();
-  }
-  absl::StatusOr<std::set<std::string>> revoked = std::set<std::string>();
-  if (!settings.crl_file.empty()) {
-    revoked = ReadRevokedSerials(settings.crl_file);
-  }
-  if (!revoked.ok()) {
-    return revoked.status();
-  }
-  for (const SharedCertificate& anchor : *anchors) {
+void RequireCertificate(SSL_CTX* context, TrustSettings settings) {
+  for (const SharedCertificate& anchor : settings.anchors) {
     SSL_CTX_add_client_CA(context, anchor.get());  // clients choose their certificate by these
+    // OpenSSL completes this end's own chain from these.
+    X509_STORE_add_cert(SSL_CTX_get_cert_store(context), anchor.get());
   }
-  auto verifier =
-      std::make_unique<ChainVerifier>(settings, *std::move(anchors), *std::move(revoked));
+  auto verifier = std::make_unique<ChainVerifier>(std::move(settings));
   SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
   SSL_CTX_set_cert_verify_callback(context, &VerifyForTls, verifier.get());
   SSL_CTX_set_ex_data(context, VerifierSlot(), verifier.release());
-  return absl::OkStatus();
 }
 
 }  // namespace lockstep::server::rpc

@@ -12,26 +12,26 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 
+#include <set>
 #include <string>
 #include <vector>
 
-#include "absl/status/status.h"
+#include "server/shell/rpc/pem_files.h"
 
 namespace lockstep::server::rpc {
 
 // Which certificates are accepted.
 struct TrustSettings {
-  std::string ca_file = {};  // empty: those that the system trusts
-  std::string crl_file =
-      {};  // serial numbers that are refused; its signature and dates do not count, as in etcd
+  std::vector<SharedCertificate> anchors = {};  // empty: those that the system trusts
+  std::set<std::string> revoked = {};           // serial numbers, as SerialOf() gives them
   // Unless empty, the certificate must have one of these.
   std::vector<std::string> common_names = {};
   std::vector<std::string> hosts = {};  // as subjectAltName
 };
 
 // Makes the connections of `context` require a certificate. A client's connection also requires the name that
-// SSL_set1_host() or X509_VERIFY_PARAM_set1_ip_asc() gives it. InvalidArgument names a file and the cause.
-absl::Status RequireCertificate(SSL_CTX* context, const TrustSettings& settings);
+// SSL_set1_host() or X509_VERIFY_PARAM_set1_ip_asc() gives it.
+void RequireCertificate(SSL_CTX* context, TrustSettings settings);
 
 // Empty unless its subject has exactly one.
 std::string CommonNameOf(const X509* certificate);

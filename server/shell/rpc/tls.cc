@@ -2,11 +2,11 @@
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <array>
 #include <ctime>
+#include <functional>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -18,6 +18,7 @@
 #include "server/shell/rpc/certificate.h"
 #include "server/shell/rpc/chain_verifier.h"
 #include "server/shell/rpc/pem_files.h"
+#include "storage/status.h"
 
 namespace lockstep::server::rpc {
 namespace {
@@ -92,56 +93,26 @@ int ChooseProtocol(SSL*, const unsigned char** chosen, unsigned char* chosen_len
   return SSL_TLSEXT_ERR_OK;
 }
 
-// A text that changes when one of the files does, or its owner or mode.
-std::string StampOf(const std::vector<std::string>& paths) {
-  std::string stamp;
-  for (const std::string& path : paths) {
-    struct stat file {};
-    stat(path.c_str(), &file);
-    absl::StrAppend(&stamp, file.st_ino, " ", file.st_size, " ", file.st_ctim.tv_sec, ".",
-                    file.st_ctim.tv_nsec, ";");
-  }
-  return stamp;
-}
-
 // Makes this certificate the one that the other end is shown.
-absl::Status Show(SSL_CTX* tls, const std::string& cert_file, const std::string& key_file) {
-  const absl::StatusOr<std::vector<SharedCertificate>> chain = ReadCertificates(cert_file);
-  if (!chain.ok()) {
-    return chain.status();
+absl::Status Show(SSL_CTX* tls, const TlsContents& contents, const std::string& cert_file,
+                  const std::string& key_file) {
+  const std::vector<SharedCertificate>& chain = contents.chain;
+  if (chain.empty()) {
+    return absl::InvalidArgumentError("no certificate file is set");
   }
-  const absl::StatusOr<std::shared_ptr<EVP_PKEY>> key = ReadPrivateKey(key_file);
-  if (!key.ok()) {
-    return key.status();
-  }
-  const auto own =
-      std::find_if(chain->begin(), chain->end(), [&key](const SharedCertificate& each) {
-        return X509_check_private_key(each.get(), key->get()) == 1;
-      });
-  if (own != chain->begin()) {
-    return absl::InvalidArgumentError(
-        own == chain->end()
-            ? absl::StrCat(key_file, ": the key does not match the certificate in ", cert_file)
-            : absl::StrCat(cert_file, ": the certificate of ", key_file,
-                           " must come first, before those of its CAs"));
-  }
-  if (SSL_CTX_use_certificate(tls, own->get()) != 1 ||
-      !std::all_of(own + 1, chain->end(), [tls](const SharedCertificate& each) {
+  if (SSL_CTX_use_certificate(tls, chain.front().get()) != 1 ||
+      !std::all_of(chain.begin() + 1, chain.end(), [tls](const SharedCertificate& each) {
         return SSL_CTX_ctrl(tls, SSL_CTRL_CHAIN_CERT, 1, each.get()) ==
                1;  // SSL_CTX_add1_chain_cert()
       })) {
     return Invalid(cert_file);
   }
-  return SSL_CTX_use_PrivateKey(tls, key->get()) == 1 ? absl::OkStatus() : Invalid(key_file);
+  return SSL_CTX_use_PrivateKey(tls, contents.key.get()) == 1 ? absl::OkStatus()
+                                                              : Invalid(key_file);
 }
 
-absl::Status Trust(SSL_CTX* tls, const std::string& ca_file, const TlsPolicy& policy) {
-  if (!ca_file.empty()) {
-    // OpenSSL completes this end's own chain from these.
-    SSL_CTX_load_verify_locations(tls, ca_file.c_str(), nullptr);
-    ERR_clear_error();
-  }
-  return RequireCertificate(tls, {ca_file, policy.crl_file, policy.common_names, policy.hosts});
+void Trust(SSL_CTX* tls, const TlsContents& contents, const TlsPolicy& policy) {
+  RequireCertificate(tls, {contents.anchors, contents.revoked, policy.common_names, policy.hosts});
 }
 
 // Certificates have neither the zone of an IPv6 address nor the dot that may end a name.
@@ -149,22 +120,10 @@ std::string AsCertified(const std::string& host) {
   return host.substr(0, host.ends_with('.') ? host.size() - 1 : host.find('%'));
 }
 
-}  // namespace
-
-absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings settings) {
-  std::unique_ptr<TlsServer> server(new TlsServer(std::move(settings)));
-  server->stamp_ = server->Stamp();
-  absl::StatusOr<TlsContext> context = server->Read();
-  if (!context.ok()) {
-    return context.status();
-  }
-  server->context_ = *std::move(context);
-  return server;
-}
-
-absl::StatusOr<TlsContext> TlsServer::Read() const {
+absl::StatusOr<TlsContext> BuildServerContext(const TlsServerSettings& settings,
+                                              const TlsContents& contents) {
   ERR_clear_error();
-  TlsContext context(SSL_CTX_new(TLS_server_method()));
+  TlsContext context(SSL_CTX_new(TLS_server_method()), &SSL_CTX_free);
   if (context == nullptr) {
     return Invalid("TLS");
   }
@@ -173,15 +132,17 @@ absl::StatusOr<TlsContext> TlsServer::Read() const {
                                SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
   SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                             SSL_MODE_RELEASE_BUFFERS);
+  // Or a read would not return for as long as a client sends key updates.
+  SSL_CTX_clear_mode(tls, SSL_MODE_AUTO_RETRY);
   // A client that offers to resume a session gets a full handshake, so its certificate is verified anew.
   SSL_CTX_set_num_tickets(tls, 0);
   SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_alpn_select_cb(tls, &ChooseProtocol, nullptr);
 
-  if (absl::Status status = Enforce(tls, settings_.policy); !status.ok()) {
+  if (absl::Status status = Enforce(tls, settings.policy); !status.ok()) {
     return status;
   }
-  if (settings_.makes_certificate) {
+  if (settings.makes_certificate) {
     const CertifiedKey own = MakeCertificate({.name = "lockstep", .hosts = {"localhost"}}, nullptr);
     if (own.key == nullptr || SSL_CTX_use_certificate(tls, own.certificate.get()) != 1 ||
         SSL_CTX_use_PrivateKey(tls, own.key.get()) != 1) {
@@ -189,21 +150,59 @@ absl::StatusOr<TlsContext> TlsServer::Read() const {
     }
     return context;
   }
-  if (absl::Status shown = Show(tls, settings_.cert_file, settings_.key_file); !shown.ok()) {
+  if (absl::Status shown = Show(tls, contents, settings.cert_file, settings.key_file);
+      !shown.ok()) {
     return shown;
   }
-  if (settings_.demands_client_cert) {
-    if (absl::Status trusted = Trust(tls, settings_.client_ca_file, settings_.policy);
-        !trusted.ok()) {
-      return trusted;
+  if (settings.demands_client_cert) {
+    Trust(tls, contents, settings.policy);
+  }
+  return context;
+}
+
+absl::StatusOr<TlsContext> BuildClientContext(const net::TlsFiles& files, const TlsPolicy& policy,
+                                              const TlsContents& contents) {
+  ERR_clear_error();
+  TlsContext context(SSL_CTX_new(TLS_client_method()), &SSL_CTX_free);
+  SSL_CTX* const tls = context.get();
+  if (tls == nullptr) {
+    return Invalid("TLS");
+  }
+  if (absl::Status status = Enforce(tls, policy); !status.ok()) {
+    return status;
+  }
+  SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
+  SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+  static constexpr std::array<unsigned char, 3> kHttp2 = {2, 'h', '2'};
+  SSL_CTX_set_alpn_protos(tls, kHttp2.data(), kHttp2.size());
+  if (!files.takes_any_certificate) {
+    Trust(tls, contents, policy);
+  }
+  if (!files.cert_file.empty()) {
+    if (absl::Status shown = Show(tls, contents, files.cert_file, files.key_file); !shown.ok()) {
+      return shown;
     }
   }
   return context;
 }
 
-std::string TlsServer::Stamp() const {
-  return StampOf({settings_.cert_file, settings_.key_file, settings_.client_ca_file,
-                  settings_.policy.crl_file});
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<TlsServer>> TlsServer::Load(TlsServerSettings settings) {
+  TlsPaths paths;
+  const bool makes_certificate = settings.makes_certificate;
+  if (!makes_certificate) {
+    paths = {settings.cert_file, settings.key_file};
+    if (settings.demands_client_cert) {
+      paths.ca_file = settings.client_ca_file;
+      paths.crl_file = settings.policy.crl_file;
+    }
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      ReloadingContext files,
+      ReloadingContext::Load(std::move(paths),
+                             std::bind_front(&BuildServerContext, std::move(settings))));
+  return std::unique_ptr<TlsServer>(new TlsServer(std::move(files), makes_certificate));
 }
 
 Socket::Tls TlsServer::Start(int descriptor) {
@@ -219,24 +218,18 @@ Socket::Tls TlsServer::Start(int descriptor) {
   return tls;
 }
 
-absl::StatusOr<bool> TlsServer::Renew() {
-  const std::string stamp = Stamp();
-  const bool is_due =
-      settings_.makes_certificate && expires() < std::chrono::system_clock::now() + kRenewOwnBefore;
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    if (stamp == stamp_ && !is_due) {
-      return false;
+TlsReload TlsServer::Renew() {
+  TlsReload reload = files_.Reload();
+  if (makes_certificate_ && expires() < std::chrono::system_clock::now() + kRenewOwnBefore) {
+    absl::Status rebuilt = files_.Rebuild();
+    reload.is_renewed = rebuilt.ok();
+    if (!rebuilt.ok()) {
+      reload.errors.push_back(std::move(rebuilt));
     }
-    stamp_ = stamp;
-  }
-  absl::StatusOr<TlsContext> context = Read();
-  if (!context.ok()) {
-    return context.status();
   }
   const std::lock_guard<std::mutex> lock(mutex_);
-  context_ = *std::move(context);
-  return true;
+  context_ = files_.context();
+  return reload;
 }
 
 std::chrono::sys_seconds TlsServer::expires() const {
@@ -251,62 +244,24 @@ absl::StatusOr<std::shared_ptr<const TlsClient>> TlsClient::Load(const net::TlsF
   if (!files.enabled) {
     return nullptr;
   }
-  const std::shared_ptr<const TlsClient> client(new TlsClient(files, policy));
-  const std::lock_guard<std::mutex> lock(client->mutex_);
-  if (absl::Status read = client->Renew(); !read.ok()) {
-    return read;
+  TlsPaths paths{files.cert_file, files.key_file};
+  if (!files.takes_any_certificate) {
+    paths.ca_file = files.ca_file;
+    paths.crl_file = policy.crl_file;
   }
-  return client;
-}
-
-absl::StatusOr<TlsContext> TlsClient::Read() const {
-  ERR_clear_error();
-  TlsContext context(SSL_CTX_new(TLS_client_method()));
-  SSL_CTX* const tls = context.get();
-  if (tls == nullptr) {
-    return Invalid("TLS");
-  }
-  if (absl::Status status = Enforce(tls, policy_); !status.ok()) {
-    return status;
-  }
-  SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
-  SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
-  static constexpr std::array<unsigned char, 3> kHttp2 = {2, 'h', '2'};
-  SSL_CTX_set_alpn_protos(tls, kHttp2.data(), kHttp2.size());
-  if (!files_.takes_any_certificate) {
-    if (absl::Status trusted = Trust(tls, files_.ca_file, policy_); !trusted.ok()) {
-      return trusted;
-    }
-  }
-  if (!files_.cert_file.empty()) {
-    if (absl::Status shown = Show(tls, files_.cert_file, files_.key_file); !shown.ok()) {
-      return shown;
-    }
-  }
-  return context;
-}
-
-absl::Status TlsClient::Renew() const {
-  const std::string stamp =
-      StampOf({files_.cert_file, files_.key_file, files_.ca_file, policy_.crl_file});
-  if (stamp == stamp_) {
-    return absl::OkStatus();
-  }
-  absl::StatusOr<TlsContext> context = Read();
-  if (!context.ok()) {
-    return context.status();
-  }
-  context_ = *std::move(context);
-  stamp_ = stamp;
-  return absl::OkStatus();
+  LOCKSTEP_ASSIGN_OR_RETURN(
+      ReloadingContext loaded,
+      ReloadingContext::Load(std::move(paths),
+                             std::bind_front(&BuildClientContext, files, policy)));
+  return std::shared_ptr<const TlsClient>(new TlsClient(std::move(loaded)));
 }
 
 Socket::Tls TlsClient::Start(int descriptor, const std::string& host) const {
   Socket::Tls tls;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
-    Renew().IgnoreError();
-    tls.reset(SSL_new(context_.get()));
+    files_.Reload();
+    tls.reset(SSL_new(files_.context().get()));
   }
   if (tls == nullptr) {
     return nullptr;

@@ -15,13 +15,9 @@
 #include "net/tls.h"
 #include "server/node/base/tls_version.h"
 #include "server/shell/rpc/socket.h"
+#include "server/shell/rpc/tls_context.h"
 
 namespace lockstep::server::rpc {
-
-struct FreeTlsContext {
-  void operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
-};
-using TlsContext = std::unique_ptr<SSL_CTX, FreeTlsContext>;
 
 // What a connection may negotiate and accept, at either end.
 struct TlsPolicy {
@@ -30,7 +26,7 @@ struct TlsPolicy {
   // For TLS 1.2, by their names in RFC 5246 and its successors, separated by commas. Empty: those
   // that HTTP/2 allows and nobody has broken. TLS 1.3 has no others.
   std::string cipher_suites;
-  // What the other end's certificate must also meet, if it is verified: see TrustSettings.
+  // What the other end's certificate must also meet, if it is verified: see TrustSettings and TlsPaths.
   std::string crl_file = {};
   std::vector<std::string> common_names = {};
   std::vector<std::string> hosts = {};
@@ -58,23 +54,23 @@ class TlsServer {
   // The server's end of a new connection; null if there is no memory for it.
   Socket::Tls Start(int descriptor);
 
-  // Looks whether files have changed since they were last read, and if so uses the new ones for new
-  // connections. True if it does. On InvalidArgument it goes on with what it has. A certificate of the server's
-  // own is made anew a month before it expires.
-  absl::StatusOr<bool> Renew();
+  // Reloads changed files for new connections. A certificate of the server's own is replaced a month before it
+  // expires. To be called by one thread.
+  TlsReload Renew();
 
   // Until when the server's certificate is good.
   std::chrono::sys_seconds expires() const;
 
  private:
-  explicit TlsServer(TlsServerSettings settings) : settings_(std::move(settings)) {}
-  absl::StatusOr<TlsContext> Read() const;
-  std::string Stamp() const;
+  TlsServer(ReloadingContext files, bool makes_certificate)
+      : files_(std::move(files)),
+        makes_certificate_(makes_certificate),
+        context_(files_.context()) {}
 
-  const TlsServerSettings settings_;
+  ReloadingContext files_;
+  const bool makes_certificate_;
   mutable std::mutex mutex_;
-  TlsContext context_;  // guarded by mutex_, as all below
-  std::string stamp_;   // of the files that context_ has, or that were refused
+  TlsContext context_;  // guarded by mutex_
 };
 
 // Thread-safe.
@@ -90,17 +86,10 @@ class TlsClient {
   Socket::Tls Start(int descriptor, const std::string& host) const;
 
  private:
-  TlsClient(net::TlsFiles files, TlsPolicy policy)
-      : files_(std::move(files)), policy_(std::move(policy)) {}
-  absl::StatusOr<TlsContext> Read() const;
-  // With mutex_ held.
-  absl::Status Renew() const;
+  explicit TlsClient(ReloadingContext files) : files_(std::move(files)) {}
 
-  const net::TlsFiles files_;
-  const TlsPolicy policy_;
   mutable std::mutex mutex_;
-  mutable TlsContext context_;  // guarded by mutex_, as all below
-  mutable std::string stamp_;   // of the files that context_ has
+  mutable ReloadingContext files_;  // guarded by mutex_
 };
 
 }  // namespace lockstep::server::rpc
