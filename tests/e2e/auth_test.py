@@ -11,6 +11,7 @@ import json
 import os
 import select
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -173,13 +174,51 @@ def a_flood_of_logins_delays_only_its_host(programs):
         assert len(answered) < len(flood) / 2, len(answered)
 
 
-def restore(members, snapshot):
+def a_login_takes_as_long_for_an_unknown_user(programs):
+    def hash_ticks(user, secret):
+        """The processor time of the node, which does not depend on the machine's load."""
+        def ticks():
+            with open(f'/proc/{member.process.pid}/stat', encoding='ascii') as stat:
+                return sum(map(int, stat.read().split()[13:15]))
+        before = ticks()
+        response = member.call('auth/authenticate', {'name': user, 'password': secret})
+        assert 'authentication failed' in response['message'], response
+        return ticks() - before
+
+    with lockstep(programs) as members:
+        member = members.start('--bcrypt-cost=11')
+        enable(member)
+        known = hash_ticks('alice', 'wrong')
+        for user, secret in (('nobody', 'wrong'), ('nobody', 'w' * 100), ('alice', 'a\0b')):
+            assert hash_ticks(user, secret) > known / 2, (user, secret)
+
+
+def a_login_waits_until_its_own_deadline(programs):
+    def post():
+        connection = member.connect(timeout=120)
+        connection.request('POST', '/v3/auth/authenticate', json.dumps({'name': 'root', 'password': password('root')}),
+                           {'Grpc-Timeout': '120S'})
+        return connection
+
+    with lockstep(programs) as members:
+        member = members.start('--bcrypt-cost=11')
+        enable(member)
+        # More than it hashes at a time, so that the last ones are queued during the pause.
+        logins = [post() for _ in range(12)]
+        assert 'token' in json.load(logins.pop(0).getresponse())
+        members.pause([member])
+        time.sleep(7.5)
+        member.process.send_signal(signal.SIGCONT)
+        assert 'token' in json.load(logins[-1].getresponse())
+
+
+def restore(members, snapshot, *flags):
     member = members.all[0]
     url = f'http://127.0.0.1:{member.peer}'
     subprocess.run(['etcdctl', 'snapshot', 'restore', snapshot, f'--name={member.name}',
                     f'--initial-cluster={member.name}={url}', f'--initial-advertise-peer-urls={url}'],
                    cwd=members.directory, check=True, capture_output=True)
-    return members.start(FAST)
+    return members.start(FAST, *flags)
 
 
 def save(member):
@@ -229,7 +268,8 @@ def main():
     tests = (a_token_survives_the_loss_of_the_leader_and_restarts, a_token_expires_unless_it_is_used,
              a_certificate_names_the_user_except_at_the_gateway, lockstepctl_manages_users_and_the_audit_log_tells,
              a_watch_ends_with_its_permission, an_audit_log_that_cannot_be_written_is_reported,
-             a_flood_of_logins_delays_only_its_host, users_travel_from_and_to_etcd,
+             a_flood_of_logins_delays_only_its_host, a_login_takes_as_long_for_an_unknown_user,
+             a_login_waits_until_its_own_deadline, users_travel_from_and_to_etcd,
              a_member_is_added_with_authentication_enabled)
     return run_tests({test.__name__.replace('_', ' '): lambda test=test: test(programs) for test in tests})
 

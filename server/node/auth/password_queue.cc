@@ -5,11 +5,15 @@
 
 namespace lockstep::server {
 
-void PasswordQueue::Add(const std::string& peer, Job job) {
-  Turn refusal = Turn::kStopping;
+void PasswordQueue::Add(const std::string& peer, std::size_t request_bytes, Job job) {
+  Turn refusal = Turn::kQueueFull;
+  std::vector<Job> refused;
   {
     const net::MonitorLock lock(*monitor_);
-    if (!stop_) {
+    if (stop_) {
+      refusal = Turn::kStopping;
+      refused.push_back(std::move(job));
+    } else {
       while (tasks_.size() < node_.thresholds.password_tasks) {
         tasks_.push_back(node_.environment->Spawn("passwords", [this] {
           while (const std::optional<Job> next = Next()) {
@@ -17,24 +21,26 @@ void PasswordQueue::Add(const std::string& peer, Job job) {
           }
         }));
       }
-      jobs_[peer.substr(0, peer.rfind(':'))].push_back(std::move(job));
+      const std::size_t places = 1 + request_bytes / 1024;
+      jobs_[peer.substr(0, peer.rfind(':'))].push_back({std::move(job), places});
+      size_ += places;
       monitor_->NotifyAll();
-      if (size_ < node_.thresholds.queued_passwords_max) {
-        ++size_;
-        return;
-      }
+    }
+    while (!stop_ && size_ > node_.thresholds.queued_passwords_max) {
       const auto longest = std::max_element(
           jobs_.begin(), jobs_.end(),
           [](const auto& a, const auto& b) { return a.second.size() < b.second.size(); });
-      job = std::move(longest->second.back());
+      refused.push_back(std::move(longest->second.back().job));
+      size_ -= longest->second.back().places;
       longest->second.pop_back();
       if (longest->second.empty()) {
         jobs_.erase(longest);
       }
-      refusal = Turn::kQueueFull;
     }
   }
-  job(refusal);
+  for (const Job& each : refused) {
+    each(refusal);
+  }
 }
 
 std::optional<PasswordQueue::Job> PasswordQueue::Next() {
@@ -48,17 +54,17 @@ std::optional<PasswordQueue::Job> PasswordQueue::Next() {
     host = jobs_.begin();
   }
   served_last_ = host->first;
-  Job job = std::move(host->second.front());
+  Job job = std::move(host->second.front().job);
+  size_ -= host->second.front().places;
   host->second.pop_front();
   if (host->second.empty()) {
     jobs_.erase(host);
   }
-  --size_;
   return job;
 }
 
 void PasswordQueue::Stop() {
-  std::map<std::string, std::deque<Job>> left;
+  std::map<std::string, std::deque<Waiting>> left;
   {
     const net::MonitorLock lock(*monitor_);
     stop_ = true;
@@ -66,8 +72,8 @@ void PasswordQueue::Stop() {
     monitor_->NotifyAll();
   }
   for (const auto& [host, jobs] : left) {
-    for (const Job& job : jobs) {
-      job(Turn::kStopping);
+    for (const Waiting& each : jobs) {
+      each.job(Turn::kStopping);
     }
   }
   tasks_.clear();

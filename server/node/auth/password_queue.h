@@ -33,20 +33,26 @@ class PasswordQueue {
   PasswordQueue(const PasswordQueue&) = delete;
   PasswordQueue& operator=(const PasswordQueue&) = delete;
 
-  // `peer` is as rpc::Call::peer. A full queue refuses the last job of the host that has most.
-  void Add(const std::string& peer, Job job);
+  // `peer` is as rpc::Call::peer. A job takes one place, and another for each KiB of its request. A full queue
+  // refuses the last jobs of the host that has most.
+  void Add(const std::string& peer, std::size_t request_bytes, Job job);
 
   // Refuses what waits and whatever comes. REQUIRES: the driver has stopped, or will answer soon.
   void Stop();
 
  private:
+  struct Waiting {
+    Job job;
+    std::size_t places = 1;
+  };
+
   // Nullopt once the tasks are to stop.
   std::optional<Job> Next();
 
   const ServiceContext& node_;
-  const std::unique_ptr<net::Monitor> monitor_;  // guards all below
-  std::map<std::string, std::deque<Job>> jobs_;  // by host; none is empty
-  std::size_t size_ = 0;
+  const std::unique_ptr<net::Monitor> monitor_;      // guards all below
+  std::map<std::string, std::deque<Waiting>> jobs_;  // by host; none is empty
+  std::size_t size_ = 0;                             // in places
   std::string served_last_;
   bool stop_ = false;
   std::vector<std::unique_ptr<net::Task>> tasks_;  // from the first job on

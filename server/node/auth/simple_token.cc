@@ -23,7 +23,8 @@ std::string DigestOf(std::string_view letters) {
 }  // namespace
 
 std::optional<kv::Credentials> ParseSimpleToken(std::string_view token) {
-  if (token.find('.') != kLetters) {
+  constexpr std::size_t kIndexDigitsMax = 20;
+  if (token.size() > kLetters + 1 + kIndexDigitsMax || token.find('.') != kLetters) {
     return std::nullopt;
   }
   std::uint64_t index = 0;

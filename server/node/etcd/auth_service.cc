@@ -1,5 +1,6 @@
 #include "server/node/etcd/auth_service.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <optional>
@@ -14,6 +15,7 @@
 #include "server/node/auth/simple_token.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd_files/auth_records.h"
+#include "server/node/rpc/cancelable.h"
 #include "storage/status.h"
 
 namespace lockstep::server::etcd {
@@ -30,7 +32,7 @@ std::string PathOf(const char* name) { return absl::StrCat("/etcdserverpb.Auth/"
 // ---- With passwords
 
 template <class Response>
-class PasswordCall final : public EtcdCall {
+class PasswordCall final : public EtcdCall, public rpc::Cancelable {
  public:
   void Complete() override {
     if (!response.ok()) {
@@ -43,6 +45,16 @@ class PasswordCall final : public EtcdCall {
 
   absl::StatusOr<Response> response;
 };
+
+// A call waits for its turn until its own deadline, if it has one.
+Instant QueueDeadline(const EtcdCall& call) {
+  return call.deadline == Instant::Never() ? call.ReplyDeadline() : call.deadline;
+}
+
+// For a request to the replica, however long the call has waited before it.
+Instant StepDeadline(const EtcdCall& call) {
+  return std::min(call.deadline, call.node->Now() + call.node->thresholds.request_timeout);
+}
 
 // `serve` runs in the queue's task, and may block.
 template <class Request, class Response>
@@ -62,26 +74,29 @@ rpc::Method WithPassword(const ServiceContext* node, PasswordQueue* passwords, M
       return;
     }
     const std::string peer = *call->peer;
-    passwords->Add(peer, [serve, request = std::move(request),
-                          waiting = std::make_shared<decltype(call)>(std::move(call))](
-                             PasswordQueue::Turn turn) {
-      PasswordCall<Response>& served = **waiting;
-      if (turn != PasswordQueue::Turn::kRuns) {
-        served.response = *ErrorOf(turn == PasswordQueue::Turn::kQueueFull ? Unserved::kQueueFull
-                                                                           : Unserved::kStopping);
-      } else if (served.node->Now() >= served.ReplyDeadline()) {
-        served.response = *ErrorOf(Unserved::kQueueFull);
-      } else {
-        served.response = serve(served, request);
-      }
-      rpc::Call::Return(std::move(*waiting));
-    });
+    std::string().swap(call->metadata.token);  // the credentials are resolved, and it may be large
+    passwords->Add(
+        peer, bytes.size(),
+        [serve, request = std::move(request),
+         waiting = std::make_shared<decltype(call)>(std::move(call))](PasswordQueue::Turn turn) {
+          PasswordCall<Response>& served = **waiting;
+          if (turn != PasswordQueue::Turn::kRuns) {
+            served.response =
+                *ErrorOf(turn == PasswordQueue::Turn::kQueueFull ? Unserved::kQueueFull
+                                                                 : Unserved::kStopping);
+          } else if (served.is_canceled() || served.node->Now() >= QueueDeadline(served)) {
+            served.response = *ErrorOf(Unserved::kQueueFull);
+          } else {
+            served.response = serve(served, request);
+          }
+          rpc::Call::Return(std::move(*waiting));
+        });
   });
 }
 
 ReplyResult Execute(const EtcdCall& call, RequestBody body, kv::Credentials credentials) {
   return call.node->dispatcher->Execute({.body = std::move(body),
-                                         .deadline = call.ReplyDeadline(),
+                                         .deadline = StepDeadline(call),
                                          .done = nullptr,
                                          .forwards = true,
                                          .waits_for_leader = call.metadata.waits_for_leader(),
@@ -95,14 +110,18 @@ absl::StatusOr<pb::AuthenticateResponse> Authenticate(const EtcdCall& call,
       Execute(call, Read{.keys = {}, .auth = kv::AuthQuery{Kind::kPasswordHash, request.name()}},
               kv::Credentials::Member());
   if (std::optional<absl::Status> error = ErrorOf(read)) {
+    if (*error == ErrorOf(kv::CommandError::kAuthFailed)) {
+      // An unknown user takes as long as a wrong password.
+      node.crypto->PasswordMatches(request.password(), "");
+    }
     return *std::move(error);
   }
   const kv::AuthInfo& user = std::get<ReadResult>(read).auth;
   if (!user.password_hash) {
     return absl::UnknownError(kNoPassword);
   }
-  if (user.password_hash->empty() ||
-      !node.crypto->PasswordMatches(request.password(), *user.password_hash)) {
+  if (!node.crypto->PasswordMatches(request.password(), *user.password_hash) ||
+      user.password_hash->empty()) {
     return ErrorOf(kv::CommandError::kAuthFailed);
   }
   pb::AuthenticateResponse response;
@@ -116,7 +135,7 @@ absl::StatusOr<pb::AuthenticateResponse> Authenticate(const EtcdCall& call,
                                   .password_hash = *user.password_hash,
                                   .token_digest = {},
                                   .time_to_live = TokenLifetime(*node.settings)},
-                                 call.ReplyDeadline());
+                                 StepDeadline(call));
   if (const auto* const refusal = std::get_if<ReplyResult>(&issued)) {
     return ErrorOf(*refusal).value_or(absl::InternalError("no token was issued"));
   }

@@ -58,10 +58,13 @@ class SystemCrypto final : public AuthCrypto {
   }
 
   bool PasswordMatches(const std::string& password, const std::string& hash) override {
-    if (!hash.starts_with("$2") || password.find('\0') != std::string::npos) {
+    const std::string again = hash.starts_with("$2") && password.find('\0') == std::string::npos
+                                  ? Crypt(password.substr(0, kPasswordBytesMax), hash.c_str())
+                                  : "";
+    if (again.empty()) {
+      HashPassword("").IgnoreError();  // every failure takes the time of a hash
       return false;
     }
-    const std::string again = Crypt(password.substr(0, kPasswordBytesMax), hash.c_str());
     return again.size() == hash.size() &&
            CRYPTO_memcmp(again.data(), hash.data(), hash.size()) == 0;
   }
