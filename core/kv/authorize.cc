@@ -98,7 +98,9 @@ Denial Authorizer::Check(const CommandView& command) const {
 
 Denial Authorizer::Check(const AuthQuery& query) const {
   using Kind = AuthQuery::Kind;
-  if (query.kind == Kind::kStatus) return std::nullopt;
+  if (query.kind == Kind::kStatus) {
+    return sender_.error == CommandError::kInvalidToken ? sender_.error : Denial();
+  }
   if (query.kind == Kind::kPasswordHash) return RequireMember();
   const UserRow* const user = auth_.FindUser(sender_.name);
   const bool is_own = (query.kind == Kind::kUser && query.name == sender_.name) ||

@@ -1,5 +1,6 @@
 #include "core/kv/successor.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -11,6 +12,14 @@
 
 namespace lockstep::kv {
 
+void RevokeJwts(AuthRows& auth) {
+  constexpr std::uint64_t kChangesMax = 1'000'000'000;
+  // Without the row there never were users, and the data stays readable for releases without them.
+  if (!auth.state.has_value()) return;
+  auth.state->revision = std::max(auth.state->revision, auth.state->revision + kChangesMax);
+  for (UserRow& user : auth.users) user.password_revision = auth.state->revision;
+}
+
 Image SuccessorOf(const Image& old, Succession next) {
   CORE_ASSERT(next.revision >= old.summary.revision);
   std::string error;
@@ -21,6 +30,7 @@ Image SuccessorOf(const Image& old, Succession next) {
   contents->sessions.clear();
   contents->auth.tokens.clear();
   contents->auth.alarms.clear();
+  RevokeJwts(contents->auth);
   const std::uint64_t skipped = next.revision.value - old.summary.revision.value;
   const auto move = [&](Revision& revision) {
     revision.value += revision > next.certain ? skipped : 0;

@@ -3,6 +3,7 @@
 #ifndef LOCKSTEP_CORE_KV_SUCCESSOR_H_
 #define LOCKSTEP_CORE_KV_SUCCESSOR_H_
 
+#include "core/kv/auth_rows.h"
 #include "core/kv/rows.h"
 #include "core/raft/membership.h"
 #include "core/types.h"
@@ -15,6 +16,10 @@ struct Succession {
   Revision certain;   // rows of the old data up to this revision keep theirs
   raft::Membership membership;  // of the new cluster
 };
+
+// For data that is older than its cluster's last state: raises the auth revision, and that of each password, above
+// any that the cluster may have reached, so that none of its JWTs is valid.
+void RevokeJwts(AuthRows& auth);
 
 // `old` without its sessions, tokens and alarms, and with rows after `certain` moved up as far as the revision of the
 // whole: what was not certain may have come out differently elsewhere. All history is compacted,

@@ -392,10 +392,28 @@ class RestoreDrill {
     }
     CheckHistory(*data);
     CheckLeases(*data);
-    if (const std::string held = model_.auth().DifferenceFrom(data->auth(), false); !held.empty()) {
+    CheckAuth(data->auth());
+  }
+
+  void CheckAuth(const kv::Auth& auth) const {
+    PlainAuth expected = model_.auth();
+    if (expected.revision > PlainAuth().revision) {
+      expected.revision = auth.state().revision;
+    }
+    if (const std::string held = expected.DifferenceFrom(auth, false); !held.empty()) {
       machine_.Fail(absl::StrCat("the restored node has ", held,
                                  ", but must have the auth state that was committed at index ",
                                  model_.last_index().value));
+    }
+    // The old cluster went on after the snapshot, and may have changed users since this drill began.
+    constexpr std::uint64_t kLaterChanges = 1000;
+    const std::uint64_t issued = judge_.exactly_once().reference().auth().revision + kLaterChanges;
+    for (const auto& [name, user] : expected.users) {
+      if (expected.is_enabled && auth.Resolve({kv::Credentials::Proof::kJwt, name, issued}).error !=
+                                     kv::CommandError::kOldAuthRevision) {
+        machine_.Fail(absl::StrCat("the restored node accepts a JWT of auth revision ", issued,
+                                   ", but must refuse every JWT of the old cluster"));
+      }
     }
   }
 

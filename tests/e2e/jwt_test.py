@@ -18,6 +18,7 @@ import time
 import zlib
 
 from auth_support import FAST, add_user, done, enable, log_in
+from auth_test import restore, save
 from etcd_members import Certificates, Members, wait
 from nodes import Skip, run_tests
 
@@ -146,10 +147,36 @@ def a_compressed_payload_is_not_inflated(lockstep, files):
         assert member.peak_mib() - before < 16, (before, member.peak_mib())
 
 
+def auth_status_refuses_a_wrong_token(lockstep, files):
+    with Members(lockstep) as members:
+        member = start(members, flag(files, 'HS256', 'secret', ''))
+        for wrong in ('wrong', 'abcdefghijklmnop.1', jwt({'username': 'root', 'revision': 1}, key=b'wrong')):
+            assert member.call('auth/status', headers={'Authorization': wrong}).get('message') == INVALID_TOKEN
+        assert member.call('auth/status')['enabled']
+        outdated = jwt({'username': 'root', 'revision': 1})
+        assert member.call('auth/status', headers={'Authorization': outdated})['enabled']
+
+
+def a_restore_revokes_the_tokens_of_the_old_cluster(lockstep, files):
+    option = flag(files, 'HS256', 'secret', '')
+    with Members(lockstep) as old, Members(lockstep) as new:
+        member = start(old, option)
+        snapshot = save(member)
+        for role in range(10):
+            done(member.call('auth/role/add', {'name': f'r{role}'}, **log_in(member, 'root')))
+        token = log_in(member, 'root')
+        member = restore(new, snapshot, option)
+        new_token = log_in(member, 'root')
+        done(member.call('auth/user/changepw', {'name': 'root', 'password': 'other'}, **new_token))
+        for stale in (token, new_token):
+            assert 'revision of auth store is old' in member.call('auth/user/list', **stale).get('message', '')
+
+
 def main():
     lockstep = [os.path.join(os.path.abspath(sys.argv[1]), 'lockstepd'), 'etcd']
     tests = (tokens_are_exchanged_with_etcd, other_methods_and_forms_of_keys_work, unsuitable_keys_stop_the_start,
-             a_jwt_needs_its_signature_and_expires, a_compressed_payload_is_not_inflated)
+             a_jwt_needs_its_signature_and_expires, a_compressed_payload_is_not_inflated,
+             auth_status_refuses_a_wrong_token, a_restore_revokes_the_tokens_of_the_old_cluster)
     with tempfile.TemporaryDirectory(prefix='lockstep-test-') as directory:
         files = Certificates(directory)
         make_keys(files)

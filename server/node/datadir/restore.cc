@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/digest.h"
 #include "core/kv/machine.h"
+#include "core/kv/successor.h"
 #include "core/kv/tables.h"
 #include "core/request_limits.h"
 #include "net/proto/etcd/kv.pb.h"
@@ -69,6 +70,7 @@ class EtcdDatabase {
   absl::StatusOr<Survey> Look() const {
     Survey survey;
     LOCKSTEP_ASSIGN_OR_RETURN(survey.auth, etcd_files::ReadAuth(reader_, name_));
+    kv::RevokeJwts(survey.auth);
     LOCKSTEP_RETURN_IF_ERROR(LookAtMeta(&survey));
     LOCKSTEP_RETURN_IF_ERROR(reader_.Walk(etcd_files::kLeaseBucket, [&](std::string_view key,
                                                                         std::string_view value) {
