@@ -30,11 +30,14 @@ if cpp.has_function('nghttp2_option_set_stream_reset_rate_limit', dependencies :
 endif
 rpc_src = files(
   'os/listener.cc',
+  'rpc/anonymous.cc',
   'rpc/certificate.cc',
   'rpc/chain_verifier.cc',
   'rpc/client_connection.cc',
+  'rpc/counted_heap.cc',
   'rpc/encodings.cc',
   'rpc/frame_filter.cc',
+  'rpc/http2_anonymous.cc',
   'rpc/http2_api.cc',
   'rpc/http2_connection.cc',
   'rpc/http2_response.cc',

@@ -55,6 +55,7 @@ bin = meson.project_build_root() / 'server'
 # The test 'a b' is the script a_b_test.py, with these arguments.
 script_tests = {
   'access' : bin,
+  'anonymous grpc' : bin,
   'auth' : bin,
   'auth routes' : [meson.project_source_root(), bin],
   'auto join' : bin,

@@ -64,6 +64,18 @@ rpc::Methods Services::NativeMethods() {
   return methods;
 }
 
+std::function<void(std::string_view, std::unique_ptr<rpc::Call>)> Services::CredentialCheck() {
+  // Empty methods, guarded like these two, which need a user and nothing else.
+  static constexpr char kNative[] = "/lockstep.v1.Cluster/Status";
+  static constexpr char kEtcd[] = "/etcdserverpb.Maintenance/Status";
+  const rpc::Method empty = rpc::Unary<rpc::Call>(&rpc::Call::Return);
+  rpc::Methods methods = {{kNative, empty}, {kEtcd, empty}};
+  client_guard_.GuardClientPort(&methods, run_);
+  return [methods = std::move(methods)](std::string_view path, std::unique_ptr<rpc::Call> call) {
+    methods.at(path.starts_with("/lockstep.") ? kNative : kEtcd).serve(std::move(call));
+  };
+}
+
 void Services::AfterTurn() {
   kv_.HandOn();
   batcher_.HandOn();

@@ -6,6 +6,7 @@
 
 #include <functional>
 #include <memory>
+#include <string_view>
 
 #include "server/node/assembly/access_guard.h"
 #include "server/node/auth/password_queue.h"
@@ -43,6 +44,12 @@ class Services {
   rpc::Methods NativeMethods();
   // To be called by the client port after it has served a batch of calls: submits their requests.
   void AfterTurn();
+
+  // Whether requests need a user, by this member's state. Any thread.
+  bool requires_credentials() const { return context_.dispatcher->auth_is_enabled(); }
+  // Returns a function for the client port's thread. It returns a call with OK if its metadata proves a user, and else
+  // with the error of the API that has the method `path`.
+  std::function<void(std::string_view path, std::unique_ptr<rpc::Call>)> CredentialCheck();
 
   // For the peer port, beside Raft's messages.
   rpc::Methods PeerMethods();

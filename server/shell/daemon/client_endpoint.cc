@@ -32,6 +32,8 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
                                                   Metrics* metrics, const Pages& find_page) {
   rpc::PortOptions monitors = options;
   options.name = "clients";
+  options.anonymous.requires_credentials = [services] { return services->requires_credentials(); };
+  options.anonymous.check = services->CredentialCheck();
   options.silence = settings.client_keepalive_interval;
   options.answer_time = settings.client_keepalive_timeout;
   options.methods = services->EtcdMethods();
@@ -97,6 +99,7 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   if (std::any_of(settings.metrics_urls.begin(), settings.metrics_urls.end(),
                   [](const Url& url) { return url.is_encrypted; })) {
     monitors.name = "monitors";
+    monitors.anonymous.requires_credentials = [] { return true; };
     monitors.pages = find_page;
     monitors.serve_http = [this](int connection, const std::string&, bool) {
       metrics_pages_->Serve(connection);

@@ -57,6 +57,7 @@ class SystemPorts final : public BootstrapPorts {
     certificates_ = *std::move(certificates);
     rpc::PortOptions peers;
     rpc::PortOptions clients;
+    clients.anonymous.requires_credentials = [] { return true; };  // it serves only health checks
     certificates_->Secure(&clients, &peers);
     peers.methods = std::move(peer_methods);
     peer_port_ = std::make_unique<rpc::Port>(std::move(peers));

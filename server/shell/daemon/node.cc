@@ -160,6 +160,12 @@ class Node::Impl {
     rpc::PortOptions peers = PeerPortOptions(settings_.replica().raft.election_timeout);
     peers.methods = services_->PeerMethods();
     rpc::PortOptions clients;
+    clients.anonymous.bytes_max = rpc::AnonymousBytesMax(settings_.memory_bytes_max);
+    clients.anonymous.on_closed = [this](std::size_t connections) {
+      log_.WriteLimited(LogLevel::kWarning, "anonymous", Seconds(10), "anonymous-clients-closed",
+                        {Field("connections", connections)});
+    };
+    peers.anonymous = clients.anonymous;
     certificates_->Secure(&clients, &peers);
     peers_ = std::make_unique<PeerEndpoint>(runtime_.get(), std::move(peers), &peer_listeners_);
     clients_ = std::make_unique<ClientEndpoint>(&client_listeners_, &metrics_listeners_);

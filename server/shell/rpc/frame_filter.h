@@ -23,6 +23,9 @@ class FrameFilter {
   // client has not opened. Ends early, and returns false, once `take` does.
   bool Pass(std::string_view bytes, absl::FunctionRef<bool(std::string_view)> take);
 
+  // Until the end of the current frame's header or payload. Never 0.
+  std::size_t bytes_to_boundary() const { return rest_ > 0 ? rest_ : kHeaderBytes - header_size_; }
+
  private:
   static constexpr std::size_t kHeaderBytes = 9;
 

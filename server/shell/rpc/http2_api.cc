@@ -13,6 +13,11 @@
 #include "server/shell/rpc/http2_stream.h"
 
 namespace lockstep::server::rpc {
+namespace {
+
+absl::Status ToAbsl(const Status& status) { return {status.code, status.text}; }
+
+}  // namespace
 
 void Http2Connection::TakeApiBody(Stream& stream, std::string_view data) {
   HttpRequest& request = *stream.api_request;
@@ -20,7 +25,9 @@ void Http2Connection::TakeApiBody(Stream& stream, std::string_view data) {
   if (!request.received.ok()) {
     return;
   }
-  if (request.body.size() + data.size() > body_max) {
+  if (is_anonymous() && request.body.size() + data.size() > kAnonymousMessageBytesMax) {
+    request.received = ToAbsl(AdmitAnonymous(stream, request.body.size() + data.size()));
+  } else if (request.body.size() + data.size() > body_max) {
     request.received = absl::ResourceExhaustedError(
         absl::StrCat("the request body exceeds the limit of ", body_max, " bytes"));
   } else if (surroundings_.receiving_bytes + data.size() > surroundings_.receiving_bytes_max) {
@@ -42,6 +49,9 @@ void Http2Connection::ServeApi(Stream& stream) {
   HttpRequest request = *std::exchange(stream.api_request, std::nullopt);
   request.method = stream.verb == Stream::Verb::kPost ? "POST" : "GET";
   request.peer = *peer_;
+  if (request.received.ok()) {
+    request.received = ToAbsl(AdmitAnonymous(stream, request.body.size()));
+  }
   stream.api_answer = surroundings_.api.serve(
       std::move(request),
       [wake = &surroundings_.wake, connection = id_, id = stream.id] { (*wake)(connection, id); });

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "server/shell/rpc/counted_heap.h"
 #include "server/shell/rpc/http2_connection.h"
 #include "server/shell/rpc/http2_stream.h"
 
@@ -62,7 +63,9 @@ class Http2Connection::Callbacks {
 
   nghttp2_session* NewSession(Http2Connection* connection) const {
     nghttp2_session* session = nullptr;
-    CORE_ASSERT(nghttp2_session_server_new2(&session, callbacks_, connection, options_) == 0);
+    nghttp2_mem allocator = CountingAllocator(&connection->session_bytes_);
+    CORE_ASSERT(
+        nghttp2_session_server_new3(&session, callbacks_, connection, options_, &allocator) == 0);
     return session;
   }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/rpc/cancelable.h"
 #include "server/node/rpc/wire.h"
 #include "server/shell/rpc/encodings.h"
 #include "server/shell/rpc/http2_callbacks.h"
@@ -94,10 +95,24 @@ Http2Connection::~Http2Connection() {
 
 bool Http2Connection::Receive(std::string_view bytes, Instant now) {
   now_ = now;
-  const bool taken = filter_.Pass(bytes, [this](std::string_view piece) {
-    return nghttp2_session_mem_recv(session_, reinterpret_cast<const std::uint8_t*>(piece.data()),
-                                    piece.size()) >= 0;
-  });
+  std::string stored;
+  if (!input_.empty()) {
+    stored.swap(input_);
+    bytes = stored.append(bytes);
+  }
+  bool taken = true;
+  for (int pieces = 0; taken && !bytes.empty(); ++pieces) {
+    const std::string_view next = bytes.substr(0, NextPieceBytes(pieces));
+    if (next.empty()) {
+      input_ = bytes;
+      break;
+    }
+    bytes.remove_prefix(next.size());
+    taken = filter_.Pass(next, [this](std::string_view piece) {
+      return nghttp2_session_mem_recv(session_, reinterpret_cast<const std::uint8_t*>(piece.data()),
+                                      piece.size()) >= 0;
+    });
+  }
   return taken && oddities_ <= kOdditiesMax &&
          (nghttp2_session_want_read(session_) != 0 || nghttp2_session_want_write(session_) != 0);
 }
@@ -201,6 +216,7 @@ void Http2Connection::TakeHeader(Stream& stream, std::string_view name, std::str
     const auto found = surroundings_.methods.find(value);
     if (found != surroundings_.methods.end()) {
       stream.method = &found->second;
+      stream.method_path = found->first;
     } else if (value.size() <= kPathMax) {
       stream.path = std::string(value);
       if (std::string path = stream.path.substr(0, stream.path.find('?'));
@@ -232,6 +248,10 @@ void Http2Connection::TakeHeader(Stream& stream, std::string_view name, std::str
 }
 
 void Http2Connection::EndHeaders(Stream& stream) {
+  is_anonymous() ? CheckCredentials(stream) : BeginCall(stream);
+}
+
+void Http2Connection::BeginCall(Stream& stream) {
   if (!stream.is_grpc) {
     if (stream.verb == Stream::Verb::kOptions) {
       stream.answered = true;
@@ -255,6 +275,10 @@ void Http2Connection::EndHeaders(Stream& stream) {
     return;
   }
   if (stream.method->open != nullptr) {
+    if (Status refusal = AdmitAnonymous(stream, 0); !refusal.ok()) {
+      RespondError(stream, std::move(refusal));
+      return;
+    }
     stream.deadline = stream.timeout ? now_ + *stream.timeout : Instant::Never();
     stream.in_counts.emplace(stream.method->counts);
     stream.exchange = stream.method->open(&stream);
@@ -276,6 +300,10 @@ void Http2Connection::EndHeaders(Stream& stream) {
     stream.call->deadline = now_ + *stream.timeout;
   }
   stream.call->origin = {surroundings_.returns, id_, stream.id};
+  if (auto* const cancelable =
+          is_anonymous() ? dynamic_cast<Cancelable*>(stream.call.get()) : nullptr) {
+    stream.attachment = cancelable->Attach();
+  }
 }
 
 void Http2Connection::TakeData(Stream& stream, std::string_view data) {
@@ -318,11 +346,21 @@ void Http2Connection::TakeData(Stream& stream, std::string_view data) {
                                          " vs. ", surroundings_.message_bytes_max, ")")));
         break;
       }
+      // A compressed message counts as the largest that it may be inflated to.
+      if (Status refusal = AdmitAnonymous(
+              stream,
+              std::max<std::size_t>(stream.prefix.length,
+                                    stream.prefix.compressed ? kAnonymousMessageBytesMax : 0));
+          !refusal.ok()) {
+        RespondError(stream, std::move(refusal));
+        break;
+      }
       if (stream.exchange == nullptr && Prefix::kBytes + stream.prefix.length > kNarrowWindow) {
         BeginLargeRequest(stream);
       }
       // A client may claim what it never sends, so only what has arrived counts.
-      stream.message.reserve(std::min<std::size_t>(stream.prefix.length, kReserved));
+      stream.message.reserve(
+          std::min<std::size_t>(stream.prefix.length, is_anonymous() ? 0 : kReserved));
     }
     const std::size_t taken = std::min(stream.prefix.length - stream.message.size(), data.size());
     if (!Receiving(stream, taken)) {
@@ -412,7 +450,12 @@ void Http2Connection::TakeMessage(Stream& stream) {
                         "unsupported grpc-encoding: use identity, gzip or deflate"));
       return;
     }
-    absl::StatusOr<std::string> plain = Decompress(message, surroundings_.message_bytes_max);
+    absl::StatusOr<std::string> plain = Decompress(
+        message, is_anonymous() ? kAnonymousMessageBytesMax : surroundings_.message_bytes_max);
+    if (!plain.ok() && is_anonymous() && !stream.denial.ok()) {
+      RespondError(stream, stream.denial);
+      return;
+    }
     if (!plain.ok()) {
       const bool too_large = absl::IsResourceExhausted(plain.status());
       RespondError(stream, Failure(too_large ? absl::StatusCode::kResourceExhausted
@@ -441,6 +484,9 @@ void Http2Connection::TakeMessage(Stream& stream) {
 
 void Http2Connection::EndRequest(Stream& stream) {
   stream.ended = true;
+  if (stream.id == checked_) {
+    return;
+  }
   if (stream.refusal != 0) {
     RespondHttpError(stream, stream.refusal);
   }
@@ -469,6 +515,10 @@ bool Http2Connection::CanServe() const {
   const bool has_share = serving_ < kServedMax && serving_ * shares < surroundings_.served.calls &&
                          serving_bytes_ * shares < surroundings_.served.bytes;
   return (serving_ == 0 || has_share) && untaken_answers_ <= kUntakenAnswersMax;
+}
+
+bool Http2Connection::has_room_for_messages() const {
+  return untaken_messages_ <= (is_anonymous() ? kAnonymousUntakenMax : kUntakenMessagesMax);
 }
 
 void Http2Connection::OpenWindow(std::size_t bytes) {
@@ -512,7 +562,7 @@ bool Http2Connection::ServeWaiting() {
     }
     served = true;
   }
-  while (untaken_messages_ <= kUntakenMessagesMax && !held_.empty()) {
+  while (has_room_for_messages() && !held_.empty()) {
     Stream* const stream = Find(held_.front());
     held_.pop_front();
     if (stream == nullptr) {

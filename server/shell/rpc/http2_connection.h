@@ -22,6 +22,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "core/types.h"
 #include "server/node/rpc/call.h"
+#include "server/shell/rpc/anonymous.h"
 #include "server/shell/rpc/frame_filter.h"
 #include "server/shell/rpc/http_api.h"
 #include "server/shell/rpc/page.h"
@@ -62,6 +63,11 @@ struct Surroundings {
   std::size_t streams_max = 100'000;
   std::size_t streams = 0;  // now
 
+  AnonymousPolicy anonymous = {};
+  DeniedRequestAllowance denied_requests;
+  // Each credential check and page of an anonymous connection holds a copy.
+  std::shared_ptr<void> anonymous_ticket = std::make_shared<char>();
+
   // Connections by their ids whose exchanges have more to send, maybe while nothing came from the client:
   // TakeOutput() is due. For the port to empty.
   std::vector<std::uint64_t> speaking;
@@ -80,11 +86,21 @@ class Http2Connection {
   // Of the client's verified certificate. Before the first bytes.
   void SetCommonName(std::string name) {
     common_name_ = std::make_shared<const std::string>(std::move(name));
+    has_credentials_ = true;
   }
 
   // Takes in what the client has sent by `now`, and begins the calls that are whole by then. False:
   // the connection is to be closed, once what TakeOutput() still has is sent.
   bool Receive(std::string_view bytes, Instant now);
+
+  // See anonymous.h.
+  bool is_anonymous() const;
+  // A call's credentials are being checked. Receive() only stores its bytes until Answer() has ended that.
+  bool is_paused() const { return checked_ != 0; }
+  // Receive() has stored bytes, and takes them when it is called again, also without new ones.
+  bool has_input() const { return !input_.empty() && !is_paused(); }
+  // An estimate of its memory. Takes time for each stream.
+  std::size_t CountBytes() const;
 
   // Takes back a call that was begun here. The client may have gone away from it.
   void Answer(std::unique_ptr<Call> call);
@@ -126,10 +142,12 @@ class Http2Connection {
   bool CountHeader(std::int32_t id, std::size_t bytes);
   void TakeHeader(Stream& stream, std::string_view name, std::string_view value);
   void EndHeaders(Stream& stream);
+  void BeginCall(Stream& stream);
   void TakeData(Stream& stream, std::string_view data);
   void TakeMessage(Stream& stream);
   void EndRequest(Stream& stream);
   bool CanServe() const;
+  bool has_room_for_messages() const;
   // Lets the client send so many more bytes, once none of its requests waits.
   void OpenWindow(std::size_t bytes);
   // Clients send all their requests at once, a frame of each in turn. If too many large ones have begun, all
@@ -146,6 +164,16 @@ class Http2Connection {
   // Counts bytes that wait to be served. False, and the call has ended, if there are too many.
   bool Receiving(Stream& stream, std::size_t bytes);
   void ReleaseReceived(Stream& stream, std::size_t bytes);
+
+  // How much input to take next in one Receive(); 0: no more.
+  std::size_t NextPieceBytes(int pieces_taken) const;
+  // Null if too many are in use.
+  std::shared_ptr<void> TakeAnonymousTicket() const;
+  // Calls BeginCall(), now or from EndCheck().
+  void CheckCredentials(Stream& stream);
+  void EndCheck(Status verdict);
+  // The error for a message of this size, or OK if it is to be read.
+  Status AdmitAnonymous(const Stream& stream, std::size_t bytes);
 
   void TakeApiBody(Stream& stream, std::string_view data);
   void ServeApi(Stream& stream);
@@ -168,7 +196,11 @@ class Http2Connection {
   std::shared_ptr<const std::string> common_name_;
   Surroundings& surroundings_;
   nghttp2_session* session_ = nullptr;
+  std::int64_t session_bytes_ = 0;
   FrameFilter filter_;
+  std::string input_;  // that filter_ has not seen
+  bool has_credentials_ = false;
+  std::int32_t checked_ = 0;  // the stream whose credentials are being checked
   absl::flat_hash_map<std::int32_t, std::unique_ptr<Stream>> streams_;
   Stream* current_ = nullptr;         // whose headers are being received
   std::deque<std::int32_t> waiting_;  // whole requests that cannot be served yet

@@ -65,6 +65,10 @@ class StatusHeaders {
 }  // namespace
 
 void Http2Connection::Answer(std::unique_ptr<Call> call) {
+  if (call->origin.stream == kCheckOrigin) {
+    EndCheck(std::move(call->status));
+    return;
+  }
   if (call->origin.stream == page_) {
     page_ = 0;
   } else {
@@ -124,9 +128,17 @@ void Http2Connection::RespondPage(Stream& stream) {
     RespondHttpError(stream, 404);
     return;
   }
+  auto call = std::make_unique<PageCall>(&surroundings_.pages, stream.path);
+  if (is_anonymous()) {
+    call->ticket = waiting_pages_.size() < kAnonymousPagesMax ? TakeAnonymousTicket() : nullptr;
+    if (call->ticket == nullptr) {
+      RespondHttpError(stream, 503);
+      return;
+    }
+  }
   stream.answered = true;
   stream.is_page = true;
-  stream.call = std::make_unique<PageCall>(&surroundings_.pages, stream.path);
+  stream.call = std::move(call);
   stream.call->origin = {surroundings_.returns, id_, stream.id};
   waiting_pages_.push_back(stream.id);  // a page is large, and takes long to make: one at a time
 }

@@ -25,6 +25,13 @@ inline constexpr std::size_t kUntakenMax = Client::kRoomBytes;
 inline constexpr std::size_t kUntakenMessagesMax = 16 << 20;
 inline constexpr std::size_t kUntakenAnswersMax = 16 << 20;
 
+// Of an anonymous connection.
+inline constexpr std::size_t kAnonymousMessageBytesMax = 16 << 10;
+inline constexpr std::size_t kAnonymousUntakenMax = 64 << 10;
+inline constexpr std::size_t kAnonymousPagesMax = 8;  // that wait
+// CallOrigin::stream of a credential check.
+inline constexpr std::int32_t kCheckOrigin = -1;
+
 // Asks for a page as a call does, since pages may take a while to make.
 class Http2Connection::PageCall final : public Call {
  public:
@@ -33,6 +40,7 @@ class Http2Connection::PageCall final : public Call {
   bool takes_long() const override { return true; }
 
   std::optional<Page> page;
+  std::shared_ptr<void> ticket;  // of an anonymous connection
 
  private:
   const Pages& pages_;
@@ -128,6 +136,10 @@ struct Http2Connection::Stream final : public Client {
   }
 
   bool is_exchange() const { return method != nullptr && method->open != nullptr; }
+  // What its headers take beyond those of any ordinary call.
+  std::size_t metadata_bytes() const {
+    return header_bytes - std::min<std::size_t>(header_bytes, 1024);
+  }
   // A unary call whose response an exchange sends.
   bool is_continued() const { return exchange != nullptr && !is_exchange(); }
   std::size_t& untaken_total() {
@@ -140,7 +152,7 @@ struct Http2Connection::Stream final : public Client {
   }
   bool must_wait() const {
     return !untaken.empty() || waiting_bytes() > kUntakenMax ||
-           connection.untaken_messages_ > kUntakenMessagesMax || is_busy();
+           !connection.has_room_for_messages() || is_busy();
   }
   bool is_busy() const { return exchange != nullptr && !exchange->takes_more(); }
   // Once its client has taken enough, an exchange with `untaken` messages, or more to say, waits for its
@@ -168,6 +180,7 @@ struct Http2Connection::Stream final : public Client {
   enum class Verb { kOther, kGet, kHead, kPost, kOptions } verb = Verb::kOther;
   std::string path;  // of what may be a page
   const Method* method = nullptr;
+  std::string_view method_path;
   bool is_grpc = false;
   enum class Encoding { kNone, kKnown, kUnknown } encoding = Encoding::kNone;
   bool wrong_timeout = false;
@@ -176,6 +189,7 @@ struct Http2Connection::Stream final : public Client {
   std::string origin;
   std::optional<HttpRequest> api_request;                    // if the path is one of the API
   std::vector<std::pair<std::string, std::string>> headers;  // all others, of an exchange
+  Status denial;  // why its credentials have failed the check of an anonymous connection
 
   // The request's messages.
   std::array<char, Prefix::kBytes> prefix_bytes{};
@@ -194,6 +208,7 @@ struct Http2Connection::Stream final : public Client {
   std::unique_ptr<Call> call;          // until it is served, and again with its answer
   std::unique_ptr<Exchange> exchange;  // if messages go in both directions
   std::unique_ptr<HttpAnswer> api_answer;
+  std::shared_ptr<void> attachment;      // of a Cancelable call
   Instant deadline = Instant::Never();   // of an exchange
   std::optional<CountedCall> in_counts;  // of an exchange
   std::string untaken;                   // the exchange's input while its client does not read

@@ -18,6 +18,7 @@
 #include "core/assert.h"
 #include "server/shell/os/deferred_wakes.h"
 #include "server/shell/rpc/chain_verifier.h"
+#include "server/shell/rpc/counted_heap.h"
 #include "server/shell/rpc/relay.h"
 
 namespace lockstep::server::rpc {
@@ -43,6 +44,11 @@ constexpr Duration kPartingMax = Seconds(2);
 constexpr std::size_t kPartingBytesMax = 1 << 20;
 // While the port drains, or a SAN verification is pending.
 constexpr Duration kPollTick = Milliseconds(20);
+// Anonymous connections get at least this much of each turn.
+constexpr Duration kAnonymousSliceMin = Milliseconds(1);
+// Charged for the objects of a connection, and for those of OpenSSL before its first read.
+constexpr std::size_t kConnectionBytes = 2 << 10;
+constexpr std::size_t kTlsConnectionBytes = 16 << 10;
 
 constexpr std::uint64_t kWakeId = 0;
 constexpr std::uint64_t kInnerBit = std::uint64_t{1} << 63;  // the other socket of a relay
@@ -105,9 +111,11 @@ struct Port::Connection {
   std::unique_ptr<Relay> relay;
 
   std::string unsent;
-  bool verifying = false;  // it is in verifying_
-  bool touched = false;
-  bool ending = false;  // once all is sent
+  bool verifying = false;      // it is in verifying_
+  bool touched = false;        // it is in touched_ or anonymous_turns_
+  bool is_accounted = false;   // it is in anonymous_memory_
+  std::int64_t tls_bytes = 0;  // that OpenSSL has kept from its reads
+  bool ending = false;         // once all is sent
   // When it was told the last thing; what it still says is not read. Never: it was not yet.
   Instant parted = Instant::Never();
   std::size_t skipped = 0;  // bytes since
@@ -126,6 +134,7 @@ Port::Port(PortOptions options)
   surroundings_.stream_window = options_.stream_window;
   surroundings_.connection_window = options_.connection_window;
   surroundings_.served = options_.served;
+  surroundings_.anonymous = std::move(options_.anonymous);
   surroundings_.pages = std::move(options_.pages);
   surroundings_.api = std::move(options_.api);
   surroundings_.wake = [this](std::uint64_t id, std::int32_t stream) {
@@ -246,14 +255,21 @@ void Port::Loop() {
     }
     for (const std::uint64_t id : std::exchange(touched_, {})) {
       if (const auto found = connections_.find(id); found != connections_.end()) {
-        found->second->touched = false;
-        Write(*found->second);
+        Connection& connection = *found->second;
+        if (IsAnonymous(connection) || connection.is_accounted) {
+          anonymous_turns_.push_back(id);
+          Account(connection);
+        } else {
+          connection.touched = false;
+          Write(connection);
+        }
       }
     }
+    ServeAnonymous();
     options_.after_turn();  // writing may have made room for calls that waited
     const Duration rest =
         draining_ || !verifying_.empty() ? kPollTick : std::max(next_tick_ - now_, Duration{0});
-    const int wait = unread_.empty() && touched_.empty() && MaySleep()
+    const int wait = unread_.empty() && touched_.empty() && anonymous_turns_.empty() && MaySleep()
                          ? static_cast<int>(rest.ns / Milliseconds(1).ns) + 1
                          : 0;
     const int ready = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), wait);
@@ -345,6 +361,7 @@ void Port::Open(int descriptor, bool is_plaintext) {
     return;
   }
   Watch(descriptor, id, &connection.watched, EPOLLIN);
+  Account(connection);
 }
 
 void Port::OnReady(std::uint64_t id, std::uint32_t events) {
@@ -371,6 +388,11 @@ void Port::OnReady(std::uint64_t id, std::uint32_t events) {
     PumpRelay(connection);
     return;
   }
+  if (IsAnonymous(connection)) {
+    Watch(connection.socket.descriptor(), connection.id, &connection.watched, 0);  // until its turn
+    Touch(connection);
+    return;
+  }
   if ((events & EPOLLOUT) != 0) {
     Touch(connection);
   }
@@ -380,7 +402,15 @@ void Port::OnReady(std::uint64_t id, std::uint32_t events) {
 }
 
 void Port::Read(Connection& connection) {
+  if (connection.http2 != nullptr &&
+      (connection.http2->is_paused() || connection.http2->has_input())) {
+    connection.heard = now_;
+    Hear(connection, {});
+    return;
+  }
+  const std::int64_t tls_bytes_before = TlsBytesOfThread();
   const ssize_t read = connection.socket.Read(input_.data(), input_.size());
+  connection.tls_bytes += TlsBytesOfThread() - tls_bytes_before;
   if (read == Socket::kClosed) {
     if (!connection.socket.tls_error().empty()) {
       options_.on_tls_error(connection.peer, connection.socket.tls_error());
@@ -494,7 +524,8 @@ void Port::Write(Connection& connection) {
   if (connection.verifying || connection.parted != Instant::Never()) {
     return;
   }
-  for (int i = 0; i < kWritesEachTurn; ++i) {
+  const int writes = IsAnonymous(connection) ? 1 : kWritesEachTurn;
+  for (int i = 0; i < writes; ++i) {
     if (connection.unsent.empty() && connection.http2 != nullptr) {
       scratch_.clear();
       connection.http2->TakeOutput(&scratch_, kWriteBytes);
@@ -524,13 +555,20 @@ void Port::Write(Connection& connection) {
     if (taken == Socket::kLater) {
       break;
     }
-    if (i + 1 == kWritesEachTurn) {
+    if (i + 1 == writes) {
       Touch(connection);
     }
   }
   if (connection.ending && connection.unsent.empty()) {
     Part(connection);
     return;
+  }
+  if (connection.http2 != nullptr && connection.http2->is_paused()) {
+    Watch(connection.socket.descriptor(), connection.id, &connection.watched, 0);
+    return;
+  }
+  if (connection.http2 != nullptr && connection.http2->has_input()) {
+    unread_.push_back(connection.id);
   }
   const bool to_write = !connection.unsent.empty() || connection.socket.waits_to_write();
   Watch(connection.socket.descriptor(), connection.id, &connection.watched,
@@ -574,7 +612,70 @@ void Port::Close(Connection& connection) {
   if (--host->second == 0) {
     connections_of_host_.erase(host);
   }
+  anonymous_memory_.Remove(connection.id);
   connections_.erase(connection.id);
+}
+
+bool Port::IsAnonymous(const Connection& connection) const {
+  if (connection.http2 != nullptr) {
+    return connection.http2->is_anonymous();
+  }
+  // The server for HTTP/1.1 has limits of its own.
+  return connection.relay == nullptr &&
+         (!connection.socket.is_established() || surroundings_.anonymous.requires_credentials());
+}
+
+void Port::Account(Connection& connection) {
+  connection.is_accounted = IsAnonymous(connection);
+  if (!connection.is_accounted) {
+    anonymous_memory_.Remove(connection.id);
+    return;
+  }
+  anonymous_memory_.Set(
+      connection.id, HostOf(connection.peer),
+      (connection.socket.is_tls() ? kTlsConnectionBytes : kConnectionBytes) +
+          static_cast<std::size_t>(std::max<std::int64_t>(connection.tls_bytes, 0)) +
+          connection.first.capacity() + connection.unsent.capacity() +
+          (connection.http2 != nullptr ? connection.http2->CountBytes() : 0));
+  const std::vector<std::uint64_t> excess =
+      anonymous_memory_.Excess(surroundings_.anonymous.bytes_max);
+  for (const std::uint64_t id : excess) {
+    Close(*connections_.at(id));
+  }
+  if (!excess.empty()) {
+    surroundings_.anonymous.on_closed(excess.size());
+  }
+}
+
+void Port::ServeAnonymous() {
+  if (anonymous_turns_.empty()) {
+    return;
+  }
+  const Instant begin = Now();
+  const Instant end = begin + std::max(begin - now_, kAnonymousSliceMin);
+  do {
+    const std::uint64_t id = anonymous_turns_.front();
+    anonymous_turns_.pop_front();
+    // Each step may close the connection.
+    const auto step = [this, id](const auto& action) {
+      if (const auto found = connections_.find(id); found != connections_.end()) {
+        action(*found->second);
+      }
+    };
+    step([this](Connection& connection) {
+      if (!connection.verifying && connection.parted == Instant::Never() &&
+          connection.relay == nullptr) {
+        Read(connection);
+      }
+    });
+    step([this](Connection& connection) {
+      connection.touched = false;
+      if (connection.relay == nullptr) {
+        Write(connection);
+      }
+    });
+    step([this](Connection& connection) { Account(connection); });
+  } while (!anonymous_turns_.empty() && Now() < end);
 }
 
 void Port::Tick() {

@@ -11,6 +11,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <future>
 #include <memory>
@@ -41,6 +42,7 @@ struct PortOptions {
   // The same for all requests of a connection.
   std::int32_t connection_window = 64 << 20;
   ServedLimits served = {};
+  AnonymousPolicy anonymous = {};
   // A client that is silent for so long is asked whether it is there, and has so long to answer. 0: it is
   // never asked.
   Duration silence = Seconds(10);
@@ -131,6 +133,11 @@ class Port final : public CallReturn {
   // Reads what nobody wants to know any more. False if the client has ended, or sends too much of it.
   bool SkipInput(Connection& connection);
   void Close(Connection& connection);
+  bool IsAnonymous(const Connection& connection) const;
+  // Updates its part of anonymous_memory_, and closes connections beyond the budget, perhaps this one.
+  void Account(Connection& connection);
+  // Reads and writes anonymous connections in turn, for as long as the others have just taken.
+  void ServeAnonymous();
   void Tick();
   void StartDraining();
   // Whether no client is left whom it would harm if the port ended.
@@ -163,6 +170,8 @@ class Port final : public CallReturn {
   std::uint64_t last_id_ = 0;
   std::vector<std::uint64_t> touched_;
   std::vector<std::uint64_t> unread_;  // hold bytes that the system does not tell of
+  std::deque<std::uint64_t> anonymous_turns_;
+  AnonymousMemory anonymous_memory_;
   SanVerifier san_verifier_;
   std::vector<std::uint64_t> verifying_;  // wait for san_verifier_
   std::string scratch_;

@@ -1,0 +1,80 @@
+#include "server/shell/rpc/anonymous.h"
+
+#include <algorithm>
+#include <deque>
+#include <queue>
+#include <utility>
+
+namespace lockstep::server::rpc {
+
+std::size_t AnonymousBytesMax(std::uint64_t ceiling) {
+  // With more, anonymous clients could exhaust the port's limits on streams and on requests being received.
+  constexpr std::uint64_t kLargestBudget = 512 << 20;
+  return std::min(ceiling / 8, kLargestBudget);
+}
+
+bool DeniedRequestAllowance::Take(std::size_t bytes, Instant now) {
+  constexpr std::size_t kBytesEachSecond = 64 << 10;
+  constexpr std::size_t kRequestOverhead = 256;
+  if (now >= renewal_) {
+    renewal_ = now + Seconds(1);
+    bytes_left_ = kBytesEachSecond;
+  }
+  if (bytes + kRequestOverhead > bytes_left_) {
+    return false;
+  }
+  bytes_left_ -= bytes + kRequestOverhead;
+  return true;
+}
+
+void AnonymousMemory::Set(std::uint64_t connection, const std::string& host, std::size_t bytes) {
+  Use& use = connections_[connection];
+  bytes_ += bytes - use.bytes;
+  use = {host, bytes};
+}
+
+void AnonymousMemory::Remove(std::uint64_t connection) {
+  if (const auto removed = connections_.extract(connection)) {
+    bytes_ -= removed.mapped().bytes;
+  }
+}
+
+std::vector<std::uint64_t> AnonymousMemory::Excess(std::size_t bytes_max) const {
+  if (bytes_ <= bytes_max) {
+    return {};
+  }
+  constexpr std::size_t kLargeConnectionBytes = 256 << 10;
+  struct Host {
+    std::size_t bytes = 0;
+    std::deque<std::uint64_t> connections;  // in the order of closing
+  };
+  std::map<std::string_view, Host> hosts;
+  for (const bool takes_large : {true, false}) {
+    for (const auto& [id, use] : connections_) {
+      if ((use.bytes >= kLargeConnectionBytes) == takes_large) {
+        Host& host = hosts[use.host];
+        host.bytes += use.bytes;
+        host.connections.push_back(id);
+      }
+    }
+  }
+  std::priority_queue<std::pair<std::size_t, std::string_view>> by_bytes;
+  for (const auto& [name, host] : hosts) {
+    by_bytes.emplace(host.bytes, name);
+  }
+  std::vector<std::uint64_t> excess;
+  // Somewhat more than needed, so that this scan is rare.
+  for (std::size_t left = bytes_; left > bytes_max - bytes_max / 8;) {
+    const auto [of_host, name] = by_bytes.top();
+    by_bytes.pop();
+    std::deque<std::uint64_t>& connections = hosts[name].connections;
+    excess.push_back(connections.front());
+    connections.pop_front();
+    const std::size_t freed = connections_.at(excess.back()).bytes;
+    left -= freed;
+    by_bytes.emplace(of_host - freed, name);
+  }
+  return excess;
+}
+
+}  // namespace lockstep::server::rpc

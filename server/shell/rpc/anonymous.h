@@ -1,0 +1,74 @@
+// Bounds what clients without credentials can make a port spend.
+//
+// A connection is anonymous during its TLS handshake and, while the port requires credentials, until it has presented
+// a verified certificate or a valid token. For anonymous connections:
+//   - the credentials of a call are checked before its body is read (http2_anonymous.cc);
+//   - all share one budget of memory, and some are closed when it is exceeded;
+//   - all share one queue for the port's thread, which gets at most half of it while others have work (port.cc).
+
+#ifndef LOCKSTEP_SERVER_SHELL_RPC_ANONYMOUS_H_
+#define LOCKSTEP_SERVER_SHELL_RPC_ANONYMOUS_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/types.h"
+#include "server/node/rpc/call.h"
+
+namespace lockstep::server::rpc {
+
+// The functions are called on the port's thread.
+struct AnonymousPolicy {
+  std::function<bool()> requires_credentials = [] { return false; };
+  // Returns the call with OK if its metadata proves a user, and else with the error for the method `path`.
+  // Null: no method of the port needs a user.
+  std::function<void(std::string_view path, std::unique_ptr<Call> call)> check = nullptr;
+  // Of all anonymous connections together.
+  std::size_t bytes_max = 32 << 20;
+  // Reports connections that were closed for exceeding it.
+  std::function<void(std::size_t connections)> on_closed = [](std::size_t) {};
+};
+
+// AnonymousPolicy::bytes_max for a memory ceiling.
+std::size_t AnonymousBytesMax(std::uint64_t ceiling);
+
+// Limits the rate at which a port passes requests on whose credentials have failed the check.
+class DeniedRequestAllowance {
+ public:
+  // False if a request of this size exceeds what is left of this second's allowance.
+  bool Take(std::size_t bytes, Instant now);
+
+ private:
+  Instant renewal_;
+  std::size_t bytes_left_ = 0;
+};
+
+// The memory of a port's anonymous connections. IDs ascend with time.
+class AnonymousMemory {
+ public:
+  void Set(std::uint64_t connection, const std::string& host, std::size_t bytes);
+  void Remove(std::uint64_t connection);
+
+  // The connections to close, if all exceed `bytes_max`. Each is of the host that then holds most: first its large
+  // connections, then its oldest.
+  std::vector<std::uint64_t> Excess(std::size_t bytes_max) const;
+
+ private:
+  struct Use {
+    std::string host;
+    std::size_t bytes = 0;
+  };
+
+  std::map<std::uint64_t, Use> connections_;
+  std::size_t bytes_ = 0;
+};
+
+}  // namespace lockstep::server::rpc
+
+#endif  // LOCKSTEP_SERVER_SHELL_RPC_ANONYMOUS_H_

@@ -1,0 +1,153 @@
+// Http2Connection: the limits of an anonymous connection (anonymous.h).
+//
+// Input stops after the headers of a call until its credentials are checked. If they are valid, the connection is no
+// longer anonymous. If not, the call is refused with the check's error before its messages are read. A few small ones
+// are still passed on, so that an ordinary client gets its method's own response, which the audit log records.
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "server/shell/rpc/http2_connection.h"
+#include "server/shell/rpc/http2_stream.h"
+
+namespace lockstep::server::rpc {
+namespace {
+
+// A header of a few bytes can stand for 4 KiB, so a turn is limited by frames and not by bytes.
+constexpr int kAnonymousPiecesEachTurn = 64;
+
+// Checks and pages of all connections. They outlive a connection that is closed.
+constexpr long kAnonymousCallsMax = 1024;
+
+// Charged for the objects of a stream and its call.
+constexpr std::size_t kAnonymousStreamBytes = 8 << 10;
+
+// These methods bound their own work.
+bool NeedsNoUser(std::string_view path) {
+  return path.starts_with("/grpc.") || path == "/etcdserverpb.Auth/Authenticate" ||
+         path.ends_with("/auth/authenticate");
+}
+
+bool IsTokenHeader(std::string_view name) { return name == "token" || name == "authorization"; }
+
+Status TooManyAnonymousCalls() {
+  return {.code = absl::StatusCode::kResourceExhausted, .text = "etcdserver: too many requests"};
+}
+
+class CredentialCheck final : public Call {
+ public:
+  explicit CredentialCheck(std::shared_ptr<void> ticket) : ticket_(std::move(ticket)) {}
+
+ private:
+  const std::shared_ptr<void> ticket_;
+};
+
+}  // namespace
+
+bool Http2Connection::is_anonymous() const {
+  return !has_credentials_ && surroundings_.anonymous.requires_credentials();
+}
+
+std::size_t Http2Connection::CountBytes() const {
+  std::size_t bytes = static_cast<std::size_t>(session_bytes_) + input_.capacity();
+  for (const auto& [id, stream] : streams_) {
+    // A method may keep the last message.
+    bytes += stream->prefix.compressed
+                 ? kAnonymousMessageBytesMax
+                 : std::min<std::size_t>(stream->prefix.length, kAnonymousMessageBytesMax);
+    // Buffers grow by doubling, and a request may be copied when it is parsed.
+    bytes += kAnonymousStreamBytes + 2 * stream->header_bytes + 4 * stream->receiving +
+             stream->out.capacity() + stream->unencoded_bytes;
+  }
+  return bytes;
+}
+
+std::size_t Http2Connection::NextPieceBytes(int pieces_taken) const {
+  if (is_paused()) {
+    return 0;
+  }
+  return !is_anonymous()                           ? std::string_view::npos
+         : pieces_taken < kAnonymousPiecesEachTurn ? filter_.bytes_to_boundary()
+                                                   : 0;
+}
+
+std::shared_ptr<void> Http2Connection::TakeAnonymousTicket() const {
+  const std::shared_ptr<void>& ticket = surroundings_.anonymous_ticket;
+  return ticket.use_count() <= kAnonymousCallsMax ? ticket : nullptr;
+}
+
+void Http2Connection::CheckCredentials(Stream& stream) {
+  const std::string_view path = stream.api_request ? stream.api_request->path : stream.method_path;
+  if (path.empty() || surroundings_.anonymous.check == nullptr || NeedsNoUser(path)) {
+    // Or each such call could cause the verification of a signature.
+    const auto is_token = [](const auto& header) { return IsTokenHeader(header.first); };
+    stream.metadata.token.clear();
+    std::erase_if(stream.headers, is_token);
+    if (stream.api_request) {
+      std::erase_if(stream.api_request->metadata, is_token);
+    }
+    BeginCall(stream);
+    return;
+  }
+  std::shared_ptr<void> ticket = TakeAnonymousTicket();
+  if (ticket == nullptr) {
+    stream.denial = TooManyAnonymousCalls();
+    BeginCall(stream);
+    return;
+  }
+  auto check = std::make_unique<CredentialCheck>(std::move(ticket));
+  check->metadata = stream.is_exchange() ? stream.Metadata() : stream.metadata;
+  if (stream.api_request) {
+    for (const auto& [name, value] : stream.api_request->metadata) {
+      check->metadata.Take(name, value);
+    }
+  }
+  if (check->metadata.token.size() > kAnonymousMessageBytesMax) {
+    check->metadata.token = std::string("-");  // as invalid, and smaller
+  }
+  check->peer = peer_;
+  check->began = now_;
+  check->deadline = stream.timeout ? now_ + *stream.timeout : Instant::Never();
+  if (!check->metadata.waits_for_leader()) {
+    check->deadline = std::min(check->deadline, now_ + Seconds(1));
+  }
+  check->origin = {surroundings_.returns, id_, kCheckOrigin};
+  checked_ = stream.id;
+  surroundings_.anonymous.check(path, std::move(check));
+}
+
+void Http2Connection::EndCheck(Status verdict) {
+  has_credentials_ = verdict.ok() && is_anonymous();
+  Stream* const stream = Find(std::exchange(checked_, 0));
+  if (stream == nullptr || stream->answered) {
+    return;
+  }
+  stream->denial = std::move(verdict);
+  BeginCall(*stream);
+  if (stream->ended) {
+    EndRequest(*stream);
+  }
+}
+
+Status Http2Connection::AdmitAnonymous(const Stream& stream, std::size_t bytes) {
+  if (!is_anonymous()) {
+    return {};
+  }
+  if (stream.denial.ok()) {
+    return bytes <= kAnonymousMessageBytesMax ? Status()
+                                              : Status{.code = absl::StatusCode::kInvalidArgument,
+                                                       .text = "etcdserver: request is too large"};
+  }
+  return bytes <= kAnonymousMessageBytesMax &&
+                 surroundings_.denied_requests.Take(bytes + stream.metadata_bytes(), now_)
+             ? Status()
+             : stream.denial;
+}
+
+}  // namespace lockstep::server::rpc
