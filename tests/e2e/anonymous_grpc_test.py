@@ -238,9 +238,11 @@ def logins(node):
 
 
 def unfinished_handshakes(node):
-    hello = b'\x01' + (131_000).to_bytes(3, 'big') + b'\x03\x03'
+    hello = (b'\x01' + (131_000).to_bytes(3, 'big') + b'\x03\x03').ljust(128_000, b'\0')
+    records = b''.join(b'\x16\x03\x01' + struct.pack('>H', 16_000) + hello[at:at + 16_000]
+                       for at in range(0, len(hello), 16_000))
     for port in (node.member.client, node.member.peer):
-        node.flood(450, b'\x16\x03\x01' + struct.pack('>H', len(hello)) + hello, port)
+        node.flood(700, records, port)
     wait('the log reports it', lambda: 'anonymous-clients-closed' in node.member.log())
 
 

@@ -3,7 +3,7 @@
 
 usage: jwt_test.py BIN
 
-BIN holds lockstepd. Speaks TAP.
+BIN holds lockstepd and lockstepctl. Speaks TAP.
 """
 
 import base64
@@ -18,7 +18,7 @@ import time
 import zlib
 
 from auth_support import FAST, add_user, done, enable, log_in
-from auth_test import restore, save
+from auth_test import ctl, restore, save
 from etcd_members import Certificates, Members, wait
 from nodes import Skip, run_tests
 
@@ -172,11 +172,26 @@ def a_restore_revokes_the_tokens_of_the_old_cluster(lockstep, files):
             assert 'revision of auth store is old' in member.call('auth/user/list', **stale).get('message', '')
 
 
+def a_recovery_revokes_the_tokens_of_the_old_cluster(lockstep, files):
+    option = flag(files, 'HS256', 'secret', '')
+    with Members(lockstep) as members:
+        member = start(members, option)
+        token = log_in(member, 'root')
+        member.kill()
+        peer, client = f'127.0.0.1:{member.peer}', f'127.0.0.1:{member.client}'
+        ctl(os.path.dirname(lockstep[0]), member, 'recover', '--data-dir=m0.etcd', '--new-cluster-name=recovered',
+            f'--peer-address={peer}', f'--client-address={client}', '--yes-lose-what-only-others-had')
+        members.start(FAST, option, '--initial-cluster-token=recovered')
+        done(member.call('auth/user/list', **log_in(member, 'root')))
+        assert 'revision of auth store is old' in member.call('auth/user/list', **token).get('message', '')
+
+
 def main():
     lockstep = [os.path.join(os.path.abspath(sys.argv[1]), 'lockstepd'), 'etcd']
     tests = (tokens_are_exchanged_with_etcd, other_methods_and_forms_of_keys_work, unsuitable_keys_stop_the_start,
              a_jwt_needs_its_signature_and_expires, a_compressed_payload_is_not_inflated,
-             auth_status_refuses_a_wrong_token, a_restore_revokes_the_tokens_of_the_old_cluster)
+             auth_status_refuses_a_wrong_token, a_restore_revokes_the_tokens_of_the_old_cluster,
+             a_recovery_revokes_the_tokens_of_the_old_cluster)
     with tempfile.TemporaryDirectory(prefix='lockstep-test-') as directory:
         files = Certificates(directory)
         make_keys(files)
