@@ -33,6 +33,8 @@ struct PeerLinkStats {
   std::uint64_t sent_batches = 0;
   std::uint64_t dropped_messages = 0;
   std::uint64_t streams_opened = 0;  // that the peer accepted
+  std::uint64_t streams_failed = 0;  // including attempts to connect
+  std::uint64_t sent_bytes = 0;
 };
 
 // Thread-safe.

@@ -113,15 +113,14 @@ bool PeerLink::WriteBatch(PeerStream& stream) {
     return false;
   }
   const std::vector<raft::Message> messages = outbox_.TakeBatch();
-  if (!messages.empty()) {
-    stream.Write(messages);
-  }
+  const std::size_t bytes = messages.empty() ? 0 : stream.Write(messages);
   const std::lock_guard<std::mutex> lock(mutex_);
   if (!stream.failure().empty()) {
     outbox_.CountDropped(messages.size());
     return false;
   }
   sent_messages_ += messages.size();
+  sent_bytes_ += bytes;
   sent_batches_ += messages.empty() ? 0 : 1;
   if (outbox_.NoticedLoss()) {
     TellLoss();
@@ -240,6 +239,7 @@ Duration PeerLink::Ended(const std::string& why) {
   if (stopped_) {
     return {};
   }
+  ++streams_failed_;
   if (accepted_ && behind_ != nullptr) {
     behind_->Reconnect();
   }
@@ -296,7 +296,8 @@ PeerLink::Stats PeerLink::stats() const {
   const std::lock_guard<std::mutex> lock(mutex_);
   return {address_,      target_.addresses, ready_ && stranger_.empty(),
           error_,        outbox_.stats(),   sent_messages_,
-          sent_batches_, streams_opened_};
+          sent_batches_, streams_opened_,   streams_failed_,
+          sent_bytes_};
 }
 
 }  // namespace lockstep::server

@@ -44,6 +44,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     std::uint64_t sent_messages = 0;
     std::uint64_t sent_batches = 0;
     std::uint64_t streams_opened = 0;
+    std::uint64_t streams_failed = 0;
+    std::uint64_t sent_bytes = 0;
   };
 
   // `behind` goes the same way: once this link's stream has broken, it begins anew, too.
@@ -127,6 +129,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   Random random_;
   std::uint64_t sent_messages_ = 0;
   std::uint64_t sent_batches_ = 0;
+  std::uint64_t sent_bytes_ = 0;
+  std::uint64_t streams_failed_ = 0;
   std::uint64_t streams_opened_ = 0;
 };
 

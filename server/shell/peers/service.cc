@@ -37,6 +37,9 @@ class PeerService::Stream final : public rpc::Exchange {
           {.code = absl::StatusCode::kInvalidArgument, .text = "malformed message batch"});
       return;
     }
+    if (introduced_) {
+      service_.CountReceived(introduced_->id, message.size());
+    }
     message = {};  // it may be a large part of a snapshot
     for (const std::string& bytes : batch.messages()) {
       service_.Receive(sender_, bytes);
@@ -76,6 +79,15 @@ void PeerService::HandOn() {
   }
 }
 
+void PeerService::CountReceived(NodeId sender, std::size_t bytes) {
+  constexpr std::size_t kSendersMax = 1024;  // a sender may claim any ID
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (received_bytes_.size() > kSendersMax) {
+    received_bytes_.clear();
+  }
+  received_bytes_[sender] += bytes;
+}
+
 void PeerService::Receive(const std::string& sender, std::string_view bytes) {
   absl::StatusOr<raft::Message> message = net::DecodeMessage(bytes);
   if (!message.ok()) {
@@ -98,7 +110,10 @@ void PeerService::Reject(const std::string& sender, std::string_view why) {
   last_rejection_ = sender + ": " + std::string(why);
 }
 
-PeerServiceStats PeerService::stats() const { return {streams_, delivered_, mangled_, foreign_}; }
+PeerServiceStats PeerService::stats() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return {streams_, delivered_, mangled_, foreign_, received_bytes_};
+}
 
 std::string PeerService::last_rejection() const {
   const std::lock_guard<std::mutex> lock(mutex_);

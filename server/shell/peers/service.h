@@ -11,6 +11,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <mutex>
 #include <string>
 #include <string_view>
@@ -29,7 +30,8 @@ struct PeerServiceStats {
   // Since the start.
   std::uint64_t delivered = 0;
   std::uint64_t mangled = 0;
-  std::uint64_t foreign = 0;  // of another cluster, or for another node
+  std::uint64_t foreign = 0;                            // of another cluster, or for another node
+  std::map<NodeId, std::uint64_t> received_bytes = {};  // by the ID that the sender claims
 };
 
 // Belongs to the thread of the port that has its method, but for what is said to be for any thread.
@@ -66,6 +68,7 @@ class PeerService {
  private:
   class Stream;
 
+  void CountReceived(NodeId sender, std::size_t bytes);
   void Receive(const std::string& sender, std::string_view bytes);
   void Reject(const std::string& sender, std::string_view why);
 
@@ -80,7 +83,8 @@ class PeerService {
   std::atomic<std::uint64_t> mangled_ = 0;
   std::atomic<std::uint64_t> foreign_ = 0;
   mutable std::mutex mutex_;
-  std::string last_rejection_;  // guarded by mutex_
+  std::string last_rejection_;                      // guarded by mutex_
+  std::map<NodeId, std::uint64_t> received_bytes_;  // guarded by mutex_
 };
 
 // What a port for peers needs besides its methods: whole snapshots fit in a message, and a peer

@@ -87,13 +87,14 @@ bool PeerStream::takes_more() const {
   return failure_.empty() && accepted() && !call_.has_unsent() && !connection_->blocked();
 }
 
-void PeerStream::Write(const std::vector<raft::Message>& messages) {
+std::size_t PeerStream::Write(const std::vector<raft::Message>& messages) {
   v1::PeerBatch batch;
   for (const raft::Message& message : messages) {
     batch.add_messages(net::EncodeMessage(message));
   }
   connection_->Send(batch, &call_);
   Check(connection_->Flush());
+  return batch.ByteSizeLong();
 }
 
 void PeerStream::Tend(std::unique_lock<std::mutex>& lock) {

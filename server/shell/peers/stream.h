@@ -41,8 +41,8 @@ class PeerStream {
   bool takes_more() const;
 
   // Sends the messages as one batch. Does not block: Tend() sends what the system does not take now.
-  // REQUIRES: takes_more().
-  void Write(const std::vector<raft::Message>& messages);
+  // Returns the batch's size. REQUIRES: takes_more().
+  std::size_t Write(const std::vector<raft::Message>& messages);
 
   // Waits for the peer, for room to write, for the next ping or for Wake(), and does what is due then.
   // `lock` guards this stream, and is released during the wait.

@@ -101,6 +101,8 @@ class PeerTransport::Impl {
         stats.sent_batches += of_link.sent_batches;
         stats.dropped_messages += of_link.outbox.dropped;
         stats.streams_opened += of_link.streams_opened;
+        stats.streams_failed += of_link.streams_failed;
+        stats.sent_bytes += of_link.sent_bytes;
       }
       const PeerLink::Stats messages = peer->messages->stats();
       stats.address = messages.address;
