@@ -41,6 +41,8 @@ def the_unit_restarts_as_documented():
     unit = (ROOT / 'server/packaging/lockstepd.service').read_text()
     pointless = re.findall(r'^\| (\d+) \|.*\| no \|$', (reference_pages.PAGES / 'exit-codes.md').read_text(), re.M)
     assert f'\nRestartPreventExitStatus={" ".join(pointless)}\n' in unit, pointless
+    # systemd ignores this key in [Service].
+    assert '\nStartLimitIntervalSec=0\n' in unit.partition('\n[Service]\n')[0]
 
 
 if __name__ == '__main__':
