@@ -187,6 +187,20 @@ enable-v2: true
         assert member.call('maintenance/status')['dbSizeQuota'] == '8589934592'
 
 
+def a_name_may_have_spaces_and_accents(program):
+    with Members(program, 3) as members:
+        names = ['node one', 'nöde two', 'm2']
+        for member, name in zip(members.all, names):
+            member.name = name
+        for _ in range(2):
+            members.start()
+            assert sorted(each['name'] for each in members.leader().call('cluster/member/list')['members']
+                          ) == sorted(names)
+            assert 'header' in members.leader().put('k')
+            for member in members.all:
+                member.kill()
+
+
 def a_survivor_is_forced_into_a_new_cluster(program):
     with Members(program, 3) as members:
         survivor = members.start()
@@ -311,7 +325,7 @@ def main():
                  a_unix_socket_and_https_metrics, a_file_with_a_port_for_http, a_survivor_is_forced_into_a_new_cluster,
                  clients_have_only_unix_sockets, members_have_two_peer_urls,
                  the_log_tells_a_script_whether_it_is_a_member, a_restarted_follower_serves_writes_at_once,
-                 elections_need_no_timeout):
+                 elections_need_no_timeout, a_name_may_have_spaces_and_accents):
         tests[test.__name__.replace('_', ' ')] = lambda test=test: test(program)
     return run_tests(tests)
 

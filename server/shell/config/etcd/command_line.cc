@@ -20,6 +20,7 @@
 #include "core/raft/membership.h"
 #include "core/request_limits.h"
 #include "core/tools/spelling.h"
+#include "core/utf8.h"
 #include "server/node/base/contact.h"
 #include "server/node/base/etcd_version.h"
 #include "server/node/base/version.h"
@@ -156,10 +157,9 @@ class Translation {
   absl::Status TakeName() {
     etcd().name = values_.Get("name");
     const std::string& name = etcd().name;
-    if (name.empty() || std::any_of(name.begin(), name.end(), [](char c) {
-          return c == '=' || c == ',' || !absl::ascii_isgraph(static_cast<unsigned char>(c));
-        })) {
-      return Wrong("name", absl::StrCat("'", name, "' is empty or contains a space, '=' or ','"));
+    if (name.empty() || !IsUtf8(name) || name.find_first_of("=,") != std::string::npos ||
+        std::any_of(name.begin(), name.end(), absl::ascii_iscntrl)) {
+      return Wrong("name", "must be UTF-8 text without '=', ',' and control characters");
     }
     const std::string folder = values_.Get("data-dir");
     return Hand("data-dir", "data-dir", folder.empty() ? name + ".etcd" : folder);
