@@ -64,6 +64,25 @@ void AskAlarms(User& user) {
   }
 }
 
+// The hash depends only on the revision: not on the member, nor on elections and restarts.
+void AskHash(User& user, NodeId member) {
+  const pb::HashRequest request;
+  const auto called =
+      user.Call<pb::HashResponse>(member, "/etcdserverpb.Maintenance/Hash", request);
+  if (!called.ok()) {
+    if (called.error != EtcdError::kCompacted) {
+      user.CheckUnavailable(called, request);
+    }
+    return;
+  }
+  const pb::HashResponse& response = called.response;
+  const std::uint32_t earlier =
+      user.world.hashes.emplace(response.header().revision(), response.hash()).first->second;
+  user.Require(earlier == response.hash() || user.world.judge.HasSeenAlteredData(),
+               "etcd responses match the model", called.start,
+               "Hash differs from an earlier hash of that revision", response);
+}
+
 // These have nothing to do here. They must respond as etcd does, and disturb nothing.
 void CallWithoutEffect(User& user) {
   const NodeId member = user.DrawMember();
@@ -76,12 +95,7 @@ void CallWithoutEffect(User& user) {
                  "responses are well-formed", called.start, "etcd's response has no header",
                  called.response);
   } else if (kind == 1) {
-    const pb::HashRequest request;
-    if (const auto called =
-            user.Call<pb::HashResponse>(member, "/etcdserverpb.Maintenance/Hash", request);
-        !called.ok()) {
-      user.CheckUnavailable(called, request);
-    }
+    AskHash(user, member);
   } else {
     constexpr const char* kVersions[] = {"3.5", "3.5.0", "3.4", "three"};
     const std::uint64_t version = user.random.Below(std::size(kVersions));

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <string>
+#include <type_traits>
 #include <variant>
 
 #include "server/node/etcd/errors.h"
@@ -12,18 +13,24 @@
 namespace lockstep::server::etcd {
 namespace {
 
+template <class Request>
 class KeyHash final : public KeyWalk {
  public:
   using KeyWalk::KeyWalk;
 
  private:
+  static constexpr bool kIsHashKv = std::is_same_v<Request, pb::HashKVRequest>;
+
   void Start(const std::string& bytes) override {
-    pb::HashKVRequest request;
+    Request request;
     if (!request.ParseFromString(bytes)) {
       Fail(MalformedRequest());
       return;
     }
-    const auto asked = static_cast<std::uint64_t>(std::max<std::int64_t>(request.revision(), 0));
+    std::uint64_t asked = 0;
+    if constexpr (kIsHashKv) {
+      asked = static_cast<std::uint64_t>(std::max<std::int64_t>(request.revision(), 0));
+    }
     Ask(ReadHere(AnyKeyAt({asked})), [this, asked](const ReplyResult& reply) {
       at_ = asked == 0 ? std::get<ReadResult>(reply).revision : Revision{asked};
       FindCompacted({0}, at_);
@@ -70,13 +77,15 @@ class KeyHash final : public KeyWalk {
   }
 
   void OnEnd(Revision now) override {
-    pb::HashKVResponse response;
-    FillHeader(node(), now, response.mutable_header());
+    std::conditional_t<kIsHashKv, pb::HashKVResponse, pb::HashResponse> response;
+    FillHeader(node(), kIsHashKv ? now : at_, response.mutable_header());
     response.set_hash(static_cast<std::uint32_t>(hash_.value()));
-    // As etcd has it while nothing was compacted.
-    response.set_compact_revision(
-        compacted_ == Revision{1} ? -1 : static_cast<std::int64_t>(compacted_.value));
-    response.set_hash_revision(static_cast<std::int64_t>(at_.value));
+    if constexpr (kIsHashKv) {
+      // As etcd has it while nothing was compacted.
+      response.set_compact_revision(
+          compacted_ == Revision{1} ? -1 : static_cast<std::int64_t>(compacted_.value));
+      response.set_hash_revision(static_cast<std::int64_t>(at_.value));
+    }
     Succeed(response);
   }
 
@@ -88,7 +97,8 @@ class KeyHash final : public KeyWalk {
 }  // namespace
 
 void AddKeyHash(MultiStepCalls* calls, rpc::Methods* methods) {
-  (*methods)["/etcdserverpb.Maintenance/HashKV"] = MethodOf<KeyHash>(calls);
+  (*methods)["/etcdserverpb.Maintenance/HashKV"] = MethodOf<KeyHash<pb::HashKVRequest>>(calls);
+  (*methods)["/etcdserverpb.Maintenance/Hash"] = MethodOf<KeyHash<pb::HashRequest>>(calls);
 }
 
 }  // namespace lockstep::server::etcd

@@ -1,5 +1,5 @@
 // etcd's HashKV: a hash of all keys as they were at a revision, by which members are compared. It is the
-// same on each member that can read the revision, whatever was compacted.
+// same on each member that can read the revision, whatever was compacted. etcd's Hash is that of the current revision.
 //
 // The keys are read little by little, so that the replica does all else in between. A hash is refused if its
 // revision is compacted meanwhile.
@@ -12,7 +12,7 @@
 
 namespace lockstep::server::etcd {
 
-// Adds the method. `calls` must outlive it.
+// Adds both methods. `calls` must outlive them.
 void AddKeyHash(MultiStepCalls* calls, rpc::Methods* methods);
 
 }  // namespace lockstep::server::etcd
