@@ -109,6 +109,7 @@ server_src = files(
   'observe/metrics.cc',
   'observe/monitor.cc',
   'observe/observer.cc',
+  'observe/peer_port_warning.cc',
   'os/line_writer.cc',
   'os/notify.cc',
   'os/port_watch.cc',

@@ -224,6 +224,9 @@ class DoctorVisit {
     if (kind == &findings::kSettingMismatch) {
       return settings.own_limits != 0 || settings.lease_reads == 2 || settings.upgrade != 0;
     }
+    if (kind == &findings::kPeerAuthMissing) {
+      return settings.auth == 2;
+    }
     if (kind == &findings::kAlarmRaised) {
       return std::any_of(
           user_.world.plan.operations.begin(), user_.world.plan.operations.end(),
@@ -247,6 +250,14 @@ class DoctorVisit {
              absl::StrCat("the cluster is healthy and has no cause for ", finding.kind->name));
     }
     Expect(Voters() != 2 || Has(findings::kNoFaultTolerance), "two voters tolerate no failure");
+    const v1::StatusResponse* const view = diagnosis_.survey.View();
+    if (user_.settings().auth == 2 && view != nullptr && !view->replaying() &&
+        membership_.Find({view->node_id()}) != nullptr) {
+      const kv::Machine& machine = user_.node({view->node_id()}).replica().machine();
+      Expect(Has(findings::kPeerAuthMissing) || !machine.auth().is_enabled() ||
+                 machine.applied_index().value != view->applied_index(),
+             "authentication is enabled without peer certificates");
+    }
     if (membership_.Find(blocked_) != nullptr) {
       Expect(Has(findings::kClientPortUnreachable, blocked_),
              absl::StrCat("the client port of node ", blocked_.value, " is blocked"));

@@ -192,6 +192,17 @@ TEST(DoctorTest, EarlierReleasesAreJudgedByWhatTheyReport) {
   EXPECT_EQ(cluster.Found(), "no-space:1 member-partitioned:3 no-fault-tolerance version-mismatch");
 }
 
+TEST(DoctorTest, PeerPortRisksNameOnlyTheMembersThatReportThem) {
+  Surveyed cluster(3);
+  cluster.node(2).mutable_peer_port_risk()->set_cause(v1::PeerPortRisk::NO_PEER_CERTIFICATES);
+  EXPECT_EQ(cluster.Found(), "peer-auth-missing");
+  EXPECT_NE(cluster.Output(false).out.find(" on node 2, "), std::string::npos);
+  cluster.node(3).mutable_peer_port_risk()->set_cause(v1::PeerPortRisk::SHARED_CA);
+  EXPECT_EQ(cluster.Found(), "peer-auth-missing peer-ca-shared");
+  cluster.node(2).mutable_peer_port_risk()->set_local_only(true);
+  EXPECT_EQ(cluster.Found(), "peer-ca-shared");
+}
+
 TEST(DoctorTest, Thresholds) {
   Surveyed cluster(1);
   v1::StatusResponse& node = cluster.node(1);

@@ -1,6 +1,5 @@
 #include "server/node/etcd/maintenance_service.h"
 
-#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <memory>
@@ -19,6 +18,7 @@
 #include "core/replica.h"
 #include "server/node/base/etcd_version.h"
 #include "server/node/etcd/errors.h"
+#include "server/node/native/node_status.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -37,12 +37,10 @@ std::set<kv::Alarm> AlarmsOf(const lockstep::Status& status) {
 
 absl::Status Answer(const ServiceContext& node, const lockstep::Status& status,
                     const pb::StatusRequest&, pb::StatusResponse* response) {
-  const std::uint64_t bytes = node.state_db_bytes();
-  const DiskSpace disk = status.disk.value_or(DiskSpace());
+  const v1::DatabaseSize size = DescribeDatabase(node, status);
   response->set_version(kEtcdVersion);
-  response->set_dbsize(static_cast<std::int64_t>(std::max<std::uint64_t>(bytes, 1)));
-  response->set_dbsizeinuse(response->dbsize() -
-                            static_cast<std::int64_t>(std::min(bytes, disk.state_free_bytes)));
+  response->set_dbsize(static_cast<std::int64_t>(size.total_bytes()));
+  response->set_dbsizeinuse(static_cast<std::int64_t>(size.in_use_bytes()));
   response->set_leader(status.leader.value);
   response->set_raftindex(status.commit_index.value);
   response->set_raftterm(status.term.value);
@@ -50,7 +48,7 @@ absl::Status Answer(const ServiceContext& node, const lockstep::Status& status,
   const raft::Member* const self = status.membership.membership.Find(status.id);
   response->set_islearner(self != nullptr && self->learner);
   response->set_storageversion(kEtcdClusterVersion);
-  response->set_dbsizequota(static_cast<std::int64_t>(node.quota_bytes(disk)));
+  response->set_dbsizequota(static_cast<std::int64_t>(size.quota_bytes()));
   response->mutable_downgradeinfo();
   if (status.leader == NodeId()) {
     response->add_errors("etcdserver: no leader");
@@ -106,16 +104,6 @@ absl::StatusOr<Batcher::Asked<pb::AlarmResponse>> AskAlarmChange(const pb::Alarm
 absl::Status Answer(const ServiceContext&, const lockstep::Status&, const pb::DefragmentRequest&,
                     pb::DefragmentResponse* response) {
   response->clear_header();  // as etcd has it
-  return absl::OkStatus();
-}
-
-// Of all that the replica holds.
-absl::Status Answer(const ServiceContext&, const lockstep::Status& status, const pb::HashRequest&,
-                    pb::HashResponse* response) {
-  if (status.is_replaying) {
-    return Error(absl::StatusCode::kUnavailable, kStateUnconfirmed);
-  }
-  response->set_hash(static_cast<std::uint32_t>(status.summary.digest));
   return absl::OkStatus();
 }
 
@@ -260,8 +248,6 @@ void AddMaintenance(Batcher* batcher, rpc::Methods* methods) {
   all["/etcdserverpb.Maintenance/Alarm"] = AlarmMethod(batcher);
   all["/etcdserverpb.Maintenance/Defragment"] =
       Look<pb::DefragmentRequest, pb::DefragmentResponse>(node, Method::kStatus);
-  all["/etcdserverpb.Maintenance/Hash"] =
-      Look<pb::HashRequest, pb::HashResponse>(node, Method::kStatus);
   all["/etcdserverpb.Maintenance/Downgrade"] =
       Look<pb::DowngradeRequest, pb::DowngradeResponse>(node, Method::kStatus);
   all["/etcdserverpb.Maintenance/MoveLeader"] =

@@ -2,13 +2,17 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_split.h"
 #include "net/cluster_codec.h"
 #include "net/kv_codec.h"
 #include "server/node/base/version.h"
+#include "server/node/datadir/directory.h"
 #include "server/node/runtime/diagnostics.h"
 #include "storage/log_store.h"
 #include "storage/state_store.h"
@@ -70,7 +74,72 @@ void AddSpace(const ReplicaConfig& core, const Status& status, v1::StatusRespons
   }
 }
 
+// The base64 text of each certificate in a PEM file; none if the file cannot be read.
+std::set<std::string> CertificatesIn(FileSystem& files, const std::string& path) {
+  const std::string text = ReadFile(files, path).value_or("");
+  const std::vector<std::string> parts = absl::StrSplit(text, "-----");
+  std::set<std::string> certificates;
+  for (std::size_t i = 1; i < parts.size(); ++i) {
+    if (parts[i - 1].ends_with("BEGIN CERTIFICATE")) {
+      std::string base64 = parts[i];
+      std::erase_if(base64, absl::ascii_isspace);
+      certificates.insert(std::move(base64));
+    }
+  }
+  return certificates;
+}
+
+bool AcceptsClientsAsPeers(const ServiceContext& node) {
+  const Settings& settings = *node.settings;
+  if (settings.trusted_ca_file.empty() || !settings.peer_certificates.common_names.empty() ||
+      !settings.peer_certificates.hosts.empty()) {
+    return false;
+  }
+  const std::set<std::string> of_clients = CertificatesIn(*node.files, settings.trusted_ca_file);
+  const std::set<std::string> of_peers = CertificatesIn(*node.files, settings.peer_trusted_ca_file);
+  return std::any_of(of_peers.begin(), of_peers.end(),
+                     [&of_clients](const std::string& each) { return of_clients.contains(each); });
+}
+
+bool IsLoopback(const Address& address) {
+  const std::string& host = address.host;
+  return host == "localhost" || host == "::1" ||
+         (host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string::npos);
+}
+
 }  // namespace
+
+v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& status) {
+  const DiskSpace disk = status.disk.value_or(DiskSpace());
+  const std::uint64_t quota = node.settings->core.data_bytes_max;
+  // Never 0, since alert rules divide by it.
+  const std::uint64_t total =
+      std::max<std::uint64_t>(quota != 0 ? status.data_bytes : node.state_db_bytes(), 1);
+  const std::uint64_t in_use = total - std::min(total - 1, quota != 0 ? 0 : disk.state_free_bytes);
+  const std::uint64_t left = std::min(status.room_left, disk.free_bytes + disk.state_free_bytes);
+  v1::DatabaseSize size;
+  size.set_total_bytes(total);
+  size.set_in_use_bytes(in_use);
+  size.set_quota_bytes(quota != 0 ? quota : in_use + left);
+  return size;
+}
+
+std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, const Status& status) {
+  // During the replay it is not known whether authentication is enabled.
+  if (status.is_replaying || !node.dispatcher->auth_is_enabled() ||
+      (node.verifies_peers && !AcceptsClientsAsPeers(node))) {
+    return std::nullopt;
+  }
+  const Settings& settings = *node.settings;
+  v1::PeerPortRisk risk;
+  risk.set_cause(node.verifies_peers ? v1::PeerPortRisk::SHARED_CA
+                                     : v1::PeerPortRisk::NO_PEER_CERTIFICATES);
+  risk.set_local_only(status.membership.membership.members.size() == 1 &&
+                      IsLoopback(settings.peer_address()) &&
+                      std::all_of(settings.peer_urls.begin(), settings.peer_urls.end(),
+                                  [](const Url& url) { return IsLoopback(url.address); }));
+  return risk;
+}
 
 void AddMembers(const ServiceContext& node, const raft::Membership& membership,
                 google::protobuf::RepeatedPtrField<v1::Member>* members) {
@@ -120,6 +189,10 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   response.set_log_sync_in_flight_ns(node.dispatcher->log_syncs().InFlight(now).ns);
   AddSharedSettings(settings, &response);
   AddSpace(settings.core, status, &response);
+  *response.mutable_database_size() = DescribeDatabase(node, status);
+  if (const std::optional<v1::PeerPortRisk> risk = FindPeerPortRisk(node, status)) {
+    *response.mutable_peer_port_risk() = *risk;
+  }
   for (const kv::Alarm& alarm : status.alarms) {
     v1::RaisedAlarm& added = *response.add_alarms();
     added.set_node_id(alarm.member.value);

@@ -3,6 +3,8 @@
 #ifndef LOCKSTEP_SERVER_NODE_NATIVE_NODE_STATUS_H_
 #define LOCKSTEP_SERVER_NODE_NATIVE_NODE_STATUS_H_
 
+#include <optional>
+
 #include "core/replica.h"
 #include "net/proto/cluster.pb.h"
 #include "server/node/runtime/service_context.h"
@@ -11,6 +13,13 @@ namespace lockstep::server {
 
 // All fields but `backup`. Reads file sizes, so not for the core thread.
 v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status);
+
+// With a quota, the size is what the quota counts. Without one it is that of state.db, and the limit is
+// where writes would be refused. Reads file sizes.
+v1::DatabaseSize DescribeDatabase(const ServiceContext& node, const Status& status);
+
+// Nullopt if authentication is disabled, or if only members can use the peer port. Reads the CA files.
+std::optional<v1::PeerPortRisk> FindPeerPortRisk(const ServiceContext& node, const Status& status);
 
 // With the addresses that this node knows.
 void AddMembers(const ServiceContext& node, const raft::Membership& membership,

@@ -113,8 +113,7 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
   if (sample.status) {
     const Status& status = *sample.status;
     const raft::Member* const self = status.membership.membership.Find(status.id);
-    const DiskSpace disk = status.disk.value_or(DiskSpace());
-    const std::uint64_t size = sample.state_db_bytes;
+    const v1::DatabaseSize& size = sample.described.database_size();
     const struct {
       const char* name;
       const char* help;
@@ -133,14 +132,13 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
         {"etcd_server_proposals_pending", "Same as lockstep_pending_requests.",
          ToDouble(status.pending_requests)},
         {"etcd_server_quota_backend_bytes",
-         "The quota data-bytes-max or, without one, the size to which state.db can grow on its "
-         "disk.",
-         ToDouble(sample.quota_bytes)},
+         "The quota data-bytes-max or, without one, the size in use at which writes are refused.",
+         ToDouble(size.quota_bytes())},
         {"etcd_mvcc_db_total_size_in_bytes",
-         "Size of state.db, as in lockstep_database_size_bytes.", ToDouble(size)},
-        {"etcd_mvcc_db_total_size_in_use_in_bytes",
-         "Size of state.db minus lockstep_state_free_bytes.",
-         ToDouble(size - std::min(size, disk.state_free_bytes))},
+         "Size of the data as the quota counts it or, without a quota, of state.db.",
+         ToDouble(size.total_bytes())},
+        {"etcd_mvcc_db_total_size_in_use_in_bytes", "The same, without the free pages of state.db.",
+         ToDouble(size.in_use_bytes())},
         {"etcd_debugging_mvcc_current_revision", "Same as lockstep_revision.",
          ToDouble(status.summary.revision.value)},
         {"etcd_debugging_mvcc_keys_total", "Same as lockstep_keys.", ToDouble(status.keys)},
@@ -195,10 +193,58 @@ void EtcdMetrics::Describe(const NodeSample& sample, const Counted& counted, Scr
   }
   for (const PeerLinkStats& link : sample.links) {
     scrape.Count("etcd_network_peer_sent_failures_total",
-                 "Same as lockstep_peer_dropped_messages_total.", ToDouble(link.dropped_messages),
-                 {{"To", Hex(link.peer)}});
+                 "Dropped messages and failed connections to a member.",
+                 ToDouble(link.dropped_messages + link.streams_failed), {{"To", Hex(link.peer)}});
+  }
+  for (const PeerLinkStats& link : sample.links) {
+    scrape.Count("etcd_network_peer_sent_bytes_total", "Bytes of Raft messages sent to a member.",
+                 ToDouble(link.sent_bytes), {{"To", Hex(link.peer)}});
+  }
+  for (const PeerLinkStats& link : sample.links) {
+    const auto received = sample.incoming.received_bytes.find(link.peer);
+    scrape.Count("etcd_network_peer_received_bytes_total",
+                 "Bytes of Raft messages received from a member.",
+                 received == sample.incoming.received_bytes.end() ? 0 : ToDouble(received->second),
+                 {{"From", Hex(link.peer)}});
   }
   DescribeCalls(scrape);
+}
+
+prometheus::MetricFamily EtcdMetrics::HandlingTimes(const std::vector<Histogram*>& by_method) {
+  constexpr struct {
+    Method method;
+    const char* service;
+    const char* name;
+  } kRows[] = {
+      {Method::kPut, "etcdserverpb.KV", "Put"},
+      {Method::kRange, "etcdserverpb.KV", "Range"},
+      {Method::kDeleteRange, "etcdserverpb.KV", "DeleteRange"},
+      {Method::kTxn, "etcdserverpb.KV", "Txn"},
+      {Method::kCompact, "etcdserverpb.KV", "Compact"},
+      {Method::kLeaseGrant, "etcdserverpb.Lease", "LeaseGrant"},
+      {Method::kLeaseRevoke, "etcdserverpb.Lease", "LeaseRevoke"},
+      {Method::kLeaseTimeToLive, "etcdserverpb.Lease", "LeaseTimeToLive"},
+      {Method::kLeases, "etcdserverpb.Lease", "LeaseLeases"},
+      {Method::kAuthenticate, "etcdserverpb.Auth", "Authenticate"},
+      {Method::kGet, "lockstep.v1.Kv", "Get"},
+      {Method::kDelete, "lockstep.v1.Kv", "Delete"},
+      {Method::kPutIfAbsent, "lockstep.v1.Kv", "PutIfAbsent"},
+      {Method::kCompareAndSet, "lockstep.v1.Kv", "CompareAndSet"},
+  };
+  prometheus::MetricFamily family;
+  family.name = "grpc_server_handling_seconds";
+  family.help =
+      "Same as lockstep_request_duration_seconds, for keys, leases and logins. A method that both "
+      "APIs have is listed under etcd's service.";
+  family.type = prometheus::MetricType::Histogram;
+  for (const auto& [method, service, name] : kRows) {
+    prometheus::ClientMetric times = by_method[static_cast<std::size_t>(method)]->Collect();
+    if (times.histogram.sample_count != 0 || method == Method::kPut) {  // most are never called
+      times.label = {{"grpc_method", name}, {"grpc_service", service}, {"grpc_type", "unary"}};
+      family.metric.push_back(std::move(times));
+    }
+  }
+  return family;
 }
 
 void EtcdMetrics::DescribeCalls(Scrape& scrape) const {

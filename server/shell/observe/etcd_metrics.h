@@ -54,6 +54,9 @@ class EtcdMetrics {
     double leases_revoked = 0;
   };
   void Describe(const NodeSample& sample, const Counted& counted, Scrape& scrape) const;
+  // The request durations under etcd's name and labels. `by_method` has one for each Method.
+  static prometheus::MetricFamily HandlingTimes(
+      const std::vector<prometheus::Histogram*>& by_method);
 
  private:
   struct Calls {

@@ -58,11 +58,32 @@ void AddDisk(const v1::StatusResponse& status, Scrape& scrape) {
   }
 }
 
+void AddPeerPortRisk(const v1::PeerPortRisk& risk, Scrape& scrape) {
+  const auto has = [&risk](v1::PeerPortRisk::Cause cause) {
+    return risk.cause() == cause && !risk.local_only() ? 1 : 0;
+  };
+  scrape.Gauge("lockstep_peer_auth_missing",
+               "1 if authentication is enabled, but the peer port asks for no certificate.",
+               has(v1::PeerPortRisk::NO_PEER_CERTIFICATES));
+  scrape.Gauge("lockstep_peer_ca_shared",
+               "1 if authentication is enabled, but the peer port accepts clients' certificates.",
+               has(v1::PeerPortRisk::SHARED_CA));
+}
+
 }  // namespace
 
 void AddHealthMetrics(const v1::StatusResponse& status, Scrape& scrape) {
   AddQuorum(status, scrape);
   AddDisk(status, scrape);
+  AddPeerPortRisk(status.peer_port_risk(), scrape);
+  if (status.origin() != 0) {
+    scrape.Gauge("lockstep_cluster_info",
+                 "Always 1. The label cluster_id follows from cluster-name; origin differs "
+                 "between clusters that were bootstrapped or restored separately.",
+                 1,
+                 {{"cluster_id", std::to_string(status.cluster_id())},
+                  {"origin", std::to_string(status.origin())}});
+  }
   scrape.Gauge("lockstep_uptime_seconds", "Time since this member began to serve.",
                SecondsOf(status.uptime_ns()));
   scrape.Gauge("lockstep_inconsistent", "1 if the members' data is known to differ.",

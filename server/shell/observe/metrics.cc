@@ -9,10 +9,12 @@
 #include <atomic>
 #include <limits>
 #include <map>
+#include <mutex>
 #include <utility>
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "server/node/base/version.h"
 #include "server/shell/observe/etcd_metrics.h"
 #include "server/shell/observe/health_metrics.h"
@@ -144,6 +146,8 @@ class Metrics::Impl {
   std::vector<Histogram*> request_times;        // by method
   std::vector<Counter*> reads;                  // by path
   std::atomic<std::uint64_t> sampled_commit = 0;
+  std::mutex sampled_mutex;
+  std::map<NodeId, Index> sampled_matches;  // guarded by sampled_mutex
 
   Histogram& commit_time =
       OneHistogram(*registry, "lockstep_commit_duration_seconds",
@@ -331,8 +335,11 @@ void Metrics::Sample(const Status& status) {
   if (status.commit_time && committed) {
     impl_->commit_time.Observe(ToSeconds(*status.commit_time));
   }
+  // So does its last round trip, or one slow append would keep the percentiles high.
+  const std::lock_guard<std::mutex> lock(impl_->sampled_mutex);
   for (const PeerStatus& peer : status.peers) {
-    if (peer.replication_time) {
+    if (peer.replication_time &&
+        std::exchange(impl_->sampled_matches[peer.id], peer.match_index) != peer.match_index) {
       const double seconds = ToSeconds(*peer.replication_time);
       impl_->ReplicationTime(peer.id).Observe(seconds);
       impl_->etcd.RoundTripTime(peer.id).Observe(seconds);
@@ -491,8 +498,9 @@ void AddProcess(const NodeSample& sample, Scrape& scrape) {
   scrape.Count("lockstep_log_lines_dropped_total",
                "Log lines dropped because the log output was blocked.",
                ToDouble(sample.dropped_log_lines));
+  // Formatted, so that the compiler does not inline the text: a test changes it in a copy of the program.
   scrape.Gauge("lockstep_build_info", "Always 1; the label is the Lockstep version.", 1,
-               {{"version", kVersion}});
+               {{"version", absl::StrFormat("%s", kVersion)}});
   const ProcessStats process = ReadProcessStats();
   scrape.Count("process_cpu_seconds_total", "User and system CPU time.", process.cpu_seconds);
   scrape.Gauge("process_resident_memory_bytes", "Resident memory.",
@@ -553,6 +561,7 @@ std::string Metrics::Describe(const NodeSample& sample) {
   for (MetricFamily& family : Families(sample, impl_->etcd, impl_->ForEtcd())) {
     families.push_back(std::move(family));
   }
+  families.push_back(EtcdMetrics::HandlingTimes(impl_->request_times));
   return prometheus::TextSerializer().Serialize(families);
 }
 

@@ -42,6 +42,8 @@ inline constexpr FindingKind kMemoryFilling{"memory-filling", kWarning};
 inline constexpr FindingKind kNoSpace{"no-space", kCritical};
 inline constexpr FindingKind kCertificateExpiring{"certificate-expiring", kWarning};
 inline constexpr FindingKind kCertificateExpired{"certificate-expired", kCritical};
+inline constexpr FindingKind kPeerAuthMissing{"peer-auth-missing", kWarning};
+inline constexpr FindingKind kPeerCaShared{"peer-ca-shared", kWarning};
 inline constexpr FindingKind kVersionMismatch{"version-mismatch", kWarning};
 inline constexpr FindingKind kSettingMismatch{"setting-mismatch", kWarning};
 inline constexpr FindingKind kDigestMismatch{"digest-mismatch", kCritical};

@@ -165,6 +165,32 @@ void CheckAlarms(const v1::StatusResponse& view, Findings* found) {
   }
 }
 
+void CheckPeerPorts(const Responses& members, Findings* found) {
+  std::map<v1::PeerPortRisk::Cause, std::vector<std::uint64_t>> by_cause;
+  for (const v1::StatusResponse* const status : members) {
+    if (!status->peer_port_risk().local_only()) {
+      by_cause[status->peer_port_risk().cause()].push_back(status->node_id());
+    }
+  }
+  if (const auto& nodes = by_cause[v1::PeerPortRisk::NO_PEER_CERTIFICATES]; !nodes.empty()) {
+    found->push_back(
+        {&findings::kPeerAuthMissing, 0,
+         absl::StrCat("authentication is enabled without peer certificates on ", FormatNodes(nodes),
+                      ", so whoever reaches the peer port can pose as a member and bypass it"),
+         "Set peer-cert-file, peer-key-file and peer-trusted-ca-file on all members (security.md). "
+         "Until then, let only members reach the peer port."});
+  }
+  if (const auto& nodes = by_cause[v1::PeerPortRisk::SHARED_CA]; !nodes.empty()) {
+    found->push_back({&findings::kPeerCaShared, 0,
+                      absl::StrCat("one CA is in both trusted-ca-file and peer-trusted-ca-file of ",
+                                   FormatNodes(nodes),
+                                   ", so every client certificate can pose as a member and bypass "
+                                   "authentication"),
+                      "Give the members a CA of their own (security.md). With etcd's flags, "
+                      "--peer-cert-allowed-cn or --peer-cert-allowed-hostname is enough."});
+  }
+}
+
 // "1000 on nodes 1, 2; 500 on node 3"
 std::string ListValues(const NodesByValue& values) {
   return absl::StrJoin(values, "; ", [](std::string* text, const auto& each) {
@@ -238,6 +264,7 @@ Findings CheckMembers(const Survey& survey) {
     }
   }
   CheckAlarms(*view, &found);
+  CheckPeerPorts(members, &found);
   CompareDigests(members, &found);
   CompareVersionsAndSettings(members, &found);
   return found;
