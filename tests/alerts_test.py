@@ -16,6 +16,7 @@ from pathlib import Path
 import yaml  # type: ignore[import]
 
 sys.path.insert(0, str(Path(__file__).parent / 'e2e'))
+import etcd_alerts  # noqa: E402
 from nodes import run_tests  # noqa: E402
 from prometheus_server import ALERTS, ROOT, alert_rules  # noqa: E402
 
@@ -24,12 +25,21 @@ BACKUP = 'backup_interval_seconds=3600 uptime_seconds={} backup_age_seconds={}'.
 LAG = 'commit_index=0+100 peer_match_index[peer=2]={} peer_unreachable[peer=2]={} peer_is_learner[peer=2]={}'.format
 LINK = 'peer_connected[peer=2]={} leader_id={} | peer_unreachable[peer=2]={}'.format
 SPACE = 'space_low_bytes[resource={0}]=100 space_available_bytes[resource={0}]={1}'.format
+ORIGIN = 'cluster_info[cluster_id=c,origin={}]={}'.format
 SETTING = 'setting_info[setting={},value={}]=1'.format
 
-# For each finding, the clusters in which its alert fires, and those in which it does not. "|" separates members.
-# A value holds throughout, or grows by what follows "+" each minute; "A~B" is A for the last minute only.
+# For each alert, the clusters in which it fires, and those in which it does not. "|" separates members.
+# A value holds throughout, or grows by what follows "+" each minute. "A~B" is A for the last minute only, and
+# "A~~B" for the last 20. "_" is no sample.
 CASES = {
     'cluster-unreachable': (['up=0 | up=0'], ['up=0 | up=1', 'up=0~1']),
+    'targets-missing': (['up=_~~1 | up=_~~0'], ['up=_~~1 | up=1~~_', 'up=0', 'up=_~1']),
+    'cluster-replaced': ([f"{ORIGIN('a', '_~~1')} {ORIGIN('b', '1~~_')}", f"{ORIGIN('a', 1)} | {ORIGIN('b', '1~_')}"],
+                         [ORIGIN('a', '1~~_'), f"{ORIGIN('a', '_~~1')} | {ORIGIN('a', '1~~_')}",
+                          f"{ORIGIN('a', '_~~1')} | {ORIGIN('b', 1)}"]),
+    'revision-decreased': (['revision=1~~9 is_leader=1', 'revision=_~~9 | revision=1~~_ is_leader=1'],
+                           ['revision=1~~9 is_leader=0 | revision=9 is_leader=1', 'revision=1~9 is_leader=1',
+                            'revision=0+100 is_leader=1 | revision=50+100 is_leader=0']),
     'quorum-lost': (['leader_id=0 | leader_id=0'], ['leader_id=0 | leader_id=2', 'leader_id=0~1']),
     'no-fault-tolerance': (['fault_tolerance=0 voters=3 | voters=3', 'fault_tolerance=0 voters=2'],
                            ['fault_tolerance=1 voters=3', 'fault_tolerance=0 voters=1',
@@ -49,6 +59,8 @@ CASES = {
     'certificate-expiring': (['certificate_expiry_seconds=2591999'],
                              ['certificate_expiry_seconds=2592000', 'certificate_expiry_seconds=-1']),
     'certificate-expired': (['certificate_expiry_seconds=0~1'], ['certificate_expiry_seconds=1']),
+    'peer-auth-missing': (['peer_auth_missing=1 | peer_auth_missing=0'], ['peer_auth_missing=0']),
+    'peer-ca-shared': (['peer_ca_shared=1 | peer_ca_shared=1'], ['peer_ca_shared=0']),
     'version-mismatch': (['build_info[version=a]=1 | build_info[version=b]=1'],
                          ['build_info[version=a]=1 | build_info[version=a]=1']),
     'setting-mismatch': ([f"{SETTING('a', 1)} | {SETTING('a', 2)}"],
@@ -66,8 +78,10 @@ def series_of(cluster):
     for number, member in enumerate(cluster.split('|')):
         for name, labels, value in re.findall(r'(\w+)(?:\[(.*?)\])?=(\S+)', member):
             more = ''.join(f',{key}="{text}"' for key, text in re.findall(r'(\w+)=([^,]+)', labels))
-            last, _, before = value.partition('~')
-            values = f'{value}x{MINUTES}' if '+' in value else f'{before or last} ' * MINUTES + last
+            last, before = value.split('~')[0], value.split('~')[-1]
+            recent = 20 if '~~' in value else 1
+            values = (f'{value}x{MINUTES}' if '+' in value
+                      else ' '.join([before] * (MINUTES + 1 - recent) + [last] * recent))
             yield {'series': f'{"" if name == "up" else "lockstep_"}{name}{{job="lockstep",instance="{number}"{more}}}',
                    'values': values}
 
@@ -77,15 +91,15 @@ def promtool(*arguments):
     assert run.returncode == 0, run.stdout + run.stderr
 
 
-def fires_only_when_it_should(finding):
-    query = f'count(ALERTS{{finding="{finding}",alertstate="firing"}}) or vector(0)'
+def fires_only_when_it_should(name):
+    query = 'count(ALERTS{alertstate="firing"}) or vector(0)'
     tests = [{'name': cluster, 'interval': '1m', 'input_series': list(series_of(cluster)),
               'promql_expr_test': [{'expr': query, 'eval_time': f'{MINUTES}m',
                                     'exp_samples': [{'labels': '{}', 'value': fires}]}]}
-             for fires, clusters in zip((1, 0), CASES[finding], strict=True) for cluster in clusters]
+             for fires, clusters in zip((1, 0), CASES[name], strict=True) for cluster in clusters]
     with tempfile.TemporaryDirectory() as directory:
         rules, cases = Path(directory, 'rules.yml'), Path(directory, 'cases.yml')
-        rules.write_text(yaml.safe_dump({'groups': [{'name': 'one', 'rules': [alert_rules()[finding]]}]}))
+        rules.write_text(yaml.safe_dump({'groups': [{'name': 'one', 'rules': [alert_rules()[name]]}]}))
         cases.write_text(yaml.safe_dump({'rule_files': [str(rules)], 'evaluation_interval': '1m', 'tests': tests}))
         promtool('test', 'rules', str(cases))
 
@@ -101,8 +115,18 @@ def each_finding_has_an_alert_and_a_row_in_the_manual():
     page = (ROOT / 'docs/monitoring.md').read_text()
     assert findings == dict(re.findall(r'^\| `([a-z-]+)` \| (\w+) \|', page, re.MULTILINE))
     del findings['client-port-unreachable']  # it depends on where doctor runs
-    assert findings == {name: rule['labels']['severity'] for name, rule in alert_rules().items()}
-    assert findings.keys() == CASES.keys()
+    labels = {name: rule['labels'] for name, rule in alert_rules().items()}
+    assert {name: each for name, each in labels.items() if 'finding' in each} == {
+        name: {'severity': severity, 'finding': name} for name, severity in findings.items()}
+    assert {alert_rules()[name]['alert']: each['severity'] for name, each in labels.items() if 'finding' not in each
+            } == dict(re.findall(r'^\| `(Lockstep\w+)` \| (\w+) \|', page, re.MULTILINE))
+    assert labels.keys() == CASES.keys()
+
+
+def the_manual_claims_the_tested_alerts_of_etcd():
+    page = (ROOT / 'docs/monitoring.md').read_text()
+    claimed = re.findall(r'`(etcd[A-Z]\w+)`', ''.join(re.findall(r'^\| `etcd[A-Z].*?\|', page, re.MULTILINE)))
+    assert set(claimed) == {rule['alert'] for rule in etcd_alerts.RULES}, claimed
 
 
 def thresholds_are_those_of_doctor():
@@ -119,5 +143,6 @@ def thresholds_are_those_of_doctor():
 if __name__ == '__main__':
     sys.exit(run_tests({
         **{test.__name__: test for test in (each_finding_has_an_alert_and_a_row_in_the_manual,
+                                            the_manual_claims_the_tested_alerts_of_etcd,
                                             thresholds_are_those_of_doctor)},
-        **{finding: functools.partial(fires_only_when_it_should, finding) for finding in CASES}}))
+        **{name: functools.partial(fires_only_when_it_should, name) for name in CASES}}))

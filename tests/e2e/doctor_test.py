@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Faults of real processes: `lockstepctl doctor` names each, and its alert holds in a real Prometheus.
+"""Faults of real processes: `lockstepctl doctor` names each, and its alert fires in a real Prometheus.
+
+Every packaged alert rule must fire in some scenario, and so must those of etcd's mixin in etcd_alerts.py.
 
 usage: [LOCKSTEP_OLD=OLD_BIN] doctor_test.py BIN [TEST...]
 
@@ -8,6 +10,7 @@ cluster of two versions. Speaks TAP.
 """
 
 import concurrent.futures
+import http.client
 import json
 import math
 import os
@@ -19,9 +22,12 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 from pathlib import Path
 
 import auth_support
+import etcd_alerts
+import grpc  # type: ignore[import]
 from disk_faults_test import failing
 from etcd_members import AUTHORITY, Certificates, Members, wait
 from nodes import TIMING, Nodes, Skip, free_ports, run_tests
@@ -30,23 +36,56 @@ from prometheus_server import DASHBOARD, Prometheus, alert_rules
 ALL = [1, 2, 3]
 UNREACHABLE, WARNING, CRITICAL = 4, 7, 8
 PATIENCE = 90
+FIRED: set[tuple[str, str]] = set()  # the name and severity of each rule that a scenario has provoked
 # In memory, a sync is fast however busy the machine's disk is.
 IN_MEMORY = os.access('/dev/shm', os.W_OK) and shutil.disk_usage('/dev/shm').free > 2 << 30
+DEPEND_ON_THE_DISK = ['LockstepSlowDisk', 'etcdHighFsyncDurations', 'etcdGRPCRequestsSlow',
+                      'etcdMemberCommunicationSlow']
+
+
+def rules_of(prometheus):
+    return {(rule['alert'], rule['labels']['severity']) for rule in prometheus.rules}
+
+
+def can_mount():
+    return not subprocess.run('unshare --mount mount -t tmpfs none /tmp'.split(), capture_output=True,
+                              check=False).returncode
 
 
 class Cluster(Nodes):
     """Nodes that `prometheus` scrapes as `job`."""
 
-    def __init__(self, programs, prometheus, job, metrics):
+    def __init__(self, programs, prometheus, job):
         super().__init__(4, programs)
         self.prometheus = prometheus
         self.job = job
-        self.metrics = dict(zip(ALL, metrics, strict=True))
         self.credentials = []
 
-    def launch(self, *flags, nodes=ALL, members=None, programs=None):
+    def __exit__(self, *_):
+        self.prometheus.scrape(self.job, [])
+        super().__exit__()
+
+    def launch(self, *flags, nodes=ALL, members=None, programs=None, timing=TIMING):
         for node in nodes:
-            self.start(node, members or nodes, programs, [*TIMING, *flags])
+            self.metrics.setdefault(node, f'127.0.0.1:{free_ports(1)[0]}')
+            self.start(node, members or nodes, programs, [*timing, *flags])
+        self.prometheus.scrape(self.job, list(self.metrics.values()))
+
+    def post(self, node, path, request, headers=None):
+        connection = http.client.HTTPConnection(self.client[node], timeout=60)
+        try:
+            connection.request('POST', f'/v3/{path}', json.dumps(request), headers or {})
+            return json.loads(connection.getresponse().read())
+        finally:
+            connection.close()
+
+    def copy(self, source, target):
+        shutil.rmtree(Path(self.folder, target), ignore_errors=True)
+        shutil.copytree(Path(self.folder, source), Path(self.folder, target))
+
+    def enable_auth(self):
+        for command in ('user add root', 'user add monitor', 'user grant-role root root', 'auth enable'):
+            self.succeed(*command.split())
 
     def run(self, *arguments, node=1):
         return subprocess.run([os.path.join(self.programs, 'lockstepctl'), '--endpoints', self.client[node],
@@ -71,23 +110,46 @@ class Cluster(Nodes):
             return (found.keys() - excused == expected.keys() and
                     runs[-1].returncode == max(code, WARNING if excused else 0) and
                     all(text in found[key]['message'] + found[key]['next_step'] for key, text in expected.items()))
-        try:
-            wait(f'exit code {code} and {expected}', matches, PATIENCE)
-        except AssertionError as error:
-            raise AssertionError(f'{error}\n{runs[-1]}\n{self.log(node)[-1500:]}') from None
-        for name, _ in expected if alerts else ():
-            wait(f'the alert for {name}', lambda name=name: self.prometheus.holds(name, self.job), PATIENCE)
+        self.poll(matches, lambda: f'exit code {code} and {expected}\n{runs[-1]}\n{self.log(node)[-1500:]}')
+        if alerts and expected:
+            self.expect_alerts(*(name for name, _ in expected), meanwhile=meanwhile)
         return len(runs)
+
+    def poll(self, holds, describe):
+        end = time.monotonic() + PATIENCE
+        while not holds():
+            assert time.monotonic() < end, f'not in {PATIENCE} s: {describe()}'
+            time.sleep(0.5)
+
+    def expect_alerts(self, *names, meanwhile=lambda: None):
+        """Waits until each rule of these names has fired. Packaged rules go by their keys in alert_rules()."""
+        alerts = {alert_rules()[name]['alert'] if name in alert_rules() else name for name in names}
+        missing = {each for each in rules_of(self.prometheus) if each[0] in alerts}
+        assert {name for name, _ in missing} == alerts, names
+
+        def all_have_fired():
+            meanwhile()
+            fired = missing & self.prometheus.alerts(self.job, 'firing')
+            FIRED.update(fired)
+            missing.difference_update(fired)
+            return not missing
+        self.poll(all_have_fired, lambda: f'{missing} fire; active: {self.prometheus.alerts(self.job)}')
+
+    def expect_sample(self, query):
+        self.poll(lambda: self.prometheus.query(query.replace('$job', self.job)), lambda: query)
 
     def expect_silence(self, **options):
         """Three times in a row: a loaded machine causes real elections."""
         wait('no finding', lambda: all(self.expect(0, {}, **options) == 1 for _ in range(3)), PATIENCE)
 
-    def expect_no_alert(self, members):
-        scraped = f'count(lockstep_leader_id{{job="{self.job}"}} > 0) == {members}'
-        names = [name for name in alert_rules() if IN_MEMORY or name != 'slow-disk']
-        wait('no alert', lambda: self.prometheus.query(scraped) and
-             not any(self.prometheus.holds(name, self.job) for name in names), PATIENCE)
+    def expect_no_alert(self, members, among=None):
+        """Not even a pending one, at a time when the rules have had five scrapes of each member to judge by."""
+        self.expect_sample(f'count(count_over_time(lockstep_leader_id{{job="$job"}}[1m]) >= 5) >= {members}')
+
+        def active():
+            return [name for name, _ in self.prometheus.alerts(self.job)
+                    if (among is None or name in among) and (IN_MEMORY or name not in DEPEND_ON_THE_DISK)]
+        self.poll(lambda: not active(), lambda: f'no alert, but {active()}')
 
     def certificates(self, days):
         """Flags for mTLS. The CA, the client and `renewed` last a year."""
@@ -108,6 +170,7 @@ def healthy_under_load_and_with_a_new_learner(cluster):
     def write():
         while not stop.is_set():
             cluster.run('put', 'k', 'v' * 50_000)
+            stop.wait(0.2)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         writer = pool.submit(write)
         try:
@@ -119,6 +182,8 @@ def healthy_under_load_and_with_a_new_learner(cluster):
             cluster.wait('it has joined', lambda: 'checked 4 of 4' in cluster.run('doctor').stdout, PATIENCE)
             cluster.expect_silence(node=4)
             cluster.expect_no_alert(3)
+            for direction in ('sent', 'received'):  # the leader sends the values to both other members
+                cluster.expect_sample(f'count(etcd_network_peer_{direction}_bytes_total{{job="$job"}} > 50000) >= 2')
         finally:
             stop.set()
         writer.result()
@@ -130,6 +195,31 @@ def single_node_is_healthy_until_it_stops(cluster):
     cluster.expect_no_alert(1)
     cluster.stop(1)
     cluster.expect(UNREACHABLE, {('cluster-unreachable', 0): '--endpoints'})
+    cluster.prometheus.scrape(cluster.job, [])
+    cluster.expect_alerts('targets-missing')
+
+
+def volume_is_rolled_back_and_then_lost(cluster):
+    cluster.launch(nodes=[1])
+    cluster.put('k', 'old')
+    before = cluster.post(1, 'maintenance/hash', {})['hash']
+    cluster.stop(1)
+    cluster.copy('1', 'image')
+    cluster.launch(nodes=[1])
+    cluster.wait('a restart keeps the hash', lambda: cluster.get(1, 'k') == 'old')
+    assert cluster.post(1, 'maintenance/hash', {})['hash'] == before
+    cluster.put('k', 'new')
+    assert cluster.post(1, 'maintenance/hash', {})['hash'] != before
+    cluster.expect_no_alert(1)
+    cluster.stop(1)
+    cluster.copy('image', '1')
+    cluster.launch(nodes=[1])
+    cluster.expect_alerts('revision-decreased')
+    cluster.expect_no_alert(1, among=['LockstepClusterReplaced'])
+    cluster.stop(1)
+    shutil.rmtree(Path(cluster.folder, '1'))
+    cluster.launch(nodes=[1])
+    cluster.expect_alerts('cluster-replaced')
 
 
 def killed_member_then_lost_quorum(cluster):
@@ -155,7 +245,7 @@ def killed_member_then_lost_quorum(cluster):
     cluster.stop(2, signal.SIGKILL)
     cluster.expect(CRITICAL, {('quorum-lost', 0): 'lockstepctl recover', ('member-unreachable', 2): cluster.peer[2],
                               ('member-unreachable', 3): cluster.peer[3]}, alerts=False)
-    wait('the alert', lambda: cluster.prometheus.holds('quorum-lost', cluster.job), PATIENCE)
+    cluster.expect_alerts('quorum-lost')
     cluster.launch(nodes=[2, 3], members=ALL)
     cluster.expect_silence()
 
@@ -221,7 +311,7 @@ def stalled_disk_and_lagging_member(cluster):
 
 
 def filling_then_full_disk(cluster):
-    if subprocess.run('unshare --mount mount -t tmpfs none /tmp'.split(), capture_output=True, check=False).returncode:
+    if not can_mount():
         raise Skip('cannot mount a file system')
     data = Path(cluster.folder, '1')
     data.mkdir()
@@ -237,6 +327,7 @@ def filling_then_full_disk(cluster):
         cluster.expect(WARNING, {('disk-filling', 1): 'Free space'})
         os.posix_fallocate(ballast.fileno(), 0, 76 << 20)
         cluster.expect(CRITICAL, {('no-space', 1): 'disk of data-dir'})
+        cluster.expect_alerts('etcdDatabaseQuotaLowSpace')
 
 
 def filling_then_full_quota(cluster):
@@ -247,6 +338,15 @@ def filling_then_full_quota(cluster):
     cluster.expect(WARNING, {('quota-filling', 1): 'data-bytes-max'})
     cluster.run('put', 'c', 'v' * 20_000)
     cluster.expect(CRITICAL, {('no-space', 1): 'quota'})
+
+
+def filling_memory(cluster):
+    cluster.launch('--memory-bytes-max=64MiB', '--key-bytes-max=1MiB', nodes=[1], timing=etcd_alerts.SLOW_ELECTIONS)
+    with grpc.insecure_channel(cluster.client[1], [('grpc.enable_http_proxy', 0)]) as channel:
+        put = channel.unary_unary('/etcdserverpb.KV/Put')
+        for n in range(30):  # MiB, of the index's 32
+            put(b'\x0a\x80\x80\x40' + bytes([n]) * (1 << 20), timeout=PATIENCE, wait_for_ready=True)  # only a key
+    cluster.expect(WARNING, {('memory-filling', 1): 'memory-bytes-max'})
 
 
 def expiring_certificate_is_renewed(cluster):
@@ -284,23 +384,19 @@ def two_histories(cluster):
         cluster.wait('both have it', lambda: all(cluster.get(node, 'k') == value for node in pair))
         for node in pair:
             cluster.stop(node)
-
-    def copy(source, target):
-        shutil.rmtree(Path(cluster.folder, target), ignore_errors=True)
-        shutil.copytree(Path(cluster.folder, source), Path(cluster.folder, target))
     write_and_stop('common')
     for node in pair:
-        copy(str(node), f'image-{node}')
+        cluster.copy(str(node), f'image-{node}')
     write_and_stop('abandoned')
-    copy('2', 'abandoned')
+    cluster.copy('2', 'abandoned')
     for node in pair:
-        copy(f'image-{node}', str(node))
+        cluster.copy(f'image-{node}', str(node))
     write_and_stop('kept')
-    copy('abandoned', '2')
+    cluster.copy('abandoned', '2')
     cluster.launch(nodes=pair)
     cluster.wait('doctor names it', lambda: re.search(r'^critical digest-mismatch: .*\n  next step: .*snapshot save',
                                                       cluster.run('doctor').stdout, re.M), PATIENCE)
-    wait('the alert', lambda: cluster.prometheus.holds('digest-mismatch', cluster.job), PATIENCE)
+    cluster.expect_alerts('digest-mismatch')
 
 
 def failing_and_overdue_backup(cluster):
@@ -334,8 +430,7 @@ def member_with_data_of_another_cluster(cluster):
     cluster.wait('doctor names it', lambda: all(
         f'{text}: ' in cluster.run('doctor').stdout for text in ('critical other-cluster', 'warning member-trouble')))
     cluster.wait('the advice replaces it', lambda: 'DIRECTORY --join-replaces 3' in cluster.run('doctor').stdout)
-    for finding in ('other-cluster', 'member-trouble'):
-        wait('the alert', lambda finding=finding: cluster.prometheus.holds(finding, cluster.job), PATIENCE)
+    cluster.expect_alerts('other-cluster', 'member-trouble')
 
 
 def etcd_flags_and_passwords(cluster):
@@ -343,15 +438,57 @@ def etcd_flags_and_passwords(cluster):
         first = members.start(auth_support.FAST, '--heartbeat-interval=50', '--election-timeout=300')
         cluster.client[1] = f'127.0.0.1:{first.client}'
         cluster.log = lambda _: first.log()
-        for command in ('user add root', 'user add monitor', 'user grant-role root root', 'auth enable'):
-            cluster.succeed(*command.split())
+        cluster.enable_auth()
         cluster.expect(UNREACHABLE, {('cluster-unreachable', 0): '--user'}, alerts=False)
         cluster.credentials = ['--user=monitor:secret']
-        cluster.expect_silence()
+        cluster.expect(WARNING, {('peer-auth-missing', 0): 'nodes 1, 2, 3'}, alerts=False)
         assert 'checked 3 of 3' in cluster.run('doctor').stdout
         for member in members.all[1:]:
             member.kill()
         cluster.expect(CRITICAL, {('quorum-lost', 0): 'the login needs a leader'}, alerts=False)
+
+
+def authentication_without_peer_certificates(cluster):
+    """No finding for a single member on loopback. peer-auto-tls verifies nobody."""
+    cluster.launch(auth_support.FAST, nodes=[1])
+    cluster.enable_auth()
+    cluster.credentials = ['--user=root:secret']
+    cluster.expect_silence()
+    cluster.expect_no_alert(1)
+    cluster.stop(1)
+    shutil.rmtree(Path(cluster.folder, '1'))
+    cluster.credentials = []
+    cluster.launch(auth_support.FAST, '--peer-auto-tls=on')
+    cluster.enable_auth()
+    cluster.credentials = ['--user=root:secret']
+    cluster.expect(WARNING, {('peer-auth-missing', 0): 'peer-cert-file'})
+
+
+def one_ca_for_clients_and_peers(cluster):
+    files, flags = cluster.certificates(days=365)
+    files.make('other-ca', extensions=AUTHORITY, options=['-days', '365'])
+    files.join('bundle', 'other-ca', 'ca')
+    flags[-1] = f'--peer-trusted-ca-file={files.path("bundle.pem")}'
+    cluster.launch(auth_support.FAST, *flags)
+    cluster.expect_silence()
+    cluster.enable_auth()
+    cluster.expect(WARNING, {('peer-ca-shared', 0): 'nodes 1, 2, 3'})
+
+
+def peers_have_their_own_ca_or_allowed_names(cluster):
+    files, flags = cluster.certificates(days=365)
+    files.make('peer-ca', extensions=AUTHORITY, options=['-days', '365'])
+    files.make('peer', 'peer-ca', options=['-days', '365'])
+    own_ca = [f'--peer-{flag}-file={files.path(name)}'
+              for flag, name in (('cert', 'peer.pem'), ('key', 'peer.key'), ('trusted-ca', 'peer-ca.pem'))]
+    for protection in (own_ca, ['--peer-cert-allowed-cn=node']):
+        with Members([os.path.join(cluster.programs, 'lockstepd'), 'etcd'], 3) as members:
+            first = members.start(auth_support.FAST, *flags, '--client-cert-auth', *protection, client='https',
+                                  peer='https')
+            cluster.client[1] = f'127.0.0.1:{first.client}'
+            cluster.log = lambda _, first=first: first.log()
+            cluster.enable_auth()
+            cluster.expect_silence()
 
 
 def dashboard_has_data(cluster):
@@ -371,10 +508,20 @@ def dashboard_has_data(cluster):
         cluster.run('put', '--lease', '1', 'k', 'v')  # fails
         queries[:] = [query for query in queries if not has_data(query)]
         return not queries
-    try:
-        wait('data for each query', all_have_data, PATIENCE)
-    except AssertionError as error:
-        raise AssertionError(f'{error}: {queries}') from None
+    cluster.poll(all_have_data, lambda: f'data for {queries}')
+
+
+def member_of_another_version(cluster):
+    """Its program is a copy of lockstepd in which the version is replaced."""
+    program, copy = Path(cluster.programs, 'lockstepd'), Path(cluster.folder, 'lockstepd')
+    version = subprocess.check_output([program, '--version']).split()[1]
+    subprocess.run(['strip', '-o', copy, program], check=True)
+    # Written by another process: a child that this one forks meanwhile would keep the file busy.
+    subprocess.run([b'sed', b'-i', b's/%b\\x00/9%b\\x00/g' % (re.escape(version), version[1:]), copy], check=True,
+                   env={**os.environ, 'LC_ALL': 'C'})
+    cluster.launch(nodes=[1, 2], members=ALL)
+    cluster.launch(nodes=[3], members=ALL, programs=cluster.folder)
+    cluster.expect_alerts('version-mismatch')
 
 
 def mismatched_versions(cluster):
@@ -389,25 +536,34 @@ def mismatched_versions(cluster):
 
 def main():
     tests = [stalled_disk_and_lagging_member, expired_peer_ca, frozen_leader, killed_member_then_lost_quorum,
-             healthy_under_load_and_with_a_new_learner, single_node_is_healthy_until_it_stops, partitioned_member,
+             *etcd_alerts.SCENARIOS, single_node_is_healthy_until_it_stops, partitioned_member,
              broken_link_between_followers, unreachable_client_port,
              slow_disk, filling_then_full_disk, filling_then_full_quota,
              expiring_certificate_is_renewed, mismatched_setting, two_histories, failing_and_overdue_backup,
-             raised_alarm, member_with_data_of_another_cluster, etcd_flags_and_passwords, dashboard_has_data]
+             raised_alarm, member_with_data_of_another_cluster, etcd_flags_and_passwords, dashboard_has_data,
+             volume_is_rolled_back_and_then_lost, filling_memory, member_of_another_version,
+             authentication_without_peer_certificates, one_ca_for_clients_and_peers,
+             peers_have_their_own_ca_or_allowed_names, healthy_under_load_and_with_a_new_learner]
     if 'LOCKSTEP_OLD' in os.environ:
         tests.append(mismatched_versions)
     tests = [test for test in tests if test.__name__ in sys.argv[2:] or not sys.argv[2:]]
     if IN_MEMORY:
         tempfile.tempdir = '/dev/shm'
-    targets = {f'lockstep-{test.__name__}': [f'127.0.0.1:{port}' for port in free_ports(3)] for test in tests}
 
     def run(test):
-        job = f'lockstep-{test.__name__}'
-        with Cluster(os.path.abspath(sys.argv[1]), prometheus, job, targets[job]) as cluster:
+        with Cluster(os.path.abspath(sys.argv[1]), prometheus, f'lockstep-etcd-{test.__name__}') as cluster:
             test(cluster)
+
+    def every_rule_has_fired():
+        missing = rules_of(prometheus) - FIRED
+        if missing == {('LockstepDiskFilling', 'warning')} and not can_mount():
+            raise Skip('cannot mount a file system')
+        assert not missing, f'no scenario has provoked {missing}'
     # The tests mostly wait.
-    with Prometheus(targets) as prometheus, concurrent.futures.ThreadPoolExecutor(4) as pool:
-        return run_tests({test.__name__: pool.submit(run, test).result for test in tests})
+    with (Prometheus([*alert_rules().values(), *etcd_alerts.RULES]) as prometheus,
+          concurrent.futures.ThreadPoolExecutor(5) as pool):
+        results = {test.__name__: pool.submit(run, test).result for test in tests}
+        return run_tests(results if sys.argv[2:] else {**results, 'every_rule_has_fired': every_rule_has_fired})
 
 
 if __name__ == '__main__':

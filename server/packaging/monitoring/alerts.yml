@@ -1,4 +1,4 @@
-# Prometheus alert rules for Lockstep. Each has the name of its `lockstepctl doctor` finding as the label `finding`.
+# Prometheus alert rules for Lockstep. The label `finding` has the name of the same finding of `lockstepctl doctor`.
 # Scrape each cluster as one job whose name contains "lockstep". On Kubernetes, each namespace may have such a job.
 groups:
   - name: lockstep
@@ -10,6 +10,35 @@ groups:
         annotations:
           summary: No member of {{ $labels.job }} can be scraped.
           next_step: Check that lockstepd runs, and that listen-metrics is an address that Prometheus reaches.
+      - alert: LockstepTargetsMissing
+        expr: >-
+          count by (job, namespace) (last_over_time(up{job=~".*lockstep.*"}[1d]))
+          unless count by (job, namespace) (up{job=~".*lockstep.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.job }} had targets within the last day, and has none now.'
+          next_step: Check the number of replicas and service discovery. If the cluster was retired, silence this for a day.
+      - alert: LockstepClusterReplaced
+        # An identity that is less than an hour old, in a job that had another one within the last day.
+        expr: >-
+          max by (job, namespace) (lockstep_cluster_info
+          unless on (job, namespace, cluster_id, origin) last_over_time(lockstep_cluster_info[1d] offset 1h))
+          and count by (job, namespace)
+          (count by (job, namespace, cluster_id, origin) (last_over_time(lockstep_cluster_info[1d]))) > 1
+        labels: {severity: critical}
+        annotations:
+          summary: Members of {{ $labels.job }} belong to another cluster than before.
+          next_step: Unless you have restored or recovered it, stop the clients' writes, and check the members' volumes.
+      - alert: LockstepRevisionDecreased
+        expr: >-
+          max by (job, namespace) (lockstep_revision and lockstep_is_leader == 1)
+          < max by (job, namespace) (max_over_time(lockstep_revision[1h] offset 1m))
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The revision of {{ $labels.job }} has fallen to {{ $value }}, so acknowledged writes are lost.
+          next_step: Unless you have restored it, stop the clients' writes, and check the members' volumes. Restart clients that watch.
       - alert: LockstepQuorumLost
         expr: max by (job, namespace) (lockstep_leader_id) == 0
         for: 1m
@@ -109,6 +138,20 @@ groups:
         annotations:
           summary: '{{ $labels.setting }} of {{ $labels.instance }} has expired, so new connections fail.'
           next_step: Replace the file with a renewed certificate. No restart is needed.
+      - alert: LockstepPeerAuthMissing
+        expr: max by (job, namespace) (lockstep_peer_auth_missing) == 1
+        for: 5m
+        labels: {severity: warning, finding: peer-auth-missing}
+        annotations:
+          summary: Whoever reaches a peer port of {{ $labels.job }} bypasses authentication.
+          next_step: Set peer-cert-file, peer-key-file and peer-trusted-ca-file on all members.
+      - alert: LockstepPeerCaShared
+        expr: max by (job, namespace) (lockstep_peer_ca_shared) == 1
+        for: 5m
+        labels: {severity: warning, finding: peer-ca-shared}
+        annotations:
+          summary: Every client certificate of {{ $labels.job }} bypasses authentication on the peer port.
+          next_step: Give the members a CA of their own.
       - alert: LockstepVersionMismatch
         expr: count by (job, namespace) (count by (job, namespace, version) (lockstep_build_info)) > 1
         for: 1h
