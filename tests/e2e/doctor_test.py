@@ -36,6 +36,8 @@ from prometheus_server import DASHBOARD, Prometheus, alert_rules
 ALL = [1, 2, 3]
 UNREACHABLE, WARNING, CRITICAL = 4, 7, 8
 PATIENCE = 90
+# The time to connect to a peer follows the election timeout, and on a busy machine handshakes need more.
+TLS_TIMING = ['--election-timeout-ms=1500', '--heartbeat-ms=250']
 FIRED: set[tuple[str, str]] = set()  # the name and severity of each rule that a scenario has provoked
 # In memory, a sync is fast however busy the machine's disk is.
 IN_MEMORY = os.access('/dev/shm', os.W_OK) and shutil.disk_usage('/dev/shm').free > 2 << 30
@@ -279,7 +281,7 @@ def broken_link_between_followers(cluster):
         bundle.write_text(''.join(Path(files.path(f'ca{each}.pem')).read_text() for each in trusted))
         own = files.path(f'node{node}')
         cluster.launch(f'--peer-cert-file={own}.pem', f'--peer-key-file={own}.key', f'--peer-trusted-ca-file={bundle}',
-                       nodes=[node], members=ALL)
+                       nodes=[node], members=ALL, timing=TLS_TIMING)
     cluster.expect(WARNING, {('peer-link-down', 2): 'to node 3', ('peer-link-down', 3): 'to node 2'},
                    meanwhile=lambda: cluster.run('leader', 'transfer', '1'))
 
@@ -351,7 +353,7 @@ def filling_memory(cluster):
 
 def expiring_certificate_is_renewed(cluster):
     files, flags = cluster.certificates(days=10)
-    cluster.launch(*flags)
+    cluster.launch(*flags, timing=TLS_TIMING)
     cluster.expect(WARNING, {('certificate-expiring', node): 'expires in 9 days' for node in ALL})
     for suffix in ('pem', 'key'):
         os.replace(files.path(f'renewed.{suffix}'), files.path(f'node.{suffix}'))
@@ -458,7 +460,7 @@ def authentication_without_peer_certificates(cluster):
     cluster.stop(1)
     shutil.rmtree(Path(cluster.folder, '1'))
     cluster.credentials = []
-    cluster.launch(auth_support.FAST, '--peer-auto-tls=on')
+    cluster.launch(auth_support.FAST, '--peer-auto-tls=on', timing=TLS_TIMING)
     cluster.enable_auth()
     cluster.credentials = ['--user=root:secret']
     cluster.expect(WARNING, {('peer-auth-missing', 0): 'peer-cert-file'})
@@ -469,7 +471,7 @@ def one_ca_for_clients_and_peers(cluster):
     files.make('other-ca', extensions=AUTHORITY, options=['-days', '365'])
     files.join('bundle', 'other-ca', 'ca')
     flags[-1] = f'--peer-trusted-ca-file={files.path("bundle.pem")}'
-    cluster.launch(auth_support.FAST, *flags)
+    cluster.launch(auth_support.FAST, *flags, timing=TLS_TIMING)
     cluster.expect_silence()
     cluster.enable_auth()
     cluster.expect(WARNING, {('peer-ca-shared', 0): 'nodes 1, 2, 3'})
@@ -493,7 +495,7 @@ def peers_have_their_own_ca_or_allowed_names(cluster):
 
 def dashboard_has_data(cluster):
     _, flags = cluster.certificates(days=365)
-    cluster.launch(*flags, f'--backup-dir={cluster.folder}/backups')
+    cluster.launch(*flags, f'--backup-dir={cluster.folder}/backups', timing=TLS_TIMING)
     dashboard = json.loads(DASHBOARD.read_text())
     (metric, label), = re.findall(r'label_values\((\w+), (\w+)\)', json.dumps(dashboard['templating']))
     queries = [f'{metric}{{{label}="$job"}}'] + [target['expr'] for panel in dashboard['panels']
@@ -561,7 +563,7 @@ def main():
         assert not missing, f'no scenario has provoked {missing}'
     # The tests mostly wait.
     with (Prometheus([*alert_rules().values(), *etcd_alerts.RULES]) as prometheus,
-          concurrent.futures.ThreadPoolExecutor(5) as pool):
+          concurrent.futures.ThreadPoolExecutor(4) as pool):
         results = {test.__name__: pool.submit(run, test).result for test in tests}
         return run_tests(results if sys.argv[2:] else {**results, 'every_rule_has_fired': every_rule_has_fired})
 
