@@ -564,7 +564,7 @@ def main():
     # The tests mostly wait.
     with (Prometheus([*alert_rules().values(), *etcd_alerts.RULES]) as prometheus,
           concurrent.futures.ThreadPoolExecutor(4) as pool):
-        results = {test.__name__: pool.submit(run, test).result for test in tests}
+        results: dict = {test.__name__: pool.submit(run, test).result for test in tests}
         return run_tests(results if sys.argv[2:] else {**results, 'every_rule_has_fired': every_rule_has_fired})
 
 
