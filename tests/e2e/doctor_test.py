@@ -457,6 +457,10 @@ def authentication_without_peer_certificates(cluster):
     cluster.credentials = ['--user=root:secret']
     cluster.expect_silence()
     cluster.expect_no_alert(1)
+    cluster.wait('a warning', lambda: cluster.log(1).count('event=peer-auth-missing') == 1)
+    cluster.stop(1)
+    cluster.launch(nodes=[1])
+    cluster.wait('another after the start', lambda: cluster.log(1).count('event=peer-auth-missing') == 2)
     cluster.stop(1)
     shutil.rmtree(Path(cluster.folder, '1'))
     cluster.credentials = []
@@ -473,8 +477,11 @@ def one_ca_for_clients_and_peers(cluster):
     flags[-1] = f'--peer-trusted-ca-file={files.path("bundle.pem")}'
     cluster.launch(auth_support.FAST, *flags, timing=TLS_TIMING)
     cluster.expect_silence()
+    cluster.expect_no_alert(3)
+    assert 'peer-ca-shared' not in cluster.log(1)
     cluster.enable_auth()
     cluster.expect(WARNING, {('peer-ca-shared', 0): 'nodes 1, 2, 3'})
+    cluster.wait('warnings', lambda: all('event=peer-ca-shared' in cluster.log(node) for node in ALL))
 
 
 def peers_have_their_own_ca_or_allowed_names(cluster):

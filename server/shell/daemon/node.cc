@@ -18,6 +18,7 @@
 #include "server/shell/observe/metrics.h"
 #include "server/shell/observe/monitor.h"
 #include "server/shell/observe/observer.h"
+#include "server/shell/observe/peer_port_warning.h"
 #include "server/shell/os/port_watch.h"
 #include "server/shell/rpc/certificates.h"
 #include "storage/status.h"
@@ -68,6 +69,7 @@ class Node::Impl {
       return failure;
     }
     services_->StartTasks(&log_);
+    peer_port_warning_.emplace(&runtime_->context());
     monitor_ = std::make_unique<Monitor>(&peers_->service(), &log_, certificates_.get(),
                                          [this] { return refused_connections(); });
     std::vector<PortWatch::Port> ports = {{"listen-peer", addresses_.peer}};
@@ -106,6 +108,7 @@ class Node::Impl {
     }
     port_watch_.reset();
     monitor_.reset();
+    peer_port_warning_.reset();
     services_->StopTasks();
     if (timeout.ns > 0) {
       HandOverLeadership(runtime_->context(), log_, timeout / 2);
@@ -235,6 +238,7 @@ class Node::Impl {
   std::unique_ptr<Services> services_;
   std::unique_ptr<PeerEndpoint> peers_;
   std::unique_ptr<ClientEndpoint> clients_;
+  std::optional<PeerPortWarning> peer_port_warning_;
   std::unique_ptr<Monitor> monitor_;
   std::unique_ptr<PortWatch> port_watch_;
 };
