@@ -15,6 +15,8 @@ clients, with commas between them. It speaks in lines:
   skip REASON    There is no such client here.
   kill           Kills the leader with SIGKILL. The answer is its address, in a line.
   restart        Starts it again. The answer is its address, once it follows the new leader.
+  pause          Stops the leader with SIGSTOP. The answer is its address.
+  resume         Continues it. The answer is its address, once it follows the new leader.
 
 What it writes otherwise, or as errors, is shown if a step fails. Speaks TAP.
 """
@@ -43,11 +45,12 @@ PATIENCE = 240
 
 
 class Cluster:
-    """Three nodes, of which one at a time is dead."""
+    """Three nodes, of which one at a time is dead or paused."""
 
     def __init__(self, nodes: Nodes) -> None:
         self.nodes = nodes
         self.killed = 0
+        self.paused = 0
         self.address = nodes.client  # by which sessions reach each node
         self.environment = {'no_proxy': '127.0.0.1', 'SESSION_CERTIFICATES': ''}  # HTTP proxies are for elsewhere
         for node in MEMBERS:
@@ -70,6 +73,16 @@ class Cluster:
         self.nodes.leader()
         return self.address[self.killed]
 
+    def pause(self) -> str:
+        self.paused = self.nodes.leader()
+        self.nodes.running[self.paused].send_signal(signal.SIGSTOP)
+        return self.address[self.paused]
+
+    def resume(self) -> str:
+        self.nodes.running[self.paused].send_signal(signal.SIGCONT)
+        self.nodes.leader()
+        return self.address[self.paused]
+
 
 class Session:
     """A session that runs, and the TAP of it."""
@@ -87,10 +100,12 @@ class Session:
                                         env={**os.environ, **cluster.environment})
 
     def end(self) -> None:
-        try:
+        # First a chance to stop what has left its group, as PostgreSQL does.
+        self.process.terminate()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.wait(5)
+        with contextlib.suppress(ProcessLookupError):
             os.killpg(self.process.pid, signal.SIGKILL)
-        except ProcessLookupError:
-            pass
 
     def verdict(self, why: str = '') -> None:
         """The step has passed, or failed for this reason."""
@@ -117,10 +132,8 @@ class Session:
                 if self.step:
                     self.verdict()
                 self.step = rest
-            elif word == 'kill':
-                self.answer(self.cluster.kill())
-            elif word == 'restart':
-                self.answer(self.cluster.restart())
+            elif word in ('kill', 'restart', 'pause', 'resume'):
+                self.answer(getattr(self.cluster, word)())
             elif word == 'skip':
                 self.skipped = rest
             else:
