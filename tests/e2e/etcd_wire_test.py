@@ -10,15 +10,16 @@ import json
 import os
 import shutil
 import socket
-import struct
 import subprocess
 import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from auth_support import FAST, enable, log_in
 from etcd_members import Certificates, Members, b64, wait
 from nodes import Skip, run_tests
+from websocket_client import CLOSE, CONTINUATION, PING, PONG, WebSocket, websocket_frame
 
 WATCH = {'create_request': {'key': b64('k')}}
 
@@ -114,30 +115,10 @@ def a_watch_response_stays_below_4_mib(program):
             assert max(counts) == 1, counts
 
 
-class WebSocket:
-    def __init__(self, member, path, origin=''):
-        self.stream, self.headers = send(
-            member, f'GET {path} HTTP/1.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n'
-            f'Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=={origin}')
-
-    def send(self, message, opcode=1):
-        payload = json.dumps(message).encode()
-        assert len(payload) < 126
-        self.stream.write(bytes([0x80 | opcode, 0x80 | len(payload), 0, 0, 0, 0]) + payload)
-        self.stream.flush()
-
-    def receive(self):
-        first, length = self.stream.read(2)
-        if length >= 126:
-            (length,) = struct.unpack('>H' if length == 126 else '>Q', self.stream.read(2 if length == 126 else 8))
-        payload = self.stream.read(length)
-        return json.loads(payload) if first == 0x81 else first & 15
-
-
 def a_websocket_carries_watches(program):
     with Members(program) as members:
         member = members.start('--cors=https://app.test')
-        watch = WebSocket(member, '/v3/watch', '\r\nOrigin: https://app.test')
+        watch = WebSocket(member, '/v3/watch', 'Origin: https://app.test')
         assert 's3pPLMBiTxaQ9kYGzzhZRbK+xOo=' in watch.headers  # the example of RFC 6455
         watch.send(WATCH)
         assert watch.receive()['result']['created']
@@ -150,7 +131,69 @@ def a_websocket_carries_watches(program):
         unary = WebSocket(member, '/v3/kv/range')
         unary.send({'key': b64('k'), 'count_only': True})
         assert (unary.receive()['count'], unary.receive(), unary.stream.read()) == ('1', 8, b'')
-        assert ' 403 ' in WebSocket(member, '/v3/watch', '\r\nOrigin: https://other.test').headers
+        assert ' 403 ' in WebSocket(member, '/v3/watch', 'Origin: https://other.test').headers
+
+
+def a_websocket_takes_fragments_and_bursts(program):
+    with Members(program) as members:
+        member = members.start()
+        watch = WebSocket(member, '/v3/watch')
+        request = json.dumps(WATCH).encode()
+        watch.write(websocket_frame(request[:9], is_last=False) + websocket_frame(b'ping', PING)
+                    + websocket_frame(request[9:], CONTINUATION))
+        assert watch.receive() == PONG and watch.receive()['result']['created']
+        watch.write(websocket_frame(request) * 1000)
+        assert [watch.receive()['result']['watch_id'] for _ in range(1000)] == [str(n + 1) for n in range(1000)]
+        watch.write(websocket_frame(b' ' * 40_000, is_last=False) + websocket_frame(b' ' * 40_000, CONTINUATION))
+        assert watch.receive() == CLOSE
+        wait('the watches end', lambda: 'etcd_debugging_mvcc_watcher_total 0' in member.request('GET', '/metrics')[1])
+
+
+def a_browser_authenticates_a_websocket(program):
+    def watches(member, *headers):
+        watch = WebSocket(member, '/v3/watch', *headers)
+        assert ('Sec-WebSocket-Protocol: Bearer\r\n' in watch.headers) == any('Bearer,' in each for each in headers)
+        watch.send({'create_request': {'key': b64('alice/k')}})
+        return 'canceled' not in watch.receive()['result']
+
+    with Members(program) as members:
+        member = members.start(FAST, '--cors=*,https://app.test')
+        member.put('k')
+        assert watches(member, 'Cookie: token=of-another-application')
+        enable(member)
+        token = log_in(member, 'alice')['headers']['Authorization']
+        subprotocol, cookie = f'Sec-WebSocket-Protocol: Bearer, {token}', f'Cookie: a=b; token={token}'
+        assert watches(member, subprotocol, 'Origin: https://other.test', 'Cookie: token=stale')
+        assert watches(member, f'Authorization: {token}') and watches(member, cookie)
+        assert not watches(member) and not watches(member, 'Sec-WebSocket-Protocol: Bearer, none.1')
+        for origin in ('https://app.test', 'http://node.test', 'https://node.test'):
+            assert watches(member, cookie, f'Origin: {origin}'), origin
+        for origin in ('https://other.test', 'http://app.test', 'http://node.test:81', 'http://node.test.x', 'null'):
+            assert not watches(member, cookie, f'Origin: {origin}'), origin
+        assert member.put('alice/k', headers={'Cookie': f'token={token}'})['message'].endswith('user name is empty')
+
+
+def status_lines_and_headers_are_those_of_etcd(program):
+    with Members(program) as members:
+        member = members.start(FAST)
+        member.put('k')
+        connection = member.connect()
+        connection.request('POST', '/v3/watch', json.dumps(WATCH))
+        with connection.getresponse() as response:
+            # Patroni ends a watch through the socket, which http.client drops after "Connection: close".
+            assert response.chunked and response.headers['Date'] and connection.sock is not None, response.headers
+        connection.close()
+        for path, location in (('//version?a', '/version?a'), ('/v3//kv/range', '/v3/kv/range'), ('//\\a.test', None)):
+            status, _, headers = member.request('POST', path)
+            assert (status, headers['Location']) == (307 if location else 404, location), path
+        assert [member.request('POST', path)[0] for path in ('/v3alpha/kv/range', '/health')] == [404, 405]
+        status, _, headers = member.request('GET', '/v3/watch', headers={'Upgrade': 'websocket'})
+        assert (status, headers['Sec-WebSocket-Version']) == (400, '13')
+        enable(member)
+        status, _, headers = member.request('POST', '/v3/kv/range', '{"key":"aw=="}', {'Authorization': 'none.1'})
+        assert status == 401 and headers['WWW-Authenticate'], headers
+        status, _, headers = member.request('POST', '/v3/lease/keepalive', '{"ID":1}')
+        assert (status, headers['Transfer-Encoding']) == (400, 'chunked')
 
 
 def options_cors_and_large_headers(program):
@@ -175,8 +218,8 @@ def watches_leave_room_for_leases(program):
     with Members(['prlimit', '--nofile=600', *program]) as members:
         member = members.start()
         member.call('lease/grant', {'ID': 7, 'TTL': 60})
-        watches = [send(member, 'POST /v3/watch HTTP/1.1', json.dumps(WATCH).encode()) for _ in range(101)]
-        assert [' 200 ' in headers for _, headers in watches] == [True] * 100 + [False]
+        watches = [send(member, 'POST /v3/watch HTTP/1.1', json.dumps(WATCH).encode()) for _ in range(109)]
+        assert [' 200 ' in headers for _, headers in watches] == [True] * 108 + [False]
         assert member.call('lease/keepalive', {'ID': 7})['result']['TTL'] == '60'
 
 
@@ -260,7 +303,8 @@ def main():
              a_watch_response_stays_below_4_mib, a_websocket_carries_watches, options_cors_and_large_headers,
              a_deadline_ends_a_wait_for_a_lock, watches_leave_room_for_leases, the_only_voter_leads_at_once,
              requests_wait_for_the_next_leader, a_leadership_transfer_shows_no_error, hasleader_holds_for_every_call,
-             ready_means_that_a_read_works)
+             ready_means_that_a_read_works, a_websocket_takes_fragments_and_bursts, a_browser_authenticates_a_websocket,
+             status_lines_and_headers_are_those_of_etcd)
     return run_tests({test.__name__.replace('_', ' '): lambda test=test: test(program) for test in tests})
 
 

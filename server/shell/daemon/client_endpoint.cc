@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdint>
 #include <utility>
 
 #include "net/client.h"
@@ -25,6 +26,19 @@ std::size_t RequestRoom(const Settings& settings) {
   return std::max(settings.core.limits.request_bytes_max * 2, net::kRequestBytesMax) + (1 << 20);
 }
 
+// As JSON, a request takes more bytes: a third more for keys and values, and the names of its fields.
+std::size_t JsonBodyBytesMax(const Settings& settings) {
+  return std::min(RequestRoom(settings) * 3 / 2,
+                  settings.core.limits.request_bytes_max * 3 + (2 << 20));
+}
+
+// The `part`-th part of the memory ceiling, but at most `max`.
+std::size_t ShareOfMemory(const Settings& settings, std::size_t part, std::size_t max) {
+  return settings.memory_bytes_max == 0
+             ? max
+             : std::min<std::size_t>(settings.memory_bytes_max / part, max);
+}
+
 }  // namespace
 
 std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
@@ -37,16 +51,27 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
   options.silence = settings.client_keepalive_interval;
   options.answer_time = settings.client_keepalive_timeout;
   options.methods = services->EtcdMethods();
+  // Of one host.
+  const std::uint64_t files =
+      std::max(RaiseOpenFilesLimit(settings.open_files_max), kKeptFromClients);
+  const std::size_t http_clients_max = (files - kKeptFromClients) * kGreedyToOthers /
+                                       (kGreedyToOthers + 1) / kDescriptorsOfHttpClient;
+  HttpLimits limits{.connections_bytes_max = ShareOfMemory(settings, 4, SIZE_MAX),
+                    .receiving_bytes_max = ShareOfMemory(settings, 16, 256 << 20),
+                    .on_refused = [this] { ++refused_greedy_; }};
+  const std::size_t watches_max =
+      std::min(http_clients_max, limits.connections_bytes_max / HttpLimits::kConnectionBytes) / 4 *
+      3;
   gateway_ = std::make_unique<etcd::Gateway>(
       options.methods, [this](std::function<void()> task) { port_->Run(std::move(task)); },
-      RaiseOpenFilesLimit(settings.open_files_max) / kDescriptorsOfHttpClient / 2);
+      watches_max, ShareOfMemory(settings, 16, 256 << 20));
   if (settings.serves_json) {
-    // The bytes of a request take more room as JSON.
-    options.api = gateway_->Api(RequestRoom(settings) * 3 / 2);
+    options.api = gateway_->Api(JsonBodyBytesMax(settings));
   }
   options.api.cors_origins = settings.cors_origins;
   options.api.allowed_hosts = settings.allowed_hosts;
-  absl::StatusOr<std::unique_ptr<HttpServer>> pages = HttpServer::Start(find_page, options.api);
+  absl::StatusOr<std::unique_ptr<HttpServer>> pages =
+      HttpServer::Start(find_page, options.api, limits);
   if (!pages.ok()) {
     return client_listeners_.CannotListen(pages.status());
   }
@@ -91,7 +116,8 @@ std::optional<StartFailure> ClientEndpoint::Start(const Settings& settings,
     return std::nullopt;
   }
   // A server of its own: whoever may monitor the node may not use it.
-  pages = HttpServer::Start(find_page);
+  limits.connections_bytes_max = ShareOfMemory(settings, 16, 256 << 20);
+  pages = HttpServer::Start(find_page, {}, limits);
   if (!pages.ok()) {
     return metrics_listeners_.CannotListen(pages.status());
   }

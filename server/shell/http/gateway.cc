@@ -31,6 +31,16 @@ constexpr char kTypes[] = "type.googleapis.com";
 constexpr std::size_t kMessagesMax = 1'000;
 // What is so large takes long to translate. No small one should wait for it.
 constexpr std::size_t kLarge = HttpAnswer::kSmallBodyBytes;
+// So does a small body with many values, and a burst of a stream's requests.
+constexpr std::ptrdiff_t kInlineValuesMax = 2'048;
+constexpr std::size_t kInlineStreamBytesMax = 2 << 10;
+// What a message counts for in a Budget, beyond its bytes. It covers a small response.
+constexpr std::size_t kMessageBytes = 256;
+// A call that counts for less is small. A stream that has reached it is not read until its client has taken the
+// responses.
+constexpr std::size_t kSmallCallBytes = 16 << 10;
+// Of a parser's error, which may quote the body.
+constexpr std::size_t kReasonBytesMax = 200;
 
 struct PathOfMethod {
   std::string_view path;    // after "/v3"
@@ -153,7 +163,12 @@ HttpAnswer::Part ErrorLine(const rpc::Status& error) {
   return {.text = absl::StrCat("{\"error\":{\"grpc_code\":", code, ",\"http_code\":", http_code,
                                ",\"message\":", JsonString(error.text), ",\"http_status\":\"",
                                http_name, "\",\"code\":", code, "}}\n"),
-          .code = http_code};
+          .code = http_code,
+          .is_streamed = true};
+}
+
+HttpAnswer::Part TooManyRequests() {
+  return ErrorPart(ToStatus(Error(StatusCode::kResourceExhausted, "too many requests")));
 }
 
 class ErrorAnswer final : public HttpAnswer {
@@ -197,21 +212,32 @@ std::vector<std::string_view> SplitValues(std::string_view body, std::size_t max
   return values;
 }
 
-bool HasObjectsDeeperThan(std::string_view json, int max) {
-  int depth = 0;
-  bool in_text = false;
-  for (std::size_t i = 0; i < json.size() && depth <= max; ++i) {
-    if (json[i] == '"') {
-      in_text = !in_text;
-    } else if (in_text) {
-      i += json[i] == '\\' ? 1 : 0;
-    } else if (json[i] == '{') {
-      ++depth;
-    } else if (json[i] == '}') {
-      --depth;
+struct Shape {
+  std::ptrdiff_t object_depth = 0;
+  std::ptrdiff_t array_depth = 0;
+};
+
+Shape ShapeOf(std::string_view json) {
+  Shape deepest;
+  Shape here;
+  char quote = 0;  // protobuf also accepts single quotes
+  for (std::size_t i = 0; i < json.size(); ++i) {
+    const char next = json[i];
+    if (quote != 0) {
+      i += next == '\\' ? 1 : 0;
+      quote = next == quote ? '\0' : quote;
+    } else if (next == '"' || next == '\'') {
+      quote = next;
+    } else if (next == '{') {
+      deepest.object_depth = std::max(deepest.object_depth, ++here.object_depth);
+    } else if (next == '[') {
+      deepest.array_depth = std::max(deepest.array_depth, ++here.array_depth);
+    } else {
+      here.object_depth -= next == '}' ? 1 : 0;
+      here.array_depth -= next == ']' ? 1 : 0;
     }
   }
-  return depth > max;
+  return deepest;
 }
 
 absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& type,
@@ -219,9 +245,16 @@ absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& typ
   // protobuf prints 64 levels of messages: a deeper transaction would execute and get no response. Each
   // nested one is two objects, and the request with its innermost operation three more.
   constexpr int kNestingMax = 30;
-  if (type.ends_with(".TxnRequest") && HasObjectsDeeperThan(json, 2 * kNestingMax + 3)) {
+  // protobuf limits only the depth of objects, and allocates for each level of arrays.
+  constexpr int kArrayDepthMax = 100;
+  const Shape shape = ShapeOf(json);
+  if (type.ends_with(".TxnRequest") && shape.object_depth > 2 * kNestingMax + 3) {
     return absl::InvalidArgumentError(absl::StrCat("transactions are nested more than ",
                                                    kNestingMax, " deep; use gRPC for deeper ones"));
+  }
+  if (shape.array_depth > kArrayDepthMax) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "invalid JSON request body: arrays are nested more than ", kArrayDepthMax, " deep"));
   }
   google::protobuf::util::JsonParseOptions options;
   options.ignore_unknown_fields = true;
@@ -230,7 +263,8 @@ absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& typ
       types, type, {json.data(), json.size()}, &message, options);
   if (!read.ok()) {
     // What follows the first line shows the place.
-    const std::string_view why(read.message().data(), read.message().size());
+    const std::string_view why(read.message().data(),
+                               std::min<std::size_t>(read.message().size(), kReasonBytesMax));
     return absl::InvalidArgumentError(
         absl::StrCat("invalid JSON request body: ", std::string(why.substr(0, why.find('\n')))));
   }
@@ -252,10 +286,53 @@ absl::StatusOr<std::string> WriteJson(TypeResolver* types, const std::string& ty
 
 }  // namespace
 
+// The memory of requests that await their responses. Anybody can send them, since credentials are checked after
+// the translation. Thread-safe.
+class Gateway::Budget {
+ public:
+  explicit Budget(std::size_t bytes_max) : bytes_max_(bytes_max) {}
+
+  // Whether a call may grow to `call_bytes`.
+  bool Admits(std::size_t call_bytes) const {
+    return bytes < (call_bytes < kSmallCallBytes ? 2 : 1) * bytes_max_;
+  }
+
+  std::atomic<std::size_t> bytes = 0;
+
+ private:
+  const std::size_t bytes_max_;
+};
+
 // What the methods have said, on its way to the HTTP server's thread. Thread-safe.
 class Gateway::Outbox {
  public:
-  explicit Outbox(std::function<void()> wake) : wake_(std::move(wake)) {}
+  Outbox(std::function<void()> wake, std::shared_ptr<Budget> budget)
+      : budget_(std::move(budget)), wake_(std::move(wake)) {}
+  ~Outbox() { budget_->bytes -= charged_; }
+  Outbox(const Outbox&) = delete;
+  Outbox& operator=(const Outbox&) = delete;
+
+  // Counts `bytes` of requests until the client has taken all responses so far. False if they do not fit.
+  bool Charge(std::size_t bytes) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (!budget_->Admits(charged_ + bytes)) {
+      return false;
+    }
+    charged_ += bytes;
+    budget_->bytes += bytes;
+    return true;
+  }
+  void Refund(std::size_t bytes) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    RefundLocked(std::min(bytes, charged_));
+  }
+  std::size_t charged() const {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return charged_;
+  }
+
+  // That wait for the thread for long work. Later ones must follow them there, to stay in order.
+  std::atomic<int> queued_bodies = 0;
 
   // Nobody takes what comes from now on.
   void Close() {
@@ -265,6 +342,13 @@ class Gateway::Outbox {
   bool is_closed() const {
     const std::lock_guard<std::mutex> lock(mutex_);
     return wake_ == nullptr;
+  }
+
+  void Wake() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (wake_ != nullptr) {
+      wake_();
+    }
   }
 
   // What was translated elsewhere.
@@ -283,6 +367,7 @@ class Gateway::Outbox {
   void PutCall(std::unique_ptr<rpc::Call> call) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (wake_ != nullptr) {
+      RefundLocked(charged_);
       call_ = std::move(call);
       wake_();
     }
@@ -327,13 +412,21 @@ class Gateway::Outbox {
     Taken taken{.message = std::move(messages_.front())};
     messages_.pop_front();
     bytes_ -= taken.message->size();
+    RefundLocked(messages_.empty() ? charged_ : 0);
     taken.makes_room = bytes_ <= rpc::Client::kRoomBytes && std::exchange(lacks_room_, false);
     return taken;
   }
 
  private:
+  void RefundLocked(std::size_t bytes) {
+    charged_ -= bytes;
+    budget_->bytes -= bytes;
+  }
+
+  const std::shared_ptr<Budget> budget_;
   mutable std::mutex mutex_;
   std::function<void()> wake_;  // guarded by mutex_, as all below
+  std::size_t charged_ = 0;
   std::optional<HttpAnswer::Part> part_;
   std::unique_ptr<rpc::Call> call_;
   std::deque<std::string> messages_;
@@ -346,7 +439,9 @@ class Gateway::Outbox {
 class Gateway::UnaryAnswer final : public HttpAnswer {
  public:
   UnaryAnswer(Gateway* gateway, const Route* route, HttpRequest request, std::function<void()> wake)
-      : gateway_(*gateway), route_(*route), outbox_(std::make_shared<Outbox>(std::move(wake))) {
+      : gateway_(*gateway),
+        route_(*route),
+        outbox_(std::make_shared<Outbox>(std::move(wake), route->budget)) {
     std::string body = std::exchange(request.body, {});
     gateway_.Read(route_, std::move(body), outbox_,
                   [gateway, method = route_.method, outbox = outbox_,
@@ -508,9 +603,9 @@ class Gateway::StreamAnswer final : public HttpAnswer {
       : gateway_(*gateway),
         route_(*route),
         number_(++gateway->last_stream_),
-        outbox_(std::make_shared<Outbox>(std::move(wake))) {
-    gateway_.open_watches_ += route_.is_endless ? 1 : 0;
-    request.has_more = request.has_more && route_.takes_many;
+        is_endless_(route->is_endless || request.has_more),
+        outbox_(std::make_shared<Outbox>(std::move(wake), route->budget)) {
+    gateway_.open_watches_ += is_endless_ ? 1 : 0;
     std::string body = std::exchange(request.body, {});
     gateway_.Read(
         route_, std::move(body), outbox_,
@@ -523,12 +618,11 @@ class Gateway::StreamAnswer final : public HttpAnswer {
   }
 
   ~StreamAnswer() override {
-    gateway_.open_watches_ -= route_.is_endless ? 1 : 0;
+    gateway_.open_watches_ -= is_endless_ ? 1 : 0;
     outbox_->Close();
     gateway_.run_([gateway = &gateway_, number = number_] { gateway->streams_.erase(number); });
   }
 
-  // Small bodies are translated at once, and so stay in order.
   void Send(std::string body) override {
     if (!route_.takes_many) {
       return;
@@ -573,12 +667,14 @@ class Gateway::StreamAnswer final : public HttpAnswer {
       return std::nullopt;
     }
     if (taken.end->ok()) {
-      return Part{};
+      return Part{.text = "", .is_streamed = route_.gives_many};
     }
     return route_.gives_many ? ErrorLine(*taken.end) : ErrorPart(*taken.end);
   }
   bool ends_with_client() const override { return true; }
-  bool is_endless() const override { return route_.is_endless; }
+  bool takes_more() const override {
+    return outbox_->queued_bodies == 0 && outbox_->charged() < kSmallCallBytes;
+  }
 
  private:
   static Part Translate(TypeResolver* types, const Route& route, const std::string& message) {
@@ -586,18 +682,22 @@ class Gateway::StreamAnswer final : public HttpAnswer {
     if (!route.gives_many) {
       return json.ok() ? Part{.text = *json} : ErrorPart(ToStatus(json.status()));
     }
-    return json.ok() ? Part{.text = absl::StrCat("{\"result\":", *json, "}\n"), .is_last = false}
+    return json.ok() ? Part{.text = absl::StrCat("{\"result\":", *json, "}\n"),
+                            .is_last = false,
+                            .is_streamed = true}
                      : ErrorLine(ToStatus(json.status()));
   }
 
   Gateway& gateway_;
   const Route& route_;
   const std::uint64_t number_;
+  const bool is_endless_;
   const std::shared_ptr<Outbox> outbox_;
   bool is_translating_ = false;  // a message, whose line comes as a part
 };
 
-Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max)
+Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max,
+                 std::size_t pending_bytes_max)
     : methods_(methods),
       run_(std::move(run)),
       types_(google::protobuf::util::NewTypeResolverForDescriptorPool(
@@ -606,6 +706,9 @@ Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches
   const auto type = [](const google::protobuf::Descriptor* message) {
     return absl::StrCat(kTypes, "/", message->full_name());
   };
+  // A stream may never respond, and must not use up the budget of the other calls.
+  const auto of_calls = std::make_shared<Budget>(pending_bytes_max);
+  const auto of_streams = std::make_shared<Budget>(pending_bytes_max);
   for (const auto& [path, name] : kPaths) {
     Route& route = routes_[std::string(path)];
     route.name = name;
@@ -621,14 +724,15 @@ Gateway::Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches
       route.takes_many = described->client_streaming();
       route.gives_many = described->server_streaming();
       route.is_endless = path == "/watch" || path == "/election/observe";
+      route.budget = route.takes_many ? of_streams : of_calls;
     }
   }
   long_thread_ = std::thread([this] {
     pthread_setname_np(pthread_self(), "json-long");
     std::vector<std::function<void()>> tasks;
     while (long_work_.TakeAll(std::nullopt, &tasks)) {
-      for (const std::function<void()>& task : tasks) {
-        task();
+      for (std::function<void()>& task : tasks) {
+        std::exchange(task, nullptr)();  // frees its body, which no longer counts in a budget
       }
       tasks.clear();
     }
@@ -675,10 +779,11 @@ std::unique_ptr<HttpAnswer> Gateway::Serve(HttpRequest request, std::function<vo
   if (route.method->open == nullptr) {
     return std::make_unique<UnaryAnswer>(this, &route, std::move(request), std::move(wake));
   }
-  if (route.is_endless && open_watches_ >= watches_max_) {
-    return std::make_unique<ErrorAnswer>(
-        Error(StatusCode::kResourceExhausted,
-              "too many watches over HTTP: raise open-files-max, or use gRPC"));
+  request.has_more = request.has_more && route.takes_many;
+  if ((route.is_endless || request.has_more) && open_watches_ >= watches_max_) {
+    return std::make_unique<ErrorAnswer>(Error(
+        StatusCode::kResourceExhausted,
+        "too many watches over HTTP: raise open-files-max and memory-bytes-max, or use gRPC"));
   }
   return std::make_unique<StreamAnswer>(this, &route, std::move(request), std::move(wake));
 }
@@ -686,7 +791,19 @@ std::unique_ptr<HttpAnswer> Gateway::Serve(HttpRequest request, std::function<vo
 void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox> outbox,
                    std::function<void(Messages)> done) {
   const bool is_large = body.size() >= kLarge;
-  auto read = [types = types_.get(), &route, body = std::move(body), outbox = std::move(outbox),
+  const std::size_t count =
+      route.takes_many && !is_large ? SplitValues(body, kMessagesMax).size() : 1;
+  const std::size_t charged = count * kMessageBytes + body.size();
+  if (!outbox->Charge(charged)) {
+    outbox->PutPart(TooManyRequests());
+    return;
+  }
+  const bool takes_long = is_large || outbox->queued_bodies > 0 ||
+                          (route.takes_many && outbox->charged() > kInlineStreamBytesMax) ||
+                          std::count_if(body.begin(), body.end(), [](char c) {
+                            return c == ',' || c == '{';
+                          }) > kInlineValuesMax;
+  auto read = [types = types_.get(), &route, charged, body = std::move(body), outbox,
                done = std::move(done)] {
     std::vector<std::string_view> values =
         SplitValues(body, route.takes_many ? kMessagesMax + 1 : 1);
@@ -695,23 +812,37 @@ void Gateway::Read(const Route& route, std::string body, std::shared_ptr<Outbox>
       values.resize(1, "{}");
     }
     if (values.size() > kMessagesMax) {
-      outbox->PutPart(
-          ErrorPart(ToStatus(Error(StatusCode::kResourceExhausted, "too many requests"))));
+      outbox->Refund(charged);
+      outbox->PutPart(TooManyRequests());
       return;
     }
     Messages messages;
+    std::size_t bytes = 0;
     for (const std::string_view value : values) {
       absl::StatusOr<std::string> message = ReadJson(types, route.request, value);
       if (!message.ok()) {
+        outbox->Refund(charged);
         outbox->PutPart(ErrorPart(ToStatus(message.status())));
         return;
       }
+      bytes += kMessageBytes + message->size();
       messages.push_back(*std::move(message));
+    }
+    if (bytes <= charged) {
+      outbox->Refund(charged - bytes);
+    } else if (!outbox->Charge(bytes - charged)) {
+      outbox->PutPart(TooManyRequests());
+      return;
     }
     done(std::move(messages));
   };
-  if (is_large) {
-    long_work_.Put(std::move(read));
+  if (takes_long) {
+    ++outbox->queued_bodies;
+    long_work_.Put([read = std::move(read), outbox = std::move(outbox)] {
+      read();
+      --outbox->queued_bodies;
+      outbox->Wake();
+    });
   } else {
     read();
   }

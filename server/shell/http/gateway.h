@@ -29,8 +29,12 @@ class Gateway {
  public:
   // Calls those of `methods` that are etcd's. They belong to the thread on which `run` calls tasks, and
   // what they refer to must outlive the gateway.
-  // At most `watches_max` watches and observers are open at a time: they must leave connections to others.
-  Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max);
+  // At most `watches_max` watches, observers and bidirectional WebSockets are open at a time: they must leave
+  // connections to others.
+  // Large requests are refused while `pending_bytes_max` of requests await their responses, and small ones at
+  // twice as much. Requests of bidirectional streams have such a budget of their own.
+  Gateway(const rpc::Methods& methods, RunOnPort run, std::size_t watches_max,
+          std::size_t pending_bytes_max = 16 << 20);
   // REQUIRES: the HTTP server that had Api() is gone, and `run` calls no more tasks.
   ~Gateway();
 
@@ -46,6 +50,7 @@ class Gateway {
   void ExpireStreams();
 
  private:
+  class Budget;
   class Outbox;
   class Stream;
   class StreamAnswer;
@@ -59,7 +64,8 @@ class Gateway {
     // How many messages there may be, whatever the method is made of.
     bool takes_many = false;
     bool gives_many = false;
-    bool is_endless = false;  // HttpAnswer::is_endless()
+    bool is_endless = false;  // it goes on for as long as its client stays
+    std::shared_ptr<Budget> budget;
   };
 
   std::unique_ptr<HttpAnswer> Serve(HttpRequest request, std::function<void()> wake);

@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <chrono>
 #include <cstring>
 #include <optional>
@@ -20,6 +21,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "server/shell/http/websocket.h"
 
 namespace lockstep::server {
 namespace {
@@ -32,13 +35,17 @@ constexpr unsigned int kIdleSeconds = 5;
 constexpr unsigned int kApiIdleSeconds = 60;
 // For all of a request's body.
 constexpr std::chrono::seconds kBodyTime{60};
-// Bodies that are being received, all together.
-constexpr std::size_t kReceivingBytesMax = 256 << 20;
+// After it, an unfinished body gives way to newer ones if memory is short.
+constexpr std::chrono::seconds kBodyGrace{2};
+// A body up to this size counts as part of its connection.
+constexpr std::size_t kOwnBodyBytes = 16 << 10;
 
-// The limit of open files comes first.
+// HttpLimits and the limit of open files come first.
 constexpr unsigned int kConnectionsMax = 1'000'000;
+// In one turn, so that evicted connections are closed as fast as new ones open.
+constexpr std::size_t kAcceptsMax = 32;
 // For the headers of a request, and the buffers.
-constexpr std::size_t kConnectionBytes = 64 << 10;
+constexpr std::size_t kPoolBytes = 64 << 10;
 constexpr std::size_t kBlockBytes = 16 << 10;
 
 constexpr std::uint64_t kWakeId = 0;
@@ -70,18 +77,19 @@ int DescriptorOf(MHD_Connection* connection) {
   return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
-// Takes `response`, which may be null.
+// Takes `response`, which may be null. `name` and `value` are a further header, unless null.
 MHD_Result Queue(const HttpApi& api, MHD_Connection* connection, int code, const char* type,
-                 MHD_Response* response) {
+                 MHD_Response* response, const char* name = nullptr, const char* value = nullptr) {
   if (response == nullptr) {
     return MHD_NO;
   }
-  MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
-  if (code == MHD_HTTP_METHOD_NOT_ALLOWED) {
-    MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD, OPTIONS");
+  auto headers = api.Headers(code, HeaderOf(connection, MHD_HTTP_HEADER_ORIGIN));
+  headers.emplace_back(MHD_HTTP_HEADER_CONTENT_TYPE, type);
+  if (name != nullptr) {
+    headers.emplace_back(name, value);
   }
-  for (const auto& [name, value] : api.CorsHeaders(HeaderOf(connection, MHD_HTTP_HEADER_ORIGIN))) {
-    MHD_add_response_header(response, name.c_str(), value.c_str());
+  for (const auto& header : headers) {
+    MHD_add_response_header(response, header.first.c_str(), header.second.c_str());
   }
   const MHD_Result queued =
       MHD_queue_response(connection, static_cast<unsigned int>(code), response);
@@ -89,10 +97,35 @@ MHD_Result Queue(const HttpApi& api, MHD_Connection* connection, int code, const
   return queued;
 }
 
-MHD_Result Answer(const HttpApi& api, MHD_Connection* connection, const Page& page) {
+MHD_Result Answer(const HttpApi& api, MHD_Connection* connection, const Page& page,
+                  const char* name = nullptr, const char* value = nullptr) {
   return Queue(api, connection, page.code, page.content_type.c_str(),
                MHD_create_response_from_buffer(
-                   page.text.size(), const_cast<char*>(page.text.data()), MHD_RESPMEM_MUST_COPY));
+                   page.text.size(), const_cast<char*>(page.text.data()), MHD_RESPMEM_MUST_COPY),
+               name, value);
+}
+
+// Returns `path` with single slashes if it has repeated ones, as after an endpoint that ends in a slash. Only
+// for plain paths, which no browser can take for another host.
+std::optional<std::string> RedirectionOf(std::string path) {
+  if (!absl::StrContains(path, "//") ||
+      path.find_first_not_of("/abcdefghijklmnopqrstuvwxyz0123456789_-") != std::string::npos) {
+    return std::nullopt;
+  }
+  path.erase(
+      std::unique(path.begin(), path.end(), [](char a, char b) { return a == '/' && b == '/'; }),
+      path.end());
+  return path;
+}
+
+// A browser cannot set a WebSocket's headers, but can offer the subprotocols "Bearer" and a token.
+std::optional<std::string> TokenOfSubprotocols(MHD_Connection* connection) {
+  const std::vector<std::string> offered =
+      absl::StrSplit(HeaderOf(connection, "Sec-WebSocket-Protocol"), ',');
+  if (absl::StripAsciiWhitespace(offered.front()) != "Bearer") {
+    return std::nullopt;
+  }
+  return std::string(offered.size() > 1 ? absl::StripAsciiWhitespace(offered[1]) : "");
 }
 
 }  // namespace
@@ -101,31 +134,41 @@ MHD_Result Answer(const HttpApi& api, MHD_Connection* connection, const Page& pa
 struct HttpServer::Request {
   HttpServer* server = nullptr;
   std::uint64_t id = 0;
-  MHD_Connection* connection = nullptr;
+  MHD_Connection* handle = nullptr;
+  Connection* connection = nullptr;
   std::string query;  // with its question mark; empty if there is none
   Clock::time_point began;
   bool has_headers = false;
   bool is_for_api = false;
+  bool is_for_page = false;  // it was submitted to the renderer
 
   std::string body;
   absl::Status received;
   std::unique_ptr<HttpAnswer> answer;
-  std::unique_ptr<OpenResponse> open;  // has the connection
-  bool was_handed_over = false;
+
+  WebSocket::Serve serve;  // until the upgrade
+  std::unique_ptr<WebSocket> websocket;
+  MHD_UpgradeResponseHandle* upgrade = nullptr;
 
   // The part that is being sent.
   std::string out;
   std::size_t sent = 0;
   bool is_last = false;
+  bool is_streamed = false;
+  bool is_chunked = false;
+  bool is_framed = false;  // `out` is a whole chunk, which bypasses libmicrohttpd's buffer
 
   bool is_suspended = false;
-  int watched = -1;  // the connection's descriptor, while its end is waited for
+  bool is_polled = false;  // its descriptor is in epoll_
   bool has_left = false;
 };
 
 struct HttpServer::Callbacks {
-  static const Peer& PeerOf(const Request& request) {
-    return request.server->peers_.at(DescriptorOf(request.connection));
+  static void OnConnection(void* server, MHD_Connection* connection, void**,
+                           MHD_ConnectionNotificationCode what) {
+    if (what == MHD_CONNECTION_NOTIFY_CLOSED) {
+      static_cast<HttpServer*>(server)->Remove(DescriptorOf(connection));
+    }
   }
 
   static void* Begin(void* server, const char* target, MHD_Connection* connection) {
@@ -133,7 +176,10 @@ struct HttpServer::Callbacks {
     auto request = std::make_unique<Request>();
     request->server = &self;
     request->id = ++self.last_request_;
-    request->connection = connection;
+    request->handle = connection;
+    request->connection = &self.connections_.at(DescriptorOf(connection));
+    request->connection->request = request.get();
+    self.SetEvictable(*request->connection, true);
     const char* const query = std::strchr(target, '?');
     request->query = query == nullptr ? "" : query;
     request->began = Clock::now();
@@ -153,6 +199,9 @@ struct HttpServer::Callbacks {
                            std::size_t* upload_size, void** seen) {
     HttpServer& self = *static_cast<HttpServer*>(server);
     Request& request = *static_cast<Request*>(*seen);
+    if (request.connection->is_evicted) {
+      return MHD_NO;
+    }
     if (!std::exchange(request.has_headers, true)) {
       request.is_for_api = self.api_.Serves(path);
       if (request.is_for_api) {
@@ -165,10 +214,7 @@ struct HttpServer::Callbacks {
       const std::string_view bytes(upload, std::exchange(*upload_size, 0));
       return !request.is_for_api || self.TakeBody(request, bytes) ? MHD_YES : MHD_NO;
     }
-    if (request.was_handed_over) {
-      return MHD_NO;  // it has had its response
-    }
-    if (!PeerOf(request).is_encrypted &&
+    if (!request.connection->is_encrypted &&
         !self.api_.AllowsHost(HeaderOf(connection, MHD_HTTP_HEADER_HOST))) {
       return Answer(self.api_, connection,
                     {"text/plain", "this Host is not allowed: use TLS, or see --host-whitelist\n",
@@ -178,126 +224,211 @@ struct HttpServer::Callbacks {
     if (name == MHD_HTTP_METHOD_OPTIONS) {
       return Answer(self.api_, connection, {"text/plain", ""});
     }
+    if (const std::optional<std::string> clean = RedirectionOf(path)) {
+      return Answer(self.api_, connection, {"text/plain", "", MHD_HTTP_TEMPORARY_REDIRECT},
+                    MHD_HTTP_HEADER_LOCATION, (*clean + request.query).c_str());
+    }
     if (request.is_for_api) {
       return absl::EqualsIgnoreCase(HeaderOf(connection, MHD_HTTP_HEADER_UPGRADE), "websocket")
                  ? AcceptWebSocket(request, path)
-                 : AnswerApi(request, path, method,
-                             /*takes_chunks=*/std::strcmp(version, MHD_HTTP_VERSION_1_0) != 0);
+                 : AnswerApi(request, path, method, version);
     }
-    if (name != MHD_HTTP_METHOD_GET && name != MHD_HTTP_METHOD_HEAD) {
-      return Answer(self.api_, connection,
+    return AnswerPage(request, path, name);
+  }
+
+  // Called until the page is ready.
+  static MHD_Result AnswerPage(Request& request, const char* path, std::string_view method) {
+    HttpServer& self = *request.server;
+    if (!std::exchange(request.is_for_page, true)) {
+      self.renderer_->Submit(request.id, path + request.query);
+    }
+    const std::shared_ptr<const Page> page = self.renderer_->Find(request.id);
+    if (page == nullptr) {
+      Suspend(request);
+      return MHD_YES;
+    }
+    self.SetBytes(*request.connection, HttpLimits::kConnectionBytes + page->text.size());
+    if (page->code != MHD_HTTP_NOT_FOUND && method != MHD_HTTP_METHOD_GET &&
+        method != MHD_HTTP_METHOD_HEAD) {
+      return Answer(self.api_, request.handle,
                     {"text/plain", "only GET and HEAD are allowed\n", MHD_HTTP_METHOD_NOT_ALLOWED});
     }
-    if (const std::optional<Page> page = self.pages_(path + request.query)) {
-      return Answer(self.api_, connection, *page);
-    }
-    return Answer(self.api_, connection, {"text/plain", "not found\n", MHD_HTTP_NOT_FOUND});
+    // The renderer keeps the page until the request ends.
+    return Queue(
+        self.api_, request.handle, page->code, page->content_type.c_str(),
+        MHD_create_response_from_buffer(page->text.size(), const_cast<char*>(page->text.data()),
+                                        MHD_RESPMEM_PERSISTENT));
   }
 
   static MHD_Result AcceptWebSocket(Request& request, const char* path) {
     HttpServer& self = *request.server;
-    const std::string key = HeaderOf(request.connection, "Sec-WebSocket-Key");
-    if (key.empty() || HeaderOf(request.connection, "Sec-WebSocket-Version") != "13") {
+    MHD_Connection* const connection = request.handle;
+    self.ReleaseBody(request);
+    const std::string key = HeaderOf(connection, "Sec-WebSocket-Key");
+    if (key.empty() || HeaderOf(connection, "Sec-WebSocket-Version") != "13") {
       return Answer(
-          self.api_, request.connection,
-          {"text/plain", "only WebSocket version 13 is supported\n", MHD_HTTP_BAD_REQUEST});
+          self.api_, connection,
+          {"text/plain", "only WebSocket version 13 is supported\n", MHD_HTTP_BAD_REQUEST},
+          "Sec-WebSocket-Version", "13");
     }
     // Browsers let any page open one, and leave the decision to the server.
-    if (const std::string origin = HeaderOf(request.connection, MHD_HTTP_HEADER_ORIGIN);
-        !origin.empty() && !self.api_.Allows(origin)) {
-      return Answer(self.api_, request.connection,
+    const std::string origin = HeaderOf(connection, MHD_HTTP_HEADER_ORIGIN);
+    if (!origin.empty() && !self.api_.Allows(origin)) {
+      return Answer(self.api_, connection,
                     {"text/plain", "this origin is not allowed: see --cors\n", MHD_HTTP_FORBIDDEN});
     }
-    const auto serve = [&self, id = request.id,
-                        head = RequestOf(request.connection, "POST", path,
-                                         PeerOf(request).address)](std::string body) {
-      HttpRequest whole = head;
-      whole.body = std::move(body);
-      whole.has_more = true;
-      return self.api_.serve(std::move(whole), [&self, id] { self.Wake(id); });
+    // Of several tokens the first counts.
+    HttpRequest head = RequestOf(connection, "POST", path, request.connection->peer);
+    const std::optional<std::string> offered = TokenOfSubprotocols(connection);
+    if (offered && !offered->empty()) {
+      head.TakeHeader("authorization", *offered);
+    }
+    const char* const cookie = MHD_lookup_connection_value(connection, MHD_COOKIE_KIND, "token");
+    if (cookie != nullptr &&
+        self.api_.AllowsCookie(origin, HeaderOf(connection, MHD_HTTP_HEADER_HOST),
+                               request.connection->is_encrypted)) {
+      head.TakeHeader("authorization", cookie);
+    }
+    head.has_more = true;
+    request.serve = [&self, id = request.id, head = std::move(head)](std::string body) mutable {
+      head.body = std::move(body);
+      return self.api_.serve(std::move(head), [&self, id] { self.Wake(id); });
     };
-    self.HandOver(request, RespondByWebSocket(DescriptorOf(request.connection), key, serve));
-    return MHD_YES;
+
+    MHD_Response* const response = MHD_create_response_for_upgrade(&Upgrade, nullptr);
+    if (response == nullptr) {
+      return MHD_NO;
+    }
+    MHD_add_response_header(response, MHD_HTTP_HEADER_UPGRADE, "websocket");
+    MHD_add_response_header(response, "Sec-WebSocket-Accept", WebSocket::AcceptanceOf(key).c_str());
+    if (offered) {
+      MHD_add_response_header(response, "Sec-WebSocket-Protocol", "Bearer");
+    }
+    const MHD_Result queued =
+        MHD_queue_response(connection, MHD_HTTP_SWITCHING_PROTOCOLS, response);
+    MHD_destroy_response(response);
+    return queued;
+  }
+
+  static void Upgrade(void*, MHD_Connection*, void* of, const char* received, std::size_t size,
+                      MHD_socket descriptor, MHD_UpgradeResponseHandle* upgrade) {
+    Request& request = *static_cast<Request*>(of);
+    request.upgrade = upgrade;
+    request.websocket = std::make_unique<WebSocket>(
+        descriptor, std::string(received, received + size), std::move(request.serve));
+    request.server->Wake(request.id);
   }
 
   // Called until there is a first part.
   static MHD_Result AnswerApi(Request& request, const char* path, const char* method,
-                              bool takes_chunks) {
+                              std::string_view version) {
     HttpServer& self = *request.server;
     if (request.answer == nullptr) {
-      self.receiving_bytes_ -= request.body.size();
-      HttpRequest whole = RequestOf(request.connection, method, path, PeerOf(request).address);
-      whole.body = std::exchange(request.body, {});
+      HttpRequest whole = RequestOf(request.handle, method, path, request.connection->peer);
+      whole.body = self.ReleaseBody(request);
       whole.received.Update(request.received);
+      self.SetEvictable(*request.connection, false);
       request.answer =
           self.api_.serve(std::move(whole), [&self, id = request.id] { self.Wake(id); });
       if (request.answer->ends_with_client()) {
-        self.WatchForEnd(request);
+        self.Await(request, 0);
       }
     }
-    std::optional<HttpAnswer::Part> first = request.answer->Next();
-    if (!first && request.has_left) {
+    const std::optional<int> code = TakePart(request);
+    if (!code && request.has_left) {
       return MHD_NO;
     }
-    if (!first) {
-      self.Suspend(request);
-      return MHD_YES;
-    }
-    if (!first->is_last && takes_chunks && request.answer->is_endless()) {
-      const auto cors = self.api_.CorsHeaders(HeaderOf(request.connection, MHD_HTTP_HEADER_ORIGIN));
-      self.HandOver(request, RespondInChunks(DescriptorOf(request.connection), cors, *first,
-                                             std::move(request.answer)));
+    if (!code) {
+      Suspend(request);
       return MHD_YES;
     }
     const char* const type = "application/json";
-    if (first->is_last && first->text.size() <= kBlockBytes) {
-      return Answer(self.api_, request.connection, {type, std::move(first->text), first->code});
+    if (!request.is_streamed && request.out.size() <= kBlockBytes) {
+      return Answer(self.api_, request.handle, {type, std::move(request.out), *code});
     }
-    request.out = std::move(first->text);
-    request.is_last = first->is_last;
-    return Queue(
-        self.api_, request.connection, first->code, type,
-        MHD_create_response_from_callback(request.is_last ? request.out.size() : MHD_SIZE_UNKNOWN,
-                                          kBlockBytes, &Fill, &request, nullptr));
+    request.is_chunked = request.is_streamed && version != MHD_HTTP_VERSION_1_0;
+    // libmicrohttpd allocates the block, but fills chunks in its pool.
+    return Queue(self.api_, request.handle, *code, type,
+                 MHD_create_response_from_callback(
+                     request.is_streamed ? MHD_SIZE_UNKNOWN : request.out.size(),
+                     request.is_chunked ? 1 : kBlockBytes, &Fill, &request, nullptr));
   }
 
-  // Writes at most `room` bytes of an answer in parts.
+  // Moves the next part to `request.out` and returns its status, or nullopt if none is ready.
+  static std::optional<int> TakePart(Request& request) {
+    std::optional<HttpAnswer::Part> part = request.answer->Next();
+    part ? request.out.swap(part->text) : std::string().swap(request.out);
+    request.sent = 0;
+    request.is_framed = false;
+    if (!part) {
+      return std::nullopt;
+    }
+    request.is_last = part->is_last;
+    request.is_streamed = part->is_streamed;
+    request.server->SetEvictable(*request.connection, part->is_last);
+    return part->code;
+  }
+
+  // Writes at most `room` bytes of an answer in parts. Each call yields one chunk.
   static ssize_t Fill(void* of, std::uint64_t, char* to, std::size_t room) {
     Request& request = *static_cast<Request*>(of);
     while (request.sent == request.out.size()) {
       if (request.is_last) {
         return MHD_CONTENT_READER_END_OF_STREAM;
       }
-      std::optional<HttpAnswer::Part> next = request.answer->Next();
-      if (!next && request.has_left) {
-        return MHD_CONTENT_READER_END_OF_STREAM;
-      }
-      if (!next) {
-        request.server->Suspend(request);
+      if (!TakePart(request)) {
+        if (request.has_left) {
+          return MHD_CONTENT_READER_END_OF_STREAM;
+        }
+        Suspend(request);
         return 0;
       }
-      request.out = std::move(next->text);
-      request.sent = 0;
-      request.is_last = next->is_last;
+    }
+    if (request.is_framed || (request.is_chunked && request.out.size() > room)) {
+      return SendLargeChunk(request);
     }
     const std::size_t filled = request.out.copy(to, room, request.sent);
     request.sent += filled;
     return static_cast<ssize_t>(filled);
   }
+
+  // libmicrohttpd would split a part that exceeds its buffer, and many clients parse each chunk as one
+  // message. It has sent all earlier chunks when it calls Fill(), so this one goes straight to the socket.
+  static ssize_t SendLargeChunk(Request& request) {
+    if (!std::exchange(request.is_framed, true)) {
+      request.out = absl::StrCat(absl::Hex(request.out.size()), "\r\n", request.out, "\r\n");
+    }
+    const ssize_t taken = send(request.connection->descriptor, request.out.data() + request.sent,
+                               request.out.size() - request.sent, MSG_NOSIGNAL);
+    if (taken < 0 && errno != EAGAIN && errno != EINTR) {
+      return MHD_CONTENT_READER_END_WITH_ERROR;
+    }
+    request.sent += static_cast<std::size_t>(std::max<ssize_t>(taken, 0));
+    Suspend(request);
+    request.server->Await(request, EPOLLOUT);
+    return 0;
+  }
 };
 
-HttpServer::HttpServer(Pages pages, HttpApi api) : pages_(std::move(pages)), api_(std::move(api)) {}
+HttpServer::HttpServer(Pages pages, HttpApi api, HttpLimits limits)
+    : api_(std::move(api)),
+      limits_(std::move(limits)),
+      renderer_(std::make_unique<PageRenderer>(std::move(pages),
+                                               [this](std::uint64_t id) { Wake(id); })) {}
 
-absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(Pages pages, HttpApi api) {
-  std::unique_ptr<HttpServer> server(new HttpServer(std::move(pages), std::move(api)));
+absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(Pages pages, HttpApi api,
+                                                              HttpLimits limits) {
+  std::unique_ptr<HttpServer> server(
+      new HttpServer(std::move(pages), std::move(api), std::move(limits)));
   server->epoll_ = epoll_create1(EPOLL_CLOEXEC);
   server->wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   server->daemon_ = MHD_start_daemon(
-      MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET | MHD_ALLOW_SUSPEND_RESUME, 0, nullptr, nullptr,
-      &Callbacks::Handle, server.get(), MHD_OPTION_URI_LOG_CALLBACK, &Callbacks::Begin,
-      server.get(), MHD_OPTION_NOTIFY_COMPLETED, &Callbacks::End, server.get(),
+      MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET | MHD_ALLOW_SUSPEND_RESUME | MHD_ALLOW_UPGRADE, 0,
+      nullptr, nullptr, &Callbacks::Handle, server.get(), MHD_OPTION_URI_LOG_CALLBACK,
+      &Callbacks::Begin, server.get(), MHD_OPTION_NOTIFY_COMPLETED, &Callbacks::End, server.get(),
+      MHD_OPTION_NOTIFY_CONNECTION, &Callbacks::OnConnection, server.get(),
       MHD_OPTION_CONNECTION_TIMEOUT, kIdleSeconds, MHD_OPTION_CONNECTION_LIMIT, kConnectionsMax,
-      MHD_OPTION_CONNECTION_MEMORY_LIMIT, kConnectionBytes, MHD_OPTION_END);
+      MHD_OPTION_CONNECTION_MEMORY_LIMIT, kPoolBytes, MHD_OPTION_END);
   const MHD_DaemonInfo* const polled =
       server->daemon_ == nullptr ? nullptr
                                  : MHD_get_daemon_info(server->daemon_, MHD_DAEMON_INFO_EPOLL_FD);
@@ -313,7 +444,8 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(Pages pages, HttpA
 
 void HttpServer::Serve(int connection, std::string peer, bool is_encrypted) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  accepted_.emplace(connection, Peer{std::move(peer), is_encrypted});
+  accepted_.push_back(
+      {.descriptor = connection, .peer = std::move(peer), .is_encrypted = is_encrypted});
   WakeLocked();
 }
 
@@ -337,8 +469,9 @@ HttpServer::~HttpServer() {
   if (daemon_ != nullptr) {
     MHD_stop_daemon(daemon_);
   }
-  for (const auto& [connection, peer] : accepted_) {
-    close(connection);
+  renderer_.reset();
+  for (const Connection& connection : accepted_) {
+    close(connection.descriptor);
   }
   for (const int descriptor : {epoll_, wake_}) {
     if (descriptor >= 0) {
@@ -351,6 +484,7 @@ void HttpServer::Loop() {
   pthread_setname_np(pthread_self(), "pages");
   while (TakeArrivals()) {
     MHD_run(daemon_);
+    EvictFor(0);
     MHD_UNSIGNED_LONG_LONG rest = 0;
     const int wait = MHD_get_timeout(daemon_, &rest) == MHD_YES
                          ? static_cast<int>(std::min<MHD_UNSIGNED_LONG_LONG>(rest, 60'000))
@@ -368,29 +502,36 @@ void HttpServer::Loop() {
       }
     }
   }
-  // The server for HTTP does not end while any is suspended.
+  // libmicrohttpd does not stop while a connection is suspended or upgraded.
   for (const auto& [id, request] : requests_) {
-    Resume(*request);
+    request->connection->is_evicted = true;
+    Continue(*request);
   }
 }
 
 bool HttpServer::TakeArrivals() {
   eventfd_t count = 0;
   eventfd_read(wake_, &count);
-  std::map<int, Peer> accepted;
+  std::vector<Connection> accepted;
   std::vector<std::uint64_t> woken;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (stopping_) {
       return false;
     }
-    accepted.swap(accepted_);
+    for (; !accepted_.empty() && accepted.size() < kAcceptsMax; accepted_.pop_front()) {
+      accepted.push_back(std::move(accepted_.front()));
+    }
+    if (!accepted_.empty()) {
+      WakeLocked();
+    }
     woken.swap(woken_);
   }
-  for (auto& [connection, peer] : accepted) {
-    peers_[connection] = std::move(peer);
-    Add(connection);
+  for (Connection& connection : accepted) {
+    Add(std::move(connection));
   }
+  std::sort(woken.begin(), woken.end());
+  woken.erase(std::unique(woken.begin(), woken.end()), woken.end());
   for (const std::uint64_t id : woken) {
     if (const auto found = requests_.find(id); found != requests_.end()) {
       Continue(*found->second);
@@ -399,77 +540,149 @@ bool HttpServer::TakeArrivals() {
   return true;
 }
 
-void HttpServer::Add(int connection) {
+void HttpServer::Add(Connection accepted) {
+  const int descriptor = accepted.descriptor;
+  if (!EvictFor(HttpLimits::kConnectionBytes)) {
+    close(descriptor);
+    limits_.on_refused();
+    return;
+  }
+  Connection& connection = connections_[descriptor] = std::move(accepted);
+  SetBytes(connection, HttpLimits::kConnectionBytes);
+  SetEvictable(connection, true);
   // No page depends on who asks, and a connection need not come from the network.
   sockaddr_in nobody{};
   nobody.sin_family = AF_INET;
-  MHD_add_connection(daemon_, connection, reinterpret_cast<sockaddr*>(&nobody), sizeof(nobody));
+  if (MHD_add_connection(daemon_, descriptor, reinterpret_cast<sockaddr*>(&nobody),
+                         sizeof(nobody)) != MHD_YES) {
+    Remove(descriptor);
+  }
 }
 
-bool HttpServer::TakeBody(Request& request, std::string_view bytes) {
-  if (Clock::now() - request.began > kBodyTime) {
-    return false;
+void HttpServer::Remove(int descriptor) {
+  if (const auto found = connections_.find(descriptor); found != connections_.end()) {
+    SetBytes(found->second, 0);
+    SetEvictable(found->second, false);
+    connections_.erase(found);
   }
-  if (request.received.ok() && request.body.size() + bytes.size() > api_.body_bytes_max) {
-    request.received = absl::ResourceExhaustedError(
-        absl::StrCat("the request body exceeds the limit of ", api_.body_bytes_max, " bytes"));
-  } else if (request.received.ok() && receiving_bytes_ + bytes.size() > kReceivingBytesMax) {
-    request.received = absl::ResourceExhaustedError("too many requests");
+}
+
+void HttpServer::SetBytes(Connection& connection, std::size_t bytes) {
+  connections_bytes_ -= connection.bytes;
+  connection.bytes = connection.is_evicted ? 0 : bytes;
+  connections_bytes_ += connection.bytes;
+}
+
+void HttpServer::SetEvictable(Connection& connection, bool is_evictable) {
+  if (connection.evictable) {
+    evictable_.erase(*connection.evictable);
+    connection.evictable.reset();
   }
-  if (request.received.ok()) {
-    request.body.append(bytes);
-    receiving_bytes_ += bytes.size();
-  } else {
-    receiving_bytes_ -= std::exchange(request.body, {}).size();
+  if (is_evictable && !connection.is_evicted) {
+    connection.evictable = evictable_.insert(evictable_.end(), &connection);
+  }
+}
+
+bool HttpServer::EvictFor(std::size_t bytes) {
+  while (connections_bytes_ + bytes > limits_.connections_bytes_max) {
+    if (evictable_.empty()) {
+      return false;
+    }
+    Connection& victim = *evictable_.front();
+    victim.is_evicted = true;
+    SetBytes(victim, 0);
+    SetEvictable(victim, false);
+    shutdown(victim.descriptor, SHUT_RDWR);
+    if (victim.request != nullptr) {
+      victim.request->has_left = true;
+      Continue(*victim.request);
+    }
   }
   return true;
 }
 
-void HttpServer::HandOver(Request& request, std::unique_ptr<OpenResponse> response) {
-  request.open = std::move(response);
-  request.was_handed_over = true;
-  Suspend(request);
-  if (request.watched < 0) {
-    WatchForEnd(request);
+bool HttpServer::TakeBody(Request& request, std::string_view bytes) {
+  const Clock::time_point now = Clock::now();
+  if (now - request.began > kBodyTime) {
+    return false;
   }
-  Wake(request.id);
+  if (!request.received.ok()) {
+    return true;
+  }
+  if (request.body.size() + bytes.size() > api_.body_bytes_max) {
+    request.received = absl::ResourceExhaustedError(
+        absl::StrCat("the request body exceeds the limit of ", api_.body_bytes_max, " bytes"));
+    ReleaseBody(request);
+    return true;
+  }
+  request.body.append(bytes);
+  if (request.body.size() > kOwnBodyBytes) {
+    receiving_bytes_ +=
+        receiving_.emplace(request.id, &request).second ? request.body.size() : bytes.size();
+  }
+  while (receiving_bytes_ > limits_.receiving_bytes_max && receiving_.size() > 1) {
+    Request& oldest = *receiving_.begin()->second;
+    Request& victim = now - oldest.began > kBodyGrace ? oldest : *receiving_.rbegin()->second;
+    victim.received = absl::ResourceExhaustedError("too many requests");
+    ReleaseBody(victim);
+  }
+  return true;
+}
+
+std::string HttpServer::ReleaseBody(Request& request) {
+  receiving_bytes_ -= receiving_.erase(request.id) * request.body.size();
+  return std::exchange(request.body, {});
 }
 
 void HttpServer::Continue(Request& request) {
-  if (request.open != nullptr && request.open->Pump(request.has_left)) {
-    epoll_event next{.events = request.open->events() | EPOLLONESHOT, .data = {.u64 = request.id}};
-    if (epoll_ctl(epoll_, EPOLL_CTL_MOD, request.watched, &next) == 0) {
-      return;
+  if (request.websocket == nullptr) {
+    if (std::exchange(request.is_suspended, false)) {
+      MHD_resume_connection(request.handle);
     }
+    if (request.is_framed && !request.has_left) {
+      Await(request, 0);  // the wait for EPOLLOUT has replaced the one for the client's end
+    }
+    return;
   }
-  request.open.reset();
-  Resume(request);
+  WebSocket& websocket = *request.websocket;
+  Connection& connection = *request.connection;
+  // What a client has sent before it left is still read, unless the call takes no more.
+  if (connection.is_evicted || !websocket.Pump() || (request.has_left && websocket.events() == 0)) {
+    request.websocket.reset();
+    MHD_upgrade_action(request.upgrade, MHD_UPGRADE_ACTION_CLOSE);
+    return;
+  }
+  if (websocket.has_call() == connection.evictable.has_value()) {
+    SetEvictable(connection, !websocket.has_call());
+  }
+  SetBytes(connection, HttpLimits::kConnectionBytes + websocket.input_bytes());
+  Await(request, websocket.events());
 }
 
 void HttpServer::Suspend(Request& request) {
   request.is_suspended = true;
-  MHD_suspend_connection(request.connection);
+  MHD_suspend_connection(request.handle);
 }
 
-void HttpServer::Resume(Request& request) {
-  if (std::exchange(request.is_suspended, false)) {
-    MHD_resume_connection(request.connection);
-  }
-}
-
-void HttpServer::WatchForEnd(Request& request) {
-  const int descriptor = DescriptorOf(request.connection);
-  epoll_event end{.events = EPOLLRDHUP | EPOLLONESHOT, .data = {.u64 = request.id}};
-  if (epoll_ctl(epoll_, EPOLL_CTL_ADD, descriptor, &end) == 0) {
-    request.watched = descriptor;
-  }
+void HttpServer::Await(Request& request, std::uint32_t events) {
+  epoll_event next{.events = events | (request.has_left ? 0U : EPOLLRDHUP) | EPOLLONESHOT,
+                   .data = {.u64 = request.id}};
+  const int change = request.is_polled ? EPOLL_CTL_MOD : EPOLL_CTL_ADD;
+  request.is_polled |= epoll_ctl(epoll_, change, request.connection->descriptor, &next) == 0;
 }
 
 void HttpServer::End(Request* request) {
-  if (request->watched >= 0) {
-    epoll_ctl(epoll_, EPOLL_CTL_DEL, request->watched, nullptr);
+  Connection& connection = *request->connection;
+  if (request->is_polled) {
+    epoll_ctl(epoll_, EPOLL_CTL_DEL, connection.descriptor, nullptr);
   }
-  receiving_bytes_ -= request->body.size();
+  if (request->is_for_page) {
+    renderer_->Remove(request->id);
+  }
+  connection.request = nullptr;
+  SetBytes(connection, HttpLimits::kConnectionBytes);
+  SetEvictable(connection, true);
+  ReleaseBody(*request);
   requests_.erase(request->id);
   delete request;
 }

@@ -1,14 +1,18 @@
 // Pages for monitors and browsers, and an API for programs, over HTTP/1.1. One thread serves all
-// connections; those that say nothing end by themselves.
+// connections, and another renders the pages. Idle connections time out.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
+#include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -16,7 +20,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "server/shell/http/open_response.h"
+#include "server/shell/http/page_renderer.h"
 #include "server/shell/rpc/http_api.h"
 #include "server/shell/rpc/page.h"
 
@@ -25,11 +29,25 @@ struct MHD_Daemon;
 
 namespace lockstep::server {
 
+struct HttpLimits {
+  // What a connection counts for: its headers, its buffers, and a small body.
+  static constexpr std::size_t kConnectionBytes = 96 << 10;
+
+  // Of all connections and their unread pages. Beyond it, the least recently used connection without a call
+  // in flight is closed. If there is none, new connections are refused.
+  std::size_t connections_bytes_max = 16 << 20;
+  // Of all large bodies that are being received. One may always be.
+  std::size_t receiving_bytes_max = 16 << 20;
+  // Called for each refused connection, on the server's thread.
+  std::function<void()> on_refused = [] {};
+};
+
 class HttpServer {
  public:
   // Serves GET and HEAD requests with `pages`, OPTIONS with 200, and all other requests for the paths of `api` with it, until
   // the server is destroyed.
-  static absl::StatusOr<std::unique_ptr<HttpServer>> Start(Pages pages, HttpApi api = {});
+  static absl::StatusOr<std::unique_ptr<HttpServer>> Start(Pages pages, HttpApi api = {},
+                                                           HttpLimits limits = {});
   // Ends the answers that are under way.
   ~HttpServer();
 
@@ -40,14 +58,19 @@ class HttpServer {
   void Serve(int connection, std::string peer = "", bool is_encrypted = false);
 
  private:
-  struct Peer {
-    std::string address;
-    bool is_encrypted = false;
-  };
   struct Request;
   struct Callbacks;
+  struct Connection {
+    int descriptor = -1;
+    std::string peer;
+    bool is_encrypted = false;
+    Request* request = nullptr;
+    std::size_t bytes = 0;                                           // in connections_bytes_
+    std::optional<std::list<Connection*>::iterator> evictable = {};  // its place in evictable_
+    bool is_evicted = false;
+  };
 
-  HttpServer(Pages pages, HttpApi api);
+  HttpServer(Pages pages, HttpApi api, HttpLimits limits);
 
   // Asks for the request with this number to be looked at again. Any thread.
   void Wake(std::uint64_t request);
@@ -58,36 +81,46 @@ class HttpServer {
   void Loop();
   // What other threads have left. False if the server is to end.
   bool TakeArrivals();
-  void Add(int connection);
+  void Add(Connection accepted);
+  void Remove(int descriptor);
+  void SetBytes(Connection& connection, std::size_t bytes);
+  // An evictable connection becomes the most recently used one.
+  void SetEvictable(Connection& connection, bool is_evictable);
+  // Evicts connections until `bytes` more fit. Returns whether they do.
+  bool EvictFor(std::size_t bytes);
+
   // False if the client has taken too long.
   bool TakeBody(Request& request, std::string_view bytes);
-  // Lets `response` have the connection, until it ends.
-  void HandOver(Request& request, std::unique_ptr<OpenResponse> response);
+  // Returns the body, which counts no more as being received.
+  std::string ReleaseBody(Request& request);
   // After an event of its connection, or a wake.
   void Continue(Request& request);
-  void Suspend(Request& request);
-  static void Resume(Request& request);
-  // Learns it if the client leaves while there is nothing to send to it.
-  void WatchForEnd(Request& request);
+  static void Suspend(Request& request);
+  // Calls Continue() once, at one of these epoll events or when the client leaves.
+  void Await(Request& request, std::uint32_t events);
   void End(Request* request);
 
-  const Pages pages_;
   const HttpApi api_;
+  const HttpLimits limits_;
   MHD_Daemon* daemon_ = nullptr;
   int epoll_ = -1;
   int wake_ = -1;
-  std::map<int, Peer> peers_;  // by descriptor; an entry stays until that is used again
 
   std::mutex mutex_;
-  std::map<int, Peer> accepted_;      // guarded by mutex_, as all below
+  std::deque<Connection> accepted_;   // guarded by mutex_, as all below
   std::vector<std::uint64_t> woken_;  // requests
   bool stopping_ = false;
 
   // The server's thread only.
+  std::unordered_map<int, Connection> connections_;  // by descriptor
+  std::list<Connection*> evictable_;                 // the least recently used first
+  std::size_t connections_bytes_ = 0;
   std::unordered_map<std::uint64_t, Request*> requests_;
   std::uint64_t last_request_ = 0;
+  std::map<std::uint64_t, Request*> receiving_;  // those with a large body, the oldest first
   std::size_t receiving_bytes_ = 0;
 
+  std::unique_ptr<PageRenderer> renderer_;
   std::thread thread_;
 };
 

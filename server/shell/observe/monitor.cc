@@ -41,7 +41,8 @@ void Monitor::LookAtConnections() {
     log_->WriteLimited(
         LogLevel::kWarning, "refused", kRepeatInterval, "connections-refused",
         {Field("connections", refused - refused_),
-         Field("reason", "too many files and connections are open (open-files-max)")});
+         Field("reason",
+               "too many files and connections are open (open-files-max, memory-bytes-max)")});
     refused_ = refused;
   }
 }

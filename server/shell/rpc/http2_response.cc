@@ -148,7 +148,7 @@ void Http2Connection::RespondHttp(Stream& stream, int status, std::string_view t
   stream.has_responded = true;
   const std::string code = std::to_string(status);
   const std::string bytes = std::to_string(length.value_or(0));
-  const auto cors = surroundings_.api.CorsHeaders(stream.origin);
+  const auto others = surroundings_.api.Headers(status, stream.origin);
   std::vector<nghttp2_nv> headers = {Copied(":status", code)};
   if (!type.empty()) {
     headers.push_back(Copied("content-type", type));
@@ -156,7 +156,7 @@ void Http2Connection::RespondHttp(Stream& stream, int status, std::string_view t
   if (length) {
     headers.push_back(Copied("content-length", bytes));
   }
-  for (const auto& [name, value] : cors) {
+  for (const auto& [name, value] : others) {
     headers.push_back(Copied(name, value));
   }
   const nghttp2_data_provider body{.source = {.ptr = &stream},

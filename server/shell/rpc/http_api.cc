@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/match.h"
+#include "net/transport.h"
 #include "server/node/base/address.h"
 #include "server/shell/rpc/encodings.h"
 
@@ -11,7 +12,11 @@ namespace lockstep::server {
 void HttpRequest::TakeHeader(std::string_view name, std::string_view value) {
   constexpr std::string_view kPrefix = "grpc-metadata-";
   if (name.starts_with(kPrefix)) {
-    metadata.emplace(name.substr(kPrefix.size()), value);
+    name.remove_prefix(kPrefix.size());
+    if (name == "hasleader" || name == net::kNoWaitHeader || name == "token" ||
+        name == "authorization") {
+      metadata.emplace(name, value);
+    }
   } else if (name == "authorization") {
     metadata.emplace(name, value);
   } else if (name == "grpc-timeout") {
@@ -28,6 +33,14 @@ bool HttpApi::Allows(std::string_view origin) const {
       [origin](const std::string& allowed) { return allowed == "*" || allowed == origin; });
 }
 
+bool HttpApi::AllowsCookie(std::string_view origin, std::string_view host,
+                           bool is_encrypted) const {
+  // Without TLS here, a proxy may have terminated it.
+  return origin.empty() || origin == std::string("https://").append(host) ||
+         (!is_encrypted && origin == std::string("http://").append(host)) ||
+         std::find(cors_origins.begin(), cors_origins.end(), origin) != cors_origins.end();
+}
+
 bool HttpApi::AllowsHost(std::string_view host) const {
   const absl::StatusOr<Address> address = ParseAddress(host);
   const std::string name = address.ok() ? address->host : std::string(host);
@@ -37,14 +50,20 @@ bool HttpApi::AllowsHost(std::string_view host) const {
          });
 }
 
-std::vector<std::pair<std::string, std::string>> HttpApi::CorsHeaders(
-    std::string_view origin) const {
-  if (!Allows(origin)) {
-    return {};
+std::vector<std::pair<std::string, std::string>> HttpApi::Headers(int status,
+                                                                  std::string_view origin) const {
+  std::vector<std::pair<std::string, std::string>> headers;
+  if (Allows(origin)) {
+    headers = {{"access-control-allow-origin", Allows("*") ? "*" : std::string(origin)},
+               {"access-control-allow-methods", "POST, GET, OPTIONS, PUT, DELETE"},
+               {"access-control-allow-headers", "accept, content-type, authorization"}};
   }
-  return {{"access-control-allow-origin", Allows("*") ? "*" : std::string(origin)},
-          {"access-control-allow-methods", "POST, GET, OPTIONS, PUT, DELETE"},
-          {"access-control-allow-headers", "accept, content-type, authorization"}};
+  if (status == 401) {
+    headers.emplace_back("www-authenticate", "Bearer");  // some libraries reject a 401 without it
+  } else if (status == 405) {
+    headers.emplace_back("allow", "GET, HEAD, OPTIONS");
+  }
+  return headers;
 }
 
 }  // namespace lockstep::server

@@ -19,7 +19,8 @@
 
 namespace lockstep::server {
 
-// gRPC metadata: the headers "Grpc-Metadata-NAME", by NAME in lower case, and "authorization".
+// The gRPC metadata that services read: the headers "Grpc-Metadata-NAME", by NAME in lower case, and
+// "authorization".
 using HttpMetadata = std::map<std::string, std::string, std::less<>>;
 
 struct HttpRequest {
@@ -46,6 +47,8 @@ class HttpAnswer {
     std::string text;
     bool is_last = true;
     int code = 200;  // HTTP's. Only that of the first part counts.
+    // It is of a stream, which clients read by chunks even if it has no other part.
+    bool is_streamed = false;
   };
 
   virtual ~HttpAnswer() = default;
@@ -54,11 +57,10 @@ class HttpAnswer {
   // Whether it is of no use once its client sends no more. Any other answer is still given then.
   virtual bool ends_with_client() const { return false; }
 
-  // Whether it goes on for as long as its client stays, as a watch does.
-  virtual bool is_endless() const { return false; }
-
   // A further body, smaller than kSmallBodyBytes. REQUIRES: HttpRequest::has_more.
   virtual void Send(std::string /*body*/) {}
+  // False: no further body should be read until the next wake, or until Next() has returned more.
+  virtual bool takes_more() const { return true; }
   static constexpr std::size_t kSmallBodyBytes = 64 << 10;
 };
 
@@ -78,10 +80,15 @@ struct HttpApi {
 
   bool Serves(const std::string& path) const { return serves != nullptr && serves(path); }
   bool Allows(std::string_view origin) const;
+  // Whether a page of `origin` may authenticate with its user's cookie: it is of `host` itself, or is listed
+  // by name. "*" does not count, or any site could act as the user. Only browsers send an origin.
+  bool AllowsCookie(std::string_view origin, std::string_view host, bool is_encrypted) const;
   // `host` is the header Host, perhaps with a port.
   bool AllowsHost(std::string_view host) const;
-  // For each response to a request with this header Origin, which may be empty. Names are in lower case.
-  std::vector<std::pair<std::string, std::string>> CorsHeaders(std::string_view origin) const;
+  // For a response with this status to a request with this header Origin, which may be empty. Names are in
+  // lower case.
+  std::vector<std::pair<std::string, std::string>> Headers(int status,
+                                                           std::string_view origin) const;
 };
 
 }  // namespace lockstep::server

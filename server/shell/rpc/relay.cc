@@ -31,7 +31,7 @@ Relay::End Relay::Move(Socket& from, Socket& to, Flow* flow) {
     if (taken < 0) {
       return taken == Socket::kClosed ? End::kReceiver : End::kNone;
     }
-    flow->held.erase(0, static_cast<std::size_t>(taken));
+    flow->held.erase(0, static_cast<std::size_t>(taken)).shrink_to_fit();
     flow->carried += static_cast<std::uint64_t>(taken);
   }
   return End::kNone;
@@ -47,7 +47,7 @@ bool Relay::Pump(Socket& client) {
       client_ended_ = true;
       shutdown(inner_.descriptor(), SHUT_WR);
     } else if (end == End::kReceiver) {
-      to_inner_.held.clear();  // it was told why nobody wants this
+      std::string().swap(to_inner_.held);  // it was told why nobody wants this
     }
   }
   if (!server_ended_) {

@@ -1,0 +1,99 @@
+#include "server/shell/http/page_renderer.h"
+
+#include <pthread.h>
+
+#include <chrono>
+#include <ctime>
+#include <string_view>
+#include <utility>
+
+namespace lockstep::server {
+namespace {
+
+// The pause after a page, as a multiple of the CPU time that it took.
+constexpr int kPauseFactor = 3;
+
+std::chrono::nanoseconds ThreadCpuTime() {
+  timespec time{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
+
+std::string_view PathOf(std::string_view target) { return target.substr(0, target.find('?')); }
+
+}  // namespace
+
+PageRenderer::PageRenderer(Pages pages, std::function<void(std::uint64_t)> wake)
+    : pages_(std::move(pages)), wake_(std::move(wake)), thread_([this] { Loop(); }) {}
+
+PageRenderer::~PageRenderer() {
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    stopping_ = true;
+  }
+  changed_.notify_one();
+  thread_.join();
+}
+
+void PageRenderer::Submit(std::uint64_t id, std::string target) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  requests_.emplace(id, Request{.target = std::move(target)});
+  changed_.notify_one();
+}
+
+std::shared_ptr<const Page> PageRenderer::Find(std::uint64_t id) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return requests_.at(id).page;
+}
+
+void PageRenderer::Remove(std::uint64_t id) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  requests_.erase(id);
+}
+
+const PageRenderer::Request* PageRenderer::Next(const std::string& last) const {
+  const auto turn = [last = PathOf(last)](const Request& request) {
+    const std::string_view path = PathOf(request.target);
+    return std::pair(path <= last, path);
+  };
+  const Request* next = nullptr;
+  for (const auto& [id, request] : requests_) {
+    if (!request.is_started && (next == nullptr || turn(request) < turn(*next))) {
+      next = &request;
+    }
+  }
+  return next;
+}
+
+void PageRenderer::Loop() {
+  pthread_setname_np(pthread_self(), "pages-render");
+  std::string target;
+  std::unique_lock<std::mutex> lock(mutex_);
+  while (!stopping_) {
+    const std::chrono::nanoseconds began = ThreadCpuTime();
+    const Request* const next = Next(target);
+    if (next == nullptr) {
+      changed_.wait(lock);
+      continue;
+    }
+    target = next->target;
+    for (auto& [id, request] : requests_) {
+      request.is_started = request.is_started || request.target == target;
+    }
+    lock.unlock();
+    const auto page = std::make_shared<const Page>(
+        pages_(target).value_or(Page{"text/plain", "not found\n", 404}));
+    lock.lock();
+    for (auto& [id, request] : requests_) {
+      if (request.is_started && request.page == nullptr) {
+        request.page = page;
+        wake_(id);
+      }
+    }
+    lock.unlock();
+    std::this_thread::sleep_for(kPauseFactor * (ThreadCpuTime() - began));
+    lock.lock();
+  }
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,59 @@
+// Renders pages on a thread of its own, since a health check may wait for the cluster. Anybody may request
+// them, so rendering takes at most a quarter of a core.
+
+#ifndef LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
+#define LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
+
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <thread>
+
+#include "server/shell/rpc/page.h"
+
+namespace lockstep::server {
+
+// Paths take turns. Waiting requests for the same target share one page, which is newer than all of them.
+// Thread-safe.
+class PageRenderer {
+ public:
+  // Calls `wake` with the ID of each request whose page is ready.
+  PageRenderer(Pages pages, std::function<void(std::uint64_t id)> wake);
+  ~PageRenderer();
+
+  PageRenderer(const PageRenderer&) = delete;
+  PageRenderer& operator=(const PageRenderer&) = delete;
+
+  // Queues a request. An unknown target gets a page with status 404.
+  void Submit(std::uint64_t id, std::string target);
+  // Returns null until the page is ready.
+  std::shared_ptr<const Page> Find(std::uint64_t id);
+  void Remove(std::uint64_t id);
+
+ private:
+  struct Request {
+    std::string target;
+    bool is_started = false;
+    std::shared_ptr<const Page> page = nullptr;
+  };
+
+  void Loop();
+  // Returns the oldest waiting request for the path whose turn is after `last`, or null. REQUIRES: mutex_ is held.
+  const Request* Next(const std::string& last) const;
+
+  const Pages pages_;
+  const std::function<void(std::uint64_t)> wake_;
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::map<std::uint64_t, Request> requests_;  // guarded by mutex_
+  bool stopping_ = false;                      // guarded by mutex_
+  std::thread thread_;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
