@@ -363,6 +363,11 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     running->holds_back = awaited->was_overtaken;
     running->result.revision = machine.revision();
     running->result.path = awaited->path;
+    if (awaited->read.auth && awaited->read.auth->kind == kv::AuthQuery::Kind::kRequireUser) {
+      // The user's name, for a call that outlives its token.
+      running->result.auth.names.emplace_back(
+          machine.Authorize(awaited->credentials).sender().name);
+    }
     running->task = Carry(awaited->read, machine, running->work, &running->result);
   }
   running->result.now = now;

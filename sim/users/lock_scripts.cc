@@ -6,6 +6,7 @@
 #include "net/proto/etcd/election.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "sim/base/pick.h"
+#include "sim/users/auth_judge.h"
 #include "sim/users/scripts.h"
 
 namespace lockstep::sim {
@@ -13,6 +14,48 @@ namespace {
 
 constexpr char kOneHolder[] = "one lock holder";
 constexpr char kElectionProperty[] = "elections match the model";
+
+// Opens a call that waits. With authentication, it may have root's token instead of its certificate.
+class WaitingCall {
+ public:
+  WaitingCall(User& user, std::string_view method, const google::protobuf::Message& request)
+      : user_(user), judge_(user) {
+    const auto own = user.transport.headers();
+    first_ = judge_.Begin({}, /*is_local=*/false);
+    auth_revision_ = user.world.judge.exactly_once().reference().auth().revision;
+    has_token_ = user.settings().auth != 0 && user.OneIn(2) && judge_.LogIn("root", "usual");
+    start = user.Begin(user.DrawMember());
+    stream = user.Open(start.member, method);
+    user.transport.headers() = own;
+    stream->Write(request.SerializeAsString());
+    stream->CloseWrites();
+  }
+
+  // Returns whether the call has ended for its token. That must not happen once it has been accepted.
+  bool CheckOutlivesToken(bool was_accepted, const google::protobuf::Message& request) const {
+    const net::CallStatus status = *stream->status();
+    if (!has_token_ || !IsDenial(AuthErrorOf(status.text))) {
+      return false;
+    }
+    const bool has_excuse =
+        !was_accepted || user_.MayBeOverloaded() || !user_.IsCalm(start, start.time) ||
+        judge_.AnySince(first_,
+                        [this](const PlainAuth& auth) { return auth.revision != auth_revision_; });
+    user_.Require(has_excuse, "a waiting call outlives its token", start,
+                  "\"" + status.text + "\" has ended the accepted call", request);
+    return true;
+  }
+
+  CallStart start;
+  std::unique_ptr<net::CallStream> stream;
+
+ private:
+  User& user_;
+  AuthJudge judge_;
+  Index first_;
+  std::uint64_t auth_revision_ = 0;
+  bool has_token_ = false;
+};
 
 // One call of Lock or Campaign.
 class Waiter {
@@ -38,10 +81,9 @@ class Waiter {
   // True if the call has succeeded.
   bool Wait(std::string_view method, const google::protobuf::Message& request, EtcdError place_lost,
             google::protobuf::Message* response) {
-    start_ = user_.Begin(user_.DrawMember());
-    std::unique_ptr<net::CallStream> stream = user_.Open(start_.member, method);
-    stream->Write(request.SerializeAsString());
-    stream->CloseWrites();
+    WaitingCall call(user_, method, request);
+    start_ = call.start;
+    std::unique_ptr<net::CallStream>& stream = call.stream;
     const Instant end =
         user_.process.Now() +
         (user_.OneIn(4) ? user_.DrawTime(user_.election_timeout() / Pick(user_.random, {1, 1, 100}))
@@ -59,7 +101,7 @@ class Waiter {
           (error == place_lost && !OwnKey().has_value()) ||
           (error == EtcdError::kLeaseNotFound &&
            !user_.store().leases().contains({static_cast<std::uint64_t>(lease_)}));
-      if (!has_cause) {
+      if (!has_cause && !call.CheckOutlivesToken(created_ != Revision(), request)) {
         user_.CheckUnavailable(start_, *status, error, request);
       }
     } else {
@@ -346,11 +388,9 @@ void ObserveElection(User& user) {
   v3electionpb::LeaderRequest request;
   request.set_name(QueueName(user, "election"));
   AskWhoIsElected(user, request);
-  const CallStart start = user.Begin(user.DrawMember());
-  const std::unique_ptr<net::CallStream> stream =
-      user.Open(start.member, "/v3electionpb.Election/Observe");
-  stream->Write(request.SerializeAsString());
-  stream->CloseWrites();
+  const WaitingCall call(user, "/v3electionpb.Election/Observe", request);
+  const CallStart& start = call.start;
+  const std::unique_ptr<net::CallStream>& stream = call.stream;
   const Instant end = user.process.Now() + user.DrawTime(user.election_timeout() * 12);
   mvccpb::KeyValue last;
   for (v3electionpb::LeaderResponse response; User::Read(*stream, end, &response);
@@ -366,7 +406,9 @@ void ObserveElection(User& user) {
     user.world.probes.Count(Probe::kElectionObserved);
   }
   if (const std::optional<net::CallStatus>& status = stream->status()) {
-    user.CheckUnavailable(start, *status, Classify(*status, /*has_code=*/false), request);
+    if (!call.CheckOutlivesToken(last.create_revision() != 0, request)) {
+      user.CheckUnavailable(start, *status, Classify(*status, /*has_code=*/false), request);
+    }
     return;
   }
   // Whoever was elected two timeouts ago, and still is, must have been reported.

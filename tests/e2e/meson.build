@@ -56,6 +56,7 @@ bin = meson.project_build_root() / 'server'
 script_tests = {
   'access' : bin,
   'anonymous grpc' : bin,
+  'anonymous http' : bin,
   'auth' : bin,
   'auth routes' : [meson.project_source_root(), bin],
   'auto join' : bin,
@@ -90,6 +91,7 @@ script_tests = {
   'small disk' : bin,
   'tls layouts' : bin,
   'two clusters' : bin,
+  'waiting calls' : bin,
 }
 under_asan = ['access', 'auth routes', 'etcd snapshots', 'formats', 'http clients', 'json clients', 'tls layouts']
 foreach name, arguments : script_tests

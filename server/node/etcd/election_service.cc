@@ -128,11 +128,12 @@ class Observe final : public ConcurrencyCall {
   void Look() {
     AskToRead({.keys = {}, .range = OldestOf(name_)}, [this](const ReplyResult& reply) {
       const auto& read = std::get<ReadResult>(reply);
+      const Revision from = read.revision.Next();
       if (read.range.found.empty()) {
-        AwaitLeader(read.revision.Next());
+        OutliveToken([this, from] { AwaitLeader(from); });
       } else {
         TellLeader(read.range.found.front(), read.revision);
-        Follow(read.range.found.front().key, read.revision.Next());
+        OutliveToken([this, from, key = read.range.found.front().key] { Follow(key, from); });
       }
     });
   }

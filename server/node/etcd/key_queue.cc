@@ -108,7 +108,7 @@ void QueueCall::MakeKey(std::string value, bool sets_value) {
         if (FoundBy(entered.results.back()).front().create_revision == created_) {
           TakeTurn(entered.revision);
         } else {
-          Look();
+          OutliveToken([this] { Look(); });
         }
       },
       [all = &all(), key = key_](const ReplyResult& reply) {

@@ -121,7 +121,7 @@ void MultiStepCall::Try(RequestBody body, Next next, Next if_left) {
     }
   };
   all_.Submit(
-      std::move(body), client_.credentials(), ClientOf(client_.peer()),
+      std::move(body), RefreshCredentials(), ClientOf(client_.peer()),
       [all = &all_, learn](ReplyResult reply, AnswerBytes::Hold hold) {
         // A std::function can be copied, and so must be what it has.
         all->run_([learn, reply = std::move(reply),
@@ -129,11 +129,37 @@ void MultiStepCall::Try(RequestBody body, Next next, Next if_left) {
       });
 }
 
+const kv::Credentials& MultiStepCall::RefreshCredentials() {
+  if (!outlives_token_) {
+    credentials_ = client_.credentials();
+  }
+  return credentials_;
+}
+
+void MultiStepCall::OutliveToken(std::function<void()> next) {
+  using Proof = kv::Credentials::Proof;
+  if (std::exchange(outlives_token_, true) ||
+      (credentials_.proof != Proof::kToken && credentials_.proof != Proof::kJwt)) {
+    next();
+    return;
+  }
+  AskToRead({.keys = {},
+             .consistency = Consistency::kSerializable,
+             .auth = kv::AuthQuery{kv::AuthQuery::Kind::kRequireUser}},
+            [this, next = std::move(next)](const ReplyResult& reply) {
+              // Without authentication a token proves nothing.
+              if (const kv::AuthInfo& auth = std::get<ReadResult>(reply).auth; auth.is_enabled) {
+                credentials_ = {Proof::kCertificate, auth.names.front()};
+              }
+              next();
+            });
+}
+
 void MultiStepCall::Watch(CreateWatch create, News news) {
   has_watched_ = true;
   news_ = std::move(news);
   create.id = ++watch_;
-  create.credentials = client_.credentials();
+  create.credentials = RefreshCredentials();
   node().dispatcher->Watch(id_, std::move(create), &all_);
 }
 

@@ -85,6 +85,10 @@ class MultiStepCall : public rpc::Exchange {
   // Goes on with `next` whatever the replica says.
   void Try(RequestBody body, Next next, Next if_left = nullptr);
 
+  // Lets the call outlive its token, as a watch does: the later steps have the permissions of the token's user.
+  // Then goes on with `next`. REQUIRES: the last step has succeeded, so the token was valid.
+  void OutliveToken(std::function<void()> next);
+
   // Calls `news` with what changes from the revision `create.start` on, until StopWatching().
   // REQUIRES: nothing is watched; the range is not empty; `create.start` is not 0.
   void Watch(CreateWatch create, News news);
@@ -104,10 +108,13 @@ class MultiStepCall : public rpc::Exchange {
   friend class MultiStepCalls;
 
   void Hear(const WatchAnswer& answer);
+  const kv::Credentials& RefreshCredentials();
 
   MultiStepCalls& all_;
   rpc::Client& client_;
-  const WatchStreamId id_;  // also if nothing is watched
+  const WatchStreamId id_;       // also if nothing is watched
+  kv::Credentials credentials_;  // of the last step
+  bool outlives_token_ = false;  // credentials_ is final
   bool has_begun_ = false;
   bool has_ended_ = false;
   bool has_watched_ = false;
