@@ -179,6 +179,28 @@ def a_user_may_have_access_to_the_prefix_only(m: Migration) -> None:
     assert list(m.target.keys()) == ['app/a']
 
 
+def an_import_warns_if_it_leaves_protected_keys_open(m: Migration) -> None:
+    def enable_authentication(side: Api) -> None:
+        side.call('auth/user/add', name='root', password='secret')
+        side.call('auth/role/add', name='root')
+        side.call('auth/user/grant', user='root', role='root')
+        side.call('auth/enable')
+
+    warning = 'warning: authentication is enabled in the source but not in this cluster'
+    arguments = [*m.arguments, '--once', '--overwrite', '--from-user', 'root:secret']
+    m.source.put('a', 'v')
+    assert warning not in m.cluster.explained(*arguments, code=0)
+    enable_authentication(m.source)
+    error = m.refused('--overwrite')
+    assert f'the source ({m.proxy.address}): user name is empty' in error and '--from-user' in error, error
+    assert warning in m.cluster.explained(*arguments, code=0)
+    assert json.loads(m.cluster.run('--json', *arguments))['unprotected']
+    enable_authentication(m.target)
+    assert warning not in m.cluster.explained('--user', 'root:secret', *arguments, code=0)
+    error = m.cluster.explained(*arguments, code=4)
+    assert 'user name is empty' in error and 'the source' not in error, error
+
+
 def a_file_import_compares_leases(m: Migration) -> None:
     m.target.call('lease/grant', ID=7, TTL=600)
     m.target.put('a', 'v', 7)
@@ -306,7 +328,8 @@ TESTS = [interrupted_again_and_again, source_and_target_fail, the_source_is_comp
          a_mark_of_release_0_2_is_not_trusted, mistakes_lose_nothing, a_file_keeps_lock_order,
          a_file_import_notices_a_lost_lease, other_keys_keep_their_history, a_hangup_does_not_finish_the_import,
          a_refused_write_names_the_limits, a_reused_lease_id_gets_its_new_ttl, keys_of_one_transaction_keep_their_order,
-         a_user_may_have_access_to_the_prefix_only, a_file_import_compares_leases]
+         a_user_may_have_access_to_the_prefix_only, a_file_import_compares_leases,
+         an_import_warns_if_it_leaves_protected_keys_open]
 
 
 def main() -> int:
