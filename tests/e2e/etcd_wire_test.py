@@ -9,6 +9,7 @@ BIN holds lockstepd. Speaks TAP.
 import json
 import os
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -132,6 +133,8 @@ def a_websocket_carries_watches(program):
         unary.send({'key': b64('k'), 'count_only': True})
         assert (unary.receive()['count'], unary.receive(), unary.stream.read()) == ('1', 8, b'')
         assert ' 403 ' in WebSocket(member, '/v3/watch', 'Origin: https://other.test').headers
+        member.process.terminate()
+        assert member.process.wait(20) == -signal.SIGTERM and watch.stream.read() == b''
 
 
 def a_websocket_takes_fragments_and_bursts(program):

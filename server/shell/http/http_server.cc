@@ -364,7 +364,12 @@ struct HttpServer::Callbacks {
       return std::nullopt;
     }
     request.is_last = part->is_last;
-    request.is_streamed = part->is_streamed;
+    if (std::exchange(request.is_streamed, part->is_streamed) != part->is_streamed ||
+        part->is_last) {
+      // A client may leave an open stream unread for as long as the port permits.
+      MHD_set_connection_option(request.handle, MHD_CONNECTION_OPTION_TIMEOUT,
+                                part->is_last ? kApiIdleSeconds : 0U);
+    }
     request.server->SetEvictable(*request.connection, part->is_last);
     return part->code;
   }
