@@ -31,16 +31,23 @@ class WaitingCall {
     stream->CloseWrites();
   }
 
+  // The member has permitted the call. A change of users until now may have revoked the token before that.
+  void NoteAccepted() {
+    if (has_token_ && !std::exchange(is_accepted_, true)) {
+      must_outlive_token_ = !judge_.AnySince(first_, [this](const PlainAuth& auth) {
+        return !auth.is_enabled || auth.revision != auth_revision_;
+      });
+    }
+  }
+
   // Returns whether the call has ended for its token. That must not happen once it has been accepted.
-  bool CheckOutlivesToken(bool was_accepted, const google::protobuf::Message& request) const {
+  bool CheckOutlivesToken(const google::protobuf::Message& request) const {
     const net::CallStatus status = *stream->status();
     if (!has_token_ || !IsDenial(AuthErrorOf(status.text))) {
       return false;
     }
     const bool has_excuse =
-        !was_accepted || user_.MayBeOverloaded() || !user_.IsCalm(start, start.time) ||
-        judge_.AnySince(first_,
-                        [this](const PlainAuth& auth) { return auth.revision != auth_revision_; });
+        !must_outlive_token_ || user_.MayBeOverloaded() || !user_.IsCalm(start, start.time);
     user_.Require(has_excuse, "a waiting call outlives its token", start,
                   "\"" + status.text + "\" has ended the accepted call", request);
     return true;
@@ -55,6 +62,8 @@ class WaitingCall {
   Index first_;
   std::uint64_t auth_revision_ = 0;
   bool has_token_ = false;
+  bool is_accepted_ = false;
+  bool must_outlive_token_ = false;
 };
 
 // One call of Lock or Campaign.
@@ -94,6 +103,9 @@ class Waiter {
         return true;
       }
       CheckNotForgotten();
+      if (created_ != Revision() && !stream->status().has_value()) {
+        call.NoteAccepted();
+      }
     }
     if (const std::optional<net::CallStatus> status = stream->status()) {
       const EtcdError error = Classify(*status, /*has_code=*/false);
@@ -101,7 +113,7 @@ class Waiter {
           (error == place_lost && !OwnKey().has_value()) ||
           (error == EtcdError::kLeaseNotFound &&
            !user_.store().leases().contains({static_cast<std::uint64_t>(lease_)}));
-      if (!has_cause && !call.CheckOutlivesToken(created_ != Revision(), request)) {
+      if (!has_cause && !call.CheckOutlivesToken(request)) {
         user_.CheckUnavailable(start_, *status, error, request);
       }
     } else {
@@ -388,7 +400,7 @@ void ObserveElection(User& user) {
   v3electionpb::LeaderRequest request;
   request.set_name(QueueName(user, "election"));
   AskWhoIsElected(user, request);
-  const WaitingCall call(user, "/v3electionpb.Election/Observe", request);
+  WaitingCall call(user, "/v3electionpb.Election/Observe", request);
   const CallStart& start = call.start;
   const std::unique_ptr<net::CallStream>& stream = call.stream;
   const Instant end = user.process.Now() + user.DrawTime(user.election_timeout() * 12);
@@ -396,6 +408,7 @@ void ObserveElection(User& user) {
   for (v3electionpb::LeaderResponse response; User::Read(*stream, end, &response);
        last = response.kv()) {
     const mvccpb::KeyValue& key = response.kv();
+    call.NoteAccepted();
     user.CheckHeader(start, response.header(), false);
     const bool was_elected = IsElectedAt(user, request.name(), key, response.header().revision()) ||
                              IsElectedAt(user, request.name(), key, key.mod_revision());
@@ -406,7 +419,7 @@ void ObserveElection(User& user) {
     user.world.probes.Count(Probe::kElectionObserved);
   }
   if (const std::optional<net::CallStatus>& status = stream->status()) {
-    if (!call.CheckOutlivesToken(last.create_revision() != 0, request)) {
+    if (!call.CheckOutlivesToken(request)) {
       user.CheckUnavailable(start, *status, Classify(*status, /*has_code=*/false), request);
     }
     return;
