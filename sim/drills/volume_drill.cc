@@ -83,7 +83,8 @@ class VolumeDrill {
   }
 
   Subset DrawSubset() {
-    Subset subset = {random_.Below(size_)};
+    // The first machine's flags may describe a cluster of one.
+    Subset subset = {random_.Chance(1, 3) ? 0 : random_.Below(size_)};
     while (random_.Chance(1, 2)) {
       subset.insert(random_.Below(size_));
     }
