@@ -325,6 +325,15 @@ TEST(InitialClusterTest, OtherMembersOrAnotherTokenAreAnotherCluster) {
   EXPECT_NE(one, cluster("a=http://h:1,b=http://h:2", "t"));
 }
 
+TEST(InitialClusterTest, TheListMaySpellTheAddressDifferently) {
+  EXPECT_TRUE(std::holds_alternative<InitialIdentity>(
+      IdentityOf("a", "http://Node-1:1", "a=http://node-1:1")));
+  EXPECT_TRUE(std::holds_alternative<InitialIdentity>(
+      IdentityOf("a", "http://127.0.0.1:1", "a=http://localhost:1")));
+  EXPECT_TRUE(std::holds_alternative<StartFailure>(
+      IdentityOf("a", "http://127.0.0.2:1", "a=http://127.0.0.3:1")));
+}
+
 TEST(InitialClusterTest, AListThatDoesNotFitIsRefused) {
   const auto error = [](const std::string& list) {
     const auto identity = IdentityOf("a", "http://h:1", list);

@@ -19,6 +19,7 @@
 #include <string_view>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 
 namespace lockstep::server {
@@ -129,6 +130,18 @@ absl::Status CannotListen(const Address& address, std::string_view reason) {
 }
 
 }  // namespace
+
+bool IsSameAddress(const Address& one, const Address& other) {
+  if (one.port != other.port) {
+    return false;
+  }
+  if (absl::EqualsIgnoreCase(one.host, other.host)) {
+    return true;
+  }
+  const auto ones = LookUp(one.host).value_or(std::vector<SocketAddress>());
+  const auto others = LookUp(other.host).value_or(std::vector<SocketAddress>());
+  return std::find_first_of(ones.begin(), ones.end(), others.begin(), others.end()) != ones.end();
+}
 
 std::uint64_t RaiseOpenFilesLimit(std::uint64_t wanted) {
   rlimit limit{};

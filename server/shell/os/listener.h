@@ -27,6 +27,10 @@ std::uint64_t RaiseOpenFilesLimit(std::uint64_t wanted);
 // fewer in proportion).
 bool LeavesDescriptors(int opened, std::uint64_t kept);
 
+// Whether both have the same port, and host names that differ only in case or resolve to a common IP address. May block
+// on DNS.
+bool IsSameAddress(const Address& one, const Address& other);
+
 class Listener {
  public:
   // Binds every address that the system has for the host, of IPv4 and IPv6. One that this machine

@@ -27,6 +27,7 @@
 #include "server/shell/config/check.h"
 #include "server/shell/config/etcd/flags.h"
 #include "server/shell/config/table.h"
+#include "server/shell/os/listener.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -468,10 +469,11 @@ class Translation {
                    absl::StrCat("'", state, "' is neither new nor existing"));
     }
     etcd().joins = state == "existing";
-    // k3s and RKE2 name a joining member's peer URL only there.
+    // k3s and RKE2 name a joining member's peer URL only there. Of two spellings, the list's is that of all members.
+    const bool is_only_listed = etcd().joins && !IsActive(values_, "initial-advertise-peer-urls");
     for (const StartedAsEtcd::Peer& peer : etcd().initial_cluster) {
-      if (etcd().joins && peer.name == etcd().name &&
-          !IsActive(values_, "initial-advertise-peer-urls")) {
+      if (peer.name == etcd().name &&
+          (is_only_listed || IsSameAddress(peer.address, *settings_.advertise_peer))) {
         settings_.advertise_peer = peer.address;
       }
     }
