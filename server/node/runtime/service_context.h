@@ -94,13 +94,6 @@ struct ServiceContext {
   std::uint64_t state_db_bytes() const {
     return DatabaseBytes(*files, settings->data_dir + "/state.db");
   }
-
-  // What the data may grow to, in bytes. Unless it has a bound of its own, the disk is the only one. `disk` is of
-  // now.
-  std::uint64_t quota_bytes(const DiskSpace& disk) const {
-    const std::uint64_t quota = settings->core.data_bytes_max;
-    return quota != 0 ? quota : state_db_bytes() + disk.free_bytes;
-  }
 };
 
 }  // namespace lockstep::server

@@ -212,8 +212,6 @@ class Node::Impl {
     sample.incoming = peers_->service().stats();
     sample.log_db_bytes = context.log_db_bytes();
     sample.state_db_bytes = context.state_db_bytes();
-    sample.quota_bytes = context.quota_bytes(
-        sample.status ? sample.status->disk.value_or(DiskSpace()) : DiskSpace());
     sample.refused_connections = refused_connections();
     sample.dropped_log_lines = log_.dropped();
     const rpc::Traffic traffic = clients_->port().traffic();

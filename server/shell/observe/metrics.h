@@ -35,7 +35,6 @@ struct NodeSample {
   PeerServiceStats incoming;         // from the other members
   std::uint64_t log_db_bytes = 0;
   std::uint64_t state_db_bytes = 0;
-  std::uint64_t quota_bytes = 0;          // ServiceContext::quota_bytes()
   std::uint64_t refused_connections = 0;  // for want of descriptors, ever
   std::uint64_t dropped_log_lines = 0;    // ever
   // From and to clients that speak gRPC, ever.
