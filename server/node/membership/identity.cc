@@ -50,7 +50,7 @@ const v1::Member* MemberAt(const v1::StatusResponse& status, const std::string& 
 
 // Whether the responding node joined later, and the member of `directory` was removed since.
 bool IsSuccessor(const v1::StatusResponse& status, const MemberFile& directory) {
-  return Origin{status.origin()} == directory.membership.origin &&
+  return status.origin() != 0 && Origin{status.origin()} == directory.membership.origin &&
          status.node_id() > directory.node.value &&
          FindMember(status, status.node_id()) != nullptr &&
          FindMember(status, directory.node.value) == nullptr;
