@@ -202,7 +202,7 @@ def run(programs: str, test: Callable[[Anonymous], None]) -> None:
             longest = 0.0
             while not longest or not over.wait(0.1):
                 began = time.monotonic()
-                done(member.put('alice/k', **alice))
+                done(member.put('alice/k', timeout=60, **alice))
                 longest = max(longest, time.monotonic() - began)
             return longest
 
