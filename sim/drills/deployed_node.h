@@ -72,13 +72,10 @@ class DeployedNode final : public ReplicaHost {
   void LookAtDisk() override {}
 
  private:
-  class Store final : public storage::StoreDisk {
+  class Databases final : public storage::StoreDisk {
    public:
     using StoreDisk::StoreDisk;
     DiskSpace Space() const override { return {.free_bytes = sim::Disk::kPlenty}; }
-
-   private:
-    void SetStateFreeBytes(std::uint64_t /*bytes*/) override {}
   };
 
   struct Link {
@@ -119,7 +116,7 @@ class DeployedNode final : public ReplicaHost {
   std::unique_ptr<SimLauncher> launcher_;
   ReplicaConfig config_;
   std::optional<storage::NodeStore> databases_;
-  std::optional<Store> store_;
+  std::optional<Databases> store_;
   std::optional<Replica> replica_;
   std::unique_ptr<server::MemberFileKeeper> member_file_;
   std::unique_ptr<NodeServices> services_;

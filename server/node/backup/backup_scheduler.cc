@@ -125,13 +125,14 @@ absl::Status BackupScheduler::BackUpIfDue() {
   if (!members) {
     return absl::OkStatus();
   }
-  LOCKSTEP_RETURN_IF_ERROR(directory_->Add(time, *members, [&](const ExportSink& sink) {
+  const auto write = [&](const ExportSink& sink) {
     absl::StatusOr<NodeSnapshot> snapshot = NodeSnapshot::Open(node_, [this] {
       LOCKSTEP_RETURN_IF_ERROR(CheckCanceled());
       return CheckFreeSpace(node_);
     });
     return snapshot.ok() ? snapshot->Write(sink) : snapshot.status();
-  }));
+  };
+  LOCKSTEP_RETURN_IF_ERROR(directory_->Add(time, *members, write));
   start_at_.reset();
   return absl::OkStatus();
 }
