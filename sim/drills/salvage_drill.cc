@@ -13,6 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
+#include "core/kv/successor.h"
 #include "core/kv/tables.h"
 #include "server/node/base/settings.h"
 #include "sim/drills/drill_machine.h"
@@ -83,7 +84,9 @@ class SalvageDrill {
     if (std::string error; !kv::Machine::FromImage(salvaged->stored.image, &error).has_value()) {
       machine_.Fail("the salvaged data must be consistent, but " + error);
     }
-    Compare(ContentsOf(intact), ContentsOf(salvaged->stored.image), *losses);
+    kv::Contents expected = ContentsOf(intact);
+    kv::RevokeJwts(expected.auth);
+    Compare(expected, ContentsOf(salvaged->stored.image), *losses);
   }
 
  private:
