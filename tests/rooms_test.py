@@ -78,6 +78,7 @@ INCLUDE_EXCEPTIONS = {
     ('sim/history/linearizability', 'absl/container/flat_hash_map.h'):
         'the checker looks up in them and never iterates',
     ('server/node/', 'atomic'): 'the real shell calls it from several threads',
+    ('storage/store_disk.h', 'atomic'): 'the real shell reads the free space from several threads',
     ('server/node/datadir/directory.cc', 'absl/time/civil_time.h'): 'calendar arithmetic; no clock or time zone',
     ('sim/disk/disk.h', 'thread'): 'asserts that one thread owns a disk; starts none',
     ('storage/raw_file.cc', 'unistd.h'): 'syncs a directory of the real file system, never a simulated one',

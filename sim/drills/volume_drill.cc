@@ -184,9 +184,11 @@ class VolumeDrill {
   bool StartCopies() {
     Subset copies = DrawSubset();
     std::erase_if(copies, [this](std::size_t i) { return i >= saved_.size(); });
-    // With auto-move, a copy of a member that is down cannot be told from a move.
-    const bool stops_all = !Flags(0).auto_move && random_.Chance(1, 2);
-    deployment_.Note(absl::StrCat("start copies of {", absl::StrJoin(copies, " "), "}",
+    // With auto-move, an intact copy of a member that is down cannot be told from a move.
+    const bool stops_all = random_.Chance(1, 2);
+    const bool are_corrupt = stops_all && Flags(0).auto_move;
+    deployment_.Note(absl::StrCat("start ", are_corrupt ? "corrupt " : "", "copies of {",
+                                  absl::StrJoin(copies, " "), "}",
                                   stops_all ? " while all are down" : "", " and restart each"));
     for (std::size_t i = 0; stops_all && i < size_; ++i) {
       Node(i).Kill();
@@ -194,6 +196,9 @@ class VolumeDrill {
     for (const std::size_t i : copies) {
       DeployedNode& copy = *copies_.emplace_back(&deployment_.Node(i, 1));
       copy.disk().CopyFilesOf(*saved_[i]);
+      if (are_corrupt) {
+        CorruptLog(copy);
+      }
       server::Settings flags = Flags(i, 1);
       flags.etcd = uses_chart_ ? flags.etcd : deployment_.EtcdFlags(i, size_, 1).etcd;
       copy.Start(flags);
@@ -248,8 +253,27 @@ class VolumeDrill {
     CheckOneCluster(lost);
     if (!has_survivor) {
       probes_.Count(Probe::kEmptyClusterRefused);
+    } else if (!LeavesQuorum(lost)) {
+      CheckResumesWithoutSurvivors(lost);
     }
     return false;
+  }
+
+  // The operator prefers the second cluster. Nodes without a leader cannot keep it down once they are stopped.
+  void CheckResumesWithoutSurvivors(const Subset& lost) {
+    const std::size_t first = *lost.begin();
+    if (!Node(first).is_claimed()) {
+      return;
+    }
+    deployment_.Note("stop the others");
+    for (std::size_t i = 0; i < size_; ++i) {
+      if (!lost.contains(i)) {
+        Node(i).Kill();
+      }
+    }
+    if (!deployment_.Await(Seconds(70), [&] { return !Node(first).is_claimed(); })) {
+      deployment_.Fail(kOneClusterServes, "the claim should have expired, but " + Describe(first));
+    }
   }
 
   bool RevertVolumes() {
@@ -276,7 +300,7 @@ class VolumeDrill {
     deployment_.Note(absl::StrCat("corrupt {", absl::StrJoin(corrupt, " "), "}"));
     for (const std::size_t i : corrupt) {
       Node(i).Kill();
-      Node(i).disk().Corrupt("/data/log.db-entries", 0, Corruption::kTruncation);
+      CorruptLog(Node(i));
     }
     for (const std::size_t i : corrupt) {
       Node(i).Restart();
@@ -319,6 +343,10 @@ class VolumeDrill {
     Observe({0}, /*may_bootstrap=*/true);
     CheckOneCluster({0});
     return false;
+  }
+
+  static void CorruptLog(DeployedNode& node) {
+    node.disk().Corrupt("/data/log.db-entries", 0, Corruption::kTruncation);
   }
 
   void EmptyDataDirectory(std::size_t number) {

@@ -225,7 +225,7 @@ class DivergenceTest : public ::testing::TestWithParam<bool> {
 
 TEST_P(DivergenceTest, TheReplicaThatDiffersIsFoundAndNoOther) {
   const bool is_leader = GetParam();
-  std::uint64_t leader = replicas_.Leader();
+  const std::uint64_t leader = replicas_.Leader();
   for (int i = 0; i < 25; ++i) {
     replicas_.Put(leader, "key" + std::to_string(i % 7), std::to_string(i));
   }
@@ -233,8 +233,7 @@ TEST_P(DivergenceTest, TheReplicaThatDiffersIsFoundAndNoOther) {
   const std::uint64_t altered = leader % 3 + 1;
   Alter(replicas_.files(altered).image);
   replicas_.Restart(altered);
-  leader = replicas_.Leader();
-  const Index before = replicas_.replica(altered).machine().applied_index();
+  const Index before = replicas_.replica(leader).machine().applied_index();
   if (is_leader) {
     replicas_.Ask(leader, TransferLeadership{NodeId{altered}});
     ASSERT_EQ(replicas_.replica(altered).node().role(), Role::kLeader);
@@ -242,7 +241,7 @@ TEST_P(DivergenceTest, TheReplicaThatDiffersIsFoundAndNoOther) {
   }
   for (std::uint64_t i = 0; i < 2 * kInterval && replicas_.diverged().empty(); ++i) {
     replicas_.Submit(leader, kv::Transact{.transaction = kv::PutTransaction("more", "value")});
-    replicas_.Run(Milliseconds(300));
+    replicas_.Run(Milliseconds(10));  // never idle
   }
   ASSERT_EQ(replicas_.diverged().size(), 1u);
   EXPECT_EQ(replicas_.diverged().begin()->first, altered);

@@ -8,6 +8,7 @@ BIN holds lockstepd and lockstepctl. Speaks TAP.
 
 import glob
 import os
+import pathlib
 import shutil
 import signal
 import subprocess
@@ -180,9 +181,13 @@ def a_copy_does_not_take_the_place_of_its_member(programs):
         nodes.put('b', 'after the copy')
         before = await_voters(nodes)
         for flags, reason in ((('--auto-move', 'off'), 'start once with auto-move on'), ((), 'is a copy of')):
-            start(nodes, 5, '--advertise-peer', nodes.peer[5], *flags, first=4)
+            start(nodes, 5, *flags, first=4)
             assert nodes.running.pop(5).wait(30) == 3 and reason in nodes.log(5), nodes.log(5)
         nodes.stop(2)
+        start(nodes, 5, first=4)
+        assert nodes.running.pop(5).wait(30) == 3 and nodes.log(5).count('is a copy of') == 2, nodes.log(5)
+        # A corrupt copy that has never met its member.
+        pathlib.Path(data_dir(nodes, 5), 'diverged').write_text('corrupt data')
         start(nodes, 5, '--advertise-peer', nodes.peer[5], first=4)
         nodes.wait('a refusal', lambda: f'is listed at {nodes.peer[2]}' in nodes.log(5))
         assert nodes.get(5, 'a') == 'refused'

@@ -91,7 +91,7 @@ RANGES = [
     ('--watch-progress-notify-interval=0s', notifications_in_2_s, 0),
     ('--grpc-keepalive-interval=1s --grpc-keepalive-timeout=1s', is_pinged, True),
     ('--grpc-keepalive-interval=0 --grpc-keepalive-timeout=1s', is_pinged, False),
-    ('--enable-grpc-gateway=false', lambda member: member.request('POST', '/v3/kv/range', '{}')[0], 405),
+    ('--enable-grpc-gateway=false', lambda member: member.request('POST', '/v3/kv/range', '{}')[0], 404),
     ('--cors=https://a.test,https://b.test', allowed_origin('https://b.test'), 'https://b.test'),
     ('--cors=https://a.test', allowed_origin('https://b.test'), None),
     ('--host-whitelist=a.test,::1', status_for_host('a.test'), 200),
@@ -152,7 +152,7 @@ def a_unix_socket_and_https_metrics(program):
                                    '--listen-metrics-urls=https://127.0.0.1:{spare}', client='https')
             wait('metrics', lambda: member.request('GET', '/metrics', port=member.spare, tls=member.tls)[0] == 200)
             assert member.request('GET', '/metrics', port=member.spare, tls=files.context())[0] == 0
-            assert member.request('POST', '/v3/kv/range', '{}', port=member.spare, tls=member.tls)[0] == 405
+            assert member.request('POST', '/v3/kv/range', '{}', port=member.spare, tls=member.tls)[0] == 404
             with socket.socket(socket.AF_UNIX) as plain:
                 plain.settimeout(20)
                 plain.connect(path)

@@ -380,8 +380,8 @@ TEST_F(DamagedNodeTest, ARepairThatIsKilledAgainAndAgainIsDoneOnce) {
     process->Signal(SIGKILL);
     process->Wait(std::chrono::seconds(10));
   }
-  EXPECT_EQ(DamagedFolders(DataOf(2)).size(), 1u);
-  EXPECT_FALSE(fs::exists(DataOf(2) / "log.db")) << "it takes no part";
+  EXPECT_EQ(DamagedFolders(DataOf(2)).size(), 0u);
+  EXPECT_TRUE(fs::exists(DataOf(2) / "log.db")) << "it may be the last copy";
   cluster.Start(3);
   const auto killed = cluster.StartWithoutWaiting(2);
   WaitUntil("it is taken in",
@@ -522,24 +522,13 @@ TEST_F(DamagedNodeTest, OneWhoseDataDiffersFindsThatAndIsMadeAnew) {
   cluster.WaitForAgreement();
   cluster.Terminate(3);
   AlterOneValue(DataOf(3));
-  const auto altered = cluster.StartWithoutWaiting(3);
+  const auto altered = cluster.StartWithoutWaiting(3);  // no write is needed to find it
   const auto client = cluster.NewClient();
-  ASSERT_TRUE(client->Put("more", "").done());
-  // With a snapshot it would never be found to differ, and it would need one if it began to get
-  // entries only after many writes.
-  WaitUntil("it gets entries", [&] {
-    const auto status = cluster.StatusOf(3);
-    const auto others = cluster.StatusOf(cluster.WaitForLeader());
-    return status && others && status->applied_index() >= others->applied_index();
-  });
-  for (int i = 0; i < 2000 && altered->running(); ++i) {
-    ASSERT_TRUE(client->Put("more", std::to_string(i)).done());
-  }
-  ASSERT_EQ(altered->Wait(std::chrono::seconds(10)).value_or(Ended{}).exit_code, 5)
+  ASSERT_EQ(altered->Wait(std::chrono::seconds(30)).value_or(Ended{}).exit_code, 5)
       << altered->err();
   EXPECT_NE(altered->err().find("event=diverged"), std::string::npos) << altered->err();
   cluster.Start(3);
-  EXPECT_NE(cluster.log(3).find("diverged at or before index 256: "), std::string::npos)
+  EXPECT_NE(cluster.log(3).find("diverged at or before index "), std::string::npos)
       << cluster.log(3);
   WaitForThreeWholeVoters(cluster, *client);
   cluster.WaitForAgreement();

@@ -141,6 +141,8 @@ def a_new_cluster_keeps_the_backups_of_a_lost_one(programs):
         old = backups(directory)
         shutil.rmtree(pathlib.Path(nodes.folder, '1'))
         start(nodes, 1, directory)
+        assert nodes.running.pop(1).wait(30) == 3 and 'set allow-empty-cluster' in nodes.log(1), nodes.log(1)
+        start(nodes, 1, directory, '--allow-empty-cluster', 'on')
         await_backups(nodes, 5)
         assert backups(directory)[:len(old)] == old
         assert 'has no keys' in run(nodes, 'lockstepctl', 'snapshot', 'status', directory / old[-1]).stderr

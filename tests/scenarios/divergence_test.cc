@@ -85,8 +85,7 @@ TEST(DivergenceTest, ANodeThatHasStoredOtherDataRefusesItsFiles) {
   const NodeId follower = cluster.OtherThan({cluster.ElectLeader()});
   AlterMemory(cluster, follower);
   cluster.Put("k", "1");
-  cluster.RunUntilQuiet();
-  cluster.RunFor(Milliseconds(100));  // the checkpoint is stored
+  cluster.RunFor(Milliseconds(30));  // the checkpoint is stored, and the node is not idle yet
   cluster.world().BeginFault(
       {.kind = sim::FaultKind::kCrash, .node = follower.value, .lasts = Milliseconds(10)});
   cluster.RunUntil([&] { return cluster.world().node(follower).given_up(); }, "the refusal");

@@ -314,6 +314,8 @@ TEST_F(JoinTest, ARepairKeepsTheOldFilesInPlaceUntilItIsAccepted) {
   EXPECT_EQ(record.damage, "two lines");
   EXPECT_FALSE(std::filesystem::exists(settings.data_dir + "/" + record.aside));
   EXPECT_TRUE(std::filesystem::exists(settings.data_dir + "/state.db"));
+  settings.repair = false;
+  EXPECT_EQ(FailureOf(settings), "two lines; repair is off");
 }
 
 }  // namespace

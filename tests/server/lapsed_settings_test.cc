@@ -73,9 +73,10 @@ TEST(LapsedSettingsTest, EachSettingOfTheKindIsToldWhenItHasNoEffect) {
 
 // A new setting of these groups has to be decided, and one that lapses to have a case above.
 TEST(LapsedSettingsTest, NoSettingIsForgotten) {
-  const std::set<std::string> always = {"cluster-name",   "data-dir",         "repair",
-                                        "discover",       "discovery-srv",    "dns-server",
-                                        "advertise-peer", "advertise-client", "auto-join"};
+  const std::set<std::string> always = {"cluster-name",   "data-dir",           "repair",
+                                        "discover",       "discovery-srv",      "dns-server",
+                                        "advertise-peer", "advertise-client",   "auto-join",
+                                        "auto-move",      "allow-empty-cluster"};
   for (const Setting& setting : AllSettings()) {
     const std::string group = setting.group;
     if (group != "Node" && group != "Joining") {

@@ -1,6 +1,7 @@
 #include "server/node/membership/claim_monitor.h"
 
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -13,16 +14,16 @@ namespace {
 
 constexpr Duration kClaimQueryTimeout = Seconds(1);
 constexpr Duration kClaimQueryInterval = Milliseconds(500);
+constexpr Duration kLeaderlessClaimLasts = Seconds(60);
 
 std::string DescribeClaim(const Settings& settings, const std::string& claimant) {
   return absl::StrCat(
       "the node at ", claimant,
-      " belongs to an earlier cluster that has a member at this node's address. This node's data "
-      "is that of a second cluster, so it does not serve clients. To keep the earlier cluster, "
-      "move this node's data directory (",
-      settings.data_dir,
-      ") away and replace the lost member. To keep this node's data instead, stop all members of "
-      "the earlier cluster, and restart this node");
+      " belongs to an earlier cluster that has a member at this node's address, so this node does "
+      "not serve clients. First find out which cluster has the data to keep, and delete nothing. "
+      "If this one does, stop all nodes of the earlier cluster, and restart this node. If the "
+      "earlier one does, move this node's data directory (",
+      settings.data_dir, ") away and replace the lost member");
 }
 
 }  // namespace
@@ -38,7 +39,9 @@ void ClaimMonitor::Check() {
     return;
   }
   std::set<std::string> addresses = node_.directory->TakeCallers();
-  addresses.insert(claimants_.begin(), claimants_.end());
+  for (const auto& [address, expires] : claimants_) {
+    addresses.insert(address);
+  }
   const std::optional<Status> own =
       addresses.empty() ? std::nullopt : node_.dispatcher->GetStatusNow(kClaimQueryTimeout);
   if (!own) {
@@ -53,14 +56,16 @@ void ClaimMonitor::Check() {
         {.deadline = node_.Now() + kClaimQueryTimeout});
     next_query_ = node_.Now() + kClaimQueryInterval;
     if (other.ok() && IsClaimedBy(*own, *other)) {
-      claimants_.insert(address);
+      claimants_[address] =
+          other->leader_id() != 0 ? Instant::Never() : node_.Now() + kLeaderlessClaimLasts;
     } else if (other.ok()) {
       claimants_.erase(address);
     }
   }
+  std::erase_if(claimants_, [this](const auto& each) { return each.second <= node_.Now(); });
   const bool was_claimed = node_.directory->is_claimed();
   node_.directory->SetClaim(
-      claimants_.empty() ? "" : DescribeClaim(*node_.settings, *claimants_.begin()));
+      claimants_.empty() ? "" : DescribeClaim(*node_.settings, claimants_.begin()->first));
   if (!claimants_.empty() && !was_claimed) {
     on_claimed_();
   }

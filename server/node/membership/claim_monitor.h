@@ -5,7 +5,7 @@
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_CLAIM_MONITOR_H_
 
 #include <functional>
-#include <set>
+#include <map>
 #include <string>
 
 #include "core/types.h"
@@ -14,7 +14,8 @@
 
 namespace lockstep::server {
 
-// A claim lasts until its claimant responds without it, or until the process exits.
+// A claim lasts until its claimant responds without it, or until the process exits. That of a claimant without a leader,
+// which may be a leftover, also expires a minute after its last response.
 class ClaimMonitor {
  public:
   // `on_claimed` is called by the monitor's task. `node` must outlive the monitor.
@@ -27,7 +28,7 @@ class ClaimMonitor {
   const std::function<void()> on_claimed_;
 
   // Owned by the task.
-  std::set<std::string> claimants_;  // peer addresses
+  std::map<std::string, Instant> claimants_;  // when each claim expires, by peer address
   Instant next_query_;
 
   PeriodicTask task_;

@@ -56,6 +56,24 @@ bool IsSuccessor(const v1::StatusResponse& status, const MemberFile& directory) 
          FindMember(status, directory.node.value) == nullptr;
 }
 
+// Whether the member of `known`, or its successor, runs at its listed address on another directory.
+bool RunsElsewhere(Launcher& launcher, const Settings& settings, const MemberFile& known) {
+  const raft::Member& self = known.membership.members.at(known.node);
+  const auto responds = [&] {
+    const std::optional<v1::StatusResponse> status =
+        QueryPeer(launcher, settings, self.peer_address);
+    return status &&
+           (Incarnation{status->incarnation()} == self.incarnation || IsSuccessor(*status, known));
+  };
+  if (self.incarnation == Incarnation() || !responds()) {
+    return false;
+  }
+  // It may be a process on this very directory, unless it also responds while this one has the lock.
+  const auto lock =
+      storage::LockDatabase(settings.data_dir + "/log.db", launcher.host().files.vfs());
+  return lock.ok() && responds();
+}
+
 std::vector<std::string> InitialPeers(const Settings& settings) {
   std::vector<std::string> peers;
   peers.reserve(settings.members.size());
@@ -85,33 +103,29 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
       self->peer_address == configured.ToString()) {
     return std::nullopt;
   }
-  const std::string own = settings.advertised_peer_address().ToString();
+  // Without an address of its own, a node advertises the listed one.
+  const std::string own =
+      (IsDialable(configured) && !settings.etcd ? configured : settings.advertised_peer_address())
+          .ToString();
   if (!settings.auto_move && own != self->peer_address) {
     return StartFailure{
         ExitCode::kDataFolder,
         absl::StrCat(settings.data_dir, ": belongs to node ", known->node.value, " at ",
                      self->peer_address, ", but this node's peer address is ", own,
                      ". If the member has moved and will never run at its old address again, "
-                     "start once with auto-move on")};
+                     "start once with auto-move on; if it has not, give the listed address as "
+                     "advertise-peer")};
   }
-  const auto member_responds = [&] {
-    const std::optional<v1::StatusResponse> status =
-        QueryPeer(launcher, settings, self->peer_address);
-    return status && (Incarnation{status->incarnation()} == self->incarnation ||
-                      IsSuccessor(*status, *known));
-  };
-  if (self->incarnation == Incarnation() || !member_responds()) {
-    return std::nullopt;
+  const std::string note =
+      absl::StrCat("only a copy of the data of the node at ", self->peer_address);
+  // The member may be down at a later start.
+  absl::Status marked;
+  if (ReadDivergence(files, directory).value_or(std::nullopt) != note) {
+    if (!RunsElsewhere(launcher, settings, *known)) {
+      return std::nullopt;
+    }
+    marked = MarkDiverged(files, directory, note);
   }
-  // It may be a process on this very directory, unless it also responds while this one has the lock.
-  const auto lock = storage::LockDatabase((directory / "log.db").string(), files.vfs());
-  if (!lock.ok() || !member_responds()) {
-    return std::nullopt;
-  }
-  // The member may be down at the next start.
-  const absl::Status marked =
-      MarkDiverged(files, directory,
-                   absl::StrCat("only a copy of the data of the node at ", self->peer_address));
   return StartFailure{
       ExitCode::kDataFolder,
       absl::StrCat(settings.data_dir, ": is a copy of the data directory of node ",
@@ -127,12 +141,17 @@ absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusRespons
     return absl::UnavailableError(leader.leader_id() == 0 ? "no leader: joining needs a quorum"
                                                           : "not the leader");
   }
+  const v1::Member* const previous = FindMember(leader, request->replaces());
+  if (previous != nullptr && !IsDialable(settings.advertised_peer_address())) {
+    // It listens on all interfaces, and has lost the file that had its addresses.
+    request->set_peer_address(previous->peer_address());
+    request->set_client_address(previous->client_address());
+  }
   const std::string& address = request->peer_address();
   const v1::Member* const listed = MemberAt(leader, address);
   if (listed != nullptr && listed->incarnation() == request->incarnation()) {
     return absl::OkStatus();  // an earlier request has succeeded
   }
-  const v1::Member* const previous = FindMember(leader, request->replaces());
   if (previous != nullptr && previous->peer_address() != address) {
     return absl::UnavailableError(absl::StrCat(
         "node ", previous->node_id(), " is listed at ", previous->peer_address(),
@@ -218,11 +237,14 @@ std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Setting
 
 bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
   const raft::Membership& membership = own.membership.membership;
-  // An old copy of a volume has the same origin.
+  // An old copy of a volume has the same origin. Its log conflicts, or its member was replaced since.
+  const raft::Member* const self = membership.Find(own.id);
+  const v1::Member* const at_own = self != nullptr ? MemberAt(other, self->peer_address) : nullptr;
+  const bool is_outdated = own.strangers.contains(NodeId{other.node_id()}) ||
+                           (at_own != nullptr && at_own->node_id() > own.id.value);
   const bool is_other_cluster = ClusterId{other.cluster_id()} == own.cluster &&
                                 membership.origin != Origin() && other.origin() != 0 &&
-                                (Origin{other.origin()} != membership.origin ||
-                                 own.strangers.contains(NodeId{other.node_id()}));
+                                (Origin{other.origin()} != membership.origin || is_outdated);
   // The list of a node that has moved is outdated. And where each cluster claims the other's node, that node has
   // the wrong directory.
   const v1::Member* const claimant = FindMember(other, other.node_id());

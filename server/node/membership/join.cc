@@ -55,6 +55,9 @@ class Joiner {
       LogIdentity();
       return record_.node;
     }
+    if (record_.repairs != NodeId() && record_.node == NodeId() && !settings_.repair) {
+      return DataFailure(absl::StrCat(record_.damage, "; repair is off"));
+    }
     if (settings_.etcd && record_.repairs == NodeId()) {
       if (std::optional<StartFailure> failure = UseInitialCluster()) {
         return *failure;
