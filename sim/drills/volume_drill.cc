@@ -289,7 +289,8 @@ class VolumeDrill {
       Node(i).Restart();
     }
     Observe(reverted, /*may_bootstrap=*/false);
-    CheckOneCluster(reverted);
+    // A majority that has forgotten its votes may repeat a term. Only digests reveal that.
+    CheckOneCluster(reverted, /*grace=*/LeavesQuorum(reverted) ? Duration() : Seconds(10));
     // The volume of a smaller cluster may elect a leader of its own, and then needs an operator.
     return uses_chart_ && LeavesQuorum(reverted) && saved_.size() >= size_ &&
            AwaitRebuilt(reverted);
@@ -455,7 +456,7 @@ class VolumeDrill {
     });
   }
 
-  void CheckOneCluster(const Subset& harmed) {
+  void CheckOneCluster(const Subset& harmed, Duration grace = Duration()) {
     std::optional<std::size_t> first;
     for (std::size_t i = 0; i < size_; ++i) {
       const std::optional<std::string> value = deployment_.Get(Node(i));
@@ -474,6 +475,7 @@ class VolumeDrill {
     if (!first || !deployment_.Put(Node(*first), value_)) {
       return;
     }
+    deployment_.RunFor(grace);
     for (std::size_t i = 0; i < size_; ++i) {
       if (deployment_.Get(Node(i)).value_or(value_) != value_) {
         deployment_.Fail(kOneClusterServes, absl::StrCat(Describe(i), ", but machine ", *first,
