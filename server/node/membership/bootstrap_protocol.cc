@@ -280,7 +280,7 @@ std::optional<BootstrapState> BootstrapProtocol::Next() const {
   }
   switch (state_.phase) {
     case BootstrapPhase::kFree:
-      return Refusal() ? std::nullopt : NextIfFree();
+      return NextIfFree();
     case BootstrapPhase::kAccepted:
       return NextIfAccepted();
     default:
@@ -310,6 +310,7 @@ std::optional<BootstrapState> BootstrapProtocol::NextIfAccepted() const {
 }
 
 std::optional<BootstrapState> BootstrapProtocol::NextIfFree() const {
+  const bool is_refused = Refusal().has_value();  // it may still decline proposals
   std::optional<BootstrapState> next;
   for (const auto& [address, view] : views_) {
     const BootstrapState& theirs = view.state;
@@ -321,7 +322,7 @@ std::optional<BootstrapState> BootstrapProtocol::NextIfFree() const {
     if (accepted && !KnowsAll()) {
       continue;
     }
-    if (accepted && CanAccept(theirs.proposal)) {
+    if (accepted && !is_refused && CanAccept(theirs.proposal)) {
       if (!next || next->round < theirs.proposal.round) {
         next = BootstrapState{BootstrapPhase::kAccepted, theirs.proposal.round, theirs.proposal};
       }
@@ -330,7 +331,7 @@ std::optional<BootstrapState> BootstrapProtocol::NextIfFree() const {
       next = BootstrapState{BootstrapPhase::kFree, theirs.proposal.round, {}};
     }
   }
-  return next || !KnowsAll() ? next : Propose();
+  return next || is_refused || !KnowsAll() ? next : Propose();
 }
 
 std::optional<BootstrapState> BootstrapProtocol::Propose() const {
