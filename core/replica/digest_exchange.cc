@@ -19,7 +19,7 @@ void DigestExchange::NoteIfIdle(const kv::Machine& machine, const raft::Node& no
     idle_since_ = node.now();
   } else if (watch_.latest().index < idle_at_ && !machine.is_applying() &&
              node.now() >= idle_since_ + node.config().heartbeat_interval) {
-    watch_.Note({idle_at_, machine.summary().digest});
+    watch_.NoteIdle({idle_at_, machine.summary().digest});
   }
 }
 

@@ -20,6 +20,11 @@ void DigestWatch::Note(raft::StateDigest own) {
   Compare(own.index);
 }
 
+void DigestWatch::NoteIdle(raft::StateDigest own) {
+  own_.erase(std::exchange(idle_, own.index));
+  Note(own);
+}
+
 void DigestWatch::Forget() { own_.clear(); }
 
 raft::StateDigest DigestWatch::latest() const {

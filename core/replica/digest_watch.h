@@ -30,6 +30,8 @@ class DigestWatch {
   // This replica's own digest, once it has applied `index`. Indexes increase, but for those of a
   // snapshot that was installed: a state of others.
   void Note(raft::StateDigest own);
+  // Replaces the previous note of this kind: a lagging member still needs the regular ones.
+  void NoteIdle(raft::StateDigest own);
   // This replica's state is another one than before.
   void Forget();
   // The latest note; index 0 if there is none.
@@ -60,6 +62,7 @@ class DigestWatch {
   void Compare(Index index);
 
   std::map<Index, std::uint64_t> own_;
+  Index idle_;
   std::map<Index, std::uint64_t> agreed_;
   std::map<Index, std::map<NodeId, std::uint64_t>> reports_;
   std::optional<std::string> diverged_;

@@ -43,6 +43,17 @@ TEST_F(DigestWatchTest, AVoterMayReportAnIndexLongAfterAnother) {
   EXPECT_EQ(AgreedIndex(), 40u);
 }
 
+TEST_F(DigestWatchTest, IdleNotesDoNotEvictRegularOnes) {
+  watch_.Note({{10}, kTruth});
+  for (std::uint64_t index = 11; index <= 100; ++index) {
+    watch_.NoteIdle({{index}, kTruth});
+  }
+  Reports(2, 10);
+  EXPECT_EQ(AgreedIndex(), 10u);
+  Reports(2, 100);
+  EXPECT_EQ(AgreedIndex(), 100u);
+}
+
 TEST_F(DigestWatchTest, ReportsThatNobodyJoinsAreForgotten) {
   for (std::uint64_t index = 10; index <= 1000; index += 10) {
     Reports(2, index);

@@ -233,6 +233,7 @@ TEST_P(DivergenceTest, TheReplicaThatDiffersIsFoundAndNoOther) {
   const std::uint64_t altered = leader % 3 + 1;
   Alter(replicas_.files(altered).image);
   replicas_.Restart(altered);
+  replicas_.Put(leader, "more", "value");  // it hears from its leader
   const Index before = replicas_.replica(leader).machine().applied_index();
   if (is_leader) {
     replicas_.Ask(leader, TransferLeadership{NodeId{altered}});

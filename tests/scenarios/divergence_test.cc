@@ -85,7 +85,12 @@ TEST(DivergenceTest, ANodeThatHasStoredOtherDataRefusesItsFiles) {
   const NodeId follower = cluster.OtherThan({cluster.ElectLeader()});
   AlterMemory(cluster, follower);
   cluster.Put("k", "1");
-  cluster.RunFor(Milliseconds(30));  // the checkpoint is stored, and the node is not idle yet
+  cluster.Put("l", "1");  // carries the commit index before the next heartbeat
+  cluster.RunUntil([&] { return cluster.ValueAt(follower, "k") == "1"; }, "the put to be applied");
+  // Otherwise it would compare its digest once it is idle.
+  cluster.world().BeginFault(
+      {.kind = sim::FaultKind::kIsolate, .node = follower.value, .lasts = Milliseconds(200)});
+  cluster.RunFor(Milliseconds(100));  // the checkpoint is stored
   cluster.world().BeginFault(
       {.kind = sim::FaultKind::kCrash, .node = follower.value, .lasts = Milliseconds(10)});
   cluster.RunUntil([&] { return cluster.world().node(follower).given_up(); }, "the refusal");
