@@ -29,7 +29,8 @@ class RequestProgressRule : public NodeListener {
           Wait{.term = RaftOf(node).current_term(),
                .since = node.now(),
                .has_second_step = !std::holds_alternative<Read>(request.body) &&
-                                  request.credentials.proof != kv::Credentials::Proof::kNone});
+                                  (context_.settings.auth != 0 ||
+                                   request.credentials.proof != kv::Credentials::Proof::kNone)});
     }
   }
 
