@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/etcd/errors.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -34,6 +35,29 @@ const kv::TransactionResult& ResultOf(const ReplyResult& reply) {
 Revision MadeAt(const kv::TransactionResult& entered) {
   return entered.succeeded ? entered.revision
                            : FoundBy(entered.results.front()).front().create_revision;
+}
+
+// For a key that may or may not have been created. The first key may be that of an earlier call, which holds the lock.
+void LeaveUnlessFirst(MultiStepCalls* all, const kv::Credentials& credentials,
+                      const std::string& name, const std::string& key) {
+  kv::Range oldest = OldestOf(name);
+  oldest.keys_only = true;
+  kv::Transaction look;
+  look.then.emplace_back(Alone(key));
+  look.then.emplace_back(std::move(oldest));
+  all->OrderAs(credentials, Read{.keys = {}, .transaction = std::move(look)},
+               [all, credentials, key](const ReplyResult& reply) {
+                 if (ErrorOf(reply)) {
+                   return;  // the key expires with its lease
+                 }
+                 const auto& results = std::get<ReadResult>(reply).transaction.results;
+                 const std::vector<kv::KeyValue>& own = FoundBy(results.front());
+                 if (!own.empty() && own.front().create_revision !=
+                                         FoundBy(results.back()).front().create_revision) {
+                   all->OrderAs(credentials, LeaveQueue(key, own.front().create_revision),
+                                [](const ReplyResult&) {});
+                 }
+               });
 }
 
 }  // namespace
@@ -111,8 +135,14 @@ void QueueCall::MakeKey(std::string value, bool sets_value) {
           OutliveToken([this] { Look(); });
         }
       },
-      [all = &all(), key = key_](const ReplyResult& reply) {
-        if (const kv::TransactionResult& entered = ResultOf(reply); entered.succeeded) {
+      [all = &all(), name = name_, key = key_,
+       credentials = RefreshCredentials()](const ReplyResult& reply) {
+        if (ErrorOf(reply)) {
+          const auto* const refusal = std::get_if<Refusal>(&reply);
+          if (refusal != nullptr && refusal->kind == RefusalKind::kUnknown) {
+            LeaveUnlessFirst(all, credentials, name, key);
+          }
+        } else if (const kv::TransactionResult& entered = ResultOf(reply); entered.succeeded) {
           all->Order(LeaveQueue(key, MadeAt(entered)));
         }
       });

@@ -24,6 +24,14 @@ void MultiStepCalls::Order(RequestBody body) {
          [](const ReplyResult&, const AnswerBytes::Hold&) {});
 }
 
+void MultiStepCalls::OrderAs(kv::Credentials credentials, RequestBody body,
+                             std::function<void(const ReplyResult&)> next) {
+  Submit(std::move(body), std::move(credentials), /*client=*/1,
+         [this, next = std::move(next)](ReplyResult reply, const AnswerBytes::Hold&) {
+           run_([next, reply = std::move(reply)] { next(reply); });
+         });
+}
+
 void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
                             ReplyCallback done) {
   context_.dispatcher->Submit({.body = std::move(body),
@@ -85,11 +93,7 @@ void MultiStepCall::Ask(RequestBody body, Next next, Next if_left) {
           next(reply);
         }
       },
-      [if_left = std::move(if_left)](const ReplyResult& reply) {
-        if (if_left != nullptr && !ErrorOf(reply)) {
-          if_left(reply);
-        }
-      });
+      std::move(if_left));
 }
 
 void MultiStepCall::AskToRead(Read read, Next next) {

@@ -35,6 +35,9 @@ class MultiStepCalls final : public WatchSink {
   // Asks for something that is to be done whatever becomes of the call that wants it, and of its
   // user's permissions.
   void Order(RequestBody body);
+  // The same with a user's permissions. Then calls `next`, also after an error.
+  void OrderAs(kv::Credentials credentials, RequestBody body,
+               std::function<void(const ReplyResult&)> next);
 
   void Take(std::vector<WatchAnswer> answers) override;
 
@@ -78,13 +81,14 @@ class MultiStepCall : public rpc::Exchange {
   const ServiceContext& node() const { return all_.context_; }
 
   // Goes on with `next` once the replica has done it. If it does not, the call ends with the reason.
-  // If the call is over by then, `if_left` is called instead, which must not use the call.
+  // If the call is over by then, `if_left` gets the result or the error, and must not use the call.
   void Ask(RequestBody body, Next next, Next if_left = nullptr);
   // The same for a read, which is asked for again when the leader changes meanwhile.
   void AskToRead(Read read, Next next);
   // Goes on with `next` whatever the replica says.
   void Try(RequestBody body, Next next, Next if_left = nullptr);
 
+  const kv::Credentials& RefreshCredentials();
   // Lets the call outlive its token, as a watch does: the later steps have the permissions of the token's user.
   // Then goes on with `next`. REQUIRES: the last step has succeeded, so the token was valid.
   void OutliveToken(std::function<void()> next);
@@ -108,7 +112,6 @@ class MultiStepCall : public rpc::Exchange {
   friend class MultiStepCalls;
 
   void Hear(const WatchAnswer& answer);
-  const kv::Credentials& RefreshCredentials();
 
   MultiStepCalls& all_;
   rpc::Client& client_;
