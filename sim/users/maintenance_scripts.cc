@@ -18,7 +18,8 @@ constexpr char kStatusProperty[] = "members report their state";
 template <class Response>
 bool IsAnswered(const User& user, const Called<Response>& called,
                 const google::protobuf::Message& request) {
-  if (!called.ok() && user.settings().auth != 0) {
+  // A member that is rebuilt cannot know yet that authentication is disabled.
+  if (!called.ok() && (user.settings().auth != 0 || called.error == EtcdError::kStateUnconfirmed)) {
     user.CheckUnavailable(called, request);  // the replica is asked for a permission
     return false;
   }
@@ -106,6 +107,9 @@ void CallWithoutEffect(User& user) {
         user.Call<pb::DowngradeResponse>(member, "/etcdserverpb.Maintenance/Downgrade", request);
     const bool succeeds = request.action() == pb::DowngradeRequest::CANCEL ||
                           (request.action() == pb::DowngradeRequest::VALIDATE && version < 2);
+    if (called.error == EtcdError::kStateUnconfirmed) {
+      return user.CheckUnavailable(called, request);
+    }
     user.Require(called.error == EtcdError::kTransport ||
                      (user.settings().auth != 0 && called.error != EtcdError::kNone &&
                       called.error != EtcdError::kOther) ||
