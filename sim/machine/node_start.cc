@@ -142,8 +142,10 @@ void SimNode::AllowRejoin() {
 
 std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& server) {
   const bool has_old_id = repairs_ ? server.node_id == id_ : server.node_id != id_;
-  if (has_old_id && disk_.may_have_forgotten()) {
-    stop_reason_ = "its disk has lost the record of its repair";
+  // Until a leader accepts the repair, the old files are in place and name the old ID.
+  if (has_old_id &&
+      (disk_.may_have_forgotten() || (repairs_ && disk_.MayBeCorrupt(server::kJoinRecordName)))) {
+    stop_reason_ = std::string(server::kJoinRecordName) + ": the record of its repair is lost";
     refusals_ = kRefusalsMax;
     stops_by_itself_ = true;
     crash_is_due_ = true;
