@@ -30,14 +30,12 @@ import etcd_alerts
 import grpc  # type: ignore[import]
 from disk_faults_test import failing
 from etcd_members import AUTHORITY, Certificates, Members, wait
-from nodes import TIMING, Nodes, Skip, free_ports, run_tests
+from nodes import TIMING, TLS_TIMING, Nodes, Skip, free_ports, run_tests
 from prometheus_server import DASHBOARD, Prometheus, alert_rules
 
 ALL = [1, 2, 3]
 UNREACHABLE, WARNING, CRITICAL = 4, 7, 8
 PATIENCE = 90
-# The time to connect to a peer follows the election timeout, and on a busy machine handshakes need more.
-TLS_TIMING = ['--election-timeout-ms=1500', '--heartbeat-ms=250']
 FIRED: set[tuple[str, str]] = set()  # the name and severity of each rule that a scenario has provoked
 # In memory, a sync is fast however busy the machine's disk is.
 IN_MEMORY = os.access('/dev/shm', os.W_OK) and shutil.disk_usage('/dev/shm').free > 2 << 30
@@ -167,11 +165,12 @@ class Cluster(Nodes):
 def healthy_under_load_and_with_a_new_learner(cluster):
     cluster.launch()
     cluster.expect_silence()
+    follower = cluster.leader() % 3 + 1  # its redirects are no failures
     stop = threading.Event()
 
     def write():
         while not stop.is_set():
-            cluster.run('put', 'k', 'v' * 50_000)
+            cluster.run('put', 'k', 'v' * 50_000, node=follower)
             stop.wait(0.2)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         writer = pool.submit(write)
@@ -183,6 +182,7 @@ def healthy_under_load_and_with_a_new_learner(cluster):
                      '--data-dir=4', *TIMING], cwd=cluster.folder, stdout=log, stderr=log)
             cluster.wait('it has joined', lambda: 'checked 4 of 4' in cluster.run('doctor').stdout, PATIENCE)
             cluster.expect_silence(node=4)
+            cluster.expect_sample('grpc_server_handled_total{job="$job",grpc_code="Redirected"} > 0')
             cluster.expect_no_alert(3)
             for direction in ('sent', 'received'):  # the leader sends the values to both other members
                 cluster.expect_sample(f'count(etcd_network_peer_{direction}_bytes_total{{job="$job"}} > 50000) >= 2')

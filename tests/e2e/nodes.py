@@ -13,6 +13,8 @@ import time
 import traceback
 
 TIMING = ['--election-timeout-ms', '300', '--heartbeat-ms', '50']
+# The time to connect to a peer follows the election timeout, and on a busy machine handshakes need more.
+TLS_TIMING = ['--election-timeout-ms=1500', '--heartbeat-ms=250']
 PORTS_IN_BLOCK = 500
 
 

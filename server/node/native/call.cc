@@ -52,7 +52,8 @@ rpc::Status StatusOf(const net::Error& error) {
                       : net::CodeOf(error.kind),
           .text = error.text,
           .detail_name = net::kErrorMetadataKey,
-          .detail = net::EncodeDetail(error)};
+          .detail = net::EncodeDetail(error),
+          .is_redirect = error.kind == net::ErrorKind::kNotLeader && error.leader != NodeId()};
 }
 
 net::Error SequenceReusedError() {

@@ -35,13 +35,16 @@ struct Status {
   // The name must live as long as the program.
   std::string_view detail_name = {};
   std::string detail = {};
+  // It names the member to ask instead, so it is no failure of the server.
+  bool is_redirect = false;
 
   bool ok() const { return code == absl::StatusCode::kOk; }
 };
 
 // Calls of one method, ever. Thread-safe.
 struct CallCounts {
-  static constexpr std::size_t kCodes = 17;
+  static constexpr std::size_t kRedirected = 17;  // follows gRPC's codes
+  static constexpr std::size_t kCodes = kRedirected + 1;
 
   std::atomic<std::uint64_t> begun = 0;
   std::array<std::atomic<std::uint64_t>, kCodes> ended = {};  // by the numbers of their codes
@@ -55,18 +58,21 @@ class CountedCall {
   }
   ~CountedCall() {
     if (counts_ != nullptr) {
-      ++counts_->ended[static_cast<std::size_t>(code)];
+      ++counts_->ended[code_];
     }
   }
   CountedCall(CountedCall&&) = default;
   CountedCall(const CountedCall&) = delete;
   CountedCall& operator=(const CountedCall&) = delete;
 
-  // To be set with the end. Without one, the client has left.
-  absl::StatusCode code = absl::StatusCode::kCancelled;
+  void End(const Status& status) {
+    code_ = status.is_redirect ? CallCounts::kRedirected : static_cast<std::size_t>(status.code);
+  }
 
  private:
   std::shared_ptr<CallCounts> counts_;
+  // Without End(), the client has left.
+  std::size_t code_ = static_cast<std::size_t>(absl::StatusCode::kCancelled);
 };
 
 // The metadata of a call that services look at.
@@ -129,7 +135,7 @@ class Call {
  public:
   virtual ~Call() {
     if (counted) {
-      counted->code = status.code;
+      counted->End(status);
     }
   }
 

@@ -576,7 +576,7 @@ class Gateway::Stream final : public rpc::Client {
     if (std::exchange(has_ended_, true)) {
       return;
     }
-    counted_->code = status.code;
+    counted_->End(status);
     outbox_->PutEnd(std::move(status));
     // The exchange has called this, and cannot end before it returns.
     gateway_.run_([gateway = &gateway_, number = number_] { gateway->streams_.erase(number); });

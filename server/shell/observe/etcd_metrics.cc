@@ -18,12 +18,13 @@ namespace {
 using prometheus::Family;
 using prometheus::Histogram;
 
-// Codes of gRPC by number, as gRPC for Go spells them.
+// Codes of gRPC by number, as gRPC for Go spells them. Under its real code, Unavailable, a redirect would fire
+// etcd's alert on failed requests.
 constexpr std::array<const char*, rpc::CallCounts::kCodes> kCodes = {
-    "OK",       "Canceled",       "Unknown",          "InvalidArgument",   "DeadlineExceeded",
-    "NotFound", "AlreadyExists",  "PermissionDenied", "ResourceExhausted", "FailedPrecondition",
-    "Aborted",  "OutOfRange",     "Unimplemented",    "Internal",          "Unavailable",
-    "DataLoss", "Unauthenticated"};
+    "OK",       "Canceled",        "Unknown",          "InvalidArgument",   "DeadlineExceeded",
+    "NotFound", "AlreadyExists",   "PermissionDenied", "ResourceExhausted", "FailedPrecondition",
+    "Aborted",  "OutOfRange",      "Unimplemented",    "Internal",          "Unavailable",
+    "DataLoss", "Unauthenticated", "Redirected"};
 
 Histogram::BucketBoundaries Doubling(double first, int count) {
   Histogram::BucketBoundaries bounds;
@@ -258,7 +259,8 @@ void EtcdMetrics::DescribeCalls(Scrape& scrape) const {
       if (ended != 0 || code == 0) {  // few of the codes ever come
         Scrape::Labels all = labels;
         all.emplace("grpc_code", kCodes[code]);
-        scrape.Count("grpc_server_handled_total", "Completed RPCs, by status code.",
+        scrape.Count("grpc_server_handled_total",
+                     "Completed RPCs, by status code. Redirected: a follower named the leader.",
                      ToDouble(ended), all);
       }
     }

@@ -79,7 +79,7 @@ struct Http2Connection::Stream final : public Client {
     finished = true;
     answered = true;
     if (in_counts) {
-      in_counts->code = status.code;
+      in_counts->End(status);
     }
     // The client may have waited for long, and has its time to take the answer.
     moved = connection.now_;
