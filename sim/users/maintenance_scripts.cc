@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "core/raft/node.h"
 #include "net/proto/health.pb.h"
@@ -14,13 +15,18 @@ namespace {
 
 constexpr char kStatusProperty[] = "members report their state";
 
+// Whether a maintenance call has to ask the replica for a permission. A member that has joined cannot know that
+// authentication is disabled until it has applied the entry that added it.
+bool MayCheckPermission(const User& user, NodeId member) {
+  return user.settings().auth != 0 || std::cmp_greater(member.value, user.settings().nodes);
+}
+
 // For calls that a member answers from its own state, whatever the cluster does.
 template <class Response>
 bool IsAnswered(const User& user, const Called<Response>& called,
                 const google::protobuf::Message& request) {
-  // A member that is rebuilt cannot know yet that authentication is disabled.
-  if (!called.ok() && (user.settings().auth != 0 || called.error == EtcdError::kStateUnconfirmed)) {
-    user.CheckUnavailable(called, request);  // the replica is asked for a permission
+  if (!called.ok() && MayCheckPermission(user, called.start.member)) {
+    user.CheckUnavailable(called, request);
     return false;
   }
   user.Require(called.ok() || called.error == EtcdError::kTransport, kStatusProperty, called.start,
@@ -107,15 +113,11 @@ void CallWithoutEffect(User& user) {
         user.Call<pb::DowngradeResponse>(member, "/etcdserverpb.Maintenance/Downgrade", request);
     const bool succeeds = request.action() == pb::DowngradeRequest::CANCEL ||
                           (request.action() == pb::DowngradeRequest::VALIDATE && version < 2);
-    if (called.error == EtcdError::kStateUnconfirmed) {
-      return user.CheckUnavailable(called, request);
+    // Downgrade's own errors have no class.
+    if (called.error == EtcdError::kOther || IsAnswered(user, called, request)) {
+      user.Require(called.ok() == succeeds, kStatusProperty, called.start,
+                   "\"" + called.status.text + "\" is the wrong result of", request);
     }
-    user.Require(called.error == EtcdError::kTransport ||
-                     (user.settings().auth != 0 && called.error != EtcdError::kNone &&
-                      called.error != EtcdError::kOther) ||
-                     called.ok() == succeeds,
-                 kStatusProperty, called.start,
-                 "\"" + called.status.text + "\" is the wrong result of", request);
   }
 }
 
