@@ -17,7 +17,7 @@ import ssl
 import subprocess
 import sys
 
-from nodes import TIMING, Nodes, Skip, run_tests
+from nodes import TLS_TIMING, Nodes, Skip, run_tests
 
 MAKE_CERTIFICATES = '''
 new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc'
@@ -68,7 +68,7 @@ class Site(Nodes):
                                                   stdout=log, stderr=log)
 
     def native(self, node, *flags):
-        self.spawn(node, f'{self.programs}/lockstepd', f'--data-dir={node}', '--listen-metrics=off', *TIMING,
+        self.spawn(node, f'{self.programs}/lockstepd', f'--data-dir={node}', '--listen-metrics=off', *TLS_TIMING,
                    '--listen-peer', self.peer[node], '--listen-client', self.client[node], *flags)
 
     def static(self, node, members):

@@ -183,6 +183,10 @@ def a_failed_reload_is_retried(program):
         files = with_server(members)
         files.make('client', 'ca')
         files.revoke('crl', 'ca')
+        # UBSan's check of dynamic types needs a pipe. Without a descriptor to spare, it rejects every object.
+        files.write('suppressions', b'vptr:*\n')
+        options = f'{os.environ.get("UBSAN_OPTIONS", "")}:suppressions={files.path("suppressions")}'
+        members.program = ['env', f'UBSAN_OPTIONS={options}', *program]
         member = members.start(*SERVER, '--trusted-ca-file=ca.pem', '--client-crl-file=crl', client='https')
         assert accepts(member, files.context('client'))
         limits = resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE)

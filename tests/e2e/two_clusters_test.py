@@ -28,7 +28,7 @@ def met(nodes, node):
 
 def passes_for_serving(nodes, node):
     """What the health service says of the store, as the log of the last start has it."""
-    log = nodes.log(node).rsplit('event=ready', 1)[1]
+    log = nodes.log(node).rsplit('event=starting', 1)[1]  # `serving` may precede `ready`
     return log.rfind('event=serving') > log.rfind('event=not-serving')
 
 
@@ -56,7 +56,7 @@ def tried_alone(programs, old):
             assert nodes.running[node].poll() is None, f'node {node} has ended'
         expect(nodes, 1, 'old', ('x',))
         expect_other_cluster(nodes, 1)
-        assert passes_for_serving(nodes, 1), 'only it has data'
+        nodes.wait('it is healthy, since only it has data', lambda: passes_for_serving(nodes, 1))
         for node in (2, 3):
             troubles = nodes.ctl(node, 'status')['nodes'][0]['troubles']
             assert any('is not a member' in trouble and f'--join {nodes.client[1]}' in trouble
