@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <set>
-#include <utility>
 
 #include "core/raft/node.h"
 #include "net/proto/health.pb.h"
@@ -18,7 +17,7 @@ constexpr char kStatusProperty[] = "members report their state";
 // Whether a maintenance call has to ask the replica for a permission. A member that has joined cannot know that
 // authentication is disabled until it has applied the entry that added it.
 bool MayCheckPermission(const User& user, NodeId member) {
-  return user.settings().auth != 0 || std::cmp_greater(member.value, user.settings().nodes);
+  return user.settings().auth != 0 || member.value > Founders(user.settings());
 }
 
 // For calls that a member answers from its own state, whatever the cluster does.
