@@ -45,6 +45,8 @@ Incarnation DrawIncarnation(net::Environment& environment);
 inline constexpr char kJoinRecordName[] = "join";
 // And the state of a bootstrap (server/node/membership/bootstrap_protocol.h).
 inline constexpr char kBootstrapFileName[] = "forming";
+// Of the directories into which a repair moves corrupt files (server/node/membership/repair.h).
+inline constexpr char kDamagedPrefix[] = "damaged-";
 
 // Whether the directory belongs to a node that is being, or was, made anew by a repair, so that its
 // record says who it is and not the configuration; or has a corrupt record.

@@ -34,8 +34,6 @@ constexpr char kNewDirectory[] = "recovered.new";
 constexpr char kCopyPrefix[] = "before-recovery-";
 // The copy, until the note is written. Without a note, the next run removes it.
 constexpr char kUnfinishedCopy[] = "before-recovery.new";
-// Of the directories into which a repair moves corrupt files (server/node/membership/repair.h).
-constexpr char kDamagedPrefix[] = "damaged-";
 constexpr char kLostLabel[] = "lost";
 constexpr char kUncertainLabel[] = "uncertain";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};

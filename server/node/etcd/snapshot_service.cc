@@ -28,8 +28,8 @@ constexpr std::size_t kMessagesAtOnce = 8;
 constexpr Duration kConfirmWithin = Seconds(1);
 // How many election timeouts a restarted member gets to find a leader and replay its log.
 constexpr int kReplayTimeouts = 5;
-// A client that takes none of a piece for so long is not waited for.
-constexpr Duration kTakeWithin = Seconds(60);
+// The call fails if its stream does not become writable for this long.
+constexpr Duration kSendTimeout = Seconds(60);
 constexpr Duration kPollInterval = Milliseconds(50);
 
 }  // namespace
@@ -63,7 +63,7 @@ class SnapshotService::SnapshotTask {
   // The client has taken enough of the last piece. Any thread.
   void TellRoom() {
     const net::MonitorLock lock(*monitor_);
-    has_room_ = true;
+    is_writable_ = true;
     monitor_->NotifyAll();
   }
 
@@ -138,10 +138,10 @@ class SnapshotService::SnapshotTask {
     return message.SerializeAsString();
   }
 
-  // Returns once the client has room for the next.
+  // Returns once the stream can accept the next piece.
   absl::Status SendPiece(std::vector<std::string> messages, const NodeSnapshot& snapshot) {
     Tell(std::move(messages), std::nullopt);
-    for (const Instant end = node_.Now() + kTakeWithin; !AwaitRoom();) {
+    for (const Instant end = node_.Now() + kSendTimeout; !AwaitWritable();) {
       LOCKSTEP_RETURN_IF_ERROR(snapshot.Check());
       if (node_.Now() >= end) {
         return Error(absl::StatusCode::kDeadlineExceeded,
@@ -151,11 +151,11 @@ class SnapshotService::SnapshotTask {
     return WhyNotGoOn();
   }
 
-  // False if the client has no room yet after a moment.
-  bool AwaitRoom() {
+  // False if the stream is not writable within the poll interval.
+  bool AwaitWritable() {
     const net::MonitorLock lock(*monitor_);
-    monitor_->Await(node_.Now() + kPollInterval, [this] { return has_room_ || is_canceled_; });
-    return std::exchange(has_room_, false);
+    monitor_->Await(node_.Now() + kPollInterval, [this] { return is_writable_ || is_canceled_; });
+    return std::exchange(is_writable_, false);
   }
 
   absl::Status WhyNotGoOn() const {
@@ -173,7 +173,7 @@ class SnapshotService::SnapshotTask {
   const kv::Credentials credentials_;
   const std::unique_ptr<net::Monitor> monitor_;
   bool is_canceled_ = false;  // guarded by monitor_, as the next
-  bool has_room_ = false;
+  bool is_writable_ = false;
   std::atomic<bool> has_ended_ = false;
   std::unique_ptr<net::Task> task_;  // last: it uses all others
 };

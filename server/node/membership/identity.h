@@ -4,7 +4,7 @@
 //
 //   1. A directory with data is the member that it names. At another address than the listed one it has moved, unless
 //      that member or its replacement runs there: then it is a copy, and never starts.
-//   2. A directory that is empty, corrupt or outdated is nobody. Without an operator, it replaces only the member
+//   2. A directory that is empty, corrupt or outdated is no member. Without an operator, it replaces only the member
 //      that is listed at its own address and does not run. Its files stay in place until a leader has accepted that.
 //   3. An empty directory bootstraps a cluster only if nothing shows that one exists or existed: no member that it
 //      finds or that connects to it, and no backup.

@@ -20,14 +20,12 @@
 namespace lockstep::server {
 namespace {
 
-constexpr char kAsidePrefix[] = "damaged-";
-
 StartFailure DataFailure(const std::string& text) { return {ExitCode::kDataFolder, text}; }
 
 std::size_t CountCorruptDirectories(FileSystem& files, const std::filesystem::path& folder) {
   std::size_t count = 0;
   for (const std::string& name : files.ListDirectory(folder).value_or(std::vector<std::string>())) {
-    count += name.starts_with(kAsidePrefix) ? 1 : 0;
+    count += name.starts_with(kDamagedPrefix) ? 1 : 0;
   }
   return count;
 }
@@ -103,7 +101,7 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
   }
   if (CountCorruptDirectories(host.files, folder) >= kCorruptDirectoriesMax) {
     return DataFailure(
-        absl::StrCat(damage, "; ", kCorruptDirectoriesMax, " directories ", kAsidePrefix,
+        absl::StrCat(damage, "; ", kCorruptDirectoriesMax, " directories ", kDamagedPrefix,
                      "... with corrupt files already exist: check the disk, and remove those you "
                      "do not need, so that the node can repair itself again"));
   }
@@ -119,7 +117,7 @@ std::optional<StartFailure> BeginRepair(const Host& host, const Settings& settin
   record.cluster = settings.cluster_id();
   record.incarnation = DrawIncarnation(host.environment);
   record.repairs = settings.node_id;
-  record.aside = absl::StrCat(kAsidePrefix, FormatTimestamp(host.environment.UnixTime()));
+  record.aside = absl::StrCat(kDamagedPrefix, FormatTimestamp(host.environment.UnixTime()));
   record.damage = OneLine(damage);
   log->Write(LogLevel::kError, "data-damaged",
              {Field("damage", damage), Field("moved_to", (folder / record.aside).string()),
