@@ -15,8 +15,11 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/join_record.h"
+#include "server/node/datadir/recover.h"
 #include "server/node/datadir/restore.h"
 #include "sim/drills/deployment.h"
+#include "sim/drills/drill_machine.h"
 
 namespace lockstep::sim {
 namespace {
@@ -307,6 +310,7 @@ class VolumeDrill {
       Node(i).Restart();
     }
     if (LeavesQuorum(corrupt)) {
+      CheckRecoveryDuringRepair(*corrupt.begin());
       return AwaitRebuilt(corrupt);
     }
     Observe(corrupt, /*may_bootstrap=*/false);
@@ -386,6 +390,35 @@ class VolumeDrill {
     const std::optional<server::StartFailure>& exit = Node(number).last_exit();
     return absl::StrCat("machine ", number, value ? " returns '" + *value + "'" : " does not serve",
                         exit ? ", and has exited with: " + exit->text : "");
+  }
+
+  // The other members may be lost at any moment of a repair. A recovery must then keep the key, or be refused.
+  void CheckRecoveryDuringRepair(std::size_t number) {
+    constexpr int kCopies = 5;
+    server::RecoverOptions options;
+    options.data_dir = Deployment::kDataDirectory;
+    options.new_cluster_name = "recovered";
+    const auto record = [&] {
+      return server::ReadJoinRecord(Node(number).files(), options.data_dir)
+          .value_or(server::JoinRecord());
+    };
+    const server::JoinRecord earlier = record();
+    for (Duration waited; waited < kObservation && (record() == earlier || !record().files_made);
+         waited = waited + Milliseconds(1)) {
+      deployment_.RunFor(Milliseconds(1));
+    }
+    for (int i = 0; i < kCopies; ++i) {
+      DrillMachine copy(Node(number).disk().Clone(), random_.Child(1), [](const std::string& why) {
+        return Violation("a repair deletes nothing", why, {});
+      });
+      if (const auto plan = server::PlanRecovery(copy.files(), options);
+          plan.ok() && plan->keys == 0) {
+        deployment_.Fail("a repair deletes nothing",
+                         absl::StrCat("a recovery from machine ", number,
+                                      " during its repair would yield an empty cluster"));
+      }
+      deployment_.RunFor(Milliseconds(1 << 2 * i));
+    }
   }
 
   // What holds at all times.

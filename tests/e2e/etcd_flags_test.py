@@ -229,6 +229,25 @@ def a_survivor_is_forced_into_a_new_cluster(program):
         wait('it has the data', lambda: lost.call('kv/range', {'key': b64('k')}).get('kvs') == read['kvs'])
 
 
+def advice_about_volumes_can_be_followed(program):
+    with Members(program, 3) as members:
+        member = members.start()
+        for value in 'abcd':  # meanwhile the members' incarnations are committed
+            assert 'header' in members.leader().put('k', value)
+            assert member.call('kv/range', {'key': b64('k')})['kvs'][0]['value'] == b64(value)
+
+        def refusal(*flags):
+            member.kill()
+            members.spawn(member, members.command(member, flags))
+            return member.process.wait(60), member.log().splitlines()[-1]
+        code, text = refusal('--data-dir=empty')
+        assert code == 7 and 'etcdctl member add' in member.log() and '--join' not in member.log(), text
+        member.peer = member.spare
+        code, text = refusal('--lockstep-settings=auto-move=off')
+        assert code == 3 and 'auto-move on' in text, text
+        assert members.check('--lockstep-settings=allow-empty-cluster=on')[0] == 0
+
+
 def clients_have_only_unix_sockets(program):
     with Members(program, 2) as members:
         for member in members.all:
@@ -323,7 +342,7 @@ def main():
     tests = {f'{row[0]}: {row[2]} ({n})': lambda row=row: a_flag_counts(program, *row) for n, row in enumerate(RANGES)}
     for test in (own_settings_cannot_change_who_a_member_is, https_and_a_local_http_port,
                  a_unix_socket_and_https_metrics, a_file_with_a_port_for_http, a_survivor_is_forced_into_a_new_cluster,
-                 clients_have_only_unix_sockets, members_have_two_peer_urls,
+                 advice_about_volumes_can_be_followed, clients_have_only_unix_sockets, members_have_two_peer_urls,
                  the_log_tells_a_script_whether_it_is_a_member, a_restarted_follower_serves_writes_at_once,
                  elections_need_no_timeout, a_name_may_have_spaces_and_accents):
         tests[test.__name__.replace('_', ' ')] = lambda test=test: test(program)

@@ -114,6 +114,7 @@ def wrong_data_directory(nodes):
         return result.stderr
     error = refusal('mistyped', 7)
     assert 'mistyped' in error.partition('lockstepd: ')[2] and 'check data-dir' in error, error
+    assert '--join-replaces 3 ' in error, error
     assert 'stop the other process' in refusal('2', 3)
     nodes.stop(2)
     assert 'check data-dir, node-id and cluster-name' in refusal('2', 3)

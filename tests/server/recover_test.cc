@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/strings/str_split.h"
 #include "core/kv/machine.h"
 #include "server/node/base/settings.h"
 #include "server/node/datadir/join_record.h"
@@ -210,6 +211,37 @@ TEST_F(RecoverTest, ARepeatedRecoverySaysThatTheFirstIsComplete) {
   again.cluster_name = "new";
   again.new_cluster_name = "newer";
   EXPECT_TRUE(Recover(SystemHost(), again).ok());
+}
+
+TEST_F(RecoverTest, AnUnfinishedRepairDoesNotHideTheOldFiles) {
+  const JoinRecord record = {.cluster = ClusterIdFromName("old"),
+                             .incarnation = {6},
+                             .repairs = kNode,
+                             .aside = "damaged-1",
+                             .damage = "a flipped bit",
+                             .node = {4},
+                             .files_made = true};
+  const auto shell = [this](const std::string& script) {
+    return e2e::RunToEnd({"/bin/sh", "-c", "cd \"$0\" && " + script, data_.string()}, "",
+                         std::chrono::seconds(20))
+        .exit_code;
+  };
+  ASSERT_EQ(shell("mkdir damaged-1 && mv *.db* damaged-1"), 0);
+  ASSERT_TRUE(storage::NodeStore::Open(data_.string(), "", {record.cluster, record.node},
+                                       {.incarnation = record.incarnation, .membership = {}})
+                  .ok());
+  std::ofstream(data_ / kJoinRecordName) << ToText(record);
+
+  const absl::Status refusal = Recover(SystemHost(), Options()).status();
+  const std::vector<std::string> quoted = absl::StrSplit(refusal.message(), '\'');
+  ASSERT_GT(quoted.size(), 2U) << refusal;
+  ASSERT_NE(refusal.message().find("--node-id 1."), std::string::npos) << refusal;
+  ASSERT_EQ(shell(quoted[1]), 0);
+  RecoverOptions options = Options();
+  options.node = kNode;
+  const auto plan = PlanRecovery(SystemFileSystem(), options);
+  ASSERT_TRUE(plan.ok()) << plan.status();
+  EXPECT_EQ(plan->last.index, Index{2});
 }
 
 TEST_F(RecoverTest, TheFolderSaysWhoseItIs) {

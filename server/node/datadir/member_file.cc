@@ -9,6 +9,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/directory.h"
+#include "server/node/datadir/join_record.h"
 #include "server/node/datadir/sealed_text.h"
 #include "storage/status.h"
 
@@ -123,8 +124,13 @@ absl::StatusOr<storage::Identity> IdentityOfDirectory(FileSystem& files,
                                                       NodeId node) {
   constexpr char kDefaultClusterName[] = "lockstep";
   LOCKSTEP_RETURN_IF_ERROR(CheckNotBesideData(files, directory));
-  const std::optional<MemberFile> known =
+  std::optional<MemberFile> known =
       ParseMemberFile(ReadFile(files, directory / kMemberFileName).value_or(""));
+  // A repaired node rewrites that file only once it has received its membership.
+  if (const std::optional<JoinRecord> record = ReadJoinRecord(files, directory);
+      known && record && record->files_made && record->repairs == known->node) {
+    known->node = record->node;
+  }
   if (!known && node == NodeId()) {
     return absl::FailedPreconditionError(
         absl::StrCat(directory.string(),

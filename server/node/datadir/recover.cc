@@ -64,9 +64,25 @@ absl::Status CheckNotMovedAside(FileSystem& files, const fs::path& directory) {
   }
   return absl::FailedPreconditionError(absl::StrCat(
       directory.string(), ": has no log.db, because a repair has moved corrupt files to ",
-      absl::StrJoin(names, ", "), ". Move the newest ones back with 'mv ",
-      (directory / names.back()).string(), "/*.db* ", directory.string(),
-      "', and run this command again with --salvage"));
+      absl::StrJoin(names, ", "), ". In the data directory, run 'mv ", names.back(),
+      "/*.db* .', and then 'lockstepctl recover' with --salvage"));
+}
+
+// Until a repair has reached the entry that added the node's new ID, the files that it moved aside may hold more.
+absl::Status CheckCaughtUp(FileSystem& files, const fs::path& directory, NodeId node,
+                           const raft::Membership& members) {
+  const std::optional<JoinRecord> record = ReadJoinRecord(files, directory);
+  if (node < members.next_id || !record || record->aside.empty() ||
+      !MayExist(files, directory / record->aside / "log.db")) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(absl::StrCat(
+      directory.string(), ": a repair has not finished, so the files that it moved to ",
+      record->aside,
+      " may hold more data. In the data directory, run 'mkdir partial && mv *.db* partial && mv ",
+      record->aside, "/*.db* .', and then 'lockstepctl recover' with --salvage --node-id ",
+      record->repairs.value, ". To recover the incomplete data instead, move ", record->aside,
+      " out of the data directory"));
 }
 
 absl::StatusOr<storage::Identity> FindIdentity(FileSystem& files, const RecoverOptions& options) {
@@ -224,11 +240,12 @@ absl::StatusOr<storage::NodeFiles> LockOld(FileSystem& files, const RecoverOptio
   return locked;
 }
 
-absl::StatusOr<storage::LastState> ReadOld(storage::NodeFiles* databases,
-                                           const RecoverOptions& options) {
+absl::StatusOr<storage::LastState> ReadOld(FileSystem& files, storage::NodeFiles* databases,
+                                           NodeId node, const RecoverOptions& options) {
   absl::StatusOr<storage::LastState> old =
       storage::ReadLastState(databases, options.data_dir.string(), options.state_machine);
   LOCKSTEP_RETURN_IF_ERROR(Unsalvageable(old.status()));
+  LOCKSTEP_RETURN_IF_ERROR(CheckCaughtUp(files, options.data_dir, node, old->members));
   const storage::Losses& losses = old->losses;
   if (losses.empty() || options.salvage) {
     return old;
@@ -284,7 +301,8 @@ absl::StatusOr<RecoverPlan> PlanRecovery(FileSystem& files, const RecoverOptions
   }
   LOCKSTEP_ASSIGN_OR_RETURN(const storage::Identity identity, FindIdentity(files, options));
   LOCKSTEP_ASSIGN_OR_RETURN(storage::NodeFiles databases, LockOld(files, options, identity));
-  LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old, ReadOld(&databases, options));
+  LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
+                            ReadOld(files, &databases, identity.node, options));
   plan.node = identity.node;
   plan.had_joined = HadJoined(files, options.data_dir);
   plan.members = old.members;
@@ -320,7 +338,8 @@ absl::StatusOr<fs::path> Recover(const Host& host, const RecoverOptions& options
   LOCKSTEP_ASSIGN_OR_RETURN(
       storage::NodeFiles databases,
       LockAndRecallLog(files, directory, {}, [&] { return LockOld(files, options, identity); }));
-  LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old, ReadOld(&databases, options));
+  LOCKSTEP_ASSIGN_OR_RETURN(const storage::LastState old,
+                            ReadOld(files, &databases, identity.node, options));
   // What an interrupted run has left goes first: the disk may need its space.
   const fs::path fresh = directory / kNewDirectory;
   LOCKSTEP_RETURN_IF_ERROR(RemoveAll(files, fresh));

@@ -642,7 +642,8 @@ class Translation {
             absl::StrCat("'", part, "' is not NAME=VALUE with a setting of 'lockstepd --help'"));
       }
       const std::set<std::string> of_etcd = {"Node", "Joining", "Addresses", "Encryption", "Log"};
-      if (of_etcd.contains(setting->group) && name != "repair") {
+      const std::set<std::string> without_flag = {"repair", "auto-move", "allow-empty-cluster"};
+      if (of_etcd.contains(setting->group) && !without_flag.contains(name)) {
         return Wrong(kFlag, absl::StrCat(name, " is derived from etcd's flags: set those instead"));
       }
       if (const absl::Status status = Give(*setting, {part.substr(equals + 1)}, &settings_);
