@@ -6,9 +6,10 @@
 
 namespace lockstep::raft {
 
-std::uint64_t ForwardedReads::Start(Instant now) {
+std::uint64_t ForwardedReads::Start(Instant now, Index commit_index) {
   CORE_ASSERT(WantsBatch());
   asked_ = std::exchange(waiting_, {});
+  commit_at_start_ = commit_index;
   started_ = now;
   last_asked_ = now;
   return ++number_;

@@ -30,12 +30,18 @@ class ForwardedReads {
   bool under_way() const { return !asked_.empty(); }
 
   // Asks for all that wait, from now on. Returns the batch's number.
-  std::uint64_t Start(Instant now);
+  std::uint64_t Start(Instant now, Index commit_index);
   // The number of the batch under way, to be asked for again: for want of an answer since then.
   std::uint64_t AskAgain(Instant now);
 
   Instant started() const { return started_; }  // of the batch under way
   Instant last_asked() const { return last_asked_; }
+
+  // Whether this response to the batch in flight lacks entries that were committed before the request.
+  // Raft rules that out, unless a majority has lost data and repeats a term.
+  bool IsBehindCommit(std::uint64_t number, Index read_index) const {
+    return under_way() && number == number_ && read_index < commit_at_start_;
+  }
 
   // The leader has answered batch `number`. Nullopt if that is not the one under way: an answer to
   // anything else says nothing of reads that came later.
@@ -55,6 +61,7 @@ class ForwardedReads {
   std::uint64_t number_;  // of the batch under way, or of the last one
   Instant started_;
   Instant last_asked_;
+  Index commit_at_start_;
 };
 
 }  // namespace lockstep::raft

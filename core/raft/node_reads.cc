@@ -108,7 +108,7 @@ void Node::AskLeaderForReads() {
     }
   }
   if (forwarded_.WantsBatch()) {
-    SendReadIndex(forwarded_.Start(now_));
+    SendReadIndex(forwarded_.Start(now_, commit_index_));
   }
 }
 
@@ -124,6 +124,10 @@ void Node::SendReadIndex(std::uint64_t number) {
 void Node::Handle(NodeId from, const ReadIndexReply& reply, Term) {
   if (leader() != from) {
     return;
+  }
+  if (forwarded_.IsBehindCommit(reply.number, reply.read_index)) {
+    conflicting_leader_ = from;
+    return RefuseForwardedReads();
   }
   const Instant started = forwarded_.started();
   auto ready = forwarded_.Answered(reply.number, reply.read_index);

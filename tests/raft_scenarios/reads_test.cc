@@ -248,6 +248,25 @@ TEST(ReadScenario, AnAnswerOfAnEarlierTermOrOfAnotherServerConfirmsNothing) {
   EXPECT_TRUE(cluster.ready(2).empty());
 }
 
+// A majority that was reverted to older volumes can elect a leader in a term that it has forgotten.
+TEST(ReadScenario, AReadIndexBelowTheFollowersCommitIndexIsRefused) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Propose(1, "x");
+  cluster.Run(Milliseconds(300));
+  cluster.Drop(Answers);
+  ASSERT_TRUE(cluster.Read(2, 7));
+  cluster.Deliver();
+  const auto replies = Sent<ReadIndexReply>(cluster, 1, 2);
+  ASSERT_FALSE(replies.empty());
+  ReadIndexReply reply = replies.back();
+  reply.read_index = {cluster.node(2).commit_index().value - 1};
+  cluster.Receive(From(1, 2, cluster.node(2).current_term(), reply));
+  EXPECT_TRUE(cluster.ready(2).empty());
+  EXPECT_EQ(cluster.refused(2), std::vector<RequestId>{{7}});
+  EXPECT_TRUE(cluster.node(2).ConflictsWithLeader());
+}
+
 // The leader that the question goes to was deposed and does not know it.
 TEST(ReadScenario, ADeposedLeaderAnswersNoFollower) {
   RaftCluster cluster(5);
