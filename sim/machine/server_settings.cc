@@ -76,7 +76,8 @@ server::Settings FounderSettings(const Settings& settings, NodeId id) {
       server.listen_client->host = "0.0.0.0";
       return server;
     case kBootstrapAsEtcd:
-      return EtcdSettings(settings, id, peers);
+      server = EtcdSettings(settings, id, peers);
+      break;
     default:
       server.node_id = id;
       server.listen_peer.reset();
@@ -84,8 +85,10 @@ server::Settings FounderSettings(const Settings& settings, NodeId id) {
       for (NodeId each{1}; each.value <= founders; each = each.Next()) {
         server.members[each] = {.peer = AddressesOf(each).peer, .client = AddressesOf(each).client};
       }
-      return server;
   }
+  // An emptied member then starts unchecked, so that Raft must refuse it. The volume drill covers the check.
+  server.allow_empty_cluster = true;
+  return server;
 }
 
 server::Settings JoinSettings(const Settings& settings, NodeId id, NodeId replaces,

@@ -144,7 +144,7 @@ def last_copy_is_salvaged(nodes: Nodes) -> None:
         path.rename(aside / path.name)
     hint = recover().stderr
     assert aside.name in hint, hint
-    subprocess.run(hint.split("'")[1], shell=True, check=True)
+    subprocess.run(hint.split("'")[1], shell=True, check=True, cwd=data)
 
     salvaged = recover('--salvage', '--yes-lose-what-only-others-had', '--json')
     assert json.loads(salvaged.stdout) == {

@@ -132,11 +132,31 @@ def misplaced_directory(programs, _):
             each['node_id'] for each in nodes.ctl(1, 'member', 'list').get('members', [])] == [1, 2, 4])
 
 
+def emptied_majority(programs, _):
+    """Two of three volumes are lost. The empty nodes find the survivor before they create anything."""
+    members = [1, 2, 3]
+    with Nodes(3, programs) as nodes:
+        for node in members:
+            nodes.start(node, members)
+        for value in 'abcd':  # meanwhile the members' incarnations are committed
+            nodes.put('k', value)
+            nodes.wait('the write', lambda value=value: all(nodes.get(node, 'k') == value for node in members))
+        for node in (1, 2):
+            nodes.stop(node)
+            shutil.rmtree(os.path.join(nodes.folder, str(node)))
+        for node in (1, 2):
+            nodes.start(node, members)
+        for node in (1, 2):
+            assert nodes.running[node].wait(30) == 7, nodes.log(node)
+            assert 'event=expelled' in nodes.log(node), nodes.log(node)
+            assert not os.path.exists(os.path.join(nodes.folder, str(node), 'log.db'))
+
+
 def main():
     programs = sys.argv[1]
     old = sys.argv[2] if len(sys.argv) > 2 else None
     return run_tests({test.__name__: lambda test=test: test(programs, old)
-                      for test in (tried_alone, founded_meanwhile, misplaced_directory)})
+                      for test in (tried_alone, founded_meanwhile, misplaced_directory, emptied_majority)})
 
 
 if __name__ == '__main__':

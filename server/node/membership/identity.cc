@@ -188,6 +188,18 @@ absl::Status RecordExpulsion(FileSystem& files, const Settings& settings) {
              : absl::OkStatus();
 }
 
+std::string DescribeExpulsion(const Settings& settings, const std::string& why) {
+  return absl::StrCat(
+      why, ": the data directory ", settings.data_dir,
+      " can no longer be used. If the node's data should be elsewhere, check data-dir and its "
+      "mount. Otherwise, to rejoin, empty it and ",
+      settings.etcd
+          ? "run 'etcdctl member remove' if this member is still listed, then 'etcdctl "
+            "member add', and start with the flags that it prints"
+          : absl::StrCat("start with --join, and with --join-replaces ", settings.node_id.value,
+                         " if that node is still listed (members.md)"));
+}
+
 std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings) {
   if (settings.backup_dir.empty() || settings.allow_empty_cluster) {
     return "";
@@ -215,24 +227,30 @@ std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Setting
   FileSystem& files = launcher.host().files;
   const std::filesystem::path directory = settings.data_dir;
   const bool has_initial_list = settings.etcd ? !settings.etcd->joins : !settings.members.empty();
-  if (!has_initial_list || settings.expects_data || MayExist(files, directory / "log.db") ||
-      RecordDecides(files, directory).value_or(true)) {
+  if (!has_initial_list || settings.expects_data || settings.allow_empty_cluster ||
+      MayExist(files, directory / "log.db") || RecordDecides(files, directory).value_or(true)) {
     return std::nullopt;
   }
-  const std::string reason = WhyNoEmptyCluster(files, settings);
-  if (reason.empty()) {
-    return std::nullopt;
-  }
+  std::string backups = WhyNoEmptyCluster(files, settings);
   const std::string own = settings.advertised_peer_address().ToString();
   for (const std::string& peer : InitialPeers(settings)) {
     const std::optional<v1::StatusResponse> status =
         peer == own ? std::nullopt : QueryPeer(launcher, settings, peer);
     const v1::Member* const self = status ? MemberAt(*status, own) : nullptr;
-    if (self != nullptr && self->incarnation() == 0 && status->origin() != 0) {
-      return std::nullopt;
+    if (self == nullptr || status->origin() == 0) {
+      continue;
+    }
+    if (self->incarnation() == 0) {
+      backups.clear();  // they may be those of the cluster that waits for this node
+    } else if (ClusterId{status->cluster_id()} == settings.cluster_id()) {
+      const std::string why = absl::StrCat(
+          "node ", status->node_id(), " says that this node has lost the data it had as a member");
+      launcher.log().Write(LogLevel::kError, "expelled", {Field("reason", why)});
+      return StartFailure{ExitCode::kExpelled, DescribeExpulsion(settings, why)};
     }
   }
-  return StartFailure{ExitCode::kDataFolder, reason};
+  return backups.empty() ? std::nullopt
+                         : std::optional(StartFailure{ExitCode::kDataFolder, backups});
 }
 
 bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
@@ -240,7 +258,10 @@ bool IsClaimedBy(const Status& own, const v1::StatusResponse& other) {
   // An old copy of a volume has the same origin. Its log conflicts, or its member was replaced since.
   const raft::Member* const self = membership.Find(own.id);
   const v1::Member* const at_own = self != nullptr ? MemberAt(other, self->peer_address) : nullptr;
+  // A follower sends nothing that could conflict, so one that was added since is judged by its leader.
+  const bool was_added_since = NodeId{other.node_id()} >= membership.next_id;
   const bool is_outdated = own.strangers.contains(NodeId{other.node_id()}) ||
+                           (was_added_since && own.strangers.contains(NodeId{other.leader_id()})) ||
                            (at_own != nullptr && at_own->node_id() > own.id.value);
   const bool is_other_cluster = ClusterId{other.cluster_id()} == own.cluster &&
                                 membership.origin != Origin() && other.origin() != 0 &&

@@ -44,11 +44,14 @@ absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusRespons
 // member at this address, so the next start attempts a repair.
 absl::Status RecordExpulsion(FileSystem& files, const Settings& settings);
 
+// Returns `why`, followed by the steps that make the node a member again.
+std::string DescribeExpulsion(const Settings& settings, const std::string& why);
+
 // Rule 3: why backup-dir rules out an empty cluster. Empty if it does not.
 std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings);
 
-// Rule 3, before a start with a static member list or etcd's flags. If there are backups but no data, this queries
-// the other members, whose cluster may be waiting for this node's first start.
+// Rule 3, before a start with a static member list or etcd's flags. If there is no data, this queries the other
+// members, and blocks for up to a second for each that does not respond.
 std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Settings& settings);
 
 // Rule 4: whether the node with the status `own` must stop serving because of the node with the status `other`.

@@ -72,9 +72,10 @@ std::vector<Setting> MakeSettings() {
              "moved. With 'off' the node refuses, so that a copied or misplaced volume cannot "
              "take a member's place.")
           .OnceMember(&NeverLapses),
-      Either("allow-empty-cluster", "Node", kOn, kOff, &S::allow_empty_cluster,
-             "Bootstrap an empty cluster although backup-dir holds backups. By default the node "
-             "refuses, because they suggest that the data was lost.")
+      Either(
+          "allow-empty-cluster", "Node", kOn, kOff, &S::allow_empty_cluster,
+          "Bootstrap an empty cluster although backup-dir holds backups, or a node of the static "
+          "member list reports that this one had data. By default the node refuses.")
           .OnceMember(&NeverLapses),
       MemberList("peer", "Node", &S::members,
                  "ID, peer address and client address of a member. Give it once for each member, "

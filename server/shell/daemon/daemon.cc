@@ -173,15 +173,6 @@ std::string DescribeReady(const Settings& settings, const Node::Addresses& addre
                       ", metrics ", addresses.metrics ? addresses.metrics->ToString() : "off");
 }
 
-std::string HowToRejoin(const Settings& settings) {
-  if (settings.etcd) {
-    return "run 'etcdctl member remove' if this member is still listed, then 'etcdctl member add', "
-           "and start with the flags that it prints";
-  }
-  return absl::StrCat("start with --join, and with --join-replaces ", settings.node_id.value,
-                      " if that node is still listed (members.md)");
-}
-
 // Ends the process if a stop takes longer than it should: a supervisor waits for it.
 void StartWatchdog(Duration limit, NodeLog* log, Output* output) {
   std::thread([limit, log, output] {
@@ -260,6 +251,9 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
     return Code(ExitCode::kOk);
   }
   if (const auto* failure = std::get_if<StartFailure>(&started)) {
+    if (failure->code == ExitCode::kExpelled) {
+      output->error.Put("lockstepd: " + failure->text);
+    }
     return FailToStart(*failure, log);
   }
   const std::unique_ptr<Node> node = launcher.TakeNode();
@@ -302,11 +296,7 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
                  {Field("error", std::string(status.message()))});
     }
     // The event was logged; this is for who started the node by hand.
-    output->error.Put(absl::StrCat(
-        "lockstepd: ", expelled->why, ": the data directory ", settings.data_dir,
-        " can no longer be used. If the node's data should be elsewhere, check data-dir and its "
-        "mount. Otherwise, to rejoin, empty it and ",
-        HowToRejoin(settings)));
+    output->error.Put("lockstepd: " + DescribeExpulsion(settings, expelled->why));
   }
   if (const auto* signal = std::get_if<Signal>(&received.front())) {
     *ended_by = signal->number;
