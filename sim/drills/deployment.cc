@@ -143,7 +143,7 @@ void Deployment::EnableAuth(const DeployedNode& node) {
   };
   etcdserverpb::AuthUserAddRequest user;
   user.set_name(kv::kRoot);
-  user.mutable_options()->set_no_password(true);
+  user.set_password(kRootPassword);
   call("UserAdd", user);
   etcdserverpb::AuthUserGrantRoleRequest grant;
   grant.set_user(kv::kRoot);

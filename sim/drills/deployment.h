@@ -36,6 +36,7 @@ class Deployment {
   enum class Client { kRoot, kAnonymous };
 
   static constexpr char kDataDirectory[] = "/data";
+  static constexpr char kRootPassword[] = "usual";
 
   Deployment(const Random& random, bool verifies_peers);
   ~Deployment();
@@ -60,10 +61,17 @@ class Deployment {
   absl::StatusOr<Response> Call(const server::Address& address, std::string_view method,
                                 const google::protobuf::MessageLite& request,
                                 Client client = Client::kRoot) {
+    return Call<Response>(address, method, request, NewCall(client));
+  }
+
+  template <class Response>
+  absl::StatusOr<Response> Call(const server::Address& address, std::string_view method,
+                                const google::protobuf::MessageLite& request,
+                                const net::CallParameters& call) {
     std::optional<absl::StatusOr<Response>> response;
     client_.Start([&] {
-      response = server::rpc::Invoke<Response>(transport_, address.ToString(), method, request,
-                                               NewCall(client));
+      response =
+          server::rpc::Invoke<Response>(transport_, address.ToString(), method, request, call);
     });
     while (!response.has_value()) {
       RunNext();
@@ -74,7 +82,7 @@ class Deployment {
   // These use one key. Get() is linearizable, and returns an empty value if the key is missing.
   bool Put(const DeployedNode& node, const std::string& value);
   std::optional<std::string> Get(const DeployedNode& node);
-  // Creates root and enables authentication.
+  // Creates root, with kRootPassword, and enables authentication.
   void EnableAuth(const DeployedNode& node);
 
   // Adds a step to the list that violations quote.

@@ -7,6 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "core/raft/node.h"
 #include "net/proto/cluster.pb.h"
+#include "net/proto/etcd/lock.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
 #include "sim/drills/deployment.h"
 
 namespace lockstep::sim {
@@ -24,6 +26,36 @@ void RequireDenial(Deployment& deployment, const server::Address& address, const
   }
 }
 
+// The holder's lease outlasts the waiter's token.
+void RequireWaiterOutlivesToken(Deployment& deployment, const server::Address& address) {
+  etcdserverpb::AuthenticateRequest login;
+  login.set_name(kv::kRoot);
+  login.set_password(Deployment::kRootPassword);
+  const auto token = deployment.Call<etcdserverpb::AuthenticateResponse>(
+      address, "/etcdserverpb.Auth/Authenticate", login);
+  deployment.Check(token.status());
+  for (const std::int64_t seconds : {4, 60}) {
+    etcdserverpb::LeaseGrantRequest grant;
+    grant.set_id(seconds);
+    grant.set_ttl(seconds);
+    deployment.Check(deployment
+                         .Call<etcdserverpb::LeaseGrantResponse>(
+                             address, "/etcdserverpb.Lease/LeaseGrant", grant)
+                         .status());
+    v3lockpb::LockRequest lock;
+    lock.set_name("lock");
+    lock.set_lease(seconds);
+    const net::CallParameters call{.deadline = deployment.environment().Now() + Seconds(20),
+                                   .headers = {{"token", token->token()}}};
+    if (const auto response =
+            deployment.Call<v3lockpb::LockResponse>(address, "/v3lockpb.Lock/Lock", lock, call);
+        !response.ok()) {
+      deployment.Fail("a waiting call outlives its token",
+                      "Lock failed: " + response.status().ToString());
+    }
+  }
+}
+
 }  // namespace
 
 void RehearseAnonymousReplay(Random random) {
@@ -33,6 +65,7 @@ void RehearseAnonymousReplay(Random random) {
   for (std::size_t i = 0; i < members; ++i) {
     server::Settings flags = deployment.EtcdFlags(i, members);
     flags.core.slice_units = 1;  // for a long replay
+    flags.auth_token_ttl = Seconds(1);
     deployment.Node(i).Start(flags);
   }
   for (std::int64_t writes = random.Between(10, 30); writes > 0; --writes) {
@@ -42,6 +75,7 @@ void RehearseAnonymousReplay(Random random) {
   }
   deployment.EnableAuth(deployment.Node(0));
   deployment.RunFor(Seconds(1));
+  RequireWaiterOutlivesToken(deployment, deployment.Node(members - 1).addresses().client);
   for (std::size_t i = 0; i < members; ++i) {
     deployment.Node(i).Kill();
   }

@@ -1,5 +1,5 @@
 // All members of a cluster with authentication crash, with checkpoints from before it was enabled. A client without
-// credentials must achieve nothing while they replay their logs.
+// credentials must achieve nothing while they replay their logs. Before the crash, a waiting Lock must outlive its token.
 
 #ifndef LOCKSTEP_SIM_DRILLS_REPLAY_DRILL_H_
 #define LOCKSTEP_SIM_DRILLS_REPLAY_DRILL_H_

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <set>
@@ -237,7 +238,11 @@ class VolumeDrill {
     }
     // Whether they can find any sign of their cluster, before it reaches them.
     const bool has_survivor = lost.size() < size_;
-    const bool may_bootstrap = !has_backups_ && (!uses_chart_ || others_are_down || !has_survivor);
+    // With etcd's flags a node only asks those in its list, and does not wait for connections.
+    const std::size_t known = uses_chart_ ? size_ : std::min(listed_, size_);
+    const bool knows_survivor =
+        static_cast<std::size_t>(std::distance(lost.begin(), lost.lower_bound(known))) < known;
+    const bool may_bootstrap = !has_backups_ && (others_are_down || !knows_survivor);
     if (others_are_down) {
       Observe(lost, may_bootstrap);
       for (std::size_t i = 0; i < size_; ++i) {
@@ -534,7 +539,11 @@ class VolumeDrill {
 }  // namespace
 
 void RehearseVolumeAccidents(Random random, ProbeCounts& probes) {
-  VolumeDrill(random, probes).Run();
+  // A deployment costs a twentieth of a seed, and some sequences of accidents occur in one of 200.
+  constexpr std::uint64_t kDeployments = 10;
+  for (std::uint64_t i = 0; i < kDeployments; ++i) {
+    VolumeDrill(i == 0 ? random : random.Child(i + 1), probes).Run();
+  }
 }
 
 }  // namespace lockstep::sim
