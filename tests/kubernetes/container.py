@@ -59,7 +59,8 @@ class Container:
             else:
                 section, field = variable['valueFrom']['fieldRef']['fieldPath'].split('.')
                 environment[variable['name']] = pod[section][field]
-        self.command = [expand(word, environment) for word in spec.get('command', image.entrypoint) + spec['args']]
+        self.command = [expand(word, environment)
+                        for word in spec.get('command', image.entrypoint) + spec.get('args', [])]
         security = pod['spec']['securityContext']
         user = f'{security.get("runAsUser", image.user)}:{security.get("runAsGroup", image.group)}'
         self.enter = ['setpriv', '--no-new-privs', 'env', '-i', *map('='.join, environment.items()),
