@@ -158,7 +158,12 @@ void Node::Receive(const Message& message, Instant now) {
     return;
   }
   if (auto* leader = std::get_if<Leader>(&role_)) {
-    leader->first_heard.emplace(message.from, message.incarnation);
+    // Until this cluster has an origin, a node of another one is not refused. It must not be recorded as a member.
+    const Membership& latest = membership().membership;
+    if (message.origin == Origin() || message.origin == latest.origin ||
+        message.origin == latest.proposed_origin) {
+      leader->first_heard.emplace(message.from, message.incarnation);
+    }
     if (message.rules_known == 0) {
       NoteWish(message.from);  // a member of the first release cannot say it
     }
@@ -713,7 +718,8 @@ void Node::Handle(NodeId from, const AppendEntriesReply& reply, Term) {
       }
       AdvanceLeaderCommit();
     }
-  } else if (progress.HasForgotten(reply.match, reply.round)) {
+  } else if (progress.HasForgotten(reply.match, reply.round) &&
+             leader->first_heard.contains(from)) {
     SendNow(from, current_term(),
             Refused{.reason = Refused::Reason::kForgotten,
                     .incarnation = leader->first_heard.at(from)});

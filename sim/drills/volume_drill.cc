@@ -244,7 +244,12 @@ class VolumeDrill {
         static_cast<std::size_t>(std::distance(lost.begin(), lost.lower_bound(known))) < known;
     const bool may_bootstrap = !has_backups_ && (others_are_down || !knows_survivor);
     if (others_are_down) {
-      Observe(lost, may_bootstrap);
+      if (may_bootstrap && random_.Chance(1, 2)) {
+        // They return during the bootstrap.
+        deployment_.RunFor(Milliseconds(random_.Between(0, 3000)));
+      } else {
+        Observe(lost, may_bootstrap);
+      }
       for (std::size_t i = 0; i < size_; ++i) {
         if (!lost.contains(i)) {
           Node(i).Restart();
@@ -258,6 +263,13 @@ class VolumeDrill {
       return AwaitRebuilt(lost);
     }
     Observe(lost, may_bootstrap);
+    for (const std::size_t i : lost) {
+      if (!uses_chart_ && !may_bootstrap && Node(i).disk().Exists(kVolumeState)) {
+        deployment_.Fail(
+            kOneClusterServes,
+            absl::StrCat("machine ", i, " has bootstrapped, but can find a member or a backup"));
+      }
+    }
     CheckOneCluster(lost);
     if (!has_survivor) {
       probes_.Count(Probe::kEmptyClusterRefused);

@@ -283,6 +283,16 @@ TEST_F(TriedAloneTest, AClusterThatWasFoundedMeanwhileGoesItsOwnWay) {
   EXPECT_EQ(fresh_.node(2).current_term(), terms[1]);
 }
 
+TEST_F(TriedAloneTest, ALeaderWithoutAnOriginDoesNotRecordItAsAMember) {
+  fresh_.Elect(2);
+  ASSERT_EQ(OriginOf(fresh_.node(2)), Origin());
+  fresh_.Receive(alone_.node(1).MakeMessage({2}, fresh_.node(2).current_term().Next(),
+                                            RequestVote{.pre_vote = true, .last_log = {}}));
+  fresh_.Run(Seconds(3));
+  ASSERT_NE(OriginOf(fresh_.node(2)), Origin());
+  EXPECT_EQ(fresh_.node(2).membership().membership.Find({1})->incarnation, Incarnation());
+}
+
 // As those of the first release do until all of them know what an origin is.
 TEST_F(TriedAloneTest, AClusterThatHoldsDataWaitsForNobodyThoughItHasNoOrigin) {
   RaftCluster old(3);

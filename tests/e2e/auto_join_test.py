@@ -121,7 +121,7 @@ def await_yielded(nodes, node):
     nodes.wait('the claim', lambda: nodes.ctl(node, 'status')['nodes'][0].get('other_cluster'))
     refusal = nodes.ctl(node, 'put', 'a', 'lost', timeout='1s')
     assert not refusal['ok'] and 'second cluster' in str(refusal), refusal
-    nodes.wait('the advice', lambda: 'belongs to an earlier cluster' in nodes.log(node))
+    nodes.wait('the advice', lambda: 'belongs to another cluster that has a member' in nodes.log(node))
 
 
 def a_restore_beside_a_running_cluster_does_not_serve(programs):

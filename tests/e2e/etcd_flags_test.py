@@ -242,6 +242,7 @@ def advice_about_volumes_can_be_followed(program):
             return member.process.wait(60), member.log().splitlines()[-1]
         code, text = refusal('--data-dir=empty')
         assert code == 7 and 'etcdctl member add' in member.log() and '--join' not in member.log(), text
+        assert not os.path.exists(os.path.join(members.directory, 'empty', 'log.db')), 'it must not have bootstrapped'
         member.peer = member.spare
         code, text = refusal('--lockstep-settings=auto-move=off')
         assert code == 3 and 'auto-move on' in text, text

@@ -19,10 +19,10 @@ constexpr Duration kLeaderlessClaimLasts = Seconds(60);
 std::string DescribeClaim(const Settings& settings, const std::string& claimant) {
   return absl::StrCat(
       "the node at ", claimant,
-      " belongs to an earlier cluster that has a member at this node's address, so this node does "
+      " belongs to another cluster that has a member at this node's address, so this node does "
       "not serve clients. First find out which cluster has the data to keep, and delete nothing. "
-      "If this one does, stop all nodes of the earlier cluster, and restart this node. If the "
-      "earlier one does, move this node's data directory (",
+      "If this one does, stop all nodes of the other cluster, and restart this node. If the "
+      "other one does, move this node's data directory (",
       settings.data_dir, ") away and replace the lost member");
 }
 

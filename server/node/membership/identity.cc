@@ -13,6 +13,7 @@
 #include "server/node/datadir/divergence.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
+#include "server/node/membership/initial_cluster.h"
 #include "server/node/rpc/invoke.h"
 #include "storage/database_file.h"
 #include "storage/recovery.h"
@@ -197,7 +198,8 @@ std::string DescribeExpulsion(const Settings& settings, const std::string& why) 
           ? "run 'etcdctl member remove' if this member is still listed, then 'etcdctl "
             "member add', and start with the flags that it prints"
           : absl::StrCat("start with --join, and with --join-replaces ", settings.node_id.value,
-                         " if that node is still listed (members.md)"));
+                         " if that node is still listed (members.md)"),
+      ". That needs a quorum: if a majority is lost, see disaster-recovery.md");
 }
 
 std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings) {
@@ -231,6 +233,14 @@ std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Setting
       MayExist(files, directory / "log.db") || RecordDecides(files, directory).value_or(true)) {
     return std::nullopt;
   }
+  ClusterId cluster = settings.cluster_id();
+  if (settings.etcd) {
+    const auto identity = IdentityInNewCluster(settings);
+    if (std::holds_alternative<StartFailure>(identity)) {
+      return std::nullopt;  // the bootstrap reports the wrong flags
+    }
+    cluster = std::get<InitialIdentity>(identity).cluster;
+  }
   std::string backups = WhyNoEmptyCluster(files, settings);
   const std::string own = settings.advertised_peer_address().ToString();
   for (const std::string& peer : InitialPeers(settings)) {
@@ -242,7 +252,7 @@ std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Setting
     }
     if (self->incarnation() == 0) {
       backups.clear();  // they may be those of the cluster that waits for this node
-    } else if (ClusterId{status->cluster_id()} == settings.cluster_id()) {
+    } else if (ClusterId{status->cluster_id()} == cluster) {
       const std::string why = absl::StrCat(
           "node ", status->node_id(), " says that this node has lost the data it had as a member");
       launcher.log().Write(LogLevel::kError, "expelled", {Field("reason", why)});

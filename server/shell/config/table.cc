@@ -72,10 +72,9 @@ std::vector<Setting> MakeSettings() {
              "moved. With 'off' the node refuses, so that a copied or misplaced volume cannot "
              "take a member's place.")
           .OnceMember(&NeverLapses),
-      Either(
-          "allow-empty-cluster", "Node", kOn, kOff, &S::allow_empty_cluster,
-          "Bootstrap an empty cluster although backup-dir holds backups, or a node of the static "
-          "member list reports that this one had data. By default the node refuses.")
+      Either("allow-empty-cluster", "Node", kOn, kOff, &S::allow_empty_cluster,
+             "Bootstrap an empty cluster although backup-dir holds backups, and without asking the "
+             "listed nodes first. A running member of the lost cluster still expels the node.")
           .OnceMember(&NeverLapses),
       MemberList("peer", "Node", &S::members,
                  "ID, peer address and client address of a member. Give it once for each member, "
