@@ -343,6 +343,22 @@ TEST(DriverTest, RequestsOfTooManyBytesAreRefusedAtOnce) {
   EXPECT_TRUE(Done(Ask(*node.driver, PutRequest("a", "2")).get()));
 }
 
+TEST(DriverTest, QueuedRangesAndReadOnlyTransactionsCountTheirBytes) {
+  LoneNode node(std::make_unique<FakeDisk>(), AdmissionLimits());
+  node.WaitUntilItLeads();
+  Gate gate;
+  ASSERT_TRUE(HoldsCoreThread(node, gate));
+  const kv::Range range{.keys = {std::string(100, 'a'), std::string(20, 'z')}};
+  std::future<ReplyResult> first = Ask(*node.driver, Read{.keys = {}, .range = range});
+  EXPECT_EQ(node.driver->queues().request_bytes, 120U);
+  std::future<ReplyResult> second =
+      Ask(*node.driver, Read{.keys = {}, .transaction = kv::Transaction{{}, {range}, {range}}});
+  EXPECT_EQ(node.driver->queues().request_bytes, 360U);
+  gate.Open();
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(first.get()));
+  EXPECT_TRUE(std::holds_alternative<ReadResult>(second.get()));
+}
+
 TEST(DriverTest, PacedRequestsWaitBeyondAllLimits) {
   const AdmissionLimits options{.queued_requests_max = 1,
                                 .queued_request_bytes_max = 1,

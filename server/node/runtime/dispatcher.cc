@@ -26,6 +26,8 @@ std::size_t PayloadBytes(const RequestBody& request) {
     for (const std::string& key : read->keys) {
       bytes += key.size();
     }
+    bytes += read->range ? read->range->keys.key.size() + read->range->keys.end.size() : 0;
+    bytes += read->transaction ? kv::PayloadOf(*read->transaction) : 0;
   }
   return bytes;
 }
