@@ -26,7 +26,8 @@ struct Sizes {
   std::size_t retention_marks = 0;
   std::size_t watch_streams = 0;
   std::size_t value_sets = 0;
-  std::size_t large_reads = 0;  // that are admitted, and clients whose reads wait
+  std::size_t large_reads = 0;    // that are admitted, and clients whose reads wait
+  std::size_t held_forwards = 0;  // by a leader, until its checkpoint completes
 };
 
 }  // namespace lockstep

@@ -36,6 +36,7 @@ struct Event {
     kShortOfSpace,       // its disk has no room for more data; text: what is left
     kHasSpace,           // and now it has
     kHistoryDropped,  // index: of a compaction for want of space that this leader proposes; text: why
+    kCheckpointStalled,  // it blocks writes, so this leader begins a transfer; text: for how long
   };
   // Why, for programs: texts are for people.
   enum class Reason : std::uint8_t {

@@ -11,6 +11,10 @@ namespace {
 // More than can be on their way twice.
 constexpr std::size_t kSeenMax = 65'536;
 
+std::uint64_t BytesOf(const Forwarding::Received& received) {
+  return sizeof(received) + received.forward.command.size();
+}
+
 }  // namespace
 
 void Forwarding::Add(const Request& request, Bytes command, Requests& requests) {
@@ -72,6 +76,7 @@ void Forwarding::Remember(const raft::Node& node) {
   if (std::exchange(seen_in_, term) != term) {
     seen_.clear();
     seen_in_order_.clear();
+    TakeHeld();  // their senders have given up
   }
 }
 
@@ -172,6 +177,27 @@ bool Forwarding::IsNew(NodeId from, const raft::Forward& command, Term term) {
 
 void Forwarding::Answer(NodeId from, const raft::ForwardReply& reply, const raft::Node& node) {
   messages_.push_back(node.MakeMessage(from, seen_in_, reply));
+}
+
+void Forwarding::Hold(Received received, const raft::Node& node) {
+  held_bytes_ += BytesOf(received);
+  held_.push_back(std::move(received));
+  while (held_.size() > 1 && held_bytes_ > node.config().uncommitted_bytes_max) {
+    const Received& oldest = held_.front();
+    Answer(oldest.from,
+           {.number = oldest.forward.number,
+            .position = {},
+            .refusal = static_cast<std::uint8_t>(RefusalKind::kOverloaded),
+            .text = "too many writes wait for a checkpoint of the leader"},
+           node);
+    held_bytes_ -= BytesOf(oldest);
+    held_.pop_front();
+  }
+}
+
+std::deque<Forwarding::Received> Forwarding::TakeHeld() {
+  held_bytes_ = 0;
+  return std::exchange(held_, {});
 }
 
 void Forwarding::AddTo(std::vector<raft::Message>& messages) {

@@ -69,6 +69,16 @@ class Forwarding {
   bool IsNew(NodeId from, const raft::Forward& command, Term term);
   void Answer(NodeId from, const raft::ForwardReply& reply, const raft::Node& node);
 
+  struct Received {
+    NodeId from;
+    raft::Forward forward;
+  };
+  // Keeps a command that cannot be proposed yet. Beyond uncommitted_bytes_max the oldest ones are refused: their
+  // deadlines are not known here, and they are the most likely to have expired.
+  void Hold(Received received, const raft::Node& node);
+  // Returns them in their order of arrival.
+  std::deque<Received> TakeHeld();
+
   // Puts what there is to say before what `messages` hold: entries come after word of where they are.
   void AddTo(std::vector<raft::Message>& messages);
 
@@ -76,6 +86,7 @@ class Forwarding {
     return unsent_.size() + deferred_.size() + asked_.size() + late_.size();
   }
   std::size_t seen() const { return seen_.size(); }
+  std::size_t held() const { return held_.size(); }
 
  private:
   using Asked = std::map<std::uint64_t, Command>;  // by the commands' numbers
@@ -100,6 +111,8 @@ class Forwarding {
   // Of the term that this node leads or has just led, by their senders; and in the order in which they came.
   std::set<std::pair<NodeId, std::uint64_t>> seen_;
   std::deque<std::pair<NodeId, std::uint64_t>> seen_in_order_;
+  std::deque<Received> held_;
+  std::uint64_t held_bytes_ = 0;
   Term seen_in_;
   Instant led_at_;  // last
 

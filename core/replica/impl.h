@@ -72,6 +72,7 @@ class Replica::Impl {
     requests_.Expire(now);
     LetTimePass(now);
     Maintain();
+    TransferIfCheckpointStalls();
     const bool was_applying = is_applying();
     Proceed();
     if (was_applying) {
@@ -86,7 +87,9 @@ class Replica::Impl {
     forwarding_.Heard(message.from);
     if (IsOfThisCluster(message, node_)) {
       if (const auto* forward = std::get_if<raft::Forward>(&message.body)) {
-        ProposeFor(message.from, message.term, *forward, now);
+        if (forwarding_.IsNew(message.from, *forward, message.term)) {
+          ProposeFor({message.from, *forward}, now);
+        }
       } else if (const auto* reply = std::get_if<raft::ForwardReply>(&message.body)) {
         forwarding_.Learned(*reply, node_, begun(), requests_);
       }
@@ -256,6 +259,7 @@ class Replica::Impl {
     sizes.proposed_commands = proposed_.size();
     sizes.forwarded_commands = forwarding_.size();
     sizes.forwards_seen = forwarding_.seen();
+    sizes.held_forwards = forwarding_.held();
     sizes.digests = digests_.size();
     sizes.retention_marks = retention_.size();
     sizes.watch_streams = watches_.stream_count();
@@ -304,6 +308,11 @@ class Replica::Impl {
 
   bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
 
+  // Whether this node leads, and only its checkpoint keeps transactions out of the log.
+  bool BlocksWrites() const {
+    return HasBacklog() && node_.role() == raft::Role::kLeader && !node_.is_transferring();
+  }
+
   bool MayServeLocalState() const { return replay_.is_done() && !node_.ConflictsWithLeader(); }
 
   // Whether this node leads, and committed entries may be missing from its applied state.
@@ -344,7 +353,7 @@ class Replica::Impl {
   std::string ConflictWithMachine(const kv::Invocation& invocation) const;
   std::string ConflictWithMachine(const kv::Transact& command) const;
   // A command that has come to another member.
-  void ProposeFor(NodeId from, Term term, const raft::Forward& forward, Instant now);
+  void ProposeFor(Forwarding::Received received, Instant now);
   // What was to be passed on, and is this node's to propose now that it leads.
   void ProposeOwn();
 
@@ -362,6 +371,7 @@ class Replica::Impl {
   bool CanApply();
   void Applied(const raft::Entry& entry, std::optional<kv::CommandResult> result);
   void Maintain();
+  void TransferIfCheckpointStalls();
   void LetTimePass(Instant now);
   void Installed(kv::Machine machine, Instant now);
   // For a machine that was loaded or installed.
@@ -412,6 +422,7 @@ class Replica::Impl {
   Watches watches_;
   Replay replay_;
   HeldCommands held_;
+  Instant blocks_writes_since_ = Instant::Never();
 
   std::optional<std::string> cannot_apply_;
   std::optional<std::string> diverged_;  // why nothing here can be trusted

@@ -68,6 +68,28 @@ void Replica::Impl::ReleaseHeld() {
     }
     forwarding_.Proceed(node_, requests_);
   }
+  if (BlocksWrites()) {
+    blocks_writes_since_ = std::min(blocks_writes_since_, node_.now());
+    return;
+  }
+  blocks_writes_since_ = Instant::Never();
+  if (forwarding_.held() > 0) {
+    for (Forwarding::Received& received : forwarding_.TakeHeld()) {
+      ProposeFor(std::move(received), node_.now());
+    }
+  }
+}
+
+// A transfer, unlike stepping down, keeps a leader for reads and leases if all members' disks are slow.
+void Replica::Impl::TransferIfCheckpointStalls() {
+  const Duration timeout = config_.raft.disk_stall_timeout;
+  if (blocks_writes_since_ != Instant::Never() && node_.now() >= blocks_writes_since_ + timeout &&
+      node_.TransferLeadership(NodeId(), node_.now()).empty()) {
+    Emit(Event::Kind::kCheckpointStalled, checkpoints_.stored(),
+         "a checkpoint has blocked writes for " +
+             std::to_string((node_.now() - blocks_writes_since_).ns / 1'000'000) +
+             " ms, so this node transfers leadership");
+  }
 }
 
 void Replica::Impl::Apply() {

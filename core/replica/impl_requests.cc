@@ -261,14 +261,14 @@ Refusal Replica::Impl::NotLeader() const {
           .text = "this node is not the leader"};
 }
 
-void Replica::Impl::ProposeFor(NodeId from, Term term, const raft::Forward& forward, Instant now) {
-  if (!forwarding_.IsNew(from, forward, term)) {
-    return;
-  }
-  raft::ForwardReply reply{.number = forward.number, .position = {}};
+void Replica::Impl::ProposeFor(Forwarding::Received received, Instant now) {
+  raft::ForwardReply reply{.number = received.forward.number, .position = {}};
   kv::Credentials credentials;
   const std::optional<kv::Command> command =
-      kv::DecodeCommand(forward.command.view(), &credentials);
+      kv::DecodeCommand(received.forward.command.view(), &credentials);
+  if (BlocksWrites() && command && std::holds_alternative<kv::Transact>(*command)) {
+    return forwarding_.Hold(std::move(received), node_);
+  }
   const std::variant<raft::LogPosition, Refusal> proposed =
       command ? Propose(*command, credentials, now)
               : Refusal{.kind = RefusalKind::kInvalid,
@@ -281,14 +281,23 @@ void Replica::Impl::ProposeFor(NodeId from, Term term, const raft::Forward& forw
   } else {
     reply.position = std::get<raft::LogPosition>(proposed);
   }
-  forwarding_.Answer(from, reply, node_);
+  forwarding_.Answer(received.from, reply, node_);
 }
 
 void Replica::Impl::ProposeOwn() {
   for (const Forwarding::Command& own : forwarding_.TakeOwn(node_, requests_)) {
-    Request request{.id = own.request, .deadline = own.deadline, .body = {}};
-    const kv::Command command = *kv::DecodeCommand(own.command.view(), &request.credentials);
-    Propose(request, command, node_.now());
+    Request request{.id = own.request,
+                    .deadline = own.deadline,
+                    .body = {},
+                    .forwards = true,
+                    .waits_for_leader = own.waits_for_leader};
+    kv::Command command = *kv::DecodeCommand(own.command.view(), &request.credentials);
+    if (auto* const transact = std::get_if<kv::Transact>(&command); transact && BlocksWrites()) {
+      request.body = std::move(*transact);
+      held_.Hold(std::move(request), requests_);
+    } else {
+      Propose(request, command, node_.now());
+    }
   }
 }
 

@@ -235,6 +235,14 @@ std::vector<FaultRow> DiskFaults() {
              strike.at.probes.Count(Probe::kDiskStalled);
              strike.node().StallDisk(strike.now() + strike.fault.lasts);
            }},
+      {.kind = FaultKind::kStateStall,
+       .name = "state-stall",
+       .help = "No write to `state.db` completes until the fault ends. The log still works.",
+       .node = true,
+       .lasts = true,
+       .harms_node = true,
+       .begin =
+           [](Strike& strike) { strike.node().StallState(strike.now() + strike.fault.lasts); }},
       {.kind = FaultKind::kReadRot,
        .name = "read-rot",
        .help = "A crash; the n-th read of the next start has a flipped bit.",

@@ -438,7 +438,7 @@ void SimNode::DisarmCrashes() {
 void SimNode::Calm() {
   disk_stalls_ = false;
   disk_slower_ = Duration{};
-  disk_stalled_until_ = now();
+  disk_stalled_until_ = state_stalled_until_ = now();
   cut_in_start_ = 0;
   fault_in_start_.reset();
   cut_in_state_write_ = 0;

@@ -217,6 +217,7 @@ class SimNode final : public ReplicaHost {
   }
   // No storage operation begun before then is done before then.
   void StallDisk(SimTime until) { disk_stalled_until_ = std::max(disk_stalled_until_, until); }
+  void StallState(SimTime until) { state_stalled_until_ = std::max(state_stalled_until_, until); }
   // To make it fail. A node whose disk fails stops: Crash() is due then.
   Disk& disk() { return disk_; }
   const Disk& disk() const { return disk_; }
@@ -334,7 +335,7 @@ class SimNode final : public ReplicaHost {
   void WriteAsEarlierRelease();
   void SetAltered(bool altered);
   void Diverged(const std::string& why);
-  Duration DrawDiskTime();
+  Duration DrawDiskTime(SimTime stalled_until = {});
   void TraceState();
   void LookAtClock();
   void After(Duration delay, EventKind kind, std::uint64_t payload = 0);
@@ -438,6 +439,7 @@ class SimNode final : public ReplicaHost {
   std::optional<DiskFault> fault_in_start_;
   std::uint64_t cut_in_state_write_ = 0;
   SimTime disk_stalled_until_;
+  SimTime state_stalled_until_;
   Duration disk_slower_;
   int slowdowns_ = 0;  // of harms_
   bool disk_stalls_ = true;

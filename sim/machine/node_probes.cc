@@ -142,6 +142,7 @@ void NodeProbes::Notice(const SimNode& node, const raft::Event& event) {
     case raft::Event::Kind::kExpelled:
     case raft::Event::Kind::kHasSpace:
     case raft::Event::Kind::kHistoryDropped:
+    case raft::Event::Kind::kCheckpointStalled:
       return;
   }
 }

@@ -85,7 +85,7 @@ void SimNode::BeginStateJob() {
     state_summary_ = NewSummary(*write);
     Tell(&NodeListener::StateWaits, NodeListener::StateWork{*write, state_summary_});
   }
-  After(DrawDiskTime(), EventKind::kStateExecute);
+  After(DrawDiskTime(state_stalled_until_), EventKind::kStateExecute);
 }
 
 void SimNode::DoStateJob() {
@@ -215,8 +215,8 @@ void SimNode::StopBecause(const absl::Status& status) {
   Tell(&NodeListener::StopsBecause, status);
 }
 
-Duration SimNode::DrawDiskTime() {
-  Duration harm = std::max(Duration{}, disk_stalled_until_ - now()) + disk_slower_;
+Duration SimNode::DrawDiskTime(SimTime stalled_until) {
+  Duration harm = std::max({now(), stalled_until, disk_stalled_until_}) - now() + disk_slower_;
   std::int64_t micros = settings_.disk_min_us;
   micros += disk_random_.Between(0, settings_.disk_spread_us);
   if (disk_stalls_ && settings_.disk_stall_permille > 0 &&

@@ -458,6 +458,8 @@ void NodeOracles::Notice(const SimNode& node, const raft::Event& event) {
           absl::StrCat(NodeText(id_),
                        " rejected a snapshot chunk, but no node's data was altered: ", event.text),
           {{.kind = Evidence::Kind::kStored, .node = id_}});
+    case raft::Event::Kind::kCheckpointStalled:
+      return preference_.Asked();  // rules/backlog judges the transfer that follows
     case raft::Event::Kind::kTransferBegan:
       reign_.HandsOver();
       preference_.Began(event.term,

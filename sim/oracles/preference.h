@@ -45,7 +45,7 @@ class Preference {
     had_plenty_ = has_plenty_;
   }
 
-  // An operator asks for what the node may begin next.
+  // An operator, or a stalled checkpoint, asks for what the node may begin next.
   void Asked() { is_asked_ = true; }
 
   // What the node knows of whom it gives way to.

@@ -86,6 +86,7 @@ enum class FaultKind : std::uint8_t {
   kLoseVolume,
   kVolumeAccidents,
   kAnonymousReplay,
+  kStateStall,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

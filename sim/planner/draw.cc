@@ -329,6 +329,8 @@ bool Possible(FaultKind kind, const Settings& settings, const std::vector<std::u
   const FaultRow& row = RowOf(kind);
   if (row.in_company || (row.damages_files && victims.empty()) ||
       (kind == FaultKind::kStartAnew && Minority(settings) == 0) ||
+      (kind == FaultKind::kStateStall &&
+       settings.backlog_bytes_max == Settings().backlog_bytes_max) ||  // no run reaches that
       (row.is_beyond_model && budget == Budget::kWithin)) {
     return false;
   }

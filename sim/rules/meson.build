@@ -1,4 +1,5 @@
 sim_src += files(
+  'backlog.cc',
   'bootstrap_decision.cc',
   'bounded_work.cc', 'compaction.cc',
   'configurations.cc',

@@ -54,6 +54,7 @@ Rule MakeReadResultRule(const RuleContext& context);
 Rule MakeStateMachineRule(const RuleContext& context);
 Rule MakeWaiterRule(const RuleContext& context);
 Rule MakeSizeRule(const RuleContext& context);
+Rule MakeBacklogRule(const RuleContext& context);
 Rule MakeMemberProgressRule(const RuleContext& context);
 Rule MakeRequestProgressRule(const RuleContext& context);
 

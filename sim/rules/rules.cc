@@ -34,6 +34,7 @@ void Rules::Watch(SimNode& node, const RuleContext& context) {
   }
   add(MakeWaiterRule(context));
   add(MakeSizeRule(context));
+  add(MakeBacklogRule(context));
   add(MakeBoundedWorkRule());
   add(MakeMemberProgressRule(context));
   add(MakeRequestProgressRule(context));

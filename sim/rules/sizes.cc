@@ -96,7 +96,7 @@ class SizeRule : public NodeListener {
     const auto [held_messages, round_times, configurations, uncommitted_entries, unconfirmed_reads,
                 request_indexes, confirmed_reads, held_commands, proposed_commands,
                 forwarded_commands, forwards_seen, digests, retention_marks, watch_streams,
-                value_sets, large_reads] = node.replica().GetSizes();
+                value_sets, large_reads, held_forwards] = node.replica().GetSizes();
     Bound(node, "held messages", held_messages,
           rests && !node.stores_log() ? 0 : raft.config().held_messages_max);
     Bound(node, "heartbeat round timestamps", round_times, 66);
@@ -107,6 +107,10 @@ class SizeRule : public NodeListener {
     Bound(node, "forwarded commands", forwarded_commands, requests);
     Bound(node, "IDs of forwarded commands", forwards_seen,
           rests && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
+    Bound(node, "held forwarded commands", held_forwards,
+          raft.role() != Role::kLeader || node.storing_state() == nullptr
+              ? 0
+              : 1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward));
     Bound(node, "digests", digests, 3 * 16);
     Bound(node, "history retention marks", retention_marks, 102);
     Bound(node, "watch streams", watch_streams, state_.watch_streams.size());

@@ -391,6 +391,8 @@ const char* Name(raft::Event::Kind kind) {
       return "space-again";
     case raft::Event::Kind::kHistoryDropped:
       return "history-dropped";
+    case raft::Event::Kind::kCheckpointStalled:
+      return "checkpoint-stalled";
   }
   return "?";
 }
@@ -442,6 +444,8 @@ std::string Describe(const raft::Event& event) {
         return "has space again";
       case raft::Event::Kind::kHistoryDropped:
         return "compacts the history early";
+      case raft::Event::Kind::kCheckpointStalled:
+        return "finds its checkpoint stalled";
     }
     return "?";
   };

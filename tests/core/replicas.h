@@ -59,8 +59,15 @@ class Replicas {
     adjust(members_.at(NodeId{id}).config);
     Restart(id);
   }
-  // From now on its checkpoints are being stored, and never are.
+  // Its checkpoints stay in flight until FinishCheckpoints().
   void StallCheckpoints(std::uint64_t id) { members_.at(NodeId{id}).stores_checkpoints = false; }
+  void FinishCheckpoints(std::uint64_t id) {
+    Member& member = members_.at(NodeId{id});
+    member.stores_checkpoints = true;
+    Store(*std::exchange(member.stalled, std::nullopt), member);
+    Collect(id);
+    Deliver();
+  }
 
   // Loads of values wait until FinishLoads().
   void StallLoads() { stalls_loads_ = true; }
@@ -184,6 +191,7 @@ class Replicas {
     StoredState files;
     std::optional<Replica> replica;
     bool stores_checkpoints = true;
+    std::optional<Checkpoint> stalled;
     std::vector<ValuesWanted> loads;
   };
 
@@ -216,13 +224,11 @@ class Replicas {
       for (StateWrite& write : effects.state_writes) {
         more = true;
         if (const auto* checkpoint = std::get_if<Checkpoint>(&write)) {
-          if (!member.stores_checkpoints) {
-            continue;
+          if (member.stores_checkpoints) {
+            Store(*checkpoint, member);
+          } else {
+            member.stalled = *checkpoint;
           }
-          for (const kv::Delta& delta : checkpoint->deltas) {
-            kv::Merge(delta, &member.files.image);
-          }
-          member.replica->CheckpointStored(checkpoint->id, now_);
         } else if (const auto* received = std::get_if<ReceivedPart>(&write)) {
           member.replica->SnapshotPartStored(received->id, Install(received->part, member), now_);
         }
@@ -244,6 +250,13 @@ class Replicas {
         more = true;
       }
     }
+  }
+
+  void Store(const Checkpoint& checkpoint, Member& member) {
+    for (const kv::Delta& delta : checkpoint.deltas) {
+      kv::Merge(delta, &member.files.image);
+    }
+    member.replica->CheckpointStored(checkpoint.id, now_);
   }
 
   // Snapshots are whole here.

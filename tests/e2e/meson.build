@@ -89,6 +89,7 @@ script_tests = {
   'restarts' : bin,
   'scheduled backups' : bin,
   'small disk' : bin,
+  'stalled member' : bin,
   'tls layouts' : bin,
   'two clusters' : bin,
   'waiting calls' : bin,

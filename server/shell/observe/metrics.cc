@@ -314,6 +314,7 @@ void Metrics::Count(const Event& event) {
       impl_->early_compactions.Increment();
       break;
     case Event::Kind::kCheckpointStored:
+    case Event::Kind::kCheckpointStalled:
     case Event::Kind::kMembershipChanged:
     case Event::Kind::kTransferBegan:
     case Event::Kind::kTransferEnded:

@@ -107,6 +107,9 @@ void NodeObserver::LogEvent(const Event& event) {
       log_->WriteLimited(LogLevel::kWarning, "history-dropped", kRepeatInterval, "history-dropped",
                          {reason});
       break;
+    case Event::Kind::kCheckpointStalled:
+      log_->Write(LogLevel::kWarning, "checkpoint-stalled", {reason});
+      break;
     case Event::Kind::kHasSpace:
       log_->Write(LogLevel::kInfo, "space-again", {reason});
       break;
