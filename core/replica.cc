@@ -13,6 +13,9 @@ namespace lockstep {
 
 Effects Replica::Impl::TakeEffects() {
   raft::NodeEffects from_node = node_.TakeEffects();
+  if (node_.role() != raft::Role::kLeader) {
+    ReleaseForwards();  // a leader that is removed steps down in that call
+  }
   reads_.Learned(from_node, node_.leader(), requests_);
   reads_.Answer(machine_, clock_.Now(node_), requests_);
   if (from_node.transfer_ended) {

@@ -362,6 +362,8 @@ class Replica::Impl {
   void Proceed();
   void Resume();
   void ReleaseHeld();
+  // Proposes the held forwarded commands, or refuses them if this node no longer leads.
+  void ReleaseForwards();
   void Apply();
   // `awaited` is Watches::AwaitedRevision().
   bool MayApply(std::optional<Revision> awaited) const;

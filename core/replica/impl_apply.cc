@@ -73,6 +73,10 @@ void Replica::Impl::ReleaseHeld() {
     return;
   }
   blocks_writes_since_ = Instant::Never();
+  ReleaseForwards();
+}
+
+void Replica::Impl::ReleaseForwards() {
   if (forwarding_.held() > 0) {
     for (Forwarding::Received& received : forwarding_.TakeHeld()) {
       ProposeFor(std::move(received), node_.now());

@@ -86,5 +86,18 @@ TEST_F(SlowCheckpointTest, AfterTheTimeoutAnotherLeaderCommitsTheWriteOnce) {
   EXPECT_EQ(cluster_.replica(follower_).machine().revision(), before.Next());
 }
 
+TEST_F(SlowCheckpointTest, ALeaderThatDemotesItselfRefusesTheWriteImmediately) {
+  const RequestId put = ForwardPut();
+  cluster_.Submit(
+      leader_, raft::MembershipChange{
+                   .add = {}, .standings = {{{leader_}, raft::Standing::kLearner}}, .updates = {}});
+  while (Leads(leader_)) {
+    ASSERT_TRUE(cluster_.DeliverNext());
+  }
+  EXPECT_EQ(cluster_.replica(leader_).GetSizes().held_forwards, 0U);
+  cluster_.Run(Seconds(1));
+  EXPECT_TRUE(HasSucceeded(put));
+}
+
 }  // namespace
 }  // namespace lockstep
