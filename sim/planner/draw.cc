@@ -407,17 +407,6 @@ void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fau
   }
 }
 
-// A large revision gives one key 70,000 versions, and finding an older one is not sliced (docs/internals/slices.md).
-// On the slowest processor that one step would outlast an election timeout.
-void BoundUnslicedWork(Plan& plan) {
-  if (std::any_of(plan.operations.begin(), plan.operations.end(), [](const PlannedOperation& each) {
-        return each.action == ClientAction::kLargeRevision;
-      })) {
-    plan.settings.work_unit_ns =
-        std::min(plan.settings.work_unit_ns, plan.settings.election_timeout_us / 1000);
-  }
-}
-
 template <typename Planned>  // faults or operations
 void SortByTime(std::vector<Planned>& planned) {
   std::stable_sort(planned.begin(), planned.end(),
@@ -502,7 +491,6 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   } else if (!measured.has_value()) {
     AddCounters(parent.Child(kApplication), plan);
   }
-  BoundUnslicedWork(plan);
   SortByTime(plan.faults);
   SortByTime(plan.operations);
   return plan;
