@@ -96,6 +96,7 @@ History& History::operator=(History&& other) noexcept {
   std::swap(key_bytes_, other.key_bytes_);
   std::swap(index_, other.index_);
   std::swap(tree_, other.tree_);
+  std::swap(shortcuts_, other.shortcuts_);
   keeps_history_ = other.keeps_history_;
   compacted_ = other.compacted_;
   sweep_ = other.sweep_;
@@ -191,6 +192,7 @@ const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* sou
   (added->is_delete() ? past_bytes_ : live_bytes_) += added->bytes();
   if (CarryOf(row.id) != 0) last_carry_ = std::max(last_carry_, added->row_id());
   if (keeps_history_ && IsTurn(*added)) turns_.push_back(added);
+  if (added->is_shortcut()) shortcuts_.insert({key->key(), row.id.revision, added->row_id()});
   return added;
 }
 
@@ -203,6 +205,7 @@ void History::Erase(Version* version) {
   if (CarryOf(version->id()) != 0) erased_carry_ = std::max(erased_carry_, id);
   erased_bytes_ += version->bytes();
   moves_ += keeps_history_ ? 0 : 1;
+  if (version->is_shortcut()) shortcuts_.erase({version->key->key(), version->revision(), id});
   cache_.Remove(version);
   versions_.Erase(version);
 }
@@ -294,9 +297,22 @@ const Version* History::Find(const Place& at) const {
 const Version* History::FindAt(std::string_view key, Revision revision) const {
   if (revision == Revision()) return Find(key);
   const Key* const found = FindKey({key});
-  const Version* version = found == nullptr ? nullptr : found->newest;
-  while (version != nullptr && version->revision() > revision) version = version->older;
-  return version == nullptr || version->is_delete() ? nullptr : version;
+  Work work(*this);
+  return found == nullptr ? nullptr : VersionAt(*found, revision, work);
+}
+
+const Version* History::OlderAt(const Version& later, Revision revision, Work& work) const {
+  const Version* version = &later;
+  while (version != nullptr && version->revision() > revision) {
+    if (version->is_shortcut()) {
+      // The key's oldest shortcut after `revision`. It is not compacted, so First() finds it.
+      const auto oldest = shortcuts_.lower_bound({later.key->key(), revision.Next(), 0});
+      version = versions_.First(oldest->row_id);
+    }
+    version = version->older;
+    work.Spend(1);
+  }
+  return version;
 }
 
 Task<std::uint64_t> History::Count(const KeyRange& keys, Revision revision, Work& work) const {

@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_set.h"
 #include "core/bytes.h"
 #include "core/kv/key_index.h"
 #include "core/kv/key_tree.h"
@@ -81,11 +82,11 @@ class History {
   const Version* Find(const Place& at) const;
   // What it was at `revision`; with 0, what it is.
   const Version* FindAt(std::string_view key, Revision revision) const;
-  static const Version* VersionAt(const Key& key, Revision revision, Work& work) {
+  // The same for a key that was found. It visits at most twice kVersionsPerShortcut versions.
+  const Version* VersionAt(const Key& key, Revision revision, Work& work) const {
     const Version* version = key.newest;
-    while (version != nullptr && revision != Revision() && version->revision() > revision) {
-      version = version->older;
-      work.Spend(1);
+    if (revision != Revision() && version->revision() > revision) {
+      version = OlderAt(*version, revision, work);
     }
     return version == nullptr || version->is_delete() ? nullptr : version;
   }
@@ -174,6 +175,17 @@ class History {
     std::uint64_t operator()(std::string_view key) const { return HashOf(key); }
   };
 
+  // Identifies a version without pointing to it, since Sweep() moves versions.
+  struct Shortcut {
+    std::string_view key;
+    Revision revision;
+    std::uint64_t row_id = 0;
+
+    auto operator<=>(const Shortcut&) const = default;
+  };
+
+  // The newest version at or before `revision`, which may be a delete. REQUIRES: `later` is after `revision`.
+  const Version* OlderAt(const Version& later, Revision revision, Work& work) const;
   // `now` is the range's current number of keys.
   Task<std::uint64_t> CountPast(const KeyRange& keys, Revision revision, std::uint64_t now,
                                 Work& work) const;
@@ -199,6 +211,7 @@ class History {
   std::size_t key_bytes_ = 0;
   KeyIndex<Key*, Hash> index_;
   KeyTree<Key> tree_;
+  absl::btree_set<Shortcut> shortcuts_;  // the versions with is_shortcut()
 
   bool keeps_history_ = false;
   Revision compacted_;

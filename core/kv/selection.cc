@@ -36,7 +36,7 @@ std::uint64_t RankOf(const Version& version, SortTarget target) {
 }
 
 // `keys` are in their own order, which breaks ties. Leaves one more than the limit.
-Task<> Sort(std::vector<const Key*>& keys, const Range& range, Work& work) {
+Task<> Sort(const History& history, std::vector<const Key*>& keys, const Range& range, Work& work) {
   const Revision revision = RevisionOf(range, work);
   std::vector<Bytes> values;
   if (range.target == SortTarget::kValue) {
@@ -44,7 +44,7 @@ Task<> Sort(std::vector<const Key*>& keys, const Range& range, Work& work) {
     for (const Key* key : keys) {
       co_await work.Pause();
       work.CountItem();
-      work.Want(*History::VersionAt(*key, revision, work), &values.emplace_back());
+      work.Want(*history.VersionAt(*key, revision, work), &values.emplace_back());
     }
     co_await work.Load();
   }
@@ -65,7 +65,7 @@ Task<> Sort(std::vector<const Key*>& keys, const Range& range, Work& work) {
     work.CountItem();
     work.Spend(2);
     work.SpendBytes(values.empty() ? 0 : values[i].size());
-    sorted.insert({RankOf(*History::VersionAt(*keys[i], revision, work), range.target),
+    sorted.insert({RankOf(*history.VersionAt(*keys[i], revision, work), range.target),
                    values.empty() ? nullptr : &values[i], keys[i]});
     if (range.limit != 0 && sorted.size() - 1 > range.limit) sorted.erase(std::prev(sorted.end()));
   }
@@ -91,7 +91,7 @@ Task<> SelectMany(const History& history, const Range& range, Work& work, RangeR
   for (const Key* key : choice.keys) {
     co_await work.Pause();
     work.CountItem();
-    work.Fill(*History::VersionAt(*key, RevisionOf(range, work), work),
+    work.Fill(*history.VersionAt(*key, RevisionOf(range, work), work),
               &result->found.emplace_back(), !range.keys_only);
   }
   co_return {};
@@ -132,7 +132,7 @@ Task<Choice> Choose(const History& history, const Range& range, Work& work) {
   if (range.target != SortTarget::kKey) {
     const std::uint64_t held = range.target == SortTarget::kValue ? value_bytes : 0;
     co_await work.Reserve(held);
-    co_await Sort(keys, range, work);
+    co_await Sort(history, keys, range, work);
     work.Release(held);
   } else if (!is_by_key) {
     std::reverse(keys.begin(), keys.end());
@@ -144,7 +144,7 @@ Task<Choice> Choose(const History& history, const Range& range, Work& work) {
     for (const Key* key : keys) {
       co_await work.Pause();
       work.CountItem();
-      choice.bytes += BytesOf(*History::VersionAt(*key, revision, work), range);
+      choice.bytes += BytesOf(*history.VersionAt(*key, revision, work), range);
     }
   }
   work.Release(keys_max * kChosenKeyBytes);

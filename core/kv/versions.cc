@@ -151,6 +151,7 @@ Version* Versions::Append(Key* key, const RowId& id, Revision create_revision,
   shape.version_ = version;
   shape.has_lease_ = lease == LeaseId() ? 0 : 1;
   shape.has_carry_ = carry == 0 ? 0 : 1;
+  if (key->newest != nullptr) shape.ordinal_ = (key->newest->ordinal_ + 1U) % kVersionsPerShortcut;
 
   Version* const to = Room(ordered_, shape.room());
   Segment* const segment = ordered_.last;

@@ -24,6 +24,9 @@ namespace lockstep::kv {
 
 class Version;
 
+// Of this many consecutive versions of a key, one is indexed by revision.
+inline constexpr std::uint64_t kVersionsPerShortcut = 32;
+
 // A key that has versions. Its bytes follow it in memory; it never moves.
 class Key {
  public:
@@ -55,6 +58,7 @@ class Version {
   // Puts since the key was made; 0 if this is a delete.
   std::uint64_t version() const { return version_; }
   bool is_delete() const { return version_ == 0; }
+  bool is_shortcut() const { return ordinal_ == kVersionsPerShortcut - 1; }
   LeaseId lease() const;
   std::size_t value_size() const {
     return cached() != nullptr ? cached()->value.size() : value_ >> 1;
@@ -96,6 +100,7 @@ class Version {
   std::uint64_t has_lease_ : 1 = 0;
   std::uint64_t version_ : 48 = 0;
   std::uint64_t has_carry_ : 1 = 0;
+  std::uint64_t ordinal_ : 8 = 0;  // among the key's versions, modulo kVersionsPerShortcut
 };
 static_assert(sizeof(Version) == 64);
 

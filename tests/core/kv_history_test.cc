@@ -320,6 +320,35 @@ TEST(HistoryTest, ALargeDeleteTakesSeveralRevisionsBelowClusterVersion5) {
   EXPECT_EQ(store.size(), 0u);
 }
 
+TEST(HistoryTest, FindsAnOldVersionWithoutVisitingAllLaterOnes) {
+  constexpr std::uint64_t kChanges = 3000;
+  const auto is_delete = [](Revision revision) { return revision.value % 7 == 0; };
+  Store store;
+  store.KeepHistory();
+  // The neighbouring keys have shortcuts too.
+  for (Revision revision{2}; revision.value < kChanges; revision = revision.Next()) {
+    const std::string value = std::to_string(revision.value);
+    Transaction changes = is_delete(revision) ? DeleteTransaction("b") : PutTransaction("b", value);
+    for (const char* other : {"a", "c"}) changes.then.push_back(PutTransaction(other, "").then[0]);
+    store.Execute(changes);
+  }
+  for (const Revision oldest : {Revision{2}, Revision{1000}, Revision{2950}}) {
+    store.Execute(Compact{oldest});
+    store.Sweep(kChanges);
+    for (Revision revision = oldest; revision <= store.revision(); revision = revision.Next()) {
+      Work work(store.history());
+      std::string found;
+      const auto visit = [&found](const Version& version) {
+        found = version.value().view();
+        return true;
+      };
+      store.history().Walk("b", "c", revision, work, visit).Take();
+      ASSERT_EQ(found, is_delete(revision) ? "" : std::to_string(revision.value));
+      ASSERT_LE(work.TakeEffort().units, 2 * kVersionsPerShortcut + 1);
+    }
+  }
+}
+
 TEST(HistoryMemoryTest, ALargeRangeSharesItsValuesAndOutlivesThem) {
   constexpr std::size_t kKeys = 3000;
   const auto value_of = [](const std::string& key) { return key + std::string(300, 'v'); };
