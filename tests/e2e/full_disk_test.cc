@@ -182,10 +182,13 @@ TEST_F(FullDiskTest, ItIsReadAndEmptiedAndFilledAgain) {
   over = true;
   watcher.join();
   cluster.WaitForAgreement();
+  int full = 0;
   for (int node = 1; node <= kNodes; ++node) {
     EXPECT_EQ(cluster.log(node).find("disk-failed"), std::string::npos) << cluster.log(node);
-    EXPECT_NE(cluster.log(node).find("no-space"), std::string::npos);
+    full += cluster.log(node).find("no-space") != std::string::npos ? 1 : 0;
   }
+  // Writes stop once no quorum has space, so the last member may never reach its reserve.
+  EXPECT_GT(full, kNodes / 2);
 }
 
 }  // namespace

@@ -335,26 +335,32 @@ class Tests:
 
     def stop_under_load(self, node, client):
         ended = threading.Event()
+        calls = [0] * 8
 
-        def read():
-            calls = 0
+        def read(reader):
             while not ended.is_set():
                 client.get(b'key')
-                calls += 1
-            return calls
+                calls[reader] += 1
+
+        def wait_for_calls(what):
+            """Counts them, since a member that has just restarted may take any time to catch up."""
+            before = list(calls)
+            self.nodes.wait(what, lambda: any(reader.done() for reader in readers) or
+                            all(now > then + 10 for now, then in zip(calls, before)))
         with self.client(node) as other, ThreadPoolExecutor(8) as pool:
             watch = News(other.watch_health(''))
             self.nodes.wait('the watch', lambda: watch.messages)
-            readers = [pool.submit(read) for _ in range(8)]
+            readers = [pool.submit(read, reader) for reader in range(8)]
             try:
-                time.sleep(1)
+                wait_for_calls('reads before the stop')
                 began = time.monotonic()
                 self.nodes.stop(node)
                 took = time.monotonic() - began
-                time.sleep(0.5)
+                wait_for_calls('reads after the stop')
             finally:
                 ended.set()
-            assert min(reader.result() for reader in readers) > 10
+            for reader in readers:
+                reader.result()
             assert took < 5, f'it waited for a watch: {took} s'
             watch.thread.join()
             assert watch.end is not None and watch.end.code() == grpc.StatusCode.UNAVAILABLE, watch.end
