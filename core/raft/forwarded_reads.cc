@@ -48,6 +48,9 @@ void ForwardedReads::TellState(StateSink& sink) const {
   if (!empty()) {
     sink.Number(number_);
   }
+  if (under_way()) {
+    sink.Number(commit_at_start_.value);
+  }
 }
 
 }  // namespace lockstep::raft
