@@ -139,6 +139,8 @@ void Replica::ValuesRead(const ValuesLoaded& loaded, Instant now) {
   impl_->ValuesRead(loaded, now);
 }
 void Replica::Maintained(Instant now) { impl_->Maintained(now); }
+void Replica::Cancel(RequestId id, Instant now) { impl_->Cancel(id, now); }
+bool Replica::MayBeStuck(RequestId id) const { return impl_->MayBeStuck(id); }
 void Replica::ResponseTaken(RequestId id) { impl_->ResponseTaken(id); }
 bool Replica::awaits_taken_responses() const { return impl_->awaits_taken_responses(); }
 bool Replica::is_applying() const { return impl_->is_applying(); }

@@ -222,6 +222,13 @@ class Replica {
   // REQUIRES: request.id was not used before.
   void Submit(Request request, Instant now);
 
+  // Refuses a pending request now, as its deadline would. A read stops its work; a command may still take effect.
+  // Ignores a request that is not pending.
+  void Cancel(RequestId id, Instant now);
+  // Whether a pending request may be waiting for other members or for a disk. False while it waits for its turn at a
+  // member that makes progress.
+  bool MayBeStuck(RequestId id) const;
+
   // A client's request on a stream of watches, which begins with the first (core/watch.h). Whoever has a
   // member watch is told what that member has applied.
   void Watch(WatchStreamId stream, const WatchRequest& request, Instant now);

@@ -95,6 +95,8 @@ inline constexpr char kStateUnconfirmed[] =
     "this member needs a leader to confirm that its data is complete: start a majority of the "
     "members or, if the majority is lost, stop this member and run 'lockstepctl recover'";
 
+inline constexpr char kDiskStalled[] = "this member's disk is stalled: use another member";
+
 struct Refusal {
   RefusalKind kind = RefusalKind::kUnknown;
   NodeId leader;     // of kNotLeader: 0 if not known
@@ -103,6 +105,8 @@ struct Refusal {
   bool is_state_unconfirmed = false;
   // Of kInvalid: the response to the read would exceed the size limit.
   bool is_response_too_large = false;
+  // Of kNotLeader: this member cannot store entries, so it cannot catch up with its leader.
+  bool is_disk_stalled = false;
 };
 
 struct Reply {

@@ -229,6 +229,8 @@ class Node {
   // Of the current term; 0 if not known.
   NodeId leader() const;
   bool installing() const { return receiver_.installing(); }
+  // Whether a write of the log has been in flight for Config::disk_stall_timeout.
+  bool DiskStalls() const { return now_ >= DiskStallsAt(); }
   // What of a snapshot is here or on its way to the disk. Index 0: nothing.
   const ReceivedParts& received() const { return receiver_.received(); }
   // Parts that were handed out to be stored.
@@ -452,7 +454,6 @@ class Node {
   bool HardStateIsDurable() const { return hard_state_write_ <= durability_.persisted(); }
   void Emit(Event event) { effects_.events.push_back(std::move(event)); }
   Instant NextDeadline() const;
-  bool DiskStalls() const { return now_ >= DiskStallsAt(); }
   // When the oldest write under way will have taken too long; Never() if none is under way.
   Instant DiskStallsAt() const;
 

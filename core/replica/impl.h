@@ -130,6 +130,17 @@ class Replica::Impl {
 
   void Submit(Request request, Instant now);
 
+  void Cancel(RequestId id, Instant now) {
+    node_.TimeIs(now);
+    requests_.Cancel(id);
+    Proceed();
+  }
+
+  bool MayBeStuck(RequestId id) const {
+    const bool is_busy = (is_applying() && !applier_.is_loading()) || BlocksWrites();
+    return !requests_.IsStartedRead(id) && (!is_busy || node_.leader() == NodeId());
+  }
+
   void Persisted(WriteId id, Instant now) {
     node_.Persisted(id, now);
     Proceed();

@@ -31,6 +31,14 @@ std::string Problem(const Request& request, const Limits& limits) {
       request.body);
 }
 
+// Whether its response may have to wait until this member has applied more.
+bool NeedsNewEntries(const Request& request) {
+  const auto* read = std::get_if<Read>(&request.body);
+  return read == nullptr ? request.forwards
+                         : read->consistency == Consistency::kLinearizable ||
+                               read->consistency == Consistency::kLease;
+}
+
 // False for nearly all transactions, and cheap.
 bool MaySort(const kv::Transaction& transaction) {
   const auto may_sort = [](const kv::Operation& operation) {
@@ -70,6 +78,12 @@ void Replica::Impl::Submit(Request request, Instant now) {
   } else if (now >= request.deadline) {
     requests_.Refuse(request.id, RefusalKind::kOverloaded,
                      "the deadline passed before the request began");
+  } else if (node_.DiskStalls() && node_.role() != raft::Role::kLeader &&
+             NeedsNewEntries(request)) {
+    requests_.Answer(request.id, Refusal{.kind = RefusalKind::kNotLeader,
+                                         .leader = node_.leader(),
+                                         .text = kDiskStalled,
+                                         .is_disk_stalled = true});
   } else {
     Begin(std::move(request), now);
   }

@@ -4,38 +4,56 @@
 
 namespace lockstep {
 
-bool ReadBudget::Admit(RequestId id, std::uint64_t client, std::uint64_t bytes) {
+bool ReadBudget::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
   if (bytes < large_bytes_) {
     return true;
   }
-  if (Holds(id)) {
-    Release(id);  // its size may have changed
-  } else if (!HasRoomFor(client, bytes) || waiting_.contains(client)) {
-    waiting_[client].push_back({id, bytes});
-    return false;
+  const auto share = admitted_.find(id);
+  const bool was_admitted = share != admitted_.end();
+  const std::uint64_t admitted_bytes = was_admitted ? share->second.admitted_bytes : 0;
+  if (bytes <= admitted_bytes) {
+    return true;
   }
-  Reserve(id, client, bytes);
-  return true;
+  Release(id);
+  if (bytes <= 2 * admitted_bytes) {
+    Reserve(id, lane, bytes);
+    admitted_.at(id).admitted_bytes = admitted_bytes;
+  } else if (HasRoomFor(lane, bytes) && (was_admitted || !waiting_.contains(lane))) {
+    Reserve(id, lane, bytes);
+  } else if (was_admitted) {
+    waiting_[lane].push_front({id, bytes});
+  } else {
+    waiting_[lane].push_back({id, bytes});
+  }
+  return Holds(id);
+}
+
+void ReadBudget::Shrink(RequestId id, std::uint64_t bytes) {
+  if (const auto share = admitted_.find(id); share != admitted_.end()) {
+    const Lane lane = share->second.lane;
+    Release(id);
+    Reserve(id, lane, bytes);
+  }
 }
 
 std::optional<RequestId> ReadBudget::Next(const Requests& requests) {
-  auto turn = waiting_.upper_bound(last_client_);
+  auto turn = waiting_.upper_bound(last_lane_);
   for (std::size_t left = waiting_.size(); left > 0; --left) {
     turn = turn == waiting_.end() ? waiting_.begin() : turn;
-    const std::uint64_t client = turn->first;
+    const Lane lane = turn->first;
     std::deque<Waiting>& queue = turn->second;
     while (!queue.empty() && !requests.Holds(queue.front().id)) {
       queue.pop_front();
     }
     std::optional<RequestId> admitted;
-    if (!queue.empty() && HasRoomFor(client, queue.front().bytes)) {
+    if (!queue.empty() && HasRoomFor(lane, queue.front().bytes)) {
       admitted = queue.front().id;
-      Reserve(*admitted, client, queue.front().bytes);
+      Reserve(*admitted, lane, queue.front().bytes);
       queue.pop_front();
     }
     turn = queue.empty() ? waiting_.erase(turn) : std::next(turn);
     if (admitted.has_value()) {
-      last_client_ = client;
+      last_lane_ = lane;
       return admitted;
     }
   }
@@ -47,29 +65,36 @@ void ReadBudget::Release(RequestId id) {
   if (share.empty()) {
     return;
   }
-  const auto [client, bytes] = share.mapped();
-  bytes_ -= bytes;
-  if ((bytes_of_.at(client) -= bytes) == 0) {
-    bytes_of_.erase(client);
+  const Lane& lane = share.mapped().lane;
+  bytes_ -= CountedBytesOf(lane.client);
+  if ((bytes_of_.at(lane) -= share.mapped().bytes) == 0) {
+    bytes_of_.erase(lane);
   }
+  bytes_ += CountedBytesOf(lane.client);
 }
 
-bool ReadBudget::HasRoomFor(std::uint64_t client, std::uint64_t bytes) const {
-  const auto held = bytes_of_.find(client);
-  if (held == bytes_of_.end()) {
-    return bytes_ < (bytes <= bytes_max_ / 4 ? 2 * bytes_max_ : bytes_max_);
-  }
-  return bytes_ < bytes_max_ && held->second < half();
+std::uint64_t ReadBudget::BytesOf(const Lane& lane) const {
+  const auto found = bytes_of_.find(lane);
+  return found == bytes_of_.end() ? 0 : found->second;
 }
 
-// A read beyond a client's share counts as the share: it must not hold up other clients.
-void ReadBudget::Reserve(RequestId id, std::uint64_t client, std::uint64_t bytes) {
-  std::uint64_t& held = bytes_of_[client];
-  const std::uint64_t counted =
-      std::max<std::uint64_t>(std::min(bytes, half() - std::min(held, half())), 1);
-  admitted_[id] = {client, counted};
-  held += counted;
-  bytes_ += counted;
+std::uint64_t ReadBudget::CountedBytesOf(std::uint64_t client) const {
+  return std::min(BytesOf({client, false}) + BytesOf({client, true}), half());
+}
+
+bool ReadBudget::HasRoomFor(const Lane& lane, std::uint64_t bytes) const {
+  if (BytesOf(lane) == 0 && bytes <= bytes_max_ / 4) {
+    return bytes_ < 2 * bytes_max_;
+  }
+  return bytes_ < bytes_max_ && CountedBytesOf(lane.client) < half();
+}
+
+void ReadBudget::Reserve(RequestId id, const Lane& lane, std::uint64_t bytes) {
+  bytes = std::max<std::uint64_t>(bytes, 1);
+  admitted_[id] = {lane, bytes, bytes};
+  bytes_ -= CountedBytesOf(lane.client);
+  bytes_of_[lane] += bytes;
+  bytes_ += CountedBytesOf(lane.client);
 }
 
 }  // namespace lockstep

@@ -1,11 +1,12 @@
 // Bounds the memory of large reads, from when their values are loaded until their clients have the responses.
 // A read that does not fit waits. Clients take turns, and none holds more than half of the budget.
 // Clients that do not take their responses can use all of it, so as much again is kept for one modest read of each
-// other client.
+// other client, and for one get of each client: a get does not wait behind lists.
 
 #ifndef LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
 #define LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
 
+#include <compare>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -19,13 +20,24 @@ namespace lockstep {
 
 class ReadBudget {
  public:
+  // Reads of one lane are admitted in order.
+  struct Lane {
+    std::uint64_t client = 0;
+    bool is_get = false;  // of a single key
+
+    auto operator<=>(const Lane&) const = default;
+  };
+
   // Reads of fewer than `large_bytes` never wait. A read starts while anything is left of the budget, whatever its
   // size, so that no size starves.
   ReadBudget(std::uint64_t bytes_max, std::uint64_t large_bytes)
       : bytes_max_(bytes_max), large_bytes_(large_bytes) {}
 
-  // Whether the read may go on with so many bytes. If not, it is queued for Next().
-  bool Admit(RequestId id, std::uint64_t client, std::uint64_t bytes);
+  // Whether the read may continue with this many bytes. If not, it holds nothing, and is queued for Next().
+  // A read that has more than doubled since its admission needs a new one.
+  bool Admit(RequestId id, const Lane& lane, std::uint64_t bytes);
+  // The read is complete, and keeps only `bytes`.
+  void Shrink(RequestId id, std::uint64_t bytes);
   // Admits the queued read whose turn it is, if there is room. Drops those that were answered meanwhile.
   std::optional<RequestId> Next(const Requests& requests);
   void Release(RequestId id);
@@ -36,7 +48,8 @@ class ReadBudget {
 
  private:
   struct Share {
-    std::uint64_t client = 0;
+    Lane lane;
+    std::uint64_t admitted_bytes = 0;
     std::uint64_t bytes = 0;
   };
   struct Waiting {
@@ -44,17 +57,20 @@ class ReadBudget {
     std::uint64_t bytes = 0;
   };
 
-  bool HasRoomFor(std::uint64_t client, std::uint64_t bytes) const;
-  void Reserve(RequestId id, std::uint64_t client, std::uint64_t bytes);
+  std::uint64_t BytesOf(const Lane& lane) const;
+  // What a client holds beyond its share does not count: it must not hold up other clients.
+  std::uint64_t CountedBytesOf(std::uint64_t client) const;
+  bool HasRoomFor(const Lane& lane, std::uint64_t bytes) const;
+  void Reserve(RequestId id, const Lane& lane, std::uint64_t bytes);
   std::uint64_t half() const { return bytes_max_ / 2 + 1; }
 
   std::uint64_t bytes_max_;
   std::uint64_t large_bytes_;
-  std::uint64_t bytes_ = 0;
+  std::uint64_t bytes_ = 0;  // sum of CountedBytesOf()
   std::map<RequestId, Share> admitted_;
-  std::map<std::uint64_t, std::uint64_t> bytes_of_;       // by client
-  std::map<std::uint64_t, std::deque<Waiting>> waiting_;  // by client; none is empty
-  std::uint64_t last_client_ = 0;                         // whose turn it was
+  std::map<Lane, std::uint64_t> bytes_of_;
+  std::map<Lane, std::deque<Waiting>> waiting_;  // none is empty
+  Lane last_lane_;                               // whose turn it was
 };
 
 }  // namespace lockstep

@@ -56,6 +56,13 @@ AwaitsRead* Requests::FindRead(RequestId id) {
   return found == pending_.end() ? nullptr : &std::get<AwaitsRead>(found->second.awaited);
 }
 
+bool Requests::IsStartedRead(RequestId id) const {
+  const auto found = pending_.find(id);
+  const auto* const read =
+      found == pending_.end() ? nullptr : std::get_if<AwaitsRead>(&found->second.awaited);
+  return read != nullptr && read->is_started;
+}
+
 std::size_t Requests::reads() const {
   return static_cast<std::size_t>(std::count_if(
       pending_.begin(), pending_.end(),
@@ -142,6 +149,18 @@ void Requests::Expire(Instant now) {
     }
     Refuse(due.request, RefusalKind::kUnknown, "the deadline passed");
   }
+}
+
+void Requests::Cancel(RequestId id) {
+  if (!pending_.contains(id)) {
+    const auto waiter = std::find_if(waiters_.begin(), waiters_.end(),
+                                     [id](const Waiter& each) { return each.request == id; });
+    if (waiter == waiters_.end()) {
+      return;
+    }
+    ForgetCommand(waiter);
+  }
+  Refuse(id, RefusalKind::kUnknown, "the request timed out or was canceled");
 }
 
 Instant Requests::next_deadline() const {

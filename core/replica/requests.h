@@ -47,6 +47,7 @@ struct AwaitsRead {
   kv::Credentials credentials = {};
   std::uint64_t client = 0;
   Instant running_deadline = {};
+  bool is_started = false;     // its index is applied
   bool was_overtaken = false;  // by an entry, so that it had to start over
   // Instead of an answer: this request goes on, now that the state is known to be current.
   std::unique_ptr<Request> resumes = nullptr;
@@ -69,6 +70,7 @@ class Requests {
   bool Holds(RequestId id) const;
   // Null if the request was answered already. REQUIRES: it is a read.
   AwaitsRead* FindRead(RequestId id);
+  bool IsStartedRead(RequestId id) const;
 
   std::size_t size() const { return pending_.size() + commands_; }
   std::size_t reads() const;
@@ -86,6 +88,8 @@ class Requests {
   void Extend(RequestId id, Instant deadline);
   // Refuses the requests whose deadline has passed at `now`.
   void Expire(Instant now);
+  // Refuses one request in the same way, if it is pending.
+  void Cancel(RequestId id);
   // When Expire() next has something to do.
   Instant next_deadline() const;
 

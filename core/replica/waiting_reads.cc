@@ -64,6 +64,12 @@ std::optional<Revision> OldestNeeded(const Read& read, const kv::Machine& machin
   return read.transaction ? OldestNeeded(*read.transaction, oldest) : oldest;
 }
 
+ReadBudget::Lane LaneOf(const AwaitsRead& awaited) {
+  const Read& read = awaited.read;
+  return {.client = awaited.client,
+          .is_get = read.range ? read.range->keys.end.empty() : read.keys.size() == 1};
+}
+
 Refusal TooLarge(std::string text) {
   return {.kind = RefusalKind::kInvalid,
           .leader = {},
@@ -338,7 +344,7 @@ std::unique_ptr<WaitingReads::Running> WaitingReads::Take(RequestId id) {
 void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime now,
                          Requests& requests, Slice& slice) {
   std::unique_ptr<Running> running = Take(id);
-  const AwaitsRead* const awaited = requests.FindRead(id);
+  AwaitsRead* const awaited = requests.FindRead(id);
   if (awaited == nullptr) {
     budget_.Release(id);
     return;
@@ -347,6 +353,7 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     resumed_.push_back(id);
     return;
   }
+  awaited->is_started = true;
   if (running != nullptr) {
     running->work.Resume(limits_.slice);
   } else {
@@ -391,7 +398,7 @@ bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& runni
              requests);
       return false;
     }
-    if (!budget_.Admit(id, awaited.client, work.bytes())) {
+    if (!budget_.Admit(id, LaneOf(awaited), work.bytes())) {
       return false;
     }
     if (work.is_loading()) {
@@ -423,7 +430,8 @@ void WaitingReads::Settle(RequestId id, const AwaitsRead& awaited, std::unique_p
            TooLarge("the response would have " + std::to_string(bytes) + " bytes; the limit is " +
                     std::to_string(response_bytes_max_)),
            requests);
-  } else if (budget_.Admit(id, awaited.client, bytes)) {
+  } else if (budget_.Admit(id, LaneOf(awaited), bytes)) {
+    budget_.Shrink(id, bytes);
     if (awaited.client != 0 && budget_.Holds(id)) {
       requests.Answer(id, std::move(running->result), /*is_counted=*/true);
     } else {

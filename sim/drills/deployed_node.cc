@@ -136,6 +136,10 @@ void DeployedNode::Submit(Request request, std::optional<Duration> /*patience*/)
   Step([&](Replica& replica, Instant now) { replica.Submit(std::move(request), now); });
 }
 
+void DeployedNode::Cancel(RequestId id) {
+  Step([id](Replica& replica, Instant now) { replica.Cancel(id, now); });
+}
+
 void DeployedNode::Watch(WatchStreamId stream, const WatchRequest& request) {
   Step([&](Replica& replica, Instant now) { replica.Watch(stream, request, now); });
 }

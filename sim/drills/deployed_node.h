@@ -64,6 +64,7 @@ class DeployedNode final : public ReplicaHost {
   bool IsConnected(NodeId peer, const std::string& address) const override;
 
   void Submit(Request request, std::optional<Duration> patience) override;
+  void Cancel(RequestId id) override;
   void Watch(WatchStreamId stream, const WatchRequest& request) override;
   void WatchTaken(WatchStreamId stream, std::uint64_t bytes) override;
   void EndWatch(WatchStreamId stream) override;

@@ -343,6 +343,15 @@ void SimNode::Submit(Request request, std::optional<Duration> patience) {
   });
 }
 
+void SimNode::Cancel(RequestId id) {
+  if (Waits()) {
+    waiting_.push_back([this, id] { Cancel(id); });
+    return;
+  }
+  Tell(&NodeListener::RequestCanceled, id);
+  Step([id](Replica& replica, Instant local) { replica.Cancel(id, local); });
+}
+
 void SimNode::Watch(WatchStreamId stream, const WatchRequest& request) {
   if (!running()) {
     return;

@@ -170,6 +170,7 @@ class SimNode final : public ReplicaHost {
   void Handle(const Event& event);
   void Receive(const raft::Message& message);
   void Submit(Request request, std::optional<Duration> patience) override;
+  void Cancel(RequestId id) override;
   void Watch(WatchStreamId stream, const WatchRequest& request) override;
   void WatchTaken(WatchStreamId stream, std::uint64_t bytes) override;
   void EndWatch(WatchStreamId stream) override;

@@ -91,6 +91,7 @@ class NodeListener {
   // A request arrives; the replica has handled it.
   virtual void RequestArrives(const SimNode&, const Request&) { Ignore(kRequestArrives); }
   virtual void RequestHandled(const SimNode&, RequestId) { Ignore(kRequestHandled); }
+  virtual void RequestCanceled(const SimNode&, RequestId) {}
   // A request on a stream of watches arrives; a stream ends.
   virtual void WatchArrives(const SimNode&, WatchStreamId, const WatchRequest&) {}
   virtual void WatchEnds(const SimNode&, WatchStreamId) {}

@@ -201,7 +201,23 @@ void NodeServices::Update() {
   CompleteStores(replica, node_.LocalTime());
 }
 
+void NodeServices::PollCanceled() {
+  if (next_cancellation() == Instant::Never() || std::exchange(polls_canceled_, true)) {
+    return;
+  }
+  process_.Post(std::max(next_cancellation() - process_.Now(), thread_switch_), [this] {
+    for (const RequestId id : TakeCanceled(node_.replica(), process_.Now())) {
+      if (!node_.crash_is_due()) {
+        node_.Cancel(id);
+      }
+    }
+    polls_canceled_ = false;
+    PollCanceled();
+  });
+}
+
 void NodeServices::PollTakenResponses() {
+  PollCanceled();
   if (has_waiting_requests() && !std::exchange(submits_waiting_, true)) {
     process_.Post(thread_switch_, [this] { SubmitWaiting(); });
   }

@@ -103,6 +103,7 @@ class NodeServices final : public server::Dispatcher,
   void ClosePorts();
   void HandleNext();
   void SubmitWaiting();
+  void PollCanceled();
   void Handle(Control control);
 
   void SetPeers(const std::vector<server::PeerTarget>& peers) override { peers_ = peers; }
@@ -128,6 +129,7 @@ class NodeServices final : public server::Dispatcher,
   server::PeerDirectory directory_;
   std::deque<Input> inbox_;
   bool polls_ = false;
+  bool polls_canceled_ = false;
   bool submits_waiting_ = false;
   std::int64_t watches_ = 0;
   std::int64_t watch_streams_ = 0;

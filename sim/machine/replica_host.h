@@ -32,6 +32,7 @@ class ReplicaHost {
 
   // The inputs of Replica. Without `patience`, the request keeps its deadline.
   virtual void Submit(Request request, std::optional<Duration> patience) = 0;
+  virtual void Cancel(RequestId id) = 0;
   virtual void Watch(WatchStreamId stream, const WatchRequest& request) = 0;
   virtual void WatchTaken(WatchStreamId stream, std::uint64_t bytes) = 0;
   virtual void EndWatch(WatchStreamId stream) = 0;

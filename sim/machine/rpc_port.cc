@@ -93,6 +93,7 @@ class RpcPort::ServerCall final : public rpc::Client {
 
   const rpc::Methods::value_type* method = nullptr;
   Instant deadline = Instant::Never();
+  std::shared_ptr<void> attachment;         // of a unary call's token
   std::unique_ptr<rpc::Exchange> exchange;  // null for a unary method
 
  private:
@@ -167,6 +168,7 @@ void RpcPort::Receive(std::uint64_t id, std::string message) {
     unary->metadata = call->Metadata();
     unary->began = process_.Now();
     unary->deadline = call->deadline;
+    call->attachment = unary->cancellation.Attach();
     unary->has_flow_control = true;
     unary->origin = {.to = this, .connection = id};
     method.serve(std::move(unary));

@@ -28,6 +28,7 @@ constexpr ErrorText kErrorTexts[] = {
     {EtcdError::kNoLeader, StatusCode::kUnavailable, "no leader"},
     {EtcdError::kNoLeader, StatusCode::kUnavailable, "leader changed"},
     {EtcdError::kStateUnconfirmed, StatusCode::kUnavailable, kStateUnconfirmed},
+    {EtcdError::kDiskStalled, StatusCode::kUnavailable, kDiskStalled},
     {EtcdError::kTooManyRequests, StatusCode::kResourceExhausted, "too many requests"},
     {EtcdError::kNotCapable, StatusCode::kFailedPrecondition, "not capable"},
     {EtcdError::kNoSpace, StatusCode::kResourceExhausted, "mvcc: database space exceeded"},

@@ -28,6 +28,7 @@ enum class EtcdError : std::uint8_t {
   // The request had no effect.
   kNoLeader,
   kStateUnconfirmed,
+  kDiskStalled,
   kTooManyRequests,
   kNotCapable,
   kNoSpace,

@@ -288,6 +288,7 @@ void NodeOracles::ConnectionRefused(const SimNode& node, NodeId peer) {
 }
 
 void NodeOracles::RequestArrives(const SimNode& node, const Request& request) {
+  stalled_disk_.RequestArrives(node.replica().node(), request, node.LocalTime());
   if (const auto* read = std::get_if<Read>(&request.body)) {
     judge_.Now(node.now());
     judge_.ReadAsked(id_, request.id, *read);
@@ -519,12 +520,14 @@ void NodeOracles::Answers(const SimNode& node, const Reply& reply) {
   }
   judge_.Replied(id_, reply);
   overdue_requests_.Answered(reply.id);
+  stalled_disk_.Responds(id_, reply);
 }
 
 void NodeOracles::Rested(const SimNode& node) {
   const raft::Node& raft = node.replica().node();
   const bool stores_state = node.storing_state() != nullptr;
   commit_news_.Rested(raft, node.config().commit_notice_delay);
+  stalled_disk_.Rested(id_);
   overdue_requests_.Rested(id_, node.replica().machine().applied_index());
   judge_.Rested(id_, node.replica(), node.config(), stores_state);
   leftovers_.Rested(raft.role(), raft.commit_index(), node.reads_parts(), stores_state);

@@ -1,6 +1,7 @@
 #include "sim/oracles/stalled_disk.h"
 
 #include <string>
+#include <variant>
 
 #include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
@@ -10,6 +11,7 @@ namespace lockstep::sim {
 void StalledDisk::Started() {
   now_ = {};
   storing_.clear();
+  met_stall_.clear();
 }
 
 void StalledDisk::Persisted(WriteId write) {
@@ -18,9 +20,35 @@ void StalledDisk::Persisted(WriteId write) {
   }
 }
 
+void StalledDisk::RequestArrives(const raft::Node& node, const Request& request, Instant now) {
+  if (node.role() != raft::Role::kLeader && IsStalled(node.config(), std::max(now_, now))) {
+    const auto* const read = std::get_if<Read>(&request.body);
+    met_stall_[request.id] = read != nullptr && read->consistency == Consistency::kLinearizable;
+  }
+}
+
+void StalledDisk::Responds(NodeId node, const Reply& reply) {
+  const auto* const refusal = std::get_if<Refusal>(&reply.result);
+  if (met_stall_.erase(reply.id) == 0 && refusal != nullptr && refusal->is_disk_stalled) {
+    throw Violation("refusals have true reasons",
+                    absl::StrCat("node ", node.value, " refused request ", reply.id.value,
+                                 " for a stalled disk, but its disk was not stalled"));
+  }
+}
+
+void StalledDisk::Rested(NodeId node) const {
+  for (const auto& [id, must_be_refused] : met_stall_) {
+    if (must_be_refused) {
+      throw Violation("a stalled member refuses reads",
+                      absl::StrCat("node ", node.value, " accepted the linearizable read ",
+                                   id.value, ", but its disk is stalled"));
+    }
+  }
+}
+
 void StalledDisk::Leads(const raft::Node& node) const {
   const raft::Config& config = node.config();
-  if (storing_.empty() || now_ < storing_.front().second + config.disk_stall_timeout) {
+  if (!IsStalled(config, now_)) {
     return;
   }
   for (const auto& [id, member] : node.membership().membership.members) {

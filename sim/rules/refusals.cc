@@ -193,6 +193,12 @@ class RefusalRule : public NodeListener {
                                              now >= request.deadline});
   }
 
+  void RequestCanceled(const SimNode&, RequestId id) override {
+    if (const auto found = state_.pending.find(id); found != state_.pending.end()) {
+      found->second.request.deadline = {};
+    }
+  }
+
   void BeforeInput(const SimNode& node, Instant) override {
     ++state_.step;
     Observe(RaftOf(node));
@@ -232,16 +238,19 @@ class RefusalRule : public NodeListener {
       return;
     }
     // A new field of Refusal must be judged here.
-    const auto& [kind, leader, text, is_state_unconfirmed, is_response_too_large] = *refusal;
+    const auto& [kind, leader, text, is_state_unconfirmed, is_response_too_large, is_disk_stalled] =
+        *refusal;
     const auto* read = std::get_if<Read>(&pending.request.body);
     const bool needs_no_leader = read != nullptr && read->consistency == Consistency::kSerializable;
     const bool names_another = kind == RefusalKind::kNotLeader &&
                                state_.leader_changed < pending.step &&
                                leader != RaftOf(node).leader();
-    const bool is_true = is_response_too_large
-                             ? kind == RefusalKind::kInvalid && read != nullptr &&
-                                   node.config().bounds.reply_bytes_max < kv::kReplyBytesMax
-                             : HasReason(node, pending, kind);
+    const bool is_true =
+        is_response_too_large ? kind == RefusalKind::kInvalid && read != nullptr &&
+                                    node.config().bounds.reply_bytes_max < kv::kReplyBytesMax
+        : is_disk_stalled ? kind == RefusalKind::kNotLeader  // judged by StalledDisk
+                          : HasReason(node, pending, kind);
+
     if (!is_true || names_another || text.empty() ||
         is_state_unconfirmed != (kind == RefusalKind::kNotLeader && needs_no_leader)) {
       Break("refusals have true reasons", node,

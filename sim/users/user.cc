@@ -166,6 +166,7 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
       [[fallthrough]];
     case EtcdError::kStopped:
     case EtcdError::kStateUnconfirmed:
+    case EtcdError::kDiskStalled:
     case EtcdError::kTooManyRequests:
       has_reason = has_short_deadline_ || may_be_overloaded || !IsCalm(start, start.time);
       break;

@@ -1,5 +1,5 @@
 core_test_src = files('auth_test.cc', 'digest_watch_test.cc', 'failover_test.cc', 'forwarding_test.cc', 'hosted_machine_test.cc', 'lease_test.cc', 'membership_origin_test.cc', 'membership_test.cc', 'mixed_cluster_test.cc', 'partial_partition_test.cc', 'raft_cluster.cc', 'raft_log_test.cc', 'raft_paper_test.cc', 'raft_replication_test.cc',
-    'preferred_test.cc', 'random_test.cc', 'replica_disks_test.cc', 'replica_restart_test.cc', 'replica_test.cc', 'requests_test.cc', 'retention_test.cc', 'slices_test.cc', 'slow_checkpoint_test.cc', 'slow_link_test.cc', 'slow_votes_test.cc', 'snapshot_receiver_test.cc', 'snapshot_window_test.cc', 'value_loads_test.cc', 'waiting_for_leader_test.cc', 'watches_test.cc', 'spelling_test.cc', 'window_test.cc')
+    'preferred_test.cc', 'random_test.cc', 'read_budget_test.cc', 'replica_disks_test.cc', 'replica_restart_test.cc', 'replica_test.cc', 'requests_test.cc', 'retention_test.cc', 'slices_test.cc', 'slow_checkpoint_test.cc', 'slow_link_test.cc', 'slow_votes_test.cc', 'snapshot_receiver_test.cc', 'snapshot_window_test.cc', 'value_loads_test.cc', 'waiting_for_leader_test.cc', 'watches_test.cc', 'spelling_test.cc', 'window_test.cc')
 if grouped_tests
   core_test_src = custom_target('core_test_groups', input : core_test_src, kwargs : named_groups['core'])
 endif

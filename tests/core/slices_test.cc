@@ -205,6 +205,28 @@ TEST_F(SlicesTest, AReadThatHasStartedMayOutlastItsFirstDeadline) {
   EXPECT_TRUE(list(9002, Seconds(10)));
 }
 
+TEST_F(SlicesTest, ACanceledReadStopsItsWork) {
+  const RequestId list = StartRead({.keys = kAll});
+  EXPECT_FALSE(leader().MayBeStuck(list));
+  leader().Cancel(list, cluster_.now());
+  EXPECT_EQ(Await(list), 1);
+  EXPECT_EQ(std::get<Refusal>(cluster_.replies().at(list)).kind, RefusalKind::kUnknown);
+  EXPECT_EQ(leader().GetSizes().confirmed_reads, 0U);
+}
+
+TEST_F(SlicesTest, AWriteBehindALargeDeleteIsNotStuck) {
+  Start(kv::Transact{.transaction = {{}, {kv::DeleteRange{kAll}}, {}}});
+  RunUntilMidEntry();
+  const RequestId behind = Start(PutCommand("other", "v"));
+  EXPECT_FALSE(leader().MayBeStuck(behind));
+  Await(behind);
+  cluster_.Cut(leader_);
+  const RequestId uncommitted = Start(PutCommand("other", "v"));
+  EXPECT_TRUE(leader().MayBeStuck(uncommitted));
+  leader().Cancel(uncommitted, cluster_.now());
+  EXPECT_EQ(Await(uncommitted), 1);
+}
+
 TEST_F(SlicesTest, CompactionOvertakesAReadOnlyOnce) {
   const RequestId list = StartRead(
       {.keys = kAll, .order = kv::SortOrder::kAscending, .target = kv::SortTarget::kValue});

@@ -79,6 +79,7 @@ script_tests = {
   'large data' : bin,
   'formats' : [bin, files('../formats/log-2-state-3.tar.xz', '../formats/log-4-state-6.tar.xz')],
   'grpc clients' : [meson.project_source_root(), bin],
+  'slow clients' : [meson.project_source_root(), bin],
   'http clients' : bin,
   'json clients' : bin,
   'jwt' : bin,

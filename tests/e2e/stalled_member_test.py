@@ -9,6 +9,7 @@ import os
 import random
 import signal
 import sys
+import urllib.error
 import urllib.request
 from base64 import b64encode
 from pathlib import Path
@@ -23,11 +24,18 @@ VALUE = b64encode(random.Random(1).randbytes(100_000)).decode()
 PUTS = 200
 
 
+def post(nodes, node, path, request):
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    return direct.open(f'http://{nodes.client[node]}/v3/{path}', json.dumps(request).encode(), timeout=60)
+
+
+def tracer_of(nodes, node):
+    return int(Path(f'/proc/{nodes.running[node].pid}/status').read_text().split('TracerPid:')[1].split()[0])
+
+
 def put(nodes, node, key):
     """Returns the revision. Fails if the put is refused or times out."""
-    body = json.dumps({'key': b64encode(key.encode()).decode(), 'value': VALUE}).encode()
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with direct.open(f'http://{nodes.client[node]}/v3/kv/put', body, timeout=60) as response:
+    with post(nodes, node, 'kv/put', {'key': b64encode(key.encode()).decode(), 'value': VALUE}) as response:
         return int(json.load(response)['header']['revision'])
 
 
@@ -41,7 +49,7 @@ def writes_through_a_follower_survive_a_stalled_checkpoint(programs):
         nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', 'delay_exit=300000000:when=3+', '1/state.db-wal'), FLAGS)
         nodes.wait('node 1 leads', lambda: nodes.leader() == 1
                    or nodes.ctl(nodes.leader(), 'leader', 'transfer', '1')['ok'])
-        strace = int(Path(f'/proc/{nodes.running[1].pid}/status').read_text().split('TracerPid:')[1].split()[0])
+        strace = tracer_of(nodes, 1)
         try:
             revisions = [put(nodes, 2, f'k{number}') for number in range(PUTS)]
             assert revisions == list(range(revisions[0], revisions[0] + PUTS)), 'each put takes effect once'
@@ -52,10 +60,40 @@ def writes_through_a_follower_survive_a_stalled_checkpoint(programs):
         assert put(nodes, 1, 'afterwards') == revisions[-1] + 1
 
 
+def a_follower_with_a_stalled_log_sends_its_clients_away(programs):
+    key = {'key': b64encode(b'k').decode()}
+    with Nodes(3, programs) as nodes:
+        for node in MEMBERS:
+            nodes.start(node, MEMBERS, timing=FLAGS)
+        nodes.put('k', 'v')
+        nodes.stop(1)
+        leader = nodes.leader()
+        nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', 'delay_exit=300000000:when=20+', '1/log.db-entries'), FLAGS)
+        nodes.wait('node 1 serves', lambda: nodes.get(1, 'k') == 'v')
+        try:
+            with post(nodes, 1, 'watch', {'create_request': key}) as watch:
+                assert json.loads(watch.readline())['result']['created']
+                for number in range(40):
+                    put(nodes, leader, f'other{number}')
+                assert 'disk is stalled' in watch.readline().decode()
+            for path in ('kv/range', 'kv/put'):
+                try:
+                    post(nodes, 1, path, key)
+                    raise AssertionError(f'{path} succeeded')
+                except urllib.error.HTTPError as error:
+                    assert 'disk is stalled' in error.read().decode()
+            with post(nodes, 1, 'kv/range', {**key, 'serializable': True}) as response:
+                assert json.load(response)['count'] == '1'
+        finally:
+            os.kill(tracer_of(nodes, 1), signal.SIGKILL)  # ends the delay
+        nodes.wait('node 1 serves again', lambda: nodes.get(1, 'k') == 'v')
+
+
 def main():
     programs = os.path.abspath(sys.argv[1])
     return run_tests({test.__name__: lambda test=test: test(programs)
-                      for test in (writes_through_a_follower_survive_a_stalled_checkpoint,)})
+                      for test in (writes_through_a_follower_survive_a_stalled_checkpoint,
+                                   a_follower_with_a_stalled_log_sends_its_clients_away)})
 
 
 if __name__ == '__main__':

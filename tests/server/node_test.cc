@@ -87,8 +87,12 @@ class NodeTest : public ::testing::Test {
 
   v1::StatusResponse GetStatus() {
     grpc::ClientContext context;
+    // gRPC shares connections by address, with their backoff, and an earlier node may have had this port.
+    context.set_wait_for_ready(true);
+    context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(20));
     v1::StatusResponse response;
-    EXPECT_TRUE(cluster_->Status(&context, v1::StatusRequest(), &response).ok());
+    const grpc::Status status = cluster_->Status(&context, v1::StatusRequest(), &response);
+    EXPECT_TRUE(status.ok()) << status.error_message();
     return response;
   }
 

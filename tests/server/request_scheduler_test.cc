@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <deque>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -35,7 +36,7 @@ class RequestSchedulerTest : public ::testing::Test {
       Dispatcher::ClientRequest request{
           .body = body, .deadline = deadline, .client = client, .bytes = bytes};
       if (scheduler().CanStart(request)) {
-        started_.push_back(scheduler().Start(request));
+        started_.push_back(scheduler().Start(request, {}));
       } else {
         scheduler().Wait(std::move(request));
       }
@@ -47,7 +48,7 @@ class RequestSchedulerTest : public ::testing::Test {
     Clients clients;
     while (auto next = scheduler().TakeNext()) {
       clients.push_back(next->client);
-      started_.push_back(scheduler().Start(*next));
+      started_.push_back(scheduler().Start(*next, {}));
     }
     return clients;
   }
@@ -118,6 +119,28 @@ TEST_F(RequestSchedulerTest, OnlyExpiredRequestsLeaveTheQueue) {
   EXPECT_TRUE(scheduler().has_waiting());
   EXPECT_EQ(scheduler().TakeExpired(Instant{20}).size(), 1u);
   EXPECT_FALSE(scheduler().has_waiting());
+}
+
+TEST_F(RequestSchedulerTest, CancelsAbandonedReadsAndStuckRequests) {
+  using Ids = std::vector<RequestId>;
+  CancelToken token;
+  std::shared_ptr<void> client = token.Attach();
+  const Instant start = Instant() + Seconds(100);
+  for (const RequestBody& body : {Get(), Write()}) {
+    Dispatcher::ClientRequest request{.body = body,
+                                      .deadline = Instant::Never(),
+                                      .cancellation = token,
+                                      .stuck_timeout = Seconds(7)};
+    started_.push_back(scheduler().Start(request, start));
+  }
+  const auto canceled = [&](Duration after, bool is_stuck) {
+    return scheduler().FindCanceled(start + after, [is_stuck](RequestId) { return is_stuck; });
+  };
+  EXPECT_EQ(canceled(Seconds(6), true), Ids());
+  EXPECT_EQ(canceled(Seconds(60), false), Ids());
+  EXPECT_EQ(canceled(Seconds(7), true), (Ids{started_[0].id, started_[1].id}));
+  client.reset();
+  EXPECT_EQ(canceled(Seconds(1), false), Ids{started_[0].id});
 }
 
 TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndStopNobody) {

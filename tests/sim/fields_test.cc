@@ -189,6 +189,7 @@ TEST(FieldsTest, NodesAreAskedWithEveryFieldOfARequest) {
     Values values;
   } listener;
   const std::set<std::string> excused = {
+      "Request.running_deadline",              // released, but the server no longer sets it
       "kv::Nested.transaction",                // is always one
       "raft::MemberUpdate.promote_replacing",  // no API sets it
       "raft::NewMember.rules_known",           // machines that join are of this release
@@ -196,7 +197,7 @@ TEST(FieldsTest, NodesAreAskedWithEveryFieldOfARequest) {
       "raft::NewMember.origin",
   };
   std::set<std::string> undrawn = {"all"};
-  for (std::uint64_t seed = 1; seed <= 200 && !undrawn.empty(); ++seed) {
+  for (std::uint64_t seed = 1; seed <= 800 && !undrawn.empty(); ++seed) {
     const Plan plan = DrawPlan(seed, Budget::kWithin);
     Trace trace;
     World world(plan, trace);

@@ -100,7 +100,11 @@ void Services::StartTasks(EventLog* log) {
               [this](bool serving) {
                 run_([this, serving] { health_.Set(kKvServiceName, serving); });
               },
-          .lost_leader = [this] { run_([this] { leader_guard_.EndStreams(); }); }});
+          .lost_leader = [this] { run_([this] { leader_guard_.EndStreams(); }); },
+          .set_stalled =
+              [this](bool stalled) {
+                run_([this, stalled] { leader_guard_.SetStalled(stalled); });
+              }});
   if (context_.settings->history_revisions_max != 0) {
     auto_compaction_ = std::make_unique<etcd::AutoCompaction>(&context_);
   }

@@ -15,7 +15,6 @@
 #include "server/node/auth/simple_token.h"
 #include "server/node/etcd/errors.h"
 #include "server/node/etcd_files/auth_records.h"
-#include "server/node/rpc/cancelable.h"
 #include "storage/status.h"
 
 namespace lockstep::server::etcd {
@@ -32,7 +31,7 @@ std::string PathOf(const char* name) { return absl::StrCat("/etcdserverpb.Auth/"
 // ---- With passwords
 
 template <class Response>
-class PasswordCall final : public EtcdCall, public rpc::Cancelable {
+class PasswordCall final : public EtcdCall {
  public:
   void Complete() override {
     if (!response.ok()) {
@@ -84,7 +83,8 @@ rpc::Method WithPassword(const ServiceContext* node, PasswordQueue* passwords, M
             served.response =
                 *ErrorOf(turn == PasswordQueue::Turn::kQueueFull ? Unserved::kQueueFull
                                                                  : Unserved::kStopping);
-          } else if (served.is_canceled() || served.node->Now() >= QueueDeadline(served)) {
+          } else if (served.cancellation.is_canceled() ||
+                     served.node->Now() >= QueueDeadline(served)) {
             served.response = *ErrorOf(Unserved::kQueueFull);
           } else {
             served.response = serve(served, request);

@@ -80,18 +80,9 @@ absl::Status CheckSize(std::size_t bytes, const ServiceContext& node) {
   return bytes > max ? Invalid("request is too large") : absl::OkStatus();
 }
 
-void Batcher::Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
-                     bool waits_for_leader, ReplyCallback done, std::uint64_t client, bool is_paced,
-                     Instant running_deadline) {
-  gathered_.push_back({.body = std::move(body),
-                       .deadline = deadline,
-                       .done = std::move(done),
-                       .forwards = true,
-                       .waits_for_leader = waits_for_leader,
-                       .credentials = std::move(credentials),
-                       .client = client,
-                       .is_paced = is_paced,
-                       .running_deadline = running_deadline});
+void Batcher::Submit(Dispatcher::ClientRequest request) {
+  request.forwards = true;
+  gathered_.push_back(std::move(request));
 }
 
 void Batcher::HandOn() {

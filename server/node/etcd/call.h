@@ -17,6 +17,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "server/node/native/call.h"
 #include "server/node/rpc/call.h"
 #include "server/node/runtime/dispatcher.h"
 #include "server/node/runtime/request_metrics.h"
@@ -35,7 +36,7 @@ class EtcdCall : public rpc::Call {
   // Or leaves the response to an exchange.
   void ContinueWith(rpc::Continuation exchange);
 
-  // When the reply must be there.
+  // For a call that does not wait beyond the request timeout.
   Instant ReplyDeadline() const {
     return std::min(deadline, began + node->thresholds.request_timeout);
   }
@@ -67,9 +68,8 @@ class Batcher {
   explicit Batcher(const ServiceContext* context) : context_(*context) {}
 
   const ServiceContext& context() const { return context_; }
-  void Submit(RequestBody body, kv::Credentials credentials, Instant deadline,
-              bool waits_for_leader, ReplyCallback done, std::uint64_t client, bool is_paced,
-              Instant running_deadline = {});
+  // Sets `request.forwards`.
+  void Submit(Dispatcher::ClientRequest request);
   void HandOn();
 
   // What the replica is to be asked for, what fills the answer, but for its header, and what says why
@@ -167,24 +167,20 @@ rpc::Method Batcher::Unary(Method method,
     call->encode = std::move(asked->encode);
     call->why_failed = asked->why_failed;
     call->encode_with_tail = std::move(asked->encode_with_tail);
-    const bool is_paced = call->has_flow_control;
-    call->if_too_large = is_paced ? std::move(asked->if_too_large) : nullptr;
-    const Instant deadline = call->ReplyDeadline();
-    const Instant running_deadline = call->deadline;  // etcd sets no limit on that
-    const bool waits_for_leader = call->metadata.waits_for_leader();
-    kv::Credentials credentials =
-        call->if_too_large == nullptr ? std::move(call->credentials) : call->credentials;
-    const std::uint64_t client = ClientOf(call->peer);
-    // The callback is called exactly once, and owns the call until then.
-    Submit(
-        std::move(asked->body), std::move(credentials), deadline, waits_for_leader,
-        [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
-          std::unique_ptr<Kind> served(waiting);
-          served->reply = std::move(reply);
-          served->hold = std::move(hold);
-          rpc::Call::Return(std::move(served));
-        },
-        client, is_paced, running_deadline);
+    call->if_too_large = call->has_flow_control ? std::move(asked->if_too_large) : nullptr;
+    Dispatcher::ClientRequest request{.body = std::move(asked->body),
+                                      .deadline = call->deadline,
+                                      .done = nullptr,
+                                      .waits_for_leader = call->metadata.waits_for_leader(),
+                                      .credentials = call->if_too_large == nullptr
+                                                         ? std::move(call->credentials)
+                                                         : call->credentials,
+                                      .client = ClientOf(call->peer),
+                                      .is_paced = call->has_flow_control,
+                                      .cancellation = call->cancellation,
+                                      .stuck_timeout = context_.thresholds.request_timeout};
+    request.done = ReturnWithReply(std::move(call));
+    Submit(std::move(request));
   });
 }
 

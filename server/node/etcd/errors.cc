@@ -43,7 +43,7 @@ StatusCode CodeOfAuthError(kv::CommandError error) {
 absl::Status ErrorOf(const Refusal& refusal) {
   switch (refusal.kind) {
     case RefusalKind::kNotLeader:
-      if (refusal.is_state_unconfirmed) {
+      if (refusal.is_state_unconfirmed || refusal.is_disk_stalled) {
         return Error(StatusCode::kUnavailable, refusal.text);
       }
       return refusal.leader == NodeId() ? NoLeader()

@@ -115,21 +115,15 @@ void AddExecute(Batcher* batcher, rpc::Methods* methods) {
           rpc::Call::Return(std::move(call));
           return;
         }
-        const Instant deadline = DeadlineOf(*call);
-        kv::Credentials credentials = std::move(call->credentials);
-        const std::uint64_t client = ClientOf(call->peer);
-        const bool is_paced = call->has_flow_control;
-        // The callback is called exactly once, and owns the call until then.
-        batcher->Submit(
-            *std::move(command), std::move(credentials), deadline,
-            /*waits_for_leader=*/false,
-            [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
-              std::unique_ptr<ExecuteCall> served(waiting);
-              served->reply = std::move(reply);
-              served->hold = std::move(hold);
-              rpc::Call::Return(std::move(served));
-            },
-            client, is_paced);
+        Dispatcher::ClientRequest request{.body = *std::move(command),
+                                          .deadline = DeadlineOf(*call),
+                                          .done = nullptr,
+                                          .credentials = std::move(call->credentials),
+                                          .client = ClientOf(call->peer),
+                                          .is_paced = call->has_flow_control,
+                                          .cancellation = call->cancellation};
+        request.done = ReturnWithReply(std::move(call));
+        batcher->Submit(std::move(request));
       });
 }
 

@@ -7,12 +7,24 @@
 #include "server/node/etcd/errors.h"
 
 namespace lockstep::server::etcd {
+namespace {
+
+absl::Status DiskStalled() { return Error(absl::StatusCode::kUnavailable, kDiskStalled); }
+
+}  // namespace
 
 // Stands before the exchange that serves the call, until the leader is gone.
 class LeaderGuard::Guarded final : public rpc::Exchange {
  public:
-  Guarded(LeaderGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> serving)
-      : guard_(*guard),
+  struct Needs {
+    bool leader = false;
+    bool entries = false;
+  };
+
+  Guarded(LeaderGuard* guard, rpc::Client* client, std::unique_ptr<rpc::Exchange> serving,
+          Needs needs)
+      : needs_(needs),
+        guard_(*guard),
         client_(*client),
         serving_(std::move(serving)),
         number_(++guard->last_opened_) {
@@ -37,14 +49,17 @@ class LeaderGuard::Guarded final : public rpc::Exchange {
   }
   bool takes_more() const override { return serving_ == nullptr || serving_->takes_more(); }
 
-  void End() {
+  const Needs& needs() const { return needs_; }
+
+  void End(const absl::Status& error) {
     if (serving_ != nullptr) {
       serving_.reset();  // and says no more
-      client_.Finish(ToStatus(NoLeader()));
+      client_.Finish(ToStatus(error));
     }
   }
 
  private:
+  const Needs needs_;
   LeaderGuard& guard_;
   rpc::Client& client_;
   std::unique_ptr<rpc::Exchange> serving_;
@@ -63,25 +78,43 @@ void LeaderGuard::Guard(rpc::Methods* methods) {
       };
       continue;
     }
-    method.open = [this, open = std::move(method.open)](
+    const bool needs_entries = path == "/etcdserverpb.Watch/Watch" ||
+                               path.starts_with("/v3lockpb.") || path.starts_with("/v3electionpb.");
+    method.open = [this, needs_entries, open = std::move(method.open)](
                       rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
-      if (client->Header("hasleader") != "true") {
-        return open(client);
-      }
-      if (!dispatcher_.has_leader()) {
+      const Guarded::Needs needs{.leader = client->Header("hasleader") == "true",
+                                 .entries = needs_entries};
+      if (needs.leader && !dispatcher_.has_leader()) {
         client->Finish(ToStatus(NoLeader()));
         return nullptr;
       }
+      if (needs.entries && is_stalled_) {
+        client->Finish(ToStatus(DiskStalled()));
+        return nullptr;
+      }
       std::unique_ptr<rpc::Exchange> serving = open(client);
-      return serving == nullptr ? nullptr
-                                : std::make_unique<Guarded>(this, client, std::move(serving));
+      if (serving == nullptr || !(needs.leader || needs.entries)) {
+        return serving;
+      }
+      return std::make_unique<Guarded>(this, client, std::move(serving), needs);
     };
   }
 }
 
 void LeaderGuard::EndStreams() {
   for (const auto& [number, each] : std::map(open_)) {  // which changes if one ends at once
-    each->End();
+    if (each->needs().leader) {
+      each->End(NoLeader());
+    }
+  }
+}
+
+void LeaderGuard::SetStalled(bool is_stalled) {
+  is_stalled_ = is_stalled;
+  for (const auto& [number, each] : std::map(open_)) {
+    if (is_stalled && each->needs().entries) {
+      each->End(DiskStalled());
+    }
   }
 }
 

@@ -1,5 +1,6 @@
 // Ends calls whose clients want a member that is in touch with a leader: those with the header
-// "hasleader: true", which Go's WithRequireLeader() sends. They look for another member then.
+// "hasleader: true", which Go's WithRequireLeader() sends. They look for another member then. So do all clients
+// that stream from a member whose disk is stalled.
 
 #ifndef LOCKSTEP_SERVER_NODE_ETCD_LEADER_GUARD_H_
 #define LOCKSTEP_SERVER_NODE_ETCD_LEADER_GUARD_H_
@@ -24,6 +25,8 @@ class LeaderGuard {
 
   // Ends the streams that have the header: the member has been without a leader for long.
   void EndStreams();
+  // While it is set, streams that need new entries are ended and refused, with or without the header.
+  void SetStalled(bool is_stalled);
 
  private:
   class Guarded;
@@ -31,6 +34,7 @@ class LeaderGuard {
   const Dispatcher& dispatcher_;
   std::map<std::uint64_t, Guarded*> open_;  // in the order of their opening
   std::uint64_t last_opened_ = 0;
+  bool is_stalled_ = false;
 };
 
 }  // namespace lockstep::server::etcd

@@ -115,17 +115,21 @@ class LeaseService::KeepAlive final : public rpc::Exchange {
 
   void Renew(std::uint64_t turn) {
     const Renewal& renewal = under_way_.at(turn - first_);
-    service_.batcher_.Submit(
-        kv::RenewLease{IdOf(renewal.id)}, client_.credentials(), renewal.deadline,
-        /*waits_for_leader=*/true,
-        [service = &service_, stream = number_, turn](ReplyResult reply, const AnswerBytes::Hold&) {
-          service->run_([service, stream, turn, reply = std::move(reply)] {
-            if (KeepAlive* const open = service->streams_.Find(stream)) {
-              open->Learn(turn, reply);
-            }
-          });
-        },
-        ClientOf(client_.peer()), /*is_paced=*/true);
+    const auto learn = [service = &service_, stream = number_, turn](ReplyResult reply,
+                                                                     const AnswerBytes::Hold&) {
+      service->run_([service, stream, turn, reply = std::move(reply)] {
+        if (KeepAlive* const open = service->streams_.Find(stream)) {
+          open->Learn(turn, reply);
+        }
+      });
+    };
+    service_.batcher_.Submit({.body = kv::RenewLease{IdOf(renewal.id)},
+                              .deadline = renewal.deadline,
+                              .done = learn,
+                              .waits_for_leader = true,
+                              .credentials = client_.credentials(),
+                              .client = ClientOf(client_.peer()),
+                              .is_paced = true});
   }
 
   void Learn(std::uint64_t turn, const ReplyResult& reply) {

@@ -35,13 +35,14 @@ void MultiStepCalls::OrderAs(kv::Credentials credentials, RequestBody body,
 void MultiStepCalls::Submit(RequestBody body, kv::Credentials credentials, std::uint64_t client,
                             ReplyCallback done) {
   context_.dispatcher->Submit({.body = std::move(body),
-                               .deadline = context_.Now() + context_.thresholds.request_timeout,
+                               .deadline = Instant::Never(),
                                .done = std::move(done),
                                .forwards = true,
                                .waits_for_leader = true,
                                .credentials = std::move(credentials),
                                .client = client,
-                               .is_paced = true});
+                               .is_paced = true,
+                               .stuck_timeout = context_.thresholds.request_timeout});
 }
 
 MultiStepCall::MultiStepCall(MultiStepCalls* all, rpc::Client* client)

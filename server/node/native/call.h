@@ -5,7 +5,9 @@
 
 #include <google/protobuf/message_lite.h>
 
+#include <memory>
 #include <optional>
+#include <utility>
 
 #include "net/error.h"
 #include "server/node/rpc/call.h"
@@ -29,6 +31,17 @@ rpc::Status StatusOf(const net::Error& error);
 
 // For a write that was answered with the saved result of another method.
 net::Error SequenceReusedError();
+
+// A callback that owns `call` until it returns it with its `reply` and `hold`. It must be called exactly once.
+template <class Kind>
+ReplyCallback ReturnWithReply(std::unique_ptr<Kind> call) {
+  return [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
+    std::unique_ptr<Kind> served(waiting);
+    served->reply = std::move(reply);
+    served->hold = std::move(hold);
+    rpc::Call::Return(std::move(served));
+  };
+}
 
 // Ends with one of Succeed() and Fail(), which count it.
 class NodeCall : public rpc::Call {

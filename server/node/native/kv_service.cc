@@ -157,20 +157,15 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
         if constexpr (std::is_same_v<Result, kv::SessionOpened>) {
           body->owner = OwnerOf(body->owner, *call->peer);
         }
-        const Instant deadline = DeadlineOf(*call);
-        kv::Credentials credentials = std::move(call->credentials);
-        const std::uint64_t client = ClientOf(call->peer);
-        const bool is_paced = call->has_flow_control;
-        // The callback is called exactly once, and owns the call until then.
-        gathered_.push_back({*std::move(body), deadline,
-                             [waiting = call.release()](ReplyResult reply, AnswerBytes::Hold hold) {
-                               std::unique_ptr<Kind> served(waiting);
-                               served->reply = std::move(reply);
-                               served->hold = std::move(hold);
-                               rpc::Call::Return(std::move(served));
-                             },
-                             forwards, /*waits_for_leader=*/false, std::move(credentials),
-                             /*is_background=*/false, client, is_paced});
+        gathered_.push_back({.body = *std::move(body),
+                             .deadline = DeadlineOf(*call),
+                             .done = nullptr,
+                             .forwards = forwards,
+                             .credentials = std::move(call->credentials),
+                             .client = ClientOf(call->peer),
+                             .is_paced = call->has_flow_control,
+                             .cancellation = call->cancellation});
+        gathered_.back().done = ReturnWithReply(std::move(call));
       });
 }
 

@@ -32,6 +32,7 @@ void Call::TakeRequestOf(Call& other) {
   credentials = other.credentials;
   began = other.began;
   deadline = other.deadline;
+  cancellation = other.cancellation;
   has_flow_control = other.has_flow_control;
   origin = other.origin;
   request_bytes = other.request_bytes;

@@ -24,6 +24,7 @@
 #include "core/kv/auth_types.h"
 #include "core/types.h"
 #include "net/transport.h"
+#include "server/node/base/cancel_token.h"
 
 namespace lockstep::server::rpc {
 
@@ -147,6 +148,7 @@ class Call {
   kv::Credentials credentials;  // what the metadata proves
   Instant began;
   Instant deadline = Instant::Never();
+  CancelToken cancellation;
   // From when it is served.
   std::optional<CountedCall> counted;
   // The transport holds its client back while calls wait, and accepts a `continuation`.

@@ -199,19 +199,20 @@ AdmissionCounts Dispatcher::admission() const {
 
 std::optional<Request> Dispatcher::Accept(ClientRequest request, const Replica& replica) {
   scheduler_->SetMembers(replica.node().membership().membership.members.size());
+  const Instant now = environment_.Now();
   if (!scheduler_->CanStart(request)) {
+    request.since = now;
     scheduler_->Wait(std::move(request));
     return std::nullopt;
   }
   Dequeued(request);
-  return scheduler_->Start(request);
+  return scheduler_->Start(request, now);
 }
 
 std::vector<Request> Dispatcher::TakeWaiting(Instant now, std::size_t max) {
   for (const ClientRequest& request : scheduler_->TakeExpired(now)) {
-    Dequeued(request);
     refused_.fetch_add(1);
-    request.done(Unserved::kQueueFull, {});
+    Drop(request, Unserved::kQueueFull);
   }
   std::vector<Request> started;
   while (started.size() < max) {
@@ -220,9 +221,36 @@ std::vector<Request> Dispatcher::TakeWaiting(Instant now, std::size_t max) {
       break;
     }
     Dequeued(*next);
-    started.push_back(scheduler_->Start(*next));
+    started.push_back(scheduler_->Start(*next, now));
   }
   return started;
+}
+
+void Dispatcher::Drop(const ClientRequest& request, ReplyResult reply) {
+  Dequeued(request);
+  request.done(std::move(reply), {});
+}
+
+std::vector<RequestId> Dispatcher::TakeCanceled(const Replica& replica, Instant now) {
+  if (now < next_cancellation_) {
+    return {};
+  }
+  constexpr Duration kInterval = Milliseconds(50);
+  next_cancellation_ = now + kInterval;
+  const bool has_leader = replica.node().leader() != NodeId();
+  for (const ClientRequest& request : scheduler_->TakeWaitingIf([&](const ClientRequest& each) {
+         return each.cancellation.is_canceled() ||
+                (!has_leader && each.stuck_timeout != Duration() &&
+                 now >= each.since + each.stuck_timeout);
+       })) {
+    if (request.cancellation.is_canceled()) {
+      Drop(request, Unserved::kQueueFull);
+    } else {
+      Drop(request,
+           Refusal{.kind = RefusalKind::kNotLeader, .leader = {}, .text = "there is no leader"});
+    }
+  }
+  return scheduler_->FindCanceled(now, [&replica](RequestId id) { return replica.MayBeStuck(id); });
 }
 
 bool Dispatcher::has_waiting_requests() const { return scheduler_->has_waiting(); }

@@ -22,6 +22,7 @@
 
 #include "core/replica.h"
 #include "net/environment.h"
+#include "server/node/base/cancel_token.h"
 #include "server/node/runtime/answer_bytes.h"
 #include "server/node/runtime/sync_times.h"
 
@@ -95,8 +96,13 @@ class Dispatcher {
     std::uint64_t client = 1;  // ClientOf(); the node itself is one client
     // Its sender has flow control, which holds back further requests while this one waits.
     bool is_paced = false;
-    Instant running_deadline = {};  // Request::running_deadline
-    std::size_t bytes = 0;          // set on admission
+    // Once its client has left, a queued request is dropped and a read is stopped.
+    CancelToken cancellation = {};
+    // Unless this is 0, the request fails before its deadline if it is stuck for this long, so that its client tries
+    // another member: in the queue of a member without a leader, or as Replica::MayBeStuck() says.
+    Duration stuck_timeout = {};
+    std::size_t bytes = 0;  // set on admission
+    Instant since = {};     // when it was queued
   };
 
   // Whether a caller may run the core thread's work inline. If so, it must hold no lock that a callback,
@@ -190,6 +196,11 @@ class Dispatcher {
   // responses, and polled while requests wait: nobody is woken when a client takes a response.
   std::vector<Request> TakeWaiting(Instant now, std::size_t max);
   bool has_waiting_requests() const;
+  // The requests to pass to Replica::Cancel(). To be called at next_cancellation(); earlier calls return none.
+  std::vector<RequestId> TakeCanceled(const Replica& replica, Instant now);
+  Instant next_cancellation() const {
+    return has_requests_in_flight() ? next_cancellation_ : Instant::Never();
+  }
   // To be called before the replica gets the same input.
   void Accept(const WatchInput& watch) { watch_sinks_[watch.stream] = watch.sink; }
   void Accept(const EndedWatch& ended) { watch_sinks_.erase(ended.stream); }
@@ -218,6 +229,8 @@ class Dispatcher {
   // Refuses the request if it returns false.
   bool Admit(ClientRequest& request);
   void Dequeued(const ClientRequest& request);
+  // For a request that has waited for capacity in vain.
+  void Drop(const ClientRequest& request, ReplyResult reply);
   struct Queued {
     std::atomic<std::size_t> requests = 0;
     std::atomic<std::size_t> bytes = 0;
@@ -232,6 +245,7 @@ class Dispatcher {
 
   // Owned by the core thread.
   std::unique_ptr<RequestScheduler> scheduler_;
+  Instant next_cancellation_;
   std::vector<std::pair<RequestId, std::weak_ptr<void>>> counted_;
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<StoreQuery> store_queries_;  // in the order of what they wait for

@@ -74,8 +74,14 @@ void HealthMonitor::LookAtLeader() {
     LookAtSessions(*status);
     LookForTroubles(*status);
   }
+  const bool stalled = status && status->role != Role::kLeader &&
+                       node_.dispatcher->log_syncs().InFlight(node_.Now()) >=
+                           node_.settings->core.raft.disk_stall_timeout;
+  if (std::exchange(stalled_, stalled) != stalled) {
+    callbacks_.set_stalled(stalled);
+  }
   const bool serving =
-      status && IsReady(*node_.settings, *status) && !node_.directory->is_claimed();
+      status && !stalled && IsReady(*node_.settings, *status) && !node_.directory->is_claimed();
   if (serving != serving_) {
     serving_ = serving;
     log_.Write(serving ? LogLevel::kInfo : LogLevel::kWarning, serving ? "serving" : "not-serving",

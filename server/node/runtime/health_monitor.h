@@ -27,6 +27,8 @@ class HealthMonitor {
     std::function<void(bool)> set_serving;  // IsReady(); false at first
     // Called at each look after three election timeouts without a leader.
     std::function<void()> lost_leader;
+    // Whether the node does not lead, and a log sync has been in flight for the disk stall timeout.
+    std::function<void(bool)> set_stalled;
   };
 
   // `node` and `log` must outlive the monitor.
@@ -56,6 +58,7 @@ class HealthMonitor {
   std::map<std::string, Instant> troubles_;  // when each was logged, by event
   std::optional<Instant> leaderless_since_;
   bool serving_ = false;
+  bool stalled_ = false;
   bool many_sessions_ = false;
 
   PeriodicTask task_;

@@ -123,7 +123,7 @@ bool RequestScheduler::CanStart(const ClientRequest& request) {
   return FitsLane(cost, lane) && FitsLog(cost);
 }
 
-Request RequestScheduler::Start(ClientRequest& request) {
+Request RequestScheduler::Start(ClientRequest& request, Instant now) {
   Lane& lane = LaneOf(request);
   const Cost cost = CostOf(request, lane);
   ++lane.in_flight;
@@ -131,11 +131,16 @@ Request RequestScheduler::Start(ClientRequest& request) {
   total_.response_bytes += cost.response_bytes;
   total_.log_bytes += cost.log_bytes;
   last_id_ = last_id_.Next();
-  in_flight_.emplace_hint(in_flight_.end(), last_id_,
-                          InFlight{std::move(request.done), &lane, cost});
+  const bool is_read = std::holds_alternative<Read>(request.body);
+  in_flight_.emplace_hint(
+      in_flight_.end(), last_id_,
+      InFlight{
+          std::move(request.done), &lane, cost,
+          is_read ? std::move(request.cancellation) : CancelToken(),
+          request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout});
   return {last_id_,         request.deadline,         std::move(request.body),
           request.forwards, request.waits_for_leader, std::move(request.credentials),
-          request.client,   request.running_deadline};
+          request.client};
 }
 
 void RequestScheduler::Wait(ClientRequest request) {
@@ -174,15 +179,20 @@ std::optional<RequestScheduler::ClientRequest> RequestScheduler::TakeNext() {
 }
 
 std::vector<RequestScheduler::ClientRequest> RequestScheduler::TakeExpired(Instant now) {
-  std::vector<ClientRequest> expired;
   if (now < first_deadline_) {
-    return expired;
+    return {};
   }
+  return TakeWaitingIf([now](const ClientRequest& request) { return request.deadline <= now; });
+}
+
+std::vector<RequestScheduler::ClientRequest> RequestScheduler::TakeWaitingIf(
+    absl::FunctionRef<bool(const ClientRequest&)> is_taken) {
+  std::vector<ClientRequest> taken;
   first_deadline_ = Instant::Never();
   for (Lane* const lane : turns_) {
     for (auto request = lane->waiting.begin(); request != lane->waiting.end();) {
-      if (request->deadline <= now) {
-        expired.push_back(std::move(*request));
+      if (is_taken(*request)) {
+        taken.push_back(std::move(*request));
         request = lane->waiting.erase(request);
       } else {
         first_deadline_ = std::min(first_deadline_, request->deadline);
@@ -191,7 +201,18 @@ std::vector<RequestScheduler::ClientRequest> RequestScheduler::TakeExpired(Insta
     }
   }
   std::erase_if(turns_, [](const Lane* lane) { return lane->waiting.empty(); });
-  return expired;
+  return taken;
+}
+
+std::vector<RequestId> RequestScheduler::FindCanceled(
+    Instant now, absl::FunctionRef<bool(RequestId)> may_be_stuck) const {
+  std::vector<RequestId> canceled;
+  for (const auto& [id, request] : in_flight_) {
+    if (request.cancellation.is_canceled() || (now >= request.stuck_at && may_be_stuck(id))) {
+      canceled.push_back(id);
+    }
+  }
+  return canceled;
 }
 
 RequestScheduler::Finished RequestScheduler::Finish(RequestId id, std::uint64_t bytes) {

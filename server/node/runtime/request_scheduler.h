@@ -16,6 +16,7 @@
 #include <optional>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "core/request.h"
 #include "server/node/runtime/answer_bytes.h"
 #include "server/node/runtime/dispatcher.h"
@@ -37,12 +38,16 @@ class RequestScheduler {
   // Whether the request may start without waiting for its turn.
   bool CanStart(const ClientRequest& request);
   // What to submit to the replica. The request is in flight until Finish().
-  Request Start(ClientRequest& request);
+  Request Start(ClientRequest& request, Instant now);
   void Wait(ClientRequest request);
   // The waiting request whose turn it is, if it fits. It must be started next.
   std::optional<ClientRequest> TakeNext();
   // The waiting requests whose deadline is not after `now`.
   std::vector<ClientRequest> TakeExpired(Instant now);
+  std::vector<ClientRequest> TakeWaitingIf(absl::FunctionRef<bool(const ClientRequest&)> is_taken);
+  // The reads in flight whose clients have left, and the requests past their stuck_timeout that `may_be_stuck`.
+  std::vector<RequestId> FindCanceled(Instant now,
+                                      absl::FunctionRef<bool(RequestId)> may_be_stuck) const;
 
   struct Finished {
     ReplyCallback done;
@@ -77,6 +82,8 @@ class RequestScheduler {
     ReplyCallback done;
     Lane* lane = nullptr;
     Cost cost;
+    CancelToken cancellation;  // of a read
+    Instant stuck_at;
   };
 
   Lane& LaneOf(const ClientRequest& request);

@@ -31,7 +31,7 @@ inline constexpr std::size_t kRequestOverheadBytes = 512 << 10;
 
 // Sizes and times that no setting of their own changes. The simulator draws tiny ones.
 struct ServiceThresholds {
-  // An etcd request gets a response after so long, whatever became of it.
+  // An etcd request that is stuck fails after this long: see Dispatcher::ClientRequest::stuck_timeout.
   Duration request_timeout = Seconds(7);
   // The TTL of a lock or campaign that names no lease.
   Duration default_lock_ttl = Seconds(60);

@@ -190,6 +190,9 @@ void Driver::HandleAll(std::vector<Input> inputs) {
   for (const RequestId id : TakeTakenResponses()) {
     replica_.ResponseTaken(id);
   }
+  for (const RequestId id : TakeCanceled(replica_, Now())) {
+    replica_.Cancel(id, Now());
+  }
   std::size_t in_batch = 0;
   for (Input& input : inputs) {
     std::visit([this](auto& one) { Handle(std::move(one)); }, input);
@@ -310,7 +313,7 @@ void Driver::CarryOut(Effects effects) {
   }
   deadline_ = replica_.awaits_taken_responses() || has_waiting_requests()
                   ? std::min(effects.deadline, Now() + kTakenPollInterval)
-                  : effects.deadline;
+                  : std::min(effects.deadline, next_cancellation());
   Observe(effects.events);
   if (!effects.audit.empty()) {
     observer_->OnAudit(effects.audit);

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/rpc/cancelable.h"
 #include "server/node/rpc/wire.h"
 #include "server/shell/rpc/encodings.h"
 #include "server/shell/rpc/http2_callbacks.h"
@@ -300,10 +299,7 @@ void Http2Connection::BeginCall(Stream& stream) {
     stream.call->deadline = now_ + *stream.timeout;
   }
   stream.call->origin = {surroundings_.returns, id_, stream.id};
-  if (auto* const cancelable =
-          is_anonymous() ? dynamic_cast<Cancelable*>(stream.call.get()) : nullptr) {
-    stream.attachment = cancelable->Attach();
-  }
+  stream.attachment = stream.call->cancellation.Attach();
 }
 
 void Http2Connection::TakeData(Stream& stream, std::string_view data) {

@@ -145,10 +145,12 @@ struct Http2Connection::Stream final : public Client {
   std::size_t& untaken_total() {
     return is_exchange() ? connection.untaken_messages_ : connection.untaken_answers_;
   }
-  // After each change of `out` or `sent`.
+  // After each change of `out` or `sent`. The tail of a unary call counts against answers-bytes-max instead, so that
+  // one large list does not hold back all other calls of its connection.
   void CountUntaken() {
-    untaken_total() += waiting_bytes() - counted;
-    counted = waiting_bytes();
+    const std::size_t bytes = waiting_bytes() - (call != nullptr ? unencoded_bytes : 0);
+    untaken_total() += bytes - counted;
+    counted = bytes;
   }
   bool must_wait() const {
     return !untaken.empty() || waiting_bytes() > kUntakenMax ||
@@ -208,7 +210,7 @@ struct Http2Connection::Stream final : public Client {
   std::unique_ptr<Call> call;          // until it is served, and again with its answer
   std::unique_ptr<Exchange> exchange;  // if messages go in both directions
   std::unique_ptr<HttpAnswer> api_answer;
-  std::shared_ptr<void> attachment;      // of a Cancelable call
+  std::shared_ptr<void> attachment;      // of Call::cancellation
   Instant deadline = Instant::Never();   // of an exchange
   std::optional<CountedCall> in_counts;  // of an exchange
   std::string untaken;                   // the exchange's input while its client does not read

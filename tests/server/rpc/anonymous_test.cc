@@ -9,15 +9,12 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/rpc/cancelable.h"
 #include "tests/server/rpc/http2_connection_fixture.h"
 
 namespace lockstep::server::rpc {
 namespace {
 
 constexpr char kLogin[] = "/etcdserverpb.Auth/Authenticate";
-
-class LoginCall final : public Call, public Cancelable {};
 
 // Only the token "valid" passes the check.
 class AnonymousConnectionTest : public Http2ConnectionTest {
@@ -28,8 +25,8 @@ class AnonymousConnectionTest : public Http2ConnectionTest {
       ASSERT_EQ(check_, nullptr);
       check_ = std::move(call);
     };
-    surroundings_.methods[kLogin] = Unary<LoginCall>(
-        [this](std::unique_ptr<LoginCall> call) { served_.push_back(std::move(call)); });
+    surroundings_.methods[kLogin] =
+        Unary<Call>([this](std::unique_ptr<Call> call) { served_.push_back(std::move(call)); });
   }
 
   // Ends all checks, and returns their number.
@@ -91,12 +88,12 @@ TEST_F(AnonymousConnectionTest, ALoginVerifiesNoTokenAndLearnsThatItsClientHasLe
   const std::int32_t stream = client_.Call(kLogin, "name", {{"token", "old"}});
   EXPECT_EQ(Settle(), 0);
   ASSERT_EQ(served_.size(), 1U);
-  const auto& login = static_cast<const LoginCall&>(*served_.front());
+  const auto& login = *served_.front();
   EXPECT_EQ(login.metadata.token, "");
-  EXPECT_FALSE(login.is_canceled());
+  EXPECT_FALSE(login.cancellation.is_canceled());
   client_.Cancel(stream);
   Settle();
-  EXPECT_TRUE(login.is_canceled());
+  EXPECT_TRUE(login.cancellation.is_canceled());
 }
 
 TEST_F(AnonymousConnectionTest, ATurnTakesOnlySomeFrames) {

@@ -387,7 +387,7 @@ TEST_F(Http2ConnectionTest, ATailIsEncodedAsTheClientTakesIt) {
   Return(std::move(served_.front()));
   ASSERT_TRUE(Talk());
   EXPECT_EQ(pieces, 93u) << "the client's window has 65,535 bytes";
-  EXPECT_GT(connection_->untaken_bytes(), 930'000u);
+  EXPECT_LT(connection_->untaken_bytes(), 10'000u) << "the tail holds back no other call";
   client_.ReadOn(stream, 1'000'000);
   ASSERT_TRUE(Talk());
   EXPECT_TRUE(client_.response(stream).body == Framed(std::string(1'000'000, 'x')));

@@ -1,0 +1,101 @@
+#!/usr/bin/env python3
+"""Clients that list much, or do not read their responses, harm only themselves.
+
+Usage: slow_clients_test.py ROOT_OF_THE_SOURCES DIRECTORY_OF_PROGRAMS
+"""
+
+import os
+import random
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from grpc_clients_test import Client, generate, no_failed_call
+from nodes import TIMING, Nodes, run_tests
+
+CEILING_MIB = 256
+KEYS = 10_000
+VALUE = random.Random(1).randbytes(100_000)
+LISTS = 8
+REQUEST_TIMEOUT_S = 7
+
+
+class Member:
+    def __init__(self, nodes, messages):
+        self.nodes = nodes
+        self.messages = messages
+        self.etcd = messages['etcd.rpc']
+        nodes.start(1, [1], timing=[*TIMING, '--memory-bytes-max', f'{CEILING_MIB}MiB'])
+        nodes.put('ready', '')
+        with self.connect() as client:
+            client.put(b'large', VALUE)
+            transact = client.unary('/etcdserverpb.KV/Txn', self.etcd.TxnResponse)
+            for first in range(0, KEYS, 100):
+                puts = [{'request_put': {'key': b'k/%04d' % number, 'value': VALUE[number:number + 6000]}}
+                        for number in range(first, first + 100)]
+                transact(self.etcd.TxnRequest(success=puts), timeout=60)
+
+    def connect(self):
+        return Client(self.messages, self.nodes.client[1],
+                      **{'grpc.max_receive_message_length': -1, 'grpc.http2.bdp_probe': 0})
+
+    def start_list(self, client):
+        """The client receives the response only when the result is iterated."""
+        method = client.channel.unary_stream('/etcdserverpb.KV/Range', lambda request: request.SerializeToString(),
+                                             self.etcd.RangeResponse.FromString)
+        return method(self.etcd.RangeRequest(key=b'k/', range_end=b'k0'), timeout=300)
+
+    def wait_for_pending(self, count):
+        self.nodes.wait(f'{count} pending requests',
+                        lambda: self.nodes.ctl(1, 'status')['nodes'][0].get('pending_requests', 0) == count)
+
+
+def read_all(lists):
+    with ThreadPoolExecutor(len(lists)) as pool:
+        assert list(pool.map(lambda call: len(next(call).kvs), lists)) == [KEYS] * len(lists)
+
+
+def a_get_passes_lists_and_they_wait_until_their_deadline(member):
+    with member.connect() as client:
+        lists = [member.start_list(client) for _ in range(3)]
+        member.wait_for_pending(2)
+        get = client.unary('/etcdserverpb.KV/Range', member.etcd.RangeResponse)
+        assert get(member.etcd.RangeRequest(key=b'large'), timeout=60).kvs[0].value == VALUE
+        time.sleep(REQUEST_TIMEOUT_S + 1)
+        read_all(lists)
+
+
+def a_read_ends_when_its_client_has_left(member):
+    with member.connect() as client:
+        unread = member.start_list(client)
+        unread.initial_metadata()
+        lists = [member.start_list(client) for _ in range(4)]
+        member.wait_for_pending(len(lists))
+        for call in lists:
+            call.cancel()
+        member.wait_for_pending(0)
+        read_all([unread])
+
+
+def concurrent_lists_stay_within_the_memory_ceiling(member):
+    clients = [member.connect() for _ in range(LISTS)]
+    read_all([member.start_list(client) for client in clients])
+    status = Path(f'/proc/{member.nodes.running[1].pid}/status').read_text()
+    peak_mib = int(status.split('VmHWM:')[1].split()[0]) // 1024
+    print(f'# peak {peak_mib} MiB')
+    assert peak_mib < CEILING_MIB, peak_mib
+
+
+def main():
+    root, programs = (os.path.abspath(argument) for argument in sys.argv[1:3])
+    with tempfile.TemporaryDirectory() as directory, Nodes(1, programs) as nodes:
+        member = Member(nodes, generate(root, directory))
+        tests = (concurrent_lists_stay_within_the_memory_ceiling, a_get_passes_lists_and_they_wait_until_their_deadline,
+                 a_read_ends_when_its_client_has_left)
+        return run_tests({test.__name__: lambda test=test: no_failed_call(lambda: test(member)) for test in tests})
+
+
+if __name__ == '__main__':
+    sys.exit(main())
