@@ -864,6 +864,26 @@ void Node::StepDownUnlessQuorumHeard() {
   if (now_ >= QuorumContact() + config_.election_timeout) {
     BecomeFollower(current_term(), NodeId(), "no quorum responded within the election timeout",
                    Event::Reason::kNoQuorum);
+    return;
+  }
+  // Members with stalled disks still respond. A successor may reach the voters that this node does not.
+  const auto& leader = std::get<Leader>(role_);
+  if (leader.appended.empty() || now_ < leader.appended.front().second +
+                                            config_.disk_stall_timeout + config_.election_timeout) {
+    return;
+  }
+  bool misses_voter = false;
+  for (const auto& [id, progress] : leader.peers) {
+    if (IsLive(id) && progress.state() == Progress::State::kSnapshot) {
+      return;  // a successor would start it again
+    }
+    misses_voter = misses_voter || (!IsLive(id) && membership().membership.IsVoter(id));
+  }
+  const NodeId successor = BestSuccessor();
+  if (misses_voter && successor != NodeId() &&
+      leader.peers.at(successor).match_index() >= leader.appended.front().first) {
+    Abdicate("no quorum has stored its entries within the disk stall timeout",
+             Event::Reason::kNoQuorum);
   }
 }
 
