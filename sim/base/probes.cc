@@ -392,6 +392,14 @@ const char* Name(Probe probe) {
       return "empty cluster refused beside backups";
     case Probe::kSecondClusterYielded:
       return "second cluster stopped serving";
+    case Probe::kScriptCalled:
+      return "call of a script";
+    case Probe::kScriptCalledInLivenessPhase:
+      return "call of a script checked for progress";
+    case Probe::kLivenessPhaseBegan:
+      return "liveness phase";
+    case Probe::kLivenessPhaseBesideFaults:
+      return "liveness phase beside lasting faults";
     case Probe::kCount:
       break;
   }

@@ -205,6 +205,10 @@ enum class Probe : std::uint8_t {
   kCopyRefused,
   kEmptyClusterRefused,
   kSecondClusterYielded,
+  kScriptCalled,
+  kScriptCalledInLivenessPhase,
+  kLivenessPhaseBegan,
+  kLivenessPhaseBesideFaults,
   kCount,
 };
 

@@ -4,6 +4,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/requests.h"
 #include "sim/oracles/space_rule.h"
@@ -45,6 +46,7 @@ bool NeedsSpace(const ClientTransport::Body& body) {
 
 Clients::Clients(const Plan& plan, Random random, Scheduler& scheduler, Network& network,
                  Judge& judge, Trace& trace, ProbeCounts& probes, story::Teller& story,
+                 const LivenessPhase& liveness,
                  std::function<bool(NodeId, Request, Duration)> submit)
     : plan_(plan),
       scheduler_(scheduler),
@@ -52,6 +54,7 @@ Clients::Clients(const Plan& plan, Random random, Scheduler& scheduler, Network&
       trace_(trace),
       probes_(probes),
       story_(story),
+      liveness_(liveness),
       transport_(scheduler, network, judge, trace, story, std::move(submit)),
       clients_(static_cast<std::size_t>(plan.settings.clients)) {
   history_.model = history::Model::kStore;
@@ -72,6 +75,10 @@ Clients::Clients(const Plan& plan, Random random, Scheduler& scheduler, Network&
 }
 
 void Clients::Begin(const PlannedOperation& operation) {
+  if (!liveness_.is_active() && std::cmp_greater_equal(clients_[operation.client].queue.size(),
+                                                       plan_.settings.client_queue_max)) {
+    return;
+  }
   ++busy_;
   clients_[operation.client].queue.push_back(&operation);
   StartNext(operation.client);
@@ -206,9 +213,31 @@ void Clients::StartOperation(std::size_t index, Task task) {
   Start(index, std::move(task));
 }
 
-void Clients::TryNextNode(Client& client) {
-  const auto nodes = static_cast<std::uint64_t>(plan_.settings.nodes);
-  client.target = NodeId{1 + client.random.Below(nodes)};
+void Clients::TryNextNode(Client& client) { client.target = liveness_.DrawTarget(client.random); }
+
+void Clients::Retarget() {
+  for (Client& client : clients_) {
+    TryNextNode(client);
+  }
+}
+
+void Clients::CheckProgress(std::size_t index, const Task& task, const Refusal* failed) const {
+  // Less than a heartbeat interval in most plans, so that a wait for any timer is noticed.
+  const Duration bound = std::max(Microseconds(plan_.settings.election_timeout_us / 5),
+                                  Network::kPerfectDelayMax * 40);
+  if (!liveness_.Covers(task.begun) || (failed == nullptr && now() <= task.begun + bound)) {
+    return;
+  }
+  throw Violation(
+      kProgressProperty,
+      absl::StrCat("client ", index,
+                   failed != nullptr
+                       ? absl::StrCat(" got \"", failed->text, "\"")
+                       : absl::StrCat(" waited ", (now() - task.begun).ns / 1'000'000, " ms"),
+                   " for ", task.operation != nullptr ? Describe(*task.operation) : "its session",
+                   " in attempt ", task.attempts, ", but a healthy quorum must serve it within ",
+                   bound.ns / 1'000'000, " ms"),
+      Waiting());
 }
 
 void Clients::Send(std::size_t index, Task& task) {
@@ -221,17 +250,15 @@ void Clients::Send(std::size_t index, Task& task) {
   }
   NodeId target = client.target;
   // Whoever it is, it need not be the leader.
-  const auto nodes = static_cast<std::uint64_t>(plan_.settings.nodes);
   if (std::holds_alternative<Read>(task.body) && client.reads.Chance(1, 2)) {
-    target = NodeId{1 + client.reads.Below(nodes)};
-  } else if (task.forwards && !patient_) {
-    target = NodeId{1 + client.forwards.Below(nodes)};
+    target = liveness_.DrawTarget(client.reads);
+  } else if (task.forwards && (!patient_ || (liveness_.is_active() && task.attempts == 1))) {
+    target = liveness_.DrawTarget(client.forwards);
   }
   SendTo(index, task, target);
   if (client.duplicating > 0 && MayRepeat(client, task)) {
     probes_.Count(Probe::kRequestDuplicated);
-    SendTo(index, task,
-           NodeId{1 + client.random.Below(static_cast<std::uint64_t>(plan_.settings.nodes))});
+    SendTo(index, task, liveness_.DrawTarget(client.random));
   }
   SetTimer(index, task, AttemptTimeout(task));
 }
@@ -414,8 +441,11 @@ void Clients::Receive(std::size_t index, Task& task, NodeId from, const ReadResu
 
 void Clients::Receive(std::size_t index, Task& task, NodeId from, const Refusal& refusal) {
   Client& client = clients_[index];
-  const Duration pause =
-      Microseconds(1000 + client.random.Between(0, plan_.settings.attempt_timeout_us / 10));
+  const std::int64_t spread_us = liveness_.is_active() ? 0 : plan_.settings.attempt_timeout_us / 10;
+  const Duration pause = Microseconds(1000 + client.random.Between(0, spread_us));
+  if (refusal.kind == RefusalKind::kDropped || refusal.kind == RefusalKind::kUnknown) {
+    CheckProgress(index, task, &refusal);
+  }
   switch (refusal.kind) {
     case RefusalKind::kNotLeader:
       probes_.Count(Probe::kRequestRefusedNotLeader);
@@ -497,6 +527,7 @@ void Clients::Timer(std::size_t index, std::uint64_t timer) {
   }
   trace_.Add(timer);
   Task& task = found->second;
+  CheckProgress(index, task);
   if (!Retryable(client, task) || (!patient_ && now() >= task.give_up)) {
     EndWithout(index, task);
     return;
@@ -615,6 +646,7 @@ void Clients::EndWithout(std::size_t index, Task& task) {
 }
 
 void Clients::End(std::size_t index, Task& task) {
+  CheckProgress(index, task);
   if (task.aim == Aim::kOperation) {
     story_.Returned(index, task.record, history_.operations[task.record]);
   }

@@ -22,6 +22,7 @@
 #include "core/random.h"
 #include "core/replica.h"
 #include "core/types.h"
+#include "sim/base/liveness_phase.h"
 #include "sim/base/probes.h"
 #include "sim/base/scheduler.h"
 #include "sim/base/violation.h"
@@ -45,7 +46,7 @@ class Clients {
   // `submit` hands a request that has arrived to a node, and says whether anybody listens there.
   // The request is to be answered within the Duration. REQUIRES: the plan outlives this.
   Clients(const Plan& plan, Random random, Scheduler& scheduler, Network& network, Judge& judge,
-          Trace& trace, ProbeCounts& probes, story::Teller& story,
+          Trace& trace, ProbeCounts& probes, story::Teller& story, const LivenessPhase& liveness,
           std::function<bool(NodeId, Request, Duration)> submit);
 
   // The time of this operation of the plan has come.
@@ -59,6 +60,9 @@ class Clients {
 
   // The faults are over: from now on clients never give up, so that all of them get an answer.
   void BePatient() { patient_ = true; }
+
+  // The targets of the liveness phase have changed.
+  void Retarget();
 
   // There is nobody left to answer: all clients give up all that they had to do.
   void GiveUp();
@@ -155,6 +159,8 @@ class Clients {
   void Timer(std::size_t index, std::uint64_t timer);
   void RetryOrEnd(std::size_t index, Task& task, Duration delay);
   void TryNextNode(Client& client);
+  // Throws Violation if the task is of the liveness phase, and is late or has `failed`.
+  void CheckProgress(std::size_t index, const Task& task, const Refusal* failed = nullptr) const;
 
   void ArriveAtClient(const Event& event);
   // Each of these may end the task.
@@ -190,6 +196,7 @@ class Clients {
   Trace& trace_;
   ProbeCounts& probes_;
   story::Teller& story_;
+  const LivenessPhase& liveness_;
   ClientTransport transport_;
 
   std::vector<Client> clients_;

@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
-#include "sim/clients/keepalive.h"
 #include "sim/oracles/watch_answers.h"
 #include "sim/oracles/watch_events.h"
 #include "sim/story/watch_trace.h"
@@ -30,10 +29,10 @@ kv::KeyRange DrawKeys(const PlannedOperation& operation, Random& random) {
   }
 }
 
-// The first change from revision `next` on that the watch is due; null if there is none.
-const PlainStore::Change* FirstDue(const CreateWatch& asked, Revision next,
+// The first change from revision `next` to `last` that the watch is due; null if there is none.
+const PlainStore::Change* FirstDue(const CreateWatch& asked, Revision next, Revision last,
                                    const PlainStore& store) {
-  const auto changes = store.ChangesBetween(next.Previous(), store.revision());
+  const auto changes = store.ChangesBetween(std::min(next.Previous(), last), last);
   const auto due =
       std::find_if(changes.begin(), changes.end(), [&](const PlainStore::Change& each) {
         return IsOfInterest(each, asked) && store.IsKnown(each);
@@ -44,7 +43,8 @@ const PlainStore::Change* FirstDue(const CreateWatch& asked, Revision next,
 }  // namespace
 
 Watchers::Watchers(const Plan& plan, Random random, Scheduler& scheduler, Network& network,
-                   Nodes& nodes, Trace& trace, ProbeCounts& probes, story::Teller& story)
+                   Nodes& nodes, Trace& trace, ProbeCounts& probes, story::Teller& story,
+                   const LivenessPhase& liveness)
     : plan_(plan),
       random_(random),
       scheduler_(scheduler),
@@ -52,7 +52,8 @@ Watchers::Watchers(const Plan& plan, Random random, Scheduler& scheduler, Networ
       nodes_(nodes),
       trace_(trace),
       probes_(probes),
-      story_(story) {}
+      story_(story),
+      liveness_(liveness) {}
 
 void Watchers::Begin(const PlannedOperation& operation) {
   const std::size_t number = watchers_.size();
@@ -94,11 +95,14 @@ void Watchers::Connect(Watcher& watcher) {
   if (!watcher.is_broken) {
     Send(watcher, End{});
   }
+  if (watcher.is_broken && watcher.node != NodeId()) {
+    abandoned_.emplace(watcher.stream, watcher.node);
+  }
   by_stream_.erase(watcher.stream);
   last_stream_ = last_stream_.Next();
   watcher.stream = last_stream_;
   by_stream_[watcher.stream] = static_cast<std::size_t>(&watcher - watchers_.data());
-  watcher.node = {1 + watcher.random.Below(nodes_.size())};
+  watcher.node = liveness_.DrawTarget(watcher.random);
   watcher.life.reset();
   watcher.is_broken = false;
   watcher.creating.clear();
@@ -111,6 +115,27 @@ void Watchers::Connect(Watcher& watcher) {
       probes_.Count(Probe::kWatchResumed);
     }
     Create(watcher, i);
+  }
+}
+
+void Watchers::Retarget() {
+  for (Watcher& watcher : watchers_) {
+    if (IsLost(watcher) || !liveness_.IsTarget(watcher.node)) {
+      Connect(watcher);
+    }
+  }
+  CloseAbandonedStreams();
+}
+
+// Two of them can use up the budget for large responses (docs/reference/memory.md). Keepalive closes them after the
+// faults where the plan has made that budget tiny. Elsewhere they stay, and must harm nobody.
+void Watchers::CloseAbandonedStreams() {
+  for (const auto& [stream, id] : std::exchange(abandoned_, {})) {
+    SimNode& node = *nodes_[id.value - 1];
+    if (node.config().watch_limits.large_bytes < WatchLimits().large_bytes &&
+        !node.crash_is_due() && !node.is_another()) {
+      node.EndWatch(stream);
+    }
   }
 }
 
@@ -150,15 +175,8 @@ void Watchers::Handle(const Event& event) {
     Watcher& watcher = watchers_[event.payload];
     Turn(watcher);
     const std::int64_t timeout = plan_.settings.election_timeout_us;
-    if (scheduler_.now() >= KeepaliveBegin(plan_.settings) &&
-        scheduler_.now() <= KeepaliveEnd(plan_.settings)) {
-      for (const auto& node : nodes_) {
-        for (WatchStreamId stream{1}; stream <= last_stream_; stream = stream.Next()) {
-          if (!by_stream_.contains(stream) && !node->crash_is_due() && !node->is_another()) {
-            node->EndWatch(stream);
-          }
-        }
-      }
+    if (patient_) {
+      CloseAbandonedStreams();
     }
     scheduler_.After(Microseconds(1 + watcher.random.Between(timeout / 4, timeout)),
                      EventKind::kWatcherTimer, 0, 0, event.payload);
@@ -333,9 +351,7 @@ void Watchers::Hear(Watcher& watcher, const WatchProgress& said) {
 
 // ---- The end
 
-bool Watchers::KnowAll(const PlainStore& store) const { return DescribeWaiting(store).empty(); }
-
-std::string Watchers::DescribeWaiting(const PlainStore& store) const {
+std::string Watchers::DescribeWaiting(const PlainStore& store, Revision revision) const {
   if (!store.keeps_history()) {
     return "";  // nobody who watches is told anything yet
   }
@@ -343,7 +359,7 @@ std::string Watchers::DescribeWaiting(const PlainStore& store) const {
     for (const Watch& watch : watcher.watches) {
       const bool is_created = watch.next != Revision();
       const PlainStore::Change* const due =
-          is_created ? FirstDue(watch.asked, watch.next, store) : nullptr;
+          is_created ? FirstDue(watch.asked, watch.next, revision, store) : nullptr;
       if (!is_created || due != nullptr) {
         return absl::StrCat("a watch of client ", watcher.client, " on node ", watcher.node.value,
                             " waits for ",

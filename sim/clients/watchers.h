@@ -17,6 +17,7 @@
 #include "core/random.h"
 #include "core/types.h"
 #include "core/watch.h"
+#include "sim/base/liveness_phase.h"
 #include "sim/base/probes.h"
 #include "sim/base/scheduler.h"
 #include "sim/clients/operator.h"
@@ -33,7 +34,7 @@ class Watchers {
  public:
   // REQUIRES: everything named outlives this.
   Watchers(const Plan& plan, Random random, Scheduler& scheduler, Network& network, Nodes& nodes,
-           Trace& trace, ProbeCounts& probes, story::Teller& story);
+           Trace& trace, ProbeCounts& probes, story::Teller& story, const LivenessPhase& liveness);
 
   // The time of this operation of the plan has come: somebody begins to watch.
   void Begin(const PlannedOperation& operation);
@@ -47,10 +48,11 @@ class Watchers {
   // The faults are over: from now on all take what they are told at once.
   void BePatient() { patient_ = true; }
 
-  // Whether all were told of all changes that `store` has, as far as they want to know of them.
-  bool KnowAll(const PlainStore& store) const;
-  // Who was not, for people.
-  std::string DescribeWaiting(const PlainStore& store) const;
+  // The targets of the liveness phase have changed.
+  void Retarget();
+
+  // Describes a watch that has not got a change up to `revision`; empty if there is none.
+  std::string DescribeWaiting(const PlainStore& store, Revision revision) const;
 
  private:
   struct Watch {
@@ -91,6 +93,7 @@ class Watchers {
   void ArriveAtNode(const InTransit& arrived);
   void ArriveAtClient(const InTransit& arrived);
   void Turn(Watcher& watcher);
+  void CloseAbandonedStreams();
   bool IsLost(const Watcher& watcher) const;
 
   void Hear(Watcher& watcher, const WatchCreated& said);
@@ -108,9 +111,11 @@ class Watchers {
   Trace& trace_;
   ProbeCounts& probes_;
   story::Teller& story_;
+  const LivenessPhase& liveness_;
 
   std::vector<Watcher> watchers_;
   std::map<WatchStreamId, std::size_t> by_stream_;
+  std::map<WatchStreamId, NodeId> abandoned_;  // their nodes do not know it
   WatchStreamId last_stream_;
   std::map<std::uint64_t, InTransit> in_transit_;
   std::uint64_t last_in_transit_ = 0;

@@ -51,7 +51,7 @@ std::string Describe(const Fault& fault) {
     text += " group=" + absl::StrJoin(MembersOf(fault.group), ",");
   }
   if (row.lasts) {
-    text += " for=" + FormatTime(SimTime{} + fault.lasts);
+    text += " for=" + (fault.lasts == kForever ? "forever" : FormatTime(SimTime{} + fault.lasts));
   }
   if (row.amount != nullptr) {
     text += std::string(" ") + row.amount + "=" + std::to_string(fault.amount);

@@ -35,7 +35,7 @@ struct FaultRow {
 
   // ---- What it may do to the cluster
 
-  // The machine of `node` is not well while it lasts; else it strikes links, or nobody.
+  // It strikes the machine of `node`; else it strikes links, or nobody.
   bool harms_node = false;
   // A node may be lost for good by it, and is not the one that leads.
   bool damages_files = false;

@@ -4,6 +4,7 @@ sim_src += files(
   'disks.cc',
   'drills.cc',
   'faults.cc',
+  'lasting.cc',
   'nemesis.cc',
   'network.cc',
   'operators.cc',

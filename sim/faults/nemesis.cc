@@ -90,23 +90,13 @@ std::size_t Nemesis::Begin(const Fault& fault) {
   }
   trace_.Add(static_cast<std::uint64_t>(fault.kind) << 8 | strike.id.value);
   quiet_.Begins();
-  if (row.harms_node) {
-    strike.node().HarmBegins();
-  }
   row.begin(strike);
   if (row.lasts) {
     targets_.scheduler.After(fault.lasts, EventKind::kFaultEnd, 0, 0, number);
   } else {
-    HarmEnds(strike);
+    quiet_.Ends(strike.now());
   }
   return number;
-}
-
-void Nemesis::HarmEnds(const Strike& strike) {
-  quiet_.Ends(strike.now());
-  if (RowOf(strike.fault.kind).harms_node) {
-    strike.node().HarmEnds();
-  }
 }
 
 void Nemesis::End(std::size_t number) {
@@ -117,7 +107,7 @@ void Nemesis::End(std::size_t number) {
   strike.ended = true;
   const FaultRow& row = RowOf(strike.fault.kind);
   if (row.lasts) {
-    HarmEnds(strike);
+    quiet_.Ends(strike.now());
   }
   if (row.end != nullptr) {
     row.end(strike);
@@ -144,24 +134,64 @@ void Nemesis::Heal() {
   targets_.operators.Heal();
   story_.Healed();
   for (std::size_t i = 0; i < strikes_.size(); ++i) {
-    End(i);
+    if (!IsLasting(strikes_[i])) {
+      End(i);
+    }
   }
-  targets_.network.Calm();
+  targets_.network.MakePerfect();
   CrashWhatIsDue();  // work that waited for the end of a pause may have met an armed power cut
   for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
     node->DisarmCrashes();
-    node->Calm();
+    node->MakePerfect();
     node->clock().CatchUp(targets_.scheduler.now());
     node->ClockChanged();
     if (node->running() && node->has_altered_data()) {
       // Without new entries nobody compares, and whom it sends its data would never be content.
       Crash(*node, {});
     }
-    if (node->may_start()) {
+  }
+  for (Strike& strike : strikes_) {
+    if (!IsLasting(strike)) {
+      continue;
+    }
+    lasting_.Add(strike.fault, strike.id, targets_.nodes.size());
+    // The stall has just been reset, and a node that was down at its crash has restarted since.
+    if (strike.fault.kind == FaultKind::kDiskStall || strike.fault.kind == FaultKind::kCrash) {
+      RowOf(strike.fault.kind).begin(strike);
+    }
+  }
+  StartAll();
+}
+
+void Nemesis::EndLastingFaults() {
+  lasting_ = {};
+  for (Strike& strike : strikes_) {
+    if (!IsLasting(strike)) {
+      continue;
+    }
+    End(strike.number);
+    if (strike.fault.kind == FaultKind::kDiskStall) {
+      strike.node().MakePerfect();
+      CrashIfRunning(strike.node(), {});  // its writes in flight never complete
+    }
+  }
+  CrashWhatIsDue();
+  StartAll();
+}
+
+bool Nemesis::IsKeptDown(NodeId id) const {
+  return healed_ && std::any_of(strikes_.begin(), strikes_.end(), [id](const Strike& strike) {
+           return IsLasting(strike) && strike.fault.kind == FaultKind::kCrash && strike.id == id;
+         });
+}
+
+void Nemesis::StartAll() {
+  for (const std::unique_ptr<SimNode>& node : targets_.nodes) {
+    if (node->may_start() && !IsKeptDown(node->id())) {
       node->Start();
     }
   }
-  CrashWhatIsDue();  // or the files of a node that started just now
+  CrashWhatIsDue();  // the files of a node that has just started may be corrupt
 }
 
 // ---- Processes
@@ -174,7 +204,6 @@ void Nemesis::CrashWhatIsDue() {
       Upgrade(*node);
     }
     if (node->life() != 0 && upgrades_.erase(node->id()) != 0) {
-      node->HarmEnds();
       quiet_.Ends(targets_.scheduler.now());
     }
   }
@@ -194,7 +223,6 @@ void Nemesis::Upgrade(SimNode& node) {
       targets_.scheduler.now() + Microseconds(3 * targets_.plan.settings.election_timeout_us);
   const auto [due, is_new] = upgrades_.emplace(node.id(), later);
   if (is_new) {
-    node.HarmBegins();
     quiet_.Begins();
   }
   if (healed_ || targets_.scheduler.now() >= due->second) {
@@ -232,7 +260,7 @@ void Nemesis::CrashIfRunning(SimNode& node, Duration downtime, void (SimNode::*h
 
 void Nemesis::Restart(const Event& event) {
   SimNode& target = *targets_.nodes[std::size_t{event.target} - 1];
-  if (target.may_start() && target.life() == event.life) {
+  if (target.may_start() && target.life() == event.life && !IsKeptDown(target.id())) {
     target.Start();
   }
 }

@@ -19,6 +19,7 @@
 #include "sim/clients/client.h"
 #include "sim/clients/operator.h"
 #include "sim/disk/disk.h"
+#include "sim/faults/lasting.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node.h"
 #include "sim/oracles/judge.h"
@@ -101,8 +102,11 @@ class Nemesis {
   // upgrades those that their leader's operator is told to. To be called after each event.
   void CrashWhatIsDue();
 
-  // Ends all faults for good, and starts what can be started.
+  // Ends all faults but the lasting ones, makes links and disks perfect, and starts what can be started.
   void Heal();
+  // Those that Heal() has left.
+  const LastingFaults& lasting() const { return lasting_; }
+  void EndLastingFaults();
 
   // The faults that struck somebody, in order.
   std::vector<FaultKind> Begun() const;
@@ -114,7 +118,11 @@ class Nemesis {
   Duration& downtime(NodeId id) { return downtime_[id.value - 1]; }
 
  private:
-  void HarmEnds(const Strike& strike);
+  static bool IsLasting(const Strike& strike) {
+    return !strike.ended && strike.fault.lasts == kForever;
+  }
+  bool IsKeptDown(NodeId id) const;
+  void StartAll();
   bool IsToBeUpgraded(const SimNode& node) const;
   void Upgrade(SimNode& node);
   void Restart(const Event& event);
@@ -127,6 +135,7 @@ class Nemesis {
   std::vector<Duration> downtime_;
   std::map<NodeId, SimTime> upgrades_;  // that operators have planned
   std::deque<Strike> strikes_;
+  LastingFaults lasting_;
   bool healed_ = false;
 };
 

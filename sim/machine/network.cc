@@ -87,20 +87,8 @@ Duration Network::DrawDelay(Random& random) {
   if (extra_delay_ > Duration{}) {
     delay = delay + Duration{random.Between(0, extra_delay_.ns)};
   }
+  last_arrival_ = std::max(last_arrival_, scheduler_.now() + delay);
   return delay;
-}
-
-bool Network::IsHeldUp(NodeId from, NodeId to) const {
-  const SimTime usual = scheduler_.now() + settings_.delay_min + settings_.delay_spread;
-  const Link& link = LinkOf(from, to);
-  return link.free_at > scheduler_.now() ||
-         (settings_.in_order && std::max(link.last_arrival[0], link.last_arrival[1]) > usual);
-}
-
-bool Network::IsWhole(NodeId from, NodeId to) const {
-  const Link& link = LinkOf(from, to);
-  return link.cuts == 0 && link.clogs == 0 && link.slower == Duration{} && link.rates.empty() &&
-         extra_loss_permille_ == 0 && extra_delay_ == Duration{};
 }
 
 bool Network::Lost(Random& random) const {
@@ -305,6 +293,7 @@ std::optional<Network::Loss> Network::NoticedLoss(const Event& event) {
 }
 
 void Network::Deliver(InTransit in_transit, NodeId target, SimTime arrival) {
+  last_arrival_ = std::max(last_arrival_, arrival);
   std::uint64_t slot = slots_.size();
   if (free_slots_.empty()) {
     slots_.push_back(std::move(in_transit));
@@ -402,11 +391,17 @@ void Network::Widen(NodeId from, NodeId to, std::uint64_t bytes_per_second) {
   rates.erase(found);
 }
 
-void Network::Calm() {
-  settings_.tail_permille = 0;
-  settings_.loss_permille = 0;
-  settings_.mangle_permille = 0;
-  settings_.late_copy_permille = 0;
+void Network::MakePerfect() {
+  constexpr Duration kSpreadMax = Microseconds(200);
+  settings_ = {.delay_min = std::min(settings_.delay_min, kPerfectDelayMax - kSpreadMax),
+               .delay_spread = std::min(settings_.delay_spread, kSpreadMax),
+               .delay_tail = {},
+               .in_order = true,
+               .cut_loses_in_flight = settings_.cut_loses_in_flight,
+               .codec_permille = settings_.codec_permille,
+               .late_copy = {},
+               .tells_losses = settings_.tells_losses,
+               .tells_at_once = settings_.tells_at_once};
   snapshot_loss_.clear();
 }
 

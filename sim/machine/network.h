@@ -127,12 +127,7 @@ class Network {
   // past, where links carry whatever comes.
   SimTime BusyUntil(NodeId from, NodeId to) const { return LinkOf(from, to).free_at; }
 
-  // Whether what is sent on the link now waits for earlier messages, beyond what is usual.
-  bool IsHeldUp(NodeId from, NodeId to) const;
-
-  // Whether the link does what it always does: it is not cut, clogged, slowed down or narrowed.
-  bool IsWhole(NodeId from, NodeId to) const;
-  // Counts how often that may have changed.
+  // Counts how often faults have changed the link.
   std::uint64_t changes(NodeId from, NodeId to) const { return LinkOf(from, to).changes; }
 
   // Holds back what is sent on the link until it is unclogged; then all of it arrives. Clogs nest.
@@ -150,9 +145,11 @@ class Network {
   void AddLoss(std::int64_t permille) { extra_loss_permille_ += permille; }
   void AddDelay(Duration up_to) { extra_delay_ = extra_delay_ + up_to; }
 
-  // From now on nothing is lost, mangled or later than usual. Links that are cut or clogged stay
-  // so.
-  void Calm();
+  // From now on messages take at most kPerfectDelayMax, and arrive once and in order. Cuts and clogs stay.
+  void MakePerfect();
+  static constexpr Duration kPerfectDelayMax = Microseconds(700);
+  // When all that has been sent so far will have arrived.
+  SimTime last_arrival() const { return last_arrival_; }
 
   std::uint64_t sent() const { return sent_; }
   std::uint64_t delivered() const { return delivered_; }
@@ -204,6 +201,7 @@ class Network {
   std::map<NodeId, std::function<void(NodeId)>> snapshot_loss_;  // by sender
   std::int64_t extra_loss_permille_ = 0;
   Duration extra_delay_;
+  SimTime last_arrival_;
   std::vector<InTransit> slots_;  // by a kDeliver event's payload
   std::vector<std::uint64_t> free_slots_;
   std::uint64_t sent_ = 0;

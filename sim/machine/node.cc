@@ -90,7 +90,6 @@ void SimNode::Stop(Duration timeout) {
     return;
   }
   world_.quiet.Begins();
-  ++disturbances_;
   services_->Stop(timeout, [this] {
     world_.probes.Count(Probe::kNodeShutDown);
     stop_reason_ = "it was asked to stop";
@@ -125,6 +124,7 @@ void SimNode::Crash() {
   state_busy_ = false;
   state_result_ = {};
   loads_.clear();
+  disk_busy_until_ = now();
   waiting_.clear();
   is_working_ = false;
   deadline_ = Instant::Never();
@@ -432,21 +432,16 @@ bool SimNode::IsConnected(NodeId peer, const std::string& address) const {
   return port != nullptr && port->machine() == peer && !world_.network.IsCut(id_, peer);
 }
 
-bool SimNode::IsWell() const { return harms_ == 0 && IsWellOrSlow(); }
-
-bool SimNode::IsWellOrSlow() const {
-  return running() && !paused() && !is_stopping_ && harms_ == slowdowns_ && !is_another_ &&
-         replica_->node().WhyItWaits().empty();
-}
-
 void SimNode::DisarmCrashes() {
   disk_.DisarmFaults();
   crash_point_ = CrashPoint::kNone;
 }
 
-void SimNode::Calm() {
-  disk_stalls_ = false;
-  disk_slower_ = Duration{};
+void SimNode::MakePerfect() {
+  settings_.disk_min_us = std::min<std::int64_t>(settings_.disk_min_us, 200);
+  settings_.disk_spread_us = std::min<std::int64_t>(settings_.disk_spread_us, 200);
+  settings_.load_spread_us = std::min<std::int64_t>(settings_.load_spread_us, 50);
+  settings_.disk_stall_permille = settings_.work_unit_ns = 0;
   disk_stalled_until_ = state_stalled_until_ = now();
   cut_in_start_ = 0;
   fault_in_start_.reset();

@@ -187,20 +187,6 @@ class SimNode final : public ReplicaHost {
 
   // ---- Faults
 
-  // A fault strikes the machine itself; they may overlap.
-  void HarmBegins() {
-    ++harms_;
-    ++disturbances_;
-  }
-  void HarmEnds() { --harms_; }
-  // Whether the process runs, and nothing is wrong with the machine.
-  bool IsWell() const;
-  // The same, except that its disk may be slow: by disk_delay() for each write.
-  bool IsWellOrSlow() const;
-  Duration disk_delay() const { return disk_slower_; }
-  // Counts how often that may have ended.
-  std::uint64_t disturbances() const { return disturbances_ + life_; }
-
   // Lets the power go at the nth change that the disk is asked for from now on.
   void CutPowerAtChange(std::uint64_t nth) { disk_.CutPowerAt(nth); }
   // The same, counted from the beginning of its next start.
@@ -212,10 +198,7 @@ class SimNode final : public ReplicaHost {
   // Crashes when a write to log.db next gets to this point.
   void CrashAt(CrashPoint point) { crash_point_ = point; }
   void DisarmCrashes();
-  void SlowDiskDown(Duration by) {
-    disk_slower_ = disk_slower_ + by;
-    slowdowns_ += by > Duration{} ? 1 : -1;
-  }
+  void SlowDiskDown(Duration by) { disk_slower_ = disk_slower_ + by; }
   // No storage operation begun before then is done before then.
   void StallDisk(SimTime until) { disk_stalled_until_ = std::max(disk_stalled_until_, until); }
   void StallState(SimTime until) { state_stalled_until_ = std::max(state_stalled_until_, until); }
@@ -239,8 +222,11 @@ class SimNode final : public ReplicaHost {
   void AlterMemoryInStart() { alter_in_start_ = true; }
   // Whether that was done, and its data is still not that of the others.
   bool has_altered_data() const { return has_altered_data_; }
-  // From now on the disk never stalls.
-  void Calm();
+  // From now on the disk is fast unless a fault slows it down, and work takes no time.
+  void MakePerfect();
+  static constexpr Duration kPerfectDiskTimeMax = Microseconds(600);
+  // When the disk will have done what it has been given so far.
+  SimTime disk_busy_until() const { return disk_busy_until_; }
 
   // To be followed by ClockChanged().
   Clock& clock() { return clock_; }
@@ -359,7 +345,7 @@ class SimNode final : public ReplicaHost {
   static constexpr int kExpulsionsMax = 2;
 
   const NodeId id_;
-  const Settings settings_;
+  Settings settings_;
   ReplicaConfig config_;
   server::Settings flags_;
   MachineAddresses addresses_;
@@ -392,8 +378,6 @@ class SimNode final : public ReplicaHost {
 
   int pauses_ = 0;
   bool is_working_ = false;  // the time that its last step costs has not passed yet
-  int harms_ = 0;            // faults that strike the machine now
-  std::uint64_t disturbances_ = 0;
   // What came while paused.
   std::vector<std::function<void()>> waiting_;
   bool handles_what_waited_ = false;  // several inputs between two looks at the effects
@@ -442,8 +426,7 @@ class SimNode final : public ReplicaHost {
   SimTime disk_stalled_until_;
   SimTime state_stalled_until_;
   Duration disk_slower_;
-  int slowdowns_ = 0;  // of harms_
-  bool disk_stalls_ = true;
+  SimTime disk_busy_until_;
 };
 
 }  // namespace lockstep::sim

@@ -185,6 +185,7 @@ void SimNode::ReportLoad(std::uint64_t number) {
 Duration SimNode::DrawLoadTime() {
   const Duration harm = std::max(Duration{}, disk_stalled_until_ - now()) + disk_slower_ / 2;
   const Duration time = Microseconds(1 + load_random_.Between(0, settings_.load_spread_us)) + harm;
+  disk_busy_until_ = std::max(disk_busy_until_, now() + time);
   if (harm > Duration{}) {
     world_.quiet.Disturbed(now() + time);
   }
@@ -219,11 +220,12 @@ Duration SimNode::DrawDiskTime(SimTime stalled_until) {
   Duration harm = std::max({now(), stalled_until, disk_stalled_until_}) - now() + disk_slower_;
   std::int64_t micros = settings_.disk_min_us;
   micros += disk_random_.Between(0, settings_.disk_spread_us);
-  if (disk_stalls_ && settings_.disk_stall_permille > 0 &&
+  if (settings_.disk_stall_permille > 0 &&
       disk_random_.Chance(static_cast<std::uint64_t>(settings_.disk_stall_permille), 1000)) {
     harm = harm + Microseconds(settings_.disk_stall_us);
   }
   const Duration time = Microseconds(micros) + harm;
+  disk_busy_until_ = std::max(disk_busy_until_, now() + time);
   if (harm > Duration{}) {
     world_.quiet.Disturbed(now() + time);  // also if what slows it down ends before
   }

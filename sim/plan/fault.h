@@ -92,6 +92,9 @@ enum class FaultKind : std::uint8_t {
 // The node that leads when the fault begins, the first in id order if several think they do.
 inline constexpr std::uint64_t kWhoeverLeads = 0;
 
+// As Fault::lasts: the fault does not end with the others, but after the liveness phase (sim/faults/lasting.h).
+inline constexpr Duration kForever = Microseconds(1000 * kHour);
+
 // Each kind uses some of the fields (FaultRow).
 struct Fault {
   SimTime at;

@@ -151,6 +151,8 @@ struct Settings {
   std::int64_t session_owner_bytes = 0;
   std::int64_t value_bytes = 16;
   std::int64_t in_flight_max = 1;  // commands that a client in a session has under way at once
+  // A client skips an operation while this many of its own wait, and a script while this many run.
+  std::int64_t client_queue_max = kMany;
 
   std::int64_t forward_permille = 0;  // of the commands go to any member, which passes them on
 
@@ -224,6 +226,11 @@ inline std::uint64_t ScriptKeyBytes(const Settings& settings) {
 // For requests that bypass the services.
 inline kv::Credentials PrivilegedIn(const Settings& settings) {
   return settings.auth == 0 ? kv::Credentials() : kv::Credentials::Member();
+}
+
+// Operations from this time on are the load of the liveness phase. They wait until that begins.
+inline SimTime LivenessLoadBegins(const Settings& settings) {
+  return SimTime{} + Microseconds(settings.fault_phase_us + 5 * settings.election_timeout_us);
 }
 
 // The number of first members.

@@ -49,8 +49,16 @@ enum Stream : std::uint64_t {
   kCutsAfterFailedSyncs = 90,
   kUsers,
   kApplication,
+  kDensity,
+  kLivenessLoad,
+  kOutsiders,
   kFaults = 100,  // plus the kind
 };
+
+// A dense plan has a shorter fault phase, with more faults and fewer operations in each second.
+constexpr std::int64_t kShorter = 4;
+constexpr std::int64_t kDenser = 3;
+constexpr std::int64_t kQuieter = 2;
 
 // Of a plan for measuring: what the seed does not decide.
 struct Measured {
@@ -58,7 +66,7 @@ struct Measured {
   std::int64_t operations_per_second;
 };
 
-Settings DrawSettings(const Random& seed, const std::optional<Measured>& measured) {
+Settings DrawSettings(const Random& seed, const std::optional<Measured>& measured, bool is_dense) {
   Settings settings;
   Random shape = seed.Child(kShape);
   settings.nodes = Pick(shape, {1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7});
@@ -73,11 +81,12 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   }
   settings.clients = shape.Between(2, 8);
   settings.keys = Pick(shape, {1, 3, 5, 10});
-  settings.fault_phase_us = shape.Between(15'000'000, 40'000'000);
+  settings.fault_phase_us = shape.Between(15'000'000, 40'000'000) / (is_dense ? kShorter : 1);
+  settings.client_queue_max = is_dense ? 3 : kMany;
 
   Random raft = seed.Child(kRaftSettings);
   settings.election_timeout_us = Pick(raft, {150'000, 300'000, 500'000, 1'000'000});
-  const std::int64_t heartbeats = raft.Between(3, 10);
+  const std::int64_t heartbeats = raft.Between(3, is_dense ? 4 : 10);
   settings.heartbeat_interval_us = settings.election_timeout_us / heartbeats;
   settings.retransmit_timeout_us = settings.election_timeout_us / Pick(raft, {1, 2, 4});
   settings.snapshot_timeout_us = settings.election_timeout_us * Pick(raft, {2, 4, 8});
@@ -299,11 +308,12 @@ constexpr FaultKind kRequests[] = {FaultKind::kJoin,     FaultKind::kJoin,    Fa
                                    FaultKind::kPrefer};
 
 // Requests of operators, in place of a fault of each kind by itself: they only make sense together.
-void AddRequests(const Settings& settings, Random random, std::vector<Fault>& faults) {
+void AddRequests(const Settings& settings, std::int64_t density, Random random,
+                 std::vector<Fault>& faults) {
   if (!random.Chance(1, 2)) {
     return;
   }
-  const std::int64_t mean_us = Pick(random, {500'000, 2'000'000, 5'000'000});
+  const std::int64_t mean_us = Pick(random, {500'000, 2'000'000, 5'000'000}) / density;
   for (std::int64_t at_us = random.Between(0, 2 * mean_us); at_us < settings.fault_phase_us;
        at_us += 1 + random.Between(0, 2 * mean_us)) {
     Fault request{.at = SimTime{} + Microseconds(at_us)};
@@ -418,14 +428,23 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   const Random parent(seed);
   Plan plan;
   plan.seed = seed;
-  plan.settings = DrawSettings(parent, measured);
+  // The other plans take about a third of a hunt's time. An application's timeouts are seconds.
+  const bool is_dense =
+      !measured.has_value() && application == nullptr && !parent.Child(kDensity).Chance(1, 12);
+  const std::int64_t density = is_dense ? kDenser : 1;
+  plan.settings = DrawSettings(parent, measured, is_dense);
   plan.clocks = DrawClocks(plan.settings, parent.Child(kClocks));
   Random rate = parent.Child(kOperations).Child(2);
-  std::int64_t operations_per_second = Pick(rate, {5, 20, 20, 50});
+  std::int64_t operations_per_second = Pick(rate, {5, 20, 20, 50}) / (is_dense ? kQuieter : 1);
   if (measured.has_value()) {
     operations_per_second = measured->operations_per_second;
   }
   plan.operations = DrawOperations(plan.settings, operations_per_second, parent.Child(kOperations));
+  if (!measured.has_value()) {
+    const std::vector<PlannedOperation> load =
+        DrawLivenessLoad(plan.settings, parent.Child(kLivenessLoad));
+    plan.operations.insert(plan.operations.end(), load.begin(), load.end());
+  }
   DrawConsistencies(plan.settings, parent.Child(kReads).Child(1), plan.operations);
   if (!measured.has_value()) {
     for (const std::vector<PlannedOperation>& more :
@@ -434,7 +453,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
           DrawLongHistories(plan.settings, parent.Child(kStore).Child(3)),
           DrawAdvances(plan.settings, parent.Child(kStore).Child(4)),
           DrawLargeRevision(plan.settings, parent.Child(kStore).Child(5)),
-          DrawScripts(plan.settings, parent.Child(kScripts)),
+          DrawScripts(plan.settings, is_dense, parent.Child(kScripts)),
           DrawInspections(plan.settings, parent.Child(kInspections))}) {
       plan.operations.insert(plan.operations.end(), more.begin(), more.end());
     }
@@ -456,7 +475,8 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
       mean_us = often ? 10'000'000 : Pick(random, {20'000'000, 60'000'000});
     }
     if (wanted) {
-      AddFaults(plan.settings, row.kind, mean_us, victims, parent, plan.faults);
+      AddFaults(plan.settings, row.kind, row.is_drill ? mean_us : mean_us / density, victims,
+                parent, plan.faults);
     }
   }
   CorrelateFaults(plan.settings, parent.Child(kCorrelation), plan.faults);
@@ -471,7 +491,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   KeepOneFromTheFounding(plan.settings, parent.Child(kUpgrade).Child(1), plan.faults);
   TrySomeAlone(plan.settings, parent.Child(kTrials), plan.faults);
   if (!measured.has_value()) {
-    AddRequests(plan.settings, parent.Child(kOperators).Child(1), plan.faults);
+    AddRequests(plan.settings, density, parent.Child(kOperators).Child(1), plan.faults);
     FillDisksOfPreferred(plan.settings, parent.Child(kOperators).Child(2), plan.faults);
     RemoveOneDuringItsSnapshot(parent.Child(kAbsence).Child(0), plan);
     DrawMembership(parent.Child(kMembership), victims, plan);
@@ -490,6 +510,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
     TurnIntoPlanOf(*application, parent.Child(kApplication), plan);
   } else if (!measured.has_value()) {
     AddCounters(parent.Child(kApplication), plan);
+    KeepMinorityFaulty(parent.Child(kOutsiders), plan);
   }
   SortByTime(plan.faults);
   SortByTime(plan.operations);

@@ -1,6 +1,7 @@
 #include "sim/planner/scenarios.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"
@@ -379,13 +380,49 @@ void SlowDownAllDisks(Random random, Plan& plan) {
   Settings& settings = plan.settings;
   const std::int64_t sync_us = settings.election_timeout_us * Pick(random, {11, 21, 30}) / 10;
   settings.disk_stall_timeout_us = std::max(settings.disk_stall_timeout_us, 3 * sync_us);
-  settings.fault_phase_us = std::max(settings.fault_phase_us, 100 * settings.election_timeout_us);
   plan.faults.clear();
   for (std::uint64_t node = 1; node <= static_cast<std::uint64_t>(settings.nodes); ++node) {
-    plan.faults.push_back({.kind = FaultKind::kSlowDisk,
-                           .node = node,
-                           .lasts = Microseconds(settings.fault_phase_us),
-                           .amount = sync_us});
+    plan.faults.push_back(
+        {.kind = FaultKind::kSlowDisk, .node = node, .lasts = kForever, .amount = sync_us});
+  }
+}
+
+void KeepMinorityFaulty(Random random, Plan& plan) {
+  using enum FaultKind;
+  static constexpr FaultKind kKinds[] = {kCrash,  kPause,     kIsolate, kOneWay,
+                                         kOneWay, kDiskStall, kCutLink, kCutLink};
+  const Settings& settings = plan.settings;
+  const bool has_lasting = std::any_of(plan.faults.begin(), plan.faults.end(),
+                                       [](const Fault& fault) { return fault.lasts == kForever; });
+  if (Minority(settings) == 0 || has_lasting || !random.Chance(2, 3)) {
+    return;
+  }
+  const std::uint64_t members = Founders(settings);
+  const std::uint64_t count = 1 + random.Below(Minority(settings));
+  const std::uint64_t first = random.Below(members);
+  const auto member = [&](std::uint64_t position) { return 1 + (first + position) % members; };
+  for (std::uint64_t i = 0; i < count; ++i) {
+    Fault fault{.at = SimTime{} + Microseconds(settings.fault_phase_us - 1 -
+                                               random.Between(0, settings.fault_phase_us / 4)),
+                .kind = kKinds[random.Below(std::size(kKinds))],
+                .node = member(i),
+                .lasts = kForever};
+    if (fault.kind == kOneWay) {
+      const std::uint64_t alone = std::uint64_t{1} << (std::exchange(fault.node, 1) - 1);
+      fault.group = random.Chance(1, 2) ? alone : (std::uint64_t{1} << settings.nodes) - 1 - alone;
+    } else if (fault.kind != kCutLink && count == 1 && random.Chance(1, 3)) {
+      fault.node = kWhoeverLeads;
+    }
+    if (fault.kind != kCutLink) {
+      plan.faults.push_back(fault);
+    }
+    // The last member keeps all its links.
+    for (std::uint64_t j = count; fault.kind == kCutLink && j + 1 < members; ++j) {
+      if (j == count || random.Chance(1, 2)) {
+        fault.peer = member(j);
+        plan.faults.push_back(fault);
+      }
+    }
   }
 }
 

@@ -82,6 +82,9 @@ void AddUsers(Random random, Plan& plan);
 // Gives some runs limits of requests, and bounds of sessions and replies, that their clients reach.
 void ShrinkBounds(Random random, Plan& plan);
 
+// In most plans, faults of a minority last through the liveness phase.
+void KeepMinorityFaulty(Random random, Plan& plan);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_PLANNER_SCENARIOS_H_

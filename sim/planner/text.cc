@@ -160,7 +160,8 @@ Fault ReadFault(const std::vector<std::string_view>& words) {
       fault.group = ReadGroup(arguments.Take("group"));
     }
     if (row.lasts) {
-      fault.lasts = ReadDuration(arguments.Take("for"));
+      const std::string_view lasts = arguments.Take("for");
+      fault.lasts = lasts == "forever" ? kForever : ReadDuration(lasts);
     }
     if (row.amount != nullptr) {
       fault.amount = ReadNumber<std::int64_t>(arguments.Take(row.amount));

@@ -6,6 +6,7 @@
 
 #include "sim/application.h"
 #include "sim/faults/faults.h"
+#include "sim/faults/lasting.h"
 #include "sim/workloads/actions.h"
 #include "storage/page_size.h"
 
@@ -26,6 +27,9 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   const std::string name = row.name;
   if (fault.at < SimTime{} || fault.lasts < Duration{}) {
     return name + ": a time is negative";
+  }
+  if (fault.lasts == kForever && !MayLast(fault.kind)) {
+    return name + ": it cannot last forever";
   }
   if (row.node && fault.node != kWhoeverLeads && !IsNode(plan, fault.node)) {
     return name + ": there is no node " + std::to_string(fault.node);

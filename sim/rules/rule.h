@@ -55,8 +55,6 @@ Rule MakeStateMachineRule(const RuleContext& context);
 Rule MakeWaiterRule(const RuleContext& context);
 Rule MakeSizeRule(const RuleContext& context);
 Rule MakeBacklogRule(const RuleContext& context);
-Rule MakeMemberProgressRule(const RuleContext& context);
-Rule MakeRequestProgressRule(const RuleContext& context);
 
 // ---- For the rules
 

@@ -36,8 +36,6 @@ void Rules::Watch(SimNode& node, const RuleContext& context) {
   add(MakeSizeRule(context));
   add(MakeBacklogRule(context));
   add(MakeBoundedWorkRule());
-  add(MakeMemberProgressRule(context));
-  add(MakeRequestProgressRule(context));
 }
 
 }  // namespace lockstep::sim

@@ -167,10 +167,9 @@ Index AuthJudge::Begin(NodeId member, bool is_local) const {
     return ReferenceOf(user_).last_index();
   }
   // One that restarts goes back to its checkpoint until it has replayed its log.
-  const bool is_calm =
-      user_.IsCalm(user_.Begin(member), user_.world.scheduler.now()) &&
-      user_.world.scheduler.now() > SimTime{} + Microseconds(user_.settings().fault_phase_us);
-  const Index own = is_calm ? user_.node(member).replica().machine().applied_index() : Index();
+  const Index own = user_.MustProgress(user_.Begin(member))
+                        ? user_.node(member).replica().machine().applied_index()
+                        : Index();
   // A member waits for the entry of a token that it is shown.
   return credentials_.proof == Proof::kToken ? std::max(own, Index{credentials_.number}) : own;
 }

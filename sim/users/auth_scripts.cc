@@ -172,7 +172,7 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
   });
   const auto own = std::exchange(user.transport.headers(), {});
   AuthJudge root(user);
-  if (user.OneIn(2)) {
+  if (user.OneIn(2) && owner.proof != Proof::kToken) {  // a token's name is its digest
     ChangeUsers(user, root,
                 {.action = kv::AuthChange::Action::kRevokeRole,
                  .user = owner.name,
@@ -409,7 +409,7 @@ void KeepTokenAlive(User& user, AuthJudge& judge) {
         start.member, "/etcdserverpb.Maintenance/Status", pb::StatusRequest());
     if (!called.ok()) {
       const bool has_excuse = AuthErrorOf(called.status.text) != CommandError::kInvalidToken ||
-                              user.MayBeOverloaded() || !user.IsCalm(start, start.time) ||
+                              user.HasTinyLimits() || !user.MustProgress(start) ||
                               judge.AnySince(first, [revision](const PlainAuth& auth) {
                                 return auth.revision != revision;
                               });

@@ -190,9 +190,10 @@ class DoctorVisit {
     };
     const auto& members = membership_.members;
     return membership_ == judge_.committed_membership() && !membership_.IsJoint() &&
-           terms_led_ == judge_.terms_led() && !user_.MayBeOverloaded() &&
+           terms_led_ == judge_.terms_led() && !user_.HasTinyLimits() &&
            std::all_of(members.begin(), members.end(), is_at_its_address) &&
-           user_.IsCalm(start_, start_.time) && std::all_of(members.begin(), members.end(), agrees);
+           user_.MustProgress(start_) && user_.world.liveness.targets().size() == members.size() &&
+           std::all_of(members.begin(), members.end(), agrees);
   }
 
   // Whether the plan gives a settled cluster cause for this finding.

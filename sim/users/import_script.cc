@@ -145,10 +145,10 @@ void Import(User& user) {
 
   const ctl::CopyResult result =
       ctl::CopyCluster(options, source.client(), target.client(), console);
-  // Outside a calm cluster, the mark of an earlier run may still be in flight.
+  // Outside the liveness phase, the mark of an earlier run may still be in flight.
   Require(user,
           !must_refuse || (result.error.has_value() && !result.has_changed_keys) ||
-              !user.IsCalm(call, call.time),
+              !user.MustProgress(call),
           kImportProperty, "it has changed a target that has keys, without --overwrite");
   if (!result.error.has_value()) {
     const Revision end = EndOfImport(user.store(), start);

@@ -146,7 +146,7 @@ void SendInvalidRequest(User& user) {
                           (request == kUnparsable && (status.code == absl::StatusCode::kInternal ||
                                                       status.code == absl::StatusCode::kUnknown));
   if (has_response || status.ok() ||
-      (!is_refused && user.IsCalm(start, start.time) && !user.MayBeOverloaded())) {
+      (!is_refused && user.MustProgress(start) && !user.HasTinyLimits())) {
     throw Violation(kRefusedProperty,
                     absl::StrCat("node ", start.member.value, " responds ",
                                  has_response ? "with a message" : "\"" + status.text + "\"",

@@ -282,8 +282,8 @@ void StreamRange(User& user) {
     user.process.Sleep(pause);
   }
   if (!stream->status().has_value()) {
-    user.Require(!user.IsCalm(called.start, called.start.time), "streams make progress",
-                 called.start, "the response stalls", request);
+    user.Require(!user.MustProgress(called.start), "streams make progress", called.start,
+                 "the response stalls", request);
     return;
   }
   called.status = *stream->status();

@@ -143,7 +143,7 @@ void KeepAlive(User& user) {
     }
   }
   if (const std::optional<net::CallStatus>& status = stream->status(); !status.has_value()) {
-    user.Require(!user.IsCalm(start, start.time), "streams make progress", start, "no response to",
+    user.Require(!user.MustProgress(start), "streams make progress", start, "no response to",
                  request);
   } else if (status->ok()) {
     user.Require(count == sent.size(), kLeaseProperty, start,

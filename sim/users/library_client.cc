@@ -206,14 +206,14 @@ std::vector<CallStart> LibraryClient::Begin() const {
 }
 
 bool LibraryClient::IsHealthy(const std::vector<CallStart>& starts) const {
-  return !connections_->is_flaky && !connections_->is_disconnected && !user_.MayBeOverloaded() &&
+  return !connections_->is_flaky && !connections_->is_disconnected && !user_.HasTinyLimits() &&
          std::all_of(starts.begin(), starts.end(), [this](const CallStart& start) {
            const std::vector<std::string>& endpoints = connections_->endpoints;
            const auto position =
                std::find(members_.begin(), members_.end(), start.member) - members_.begin();
            const bool has_moved = user_.node(start.member).addresses().client.ToString() !=
                                   endpoints[static_cast<std::size_t>(position)];
-           return !has_moved && start.has_latest_version && user_.IsCalm(start, start.time);
+           return !has_moved && start.has_latest_version && user_.MustProgress(start);
          });
 }
 

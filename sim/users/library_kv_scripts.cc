@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "net/client/watcher.h"
 #include "sim/base/pick.h"
-#include "sim/clients/keepalive.h"
 #include "sim/trace/describe.h"
 #include "sim/users/library_client.h"
 #include "sim/users/scripts.h"
@@ -406,20 +405,12 @@ class Watch {
     };
     if (ReceiveUntil(user_.process.Now() + user_.election_timeout() * 12,
                      [&] { return is_complete() || !library_.IsHealthy(starts); })) {
-      Require(user_,
-              is_complete() || !library_.IsHealthy(starts) || MayBeDelayed(starts.front().time),
-              kResumes, "committed changes do not arrive");
+      Require(user_, is_complete() || !library_.IsHealthy(starts), kResumes,
+              "committed changes do not arrive");
     }
   }
 
  private:
-  bool MayBeDelayed(SimTime since) const {
-    return std::any_of(user_.world.nodes.begin(), user_.world.nodes.end(), [&](const auto& node) {
-      return node->addresses().client.ToString() == watcher_.member() &&
-             MayDelayWatches(*node, user_.settings(), since);
-    });
-  }
-
   // False if the watch has ended.
   template <class Condition>
   bool ReceiveUntil(Instant end, const Condition& condition) {

@@ -47,7 +47,7 @@ class WaitingCall {
       return false;
     }
     const bool has_excuse =
-        !must_outlive_token_ || user_.MayBeOverloaded() || !user_.IsCalm(start, start.time);
+        !must_outlive_token_ || user_.HasTinyLimits() || !user_.MustProgress(start);
     user_.Require(has_excuse, "a waiting call outlives its token", start,
                   "\"" + status.text + "\" has ended the accepted call", request);
     return true;
@@ -172,18 +172,13 @@ class Waiter {
     if (created_ == Revision() || HasPredecessor()) {
       return;
     }
-    // A member that lags cannot know.
     if (turn_revision_ == Revision()) {
       turn_revision_ = user_.store().revision();
-    }
-    const SimNode& member = user_.node(start_.member);
-    if (!member.running() || member.replica().machine().revision() < turn_revision_) {
-      return;
     }
     const SimTime now = user_.world.scheduler.now();
     turn_since_ = std::min(turn_since_, now);
     const SimTime long_ago = now - user_.election_timeout() * 8;
-    if (turn_since_ <= long_ago && user_.IsCalm(start_, now)) {
+    if (turn_since_ <= long_ago && user_.MustProgress(start_)) {
       user_.Fail("no waiter is forgotten",
                  absl::StrCat("still waits on node ", start_.member.value, " for ", name_,
                               ", but nobody has been ahead of its key ", key_, " for ",
@@ -194,7 +189,6 @@ class Waiter {
 
   // The key of a caller who has left would block the queue for as long as its lease is renewed.
   void CheckLeavesQueue() {
-    const SimTime left = user_.world.scheduler.now();
     user_.process.Sleep(user_.election_timeout() / 4);
     if (const std::optional<kv::KeyValue> own = OwnKey()) {
       created_ = own->create_revision;  // the entry may have been in flight
@@ -204,7 +198,7 @@ class Waiter {
     }
     user_.world.probes.Count(Probe::kLockWaitAbandoned);
     user_.process.Sleep(user_.election_timeout() * 3);
-    if (OwnKey().has_value() && !user_.MayBeOverloaded() && user_.IsCalm(start_, left)) {
+    if (OwnKey().has_value() && !user_.HasTinyLimits() && user_.MustProgress(start_)) {
       user_.Fail("no waiter is forgotten",
                  absl::StrCat("canceled its wait on node ", start_.member.value, " for ", name_,
                               ", but its key ", key_, " is still in the queue"),
@@ -438,7 +432,7 @@ void ObserveElection(User& user) {
   }
   user.Require(is_reported() || stream->status().has_value() ||
                    FirstInQueue(user, request.name(), user.store().revision()) != elected ||
-                   !user.IsCalm(start, start.time),
+                   !user.MustProgress(start),
                "streams make progress", start,
                "an observer has not got the current leader, but only", last);
 }

@@ -136,8 +136,8 @@ void ListMembers(User& user) {
       [](const pb::Member& a, const auto& b) {
         return a.id() == b.first.value && a.islearner() == (b.second.learner && !b.second.promote);
       });
-  user.Require(is_right || !user.IsCalm(called.start, called.start.time), kStatusProperty,
-               called.start, "these are not the members", called.response);
+  user.Require(is_right || !user.MustProgress(called.start), kStatusProperty, called.start,
+               "these are not the members", called.response);
 }
 
 // A member that reports ready serves reads, and a healthy one reports ready.
@@ -161,7 +161,7 @@ void CheckReadiness(User& user) {
   if (health.status() != HealthCheckResponse::SERVING) {
     user.Require(health.status() != HealthCheckResponse::NOT_SERVING ||
                      user.settings().node_tasks == 0 || user.world.judge.HasSeenAlteredData() ||
-                     user.world.judge.WasAnother() || !user.IsCalm(start, start.time),
+                     user.world.judge.WasAnother() || !user.MustProgress(start),
                  "a ready node can serve", start, "a healthy member reports", health);
     return;
   }
@@ -212,8 +212,8 @@ void SaveSnapshot(User& user) {
   }
   if (!stream->status().has_value() || !stream->status()->ok()) {
     // Disks fail and fill up, and two snapshots may be in progress.
-    const bool may_fail = messages_max != kMany || !user.IsCalm(start, start.time) ||
-                          user.MayBeOverloaded() ||
+    const bool may_fail = messages_max != kMany || !user.MustProgress(start) ||
+                          user.HasTinyLimits() ||
                           (stream->status().has_value() &&
                            (Classify(*stream->status()) == EtcdError::kTransport ||
                             stream->status()->code == absl::StatusCode::kResourceExhausted));

@@ -3,7 +3,6 @@ sim_src += files(
   'auth_admin_scripts.cc',
   'auth_judge.cc',
   'auth_scripts.cc',
-  'calm.cc',
   'counters.cc',
   'doctor_script.cc',
   'import_script.cc',

@@ -10,6 +10,9 @@
 namespace lockstep::sim {
 
 NodeId User::DrawMember() {
+  if (world.liveness.is_active()) {
+    return world.liveness.DrawTarget(random);
+  }
   // A replay is over too soon to be met by chance.
   for (const std::unique_ptr<SimNode>& each : world.nodes) {
     if (each->running() &&
@@ -57,9 +60,18 @@ CallStart User::Begin(NodeId member) const {
           .has_latest_version = world.judge.committed_membership().rules >= raft::kRulesKnown};
 }
 
+void User::CountCall() const {
+  world.probes.Count(Probe::kScriptCalled);
+  if (world.liveness.is_active()) {
+    world.probes.Count(Probe::kScriptCalledInLivenessPhase);
+  }
+}
+
 net::CallStatus User::CallInto(NodeId member, std::string_view method,
                                const google::protobuf::Message& request,
                                google::protobuf::Message* response) {
+  CountCall();
+  const CallStart start = Begin(member);
   // A short deadline reaches the replica.
   const Instant deadline =
       OneIn(20) ? process.Now() + DrawTime(election_timeout() / 50) : Deadline();
@@ -71,6 +83,12 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   }
   const net::CallResult result = transport.Call(node(member).addresses().client.ToString(), method,
                                                 request.SerializeAsString(), parameters);
+  const Duration took = world.scheduler.now() - start.time;
+  if (MustProgress(start) && method != "/v3lockpb.Lock/Lock" && took > election_timeout() * 2) {
+    Fail(kProgressProperty,
+         absl::StrCat("waited ", took.ns / 1'000'000, " ms for ", std::string(method), " on node ",
+                      member.value, ", but the bound is two election timeouts"));
+  }
   if (result.status.ok() && !response->ParseFromString(result.response)) {
     Fail("responses are well-formed",
          absl::StrCat("cannot parse the response to ", std::string(method)));
@@ -79,6 +97,7 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
 }
 
 std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view method) {
+  CountCall();
   net::CallParameters parameters;
   if (OneIn(2)) {
     parameters.headers.emplace_back("hasleader", "true");
@@ -143,62 +162,34 @@ Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& hea
 
 void User::CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
                             const google::protobuf::Message& request) const {
-  // Key-value requests wait for capacity, however little there is.
-  const bool may_be_overloaded =
-      MayBeOverloaded() && request.GetDescriptor() != pb::TxnRequest::descriptor();
-  bool has_reason = false;
+  bool has_reason = !MustProgress(start) || has_short_deadline_;
   switch (error) {
-    case EtcdError::kTransport:
-      // Every call gets a response.
-      has_reason = status.code != absl::StatusCode::kDeadlineExceeded || has_short_deadline_ ||
-                   may_be_overloaded || !IsCalm(start, start.time);
+    case EtcdError::kTransport:  // the library's errors have other codes, and LibraryClient checks them
+      has_reason = has_reason || (status.code != absl::StatusCode::kDeadlineExceeded &&
+                                  status.code != absl::StatusCode::kUnavailable);
+      break;
+    case EtcdError::kStopped:
+    case EtcdError::kStateUnconfirmed:
+    case EtcdError::kDiskStalled:
+    case EtcdError::kTimedOut:
       break;
     case EtcdError::kNoSpace:  // judged by SpaceRule
       return;
     case EtcdError::kResponseTooLarge:
       has_reason = store().bounds_replies();
       break;
-    case EtcdError::kNoLeader:
-      // Followers forward from cluster version 4 on.
-      if (settings().upgrade != 0 && !start.has_latest_version) {
-        return;
-      }
-      [[fallthrough]];
-    case EtcdError::kStopped:
-    case EtcdError::kStateUnconfirmed:
-    case EtcdError::kDiskStalled:
-    case EtcdError::kTooManyRequests:
-      has_reason = has_short_deadline_ || may_be_overloaded || !IsCalm(start, start.time);
-      break;
-    case EtcdError::kTimedOut:
-      // The result of a forwarded command is lost if its entry overtakes the leader's response.
-      has_reason = has_short_deadline_ || may_be_overloaded || settings().in_order == 0 ||
-                   !IsCalm(start, start.time);
-      break;
+    case EtcdError::kNoLeader:  // followers forward from cluster version 4 on
     case EtcdError::kNotCapable:
-      // The leader may not have applied the new version yet.
-      has_reason = !start.has_latest_version || !IsCalm(start, start.time);
+      has_reason = has_reason || !start.has_latest_version;
+      break;
+    case EtcdError::kTooManyRequests:
+      has_reason = has_reason || HasTinyLimits();
       break;
     default:
-      break;
+      has_reason = false;
   }
   Require(has_reason, "refusals have a reason", start,
           "nothing explains the error \"" + status.text + "\" for", request);
-}
-
-bool User::IsCalm(const CallStart& start, SimTime since) const {
-  const SimTime now = world.scheduler.now();
-  const raft::Membership& members = world.judge.committed_membership();
-  const auto keeps_up = [&](const std::unique_ptr<SimNode>& each) {
-    return members.Find(each->id()) == nullptr ||
-           (each->IsWell() && each->replica().machine().revision() >= start.revision &&
-            world.calm.IsInStep(*each));
-  };
-  return world.quiet.HasLasted(now - since + election_timeout() * 10, now) &&
-         world.calm.since() + election_timeout() < since &&
-         node(start.member).life() == start.life && members.Find(start.member) != nullptr &&
-         settings().link_bytes_per_second == 0 &&
-         std::all_of(world.nodes.begin(), world.nodes.end(), keeps_up);
 }
 
 void User::RunTask(const std::function<void()>& body) const {
@@ -211,6 +202,13 @@ void User::RunTask(const std::function<void()>& body) const {
   }
 }
 
-bool User::MayBeOverloaded() const { return settings().tiny_thresholds == 2; }
+bool User::HasTinyLimits() const {
+  const auto has_lowered_limits = [](const std::unique_ptr<SimNode>& each) {
+    return each->config().limits.pending_requests_max < kCoreDefaults.limits.pending_requests_max ||
+           each->config().raft.uncommitted_bytes_max < kCoreDefaults.raft.uncommitted_bytes_max;
+  };
+  return settings().tiny_thresholds == 2 ||
+         std::any_of(world.nodes.begin(), world.nodes.end(), has_lowered_limits);
+}
 
 }  // namespace lockstep::sim

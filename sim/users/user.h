@@ -18,6 +18,7 @@
 
 #include "core/random.h"
 #include "net/transport.h"
+#include "sim/base/liveness_phase.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/base/quiet.h"
@@ -28,7 +29,6 @@
 #include "sim/plan/plan.h"
 #include "sim/story/teller.h"
 #include "sim/story/traced_transport.h"
-#include "sim/users/calm.h"
 
 namespace lockstep::sim {
 
@@ -38,7 +38,7 @@ struct UserWorld {
   const std::vector<std::unique_ptr<SimNode>>& nodes;
   const Scheduler& scheduler;
   const Quiet& quiet;
-  const Calm& calm;
+  const LivenessPhase& liveness;
   const Judge& judge;
   ProbeCounts& probes;
   story::Teller& story;
@@ -153,15 +153,18 @@ class User {
                         const google::protobuf::Message& request) const {
     CheckUnavailable(called.start, called.status, called.error, request);
   }
-  // Whether the member is part of a working cluster, and nothing has gone wrong since long before `since`.
-  bool IsCalm(const CallStart& start, SimTime since) const;
-  // Whether the plan's admission limits are so low that this load may exceed them.
-  bool MayBeOverloaded() const;
+  // Whether the call must succeed: the liveness phase has lasted since it began.
+  bool MustProgress(const CallStart& start) const {
+    return world.liveness.Covers(start.time) && world.liveness.IsTarget(start.member);
+  }
+  // Whether the plan's limits are so low that this load may be refused as overloaded.
+  bool HasTinyLimits() const;
   // Runs the body of one of its tasks. Once a member's data was altered, a violation only ends the
   // task: that member contradicts the model until its digest is compared.
   void RunTask(const std::function<void()>& body) const;
 
  private:
+  void CountCall() const;
   net::CallStatus CallInto(NodeId member, std::string_view method,
                            const google::protobuf::Message& request,
                            google::protobuf::Message* response);

@@ -122,6 +122,11 @@ void Users::StartProcess(Client& client) {
 }
 
 void Users::Begin(const PlannedOperation& operation) {
+  if (!world_.liveness.is_active() &&
+      std::cmp_greater_equal(clients_[operation.client].scripts,
+                             world_.plan.settings.client_queue_max)) {
+    return;
+  }
   Process& process = *clients_[operation.client].process;
   ++clients_[operation.client].scripts;
   process.Start([this, &process, &operation, number = ++users_] {

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "sim/clients/keepalive.h"
 #include "sim/trace/describe.h"
 #include "sim/users/scripts.h"
 
@@ -37,7 +36,7 @@ class WatchStream {
     }
     if (const std::optional<net::CallStatus>& status = stream_->status()) {
       user_.CheckUnavailable(start_, *status, Classify(*status), pb::WatchRequest());
-    } else if (user_.IsCalm(start_, user_.world.scheduler.now())) {
+    } else if (user_.MustProgress(start_)) {
       Drain();
     }
   }
@@ -89,7 +88,6 @@ class WatchStream {
   // All that is committed now must arrive.
   void Drain() {
     const Revision committed = user_.store().revision();
-    const SimTime since = user_.world.scheduler.now();
     const auto is_complete = [&] {
       return creating_.empty() &&
              std::all_of(watches_.begin(), watches_.end(), [&](const auto& each) {
@@ -103,8 +101,7 @@ class WatchStream {
     }
     // At cluster version 1 there is no history, and a watch of the past waits for one.
     user_.Require(is_complete() || stream_->status().has_value() || !start_.has_latest_version ||
-                      !user_.IsCalm(start_, since) ||
-                      MayDelayWatches(user_.node(start_.member), user_.settings(), since),
+                      !user_.MustProgress(start_),
                   "streams make progress", start_, "a watch gets no more events",
                   watches_.empty() ? pb::WatchCreateRequest() : watches_.begin()->second.request);
   }

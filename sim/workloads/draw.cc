@@ -91,6 +91,20 @@ std::vector<PlannedOperation> DrawStoreOperations(const Settings& settings, Rand
   return operations;
 }
 
+std::vector<PlannedOperation> DrawLivenessLoad(const Settings& settings, const Random& parent) {
+  Settings shorter = settings;
+  shorter.fault_phase_us = 0;
+  std::vector<PlannedOperation> load =
+      DrawOperations(shorter, 1 + 4'000'000 / settings.election_timeout_us, parent);
+  std::vector<PlannedOperation> more = DrawStoreOperations(shorter, parent.Child(2));
+  more.resize(std::min<std::size_t>(more.size(), 8));
+  load.insert(load.end(), more.begin(), more.end());
+  for (PlannedOperation& operation : load) {
+    operation.at = LivenessLoadBegins(settings) + (operation.at - SimTime{});
+  }
+  return load;
+}
+
 std::vector<PlannedOperation> DrawLongHistories(const Settings& settings, Random random) {
   std::vector<PlannedOperation> operations;
   if (!random.Chance(1, 4)) {
@@ -125,7 +139,7 @@ std::vector<PlannedOperation> DrawAdvances(const Settings& settings, Random rand
 }
 
 std::vector<PlannedOperation> DrawLargeRevision(const Settings& settings, Random random) {
-  if (!random.Chance(1, 128)) {
+  if (!random.Chance(1, 512)) {
     return {};
   }
   return {{.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us)),
@@ -145,7 +159,7 @@ std::vector<PlannedOperation> DrawWatches(const Settings& settings, Random rando
   return watches;
 }
 
-std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random random) {
+std::vector<PlannedOperation> DrawScripts(const Settings& settings, bool is_dense, Random random) {
   std::vector<PlannedOperation> scripts;
   if (random.Chance(1, 2)) {
     return scripts;
@@ -181,15 +195,14 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random rando
       at_us += 1 + times.Between(
                        0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
     }
-    // Progress is demanded only once all has been calm for some time.
-    for (int i = 0; i < (queues || row.action == ClientAction::kLibraryAdmin ||
-                                 row.action == ClientAction::kEtcdInspect
-                             ? 8
-                             : 4);
-         ++i) {
-      const std::int64_t at_us = end_us + 10 * settings.election_timeout_us +
-                                 times.Between(0, settings.election_timeout_us);
-      scripts.push_back({.at = SimTime{} + Microseconds(at_us), .action = row.action, .keys = {0}});
+    const std::int64_t checked = (is_kv ? 16 : queues ? 3 : 1) * (is_dense ? 1 : 3);
+    for (std::int64_t i = 0; i < checked; ++i) {
+      scripts.push_back(
+          {.at = LivenessLoadBegins(settings) +
+                 Microseconds(times.Between(0, (queues ? 1 : 4) * settings.election_timeout_us)),
+           .client = times.Below(static_cast<std::uint64_t>(settings.clients)),
+           .action = row.action,
+           .keys = {0}});
     }
   }
   return scripts;

@@ -21,6 +21,9 @@ std::vector<PlannedOperation> DrawOperations(const Settings& settings,
 // Ranges, leases and compaction, in most runs.
 std::vector<PlannedOperation> DrawStoreOperations(const Settings& settings, Random random);
 
+// Some operations of both kinds for the liveness phase.
+std::vector<PlannedOperation> DrawLivenessLoad(const Settings& settings, const Random& parent);
+
 // Long histories, in some runs: many puts at once, several times in a row, and soon their compaction.
 std::vector<PlannedOperation> DrawLongHistories(const Settings& settings, Random random);
 
@@ -38,7 +41,7 @@ void DrawConsistencies(const Settings& settings, Random random,
                        std::vector<PlannedOperation>& operations);
 
 // Scripts of users of the gRPC APIs, in half of the runs. Each run has a mix of its own.
-std::vector<PlannedOperation> DrawScripts(const Settings& settings, Random random);
+std::vector<PlannedOperation> DrawScripts(const Settings& settings, bool is_dense, Random random);
 
 // Reads of everything but keys: read-only transactions, leases and sessions.
 std::vector<PlannedOperation> DrawInspections(const Settings& settings, Random random);

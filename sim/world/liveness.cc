@@ -113,13 +113,13 @@ std::vector<Evidence> EvidenceOf(const World& world) {
 }  // namespace
 
 std::string PostMortem(const World& world) {
+  const PlainStore& store = world.judge().exactly_once().reference().store();
   std::string text;
   for (std::size_t i = 1; i <= world.node_count(); ++i) {
     text += NodeLine(world, world.node(NodeId{i}));
   }
   return text + CutLinks(world) + world.clients().DescribeWaiting() +
-         world.watchers().DescribeWaiting(world.judge().exactly_once().reference().store()) +
-         Conclusion(world);
+         world.watchers().DescribeWaiting(store, store.revision()) + Conclusion(world);
 }
 
 void CheckLiveness(const World& world, SimTime since) {

@@ -1,10 +1,9 @@
 sim_src += files(
   'addresses.cc',
   'backups.cc',
-  'catching_up.cc',
   'liveness.cc',
   'pace.cc',
+  'recovery.cc',
   'refused_connections.cc',
-  'service.cc',
   'world.cc',
 )

@@ -19,7 +19,8 @@ void RefusedConnections::MessageDone(const SimNode& node, const raft::Message& m
   // Where heartbeats are often half an interval late, a leader only counts as healthy for those that trust it.
   const bool is_punctual = settings_.delay_spread_us * 4 <= settings_.heartbeat_interval_us &&
                            settings_.clock_drift_ppm <= 10'000;
-  if (settings_.fast_failover != 2 || (!is_punctual && node.id() != NodeId{1}) ||
+  const bool has_faults = scheduler_.now() < SimTime{} + Microseconds(settings_.fault_phase_us);
+  if (settings_.fast_failover != 2 || !has_faults || (!is_punctual && node.id() != NodeId{1}) ||
       !std::holds_alternative<raft::AppendEntries>(message.body) || !random_.Chance(1, 4)) {
     return;
   }

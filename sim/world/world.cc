@@ -1,8 +1,6 @@
 #include "sim/world/world.h"
 
 #include <algorithm>
-#include <limits>
-#include <span>
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
@@ -12,11 +10,9 @@
 #include "sim/history/linearizability_proof.h"
 #include "sim/machine/node_services.h"
 #include "sim/oracles/lease_reads.h"
-#include "sim/oracles/majorities.h"
 #include "sim/trace/describe.h"
 #include "sim/workloads/actions.h"
 #include "sim/world/addresses.h"
-#include "sim/world/liveness.h"
 
 namespace lockstep::sim {
 namespace {
@@ -37,14 +33,6 @@ enum Stream : std::uint64_t {
 // Requests from here on are not the clients'.
 constexpr std::uint64_t kFirstStoryRequest = std::uint64_t{1} << 48;
 
-// Whether it was told by a member that they are not of one cluster: more cannot be told to who was
-// removed before it knew whose files are whose.
-bool IsToldThatItIsApart(const SimNode& node) {
-  const auto& strangers = node.replica().node().claims().strangers();
-  return std::any_of(strangers.begin(), strangers.end(),
-                     [](const auto& each) { return each.second.says_so; });
-}
-
 }  // namespace
 
 World::World(const Plan& plan, Trace& trace)
@@ -53,13 +41,14 @@ World::World(const Plan& plan, Trace& trace)
       story_(trace, scheduler_, ClusterOf(plan.settings),
              static_cast<std::size_t>(plan.settings.nodes)),
       judge_(static_cast<std::size_t>(plan.settings.nodes), probes_),
+      liveness_(static_cast<std::size_t>(plan.settings.nodes)),
       network_(NetworkSettingsOf(plan.settings), static_cast<std::size_t>(plan.settings.nodes),
                static_cast<std::size_t>(plan.settings.clients), Random(plan.seed).Child(kNetwork),
                scheduler_, probes_, quiet_),
       calls_(scheduler_, network_, trace_, Random(plan.seed).Child(kCalls),
              Microseconds(2 * plan.settings.election_timeout_us)),
       clients_(plan, Random(plan.seed).Child(kClients), scheduler_, network_, judge_, trace_,
-               probes_, story_,
+               probes_, story_, liveness_,
                [this](NodeId id, Request request, Duration patience) {
                  SimNode& target = node(id);
                  // Clients are told where the cluster is.
@@ -71,9 +60,9 @@ World::World(const Plan& plan, Trace& trace)
                  return listens;
                }),
       watchers_(plan, Random(plan.seed).Child(kWatchers), scheduler_, network_, nodes_, trace_,
-                probes_, story_),
-      users_({plan, nodes_, scheduler_, quiet_, calm_, judge_, probes_, story_}, scheduler_, calls_,
-             trace_, Random(plan.seed).Child(kUsers)),
+                probes_, story_, liveness_),
+      users_({plan, nodes_, scheduler_, quiet_, liveness_, judge_, probes_, story_}, scheduler_,
+             calls_, trace_, Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
       operators_(plan.settings, nodes_, judge_, identities_, Random(plan.seed).Child(kOperators),
                  Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}, story_),
@@ -112,7 +101,6 @@ World::World(const Plan& plan, Trace& trace)
         }));
     rules_.Watch(*nodes_.back(), {plan.settings, judge_, quiet_, network_, nodes_});
     nodes_.back()->AddListener(&triggers_);
-    nodes_.back()->AddListener(&calm_);
     nodes_.back()->AddListener(&refused_);
     nodes_.back()->TellWatchers(
         [this](NodeId node, WatchAnswer answer) { watchers_.Answer(node, std::move(answer)); });
@@ -137,17 +125,17 @@ void World::Start() {
 
 void World::Run(std::optional<std::uint64_t> events_max) {
   events_max_ = events_max;
-  const SimTime faults_end = SimTime{} + Microseconds(plan_.settings.fault_phase_us);
-  judges_service_ = true;
-  RunUntil(faults_end);
+  checks_pace_ = holds_liveness_load_ = true;
+  RunUntil(SimTime{} + Microseconds(plan_.settings.fault_phase_us));
   Heal();
-  while (!Settled() && MajorityIsLeft()) {
-    Step();
-    catching_up_.Look(*this);
-    if (operations_begun_ == plan_.operations.size() && users_.idle()) {
-      // Counted anew for each operation: clients may have a queue of them.
-      CheckLiveness(*this, std::max({faults_end, clients_.waiting_since(), users_.idle_since()}));
-    }
+  CatchUp();
+  while (MajorityIsLeft() && operations_begun_ < plan_.operations.size()) {
+    CheckProgress();
+    CatchUp();
+  }
+  if (!nemesis_.lasting().empty()) {
+    EndLastingFaults();
+    CatchUp();
   }
   for (const SimTime since = now(); MajorityIsLeft() && !(AddressesAreListed(*this, since) &&
                                                           backups_.AreCurrent(*this, since));) {
@@ -160,6 +148,7 @@ void World::Run(std::optional<std::uint64_t> events_max) {
   } else {
     RunUntil(now() + RestTime(plan_.settings) + Microseconds(plan_.settings.election_timeout_us));
     CheckServicesAtRest();
+    CheckRetention();
   }
   judge_.CheckEnd();
   users_.CheckEnd();
@@ -220,9 +209,7 @@ void World::Step() {
   nemesis_.CrashWhatIsDue();
   backups_.Look(*this, probes_);
   BeginTriggeredFaults();
-  if (judges_service_) {
-    service_.Look(*this);
-    slow_service_.Look(*this);
+  if (checks_pace_ && !healed_) {
     pace_.Look(*this);
   }
 }
@@ -339,10 +326,12 @@ void World::CheckAllLeadership() {
 }
 
 void World::ScheduleNextOperation() {
-  if (next_operation_ < plan_.operations.size()) {
-    scheduler_.At(plan_.operations[next_operation_].at, EventKind::kClientOperation, 0, 0,
-                  next_operation_);
-    ++next_operation_;
+  if (next_operation_ == plan_.operations.size() || next_operation_ > operations_begun_) {
+    return;
+  }
+  const SimTime at = plan_.operations[next_operation_].at;
+  if (!holds_liveness_load_ || at < LivenessLoadBegins(plan_.settings) || liveness_.is_active()) {
+    scheduler_.At(at + operation_delay_, EventKind::kClientOperation, 0, 0, next_operation_++);
   }
 }
 
@@ -389,6 +378,9 @@ void World::Heal() {
   nemesis_.Heal();
   clients_.BePatient();
   watchers_.BePatient();
+  if (!nemesis_.lasting().empty()) {
+    Retarget(HealthyNodes(/*only_members=*/false));
+  }
 }
 
 RequestId World::Submit(NodeId to, decltype(Request::body) body, Duration patience) {
@@ -403,114 +395,6 @@ const Reply* World::AnswerTo(RequestId request) const {
   return found == story_answers_.end() ? nullptr : &found->second;
 }
 
-// ---- The end
-
 NodeId World::Leader() const { return LeaderOf(nodes_); }
-
-bool World::Settled() const {
-  if (!clients_.idle() || !users_.idle() || !operators_.idle() ||
-      operations_begun_ < plan_.operations.size()) {
-    return false;
-  }
-  const NodeId leader = Leader();
-  if (leader == NodeId()) {
-    return false;
-  }
-  const raft::Node& leading = node(leader).replica().node();
-  return std::all_of(nodes_.begin(), nodes_.end(),
-                     [&](const auto& each) { return HasSettled(*each, leading); }) &&
-         watchers_.KnowAll(judge_.exactly_once().reference().store());
-}
-
-bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
-  const raft::Membership& members = leader.committed_membership().membership;
-  const raft::Member* member = members.Find(node.id());
-  if (node.is_another()) {
-    // It is told so by those whom it knows; they may all have been replaced.
-    return node.given_up() || member == nullptr || IsStranded(node);
-  }
-  if (member == nullptr) {
-    // Who was removed learns it, unless it never heard of anybody.
-    return !node.running() || node.replica().node().membership().membership.members.empty() ||
-           IsToldThatItIsApart(node);
-  }
-  if (!node.running()) {
-    return !node.is_in_service() || IsStranded(node);
-  }
-  const raft::Node& raft = node.replica().node();
-  return !member->promote && !member->outgoing && raft.current_term() == leader.current_term() &&
-         raft.leader() == leader.config().id &&
-         node.replica().machine().applied_index() == leader.log().last_index() &&
-         HasNothingToDo(node);
-}
-
-// A bootstrap needs all first members, or one that knows how it has ended.
-bool World::IsStranded(const SimNode& node) const {
-  if (node.has_started() || !node.flags().bootstraps() || node.awaits_id()) {
-    return false;
-  }
-  const auto founders = std::span(nodes_).first(Founders(plan_.settings));
-  const auto is_lost = [](const auto& each) { return each->given_up() || each->is_another(); };
-  return std::any_of(founders.begin(), founders.end(), is_lost) &&
-         std::none_of(founders.begin(), founders.end(),
-                      [&](const auto& each) { return each->has_started() && !is_lost(each); });
-}
-
-bool World::MajorityIsLeft() const {
-  const auto is_lost = [this](const SimNode& each) {
-    return each.given_up() || each.is_another() || each.has_altered_data() || IsStranded(each);
-  };
-  if (std::none_of(nodes_.begin(), nodes_.end(),
-                   [&](const auto& each) { return is_lost(*each); })) {
-    return true;  // said quickly, for it is asked after every event
-  }
-  const auto is_left = [&](NodeId id) { return !is_lost(node(id)); };
-  return LacksMajority(judge_.committed_membership(), is_left).empty() &&
-         std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
-           if (!each->running() || each->is_another()) {
-             return true;
-           }
-           const raft::Membership& members = each->replica().node().membership().membership;
-           return members.members.empty() || LacksMajority(members, is_left).empty();
-         });
-}
-
-// No read waits, and state.db lags by less than what makes a checkpoint.
-bool World::HasNothingToDo(const SimNode& node) const {
-  const Status status = node.replica().GetStatus(Instant{});
-  const std::uint64_t lag = status.summary.applied_index.value - status.checkpoint_index.value;
-  return status.pending_reads == 0 && lag < node.config().checkpoint_entries;
-}
-
-Duration World::SettlingBound() const {
-  const Settings& settings = plan_.settings;
-  // Elections and retries take a number of timeouts; a follower that has to catch up needs a round
-  // trip and a disk write for each append; a snapshot may have to be given up and sent again.
-  const std::int64_t round_trip_us = 2 * (settings.delay_min_us + settings.delay_spread_us) +
-                                     settings.disk_min_us + settings.disk_spread_us;
-  const auto entries = static_cast<std::int64_t>(judge_.canonical().last_index().value);
-  // A follower may need all there is: as entries, or as a snapshot, and once more from the next
-  // leader.
-  const std::int64_t bytes = entries * (settings.value_bytes * 2 + 200);
-  const std::int64_t rate = settings.link_bytes_per_second;
-  const std::int64_t carried_us = rate == 0 ? 0 : 4 * bytes * 1'000'000 / rate;
-  // Where the parts of a snapshot are small, each row may be one. Any node may lead, by limits of its own.
-  std::uint64_t part_bytes = std::numeric_limits<std::uint64_t>::max();
-  for (const auto& each : nodes_) {
-    part_bytes = std::min(part_bytes, each->config().raft.snapshot_part_bytes);
-  }
-  const auto rows =
-      static_cast<std::int64_t>(judge_.exactly_once().reference().store().changes().size());
-  const std::int64_t parts = 2 * rows * 100 / static_cast<std::int64_t>(part_bytes);
-  // Each machine that still joins does so in several rounds.
-  const std::int64_t elections = 40 + 20 * settings.spares;
-  // Bootstrap and join have timeouts of their own: a call of 2 s may be in flight, and DNS is cached as long.
-  const std::int64_t joins_us =
-      5'000'000 * (settings.spares + (settings.bootstrap == kMembersGiven ? 0 : 1));
-  return Microseconds(joins_us + elections * settings.election_timeout_us +
-                      8 * settings.attempt_timeout_us + 4 * settings.snapshot_timeout_us +
-                      settings.delay_tail_us +
-                      (entries + std::min(parts, 2 * rows)) * round_trip_us + carried_us);
-}
 
 }  // namespace lockstep::sim

@@ -1,5 +1,5 @@
-// A plan's nodes, clients and faults, run to the end: a phase in which faults strike, then one in
-// which nothing fails any more and everything must come right within a stated time.
+// A plan's nodes, clients and faults, run to the end: a phase with faults, in which safety is checked, then one in
+// which a healthy quorum must serve every request in time (docs/simulator/model.md).
 
 #ifndef LOCKSTEP_SIM_WORLD_WORLD_H_
 #define LOCKSTEP_SIM_WORLD_WORLD_H_
@@ -10,11 +10,13 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "core/types.h"
+#include "sim/base/liveness_phase.h"
 #include "sim/base/probes.h"
 #include "sim/base/quiet.h"
 #include "sim/base/scheduler.h"
@@ -35,13 +37,10 @@
 #include "sim/rules/rules.h"
 #include "sim/story/teller.h"
 #include "sim/trace/trace.h"
-#include "sim/users/calm.h"
 #include "sim/users/users.h"
 #include "sim/world/backups.h"
-#include "sim/world/catching_up.h"
 #include "sim/world/pace.h"
 #include "sim/world/refused_connections.h"
-#include "sim/world/service.h"
 
 namespace lockstep::sim {
 
@@ -77,19 +76,19 @@ class World {
   // The answer to Submit(), if it has come; else null.
   const Reply* AnswerTo(RequestId request) const;
 
-  // Ends all faults for good: nodes start, links are whole, clocks run, disks are quick, and
-  // nothing is lost any more. Clients wait as long as it takes.
+  // Ends all faults but the lasting ones: nodes start, clocks run, and links and disks are perfect. Clients wait as
+  // long as it takes.
   void Heal();
 
-  // After Heal(): every client has its answer, and all nodes that are not given up have applied all
-  // there is and know the same leader.
+  // After Heal(): every client has its response, and all healthy nodes have applied all there is and know the same
+  // leader.
   bool Settled() const;
   // How long that may take after Heal(), and after an operation began, counted for each operation
   // on its own (docs/simulator/model.md).
   Duration SettlingBound() const;
   // Whether the nodes that can work, now or once they are started, are a majority of each
   // configuration that somebody goes by: without that, nothing can be demanded but safety.
-  bool MajorityIsLeft() const;
+  bool MajorityIsLeft() const { return MajorityIsLeftWithout({}); }
 
   SimTime now() const { return scheduler_.now(); }
   std::uint64_t events() const { return scheduler_.popped(); }
@@ -113,12 +112,24 @@ class World {
   NodeId Leader() const;
 
  private:
+  // Runs until the world is Settled(), or no majority is left.
+  void CatchUp();
+  bool MayKeepLastingFaults() const;
+  void EndLastingFaults();
+  // Runs the liveness phase until its load has ended, or the plan causes another fault.
+  void CheckProgress();
+  std::vector<NodeId> HealthyNodes(bool only_members) const;
+  void Retarget(std::vector<NodeId> targets);
+  bool MajorityIsLeftWithout(const std::set<NodeId>& excluded) const;
+  bool HasLatestVersionIfPossible() const;
+
   void Dispatch(const Event& event);
   // A node has done something: looks whether two leaders get in each other's way.
   void CheckLeases(const SimNode& node);
   void CheckLeadership(SimNode& node);
   void CheckAllLeadership();
   void CheckServicesAtRest();
+  void CheckRetention();
   void CheckHistory();
   bool IsStranded(const SimNode& node) const;
   bool HasNothingToDo(const SimNode& node) const;
@@ -135,6 +146,7 @@ class World {
   story::Teller story_;
   Judge judge_;
   Quiet quiet_;
+  LivenessPhase liveness_;
   Network network_;
   RpcNetwork calls_;
   std::deque<NodeOracles> node_oracles_;  // by id - 1, as all of these
@@ -144,7 +156,6 @@ class World {
   Nodes nodes_;
   Clients clients_;
   Watchers watchers_;
-  Calm calm_{judge_, nodes_};
   Users users_;
   Identities identities_;
   Operator operators_;
@@ -157,15 +168,14 @@ class World {
 
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;
+  bool holds_liveness_load_ = false;
+  Duration operation_delay_;  // of the liveness phase's load, after the times of the plan
   std::size_t next_fault_ = 0;
   bool healed_ = false;
   Backups backups_;
-  CatchingUp catching_up_;
   Leadership leadership_;
-  Service service_{Service::Disks::kFast};
-  Service slow_service_{Service::Disks::kAlsoSlow};
   Pace pace_;
-  bool judges_service_ = false;
+  bool checks_pace_ = false;
   std::optional<std::uint64_t> events_max_;
 };
 

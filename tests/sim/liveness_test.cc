@@ -5,9 +5,12 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <string>
 
+#include "sim/base/process.h"
 #include "sim/base/violation.h"
+#include "sim/faults/faults.h"
 #include "sim/plan/plan.h"
 #include "sim/trace/trace.h"
 #include "sim/world/world.h"
@@ -89,6 +92,77 @@ TEST_F(LivenessTest, AClusterWithoutAMajorityHasToStandStill) {
   EXPECT_FALSE(world_.MajorityIsLeft());
   EXPECT_TRUE(Contains("1 of 3 nodes can work, no majority: the cluster cannot make progress"));
   EXPECT_TRUE(Contains("permanently down, stopped: "));
+}
+
+// Three nodes, and puts through any member in the liveness phase.
+class LivenessPhaseTest : public testing::Test {
+ protected:
+  LivenessPhaseTest() {
+    plan_.settings.fault_phase_us = 4'000'000;
+    plan_.settings.forward_permille = 1000;
+    plan_.operations.push_back(
+        {.at = SimTime{} + Seconds(3), .action = ClientAction::kPut, .keys = {0}});
+    for (std::int64_t i = 0; i < 20; ++i) {
+      plan_.operations.push_back({.at = LivenessLoadBegins(plan_.settings) + Milliseconds(100 * i),
+                                  .action = ClientAction::kPut,
+                                  .keys = {0}});
+    }
+  }
+
+  // Returns the broken property. `harm` is done unknown to the plan, one second into the liveness phase's load.
+  std::string Run(const std::function<void(World&)>& harm = nullptr) {
+    Trace trace;
+    World world(plan_, trace);
+    world.Start();
+    if (harm != nullptr) {
+      world.node({1}).process().Post(LivenessLoadBegins(plan_.settings) - SimTime{} + Seconds(1),
+                                     [&] { harm(world); });
+    }
+    try {
+      world.Run();
+    } catch (const Violation& violation) {
+      return violation.property();
+    }
+    probes_ = world.probes();
+    return "";
+  }
+
+  Plan plan_ = ThreeNodes();
+  ProbeCounts probes_;
+};
+
+TEST_F(LivenessPhaseTest, AQuorumServesBesideEachKindOfLastingFault) {
+  using enum FaultKind;
+  for (const FaultKind kind : {kCrash, kPause, kIsolate, kOneWay, kCutLink, kDiskStall}) {
+    for (std::uint64_t node = 1; node <= 3; ++node) {
+      plan_.faults = {{.at = SimTime{} + Milliseconds(2500),
+                       .kind = kind,
+                       .node = node,
+                       .peer = node % 3 + 1,
+                       .group = std::uint64_t{1} << (node - 1),
+                       .lasts = kForever}};
+      ASSERT_EQ(Run(), "") << Describe(plan_.faults.front());
+      EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U)
+          << Describe(plan_.faults.front());
+    }
+  }
+}
+
+TEST_F(LivenessPhaseTest, LastingFaultsOfAMajorityEndBeforeThePhase) {
+  for (const std::uint64_t node : {1, 2}) {
+    plan_.faults.push_back(
+        {.at = SimTime{} + Seconds(3), .kind = FaultKind::kCrash, .node = node, .lasts = kForever});
+  }
+  ASSERT_EQ(Run(), "");
+  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBegan), 1U);
+  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 0U);
+}
+
+TEST_F(LivenessPhaseTest, FindsOneSlowFollower) {
+  EXPECT_EQ(Run([](World& world) {
+              world.node({world.Leader().value % 3 + 1}).SlowDiskDown(Milliseconds(150));
+            }),
+            kProgressProperty);
 }
 
 }  // namespace

@@ -135,7 +135,10 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
         expected.*field = plan.settings.*field;
       }
     }
-    // Nobody measures with tiny caches.
+    // Nobody measures with dense plans, or with tiny caches.
+    expected.fault_phase_us = plan.settings.fault_phase_us;
+    expected.heartbeat_interval_us = plan.settings.heartbeat_interval_us;
+    expected.client_queue_max = kMany;
     for (const auto field :
          {&Settings::cache_bytes, &Settings::load_bytes, &Settings::load_spread_us,
           &Settings::slice_units, &Settings::work_unit_ns, &Settings::large_read_bytes,

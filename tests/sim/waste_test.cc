@@ -111,16 +111,6 @@ TEST(ReignTest, FindsALeaderThatIsDeposedForNothing) {
   EXPECT_EQ(step_down(true, Seconds(10)), "leaders stay");
 }
 
-// Runs three nodes; `harm` does something to them that no fault of the plan accounts for.
-std::string FoundIn(Plan plan, const std::function<void(World&)>& harm) {
-  plan.clocks.resize(3);
-  Trace trace;
-  World world(plan, trace);
-  world.Start();
-  harm(world);
-  return Broken([&] { world.Run(); });
-}
-
 // Node 1 leads, and hands leadership to node 2, which is preferred.
 class PreferenceTest : public testing::Test {
  protected:
@@ -172,34 +162,6 @@ TEST_F(PreferenceTest, FindsWhoWantsToLeadAndWouldNotWin) {
   EXPECT_EQ(sends({{1}, {1}}), kProperty);
   preference_.Answered(kFollower);
   EXPECT_EQ(sends({{1}, {1}}), "");
-}
-
-TEST(ServiceTest, FindsAMajorityThatDoesNotGetOn) {
-  EXPECT_EQ(FoundIn({}, [](World&) {}), "");
-  EXPECT_EQ(FoundIn({},
-                    [](World& world) {
-                      // Nobody campaigns before the faults end.
-                      for (std::uint64_t id = 1; id <= 3; ++id) {
-                        world.node(NodeId{id}).clock().SetDrift(-999'000, SimTime{});
-                        world.node(NodeId{id}).ClockChanged();
-                      }
-                    }),
-            "a majority gets on");
-}
-
-TEST(ServiceTest, AsksNothingOfAMajorityThatCannotTalk) {
-  Plan plan;
-  for (const std::uint64_t peer : {2, 3}) {
-    plan.faults.push_back({.at = SimTime{},
-                           .kind = FaultKind::kCutLink,
-                           .node = 1,
-                           .peer = peer,
-                           .lasts = Seconds(30)});
-  }
-  EXPECT_EQ(FoundIn(plan, [](World&) {}), "") << "two of three can";
-  plan.faults.push_back(
-      {.at = SimTime{}, .kind = FaultKind::kCutLink, .node = 2, .peer = 3, .lasts = Seconds(30)});
-  EXPECT_EQ(FoundIn(plan, [](World&) {}), "");
 }
 
 // ---- Links with a rate
@@ -280,7 +242,6 @@ TEST_F(NarrowLinkTest, ANarrowedLinkIsAsSlowAsTheNarrowestOfItsFaults) {
   Network network = Make(1 << 20);
   network.Narrow(kLeader, kFollower, 1000);
   network.Narrow(kLeader, kFollower, 50'000);
-  EXPECT_FALSE(network.IsWhole(kLeader, kFollower));
   network.Widen(kLeader, kFollower, 1000);
   network.Send(Append(0, 1, 50'000));
   EXPECT_EQ(Run(network), std::pair(1, 0));

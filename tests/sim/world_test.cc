@@ -54,7 +54,8 @@ TEST(WorldTest, PrintingTheTraceDoesNotChangeTheRun) {
 
 TEST(WorldTest, ARunDoesWorkAndWritesAValidHistory) {
   history::History history;
-  const RunResult result = RunPlan(DrawPlan(1), {.trace = nullptr, .history = &history});
+  const RunResult result =
+      RunPlan(DrawBenchmarkPlan(1, 20), {.trace = nullptr, .history = &history});
   EXPECT_GT(result.operations.ok, 100u);
   EXPECT_GT(result.committed, 100u);
   EXPECT_TRUE(history::ValidateHistory(history).ok());

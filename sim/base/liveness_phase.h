@@ -1,0 +1,52 @@
+// What clients know of the liveness phase (docs/simulator/model.md): which nodes to call, and which of their
+// requests must succeed in time.
+
+#ifndef LOCKSTEP_SIM_BASE_LIVENESS_PHASE_H_
+#define LOCKSTEP_SIM_BASE_LIVENESS_PHASE_H_
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "core/random.h"
+#include "core/types.h"
+#include "sim/base/sim_time.h"
+
+namespace lockstep::sim {
+
+inline constexpr char kProgressProperty[] = "a healthy quorum serves every request";
+
+class LivenessPhase {
+ public:
+  explicit LivenessPhase(std::size_t nodes) {
+    for (std::uint64_t id = 1; id <= nodes; ++id) {
+      targets_.push_back({id});
+    }
+  }
+
+  // REQUIRES: `nodes` is not empty.
+  void SetTargets(std::vector<NodeId> nodes) { targets_ = std::move(nodes); }
+  const std::vector<NodeId>& targets() const { return targets_; }
+  bool IsTarget(NodeId node) const {
+    return std::find(targets_.begin(), targets_.end(), node) != targets_.end();
+  }
+  NodeId DrawTarget(Random& random) const { return targets_[random.Below(targets_.size())]; }
+
+  // REQUIRES: the targets are the healthy members.
+  void Begin(SimTime now) { began_ = now; }
+  void End() { began_ = SimTime::Never(); }
+  bool is_active() const { return began_ != SimTime::Never(); }
+
+  // Whether the phase has lasted since `time`.
+  bool Covers(SimTime time) const { return began_ <= time; }
+
+ private:
+  std::vector<NodeId> targets_;
+  SimTime began_ = SimTime::Never();
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_BASE_LIVENESS_PHASE_H_

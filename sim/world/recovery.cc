@@ -1,0 +1,313 @@
+// The parts of World that run after the faults: the cluster catches up, and then serves the liveness phase.
+
+#include <algorithm>
+#include <cstdint>
+#include <set>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "core/kv/machine.h"
+#include "core/raft/node.h"
+#include "sim/base/violation.h"
+#include "sim/oracles/majorities.h"
+#include "sim/world/liveness.h"
+#include "sim/world/world.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Whether it was told by a member that they are not of one cluster: more cannot be told to who was
+// removed before it knew whose files are whose.
+bool IsToldThatItIsApart(const SimNode& node) {
+  const auto& strangers = node.replica().node().claims().strangers();
+  return std::any_of(strangers.begin(), strangers.end(),
+                     [](const auto& each) { return each.second.says_so; });
+}
+
+bool HasFault(const Plan& plan, FaultKind kind) {
+  return std::any_of(plan.faults.begin(), plan.faults.end(),
+                     [kind](const Fault& fault) { return fault.kind == kind; });
+}
+
+std::uint64_t CrashesOf(const Nodes& nodes) {
+  std::uint64_t crashes = 0;
+  for (const auto& node : nodes) {
+    crashes += node->life();
+  }
+  return crashes;
+}
+
+}  // namespace
+
+void World::CatchUp() {
+  // What the faults have delayed is still in flight.
+  SimTime since = std::max(now(), network_.last_arrival());
+  for (const auto& each : nodes_) {
+    if (!nemesis_.lasting().failed.contains(each->id())) {
+      since = std::max(since, each->disk_busy_until());
+    }
+  }
+  while (MajorityIsLeft()) {
+    if (!nemesis_.lasting().empty() && !MayKeepLastingFaults()) {
+      EndLastingFaults();
+      return CatchUp();
+    }
+    if (now() >= since && Settled()) {
+      return;
+    }
+    RunUntil(now() + Microseconds(plan_.settings.election_timeout_us / 8 + 1));
+    if (operations_begun_ == next_operation_ && users_.idle()) {
+      // Counted again for each operation: clients may have a queue of them.
+      CheckLiveness(*this, std::max({since, clients_.waiting_since(), users_.idle_since()}));
+    }
+  }
+}
+
+// To end them early excuses nothing: all nodes must then catch up, and serve the liveness phase.
+bool World::MayKeepLastingFaults() const {
+  const LastingFaults& lasting = nemesis_.lasting();
+  const NodeId leader = Leader();
+  if (lasting.slowest_disk != Duration()) {
+    // Slow disks must elect a leader that commits, but are too slow for the clients' timeouts.
+    const raft::Node* const raft = leader == NodeId() ? nullptr : &node(leader).replica().node();
+    return lasting.unhealthy.empty() &&
+           (raft == nullptr || raft->log().TermAt(raft->commit_index()) != raft->current_term());
+  }
+  // A bootstrap or a join may need any node, also one that ran alone before. An idle leader cannot notice that its disk is stalled.
+  const auto is_joining = [](const auto& each) {
+    return each->is_in_service() && !each->has_started();
+  };
+  const bool idles_on_stalled_disk =
+      lasting.failed.contains(leader) && !node(leader).stores_log() &&
+      now() >= LivenessLoadBegins(plan_.settings) && !node(leader).paused();
+  const bool awaits_stranger =
+      judge_.canonical().last_index() == Index() && HasFault(plan_, FaultKind::kTriedAlone);
+  const bool changes_members = now() >= LivenessLoadBegins(plan_.settings) &&
+                               (!operators_.idle() || awaits_stranger ||
+                                std::any_of(nodes_.begin(), nodes_.end(), is_joining));
+  return !changes_members && !idles_on_stalled_disk && MajorityIsLeftWithout(lasting.outside) &&
+         !HealthyNodes(/*only_members=*/true).empty();
+}
+
+void World::EndLastingFaults() {
+  nemesis_.EndLastingFaults();
+  CheckAllLeadership();
+  Retarget(HealthyNodes(/*only_members=*/false));
+}
+
+std::vector<NodeId> World::HealthyNodes(bool only_members) const {
+  std::vector<NodeId> healthy;
+  for (const auto& each : nodes_) {
+    const bool is_member = judge_.committed_membership().Find(each->id()) != nullptr &&
+                           each->is_in_service() && !each->is_another() && !IsStranded(*each);
+    if (only_members ? is_member && !nemesis_.lasting().unhealthy.contains(each->id())
+                     : !nemesis_.lasting().failed.contains(each->id())) {
+      healthy.push_back(each->id());
+    }
+  }
+  return healthy;
+}
+
+void World::Retarget(std::vector<NodeId> targets) {
+  if (!targets.empty()) {
+    liveness_.SetTargets(std::move(targets));
+    clients_.Retarget();
+    watchers_.Retarget();
+  }
+}
+
+void World::CheckProgress() {
+  Retarget(HealthyNodes(/*only_members=*/true));
+  liveness_.Begin(now());
+  probes_.Count(Probe::kLivenessPhaseBegan);
+  if (!nemesis_.lasting().empty()) {
+    probes_.Count(Probe::kLivenessPhaseBesideFaults);
+  }
+  operation_delay_ = std::max(now() - plan_.operations[next_operation_].at, Duration());
+  ScheduleNextOperation();
+
+  const NodeId leader = Leader();
+  const Term term = node(leader).replica().node().current_term();
+  const std::uint64_t crashes = CrashesOf(nodes_);
+  const auto& members = judge_.committed_membership().members;
+  const bool has_priorities = std::any_of(
+      members.begin(), members.end(), [](const auto& each) { return each.second.priority != 0; });
+  const PlainStore& store = judge_.exactly_once().reference().store();
+  const Duration timeout = Microseconds(plan_.settings.election_timeout_us);
+  SimTime watches_due = now() + timeout;
+  Revision committed = store.revision();
+  while (operations_begun_ < plan_.operations.size() || !clients_.idle() || !users_.idle()) {
+    Step();
+    // Corruption may be found late. Other oracles check that the plan has caused the crash or the transfer.
+    if (CrashesOf(nodes_) != crashes || !operators_.idle() ||
+        (has_priorities && node(leader).replica().node().is_transferring())) {
+      break;
+    }
+    const raft::Node& raft = node(leader).replica().node();
+    if (raft.role() != Role::kLeader || raft.current_term() != term) {
+      throw Violation("leaders stay",
+                      absl::StrCat("node ", leader.value, " stopped leading term ", term.value,
+                                   " in the liveness phase:\n", PostMortem(*this)),
+                      {{.kind = Evidence::Kind::kLed, .node = leader, .term = term}});
+    }
+    if (now() < watches_due) {
+      continue;
+    }
+    if (const std::string late = watchers_.DescribeWaiting(store, committed); !late.empty()) {
+      throw Violation("watches are current",
+                      "for an election timeout of the liveness phase, " + late);
+    }
+    watches_due = now() + timeout;
+    committed = store.revision();
+  }
+  liveness_.End();
+  Retarget(HealthyNodes(/*only_members=*/false));
+}
+
+void World::CheckRetention() {
+  const Settings& settings = plan_.settings;
+  const Duration timeout = Microseconds(settings.election_timeout_us);
+  const Duration age = Microseconds(settings.history_age_us);
+  // To wait for a longer one would take much of a run's time.
+  const bool expires = age != Duration() && age <= timeout * 4;
+  const Revision newest = judge_.exactly_once().reference().store().revision();
+  const auto excess = [&]() -> std::string {
+    const NodeId leader = Leader();
+    if (leader == NodeId()) {
+      return "";
+    }
+    const kv::Machine& machine = node(leader).replica().machine();
+    const kv::History& history = machine.store().history();
+    const std::uint64_t bytes_max = node(leader).config().history_bytes;
+    if (!history.keeps_history() || history.compacted() >= newest ||
+        machine.auth().HasAlarm(kv::Alarm::Type::kCorrupt)) {
+      return "";
+    }
+    return expires ? absl::StrCat("revisions older than ", settings.history_age_us / 1000, " ms")
+           : bytes_max != 0 && history.past_bytes() > bytes_max
+               ? absl::StrCat(history.past_bytes(), " bytes, and the limit is ", bytes_max)
+               : "";
+  };
+  // A proposal that was lost is repeated after a second.
+  const SimTime limit = now() + Seconds(2) + timeout * 10;
+  for (std::string found = excess(); !found.empty() && MajorityIsLeft(); found = excess()) {
+    if (now() > limit) {
+      throw Violation("history is within its retention", "at rest, the history has " + found);
+    }
+    RunUntil(now() + timeout);
+  }
+}
+
+bool World::Settled() const {
+  if (!clients_.idle() || !users_.idle() || !operators_.idle() ||
+      operations_begun_ < next_operation_) {
+    return false;
+  }
+  const NodeId leader = Leader();
+  if (leader == NodeId() || nemesis_.lasting().failed.contains(leader)) {
+    return false;
+  }
+  const raft::Node& leading = node(leader).replica().node();
+  const PlainStore& store = judge_.exactly_once().reference().store();
+  const auto has_settled = [&](const auto& each) {
+    return nemesis_.lasting().unhealthy.contains(each->id()) || HasSettled(*each, leading);
+  };
+  return std::all_of(nodes_.begin(), nodes_.end(), has_settled) && HasLatestVersionIfPossible() &&
+         watchers_.DescribeWaiting(store, store.revision()).empty();
+}
+
+bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
+  const raft::Membership& members = leader.committed_membership().membership;
+  const raft::Member* member = members.Find(node.id());
+  if (node.is_another()) {
+    // It is told so by those whom it knows; they may all have been replaced.
+    return node.given_up() || member == nullptr || IsStranded(node);
+  }
+  if (member == nullptr) {
+    // Who was removed learns it, unless it never heard of anybody.
+    return !node.running() || node.replica().node().membership().membership.members.empty() ||
+           IsToldThatItIsApart(node);
+  }
+  if (!node.running()) {
+    return !node.is_in_service() || IsStranded(node);
+  }
+  const raft::Node& raft = node.replica().node();
+  return !member->promote && !member->outgoing && raft.current_term() == leader.current_term() &&
+         raft.leader() == leader.config().id &&
+         node.replica().machine().applied_index() == leader.log().last_index() &&
+         HasNothingToDo(node);
+}
+
+// A bootstrap needs all first members, or one that knows how it has ended.
+bool World::IsStranded(const SimNode& node) const {
+  if (node.has_started() || !node.flags().bootstraps() || node.awaits_id()) {
+    return false;
+  }
+  const auto founders = std::span(nodes_).first(Founders(plan_.settings));
+  const auto is_lost = [](const auto& each) { return each->given_up() || each->is_another(); };
+  return std::any_of(founders.begin(), founders.end(), is_lost) &&
+         std::none_of(founders.begin(), founders.end(),
+                      [&](const auto& each) { return each->has_started() && !is_lost(each); });
+}
+
+bool World::HasLatestVersionIfPossible() const {
+  const raft::Membership& members = judge_.committed_membership();
+  return members.rules == raft::kRulesKnown || !nemesis_.lasting().empty() ||
+         std::any_of(members.members.begin(), members.members.end(), [this](const auto& member) {
+           if (member.first.value > nodes_.size()) {
+             return true;
+           }
+           const SimNode& each = node(member.first);
+           return !each.running() || each.is_another() || each.IsOfFirstRelease() ||
+                  each.IsOfRelease02();
+         });
+}
+
+bool World::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
+  const auto is_lost = [&](const SimNode& each) {
+    return excluded.contains(each.id()) || each.given_up() || each.is_another() ||
+           each.has_altered_data() || IsStranded(each);
+  };
+  if (std::none_of(nodes_.begin(), nodes_.end(),
+                   [&](const auto& each) { return is_lost(*each); })) {
+    return true;
+  }
+  const auto is_left = [&](NodeId id) { return !is_lost(node(id)); };
+  return LacksMajority(judge_.committed_membership(), is_left).empty() &&
+         std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
+           if (!each->running() || each->is_another()) {
+             return true;
+           }
+           const raft::Membership& members = each->replica().node().membership().membership;
+           return members.members.empty() || LacksMajority(members, is_left).empty();
+         });
+}
+
+// No read waits, and state.db lags by less than what makes a checkpoint.
+bool World::HasNothingToDo(const SimNode& node) const {
+  const Status status = node.replica().GetStatus(Instant{});
+  const std::uint64_t lag = status.summary.applied_index.value - status.checkpoint_index.value;
+  return status.pending_reads == 0 && lag < node.config().checkpoint_entries;
+}
+
+Duration World::SettlingBound() const {
+  const Settings& settings = plan_.settings;
+  const Duration round_trip = Network::kPerfectDelayMax * 2 + SimNode::kPerfectDiskTimeMax;
+  // A follower may need a round trip for each entry. Where the chunks of a snapshot are small, each row may be one.
+  const auto entries = static_cast<std::int64_t>(judge_.canonical().last_index().value);
+  const auto rows =
+      static_cast<std::int64_t>(judge_.exactly_once().reference().store().changes().size());
+  // Each machine that still joins does so in several rounds.
+  const std::int64_t elections = 40 + 20 * settings.spares;
+  // Bootstrap and join have timeouts of their own: a call of 2 s may be in flight, and DNS is cached as long.
+  const std::int64_t joins_us =
+      5'000'000 * (settings.spares + (settings.bootstrap == kMembersGiven ? 0 : 1));
+  return Microseconds(joins_us + elections * settings.election_timeout_us +
+                      8 * settings.attempt_timeout_us + 4 * settings.snapshot_timeout_us) +
+         round_trip * (entries + 2 * rows) + nemesis_.lasting().slowest_disk * 40;
+}
+
+}  // namespace lockstep::sim
