@@ -121,6 +121,15 @@ TEST_F(RequestSchedulerTest, OnlyExpiredRequestsLeaveTheQueue) {
   EXPECT_FALSE(scheduler().has_waiting());
 }
 
+TEST_F(RequestSchedulerTest, AMembershipChangeWaitsInsteadOfBeingRefused) {
+  limits_.pending_requests_max = 1;
+  Add(1, 3, Write());
+  Add(1, 5, raft::MembershipChange());
+  EXPECT_EQ(started_.size(), 1U);
+  FinishOldest();
+  EXPECT_EQ(StartWaiting(), Clients{5});
+}
+
 TEST_F(RequestSchedulerTest, CancelsAbandonedReadsAndStuckRequests) {
   using Ids = std::vector<RequestId>;
   CancelToken token;

@@ -112,10 +112,13 @@ bool RequestScheduler::FitsLog(const Cost& cost) const {
 }
 
 bool RequestScheduler::CanStart(const ClientRequest& request) {
+  if (in_flight_.size() >= limits_.pending_requests_max) {
+    return false;  // the replica would refuse it
+  }
   if (IsAdministrative(request.body)) {
     return true;
   }
-  if (has_waiting() || in_flight_.size() >= limits_.pending_requests_max) {
+  if (has_waiting()) {
     return false;
   }
   const Lane& lane = LaneOf(request);
