@@ -88,12 +88,31 @@ def concurrent_lists_stay_within_the_memory_ceiling(member):
     assert peak_mib < CEILING_MIB, peak_mib
 
 
+def a_watch_gets_its_events_although_others_do_not_read(member):
+    with member.connect() as client:
+        delete = client.unary('/etcdserverpb.KV/DeleteRange', member.etcd.DeleteRangeResponse)
+        revision = delete(member.etcd.DeleteRangeRequest(key=b'k/', range_end=b'k0'), timeout=60).header.revision
+    request = member.etcd.WatchRequest(
+        create_request={'key': b'k/', 'range_end': b'k0', 'start_revision': revision, 'prev_kv': True})
+
+    def watch(client):
+        method = client.channel.stream_stream('/etcdserverpb.Watch/Watch', lambda message: message.SerializeToString(),
+                                              member.etcd.WatchResponse.FromString)
+        stream = method(iter([request]), timeout=120)
+        assert next(stream).created
+        return stream
+    clients = [member.connect() for _ in range(3)]
+    *stalled, reading = (watch(client) for client in clients)
+    assert len(next(reading).events) == KEYS
+    member.nodes.wait('a stalled stream is reset', lambda: any(stream.done() for stream in stalled))
+
+
 def main():
     root, programs = (os.path.abspath(argument) for argument in sys.argv[1:3])
     with tempfile.TemporaryDirectory() as directory, Nodes(1, programs) as nodes:
         member = Member(nodes, generate(root, directory))
         tests = (concurrent_lists_stay_within_the_memory_ceiling, a_get_passes_lists_and_they_wait_until_their_deadline,
-                 a_read_ends_when_its_client_has_left)
+                 a_read_ends_when_its_client_has_left, a_watch_gets_its_events_although_others_do_not_read)
         return run_tests({test.__name__: lambda test=test: no_failed_call(lambda: test(member)) for test in tests})
 
 

@@ -26,6 +26,9 @@ namespace {
 // Requests of one client that wait for an answer.
 constexpr std::size_t kUnansweredMax = 100'000;
 
+// For a large response, which holds memory that other streams may wait for.
+constexpr Duration kLargeResponseReadTimeout = Seconds(10);
+
 // As Go prints a status, which clients compare with.
 std::string ReasonOf(kv::CommandError denial) {
   const absl::Status error = ErrorOf(denial);
@@ -177,6 +180,7 @@ class WatchService::Stream final : public rpc::Exchange {
   }
   void OnHalfClosed() override {}  // and hears on
   void OnRoom() override {
+    client_.SetReadTimeout({});
     if (const std::uint64_t taken = std::exchange(untaken_, 0); taken > 0) {
       service_.context_.dispatcher->WatchTaken(id_, taken);
     }
@@ -187,6 +191,8 @@ class WatchService::Stream final : public rpc::Exchange {
     untaken_ += answer.bytes;
     if (client_.waiting_bytes() <= rpc::Client::kRoomBytes) {
       OnRoom();
+    } else if (answer.bytes > service_.context_.settings->core.watch_limits.large_bytes) {
+      client_.SetReadTimeout(kLargeResponseReadTimeout);
     }
   }
 

@@ -220,6 +220,8 @@ class Client {
   // kRoomBytes. Exchange::OnRoom() follows.
   virtual std::size_t waiting_bytes() const = 0;
   static constexpr std::size_t kRoomBytes = 256 << 10;
+  // From now on, the call is reset if its client reads nothing for this long. 0: never. gRPC's transport implements it.
+  virtual void SetReadTimeout(Duration /*timeout*/) {}
 
   // What its metadata proves now. A service asks for each request, which keeps a token alive.
   std::function<kv::Credentials()> credentials = [] { return kv::Credentials(); };

@@ -86,6 +86,11 @@ struct Http2Connection::Stream final : public Client {
     Resume();
   }
   std::size_t waiting_bytes() const override { return out.size() - sent + unencoded_bytes; }
+  void SetReadTimeout(Duration limit) override {
+    if (std::exchange(read_timeout, limit) == Duration()) {
+      moved = connection.now_;
+    }
+  }
   const std::string& peer() const override { return *connection.peer_; }
   std::shared_ptr<const std::string> common_name() const override {
     return connection.common_name_;
@@ -229,6 +234,7 @@ struct Http2Connection::Stream final : public Client {
   std::size_t unencoded_bytes = 0;  // of them
   std::size_t counted = 0;          // in untaken_total()
   bool finished = false;            // nothing follows `out` and `parts` but `status`
+  Duration read_timeout;
   bool deferred = false;
   bool is_page = false;        // or an answer of the API: it has no trailer
   bool has_responded = false;  // over plain HTTP
