@@ -195,7 +195,7 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, bool is_dens
       at_us += 1 + times.Between(
                        0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
     }
-    const std::int64_t checked = (is_kv ? 16 : queues ? 3 : 1) * (is_dense ? 1 : 3);
+    const std::int64_t checked = (is_kv ? 40 : queues ? 3 : 1) * (is_dense ? 1 : 3);
     for (std::int64_t i = 0; i < checked; ++i) {
       scripts.push_back(
           {.at = LivenessLoadBegins(settings) +

@@ -135,15 +135,23 @@ void World::CheckProgress() {
   const auto& members = judge_.committed_membership().members;
   const bool has_priorities = std::any_of(
       members.begin(), members.end(), [](const auto& each) { return each.second.priority != 0; });
+  // A member that is only a few entries behind such a leader needs a snapshot, and loses the results of its writes.
+  const bool retains_little = node(leader).config().raft.entries_retained <= 5;
+  const std::vector<NodeId>& targets = liveness_.targets();
+  const auto needs_snapshot = [&](NodeId id) {
+    const raft::Progress* const progress = node(leader).replica().node().progress(id);
+    return progress != nullptr && progress->state() == raft::Progress::State::kSnapshot;
+  };
   const PlainStore& store = judge_.exactly_once().reference().store();
   const Duration timeout = Microseconds(plan_.settings.election_timeout_us);
   SimTime watches_due = now() + timeout;
   Revision committed = store.revision();
   while (operations_begun_ < plan_.operations.size() || !clients_.idle() || !users_.idle()) {
     Step();
-    // Corruption may be found late. Other oracles check that the plan has caused the crash or the transfer.
+    // Corruption may be found late. Other oracles check that the plan has caused each of these.
     if (CrashesOf(nodes_) != crashes || !operators_.idle() ||
-        (has_priorities && node(leader).replica().node().is_transferring())) {
+        (has_priorities && node(leader).replica().node().is_transferring()) ||
+        (retains_little && std::any_of(targets.begin(), targets.end(), needs_snapshot))) {
       break;
     }
     const raft::Node& raft = node(leader).replica().node();
