@@ -76,13 +76,15 @@ bool World::MayKeepLastingFaults() const {
     return lasting.unhealthy.empty() &&
            (raft == nullptr || raft->log().TermAt(raft->commit_index()) != raft->current_term());
   }
-  // A bootstrap or a join may need any node, also one that ran alone before. An idle leader cannot notice that its disk is stalled.
+  // A bootstrap or a join may need any node, also one that ran alone before.
   const auto is_joining = [](const auto& each) {
     return each->is_in_service() && !each->has_started();
   };
+  // An idle leader cannot notice that its disk is stalled.
   const bool idles_on_stalled_disk =
-      lasting.failed.contains(leader) && !node(leader).stores_log() &&
-      now() >= LivenessLoadBegins(plan_.settings) && !node(leader).paused();
+      HasFault(plan_, FaultKind::kDiskStall) && lasting.failed.contains(leader) &&
+      !node(leader).stores_log() && now() >= LivenessLoadBegins(plan_.settings) &&
+      !node(leader).paused();
   const bool awaits_stranger =
       judge_.canonical().last_index() == Index() && HasFault(plan_, FaultKind::kTriedAlone);
   const bool changes_members = now() >= LivenessLoadBegins(plan_.settings) &&

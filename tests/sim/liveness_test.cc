@@ -158,6 +158,15 @@ TEST_F(LivenessPhaseTest, LastingFaultsOfAMajorityEndBeforeThePhase) {
   EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 0U);
 }
 
+TEST_F(LivenessPhaseTest, FindsAWatchThatFallsBehind) {
+  const PlannedOperation watch{
+      .at = SimTime{} + Seconds(2), .client = 1, .action = ClientAction::kWatch, .keys = {0}};
+  plan_.operations.insert(plan_.operations.begin(), 8, watch);
+  plan_.operations.push_back({.at = plan_.operations.back().at + Seconds(2), .keys = {0}});
+  ASSERT_EQ(Run(), "");
+  EXPECT_EQ(Run([](World& world) { world.network().CutClient(1); }), "watches are current");
+}
+
 TEST_F(LivenessPhaseTest, FindsOneSlowFollower) {
   EXPECT_EQ(Run([](World& world) {
               world.node({world.Leader().value % 3 + 1}).SlowDiskDown(Milliseconds(150));
