@@ -164,7 +164,8 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
                             const google::protobuf::Message& request) const {
   bool has_reason = !MustProgress(start) || has_short_deadline_;
   switch (error) {
-    case EtcdError::kTransport:  // the library's errors have other codes, and LibraryClient checks them
+    case EtcdError::kTransport:
+      // The library's errors have other codes, and LibraryClient checks them.
       has_reason = has_reason || (status.code != absl::StatusCode::kDeadlineExceeded &&
                                   status.code != absl::StatusCode::kUnavailable);
       break;
