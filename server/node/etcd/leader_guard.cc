@@ -78,8 +78,9 @@ void LeaderGuard::Guard(rpc::Methods* methods) {
       };
       continue;
     }
-    const bool needs_entries = path == "/etcdserverpb.Watch/Watch" ||
-                               path.starts_with("/v3lockpb.") || path.starts_with("/v3electionpb.");
+    // Not the calls that only write: one that is in flight may still take effect, and must not look refused.
+    const bool needs_entries = path.ends_with("/Watch") || path.ends_with("/Lock") ||
+                               path.ends_with("/Campaign") || path.ends_with("/Observe");
     method.open = [this, needs_entries, open = std::move(method.open)](
                       rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
       const Guarded::Needs needs{.leader = client->Header("hasleader") == "true",
