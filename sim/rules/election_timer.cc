@@ -73,7 +73,9 @@ class ElectionTimerRule : public NodeListener {
         HasEvent(effects, Kind::kBecamePreCandidate) || HasEvent(effects, Kind::kBecameCandidate)) {
       state_.due = std::max(state_.due, raft.now() + raft.config().election_timeout * 2);
     }
-    if (raft.role() != Role::kLeader && !raft.expelled() && effects.deadline > state_.due) {
+    // After a pause, a replica with more work asks to be called a nanosecond from now.
+    if (raft.role() != Role::kLeader && !raft.expelled() &&
+        effects.deadline > std::max(state_.due, raft.now() + Duration{1})) {
       Break("voters campaign in time", node,
             absl::StrCat("postponed its election in term ", raft.current_term().value, " to ",
                          (effects.deadline - state_.due).ns / 1000,
