@@ -222,12 +222,12 @@ void Clients::Retarget() {
 }
 
 void Clients::CheckProgress(std::size_t index, const Task& task, const Refusal* failed) const {
-  // Less than a heartbeat interval in most plans, so that a wait for any timer is noticed.
   const Duration timeout = Microseconds(plan_.settings.election_timeout_us);
   // These clients bypass the queue of the services, so scripts may take each free slot first.
   const bool competes =
       task.attempts > 1 &&
       std::cmp_less(plan_.settings.pending_requests_max, kCoreDefaults.limits.pending_requests_max);
+  // Less than a heartbeat interval in most plans, so that a wait for any timer is noticed.
   const Duration bound =
       competes ? timeout * 2 : std::max(timeout / 5, Network::kPerfectDelayMax * 40);
   if (!liveness_.Covers(task.begun) || (failed == nullptr && now() <= task.begun + bound)) {

@@ -128,7 +128,7 @@ void Watchers::Retarget() {
 }
 
 // Two of them can use up the budget for large responses (docs/reference/memory.md). Keepalive closes them after the
-// faults where the plan has made that budget tiny. Elsewhere they stay, and must harm nobody.
+// faults where the plan has made that budget tiny. Otherwise they must delay no other client.
 void Watchers::CloseAbandonedStreams() {
   for (const auto& [stream, id] : std::exchange(abandoned_, {})) {
     SimNode& node = *nodes_[id.value - 1];

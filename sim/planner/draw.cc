@@ -428,7 +428,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   const Random parent(seed);
   Plan plan;
   plan.seed = seed;
-  // The other plans take about a third of a hunt's time. An application's timeouts are seconds.
+  // A plan with an application is never dense: its timeouts are seconds.
   const bool is_dense =
       !measured.has_value() && application == nullptr && !parent.Child(kDensity).Chance(1, 12);
   const std::int64_t density = is_dense ? kDenser : 1;

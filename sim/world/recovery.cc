@@ -19,8 +19,8 @@
 namespace lockstep::sim {
 namespace {
 
-// Whether it was told by a member that they are not of one cluster: more cannot be told to who was
-// removed before it knew whose files are whose.
+// Whether a member has rejected it as being of another cluster. A node that was removed before it
+// learned the members' storage IDs gets no other response.
 bool IsToldThatItIsApart(const SimNode& node) {
   const auto& strangers = node.replica().node().claims().strangers();
   return std::any_of(strangers.begin(), strangers.end(),
@@ -233,7 +233,7 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
   const raft::Membership& members = leader.committed_membership().membership;
   const raft::Member* member = members.Find(node.id());
   if (node.is_another()) {
-    // It is told so by those whom it knows; they may all have been replaced.
+    // It learns of its removal from the peers it knows, which may all have been replaced.
     return node.given_up() || member == nullptr || IsStranded(node);
   }
   if (member == nullptr) {

@@ -125,7 +125,7 @@ void World::Start() {
 
 void World::Run(std::optional<std::uint64_t> events_max) {
   events_max_ = events_max;
-  checks_pace_ = holds_liveness_load_ = true;
+  is_whole_run_ = true;
   RunUntil(SimTime{} + Microseconds(plan_.settings.fault_phase_us));
   Heal();
   CatchUp();
@@ -209,7 +209,7 @@ void World::Step() {
   nemesis_.CrashWhatIsDue();
   backups_.Look(*this, probes_);
   BeginTriggeredFaults();
-  if (checks_pace_ && !healed_) {
+  if (is_whole_run_ && !healed_) {
     pace_.Look(*this);
   }
 }
@@ -330,7 +330,7 @@ void World::ScheduleNextOperation() {
     return;
   }
   const SimTime at = plan_.operations[next_operation_].at;
-  if (!holds_liveness_load_ || at < LivenessLoadBegins(plan_.settings) || liveness_.is_active()) {
+  if (!is_whole_run_ || at < LivenessLoadBegins(plan_.settings) || liveness_.is_active()) {
     scheduler_.At(at + operation_delay_, EventKind::kClientOperation, 0, 0, next_operation_++);
   }
 }

@@ -168,14 +168,13 @@ class World {
 
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;
-  bool holds_liveness_load_ = false;
   Duration operation_delay_;  // of the liveness phase's load, after the times of the plan
   std::size_t next_fault_ = 0;
   bool healed_ = false;
   Backups backups_;
   Leadership leadership_;
   Pace pace_;
-  bool checks_pace_ = false;
+  bool is_whole_run_ = false;  // under `Run`: pace is checked, and the liveness load is held back
   std::optional<std::uint64_t> events_max_;
 };
 

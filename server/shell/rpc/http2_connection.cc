@@ -147,7 +147,7 @@ void Http2Connection::Tick(Instant now) {
                    Failure(absl::StatusCode::kDeadlineExceeded, "context deadline exceeded"));
     }
     if (stream->read_timeout != Duration() && now - stream->moved > stream->read_timeout) {
-      // With this code, etcd's clients resume their watches on a new stream.
+      // The client sees INTERNAL, and must resume its watches on a new stream.
       nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_INTERNAL_ERROR);
       stream->read_timeout = {};
       continue;
