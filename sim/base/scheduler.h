@@ -14,27 +14,13 @@ namespace lockstep::sim {
 
 enum class EventKind : std::uint8_t {
   kDeliver = 1,      // payload: a message held by the network; target: the receiving node
-  kDeadline,         // target: the node whose replica wants to be told the time
-  kLogExecute,       // target: the node whose queued log writes are stored now
-  kLogReport,        // target: the node that now learns that they are durable
-  kStateExecute,     // target: the node whose oldest job for state.db is done now
-  kStateReport,      // target: the node that now learns so
-  kRequest,          // target: the node; payload: a request held by the clients
-  kReply,            // target: the client; payload: a reply held by the clients
-  kClientTimer,      // target: the client; payload: what it was waiting for
   kClientOperation,  // payload: index of an operation of the plan
   kFault,            // payload: index of a fault of the plan
   kFaultEnd,         // payload: index of a fault that is under way
   kFaultTurn,        // payload: the same, of one that comes and goes
   kRestart,          // target: the node; payload: the crash that it recovers from
-  kWatchRequest,     // payload: what a watcher sends to a node
-  kWatchAnswer,      // payload: what a node says to a watcher
-  kWatcherTimer,     // payload: a watcher that looks after its connection
   kLinkReady,        // target: a sender; payload: to whom something may have been lost
-  kLoadExecute,      // target: the node; payload: which of its loads reads state.db now
-  kLoadReport,       // the same: which one its replica now gets
   kCallback,         // payload: a function that the scheduler holds
-  kWorkDone,         // target: the node that takes inputs again
 };
 
 // An event as plain data: what it means is up to whoever handles its kind.

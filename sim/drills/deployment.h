@@ -95,7 +95,7 @@ class Deployment {
 
   Scheduler& scheduler() { return scheduler_; }
   RpcNetwork& calls() { return calls_; }
-  ProbeCounts& probes() { return probes_; }
+  Surroundings surroundings() { return {scheduler_, network_, trace_, probes_, quiet_, calls_}; }
   const ServiceLimits& limits() const { return limits_; }
   net::Environment& environment() { return client_; }
 

@@ -26,7 +26,7 @@ std::vector<FaultRow> ClockFaults() {
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kClockJumped);
              strike.node().clock().Jump(strike.Time(), strike.now());
-             strike.node().ClockChanged();
+             strike.node().machine().ClockChanged();
            }},
       {.kind = FaultKind::kClockStall,
        .name = "clock-stall",
@@ -38,12 +38,12 @@ std::vector<FaultRow> ClockFaults() {
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kClockStalled);
              strike.node().clock().Stall(strike.now());
-             strike.node().ClockChanged();
+             strike.node().machine().ClockChanged();
            },
        .end =
            [](Strike& strike) {
              strike.node().clock().Resume(strike.now());
-             strike.node().ClockChanged();
+             strike.node().machine().ClockChanged();
            }},
       {.kind = FaultKind::kClockDrift,
        .name = "clock-drift",
@@ -59,13 +59,13 @@ std::vector<FaultRow> ClockFaults() {
        .begin =
            [](Strike& strike) {
              strike.node().clock().SetDrift(strike.fault.amount, strike.now());
-             strike.node().ClockChanged();
+             strike.node().machine().ClockChanged();
            },
        .end =
            [](Strike& strike) {
              strike.node().clock().SetDrift(strike.at.plan.clocks[strike.id.value - 1].drift_ppm,
                                             strike.now());
-             strike.node().ClockChanged();
+             strike.node().machine().ClockChanged();
            }},
       {.kind = FaultKind::kClockStepBack,
        .name = "clock-step-back",

@@ -131,8 +131,11 @@ std::vector<FaultRow> DiskFaults() {
              const std::int64_t timeout = settings.election_timeout_us;
              return Pick(random, {timeout / 10, timeout / 2, 2 * timeout});
            },
-       .begin = [](Strike& strike) { strike.node().SlowDiskDown(strike.Time()); },
-       .end = [](Strike& strike) { strike.node().SlowDiskDown(Duration{} - strike.Time()); }},
+       .begin = [](Strike& strike) { strike.node().machine().latency.SlowDown(strike.Time()); },
+       .end =
+           [](Strike& strike) {
+             strike.node().machine().latency.SlowDown(Duration{} - strike.Time());
+           }},
       {.kind = FaultKind::kDiskError,
        .name = "disk-error",
        .help = "The n-th disk operation from now fails, and the node stops.",
@@ -233,7 +236,7 @@ std::vector<FaultRow> DiskFaults() {
        .begin =
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kDiskStalled);
-             strike.node().StallDisk(strike.now() + strike.fault.lasts);
+             strike.node().machine().latency.StallDisk(strike.now() + strike.fault.lasts);
            }},
       {.kind = FaultKind::kStateStall,
        .name = "state-stall",
@@ -242,7 +245,9 @@ std::vector<FaultRow> DiskFaults() {
        .lasts = true,
        .harms_node = true,
        .begin =
-           [](Strike& strike) { strike.node().StallState(strike.now() + strike.fault.lasts); }},
+           [](Strike& strike) {
+             strike.node().machine().latency.StallState(strike.now() + strike.fault.lasts);
+           }},
       {.kind = FaultKind::kReadRot,
        .name = "read-rot",
        .help = "A crash; the n-th read of the next start has a flipped bit.",

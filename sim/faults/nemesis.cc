@@ -144,7 +144,7 @@ void Nemesis::Heal() {
     node->DisarmCrashes();
     node->MakePerfect();
     node->clock().CatchUp(targets_.scheduler.now());
-    node->ClockChanged();
+    node->machine().ClockChanged();
     if (node->running() && node->has_altered_data()) {
       // Without new entries nobody compares, and whom it sends its data would never be content.
       Crash(*node, {});

@@ -20,7 +20,7 @@ std::vector<FaultRow> OperatorFaults() {
        .name = "checkpoint",
        .help = "The node is asked for a checkpoint.",
        .node = true,
-       .begin = [](Strike& strike) { strike.node().RequestCheckpoint(); }},
+       .begin = [](Strike& strike) { strike.node().HandIn(SimDriver::CheckpointRequest()); }},
       {.kind = FaultKind::kJoin,
        .name = "join",
        .help = "An operator adds the next spare machine, by `--join` or by etcd's `MemberAdd`.",

@@ -44,7 +44,7 @@ std::vector<FaultRow> ProcessFaults() {
            [](Strike& strike) {
              if (strike.node().has_process()) {
                strike.StaysDownFor(strike.fault.lasts);
-               strike.node().CutPowerAtChange(strike.Count());
+               strike.node().disk().CutPowerAt(strike.Count());
              }
            }},
       {.kind = FaultKind::kCrashInWrite,
@@ -56,8 +56,8 @@ std::vector<FaultRow> ProcessFaults() {
        .begin =
            [](Strike& strike) {
              strike.StaysDownFor(strike.fault.lasts);
-             strike.node().CrashAt(strike.number % 2 == 0 ? CrashPoint::kBeforeStoring
-                                                          : CrashPoint::kAfterStoring);
+             strike.node().machine().crash_point =
+                 strike.number % 2 == 0 ? CrashPoint::kBeforeStoring : CrashPoint::kAfterStoring;
            }},
       {.kind = FaultKind::kStop,
        .name = "stop",
@@ -96,9 +96,9 @@ std::vector<FaultRow> ProcessFaults() {
              if (strike.id == LeaderOf(strike.at.nodes)) {
                strike.at.probes.Count(Probe::kLeaderPaused);
              }
-             strike.node().Pause();
+             strike.node().machine().Pause();
            },
-       .end = [](Strike& strike) { strike.node().Resume(); }},
+       .end = [](Strike& strike) { strike.node().machine().Resume(); }},
       {.kind = FaultKind::kCrashInStart,
        .name = "crash-in-start",
        .help = "A crash, and another one at the n-th change of the disk in the next start.",
@@ -129,7 +129,7 @@ std::vector<FaultRow> ProcessFaults() {
        .begin =
            [](Strike& strike) {
              strike.StaysDownFor(strike.fault.lasts);
-             strike.node().CutPowerInStateWrite(strike.Count());
+             strike.node().machine().cut_in_state_write = strike.Count();
            }},
   };
 }

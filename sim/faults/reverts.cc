@@ -20,7 +20,7 @@ raft::HardState HardStateOf(const raft::Node& raft) {
 
 bool IsIdleFollower(const SimNode& node) {
   return node.running() && !node.paused() && !node.is_another() && !node.has_altered_data() &&
-         !node.stores_log() && !node.effects_wait() &&
+         !node.driver().stores_log() && !node.driver().effects_wait() &&
          node.replica().node().role() == Role::kFollower;
 }
 

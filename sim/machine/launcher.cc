@@ -1,8 +1,11 @@
 #include "sim/machine/launcher.h"
 
+#include <utility>
+
 #include "absl/status/statusor.h"
 #include "net/status.h"
 #include "net/transport.h"
+#include "sim/machine/rpc_network.h"
 #include "sim/machine/rpc_port.h"
 
 namespace lockstep::sim {
@@ -10,8 +13,8 @@ namespace {
 
 class JoinTransport final : public net::Transport {
  public:
-  explicit JoinTransport(const SimLauncher::Machine& machine)
-      : transport_(machine.calls, machine.process, {.machine = machine.id}),
+  explicit JoinTransport(Machine& machine)
+      : transport_(machine.world.calls, machine.process(), {.machine = machine.number}),
         in_doubt_(machine.joins_in_doubt) {}
 
   net::CallResult Call(const std::string& address, std::string_view method,
@@ -38,10 +41,10 @@ class JoinTransport final : public net::Transport {
 
 class SimBootstrapPorts final : public server::BootstrapPorts {
  public:
-  SimBootstrapPorts(const SimLauncher::Machine& machine, server::rpc::Methods methods)
-      : port_(machine.calls, machine.process,
-              {.machine = machine.id,
-               .address = machine.peer_address,
+  SimBootstrapPorts(Machine& machine, server::rpc::Methods methods)
+      : port_(machine.world.calls, machine.process(),
+              {.machine = machine.number,
+               .address = machine.addresses.peer.ToString(),
                .methods = std::move(methods)}) {}
 
  private:
@@ -52,7 +55,7 @@ class SimBootstrapPorts final : public server::BootstrapPorts {
 
 std::variant<server::Transports, server::StartFailure> SimLauncher::OpenTransports(
     const server::Settings&) {
-  machine_.before_calls();
+  machine_.owner.BeforeFirstCall();
   const auto transport = std::make_shared<JoinTransport>(machine_);
   return server::Transports{.peers = transport, .clients = transport};
 }
@@ -66,13 +69,13 @@ std::variant<std::unique_ptr<server::BootstrapPorts>, server::StartFailure> SimL
 void SimLauncher::Write(server::LogLevel, std::string_view event,
                         const std::vector<server::Field>& fields) {
   if (event == "formed") {
-    machine_.probes.Count(Probe::kBootstrapDecided);
+    machine_.world.probes.Count(Probe::kBootstrapDecided);
   } else if (event == "forming-state" && fields.front().value() == "accepted") {
-    machine_.probes.Count(Probe::kBootstrapAccepted);
+    machine_.world.probes.Count(Probe::kBootstrapAccepted);
   } else if (event == "forming-state" && fields.front().value() == "abandoned") {
-    machine_.probes.Count(Probe::kBootstrapAbandoned);
+    machine_.world.probes.Count(Probe::kBootstrapAbandoned);
   } else if (event == "data-damaged") {
-    machine_.probes.Count(Probe::kRepairBegun);
+    machine_.world.probes.Count(Probe::kRepairBegun);
   }
 }
 

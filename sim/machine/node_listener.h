@@ -4,11 +4,13 @@
 #ifndef LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_
 #define LOCKSTEP_SIM_MACHINE_NODE_LISTENER_H_
 
+#include <array>
 #include <bitset>
 #include <cstdint>
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "core/replica.h"
@@ -92,8 +94,9 @@ class NodeListener {
   virtual void RequestArrives(const SimNode&, const Request&) { Ignore(kRequestArrives); }
   virtual void RequestHandled(const SimNode&, RequestId) { Ignore(kRequestHandled); }
   virtual void RequestCanceled(const SimNode&, RequestId) {}
-  // A request on a stream of watches arrives; a stream ends.
+  // A request on a stream of watches arrives; its client has taken responses; it ends.
   virtual void WatchArrives(const SimNode&, WatchStreamId, const WatchRequest&) {}
+  virtual void WatchTaken(const SimNode&, WatchStreamId, std::uint64_t /*bytes*/) {}
   virtual void WatchEnds(const SimNode&, WatchStreamId) {}
   // A time has come that the replica had asked to be told of, and it was.
   virtual void DidWhatWasDue(const SimNode&) { Ignore(kDidWhatWasDue); }
@@ -155,6 +158,41 @@ class NodeListener {
   void Ignore(FrequentCallback callback) { ignored_[callback] = true; }
 
   std::bitset<kFrequentCallbacks> ignored_;
+};
+
+// The listeners of one node.
+class NodeListeners {
+ public:
+  // REQUIRES: both outlive this, and `node` is always the same.
+  void Add(const SimNode* node, NodeListener* listener) {
+    node_ = node;
+    all_.push_back(listener);
+    for (std::vector<NodeListener*>& subscribers : subscribers_) {
+      subscribers.push_back(listener);
+    }
+  }
+
+  template <typename... Facts, typename... Told>
+  void Tell(void (NodeListener::*fact)(const SimNode&, Facts...), const Told&... told) const {
+    for (NodeListener* listener : all_) {
+      (listener->*fact)(*node_, told...);
+    }
+  }
+  // The same, but skips the listeners that do not override `fact`, which `callback` names.
+  template <typename... Facts, typename... Told>
+  void Tell(NodeListener::FrequentCallback callback,
+            void (NodeListener::*fact)(const SimNode&, Facts...), const Told&... told) {
+    std::vector<NodeListener*>& subscribers = subscribers_[callback];
+    for (auto listener = subscribers.begin(); listener != subscribers.end();) {
+      ((*listener)->*fact)(*node_, told...);
+      listener = (*listener)->Ignores(callback) ? subscribers.erase(listener) : listener + 1;
+    }
+  }
+
+ private:
+  const SimNode* node_ = nullptr;
+  std::vector<NodeListener*> all_;
+  std::array<std::vector<NodeListener*>, NodeListener::kFrequentCallbacks> subscribers_;
 };
 
 }  // namespace lockstep::sim

@@ -38,10 +38,11 @@ void NodeProbes::Stops(const SimNode& node, bool) {
   if (node.disk().crashed()) {
     counts_.Count(Probe::kNodeCrashedBetweenStorageOperations);
   }
-  if (node.stores_log()) {
+  if (node.running() && node.driver().stores_log()) {
     counts_.Count(Probe::kNodeCrashedWhileWriteInFlight);
   }
-  if (const StateWrite* write = node.storing_state(); write != nullptr) {
+  if (const StateWrite* write = node.running() ? node.driver().storing_state() : nullptr;
+      write != nullptr) {
     const auto* received = std::get_if<ReceivedPart>(write);
     counts_.Count(received == nullptr        ? Probe::kNodeCrashedWhileCheckpointInFlight
                   : received->part.next == 0 ? Probe::kNodeCrashedWhileInstalling
@@ -99,7 +100,7 @@ void NodeProbes::EffectsTaken(const SimNode& node, const Effects& effects) {
 void NodeProbes::Notice(const SimNode& node, const raft::Event& event) {
   switch (event.kind) {
     case raft::Event::Kind::kBecamePreCandidate:
-      if (node.role_before() == Role::kCandidate) {
+      if (node.driver().role_before() == Role::kCandidate) {
         counts_.Count(Probe::kSplitVote);  // nobody won its election in time
       }
       return counts_.Count(Probe::kPreVoteStarted);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
 #include "server/node/datadir/clean_stop.h"
@@ -34,6 +35,9 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   limits.hash_time = election / 20;
   limits.uses_jwt = settings.jwt != 0;
   limits.verifies_peers = settings.auth == 1;
+  if (settings.own_limits >= 2 && random.Child(1).Chance(1, 2)) {
+    limits.window_bytes = 200;  // so that a slow client reaches the limits of watches
+  }
   if (settings.tiny_thresholds == 0) {
     return limits;
   }
@@ -71,54 +75,52 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   return limits;
 }
 
-NodeServices::NodeServices(ReplicaHost& node, server::Settings settings,
-                           const ServiceLimits& limits, server::FileSystem& files,
-                           RpcNetwork& calls, NodeId machine)
-    : Dispatcher(WithinReplica(limits.admission, node.config()), &node.process(), kIdBase),
-      node_(node),
-      process_(node.process()),
-      thread_switch_(limits.thread_switch),
+NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica replica,
+                           storage::NodeStore store, const ServiceLimits& limits)
+    : machine_(machine),
+      process_(machine.process()),
       window_bytes_(limits.window_bytes),
-      calls_(calls),
-      machine_(machine),
       settings_(std::move(settings)),
-      transport_(calls, process_, {.machine = machine}),
+      driver_(machine, std::move(replica), std::move(store),
+              WithinReplica(limits.admission, settings_.core), limits.thread_switch),
+      transport_(machine.world.calls, process_, {.machine = machine.number}),
       crypto_(process_, limits.hash_time, limits.uses_jwt),
       directory_(settings_.node_id, settings_.members, process_),
       context_{.settings = &settings_,
                .thresholds = limits.thresholds,
                .environment = &process_,
-               .files = &files,
-               .dispatcher = this,
+               .files = &machine.files,
+               .dispatcher = &driver_,
                .metrics = this,
                .directory = &directory_,
                .peer_transport = &transport_,
                .client_transport = &transport_,
                .crypto = &crypto_,
                .verifies_peers = limits.verifies_peers,
-               .incarnation = node.config().raft.incarnation,
+               .incarnation = driver_.replica().node().config().incarnation,
                .links = [this] { return Stats(); },
                .started = process_.Now(),
                .log = &log_},
-      services_(&context_, [this](std::function<void()> task) {
-        process_.Post(thread_switch_, [this, task = std::move(task)] {
+      services_(&context_, [this, delay = limits.thread_switch](std::function<void()> task) {
+        process_.Post(delay, [this, task = std::move(task)] {
           task();
           services_.AfterTurn();
         });
       }) {
-  directory_.SetMembership(node.replica().node().membership().membership);
+  directory_.SetMembership(driver_.replica().node().membership().membership);
   directory_.Serve(this);
 }
 
-void NodeServices::Listen(const MachineAddresses& addresses) {
-  peer_port_.emplace(calls_, process_,
-                     RpcPort::Options{.machine = machine_,
+void NodeServices::Listen() {
+  const MachineAddresses& addresses = machine_.addresses;
+  peer_port_.emplace(machine_.world.calls, process_,
+                     RpcPort::Options{.machine = machine_.number,
                                       .address = addresses.peer.ToString(),
                                       .methods = services_.PeerMethods()});
   server::rpc::Methods methods = services_.EtcdMethods();
   methods.merge(services_.NativeMethods());
-  client_port_.emplace(calls_, process_,
-                       RpcPort::Options{.machine = machine_,
+  client_port_.emplace(machine_.world.calls, process_,
+                       RpcPort::Options{.machine = machine_.number,
                                         .address = addresses.client.ToString(),
                                         .methods = std::move(methods),
                                         .after_turn = [this] { services_.AfterTurn(); },
@@ -137,10 +139,7 @@ void NodeServices::ClosePorts() {
 NodeServices::~NodeServices() {
   ClosePorts();
   services_.AfterTurn();
-  for (Input& input : std::exchange(inbox_, {})) {
-    std::visit([this](auto& one) { this->Reject(one); }, input);
-  }
-  AbandonInFlight();
+  driver_.Abandon();
   services_.StopTasks();
   services_.ReplicaStopped();  // its queued calls return to the ports, which are destroyed first
 }
@@ -149,107 +148,31 @@ void NodeServices::Stop(Duration timeout, std::function<void()> exit) {
   process_.Start([this, timeout, exit = std::move(exit)] {
     services_.StopTasks();
     server::HandOverLeadership(context_, log_, timeout / 2);
-    StopAdmitting();
-    process_.Post(thread_switch_, [this, timeout, exit] {
-      DrainStep(server::Drain(process_.Now(), timeout), node_.replica().machine().applied_index(),
-                exit);
+    driver_.Stop(timeout, [this, exit, applied = driver_.replica().machine().applied_index()](
+                              bool is_complete) {
+      if (const Index stored = driver_.replica().GetStatus({}).checkpoint_index;
+          is_complete && stored < applied) {
+        throw Violation("a clean stop stores all that was applied",
+                        absl::StrCat("node ", machine_.number.value,
+                                     " stopped cleanly with a checkpoint at index ", stored.value,
+                                     ", but had applied index ", applied.value),
+                        {{.kind = Evidence::Kind::kStored, .node = machine_.number}});
+      }
+      process_.Start([this, exit] {
+        services_.ReplicaStopped();
+        ClosePorts();
+        services_.PortStopped();
+        // Without the record, the next start is as after a crash.
+        server::RecordCleanStop(machine_.files, settings_.data_dir, driver_.replica())
+            .IgnoreError();
+        exit();
+      });
     });
   });
 }
 
-void NodeServices::DrainStep(server::Drain drain, Index applied,
-                             const std::function<void()>& exit) {
-  const Instant now = process_.Now();
-  if (!node_.crash_is_due() && drain.TakeCheckpointRequest(now, has_requests_in_flight())) {
-    node_.RequestCheckpoint();
-  }
-  if (node_.crash_is_due()) {
-    return;
-  }
-  if (!drain.IsOver(now, has_requests_in_flight(),
-                    node_.storing_state() != nullptr || node_.replica().defers_checkpoint())) {
-    process_.Post(settings_.core.raft.heartbeat_interval / 4,
-                  [this, drain, applied, exit] { DrainStep(drain, applied, exit); });
-    return;
-  }
-  const Index stored = node_.replica().GetStatus(now).checkpoint_index;
-  if (drain.is_complete() && stored < applied) {
-    throw Violation("a clean stop stores all that was applied",
-                    "node " + std::to_string(machine_.value) +
-                        " stopped cleanly with a checkpoint at index " +
-                        std::to_string(stored.value) + ", but had applied index " +
-                        std::to_string(applied.value),
-                    {{.kind = Evidence::Kind::kStored, .node = machine_}});
-  }
-  process_.Start([this, exit] {
-    services_.ReplicaStopped();
-    ClosePorts();
-    services_.PortStopped();
-    if (node_.crash_is_due()) {
-      return;
-    }
-    // Without the record, the next start is as after a crash.
-    server::RecordCleanStop(*context_.files, settings_.data_dir, node_.replica()).IgnoreError();
-    exit();
-  });
-}
-
-void NodeServices::Update() {
-  const Replica& replica = node_.replica();
-  SetTerm(replica.node().current_term(), replica.node().leader());
-  SetApplied(replica);
-  CompleteStores(replica, node_.LocalTime());
-}
-
-void NodeServices::PollCanceled() {
-  if (next_cancellation() == Instant::Never() || std::exchange(polls_canceled_, true)) {
-    return;
-  }
-  process_.Post(std::max(next_cancellation() - process_.Now(), thread_switch_), [this] {
-    for (const RequestId id : TakeCanceled(node_.replica(), process_.Now())) {
-      if (!node_.crash_is_due()) {
-        node_.Cancel(id);
-      }
-    }
-    polls_canceled_ = false;
-    PollCanceled();
-  });
-}
-
-void NodeServices::PollTakenResponses() {
-  PollCanceled();
-  if (has_waiting_requests() && !std::exchange(submits_waiting_, true)) {
-    process_.Post(thread_switch_, [this] { SubmitWaiting(); });
-  }
-  if ((counted_responses() == 0 && !has_waiting_requests()) || std::exchange(polls_, true)) {
-    return;
-  }
-  process_.Post(settings_.core.raft.heartbeat_interval / 16, [this] {
-    if (const std::vector<RequestId> taken = TakeTakenResponses();
-        !taken.empty() && !node_.crash_is_due()) {
-      node_.ResponsesTaken(taken);
-    }
-    polls_ = false;
-    PollTakenResponses();
-  });
-}
-
-void NodeServices::SubmitWaiting() {
-  submits_waiting_ = false;
-  if (node_.crash_is_due()) {
-    return;
-  }
-  for (Request& request : TakeWaiting(node_.LocalTime(), 1)) {
-    node_.Submit(std::move(request), std::nullopt);
-  }
-}
-
-void NodeServices::LookAtDisk() {
-  process_.Post(thread_switch_, [this] { node_.LookAtDisk(); });
-}
-
 std::string NodeServices::Leftovers() const {
-  const server::AdmissionCounts counts = admission();
+  const server::AdmissionCounts counts = driver_.admission();
   const std::pair<const char*, std::uint64_t> sizes[] = {
       {"queued requests", counts.requests},
       {"bytes of queued requests", counts.request_bytes},
@@ -265,65 +188,12 @@ std::string NodeServices::Leftovers() const {
   return "";
 }
 
-void NodeServices::Enqueue(std::vector<ClientRequest> requests, Caller) {
-  for (ClientRequest& request : requests) {
-    Queue(std::move(request));
-  }
-}
-
-void NodeServices::Enqueue(Control control) { Queue(std::move(control)); }
-
-void NodeServices::Queue(Input input) {
-  if (!process_.alive()) {
-    std::visit([this](auto& one) { this->Reject(one); }, input);
-    return;
-  }
-  inbox_.push_back(std::move(input));
-  process_.Post(thread_switch_, [this] { HandleNext(); });
-}
-
-void NodeServices::HandleNext() {
-  if (node_.crash_is_due()) {
-    return;
-  }
-  Input input = std::move(inbox_.front());
-  inbox_.pop_front();
-  if (auto* request = std::get_if<ClientRequest>(&input)) {
-    if (std::optional<Request> started = Accept(std::move(*request), node_.replica())) {
-      node_.Submit(*std::move(started), std::nullopt);
-    } else {
-      PollTakenResponses();
-    }
-  } else {
-    Handle(std::get<Control>(std::move(input)));
-  }
-}
-
-void NodeServices::Handle(Control control) {
-  if (const auto* query = std::get_if<StatusQuery>(&control)) {
-    const Status status = node_.replica().GetStatus(node_.LocalTime());
-    query->done(&status);
-  } else if (auto* store = std::get_if<StoreQuery>(&control)) {
-    Accept(std::move(*store), node_.replica());
-    node_.RequestCheckpoint();
-  } else if (const auto* watch = std::get_if<WatchInput>(&control)) {
-    Accept(*watch);
-    node_.Watch(watch->stream, watch->request);
-  } else if (const auto* taken = std::get_if<TakenAnswers>(&control)) {
-    node_.WatchTaken(taken->stream, taken->bytes);
-  } else {
-    const EndedWatch& ended = std::get<EndedWatch>(control);
-    Accept(ended);
-    node_.EndWatch(ended.stream);
-  }
-}
-
 std::vector<server::PeerLinkStats> NodeServices::Stats() const {
   std::vector<server::PeerLinkStats> links;
   for (const server::PeerTarget& peer : peers_) {
     const auto reached = std::find_if(
         peer.addresses.begin(), peer.addresses.end(),
-        [&](const std::string& address) { return node_.IsConnected(peer.id, address); });
+        [&](const std::string& address) { return machine_.owner.IsConnected(peer.id, address); });
     const bool connected = reached != peer.addresses.end();
     links.push_back({.peer = peer.id,
                      .address = connected ? *reached : peer.addresses.front(),

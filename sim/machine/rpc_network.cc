@@ -10,6 +10,12 @@ namespace {
 constexpr int kTransmissionsMax = 3;
 constexpr Duration kCancelPollInterval = Milliseconds(50);
 
+void Report(const RpcConnection& connection, CallStage stage) {
+  if (connection.caller.on_stage != nullptr && connection.reader != nullptr) {
+    connection.caller.on_stage(stage);
+  }
+}
+
 }  // namespace
 
 std::string PeerAddressOf(NodeId id) { return "10.0.0." + std::to_string(id.value) + ":7101"; }
@@ -43,6 +49,7 @@ std::optional<SimTime> RpcNetwork::Arrival(const Connection& connection, bool to
 
 void RpcNetwork::Break(const Connection& connection) {
   connection->is_broken = true;
+  Report(*connection, CallStage::kLost);
   const auto noticed = [this](SimTime last_frame) {
     return std::max(last_frame, scheduler_.now() + Duration{random_.Between(0, keepalive_.ns)});
   };
@@ -73,6 +80,9 @@ void RpcNetwork::ToServer(const Connection& connection, std::function<void(RpcPo
   }
   const bool is_first = !std::exchange(connection->has_left_client, true);
   scheduler_.Call(*arrival, [this, connection, is_first, deliver = std::move(deliver)]() mutable {
+    if (is_first) {
+      Report(*connection, CallStage::kArrived);
+    }
     const auto found = ports_.find(connection->address);
     if (found == ports_.end()) {
       if (is_first) {
@@ -108,6 +118,7 @@ void RpcNetwork::ToClient(const Connection& connection, std::function<void()> de
 }
 
 void RpcNetwork::EndAtClient(const Connection& connection, net::CallStatus status) {
+  Report(*connection, CallStage::kAnswered);
   ToClient(connection, [connection, status = std::move(status)] { connection->end = status; });
 }
 
@@ -232,13 +243,13 @@ class RpcStream final : public net::CallStream {
   std::optional<net::CallStatus> status_;
 };
 
-net::CallResult SimTransport::Call(const std::string& address, std::string_view method,
-                                   std::string_view request,
-                                   const net::CallParameters& parameters) {
+net::CallResult SimTransport::CallUntil(Instant until, const std::string& address,
+                                        std::string_view method, std::string_view request,
+                                        const net::CallParameters& parameters) {
   RpcStream stream(network_, process_, caller_, address, method, WithHeaders(parameters),
                    std::string(request));
   net::CallResult result;
-  while (std::optional<std::string> response = stream.Read(Instant::Never())) {
+  while (std::optional<std::string> response = stream.Read(until)) {
     result.response = *std::move(response);
   }
   result.status = stream.status().value_or(net::CallStatus{.code = absl::StatusCode::kCancelled});

@@ -36,10 +36,13 @@ std::string ClientAddressOf(NodeId id);
 inline constexpr char kCommonNameHeader[] = "simulated-common-name";
 inline constexpr char kNoCertificate[] = "-";
 
+enum class CallStage : std::uint8_t { kArrived, kAnswered, kLost };
+
 // Where calls come from: one of the plan's clients, a machine, or else an operator.
 struct Caller {
   std::optional<std::size_t> client = {};
   NodeId machine = {};
+  std::function<void(CallStage)> on_stage = nullptr;  // for the trace
 };
 
 struct RpcConnection;
@@ -115,7 +118,12 @@ class SimTransport final : public net::StreamingTransport {
       : network_(network), process_(process), caller_(caller) {}
 
   net::CallResult Call(const std::string& address, std::string_view method,
-                       std::string_view request, const net::CallParameters& parameters) override;
+                       std::string_view request, const net::CallParameters& parameters) override {
+    return CallUntil(Instant::Never(), address, method, request, parameters);
+  }
+  // Cancels the call at `until`, which the server does not know.
+  net::CallResult CallUntil(Instant until, const std::string& address, std::string_view method,
+                            std::string_view request, const net::CallParameters& parameters);
   std::unique_ptr<net::CallStream> Open(const std::string& address, std::string_view method,
                                         const net::CallParameters& parameters) override;
   absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,

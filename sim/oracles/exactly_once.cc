@@ -197,20 +197,18 @@ SimTime ExactlyOnce::TimeOf(const kv::Transact& command) const {
   return committed_at_[ExecutionOf(command).value];
 }
 
-void ExactlyOnce::CheckRefused() const {
-  for (const auto& [command, operation] : refused_) {
-    if (ResultOf(command) != nullptr) {
-      std::vector<Evidence> evidence = AnswerEvidence({}, command);
-      if (operation.has_value()) {
-        evidence.front() = {.kind = Evidence::Kind::kOperation, .operation = *operation};
-      }
-      throw Violation(
-          "refusals are certain",
-          absl::StrCat(Words(command),
-                       " was reported as certainly not done, but was executed at index ",
-                       ExecutionOf(command).value),
-          evidence);
+void ExactlyOnce::CheckNotExecuted(const kv::Transact& command,
+                                   std::optional<std::uint64_t> operation) const {
+  if (ResultOf(command) != nullptr) {
+    std::vector<Evidence> evidence = AnswerEvidence({}, command);
+    if (operation.has_value()) {
+      evidence.front() = {.kind = Evidence::Kind::kOperation, .operation = *operation};
     }
+    throw Violation("refusals are certain",
+                    absl::StrCat(Words(command),
+                                 " was reported as certainly not done, but was executed at index ",
+                                 ExecutionOf(command).value),
+                    evidence);
   }
 }
 

@@ -37,11 +37,9 @@ class ExactlyOnce {
   // if the command is answered before any such entry is committed.
   void Answered(NodeId node, const kv::Command& command, const kv::CommandResult& result) const;
 
-  // An operation, at this position of the history if it is part of it, was reported as certainly not done after all its
-  // attempts. Checked at the end. A command outside a session must be one of a kind.
-  void Refused(const kv::Transact& command, std::optional<std::uint64_t> operation) {
-    refused_.emplace_back(command, operation);
-  }
+  // The operation, at this position of the history if it is part of it, was reported as certainly not done. Throws
+  // Violation if its command was executed. A command outside a session must be one of a kind.
+  void CheckNotExecuted(const kv::Transact& command, std::optional<std::uint64_t> operation) const;
 
   // What executing this command gave; null if no committed entry has executed it. A command outside
   // a session must be one of a kind.
@@ -51,9 +49,6 @@ class ExactlyOnce {
   // before. Of commands that were committed together, each has a time of its own, in their order.
   // REQUIRES: ResultOf(command) is not null.
   SimTime TimeOf(const kv::Transact& command) const;
-
-  // The run is over. Throws Violation if a refused command was executed after all.
-  void CheckRefused() const;
 
   const Reference& reference() const { return reference_; }
 
@@ -66,7 +61,6 @@ class ExactlyOnce {
   Reference reference_;
   Index executed_;
   std::vector<SimTime> committed_at_{SimTime{}};  // by index
-  std::vector<std::pair<kv::Transact, std::optional<std::uint64_t>>> refused_;
 };
 
 }  // namespace lockstep::sim

@@ -401,8 +401,8 @@ void Judge::Replied(NodeId id, const Reply& reply) {
   const auto asked = At(id).asked_reads.find(reply.id);
   if (const auto* result = std::get_if<ReadResult>(&reply.result)) {
     CORE_ASSERT(asked != At(id).asked_reads.end());
-    // Unlike the clients, the services read the key that alter-memory adds: HashKV walks all keys.
-    if (!HasSeenAlteredData() || reply.id.value < NodeServices::kIdBase) {
+    // A range may hold the key that alter-memory adds.
+    if (!HasSeenAlteredData() || !asked->second.read.range.has_value()) {
       CheckRead(id, asked->second, *result);
     }
   }

@@ -106,11 +106,6 @@ class Judge {
   // The node is asked to read; it answers a request: with data, if that was a read.
   void ReadAsked(NodeId node, RequestId request, const Read& read);
   void Replied(NodeId node, const Reply& reply);
-  // The node answers a command, not a read, with a result.
-  void Answered(NodeId node, const kv::Command& command, const kv::CommandResult& result) const {
-    exactly_once_.Answered(node, command, result);
-  }
-
   // The node asks for votes.
   void Campaigns(NodeId node) const;
 
@@ -151,17 +146,6 @@ class Judge {
   void StoringState(NodeId node, const kv::Summary& summary);
   void StateStored(NodeId node);
   void StateKept(NodeId node) { At(node).storing_state.reset(); }
-
-  // ---- Clients
-
-  // An operation, at this position of the history if it is part of it, was reported as certainly not
-  // done.
-  void Refused(const kv::Transact& command, std::optional<std::uint64_t> operation) {
-    exactly_once_.Refused(command, operation);
-  }
-
-  // The run is over.
-  void CheckEnd() const { exactly_once_.CheckRefused(); }
 
   // Whether a node started on less than it had promised: nothing can be demanded from then on.
   bool promises_are_void() const { return promises_are_void_; }

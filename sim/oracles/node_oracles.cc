@@ -206,10 +206,10 @@ void NodeOracles::DiskEmptied(const SimNode&) {
 // ---- Inputs
 
 void NodeOracles::BeforeInput(const SimNode& node, Instant local) {
-  if (!node.effects_wait()) {
+  if (!node.driver().effects_wait()) {
     space_rule_.StepBegins();
     preference_.StepBegins();
-    if (node.role_before() == Role::kLeader) {
+    if (node.driver().role_before() == Role::kLeader) {
       promotions_.Leads(node.replica().node().now(), node.replica().node().log().last_index());
     } else {
       promotions_.LeadsNoMore();
@@ -258,7 +258,7 @@ void NodeOracles::MessageDone(const SimNode& node, const raft::Message& message)
       space_rule_.Heard(message.term, message.from, reply->short_of_space);
     }
     commit_news_.Heard(raft, message);
-    if (!node.effects_wait() && !node.crash_is_due()) {
+    if (!node.driver().effects_wait() && !node.crash_is_due()) {
       CheckDisputeIsReported(node.replica(), node.config(), message);
     }
   }
@@ -342,14 +342,14 @@ void NodeOracles::DidWhatWasDue(const SimNode& node) {
     check_quorum_.Leads(raft.current_term(), raft.membership().membership);
     stalled_disk_.Leads(raft);
   }
-  if (node.effects_wait() || node.crash_is_due()) {
+  if (node.driver().effects_wait() || node.crash_is_due()) {
     return;
   }
   transfer_rule_.DoneWhatWasDue();
-  if (node.deadline() <= node.LocalTime()) {
+  if (node.driver().replica_deadline() <= node.LocalTime()) {
     throw Violation("deadlines move",
                     absl::StrCat(NodeText(id_), " handled its timers, but its next deadline is ",
-                                 (node.LocalTime() - node.deadline()).ns / 1000,
+                                 (node.LocalTime() - node.driver().replica_deadline()).ns / 1000,
                                  " us in the past instead of in the future"),
                     {{.kind = Evidence::Kind::kSent, .node = id_}});
   }
@@ -401,10 +401,7 @@ void NodeOracles::EffectsTaken(const SimNode& node, const Effects& effects) {
     if (may_fall_behind) {
       watch_answers_.MayFallBehind();
     }
-    // Unlike the watchers, users of the services watch the key that alter-memory adds.
-    const bool may_be_altered =
-        judge_.HasSeenAlteredData() && answer.stream.value >= NodeServices::kIdBase;
-    if (!node.is_another() && !may_be_altered) {
+    if (!node.is_another() && !judge_.HasSeenAlteredData()) {
       watch_answers_.Answered(id_, answer, node.replica().machine().store().history().compacted(),
                               judge_.exactly_once().reference().store());
     }
@@ -465,7 +462,7 @@ void NodeOracles::Notice(const SimNode& node, const raft::Event& event) {
       reign_.HandsOver();
       preference_.Began(event.term,
                         {.node = event.peer,
-                         .has_all = judge_.Holds(event.peer, node.commit_before()),
+                         .has_all = judge_.Holds(event.peer, node.driver().commit_before()),
                          .is_short = space_rule_.IsShort(event.term, event.peer),
                          .is_preferred = Prefers(node.replica().node().membership().membership,
                                                  event.peer, id_)});
@@ -525,12 +522,12 @@ void NodeOracles::Answers(const SimNode& node, const Reply& reply) {
 
 void NodeOracles::Rested(const SimNode& node) {
   const raft::Node& raft = node.replica().node();
-  const bool stores_state = node.storing_state() != nullptr;
+  const bool stores_state = node.driver().storing_state() != nullptr;
   commit_news_.Rested(raft, node.config().commit_notice_delay);
   stalled_disk_.Rested(id_);
   overdue_requests_.Rested(id_, node.replica().machine().applied_index());
   judge_.Rested(id_, node.replica(), node.config(), stores_state);
-  leftovers_.Rested(raft.role(), raft.commit_index(), node.reads_parts(), stores_state);
+  leftovers_.Rested(raft.role(), raft.commit_index(), node.driver().reads_parts(), stores_state);
   if (constexpr Duration kWithin = Milliseconds(2500); node.now() >= compacted_at_ + kWithin) {
     const bool may_await_clients =
         node.config().watch_limits.unread_bytes_max < WatchLimits().unread_bytes_max;

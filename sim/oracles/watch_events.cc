@@ -1,15 +1,10 @@
 #include "sim/oracles/watch_events.h"
 
 #include "absl/strings/str_cat.h"
-#include "sim/machine/node_services.h"
 
 namespace lockstep::sim {
 
-std::string StreamName(WatchStreamId stream) {
-  return stream.value > NodeServices::kIdBase
-             ? absl::StrCat("service stream ", stream.value - NodeServices::kIdBase)
-             : absl::StrCat("stream ", stream.value);
-}
+std::string StreamName(WatchStreamId stream) { return absl::StrCat("stream ", stream.value); }
 
 std::string WatchName(WatchStreamId stream, WatchId watch) {
   return absl::StrCat("watch ", watch, " of ", StreamName(stream));

@@ -14,7 +14,7 @@
 
 namespace lockstep::sim {
 
-// "stream 3". A stream that a node's own services have opened is "service stream 3".
+// "stream 3".
 std::string StreamName(WatchStreamId stream);
 // "watch 1 of stream 3".
 std::string WatchName(WatchStreamId stream, WatchId watch);

@@ -70,7 +70,7 @@ void ShrinkResponses(Random random, Plan& plan) {
   }
   plan.settings.reply_bytes_max = static_cast<std::int64_t>(ScriptKeyBytes(plan.settings));
   std::erase_if(plan.operations, [](const PlannedOperation& each) {
-    return RowOf(each.action).is_script && each.action != ClientAction::kEtcdKv &&
+    return RowOf(each.action).is_script() && each.action != ClientAction::kEtcdKv &&
            each.action != ClientAction::kLibraryWrite && each.action != ClientAction::kLibraryPages;
   });
   RemoveDrills(plan);
@@ -486,7 +486,7 @@ void AddUsers(Random random, Plan& plan) {
 void ShrinkBounds(Random random, Plan& plan) {
   Settings& settings = plan.settings;
   if (std::any_of(plan.operations.begin(), plan.operations.end(),
-                  [](const PlannedOperation& each) { return RowOf(each.action).is_script; })) {
+                  [](const PlannedOperation& each) { return RowOf(each.action).is_script(); })) {
     ShrinkResponses(random.Child(0), plan);  // scripts expect the other limits of a server
     return;
   }

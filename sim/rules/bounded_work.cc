@@ -37,7 +37,8 @@ class BoundedWorkRule : public NodeListener {
   // A checkpoint cannot begin in the middle of an entry, but must after it.
   void Rested(const SimNode& node) override {
     const kv::Machine& machine = node.replica().machine();
-    if (!machine.is_applying() || node.storing_state() != nullptr || !machine.CanBeStored()) {
+    if (!machine.is_applying() || node.driver().storing_state() != nullptr ||
+        !machine.CanBeStored()) {
       overdue_at_.reset();
       return;
     }

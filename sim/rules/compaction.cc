@@ -21,7 +21,7 @@ class CompactionRule : public NodeListener {
 
   void BeforeInput(const SimNode& node, Instant) override {
     const raft::Node& raft = RaftOf(node);
-    if (node.effects_wait()) {
+    if (node.driver().effects_wait()) {
       return;
     }
     term_ = raft.role() == Role::kLeader ? raft.current_term() : Term();

@@ -153,7 +153,7 @@ class MemberChangeRule : public NodeListener {
                                       .before = raft.membership(),
                                       .is_judged = raft.role() == Role::kLeader && is_alone,
                                       // Events tell of a transfer only with the effects.
-                                      .is_busy = transfers_ || node.effects_wait()});
+                                      .is_busy = transfers_ || node.driver().effects_wait()});
   }
 
   void RequestHandled(const SimNode& node, RequestId id) override {

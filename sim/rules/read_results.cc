@@ -47,7 +47,9 @@ class ReadResultRule : public NodeListener {
     }
   }
 
-  void BeforeInput(const SimNode& node, Instant) override { is_batch_ = node.effects_wait(); }
+  void BeforeInput(const SimNode& node, Instant) override {
+    is_batch_ = node.driver().effects_wait();
+  }
 
   void Answers(const SimNode& node, const Reply& reply) override {
     const auto read = reads_.extract(reply.id);

@@ -168,7 +168,7 @@ bool HasTooMuchUncommitted(const SimNode& node, const kv::Command& command,
                            const kv::Credentials& credentials) {
   const raft::Log& log = RaftOf(node).log();
   std::uint64_t bytes = 0;
-  for (Index index = std::max(node.commit_before(), log.base().index).Next();
+  for (Index index = std::max(node.driver().commit_before(), log.base().index).Next();
        index <= log.last_index(); index = index.Next()) {
     bytes += log.At(index).payload.size();
   }

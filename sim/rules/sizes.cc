@@ -55,7 +55,7 @@ class SizeRule : public NodeListener {
 
   void MeasuredSpace(const SimNode& node, const DiskSpace& space) override {
     const std::uint64_t reserve = node.config().disk_reserve_bytes;
-    if (reserve == 0 || space.free_bytes == Disk::kPlenty || node.effects_wait() ||
+    if (reserve == 0 || space.free_bytes == Disk::kPlenty || node.driver().effects_wait() ||
         !IsInCluster(node)) {
       return;
     }
@@ -98,7 +98,7 @@ class SizeRule : public NodeListener {
                 forwarded_commands, forwards_seen, digests, retention_marks, watch_streams,
                 value_sets, large_reads, held_forwards] = node.replica().GetSizes();
     Bound(node, "held messages", held_messages,
-          rests && !node.stores_log() ? 0 : raft.config().held_messages_max);
+          rests && !node.driver().stores_log() ? 0 : raft.config().held_messages_max);
     Bound(node, "heartbeat round timestamps", round_times, 66);
     Bound(node, "configurations", configurations, 1 + uncommitted);
     Bound(node, "timestamps of uncommitted entries", uncommitted_entries, uncommitted);
@@ -108,16 +108,16 @@ class SizeRule : public NodeListener {
     Bound(node, "IDs of forwarded commands", forwards_seen,
           rests && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
     Bound(node, "held forwarded commands", held_forwards,
-          raft.role() != Role::kLeader || node.storing_state() == nullptr
+          raft.role() != Role::kLeader || node.driver().storing_state() == nullptr
               ? 0
               : 1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward));
     Bound(node, "digests", digests, 3 * 16);
     Bound(node, "history retention marks", retention_marks, 102);
     Bound(node, "watch streams", watch_streams, state_.watch_streams.size());
     Bound(node, "sets of loaded values", value_sets,
-          2 + node.loads_in_flight() + node.replica().pending_requests());
+          2 + node.driver().loads_in_flight() + node.replica().pending_requests());
     Bound(node, "large reads", large_reads,
-          node.services().counted_responses() + node.loads_in_flight() + requests);
+          node.driver().counted_responses() + node.driver().loads_in_flight() + requests);
     Bound(node, "bytes of cached values", node.replica().machine().cache().bytes(),
           node.config().cache_bytes);
     CheckHistory(node);
@@ -126,7 +126,7 @@ class SizeRule : public NodeListener {
             unconfirmed_reads + confirmed_reads + proposed_commands, 0);
     }
     // A start after a clean stop applies entries, and leaves their checkpoint to the first message or timer.
-    if (node.storing_state() == nullptr && !node.replica().machine().is_applying() &&
+    if (node.driver().storing_state() == nullptr && !node.replica().machine().is_applying() &&
         node.now() > state_.started + raft.config().election_timeout * 3) {
       Bound(node, "bytes applied since its last checkpoint with no checkpoint in progress",
             Backlog(node), node.config().checkpoint_bytes);

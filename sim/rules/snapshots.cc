@@ -30,7 +30,7 @@ class SnapshotRule : public NodeListener {
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
     if (const auto* reply = std::get_if<raft::InstallSnapshotReply>(&message.body)) {
       Answered(RaftOf(node), message.from, *reply);
-      if (node.effects_wait()) {
+      if (node.driver().effects_wait()) {
         state_.batched.emplace_back(message.from, *reply);
       }
     }

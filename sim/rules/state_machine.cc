@@ -36,7 +36,7 @@ class StateMachineRule : public NodeListener {
   void RequestArrives(const SimNode&, const Request& request) override {
     const auto* command = std::get_if<kv::Transact>(&request.body);
     const auto* read = std::get_if<Read>(&request.body);
-    if ((command != nullptr && command->invocation) || (read != nullptr && read->query)) {
+    if (command != nullptr || (read != nullptr && read->query)) {
       requests_.insert_or_assign(request.id, request);
     }
   }

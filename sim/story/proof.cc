@@ -130,23 +130,19 @@ Positions WritesOfEntry(const std::vector<Event>& events, NodeId node, Index ind
   return found;
 }
 
-// The last response of a node. If it went to a client, also the sending and the arrival of its request.
+// The last response of a node's replica, and the last request of a client that had arrived there.
 Positions LastResponse(const std::vector<Event>& events, NodeId node) {
-  Positions found = Last(events, [&](const Event& event) {
-    return event.node == node && (event.kind == Kind::kAnswer || event.kind == Kind::kServe);
-  });
-  if (!found.empty() && events[found.front()].kind == Kind::kAnswer) {
-    const std::uint64_t request = events[found.front()].number;
-    Append(found, All(events, [&](const Event& event) {
-             return (event.kind == Kind::kRequest || event.kind == Kind::kArrive) &&
-                    event.number == request;
-           }));
-    // A paused node begins a request only when it resumes.
-    const SimTime arrived = events[found.back()].at;
+  Positions found;
+  for (const Kind kind : {Kind::kServe, Kind::kArrive}) {
     Append(found, Last(events, [&](const Event& event) {
-             return event.kind == Kind::kResume && event.node == node && event.at > arrived;
+             return event.node == node && event.kind == kind;
            }));
   }
+  // A paused node begins a request only when it resumes.
+  Append(found, Last(events, [&](const Event& event) {
+           return event.kind == Kind::kResume && event.node == node && !found.empty() &&
+                  event.at > events[found.back()].at;
+         }));
   Append(found, StaleLeadership(events, node));
   return found;
 }
@@ -186,39 +182,31 @@ Positions MadeRevision(const std::vector<Event>& events, std::uint64_t revision)
 Positions WatchHistory(const std::vector<Event>& events, const Evidence& evidence) {
   std::deque<std::size_t> creating;  // responses to these come in their order
   Positions found;
-  Positions at_node;
-  Positions at_client;
+  Positions responses;
   for (std::size_t i = 0; i < events.size(); ++i) {
     const Event& event = events[i];
     if (event.node != evidence.node) {
       continue;
     }
     if (event.kind == Kind::kStart) {
-      creating.clear();  // a new process numbers the streams of its services from the start
+      creating.clear();  // a new process numbers its streams from the start
     }
     if (event.kind != Kind::kWatch || event.number != evidence.operation) {
       continue;
     }
-    const bool is_at_node = !event.client.has_value();
-    if (is_at_node && event.what == "create") {
+    if (event.what == "create") {
       creating.push_back(i);
-    } else if (is_at_node && (event.what == "created" || event.what == "refused") &&
-               !creating.empty()) {
+    } else if ((event.what == "created" || event.what == "refused") && !creating.empty()) {
       if (event.watch == evidence.watch) {
         found = {creating.front()};
-        at_node.clear();
-        at_client.clear();
+        responses.clear();
       }
       creating.pop_front();
     }
     if (event.watch.has_value() ? event.watch == evidence.watch : event.what == "progress") {
-      (is_at_node ? at_node : at_client).push_back(i);
+      responses.push_back(i);
     }
   }
-  // Where the violation was noticed.
-  const Positions& responses =
-      at_client.empty() || (!at_node.empty() && at_node.back() > at_client.back()) ? at_node
-                                                                                   : at_client;
   found.insert(found.end(), responses.size() > 2 ? responses.end() - 2 : responses.begin(),
                responses.end());
   return found;

@@ -198,7 +198,7 @@ void Teller::EffectsTaken(const SimNode& machine, const Effects& effects) {
 }
 
 void Teller::RequestArrives(const SimNode& node, const Request& request) {
-  if (on() && !clients_.contains(request.id)) {
+  if (on()) {
     At(node.id()).serving[request.id] = Abridged(Describe(request));
   }
 }
@@ -206,12 +206,6 @@ void Teller::RequestArrives(const SimNode& node, const Request& request) {
 // Before the oracles judge the reply, so that the trace of a violation holds it.
 void Teller::Answers(const SimNode& node, const Reply& reply) {
   if (!on()) {
-    return;
-  }
-  if (const auto client = clients_.find(reply.id); client != clients_.end()) {
-    answered_ = {};
-    Answered(client->second, node.id(), reply);
-    answered_ = reply.id;
     return;
   }
   const auto request = At(node.id()).serving.extract(reply.id);
@@ -426,64 +420,49 @@ void Teller::Returned(std::size_t client, std::uint64_t operation,
   }
 }
 
-void Teller::Requested(std::size_t client, NodeId node, const Request& request,
+void Teller::Requested(const Attempt& attempt, const std::string& request,
                        std::optional<std::uint64_t> operation, std::uint64_t call) {
-  if (on()) {
-    clients_[request.id] = client;
-    Tell({.kind = Kind::kRequest,
-          .node = node,
-          .client = client,
-          .number = request.id.value,
-          .operation = operation,
-          .call = call,
-          .text = "-> " + NodeName(node) + " request " + Number(request.id.value) + ": " +
-                  Abridged(Describe(request))});
+  Tell({.kind = Kind::kRequest,
+        .node = attempt.node,
+        .client = attempt.client,
+        .number = attempt.number,
+        .operation = operation,
+        .call = call,
+        .text = "-> " + NodeName(attempt.node) + " request " + Number(attempt.number) + ": " +
+                Abridged(request)});
+}
+
+void Teller::Reached(const Attempt& attempt, CallStage stage) {
+  const std::string request = "request " + Number(attempt.number);
+  const std::string client = "c" + Number(attempt.client);
+  const Node& node = At(attempt.node);
+  switch (stage) {
+    case CallStage::kArrived:
+      return TellAttempt(Kind::kArrive, attempt,
+                         "<- " + client + " " + request +
+                             (!node.runs    ? ", and is down"
+                              : node.paused ? ", and is paused"
+                                            : ""));
+    case CallStage::kAnswered:
+      return TellAttempt(Kind::kAnswer, attempt, "-> " + client + " to " + request);
+    case CallStage::kLost:
+      return TellAttempt(Kind::kLost, attempt,
+                         "the connection for " + request + " of " + client + " breaks");
   }
 }
 
-void Teller::Arrived(std::size_t client, NodeId node, RequestId request) {
-  if (on()) {
-    Tell({.kind = Kind::kArrive,
-          .node = node,
-          .client = client,
-          .number = request.value,
-          .text = "<- c" + Number(client) + " request " + Number(request.value) +
-                  (!At(node).runs    ? ", and is down"
-                   : At(node).paused ? ", and is paused"
-                                     : "")});
-  }
+void Teller::Replied(const Attempt& attempt, const std::string& response) {
+  TellAttempt(Kind::kReply, attempt,
+              "<- " + NodeName(attempt.node) + " to request " + Number(attempt.number) + ": " +
+                  Abridged(response));
 }
 
-void Teller::Answered(std::size_t client, NodeId node, const Reply& reply) {
-  if (on() && std::exchange(answered_, {}) != reply.id) {
-    Tell({.kind = Kind::kAnswer,
-          .node = node,
-          .client = client,
-          .number = reply.id.value,
-          .text = "-> c" + Number(client) + " to request " + Number(reply.id.value) + ": " +
-                  Describe(reply)});
-  }
-}
-
-void Teller::Replied(std::size_t client, NodeId node, RequestId request) {
-  if (on()) {
-    Tell({.kind = Kind::kReply,
-          .node = node,
-          .client = client,
-          .number = request.value,
-          .text = "<- " + NodeName(node) + " to request " + Number(request.value)});
-  }
-}
-
-void Teller::RequestLost(std::size_t client, NodeId node, RequestId request, bool is_reply) {
-  if (on()) {
-    Tell({.kind = Kind::kLost,
-          .node = node,
-          .client = client,
-          .number = request.value,
-          .text = (is_reply ? "the answer to request " : "request ") + Number(request.value) +
-                  " of c" + Number(client) + " is lost"});
-  }
+void Teller::TellAttempt(Kind kind, const Attempt& attempt, std::string text) {
+  Tell({.kind = kind,
+        .node = attempt.node,
+        .client = attempt.client,
+        .number = attempt.number,
+        .text = std::move(text)});
 }
 
 // ---- Calls

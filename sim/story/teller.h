@@ -18,6 +18,7 @@
 #include "sim/history/history.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node_listener.h"
+#include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
 #include "sim/trace/event.h"
 #include "sim/trace/trace.h"
@@ -33,6 +34,13 @@ struct Call {
   std::uint64_t number = 0;               // from Teller::NextCall()
   std::optional<std::uint64_t> client{};  // none: an operator
   NodeId node{};                          // that is called; 0: any
+};
+
+// One request of a client's operation.
+struct Attempt {
+  std::uint64_t number = 0;  // from Teller::NextCall()
+  std::uint64_t client = 0;
+  NodeId node;
 };
 
 class Teller : public NodeListener, public NetworkListener {
@@ -82,13 +90,11 @@ class Teller : public NodeListener, public NetworkListener {
 
   void Invoked(std::size_t client, std::uint64_t operation, const history::Operation& record);
   void Returned(std::size_t client, std::uint64_t operation, const history::Operation& record);
-  void Requested(std::size_t client, NodeId node, const Request& request,
+  // REQUIRES, for these three: on().
+  void Requested(const Attempt& attempt, const std::string& request,
                  std::optional<std::uint64_t> operation, std::uint64_t call);
-  void Arrived(std::size_t client, NodeId node, RequestId request);
-  // Does nothing if Answers() has just recorded this reply.
-  void Answered(std::size_t client, NodeId node, const Reply& reply);
-  void Replied(std::size_t client, NodeId node, RequestId request);
-  void RequestLost(std::size_t client, NodeId node, RequestId request, bool is_reply);
+  void Reached(const Attempt& attempt, CallStage stage);
+  void Replied(const Attempt& attempt, const std::string& response);
 
   // ---- Calls outside the history, and notes
 
@@ -114,7 +120,7 @@ class Teller : public NodeListener, public NetworkListener {
     bool runs = false;
     bool paused = false;
     std::optional<State> told;
-    std::map<RequestId, std::string> serving;  // requests of its own services, in words
+    std::map<RequestId, std::string> serving;  // in words
   };
 
   // Records what the entries that were committed since the last call did to the data.
@@ -124,6 +130,7 @@ class Teller : public NodeListener, public NetworkListener {
   void TellState(NodeId node, const State& state);
   void TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb);
   void TellMessage(Kind kind, const raft::Message& message, std::uint64_t number, std::string text);
+  void TellAttempt(Kind kind, const Attempt& attempt, std::string text);
   Node& At(NodeId node) { return nodes_[node.value - 1]; }
 
   Trace& trace_;
@@ -133,9 +140,7 @@ class Teller : public NodeListener, public NetworkListener {
   std::uint64_t calls_ = 0;
   const Judge* judge_ = nullptr;
   const OperationCounts* operations_ = nullptr;
-  Index executed_;                            // the last entry whose execution is recorded
-  std::map<RequestId, std::size_t> clients_;  // who sent each request
-  RequestId answered_;                        // by the last call of Answers()
+  Index executed_;  // the last entry whose execution is recorded
   bool has_verdict_ = false;
 };
 

@@ -140,6 +140,10 @@ std::string ToText(const protobuf::Message& message) {
   return absl::StrCat(message.GetDescriptor()->name(), " ", FieldsText(message));
 }
 
+std::string ResponseText(std::string_view method, std::string_view response) {
+  return TracedMethod(method).Response(response);
+}
+
 void RecordIfKilled(story::Teller& story, const Process& process, const story::Call& call) {
   if (story.on() && !process.alive()) {
     story.CallEnded(call, history::Outcome::kUnknown, "its call", "the caller was killed");

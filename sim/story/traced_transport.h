@@ -24,6 +24,8 @@ namespace lockstep::sim {
 // On one line.
 std::string ToText(const google::protobuf::Message& message);
 
+std::string ResponseText(std::string_view method, std::string_view response);
+
 // For a task that is unwound in the middle of `call`: ends the call if its process was killed.
 void RecordIfKilled(story::Teller& story, const Process& process, const story::Call& call);
 

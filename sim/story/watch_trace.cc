@@ -103,19 +103,4 @@ Event WatchClosed(NodeId node, WatchStreamId stream) {
           .text = "closes watch " + StreamName(stream)};
 }
 
-Event WatchOpened(std::uint64_t client, NodeId node, WatchStreamId stream) {
-  return {.kind = Kind::kWatch,
-          .what = "open",
-          .node = node,
-          .client = client,
-          .number = stream.value,
-          .text = "opens watch " + StreamName(stream) + " to " + NodeName(node)};
-}
-
-Event WatchReceived(std::uint64_t client, NodeId node, const WatchAnswer& response) {
-  Event event = WatchEventOf(node, response.stream, response.said, "<- " + NodeName(node) + " ");
-  event.client = client;
-  return event;
-}
-
 }  // namespace lockstep::sim::story

@@ -11,16 +11,9 @@
 
 namespace lockstep::sim::story {
 
-// ---- At a node
-
 Event WatchRequested(NodeId node, WatchStreamId stream, const WatchRequest& request);
 Event WatchResponded(NodeId node, const WatchAnswer& response);
 Event WatchClosed(NodeId node, WatchStreamId stream);
-
-// ---- At a client
-
-Event WatchOpened(std::uint64_t client, NodeId node, WatchStreamId stream);
-Event WatchReceived(std::uint64_t client, NodeId node, const WatchAnswer& response);
 
 }  // namespace lockstep::sim::story
 

@@ -9,11 +9,6 @@
 namespace lockstep::sim {
 namespace {
 
-// Those of other workloads sort before it.
-std::string DrawKey(User& user) {
-  return "u" + std::to_string(user.random.Below(static_cast<std::uint64_t>(user.settings().keys)));
-}
-
 // Each invalid field is rare, since a transaction has many.
 bool DrawsInvalid(User& user) { return user.OneIn(150); }
 
@@ -33,7 +28,7 @@ std::int64_t DrawFilter(User& user) {
 
 pb::PutRequest DrawPut(User& user) {
   pb::PutRequest put;
-  put.set_key(DrawsInvalid(user) ? "" : DrawKey(user));
+  put.set_key(DrawsInvalid(user) ? "" : user.DrawKey());
   put.set_prev_kv(user.OneIn(2));
   put.set_ignore_value(user.OneIn(8));
   put.set_ignore_lease(user.OneIn(8));
@@ -44,13 +39,6 @@ pb::PutRequest DrawPut(User& user) {
     put.set_lease(user.DrawLease());
   }
   return put;
-}
-
-pb::DeleteRangeRequest DrawDelete(User& user, bool may_be_open) {
-  pb::DeleteRangeRequest removal;
-  SetKeys(user, may_be_open, &removal);
-  removal.set_prev_kv(user.OneIn(2));
-  return removal;
 }
 
 pb::Compare DrawCompare(User& user) {
@@ -337,17 +325,25 @@ void HashKeys(User& user) {
 }  // namespace
 
 kv::KeyRange DrawKeys(User& user, bool may_be_open) {
-  std::string key = DrawKey(user);
+  std::string key = user.DrawKey();
+  const std::string end(1, static_cast<char>(user.key_prefix + 1));
   switch (user.random.Below(5)) {
     case 0:
-      return {std::move(key), may_be_open ? std::string(kv::kNoEnd) : "v"};
+      return {std::move(key), may_be_open ? std::string(kv::kNoEnd) : end};
     case 1:
-      return {std::move(key), DrawKey(user)};  // empty if that sorts first
+      return {std::move(key), user.DrawKey()};  // empty if that sorts first
     case 2:
-      return {"u", "v"};
+      return {key.substr(0, 1), end};
     default:
       return {std::move(key)};
   }
+}
+
+pb::DeleteRangeRequest DrawDelete(User& user, bool may_be_open) {
+  pb::DeleteRangeRequest removal;
+  SetKeys(user, may_be_open, &removal);
+  removal.set_prev_kv(user.OneIn(2));
+  return removal;
 }
 
 pb::RangeRequest DrawRange(User& user) {

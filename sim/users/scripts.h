@@ -17,6 +17,8 @@ void CallKv(User& user);
 void ScanKeys(User& user);
 // A stream of watches, for some time.
 void WatchKeys(User& user);
+// Watches that resume at other members, until their process is killed.
+void WatchUntilTheEnd(User& user);
 // One call of the Lease service.
 void UseLease(User& user);
 // Waits for a lock, holds it and releases it; or gives up.
@@ -52,8 +54,9 @@ void RaiseAlarm(User& user);
 
 // ---- For scripts
 
-// A range of the keys that CallKv() writes. With `may_be_open`, it may have no end.
+// A range of the user's keys. With `may_be_open`, it may have no end.
 kv::KeyRange DrawKeys(User& user, bool may_be_open);
+pb::DeleteRangeRequest DrawDelete(User& user, bool may_be_open);
 pb::RangeRequest DrawRange(User& user);
 // `depth` limits its nesting.
 pb::TxnRequest DrawTxn(User& user, bool writes, int depth);

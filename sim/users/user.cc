@@ -6,8 +6,27 @@
 #include "absl/strings/str_cat.h"
 #include "sim/base/violation.h"
 #include "sim/machine/node_services.h"
+#include "sim/workloads/actions.h"
 
 namespace lockstep::sim {
+
+// The keys of the history begin with "k". They sort first, so no range without an end deletes them.
+User::User(UserWorld& shared, Process& client, const PlannedOperation& planned,
+           const Random& stream)
+    : world(shared),
+      process(client),
+      transport(shared.calls, client, {.client = planned.client}, shared.story),
+      operation(planned),
+      random(stream),
+      number(++shared.users),
+      key_prefix(RowOf(planned.action).is_script() ? 'u' : 's') {}
+
+std::string User::DrawKey() {
+  return key_prefix +
+         std::to_string(key_prefix == 's'
+                            ? operation.keys[random.Below(operation.keys.size())]
+                            : random.Below(static_cast<std::uint64_t>(settings().keys)));
+}
 
 NodeId User::DrawMember() {
   if (world.liveness.is_active()) {
@@ -35,6 +54,9 @@ std::int64_t User::DrawRevision() {
 }
 
 std::int64_t User::DrawLease() {
+  if (key_prefix == 's') {
+    return random.Between(1, 4);
+  }
   if (world.leases.empty() || OneIn(10)) {
     return UniqueLease();
   }
@@ -43,13 +65,13 @@ std::int64_t User::DrawLease() {
 }
 
 std::string User::UniqueValue() {
-  std::string value = absl::StrCat("u", number_, ".", ++uniques_);
+  std::string value = absl::StrCat("u", number, ".", ++uniques_);
   value.resize(std::max(value.size(), static_cast<std::size_t>(settings().value_bytes)), 'x');
   return value;
 }
 
 std::int64_t User::UniqueLease() {
-  return static_cast<std::int64_t>(number_ + 1) * 1000 + ++uniques_;
+  return static_cast<std::int64_t>(number + 1) * 1000 + ++uniques_;
 }
 
 CallStart User::Begin(NodeId member) const {

@@ -21,7 +21,6 @@
 #include "sim/base/liveness_phase.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
-#include "sim/base/quiet.h"
 #include "sim/machine/node.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/oracles/etcd_model.h"
@@ -36,12 +35,15 @@ namespace lockstep::sim {
 struct UserWorld {
   const Plan& plan;
   const std::vector<std::unique_ptr<SimNode>>& nodes;
-  const Scheduler& scheduler;
-  const Quiet& quiet;
+  Scheduler& scheduler;
+  RpcNetwork& calls;
   const LivenessPhase& liveness;
   const Judge& judge;
   ProbeCounts& probes;
   story::Teller& story;
+  std::uint64_t users = 0;  // so far
+  // For Users::DescribeLateWatch(), by the number of the user.
+  std::map<std::uint64_t, std::function<std::string(Revision)>> watchers = {};
 
   std::vector<LeaseId> leases = {};                   // that users were granted
   std::set<std::string> refused_values = {};          // of puts that certainly had no effect
@@ -72,21 +74,16 @@ struct Called {
 
 class User {
  public:
-  // `number` is unique in the run.
-  User(UserWorld& shared, Process& client, RpcNetwork& calls, const PlannedOperation& planned,
-       std::uint64_t number, const Random& stream)
-      : world(shared),
-        process(client),
-        transport(calls, client, {.client = planned.client}, shared.story),
-        operation(planned),
-        random(stream),
-        number_(number) {}
+  User(UserWorld& shared, Process& client, const PlannedOperation& planned, const Random& stream);
 
   UserWorld& world;
   Process& process;
   TracedTransport transport;
   const PlannedOperation& operation;
   Random random;
+  const std::uint64_t number;  // unique in the run
+  // The first letter of the keys that it draws.
+  char key_prefix;
   // The call of the client library that has returned last, by its number in the trace; 0: none.
   std::uint64_t library_call = 0;
   // The same of the last fault that was injected into the library's connections, a note.
@@ -97,16 +94,20 @@ class User {
   const PlainStore& store() const { return world.judge.exactly_once().reference().store(); }
   const SimNode& node(NodeId id) const { return *world.nodes[id.value - 1]; }
   Duration election_timeout() const { return Microseconds(settings().election_timeout_us); }
+  bool has_faults() const {
+    return world.scheduler.now() < SimTime{} + Microseconds(settings().fault_phase_us);
+  }
 
   // ---- Draws
 
   NodeId DrawMember();
+  std::string DrawKey();
   bool OneIn(std::uint64_t n) { return random.Chance(1, n); }
   // Up to `max`.
   Duration DrawTime(Duration max) { return {random.Between(0, max.ns)}; }
   // Near the current revision: mostly of the past, sometimes of the future.
   std::int64_t DrawRevision();
-  // Mostly one that a user was granted, and that may have expired.
+  // Mostly one that a user was granted, and that may have expired. Operations outside scripts share four.
   std::int64_t DrawLease();
   // No other call of the run uses these.
   std::string UniqueValue();
@@ -169,7 +170,6 @@ class User {
                            const google::protobuf::Message& request,
                            google::protobuf::Message* response);
 
-  const std::uint64_t number_;
   std::int64_t uniques_ = 0;
   bool has_short_deadline_ = false;  // the last call
   bool required_leader_ = false;

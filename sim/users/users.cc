@@ -5,74 +5,17 @@
 #include <string>
 #include <utility>
 
-#include "core/assert.h"
 #include "sim/base/violation.h"
-#include "sim/users/scripts.h"
+#include "sim/workloads/actions.h"
 
 namespace lockstep::sim {
-namespace {
-
-using Script = void (*)(User&);
-
-Script ScriptOf(ClientAction action) {
-  switch (action) {
-    case ClientAction::kEtcdKv:
-      return CallKv;
-    case ClientAction::kEtcdScan:
-      return ScanKeys;
-    case ClientAction::kEtcdWatch:
-      return WatchKeys;
-    case ClientAction::kEtcdLease:
-      return UseLease;
-    case ClientAction::kEtcdLock:
-      return TakeLock;
-    case ClientAction::kEtcdCampaign:
-      return Campaign;
-    case ClientAction::kEtcdObserve:
-      return ObserveElection;
-    case ClientAction::kEtcdInspect:
-      return Inspect;
-    case ClientAction::kEtcdSnapshot:
-      return SaveSnapshot;
-    case ClientAction::kLibraryWrite:
-      return WriteWithLibrary;
-    case ClientAction::kLibraryPages:
-      return ReadPagesWithLibrary;
-    case ClientAction::kLibraryWatch:
-      return WatchWithLibrary;
-    case ClientAction::kLibraryLock:
-      return LockWithLibrary;
-    case ClientAction::kImport:
-      return Import;
-    case ClientAction::kDoctor:
-      return RunDoctor;
-    case ClientAction::kLibraryAdmin:
-      return AdministerWithLibrary;
-    case ClientAction::kInvalidRequest:
-      return SendInvalidRequest;
-    case ClientAction::kAuthAdmin:
-      return AdministerUsers;
-    case ClientAction::kAuthUser:
-      return ActAsUser;
-    case ClientAction::kAlarm:
-      return RaiseAlarm;
-    default:
-      break;
-  }
-  CORE_ASSERT(false);
-}
-
-}  // namespace
-
-Users::Users(UserWorld world, Scheduler& scheduler, RpcNetwork& calls, Trace& trace,
-             const Random& random)
-    : world_(std::move(world)),
-      scheduler_(scheduler),
-      calls_(calls),
+Users::Users(UserWorld& world, Trace& trace, const Random& random)
+    : world_(world),
       random_(random),
+      watchers_(world.scheduler, nullptr, Random(0)),
       clients_(static_cast<std::size_t>(world_.plan.settings.clients)) {
   if (world_.plan.settings.application != nullptr) {
-    application_.emplace(world_, calls, trace);
+    application_.emplace(world_, world.calls, trace);
   }
   for (Client& client : clients_) {
     StartProcess(client);
@@ -98,8 +41,8 @@ void Users::CheckApplication() {
   application_->Check();
   // What an action has left running, such as the renewal of a lease, would keep the run from ending.
   const Plan& plan = world_.plan;
-  if (scheduler_.now() <= SimTime{} + Microseconds(plan.settings.fault_phase_us) ||
-      plan.operations.empty() || scheduler_.now() <= plan.operations.back().at ||
+  if (world_.scheduler.now() <= SimTime{} + Microseconds(plan.settings.fault_phase_us) ||
+      plan.operations.empty() || world_.scheduler.now() <= plan.operations.back().at ||
       std::any_of(clients_.begin(), clients_.end(),
                   [](const Client& client) { return client.scripts > 0; })) {
     return;
@@ -107,7 +50,7 @@ void Users::CheckApplication() {
   for (std::size_t client = 0; client < clients_.size(); ++client) {
     if (clients_[client].process->task_count() > 0) {
       Restart(client);
-      idle_since_ = scheduler_.now();
+      idle_since_ = world_.scheduler.now();
     }
   }
 }
@@ -115,13 +58,28 @@ void Users::CheckApplication() {
 void Users::StartProcess(Client& client) {
   client.scripts = 0;
   client.process =
-      std::make_unique<Process>(scheduler_, nullptr, random_.Child(0).Child(++processes_));
+      std::make_unique<Process>(world_.scheduler, nullptr, random_.Child(0).Child(++processes_));
   for (int i = 0; i < client.pauses; ++i) {
     client.process->Pause();
   }
 }
 
 void Users::Begin(const PlannedOperation& operation) {
+  const auto perform = [this, &operation](Process& process) {
+    // By its time, so that removing one operation from a plan does not change another.
+    User user(world_, process, operation,
+              random_.Child(1).Child(static_cast<std::uint64_t>(operation.at.ns)));
+    user.RunTask([&] {
+      if (operation.action == ClientAction::kApplication) {
+        application_->Perform(operation, process);
+      } else {
+        RowOf(operation.action).script(user);
+      }
+    });
+  };
+  if (operation.action == ClientAction::kWatch) {
+    return watchers_.Start([this, perform] { perform(watchers_); });
+  }
   if (!world_.liveness.is_active() &&
       std::cmp_greater_equal(clients_[operation.client].scripts,
                              world_.plan.settings.client_queue_max)) {
@@ -129,19 +87,10 @@ void Users::Begin(const PlannedOperation& operation) {
   }
   Process& process = *clients_[operation.client].process;
   ++clients_[operation.client].scripts;
-  process.Start([this, &process, &operation, number = ++users_] {
-    // By its time, so that removing one operation from a plan does not change another.
-    User user(world_, process, calls_, operation, number,
-              random_.Child(1).Child(static_cast<std::uint64_t>(operation.at.ns)));
-    user.RunTask([&] {
-      if (operation.action == ClientAction::kApplication) {
-        application_->Perform(operation, process);
-      } else {
-        ScriptOf(operation.action)(user);
-      }
-    });
+  process.Start([this, &process, &operation, perform] {
+    perform(process);
     --clients_[operation.client].scripts;
-    idle_since_ = scheduler_.now();
+    idle_since_ = world_.scheduler.now();
   });
 }
 
@@ -158,6 +107,15 @@ void Users::Resume(std::size_t client) {
 void Users::Restart(std::size_t client) {
   Kill(client);
   StartProcess(clients_[client]);
+}
+
+std::string Users::DescribeLateWatch(Revision revision) const {
+  for (const auto& [number, describe] : world_.watchers) {
+    if (std::string late = describe(revision); !late.empty()) {
+      return late;
+    }
+  }
+  return "";
 }
 
 bool Users::idle() const {

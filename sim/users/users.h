@@ -17,8 +17,7 @@ namespace lockstep::sim {
 class Users {
  public:
   // REQUIRES: everything named outlives this.
-  Users(UserWorld world, Scheduler& scheduler, RpcNetwork& calls, Trace& trace,
-        const Random& random);
+  Users(UserWorld& world, Trace& trace, const Random& random);
   ~Users();
   Users(const Users&) = delete;
   Users& operator=(const Users&) = delete;
@@ -32,7 +31,11 @@ class Users {
   // Its process is killed, and another one starts.
   void Restart(std::size_t client);
 
-  // Whether every script has ended.
+  // Describes a lasting watch that has not got an event up to `revision`; empty if there is none.
+  std::string DescribeLateWatch(Revision revision) const;
+  void EndWatches() { watchers_.Kill(); }
+
+  // Whether every other script has ended.
   bool idle() const;
   // When the last one ended.
   SimTime idle_since() const { return idle_since_; }
@@ -57,11 +60,9 @@ class Users {
   void Kill(std::size_t client);
   void CheckApplication();
 
-  UserWorld world_;
-  Scheduler& scheduler_;
-  RpcNetwork& calls_;
+  UserWorld& world_;
   const Random random_;
-  std::uint64_t users_ = 0;
+  Process watchers_;  // runs the scripts that last until EndWatches()
   std::uint64_t processes_ = 0;
   SimTime idle_since_;
   std::vector<Client> clients_;

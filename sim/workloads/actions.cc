@@ -49,7 +49,7 @@ history::Value ValueOf(const std::optional<kv::KeyValue>& key_value) {
 }
 
 void BelieveWhatWasRead(const Learning& learning) {
-  const std::vector<kv::OperationResult>& results = learning.answer.transaction->results;
+  const std::vector<kv::OperationResult>& results = learning.result.results;
   for (std::size_t i = 0; i < results.size(); ++i) {
     if (const auto* get = std::get_if<kv::GetResult>(&results[i])) {
       learning.believed[learning.operation.keys[i]] = ValueOf(get->found);

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,6 +18,7 @@
 #include "core/kv/types.h"
 #include "core/random.h"
 #include "core/replica.h"
+#include "google/protobuf/message.h"
 #include "sim/history/history.h"
 #include "sim/plan/operation.h"
 
@@ -42,34 +44,24 @@ struct Asking {
   history::Operation& record;
 };
 
-// What an operation was answered with: a transaction with the first, a read with the second.
-struct Answered {
-  const kv::TransactionResult* transaction = nullptr;
-  const ReadResult* read = nullptr;
-};
-
+// The response to an operation. A read has one GetResult for each key.
 struct Learning {
   const PlannedOperation& operation;
-  Answered answer;
+  const kv::TransactionResult& result;
   Beliefs& believed;
   history::Operation& record;
 };
 
-// What a client has heard of a store that it asks for more than single keys.
-struct StoreKnowledge {
-  Revision revision;            // the latest
-  std::vector<LeaseId> leases;  // that were chosen for it
-};
+class User;
 
-// The same for an action that is not part of the history of clients.
-struct StoreAsking {
-  const PlannedOperation& operation;
-  UniqueValues values;
-  const StoreKnowledge& known;
-  Random& random;
+// The request of an action that is not part of the history: a native transaction, or any other call. A client with
+// a session sends a call of kEtcdTxn that writes in that session.
+inline constexpr char kEtcdTxn[] = "/etcdserverpb.KV/Txn";
+struct StoreCall {
+  const char* method;
+  std::unique_ptr<google::protobuf::Message> request;
 };
-using StoreRequest = std::variant<Read, kv::Transaction, kv::Compact, kv::GrantLease,
-                                  kv::RevokeLease, kv::RenewLease>;
+using StoreRequest = std::variant<kv::Transaction, StoreCall>;
 
 struct ActionRow {
   ClientAction action;
@@ -87,11 +79,12 @@ struct ActionRow {
   void (*learn)(const Learning& learning) = nullptr;
 
   // In place of both: makes a request that the history says nothing of.
-  StoreRequest (*ask_store)(const StoreAsking& asking) = nullptr;
-  // Or somebody begins to watch, and does so to the end (sim/clients/watchers.h).
-  bool watches = false;
-  // Or a user runs a script against the real services (sim/users/scripts.h).
-  bool is_script = false;
+  StoreRequest (*ask_store)(User& user) = nullptr;
+  // Or a user runs this script, which judges its responses itself.
+  void (*script)(User& user) = nullptr;
+
+  bool is_of_client() const { return ask != nullptr || ask_store != nullptr; }
+  bool is_script() const { return !is_of_client() && action != ClientAction::kWatch; }
 };
 
 inline constexpr std::size_t kKeysMax = 16;  // of one operation

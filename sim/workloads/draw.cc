@@ -169,7 +169,7 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, bool is_dens
     Random times = random.Child(static_cast<std::uint64_t>(row.action));
     // Most other scripts judge what the KV requests have written.
     const bool is_kv = row.action == ClientAction::kEtcdKv;
-    if (!row.is_script ||
+    if (!row.is_script() ||
         (row.action >= ClientAction::kAuthAdmin && row.action != ClientAction::kDoctor) ||
         (!is_kv && times.Chance(1, 2))) {
       continue;

@@ -30,9 +30,8 @@ std::variant<Read, kv::Transaction> Get(const Asking& asking) {
 }
 
 void LearnWhatIsThere(const Learning& learning) {
-  const ReadResult& result = *learning.answer.read;
-  for (std::size_t i = 0; i < result.keys.size(); ++i) {
-    const history::Value value = ValueOf(result.keys[i]);
+  for (std::size_t i = 0; i < learning.result.results.size(); ++i) {
+    const history::Value value = ValueOf(std::get<kv::GetResult>(learning.result.results[i]).found);
     learning.believed[learning.operation.keys[i]] = value;
     if (learning.record.action == Action::kGet) {
       learning.record.seen = value;
@@ -66,7 +65,7 @@ void BelieveWhatWasWritten(const Learning& learning) {
 }
 
 void LearnWhetherItWasPut(const Learning& learning) {
-  learning.record.succeeded = learning.answer.transaction->succeeded;
+  learning.record.succeeded = learning.result.succeeded;
   if (learning.record.succeeded) {
     BelieveWhatWasWritten(learning);
   } else {
@@ -101,8 +100,7 @@ std::vector<ActionRow> KeyActions() {
        },
        .learn =
            [](const Learning& learning) {
-             const auto& result =
-                 std::get<kv::DeleteResult>(learning.answer.transaction->results.front());
+             const auto& result = std::get<kv::DeleteResult>(learning.result.results.front());
              learning.record.succeeded = result.previous.has_value();
            }},
       {.action = ClientAction::kPutIfAbsent,

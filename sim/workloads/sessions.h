@@ -1,6 +1,6 @@
 // The sessions that clients write in (core/kv/sessions.h), as net::Client uses them
 // (net/client/session.h): which session and sequence a command gets, which replies nobody waits for
-// any more, when the next command may begin, and which limits a client can have come near.
+// any more, and when the next command may begin.
 
 #ifndef LOCKSTEP_SIM_WORKLOADS_SESSIONS_H_
 #define LOCKSTEP_SIM_WORKLOADS_SESSIONS_H_
@@ -13,7 +13,6 @@
 #include "core/kv/types.h"
 #include "core/random.h"
 #include "core/types.h"
-#include "sim/plan/plan.h"
 
 namespace lockstep::sim {
 
@@ -39,28 +38,26 @@ class ClientSession {
   std::optional<SessionId> GiveBack();
 
   // Puts the next command into the session, if one is used. REQUIRES: that is open.
-  kv::Transact Next(kv::Transaction transaction);
+  kv::Transact Begin(kv::Transaction transaction);
   // Whether the next command would run so far ahead of the first one under way that its reply might
   // not be kept.
   bool IsFull() const;
 
-  // A command begins, and ends; in whichever session, or in none.
-  void Begins(const kv::Transact& command);
+  // In whichever session, or in none.
   void Ends(const kv::Transact& command);
   // The first sequence that is under way in the session of this command, which is itself.
   std::uint64_t FirstBeside(const kv::Transact& command) const;
+  bool IsOvertaking(const kv::Transact& command) const {
+    return is_used_ && FirstBeside(command) < command.sequence;
+  }
 
  private:
   bool is_used_;
   Random closings_;
   std::optional<SessionId> session_;  // for what is begun next: others may be under way in others
   std::uint64_t last_sequence_ = 0;
-  std::multiset<std::pair<SessionId, std::uint64_t>> under_way_;
+  std::set<std::pair<SessionId, std::uint64_t>> under_way_;
 };
-
-// A client was refused for the sake of its sessions, after so many requests of all clients. Throws
-// Violation if none can have come near the limit.
-void CheckSessionLimit(kv::CommandError error, const Plan& plan, std::uint64_t requests);
 
 }  // namespace lockstep::sim
 

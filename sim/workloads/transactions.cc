@@ -68,7 +68,7 @@ std::variant<Read, kv::Transaction> Transfer(const Asking& asking) {
 }
 
 void LearnResults(const Learning& learning) {
-  for (const kv::OperationResult& each : learning.answer.transaction->results) {
+  for (const kv::OperationResult& each : learning.result.results) {
     const auto* get = std::get_if<kv::GetResult>(&each);
     learning.record.results.emplace_back().value =
         get != nullptr ? ValueOf(get->found) : std::nullopt;
@@ -77,7 +77,7 @@ void LearnResults(const Learning& learning) {
 
 void LearnTransfer(const Learning& learning) {
   LearnResults(learning);
-  learning.record.succeeded = learning.answer.transaction->succeeded;
+  learning.record.succeeded = learning.result.succeeded;
   if (!learning.record.succeeded) {
     BelieveWhatWasRead(learning);
   }

@@ -119,7 +119,7 @@ std::string PostMortem(const World& world) {
     text += NodeLine(world, world.node(NodeId{i}));
   }
   return text + CutLinks(world) + world.clients().DescribeWaiting() +
-         world.watchers().DescribeWaiting(store, store.revision()) + Conclusion(world);
+         world.users().DescribeLateWatch(store.revision()) + Conclusion(world);
 }
 
 void CheckLiveness(const World& world, SimTime since) {

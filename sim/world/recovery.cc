@@ -47,7 +47,7 @@ void World::CatchUp() {
   SimTime since = std::max(now(), network_.last_arrival());
   for (const auto& each : nodes_) {
     if (!nemesis_.lasting().failed.contains(each->id())) {
-      since = std::max(since, each->disk_busy_until());
+      since = std::max(since, each->machine().latency.busy_until());
     }
   }
   while (MajorityIsLeft()) {
@@ -83,7 +83,7 @@ bool World::MayKeepLastingFaults() const {
   // An idle leader cannot notice that its disk is stalled.
   const bool idles_on_stalled_disk =
       HasFault(plan_, FaultKind::kDiskStall) && lasting.failed.contains(leader) &&
-      !node(leader).stores_log() && now() >= LivenessLoadBegins(plan_.settings) &&
+      !node(leader).driver().stores_log() && now() >= LivenessLoadBegins(plan_.settings) &&
       !node(leader).paused();
   const bool awaits_stranger =
       judge_.canonical().last_index() == Index() && HasFault(plan_, FaultKind::kTriedAlone);
@@ -117,7 +117,6 @@ void World::Retarget(std::vector<NodeId> targets) {
   if (!targets.empty()) {
     liveness_.SetTargets(std::move(targets));
     clients_.Retarget();
-    watchers_.Retarget();
   }
 }
 
@@ -166,7 +165,7 @@ void World::CheckProgress() {
     if (now() < watches_due) {
       continue;
     }
-    if (const std::string late = watchers_.DescribeWaiting(store, committed); !late.empty()) {
+    if (const std::string late = users_.DescribeLateWatch(committed); !late.empty()) {
       throw Violation("watches are current",
                       "for an election timeout of the liveness phase, " + late);
     }
@@ -226,7 +225,7 @@ bool World::Settled() const {
     return nemesis_.lasting().unhealthy.contains(each->id()) || HasSettled(*each, leading);
   };
   return std::all_of(nodes_.begin(), nodes_.end(), has_settled) && HasLatestVersionIfPossible() &&
-         watchers_.DescribeWaiting(store, store.revision()).empty();
+         users_.DescribeLateWatch(store.revision()).empty();
 }
 
 bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
@@ -305,7 +304,7 @@ bool World::HasNothingToDo(const SimNode& node) const {
 
 Duration World::SettlingBound() const {
   const Settings& settings = plan_.settings;
-  const Duration round_trip = Network::kPerfectDelayMax * 2 + SimNode::kPerfectDiskTimeMax;
+  const Duration round_trip = Network::kPerfectDelayMax * 2 + Latency::kPerfectDiskTimeMax;
   // A follower may need a round trip for each entry. Where the chunks of a snapshot are small, each row may be one.
   const auto entries = static_cast<std::int64_t>(judge_.canonical().last_index().value);
   const auto rows =

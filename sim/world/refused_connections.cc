@@ -25,8 +25,9 @@ void RefusedConnections::MessageDone(const SimNode& node, const raft::Message& m
     return;
   }
   SimNode* const told = nodes_[node.id().value - 1].get();
-  scheduler_.Call(WithinAHeartbeat(),
-                  [told, peer = message.from] { told->ConnectionRefused(peer); });
+  scheduler_.Call(WithinAHeartbeat(), [told, peer = message.from] {
+    told->HandIn(SimDriver::RefusedConnection{peer});
+  });
 }
 
 void RefusedConnections::Connect(SimNode* node, const SimNode* peer, int attempts) {
@@ -38,7 +39,7 @@ void RefusedConnections::Connect(SimNode* node, const SimNode* peer, int attempt
       return;
     }
     if (!network_.IsCut(node->id(), peer->id())) {
-      node->ConnectionRefused(peer->id());
+      node->HandIn(SimDriver::RefusedConnection{peer->id()});
     }
     Connect(node, peer, attempts - 1);
   });

@@ -24,14 +24,10 @@ enum Stream : std::uint64_t {
   kClients,
   kSqlite,
   kOperators,
-  kWatchers,
   kCalls,
   kUsers,
   kRefusedConnections,
 };
-
-// Requests from here on are not the clients'.
-constexpr std::uint64_t kFirstStoryRequest = std::uint64_t{1} << 48;
 
 }  // namespace
 
@@ -47,22 +43,9 @@ World::World(const Plan& plan, Trace& trace)
                scheduler_, probes_, quiet_),
       calls_(scheduler_, network_, trace_, Random(plan.seed).Child(kCalls),
              Microseconds(2 * plan.settings.election_timeout_us)),
-      clients_(plan, Random(plan.seed).Child(kClients), scheduler_, network_, judge_, trace_,
-               probes_, story_, liveness_,
-               [this](NodeId id, Request request, Duration patience) {
-                 SimNode& target = node(id);
-                 // Clients are told where the cluster is.
-                 const bool listens = target.running() && !target.was_tried_alone();
-                 if (listens) {
-                   request.credentials = PrivilegedIn(plan_.settings);
-                   target.Submit(std::move(request), patience);
-                 }
-                 return listens;
-               }),
-      watchers_(plan, Random(plan.seed).Child(kWatchers), scheduler_, network_, nodes_, trace_,
-                probes_, story_, liveness_),
-      users_({plan, nodes_, scheduler_, quiet_, liveness_, judge_, probes_, story_}, scheduler_,
-             calls_, trace_, Random(plan.seed).Child(kUsers)),
+      user_world_{plan, nodes_, scheduler_, calls_, liveness_, judge_, probes_, story_},
+      clients_(user_world_, Random(plan.seed).Child(kClients)),
+      users_(user_world_, trace_, Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
       operators_(plan.settings, nodes_, judge_, identities_, Random(plan.seed).Child(kOperators),
                  Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}, story_),
@@ -90,20 +73,11 @@ World::World(const Plan& plan, Trace& trace)
         NodeId{id}, plan.settings, plan.clocks[id - 1], nodes.Child(id),
         Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_},
         std::vector<NodeListener*>{&story_, &identities_, &node_oracles_.back(),
-                                   &node_probes_.back(), &operators_},
-        [this](NodeId node, Reply reply) {
-          Leadership::CheckAnswer(node, reply);
-          if (reply.id.value >= kFirstStoryRequest) {
-            story_answers_.emplace(reply.id, std::move(reply));
-          } else {
-            clients_.Answer(node, std::move(reply));
-          }
-        }));
+                                   &node_probes_.back(), &operators_}));
     rules_.Watch(*nodes_.back(), {plan.settings, judge_, quiet_, network_, nodes_});
     nodes_.back()->AddListener(&triggers_);
     nodes_.back()->AddListener(&refused_);
-    nodes_.back()->TellWatchers(
-        [this](NodeId node, WatchAnswer answer) { watchers_.Answer(node, std::move(answer)); });
+    nodes_.back()->AddListener(this);
   }
 }
 
@@ -146,26 +120,24 @@ void World::Run(std::optional<std::uint64_t> events_max) {
     RunUntil(now() + Microseconds(20 * plan_.settings.election_timeout_us));
     clients_.GiveUp();
   } else {
+    users_.EndWatches();
     RunUntil(now() + RestTime(plan_.settings) + Microseconds(plan_.settings.election_timeout_us));
     CheckServicesAtRest();
     CheckRetention();
   }
-  judge_.CheckEnd();
+  clients_.CheckRefusals();
   users_.CheckEnd();
   CheckHistory();
 }
 
 void World::CheckHistory() {
-  const auto resolve = [this](Clients::Writes writes) {
-    return clients_.ResolvedHistory(judge_.exactly_once(), now(), writes);
-  };
   // The order of the log almost always fits, and leaves little to search.
-  if (const auto quick =
-          history::CheckLinearizability(resolve(Clients::Writes::kAtCommit), {.explain = false});
+  if (const auto quick = history::CheckLinearizability(
+          clients_.ResolvedHistory(Clients::Writes::kAtCommit), {.explain = false});
       quick.ok() && quick->verdict == history::Verdict::kLinearizable) {
     return;
   }
-  const history::History resolved = resolve(Clients::Writes::kAsCalled);
+  const history::History resolved = clients_.ResolvedHistory(Clients::Writes::kAsCalled);
   const absl::StatusOr<history::CheckReport> report = history::CheckLinearizability(resolved);
   if (!report.ok()) {
     throw Violation("histories are well-formed", report.status().ToString());
@@ -227,41 +199,12 @@ void World::Dispatch(const Event& event) {
       const std::optional<raft::Message> message = network_.Take(event);
       if (message.has_value()) {
         node(NodeId{event.target}).Receive(*message);
-        CheckLeases(node(NodeId{event.target}));
-        CheckLeadership(node(NodeId{event.target}));
       }
       return;
     }
-    case EventKind::kDeadline:
-    case EventKind::kLogExecute:
-    case EventKind::kLogReport:
-    case EventKind::kStateExecute:
-    case EventKind::kStateReport:
-    case EventKind::kLoadExecute:
-    case EventKind::kLoadReport:
-    case EventKind::kWorkDone:
-      node(NodeId{event.target}).Handle(event);
-      CheckLeases(node(NodeId{event.target}));
-      CheckLeadership(node(NodeId{event.target}));
-      return;
-    case EventKind::kRequest:
-    case EventKind::kReply:
-    case EventKind::kClientTimer:
-      clients_.Handle(event);
-      return;
-    case EventKind::kWatchRequest:
-      watchers_.Handle(event);
-      CheckAllLeadership();
-      return;
-    case EventKind::kWatchAnswer:
-    case EventKind::kWatcherTimer:
-      watchers_.Handle(event);
-      return;
     case EventKind::kClientOperation:
       if (const PlannedOperation& operation = plan_.operations[event.payload];
-          RowOf(operation.action).watches) {
-        watchers_.Begin(operation);
-      } else if (RowOf(operation.action).is_script) {
+          !RowOf(operation.action).is_of_client()) {
         users_.Begin(operation);
       } else {
         clients_.Begin(operation);
@@ -277,7 +220,7 @@ void World::Dispatch(const Event& event) {
       return;
     case EventKind::kLinkReady:
       if (const std::optional<Network::Loss> loss = network_.NoticedLoss(event); loss.has_value()) {
-        node(loss->from).MessagesLost(loss->to);
+        node(loss->from).HandIn(SimDriver::LostMessages{loss->to});
       }
       return;
     case EventKind::kCallback:
@@ -292,12 +235,17 @@ void World::Dispatch(const Event& event) {
   }
 }
 
+void World::Rested(const SimNode& rested) {
+  CheckLeases(rested);
+  CheckLeadership(node(rested.id()));
+}
+
 void World::CheckLeases(const SimNode& node) {
   if (!node.running() || node.is_another() || node.replica().node().role() != raft::Role::kLeader) {
     return;
   }
   const auto check = [&](const SimNode& each) {
-    if (!each.is_another() && each.HoldsLease() &&
+    if (!each.is_another() && each.running() && each.driver().HoldsLease() &&
         each.replica().node().current_term() < last_led_) {
       CheckLeaseHeld(each.id(), each.replica().node().current_term(), last_led_, judge_.clocks());
     }
@@ -377,22 +325,9 @@ void World::Heal() {
   healed_ = true;
   nemesis_.Heal();
   clients_.BePatient();
-  watchers_.BePatient();
   if (!nemesis_.lasting().empty()) {
     Retarget(HealthyNodes(/*only_members=*/false));
   }
-}
-
-RequestId World::Submit(NodeId to, decltype(Request::body) body, Duration patience) {
-  last_story_request_ = RequestId{std::max(last_story_request_.value + 1, kFirstStoryRequest)};
-  const RequestId id = last_story_request_;
-  node(to).Submit(Request{.id = id, .deadline = {}, .body = std::move(body)}, patience);
-  return id;
-}
-
-const Reply* World::AnswerTo(RequestId request) const {
-  const auto found = story_answers_.find(request);
-  return found == story_answers_.end() ? nullptr : &found->second;
 }
 
 NodeId World::Leader() const { return LeaderOf(nodes_); }

@@ -22,7 +22,6 @@
 #include "sim/base/scheduler.h"
 #include "sim/clients/client.h"
 #include "sim/clients/operator.h"
-#include "sim/clients/watchers.h"
 #include "sim/faults/nemesis.h"
 #include "sim/faults/triggers.h"
 #include "sim/machine/network.h"
@@ -48,7 +47,7 @@ namespace lockstep::sim {
 struct OutOfEvents {};
 
 // One at a time in a process: see SeedSqlite().
-class World {
+class World : private NodeListener {
  public:
   // REQUIRES: Validate(plan) is empty; plan and trace outlive the world.
   World(const Plan& plan, Trace& trace);
@@ -71,10 +70,6 @@ class World {
   std::size_t BeginFault(const Fault& fault);
   // Ends it, if it has not ended and has an end.
   void EndFault(std::size_t number);
-  // Hands a request to a node, outside of any client's doing. REQUIRES: the node runs.
-  RequestId Submit(NodeId to, decltype(Request::body) body, Duration patience);
-  // The answer to Submit(), if it has come; else null.
-  const Reply* AnswerTo(RequestId request) const;
 
   // Ends all faults but the lasting ones: nodes start, clocks run, and links and disks are perfect. Clients wait as
   // long as it takes.
@@ -101,7 +96,7 @@ class World {
   RpcNetwork& calls() { return calls_; }
   Clients& clients() { return clients_; }
   const Clients& clients() const { return clients_; }
-  const Watchers& watchers() const { return watchers_; }
+  const Users& users() const { return users_; }
   const Judge& judge() const { return judge_; }
   const ProbeCounts& probes() const { return probes_; }
   // The faults that struck somebody, in order.
@@ -125,6 +120,7 @@ class World {
 
   void Dispatch(const Event& event);
   // A node has done something: looks whether two leaders get in each other's way.
+  void Rested(const SimNode& node) override;
   void CheckLeases(const SimNode& node);
   void CheckLeadership(SimNode& node);
   void CheckAllLeadership();
@@ -154,8 +150,8 @@ class World {
   Triggers triggers_{probes_};
   Rules rules_;
   Nodes nodes_;
+  UserWorld user_world_;
   Clients clients_;
-  Watchers watchers_;
   Users users_;
   Identities identities_;
   Operator operators_;
@@ -163,8 +159,6 @@ class World {
   RefusedConnections refused_;
 
   Term last_led_;  // the latest that somebody was seen to lead
-  RequestId last_story_request_;
-  std::map<RequestId, Reply> story_answers_;
 
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;

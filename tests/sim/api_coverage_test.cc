@@ -81,7 +81,7 @@ TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
   for (std::uint64_t seed = 1; seed <= 300 && !missing.empty(); ++seed) {
     Plan plan = DrawPlan(seed);
     std::erase_if(plan.operations,
-                  [](const PlannedOperation& each) { return !RowOf(each.action).is_script; });
+                  [](const PlannedOperation& each) { return !RowOf(each.action).is_script(); });
     Trace trace;
     World world(plan, trace);
     world.calls().Observe([&missing](std::string_view path, std::string_view bytes) {

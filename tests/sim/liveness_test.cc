@@ -115,8 +115,8 @@ class LivenessPhaseTest : public testing::Test {
     World world(plan_, trace);
     world.Start();
     if (harm != nullptr) {
-      world.node({1}).process().Post(LivenessLoadBegins(plan_.settings) - SimTime{} + Seconds(1),
-                                     [&] { harm(world); });
+      world.node({1}).machine().process().Post(
+          LivenessLoadBegins(plan_.settings) - SimTime{} + Seconds(1), [&] { harm(world); });
     }
     try {
       world.Run();
@@ -168,10 +168,11 @@ TEST_F(LivenessPhaseTest, FindsAWatchThatFallsBehind) {
 }
 
 TEST_F(LivenessPhaseTest, FindsOneSlowFollower) {
-  EXPECT_EQ(Run([](World& world) {
-              world.node({world.Leader().value % 3 + 1}).SlowDiskDown(Milliseconds(150));
-            }),
-            kProgressProperty);
+  EXPECT_EQ(
+      Run([](World& world) {
+        world.node({world.Leader().value % 3 + 1}).machine().latency.SlowDown(Milliseconds(150));
+      }),
+      kProgressProperty);
 }
 
 }  // namespace

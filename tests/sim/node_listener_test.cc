@@ -89,7 +89,7 @@ TEST_F(NodeListenerTest, HearsOfAWriteFromTheRequestToTheAnswer) {
   node_.Start();
   EXPECT_EQ(recorder_.facts, (std::vector<std::string>{"loaded", "started", "effects", "rest"}));
   HeardUntil([&] { return node_.replica().node().commit_index() > Index(); });
-  HeardUntil([&] { return !node_.stores_log(); });
+  HeardUntil([&] { return !node_.driver().stores_log(); });
 
   recorder_.facts.clear();
   node_.Submit({.id = {1},

@@ -46,10 +46,9 @@ std::size_t PayloadBytes(const ReplyResult& answer) {
 
 }  // namespace
 
-Dispatcher::Dispatcher(const AdmissionLimits& limits, net::Environment* environment,
-                       std::uint64_t id_base)
-    : limits_(limits), environment_(*environment), last_watch_stream_(id_base) {
-  scheduler_ = std::make_unique<RequestScheduler>(limits, RequestId{id_base}, &other_responses_);
+Dispatcher::Dispatcher(const AdmissionLimits& limits, net::Environment* environment)
+    : limits_(limits), environment_(*environment) {
+  scheduler_ = std::make_unique<RequestScheduler>(limits, &other_responses_);
 }
 
 Dispatcher::~Dispatcher() = default;
@@ -259,7 +258,9 @@ bool Dispatcher::has_requests_in_flight() const {
   return scheduler_->has_in_flight() || scheduler_->has_waiting();
 }
 
-void Dispatcher::SetApplied(const Replica& replica) {
+void Dispatcher::Publish(const Replica& replica) {
+  term_ = replica.node().current_term().value;
+  has_leader_ = replica.node().leader() != NodeId();
   revision_ = replica.machine().revision().value;
   auth_is_enabled_ = replica.may_require_auth();
 }

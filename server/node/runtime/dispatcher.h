@@ -1,8 +1,7 @@
 // Connects the services to the replica: admits requests, and routes responses and watch events back.
 //
 // It has two sides. Services call the first from any thread. A subclass queues what they submit, and
-// passes it to the second side on the core thread: the thread that owns the Replica. The subclasses are
-// the server's Driver and the simulator's.
+// ReplicaLoop passes it to the second side on the core thread: the thread that owns the Replica.
 
 #ifndef LOCKSTEP_SERVER_NODE_RUNTIME_DISPATCHER_H_
 #define LOCKSTEP_SERVER_NODE_RUNTIME_DISPATCHER_H_
@@ -145,7 +144,7 @@ class Dispatcher {
   virtual void LookAtDisk() = 0;
 
   AdmissionCounts admission() const;
-  // The replica's current term, at most some 50 ms late.
+  // The replica's current term.
   Term term() const { return {term_.load()}; }
   // Whether the replica knows a leader.
   bool has_leader() const { return has_leader_; }
@@ -156,7 +155,8 @@ class Dispatcher {
   // The owner of the log's disk records them.
   SyncTimes& log_syncs() { return log_syncs_; }
 
- protected:
+  // ---- What services queue for the core thread, besides requests
+
   struct StatusQuery {
     StatusCallback done;
   };
@@ -178,8 +178,9 @@ class Dispatcher {
   };
   using Control = std::variant<StatusQuery, StoreQuery, WatchInput, TakenAnswers, EndedWatch>;
 
-  // Requests and watch streams get IDs above `id_base`. `environment` must outlive this.
-  Dispatcher(const AdmissionLimits& limits, net::Environment* environment, std::uint64_t id_base);
+ protected:
+  // `environment` must outlive this.
+  Dispatcher(const AdmissionLimits& limits, net::Environment* environment);
 
   // Queue their argument for the core thread, or pass it to Reject() if that has stopped.
   virtual void Enqueue(std::vector<ClientRequest> requests, Caller caller) = 0;
@@ -214,11 +215,8 @@ class Dispatcher {
   std::vector<RequestId> TakeTakenResponses();
   std::size_t counted_responses() const { return counted_.size(); }
   void Notify(std::vector<WatchAnswer> answers);
-  void SetTerm(Term term, NodeId leader) {
-    term_ = term.value;
-    has_leader_ = leader != NodeId();
-  }
-  void SetApplied(const Replica& replica);
+  // Updates term(), revision() and the other values that any thread may read.
+  void Publish(const Replica& replica);
 
   // Including those that wait.
   bool has_requests_in_flight() const;
@@ -250,7 +248,7 @@ class Dispatcher {
   std::map<WatchStreamId, WatchSink*> watch_sinks_;
   std::deque<StoreQuery> store_queries_;  // in the order of what they wait for
 
-  std::atomic<std::uint64_t> last_watch_stream_;
+  std::atomic<std::uint64_t> last_watch_stream_ = 0;
   std::atomic<std::uint64_t> term_ = 0;
   std::atomic<std::uint64_t> revision_ = 0;
   std::atomic<bool> has_leader_ = false;

@@ -4,6 +4,7 @@ node_runtime_src = files(
   'health_monitor.cc',
   'peer_directory.cc',
   'periodic_task.cc',
+  'replica_loop.cc',
   'request_scheduler.cc',
   'shutdown.cc',
   'sync_times.cc',

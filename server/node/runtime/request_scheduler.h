@@ -29,8 +29,8 @@ class RequestScheduler {
   using ClientRequest = Dispatcher::ClientRequest;
 
   // Requests get IDs above `last_id`. Responses count in `responses`, which must outlive this.
-  RequestScheduler(const AdmissionLimits& limits, RequestId last_id, const AnswerBytes* responses)
-      : limits_(limits), responses_(*responses), last_id_(last_id) {}
+  RequestScheduler(const AdmissionLimits& limits, const AnswerBytes* responses)
+      : limits_(limits), responses_(*responses) {}
 
   // Each member may fill an equal part of the leader's uncommitted bytes.
   void SetMembers(std::size_t members);

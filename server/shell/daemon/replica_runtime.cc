@@ -155,7 +155,7 @@ bool ReplicaRuntime::Stop(Duration timeout) {
   const bool clean = driver_->Stop(timeout);
   if (timeout.ns > 0) {
     if (const absl::Status status =
-            RecordCleanStop(SystemFileSystem(), settings_.data_dir, driver_->stopped_replica());
+            RecordCleanStop(SystemFileSystem(), settings_.data_dir, driver_->replica());
         !status.ok()) {
       log_.Write(LogLevel::kWarning, "clean-stop-not-recorded",
                  {Field("error", std::string(status.message()))});

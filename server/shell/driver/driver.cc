@@ -16,10 +16,6 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// Inputs handled between two looks at the effects: enough for good batches, few enough that a
-// heartbeat does not wait for a whole queue of requests.
-constexpr std::size_t kInputsPerBatch = 512;
-
 // More inputs are worth waking the core thread for: their bringer can fetch the next ones meanwhile.
 constexpr std::size_t kInputsOfStandInMax = 32;
 
@@ -48,6 +44,17 @@ std::size_t PayloadBytes(const raft::Message& message) {
   return bytes;
 }
 
+std::size_t PeerBytes(const std::vector<Driver::Input>& inputs) {
+  std::size_t bytes = 0;
+  for (const Driver::Input& input : inputs) {
+    if (const auto* message =
+            std::get_if<raft::Message>(std::get_if<Driver::ReplicaInput>(&input))) {
+      bytes += PayloadBytes(*message);
+    }
+  }
+  return bytes;
+}
+
 }  // namespace
 
 Instant Driver::Now() {
@@ -57,13 +64,11 @@ Instant Driver::Now() {
 
 Driver::Driver(Replica replica, const AdmissionLimits& limits, storage::Disk* disk,
                PeerSender* sender, DriverObserver* observer)
-    : Dispatcher(limits, &net::SystemEnvironment(), 0),
+    : ReplicaLoop(std::move(replica), limits, &net::SystemEnvironment(), kTakenPollInterval),
       queued_peer_bytes_max_(limits.queued_peer_bytes_max),
       disk_(disk),
       sender_(sender),
       observer_(observer),
-      replica_(std::move(replica)),
-      deadline_(Now()),
       last_sample_(Now()) {
   const auto start = [this](const char* name, auto run, auto... arguments) {
     return std::thread([this, name, run, arguments...] {
@@ -90,7 +95,7 @@ void Driver::Enqueue(std::vector<ClientRequest> requests, Caller caller) {
                             std::make_move_iterator(requests.end()));
   if (!HandIn(&inputs, caller)) {
     for (Input& input : inputs) {
-      Reject(std::get<ClientRequest>(input));
+      Reject(input);
     }
   }
 }
@@ -98,7 +103,7 @@ void Driver::Enqueue(std::vector<ClientRequest> requests, Caller caller) {
 void Driver::Enqueue(Control control) {
   Input input = std::move(control);
   if (!inbox_.Put(std::move(input))) {
-    Reject(std::get<Control>(input));
+    Reject(input);
   }
 }
 
@@ -106,9 +111,9 @@ bool Driver::HandIn(std::vector<Input>* inputs, Caller caller) {
   if (caller != Caller::kMayStandIn || inputs->size() > kInputsOfStandInMax || !inbox_.StandIn()) {
     return inbox_.PutAll(inputs);
   }
-  HandleAll(std::exchange(*inputs, {}));
+  HandleBatch(std::exchange(*inputs, {}));
   // Only the core thread itself sees whether a stop has come to its end.
-  inbox_.StandDown(ToTimePoint(drain_ ? Instant() : deadline_));
+  inbox_.StandDown(ToTimePoint(is_draining() ? Instant() : deadline()));
   return true;
 }
 
@@ -120,7 +125,7 @@ void Driver::Receive(std::vector<raft::Message> messages, Caller caller) {
     const std::size_t before = queued_peer_bytes_.fetch_add(bytes);
     // One message is always let in, however large: it must be able to arrive.
     if (before == 0 || before + bytes <= queued_peer_bytes_max_) {
-      inputs.emplace_back(PeerMessage{std::move(message), bytes});
+      inputs.emplace_back(std::in_place_type<ReplicaInput>, std::move(message));
     } else {
       queued_peer_bytes_.fetch_sub(bytes);
       peer_dropped_.fetch_add(1);
@@ -129,10 +134,8 @@ void Driver::Receive(std::vector<raft::Message> messages, Caller caller) {
   if (inputs.empty() || HandIn(&inputs, caller)) {
     return;
   }
-  for (const Input& input : inputs) {
-    queued_peer_bytes_.fetch_sub(std::get<PeerMessage>(input).bytes);
-    peer_dropped_.fetch_add(1);
-  }
+  queued_peer_bytes_.fetch_sub(PeerBytes(inputs));
+  peer_dropped_.fetch_add(inputs.size());
 }
 
 void Driver::MessagesLost(NodeId peer) { inbox_.Put(LostMessages{peer}); }
@@ -155,7 +158,7 @@ bool Driver::Stop(Duration timeout) {
   StopAdmitting();
   inbox_.Put(Drain(Now(), timeout));
   core_thread_.join();
-  const bool drained = drain_.has_value() && drain_->is_complete();
+  const bool drained = has_drained_completely();
   abandoned_ = !drained;
   log_queue_.Close();
   state_queue_.Close();
@@ -172,148 +175,28 @@ bool Driver::Stop(Duration timeout) {
 // The core thread.
 
 void Driver::RunCore() {
-  replica_.DiskHas(disk_->Space(), Now());
-  CarryOut(replica_.TakeEffects());
   std::vector<Input> inputs;
-  while (!Drained()) {
-    const Instant until = drain_ ? std::min(deadline_, drain_->deadline()) : deadline_;
-    if (!inbox_.TakeAll(ToTimePoint(until), &inputs)) {
-      break;  // the disk has failed
-    }
-    HandleAll(std::exchange(inputs, {}));
-  }
+  inputs.emplace_back(disk_->Space());
+  do {
+    HandleBatch(std::exchange(inputs, {}));
+  } while (!has_drained() &&
+           inbox_.TakeAll(ToTimePoint(deadline()), &inputs));  // false: the disk has failed
   inbox_.Close();
-  AnswerTheRest();
-}
-
-void Driver::HandleAll(std::vector<Input> inputs) {
-  for (const RequestId id : TakeTakenResponses()) {
-    replica_.ResponseTaken(id);
-  }
-  for (const RequestId id : TakeCanceled(replica_, Now())) {
-    replica_.Cancel(id, Now());
-  }
-  std::size_t in_batch = 0;
+  inbox_.TakeAll(std::nullopt, &inputs);
   for (Input& input : inputs) {
-    std::visit([this](auto& one) { Handle(std::move(one)); }, input);
-    if (++in_batch == kInputsPerBatch) {
-      in_batch = 0;
-      replica_.Advance(Now());
-      CarryOut(replica_.TakeEffects());
-    }
+    Reject(input);
   }
-  replica_.Advance(Now());
-  CarryOut(replica_.TakeEffects());
-  if (!has_waiting_requests()) {
-    return;
-  }
-  std::vector<Request> started = TakeWaiting(Now(), kInputsPerBatch);
-  if (started.empty()) {
-    return;
-  }
-  for (Request& request : started) {
-    replica_.Submit(std::move(request), Now());
-  }
-  replica_.Advance(Now());
-  CarryOut(replica_.TakeEffects());
-  if (has_waiting_requests()) {
-    deadline_ = Now();  // more may fit, but the inbox comes first
-  }
+  AbandonInFlight();
 }
 
-void Driver::Handle(ClientRequest request) {
-  if (std::optional<Request> started = Accept(std::move(request), replica_)) {
-    replica_.Submit(*std::move(started), Now());
-  }
+void Driver::HandleBatch(std::vector<Input> inputs) {
+  const std::size_t peer_bytes = PeerBytes(inputs);
+  HandleAll(std::move(inputs));
+  queued_peer_bytes_.fetch_sub(peer_bytes);
 }
 
-void Driver::Handle(Control control) {
-  std::visit([this](auto& one) { Handle(std::move(one)); }, control);
-}
-
-void Driver::Handle(PeerMessage message) {
-  queued_peer_bytes_.fetch_sub(message.bytes);
-  replica_.Receive(message.message, Now());
-}
-
-void Driver::Handle(LostMessages lost) { replica_.MessagesLost(lost.peer, Now()); }
-
-void Driver::Handle(RefusedConnection refused) { replica_.ConnectionRefused(refused.peer, Now()); }
-
-void Driver::Handle(LogPersisted persisted) {
-  replica_.Persisted(persisted.id, Now());
-  replica_.DiskHas(persisted.space, Now());
-}
-
-void Driver::Handle(storage::StateResult result) {
-  const bool is_of_write = !std::holds_alternative<storage::PartRead>(result) &&
-                           !std::holds_alternative<storage::Maintained>(result);
-  state_writes_under_way_ -= is_of_write ? 1 : 0;
-  storage::Report(std::move(result), replica_, Now());
-  CompleteStores(replica_, Now());
-}
-
-void Driver::Handle(const ValuesLoaded& loaded) { replica_.ValuesRead(loaded, Now()); }
-
-void Driver::Handle(DiskSpace space) { replica_.DiskHas(space, Now()); }
-
-void Driver::Handle(StatusQuery query) {
-  const Status status = replica_.GetStatus(Now());
-  query.done(&status);
-}
-
-void Driver::Handle(StoreQuery query) {
-  Accept(std::move(query), replica_);
-  replica_.RequestCheckpoint(Now());
-  CompleteStores(replica_, Now());
-}
-
-void Driver::Handle(Drain drain) { drain_ = drain; }
-
-void Driver::Handle(WatchInput watch) {
-  Accept(watch);
-  replica_.Watch(watch.stream, watch.request, Now());
-}
-
-void Driver::Handle(TakenAnswers taken) { replica_.WatchTaken(taken.stream, taken.bytes, Now()); }
-
-void Driver::Handle(EndedWatch ended) {
-  Accept(ended);
-  replica_.EndWatch(ended.stream);
-}
-
-void Driver::CarryOut(Effects effects) {
-  SetApplied(replica_);
-  if (effects.write) {
-    log_queue_.Put(std::move(*effects.write));
-  }
-  if (effects.membership) {
-    sender_->SetMembership(effects.membership->membership);
-  }
-  if (!effects.messages.empty()) {
-    sender_->Send(std::move(effects.messages));
-  }
-  {
-    const DeferredWakes wakes;  // ports get all answers at once
-    for (Reply& reply : effects.replies) {
-      Respond(std::move(reply));
-    }
-    Notify(std::move(effects.watch_answers));
-  }
-  for (storage::StateJob& job : storage::TakeStateJobs(effects)) {
-    state_writes_under_way_ += std::holds_alternative<StateWrite>(job) ? 1 : 0;
-    state_queue_.Put(std::move(job));
-  }
-  if (effects.cannot_apply) {
-    Fail(absl::UnimplementedError(*effects.cannot_apply));
-  } else if (effects.has_lost_value) {
-    Fail(storage::LostValueError());
-  } else if (!effects.values_wanted.empty()) {
-    QueueLoads(std::move(effects.values_wanted));
-  }
-  deadline_ = replica_.awaits_taken_responses() || has_waiting_requests()
-                  ? std::min(effects.deadline, Now() + kTakenPollInterval)
-                  : std::min(effects.deadline, next_cancellation());
+void Driver::CarryOut(Effects& effects) {
+  ReplicaLoop::CarryOut(effects);
   Observe(effects.events);
   if (!effects.audit.empty()) {
     observer_->OnAudit(effects.audit);
@@ -326,14 +209,24 @@ void Driver::CarryOut(Effects effects) {
   }
 }
 
+void Driver::SetMembership(const raft::Membership& membership) {
+  sender_->SetMembership(membership);
+}
+
+void Driver::Send(std::vector<raft::Message> messages) { sender_->Send(std::move(messages)); }
+
+void Driver::RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) {
+  const DeferredWakes wakes;
+  ReplicaLoop::RespondAll(std::move(replies), std::move(events));
+}
+
 void Driver::Observe(const std::vector<Event>& events) {
   const Instant now = Now();
   const bool sample = now - last_sample_ >= kSampleInterval;
   if (events.empty() && !sample) {
     return;
   }
-  const Status status = replica_.GetStatus(now);
-  SetTerm(status.term, status.leader);
+  const Status status = replica().GetStatus(now);
   if (!events.empty()) {
     observer_->OnEvents(events, status);
   }
@@ -341,33 +234,6 @@ void Driver::Observe(const std::vector<Event>& events) {
     last_sample_ = now;
     observer_->OnSample(status);
   }
-}
-
-// Whether a stop that was asked for has come to its end, done or out of time.
-bool Driver::Drained() {
-  if (!drain_) {
-    return false;
-  }
-  const Instant now = Now();
-  if (drain_->TakeCheckpointRequest(now, has_requests_in_flight())) {
-    replica_.RequestCheckpoint(now);
-    CarryOut(replica_.TakeEffects());
-  }
-  return drain_->IsOver(now, has_requests_in_flight(),
-                        state_writes_under_way_ != 0 || replica_.defers_checkpoint());
-}
-
-void Driver::AnswerTheRest() {
-  std::vector<Input> inputs;
-  inbox_.TakeAll(std::nullopt, &inputs);
-  for (Input& input : inputs) {
-    if (auto* request = std::get_if<ClientRequest>(&input)) {
-      Reject(*request);
-    } else if (auto* control = std::get_if<Control>(&input)) {
-      Reject(*control);
-    }
-  }
-  AbandonInFlight();
 }
 
 // The log thread.
@@ -389,7 +255,8 @@ void Driver::RunLog() {
     log_syncs().End(end);
     observer_->OnLogSync(end - begin, writes.size(), entries);
     std::vector<Input> persisted;
-    persisted.emplace_back(LogPersisted{writes.back().id, disk_->Space()});
+    persisted.emplace_back(Persisted{writes.back().id});
+    persisted.emplace_back(disk_->Space());
     HandIn(&persisted, log_queue_.size() == 0 ? Caller::kMayStandIn : Caller::kOnlyHandsIn);
     writes.clear();
   }
@@ -440,7 +307,7 @@ void Driver::ObserveState(const storage::StateJob& job, const storage::StateResu
 // The load threads.
 
 // They take turns, a few jobs each: to wake one costs as much as a load from the page cache.
-void Driver::QueueLoads(std::vector<ValuesWanted> wanted) {
+void Driver::LoadValues(std::vector<ValuesWanted> wanted) {
   constexpr std::size_t kJobsAtOnce = 8;
   std::vector<ValuesWanted> jobs;
   for (ValuesWanted& job : wanted) {

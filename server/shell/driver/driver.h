@@ -24,17 +24,15 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <thread>
-#include <variant>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "core/kv/machine.h"
 #include "core/replica.h"
-#include "server/node/runtime/dispatcher.h"
-#include "server/node/runtime/drain.h"
+#include "server/node/runtime/replica_loop.h"
 #include "server/shell/os/mailbox.h"
 #include "storage/disk.h"
 #include "storage/state_jobs.h"
@@ -87,7 +85,7 @@ struct QueueLengths : AdmissionCounts {
   std::uint64_t peer_dropped = 0;  // messages, ever, because too many bytes were queued
 };
 
-class Driver final : public Dispatcher {
+class Driver final : public ReplicaLoop {
  public:
   // The clock of all Instants here: CLOCK_MONOTONIC.
   static Instant Now();
@@ -118,27 +116,9 @@ class Driver final : public Dispatcher {
   // the next start. True if everything was done. What the disk is busy with is waited for in any
   // case. Once; not on the driver's threads.
   bool Stop(Duration timeout);
-  // REQUIRES: Stop() has returned.
-  const Replica& stopped_replica() const { return replica_; }
+  // replica() may be called once Stop() has returned.
 
  private:
-  struct PeerMessage {
-    raft::Message message;
-    std::size_t bytes = 0;
-  };
-  struct LostMessages {
-    NodeId peer;
-  };
-  struct RefusedConnection {
-    NodeId peer;
-  };
-  struct LogPersisted {
-    WriteId id;
-    DiskSpace space;
-  };
-  using Input = std::variant<ClientRequest, Control, PeerMessage, LostMessages, RefusedConnection,
-                             LogPersisted, storage::StateResult, ValuesLoaded, DiskSpace, Drain>;
-
   void Enqueue(std::vector<ClientRequest> requests, Caller caller) override;
   void Enqueue(Control control) override;
   // Handles the inputs, or queues them. False, and they are left as they were, if the inbox is closed.
@@ -146,46 +126,30 @@ class Driver final : public Dispatcher {
 
   // The core thread.
   void RunCore();
-  void Handle(ClientRequest request);
-  void Handle(Control control);
-  void Handle(PeerMessage message);
-  void Handle(LostMessages lost);
-  void Handle(RefusedConnection refused);
-  void Handle(LogPersisted persisted);
-  void Handle(storage::StateResult result);
-  void Handle(const ValuesLoaded& loaded);
-  void Handle(DiskSpace space);
-  void Handle(StatusQuery query);
-  void Handle(StoreQuery query);
-  void Handle(Drain drain);
-  void Handle(WatchInput watch);
-  void Handle(TakenAnswers taken);
-  void Handle(EndedWatch ended);
-  void HandleAll(std::vector<Input> inputs);
-  void CarryOut(Effects effects);
+  void HandleBatch(std::vector<Input> inputs);
+  void CarryOut(Effects& effects) override;
   void Observe(const std::vector<Event>& events);
-  bool Drained();
-  void AnswerTheRest();
+  Instant LocalTime() const override { return Now(); }
+  void SaveLog(raft::Write write) override { log_queue_.Put(std::move(write)); }
+  void QueueStateJob(storage::StateJob job) override { state_queue_.Put(std::move(job)); }
+  void LoadValues(std::vector<ValuesWanted> wanted) override;
+  void SetMembership(const raft::Membership& membership) override;
+  void Send(std::vector<raft::Message> messages) override;
+  void RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) override;
 
   void RunLog();
   void RunState();
-  void QueueLoads(std::vector<ValuesWanted> wanted);
   void RunLoads(std::size_t loader);
   void ObserveState(const storage::StateJob& job, const storage::StateResult& result,
                     Duration took);
-  void Fail(const absl::Status& status);
+  void Fail(const absl::Status& status) override;  // any thread
 
   const std::uint64_t queued_peer_bytes_max_;
   storage::Disk* const disk_;
   PeerSender* const sender_;
   DriverObserver* const observer_;
 
-  // Owned by the core thread.
-  Replica replica_;
-  Instant deadline_;
-  Instant last_sample_;
-  std::size_t state_writes_under_way_ = 0;  // or reported and not handled
-  std::optional<Drain> drain_;              // read by Stop() once the core thread has ended
+  Instant last_sample_;  // owned by the core thread
 
   std::atomic<bool> abandoned_ = false;  // leave what is queued for the disk
   std::atomic<bool> failed_ = false;

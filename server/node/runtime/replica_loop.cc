@@ -1,0 +1,193 @@
+#include "server/node/runtime/replica_loop.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/node/base/overloaded.h"
+
+namespace lockstep::server {
+namespace {
+
+// Inputs between two flushes: enough for good batches, and few enough that a heartbeat does not wait for a whole
+// queue of requests.
+constexpr std::size_t kInputsPerBatch = 512;
+
+}  // namespace
+
+ReplicaLoop::ReplicaLoop(Replica replica, const AdmissionLimits& limits,
+                         net::Environment* environment, Duration poll_interval)
+    : Dispatcher(limits, environment),
+      poll_interval_(poll_interval),
+      replica_(std::move(replica)) {}
+
+void ReplicaLoop::HandleAll(std::vector<Input> inputs) {
+  if (std::vector<RequestId> taken = TakeTakenResponses(); !taken.empty()) {
+    Step(TakenResponses{std::move(taken)});
+  }
+  for (const RequestId id : TakeCanceled(replica_, LocalTime())) {
+    Step(CanceledRequest{id});
+  }
+  std::size_t in_batch = 0;
+  for (Input& input : inputs) {
+    std::visit([this](auto& one) { Handle(one); }, input);
+    input = ReplicaInput();  // frees its payload
+    if (++in_batch % kInputsPerBatch == 0) {
+      TickAndFlush();
+    }
+  }
+  TickAndFlush();
+  StartWaitingRequests();
+  ContinueDrain();
+}
+
+Instant ReplicaLoop::deadline() const {
+  return std::min({replica_deadline_, next_poll_, next_cancellation(),
+                   drain_ ? drain_->deadline() : Instant::Never()});
+}
+
+void ReplicaLoop::TickAndFlush() {
+  if (LocalTime() >= replica_deadline_) {
+    Step(Tick());
+  }
+  Flush();
+}
+
+void ReplicaLoop::StartWaitingRequests() {
+  std::vector<Request> started;
+  if (has_waiting_requests()) {
+    started = TakeWaiting(LocalTime(), kInputsPerBatch);
+    for (Request& request : started) {
+      Step(std::move(request));
+    }
+    Flush();
+  }
+  next_poll_ = Instant::Never();
+  if (has_waiting_requests() && !started.empty()) {
+    next_poll_ = LocalTime();  // more may fit, but the inbox comes first
+  } else if (has_waiting_requests() || replica_.awaits_taken_responses()) {
+    next_poll_ = LocalTime() + poll_interval_;
+  }
+}
+
+void ReplicaLoop::ContinueDrain() {
+  if (!drain_) {
+    return;
+  }
+  const Instant now = LocalTime();
+  if (drain_->TakeCheckpointRequest(now, has_requests_in_flight())) {
+    Step(CheckpointRequest());
+    Flush();
+  }
+  has_drained_ = drain_->IsOver(now, has_requests_in_flight(),
+                                state_writes_in_flight_ != 0 || replica_.defers_checkpoint());
+}
+
+void ReplicaLoop::Reject(Input& input) {
+  if (auto* const request = std::get_if<ClientRequest>(&input)) {
+    Dispatcher::Reject(*request);
+  } else if (auto* const control = std::get_if<Control>(&input)) {
+    Dispatcher::Reject(*control);
+  }
+}
+
+void ReplicaLoop::Handle(ClientRequest& request) {
+  if (std::optional<Request> started = Accept(std::move(request), replica_)) {
+    Step(*std::move(started));
+  }
+}
+
+void ReplicaLoop::Handle(Control& control) {
+  std::visit(Overloaded{[this](const StatusQuery& query) {
+                          const Status status = replica_.GetStatus(LocalTime());
+                          query.done(&status);
+                        },
+                        [this](StoreQuery& query) {
+                          Accept(std::move(query), replica_);
+                          Step(CheckpointRequest());
+                        },
+                        [this](WatchInput& watch) {
+                          Accept(watch);
+                          Step(std::move(watch));
+                        },
+                        [this](TakenAnswers& taken) { Step(taken); },
+                        [this](EndedWatch& ended) {
+                          Accept(ended);
+                          Step(ended);
+                        }},
+             control);
+}
+
+void ReplicaLoop::Feed(ReplicaInput& input) {
+  const Instant now = LocalTime();
+  has_effects_ = true;
+  std::visit(
+      Overloaded{
+          [&](const Tick&) { replica_.Advance(now); },
+          [&](const raft::Message& message) { replica_.Receive(message, now); },
+          [&](const LostMessages& lost) { replica_.MessagesLost(lost.peer, now); },
+          [&](const RefusedConnection& refused) { replica_.ConnectionRefused(refused.peer, now); },
+          [&](const Persisted& persisted) { replica_.Persisted(persisted.id, now); },
+          [&](storage::StateResult& result) {
+            const bool is_of_write = !std::holds_alternative<storage::PartRead>(result) &&
+                                     !std::holds_alternative<storage::Maintained>(result);
+            state_writes_in_flight_ -= is_of_write ? 1 : 0;
+            storage::Report(std::move(result), replica_, now);
+          },
+          [&](const ValuesLoaded& loaded) { replica_.ValuesRead(loaded, now); },
+          [&](const DiskSpace& space) { replica_.DiskHas(space, now); },
+          [&](Request& request) { replica_.Submit(std::move(request), now); },
+          [&](const CanceledRequest& canceled) { replica_.Cancel(canceled.id, now); },
+          [&](const TakenResponses& taken) {
+            for (const RequestId id : taken.ids) {
+              replica_.ResponseTaken(id);
+            }
+          },
+          [&](const WatchInput& watch) { replica_.Watch(watch.stream, watch.request, now); },
+          [&](const TakenAnswers& taken) { replica_.WatchTaken(taken.stream, taken.bytes, now); },
+          [&](const EndedWatch& ended) { replica_.EndWatch(ended.stream); },
+          [&](const CheckpointRequest&) { replica_.RequestCheckpoint(now); }},
+      input);
+}
+
+void ReplicaLoop::Flush() {
+  if (std::exchange(has_effects_, false)) {
+    Effects effects = replica_.TakeEffects();
+    replica_deadline_ = effects.deadline;
+    CarryOut(effects);
+  }
+}
+
+void ReplicaLoop::CarryOut(Effects& effects) {
+  Publish(replica_);
+  CompleteStores(replica_, LocalTime());
+  if (effects.write) {
+    SaveLog(*std::move(effects.write));
+  }
+  if (effects.membership) {
+    SetMembership(effects.membership->membership);
+  }
+  if (!effects.messages.empty()) {
+    Send(std::move(effects.messages));
+  }
+  RespondAll(std::move(effects.replies), std::move(effects.watch_answers));
+  for (storage::StateJob& job : storage::TakeStateJobs(effects)) {
+    state_writes_in_flight_ += std::holds_alternative<StateWrite>(job) ? 1 : 0;
+    QueueStateJob(std::move(job));
+  }
+  if (effects.cannot_apply) {
+    Fail(absl::UnimplementedError(*effects.cannot_apply));
+  } else if (effects.has_lost_value) {
+    Fail(storage::LostValueError());
+  } else if (!effects.values_wanted.empty()) {
+    LoadValues(std::move(effects.values_wanted));
+  }
+}
+
+void ReplicaLoop::RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) {
+  for (Reply& reply : replies) {
+    Respond(std::move(reply));
+  }
+  Notify(std::move(events));
+}
+
+}  // namespace lockstep::server

@@ -1,0 +1,115 @@
+// The core thread's loop: passes inputs to the replica, and carries out its effects. lockstepd and the simulator
+// both run it. Their subclasses supply the inbox, the clock, the disk and the network.
+
+#ifndef LOCKSTEP_SERVER_NODE_RUNTIME_REPLICA_LOOP_H_
+#define LOCKSTEP_SERVER_NODE_RUNTIME_REPLICA_LOOP_H_
+
+#include <cstddef>
+#include <optional>
+#include <variant>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "core/replica.h"
+#include "net/environment.h"
+#include "server/node/runtime/dispatcher.h"
+#include "server/node/runtime/drain.h"
+#include "storage/state_jobs.h"
+
+namespace lockstep::server {
+
+// Except for what it inherits, for the core thread only.
+class ReplicaLoop : public Dispatcher {
+ public:
+  struct Tick {};
+  struct LostMessages {
+    NodeId peer;
+  };
+  struct RefusedConnection {
+    NodeId peer;
+  };
+  struct Persisted {
+    WriteId id;
+  };
+  struct CanceledRequest {
+    RequestId id;
+  };
+  struct TakenResponses {
+    std::vector<RequestId> ids;
+  };
+  struct CheckpointRequest {};
+  // One call of the replica.
+  using ReplicaInput =
+      std::variant<Tick, raft::Message, LostMessages, RefusedConnection, Persisted,
+                   storage::StateResult, ValuesLoaded, DiskSpace, Request, CanceledRequest,
+                   TakenResponses, WatchInput, TakenAnswers, EndedWatch, CheckpointRequest>;
+  // What the inbox holds.
+  using Input = std::variant<ClientRequest, Control, Drain, ReplicaInput>;
+
+  const Replica& replica() const { return replica_; }
+  // When the replica wants a Tick, as of its last effects.
+  Instant replica_deadline() const { return replica_deadline_; }
+
+ protected:
+  // Nobody is woken when a client takes a response, so the loop polls at `poll_interval` while requests wait for that.
+  ReplicaLoop(Replica replica, const AdmissionLimits& limits, net::Environment* environment,
+              Duration poll_interval);
+
+  // Handles `inputs` and all that is due, and carries out the effects. To be called again by deadline().
+  void HandleAll(std::vector<Input> inputs);
+  Instant deadline() const;
+
+  // Whether a Drain has arrived; whether it has ended; and whether it completed all its work in time.
+  bool is_draining() const { return drain_.has_value(); }
+  bool has_drained() const { return has_drained_; }
+  bool has_drained_completely() const { return has_drained_ && drain_->is_complete(); }
+
+  // Fails an input that will never be handled.
+  void Reject(Input& input);
+
+  // ---- The simulator overrides these two, to show each step to its oracles.
+
+  virtual void Feed(ReplicaInput& input);
+  virtual void CarryOut(Effects& effects);
+  // Takes the effects of the inputs so far, if there were any, and carries them out.
+  void Flush();
+
+  // ---- The outside world. None of these may block.
+
+  // The replica's clock.
+  virtual Instant LocalTime() const = 0;
+  // Each of these three is answered with an input. A job that is a CloseView may be left without one.
+  virtual void SaveLog(raft::Write write) = 0;
+  virtual void QueueStateJob(storage::StateJob job) = 0;
+  virtual void LoadValues(std::vector<ValuesWanted> wanted) = 0;
+  // Called before the messages of the same effects are sent.
+  virtual void SetMembership(const raft::Membership& membership) = 0;
+  virtual void Send(std::vector<raft::Message> messages) = 0;
+  // An override may wrap this, to wake each receiving thread only once.
+  virtual void RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events);
+  // The node must stop, as after an error of its disk.
+  virtual void Fail(const absl::Status& status) = 0;
+
+ private:
+  void Handle(ClientRequest& request);
+  void Handle(Control& control);
+  void Handle(const Drain& drain) { drain_ = drain; }
+  void Handle(ReplicaInput& input) { Feed(input); }
+  void Step(ReplicaInput input) { Feed(input); }
+  void TickAndFlush();
+  void StartWaitingRequests();
+  void ContinueDrain();
+
+  const Duration poll_interval_;
+  Replica replica_;
+  bool has_effects_ = true;  // a replica starts with some
+  Instant replica_deadline_ = Instant::Never();
+  Instant next_poll_ = Instant::Never();
+  std::size_t state_writes_in_flight_ = 0;
+  std::optional<Drain> drain_;
+  bool has_drained_ = false;
+};
+
+}  // namespace lockstep::server
+
+#endif  // LOCKSTEP_SERVER_NODE_RUNTIME_REPLICA_LOOP_H_

@@ -1,0 +1,444 @@
+#include "sim/machine/driver.h"
+
+#include <algorithm>
+#include <iterator>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "core/kv/machine.h"
+#include "core/raft/node.h"
+#include "sim/machine/node_services.h"
+#include "sim/trace/trace_sink.h"
+#include "storage/snapshot_part.h"
+
+namespace lockstep::sim {
+namespace {
+
+// What the data in state.db will be, if the job changes that.
+std::optional<kv::Summary> NewSummary(const StateWrite& write) {
+  if (const auto* checkpoint = std::get_if<Checkpoint>(&write)) {
+    return checkpoint->deltas.back().summary;
+  }
+  const auto* received = std::get_if<ReceivedPart>(&write);
+  if (received == nullptr || received->part.next != 0) {
+    return std::nullopt;
+  }
+  std::string error;
+  const std::optional<kv::Image> image = storage::UnpackPart(received->part, &error);
+  return image.has_value() ? std::optional(image->summary) : std::nullopt;
+}
+
+}  // namespace
+
+SimDriver::SimDriver(Machine& machine, Replica replica, storage::NodeStore store,
+                     const server::AdmissionLimits& limits, Duration thread_switch)
+    : ReplicaLoop(std::move(replica), limits, &machine.process(), Milliseconds(4)),
+      machine_(machine),
+      listeners_(machine.listeners),
+      thread_switch_(thread_switch),
+      store_(std::move(store)),
+      role_before_(this->replica().node().role()),
+      commit_before_(this->replica().node().commit_index()),
+      told_(LocalTime()) {}
+
+// ---- The inbox
+
+void SimDriver::Enqueue(std::vector<ClientRequest> requests, Caller) {
+  SwitchThreads(
+      {std::make_move_iterator(requests.begin()), std::make_move_iterator(requests.end())});
+}
+
+void SimDriver::Enqueue(Control control) {
+  std::vector<Input> inputs;
+  inputs.emplace_back(std::move(control));
+  SwitchThreads(std::move(inputs));
+}
+
+void SimDriver::SwitchThreads(std::vector<Input> inputs) {
+  if (is_stopped_ || !machine_.process().alive()) {
+    for (Input& input : inputs) {
+      Reject(input);
+    }
+    return;
+  }
+  switching_.push_back(std::move(inputs));
+  machine_.process().Post(thread_switch_, [this] {
+    if (!is_stopped_) {
+      std::move(switching_.front().begin(), switching_.front().end(), std::back_inserter(inbox_));
+      switching_.pop_front();
+      Run();
+    }
+  });
+}
+
+void SimDriver::HandIn(Input input) {
+  inbox_.push_back(std::move(input));
+  Run();
+}
+
+void SimDriver::Run() {
+  const auto may_run = [this] {
+    return !is_working_ && !is_stopped_ && !has_drained() && !machine_.paused() &&
+           !machine_.must_stop();
+  };
+  if (is_busy_ || !may_run()) {
+    return;
+  }
+  is_busy_ = true;
+  do {
+    is_batch_ = inbox_.size() > 1;
+    HandleAll(std::exchange(inbox_, {}));
+  } while (!inbox_.empty() && may_run());
+  is_busy_ = false;
+  ScheduleTimer();
+  if (has_drained() && !machine_.must_stop()) {
+    Abandon();
+    on_drained_(has_drained_completely());
+  }
+}
+
+// A deadline that has moved later is noticed when the earlier timer fires.
+void SimDriver::ScheduleTimer() {
+  const SimTime now = machine_.world.scheduler.now();
+  if (const SimTime due = std::max(now, machine_.clock.WhenReads(deadline(), now)); due < timer_) {
+    timer_ = due;
+    machine_.process().Post(due - now, [this, due] {
+      if (timer_ == due) {
+        timer_ = SimTime::Never();
+        Run();
+      }
+    });
+  }
+}
+
+void SimDriver::Stop(Duration timeout, std::function<void(bool)> done) {
+  StopAdmitting();
+  on_drained_ = std::move(done);
+  std::vector<Input> inputs;
+  inputs.emplace_back(server::Drain(LocalTime(), timeout));
+  SwitchThreads(std::move(inputs));
+}
+
+void SimDriver::Abandon() {
+  is_stopped_ = true;
+  switching_.push_front(std::exchange(inbox_, {}));
+  for (std::vector<Input>& inputs : std::exchange(switching_, {})) {
+    SwitchThreads(std::move(inputs));
+  }
+  AbandonInFlight();
+}
+
+// ---- A step
+
+void SimDriver::Feed(ReplicaInput& input) {
+  if (machine_.must_stop()) {
+    return;
+  }
+  BeforeFeeding(input);
+  const bool was_applying = replica().is_applying();
+  ReplicaLoop::Feed(input);
+  const auto* const message = std::get_if<raft::Message>(&input);
+  if (message != nullptr) {
+    listeners_.Tell(NodeListener::kMessageHandled, &NodeListener::MessageHandled, *message);
+  } else if (const auto* request = std::get_if<Request>(&input)) {
+    listeners_.Tell(NodeListener::kRequestHandled, &NodeListener::RequestHandled, request->id);
+  } else if (const auto* refused = std::get_if<RefusedConnection>(&input)) {
+    listeners_.Tell(&NodeListener::ConnectionRefused, refused->peer);
+  } else if (const auto* space = std::get_if<DiskSpace>(&input); space && !was_applying) {
+    listeners_.Tell(&NodeListener::MeasuredSpace, *space);
+  }
+  effects_wait_ = true;
+  const bool is_tick = std::holds_alternative<Tick>(input);
+  if (is_tick || !is_batch_ || !MayBatchMore()) {
+    Flush();
+  }
+  if (message != nullptr) {
+    listeners_.Tell(NodeListener::kMessageDone, &NodeListener::MessageDone, *message);
+  } else if (is_tick) {
+    listeners_.Tell(NodeListener::kDidWhatWasDue, &NodeListener::DidWhatWasDue);
+  }
+}
+
+void SimDriver::BeforeFeeding(const ReplicaInput& input) {
+  if (const auto* message = std::get_if<raft::Message>(&input)) {
+    listeners_.Tell(NodeListener::kMessageArrives, &NodeListener::MessageArrives, *message);
+  } else if (const auto* persisted = std::get_if<Persisted>(&input)) {
+    --log_reports_in_flight_;
+    listeners_.Tell(&NodeListener::LogReported, persisted->id);
+  } else if (const auto* request = std::get_if<Request>(&input)) {
+    listeners_.Tell(NodeListener::kRequestArrives, &NodeListener::RequestArrives, *request);
+  } else if (const auto* canceled = std::get_if<CanceledRequest>(&input)) {
+    listeners_.Tell(&NodeListener::RequestCanceled, canceled->id);
+  } else if (const auto* watch = std::get_if<WatchInput>(&input)) {
+    listeners_.Tell(&NodeListener::WatchArrives, watch->stream, watch->request);
+  } else if (const auto* taken = std::get_if<TakenAnswers>(&input)) {
+    listeners_.Tell(&NodeListener::WatchTaken, taken->stream, taken->bytes);
+  } else if (const auto* ended = std::get_if<EndedWatch>(&input)) {
+    listeners_.Tell(&NodeListener::WatchEnds, ended->stream);
+  } else if (const auto* space = std::get_if<DiskSpace>(&input)) {
+    listeners_.Tell(&NodeListener::SawSpace, *space);
+  } else if (std::holds_alternative<ValuesLoaded>(input)) {
+    --loads_in_flight_;
+  } else if (std::holds_alternative<storage::StateResult>(input)) {
+    state_queue_.pop_front();
+    BeginStateJob();
+  }
+  if (!effects_wait_) {
+    role_before_ = replica().node().role();
+    commit_before_ = replica().node().commit_index();
+  }
+  // Nobody can know of a step back that has ended before the replica looked.
+  if (std::exchange(clock_stepped_back_, false) && LocalTime() >= told_) {
+    machine_.clock.StepBackUnnoticed();
+    listeners_.Tell(&NodeListener::ClockChanged);
+  }
+  told_ = LocalTime();
+  listeners_.Tell(NodeListener::kBeforeInput, &NodeListener::BeforeInput, told_);
+}
+
+// Checkers judge effects by the node's state when they are taken. So what a leader or a candidate does must be seen
+// before its role changes.
+bool SimDriver::MayBatchMore() const {
+  const raft::Node& node = replica().node();
+  const bool leads_on = node.role() == Role::kLeader && role_before_ == Role::kLeader;
+  return node.commit_index() == commit_before_ && (node.role() == Role::kFollower || leads_on);
+}
+
+bool SimDriver::HoldsLease() const {
+  return !(clock_stepped_back_ && LocalTime() >= told_) && replica().node().HoldsLease(LocalTime());
+}
+
+void SimDriver::CarryOut(Effects& effects) {
+  effects_wait_ = false;
+  if (machine_.must_stop()) {
+    return;
+  }
+  if (effects.diverged.has_value()) {
+    return machine_.owner.OnEffects(effects);
+  }
+  listeners_.Tell(NodeListener::kEffectsTaken, &NodeListener::EffectsTaken, effects);
+  TraceState();
+  if (const Duration work = machine_.latency.OfWork(effects.work.units);
+      work > Duration() && !std::exchange(is_working_, true)) {
+    machine_.process().Post(work, [this] {
+      is_working_ = false;
+      Run();
+    });
+  }
+  ReplicaLoop::CarryOut(effects);
+  machine_.owner.OnEffects(effects);
+  listeners_.Tell(NodeListener::kRested, &NodeListener::Rested);
+}
+
+void SimDriver::TraceState() {
+  const raft::Node& node = replica().node();
+  const kv::Summary summary = replica().machine().summary();
+  Trace& trace = machine_.world.trace;
+  trace.Add(node.current_term().value << 8 | static_cast<std::uint64_t>(node.role()));
+  trace.Add(node.commit_index().value);
+  trace.Add(node.log().last_index().value);
+  trace.Add(summary.applied_index.value);
+  trace.Add(summary.digest);
+  // All of the state now and then: a difference shows before it has changed a message.
+  if (constexpr std::uint64_t kEvery = 1024; ++steps_ % kEvery == 0) {
+    TraceSink sink(trace);
+    node.TellState(sink);
+  }
+}
+
+void SimDriver::SetMembership(const raft::Membership& membership) {
+  machine_.SetMembership(membership);
+}
+
+void SimDriver::Send(std::vector<raft::Message> messages) {
+  for (raft::Message& message : messages) {
+    machine_.owner.Send(std::move(message));
+  }
+}
+
+void SimDriver::RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) {
+  for (const Reply& reply : replies) {
+    listeners_.Tell(NodeListener::kAnswers, &NodeListener::Answers, reply);
+    machine_.world.trace.Add(reply.id.value << 8 | reply.result.index());
+  }
+  ReplicaLoop::RespondAll(std::move(replies), std::move(events));
+}
+
+// ---- The log: one transaction at a time, with all writes that wait
+
+void SimDriver::SaveLog(raft::Write write) {
+  log_queue_.push_back(std::move(write));
+  BeginLogGroup();
+}
+
+void SimDriver::BeginLogGroup() {
+  if (log_group_.empty() && !log_queue_.empty()) {
+    log_group_.swap(log_queue_);
+    listeners_.Tell(&NodeListener::LogWaits, log_group_);
+    log_syncs().Begin(LocalTime());
+    machine_.process().Post(machine_.latency.DrawLogWrite(), [this] { WriteLogGroup(); });
+  }
+}
+
+void SimDriver::WriteLogGroup() {
+  machine_.is_exiting |= machine_.crash_point == CrashPoint::kBeforeStoring;
+  if (machine_.must_stop()) {
+    return;
+  }
+  const WriteId last = log_group_.back().id;
+  listeners_.Tell(&NodeListener::StoresLog, log_group_);
+  if (Succeeded(files_.Save(log_group_), "saving to log.db")) {
+    listeners_.Tell(&NodeListener::LogStored, last);
+  }
+  machine_.world.trace.Add(last.value);
+  machine_.is_exiting |= machine_.crash_point == CrashPoint::kAfterStoring;
+  machine_.process().Post(machine_.latency.DrawLogReport(), [this, last] {
+    log_group_.clear();
+    log_syncs().End(LocalTime());
+    BeginLogGroup();
+    ++log_reports_in_flight_;
+    HandIn(Persisted{last});
+    LookAtDiskIfShort();
+  });
+}
+
+// ---- state.db: one job at a time
+
+void SimDriver::QueueStateJob(storage::StateJob job) {
+  state_queue_.push_back(std::move(job));
+  if (state_queue_.size() == 1) {
+    BeginStateJob();
+  }
+}
+
+void SimDriver::BeginStateJob() {
+  if (state_queue_.empty()) {
+    return;
+  }
+  std::optional<kv::Summary> summary;
+  if (const auto* write = std::get_if<StateWrite>(&state_queue_.front())) {
+    summary = NewSummary(*write);
+    listeners_.Tell(&NodeListener::StateWaits, NodeListener::StateWork{*write, summary});
+  }
+  machine_.process().Post(machine_.latency.DrawStateWrite(),
+                          [this, summary] { DoStateJob(summary); });
+}
+
+void SimDriver::DoStateJob(const std::optional<kv::Summary>& summary) {
+  if (machine_.must_stop()) {
+    return;
+  }
+  storage::StateJob& job = state_queue_.front();
+  const auto* const write = std::get_if<StateWrite>(&job);
+  if (write != nullptr) {
+    listeners_.Tell(&NodeListener::StoresState, NodeListener::StateWork{*write, summary});
+    if (machine_.cut_in_state_write > 0) {
+      machine_.disk.CutPowerAt(std::exchange(machine_.cut_in_state_write, 0));
+    }
+  }
+  absl::StatusOr<storage::StateResult> result = storage::Do(job, files_);
+  if (!Succeeded(result.status(), write != nullptr ? "saving to state.db" : "reading state.db")) {
+    if (write != nullptr) {
+      listeners_.Tell(&NodeListener::StateNotStored);
+    }
+    return;
+  }
+  const auto* const stored = std::get_if<storage::PartStored>(&*result);
+  if (write != nullptr) {
+    const PartOutcome none;
+    listeners_.Tell(&NodeListener::StateStored, NodeListener::StateWork{*write, summary},
+                    stored != nullptr ? stored->outcome : none);
+  } else if (const auto* read = std::get_if<storage::PartRead>(&*result)) {
+    listeners_.Tell(&NodeListener::PartRead, read->wanted);
+  } else if (std::holds_alternative<storage::CloseView>(job)) {
+    listeners_.Tell(&NodeListener::ViewClosed);
+    state_queue_.pop_front();
+    return BeginStateJob();
+  }
+  // Loads may see an installed snapshot before the replica knows of it.
+  machine_.process().Post(
+      Microseconds(1) + (stored != nullptr ? machine_.latency.InstallationReport() : Duration()),
+      [this, done = std::make_shared<storage::StateResult>(*std::move(result))] {
+        HandIn(std::move(*done));
+      });
+}
+
+const StateWrite* SimDriver::storing_state() const {
+  for (const storage::StateJob& job : state_queue_) {
+    if (const auto* write = std::get_if<StateWrite>(&job)) {
+      return write;
+    }
+  }
+  return nullptr;
+}
+
+bool SimDriver::reads_parts() const {
+  return std::any_of(state_queue_.begin(), state_queue_.end(), [](const storage::StateJob& job) {
+    return !std::holds_alternative<StateWrite>(job) && !std::holds_alternative<Maintenance>(job);
+  });
+}
+
+// ---- Loads of values: beside the jobs, and in any order
+
+void SimDriver::LoadValues(std::vector<ValuesWanted> wanted) {
+  for (ValuesWanted& each : wanted) {
+    machine_.world.probes.Count(Probe::kValuesLoaded);
+    ++loads_in_flight_;
+    machine_.process().Post(machine_.latency.DrawLoad(),
+                            [this, job = std::move(each), loader = ++loads_ % 2]() mutable {
+                              Load(std::move(job), loader);
+                            });
+  }
+}
+
+void SimDriver::Load(ValuesWanted wanted, std::size_t loader) {
+  if (machine_.must_stop()) {
+    return;
+  }
+  absl::StatusOr<ValuesLoaded> loaded = storage::Load(std::move(wanted), files_, loader);
+  if (!Succeeded(loaded.status(), "loading values")) {
+    return;
+  }
+  if (std::find(loaded->values.begin(), loaded->values.end(), Bytes()) != loaded->values.end()) {
+    machine_.world.probes.Count(Probe::kLoadMissed);
+  }
+  machine_.process().Post(machine_.latency.DrawLoad(),
+                          [this, values = *std::move(loaded)]() mutable {
+                            HandIn(std::move(values));
+                            if (replica().is_applying()) {
+                              machine_.world.probes.Count(Probe::kApplyAwaitedValues);
+                            }
+                          });
+}
+
+bool SimDriver::Succeeded(const absl::Status& status, const char* what) {
+  if (!status.ok() && !machine_.disk.crashed()) {
+    machine_.owner.OnDiskFailure(status, what);
+  }
+  return status.ok();
+}
+
+// ---- Space
+
+DiskSpace SimDriver::Files::Space() const {
+  const std::uint64_t room = disk_.room();
+  constexpr char kLog[] = "/log.db-entries";
+  DiskSpace space = WithState(
+      {.free_bytes = room, .log_file_bytes = disk_.Exists(kLog) ? disk_.Content(kLog).size() : 0});
+  space.free_bytes = room == sim::Disk::kPlenty ? room : space.free_bytes;
+  return space;
+}
+
+void SimDriver::LookAtDisk() {
+  machine_.process().Post({}, [this] { HandIn(files_.Space()); });
+}
+
+void SimDriver::LookAtDiskIfShort() {
+  if (machine_.disk.room() != Disk::kPlenty ||
+      machine_.services().settings().core.data_bytes_max != 0) {
+    HandIn(files_.Space());
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,124 @@
+// What server::Driver is to lockstepd: the inbox and the threads around the ReplicaLoop. It shows each step to the
+// machine's listeners.
+
+#ifndef LOCKSTEP_SIM_MACHINE_DRIVER_H_
+#define LOCKSTEP_SIM_MACHINE_DRIVER_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "server/node/runtime/replica_loop.h"
+#include "sim/machine/machine.h"
+#include "storage/node_store.h"
+#include "storage/store_disk.h"
+
+namespace lockstep::sim {
+
+class SimDriver final : public server::ReplicaLoop {
+ public:
+  // `thread_switch` is the time from a port's thread to the core thread. `machine` must outlive this.
+  SimDriver(Machine& machine, Replica replica, storage::NodeStore store,
+            const server::AdmissionLimits& limits, Duration thread_switch);
+
+  // Queues `input`, and calls Run().
+  void HandIn(Input input);
+  // Handles all that is queued or due, unless the core thread is paused, busy or stopped.
+  void Run();
+  void ScheduleTimer();
+  void LookAtDisk() override;
+  // lockstepd measures the space with each write. Here that is left out while it cannot matter.
+  void LookAtDiskIfShort();
+  // Admits no more requests, drains for at most `timeout`, and calls `done` with whether all was completed.
+  void Stop(Duration timeout, std::function<void(bool)> done);
+  // Fails all requests. No input is handled afterwards.
+  void Abandon();
+  void ClockSteppedBack() { clock_stepped_back_ = true; }
+
+  Instant LocalTime() const override { return machine_.clock.Read(machine_.world.scheduler.now()); }
+  using Dispatcher::counted_responses;
+  bool stores_log() const { return !log_group_.empty() || log_reports_in_flight_ > 0; }
+  std::size_t loads_in_flight() const { return loads_in_flight_; }
+  // The next write to state.db that is not done; null if there is none.
+  const StateWrite* storing_state() const;
+  // Whether state.db is still to be read, or closed, for followers.
+  bool reads_parts() const;
+  // Whether inputs were handled whose effects are not taken yet; and the replica's state before the latest step.
+  bool effects_wait() const { return effects_wait_; }
+  Role role_before() const { return role_before_; }
+  Index commit_before() const { return commit_before_; }
+  // Whether the replica would serve a read from its lease now. False if it cannot know that its clock has stepped back.
+  bool HoldsLease() const;
+
+ private:
+  class Files final : public storage::StoreDisk {
+   public:
+    Files(storage::NodeStore* store, const sim::Disk& disk) : StoreDisk(store), disk_(disk) {
+      LookIntoState();
+    }
+    DiskSpace Space() const override;
+
+   private:
+    const sim::Disk& disk_;
+  };
+
+  void Enqueue(std::vector<ClientRequest> requests, Caller caller) override;
+  void Enqueue(Control control) override;
+  void SwitchThreads(std::vector<Input> inputs);
+
+  void Feed(ReplicaInput& input) override;
+  void BeforeFeeding(const ReplicaInput& input);
+  bool MayBatchMore() const;
+  void CarryOut(Effects& effects) override;
+  void TraceState();
+  void SetMembership(const raft::Membership& membership) override;
+  void Send(std::vector<raft::Message> messages) override;
+  void RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) override;
+  void Fail(const absl::Status& status) override { Succeeded(status, "applying entries"); }
+
+  void SaveLog(raft::Write write) override;
+  void BeginLogGroup();
+  void WriteLogGroup();
+  void QueueStateJob(storage::StateJob job) override;
+  void BeginStateJob();
+  void DoStateJob(const std::optional<kv::Summary>& summary);
+  void LoadValues(std::vector<ValuesWanted> wanted) override;
+  void Load(ValuesWanted wanted, std::size_t loader);
+  // Tells the machine's owner of an error, unless the power was cut.
+  bool Succeeded(const absl::Status& status, const char* what);
+
+  Machine& machine_;
+  NodeListeners& listeners_;
+  const Duration thread_switch_;
+  storage::NodeStore store_;
+  Files files_{&store_, machine_.disk};
+
+  std::deque<std::vector<Input>> switching_;  // on their way from other threads
+  std::vector<Input> inbox_;
+  bool is_busy_ = false;     // in Run()
+  bool is_working_ = false;  // the time that the last step costs has not passed
+  bool is_stopped_ = false;
+  bool is_batch_ = false;  // several inputs may share their effects
+  bool effects_wait_ = false;
+  Role role_before_ = Role::kFollower;
+  Index commit_before_;
+  std::uint64_t steps_ = 0;
+  SimTime timer_ = SimTime::Never();  // the earliest one that is scheduled
+  Instant told_;                      // the replica, last
+  bool clock_stepped_back_ = false;   // since then
+  std::function<void(bool)> on_drained_;
+
+  std::vector<raft::Write> log_queue_;
+  std::vector<raft::Write> log_group_;         // being written
+  std::deque<storage::StateJob> state_queue_;  // the first is in progress
+  std::size_t log_reports_in_flight_ = 0;
+  std::size_t loads_in_flight_ = 0;
+  std::size_t loads_ = 0;
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_MACHINE_DRIVER_H_

@@ -1,0 +1,144 @@
+#include "sim/machine/machine.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/raft/node.h"
+#include "server/node/datadir/member_file.h"
+#include "sim/machine/launcher.h"
+#include "sim/machine/node_services.h"
+
+namespace lockstep::sim {
+
+Duration Latency::DrawWrite(SimTime stalled_until) {
+  const SimTime now = world_.scheduler.now();
+  Duration extra = std::max({now, stalled_until, stalled_until_}) - now + slower_;
+  if (random_.Chance(static_cast<std::uint64_t>(settings_.disk_stall_permille), 1000)) {
+    extra = extra + Microseconds(settings_.disk_stall_us);
+  }
+  return Occupy(Microseconds(settings_.disk_min_us + random_.Between(0, settings_.disk_spread_us)),
+                extra);
+}
+
+Duration Latency::DrawLoad() {
+  return Occupy(Microseconds(1 + random_.Between(0, settings_.load_spread_us)),
+                std::max(Duration(), stalled_until_ - world_.scheduler.now()) + slower_ / 2);
+}
+
+Duration Latency::Occupy(Duration usual, Duration extra) {
+  const SimTime end = world_.scheduler.now() + usual + extra;
+  busy_until_ = std::max(busy_until_, end);
+  if (extra > Duration()) {
+    world_.quiet.Disturbed(end);  // the fault may end earlier
+  }
+  return usual + extra;
+}
+
+void Latency::MakePerfect() {
+  settings_.disk_min_us = std::min<std::int64_t>(settings_.disk_min_us, 200);
+  settings_.disk_spread_us = std::min<std::int64_t>(settings_.disk_spread_us, 200);
+  settings_.load_spread_us = std::min<std::int64_t>(settings_.load_spread_us, 50);
+  settings_.disk_stall_permille = settings_.work_unit_ns = 0;
+  stalled_until_ = state_stalled_until_ = {};
+}
+
+Machine::Machine(Owner* machine_owner, NodeId place, const MachineAddresses& where,
+                 const Settings& settings, const ClockError& error, const Random& random,
+                 Surroundings surroundings)
+    : owner(*machine_owner),
+      number(place),
+      world(surroundings),
+      addresses(where),
+      clock(error.offset, error.drift_ppm),
+      latency(settings, surroundings, random.Child(0)),
+      vfs(disk, (place == NodeId() ? "deployed-" : "simulated-") + where.peer.host,
+          random.Child(1)),
+      process_random_(random.Child(2)) {
+  disk.SetSectorBytes(static_cast<std::uint64_t>(settings.sector_bytes));
+}
+
+Machine::~Machine() {
+  disk.KillProcess();  // or closing the databases would be work for the disk
+  KillProcess();
+}
+
+void Machine::StartProcess() {
+  if (!disk.alive()) {
+    disk.StartProcess();
+  }
+  process_ = std::make_unique<Process>(world.scheduler, &clock, process_random_.Child(life_));
+  for (int i = 0; i < pauses_; ++i) {
+    process_->Pause();
+  }
+  launcher_ = std::make_unique<SimLauncher>(*this);
+}
+
+void Machine::Serve(const server::Settings& settings, Replica replica, storage::NodeStore store,
+                    const ServiceLimits& limits, bool keeps_member_file) {
+  if (keeps_member_file) {
+    member_file_ = std::make_unique<server::MemberFileKeeper>(launcher_->host(), settings.data_dir,
+                                                              settings.cluster_id(),
+                                                              settings.node_id, &launcher_->log());
+    member_file_->Keep(replica.node().membership().membership);
+  }
+  services_ =
+      std::make_unique<NodeServices>(*this, settings, std::move(replica), std::move(store), limits);
+}
+
+void Machine::KillProcess() {
+  if (process_ != nullptr) {
+    process_->Kill();
+  }
+  services_.reset();
+  member_file_.reset();
+  launcher_.reset();
+  process_.reset();
+  latency.ForgetWork();
+  is_exiting = false;
+  crash_point = CrashPoint::kNone;
+  ++life_;
+}
+
+void Machine::Pause() {
+  ++pauses_;
+  if (has_process()) {
+    process_->Pause();
+  }
+  listeners.Tell(&NodeListener::Paused);
+}
+
+void Machine::Resume() {
+  --pauses_;
+  if (has_process()) {
+    process_->Resume();
+  }
+  if (!paused()) {
+    listeners.Tell(&NodeListener::Resumed);
+  }
+  if (serves()) {
+    services_->driver().Run();
+  }
+}
+
+void Machine::ClockChanged() {
+  // A replica that was told a later time does nothing by time until the clock has caught up.
+  if (const SimTime again = clock.WhenCaughtUp(world.scheduler.now()); again != SimTime::Never()) {
+    world.quiet.Disturbed(again);
+  }
+  if (serves()) {
+    services_->driver().ScheduleTimer();
+  }
+  if (has_process()) {
+    process_->ClockChanged();
+  }
+  listeners.Tell(&NodeListener::ClockChanged);
+}
+
+void Machine::SetMembership(const raft::Membership& membership) {
+  services_->context().directory->SetMembership(membership);
+  if (member_file_ != nullptr) {
+    member_file_->Keep(membership);
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,184 @@
+// A simulated machine: a clock, a disk, two addresses and the process that runs there. It does not know which
+// member that process is.
+
+#ifndef LOCKSTEP_SIM_MACHINE_MACHINE_H_
+#define LOCKSTEP_SIM_MACHINE_MACHINE_H_
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "core/random.h"
+#include "core/replica.h"
+#include "server/node/base/start_failure.h"
+#include "sim/base/clock.h"
+#include "sim/base/probes.h"
+#include "sim/base/process.h"
+#include "sim/base/quiet.h"
+#include "sim/base/scheduler.h"
+#include "sim/disk/disk.h"
+#include "sim/disk/file_system.h"
+#include "sim/disk/vfs.h"
+#include "sim/machine/network.h"
+#include "sim/machine/node_listener.h"
+#include "sim/machine/server_settings.h"
+#include "sim/plan/plan.h"
+#include "sim/trace/trace.h"
+#include "storage/node_store.h"
+
+namespace lockstep::server {
+class MemberFileKeeper;
+}
+
+namespace lockstep::sim {
+
+class NodeServices;
+class RpcNetwork;
+class SimLauncher;
+struct ServiceLimits;
+
+// What all machines of a world share.
+struct Surroundings {
+  Scheduler& scheduler;
+  Network& network;
+  Trace& trace;
+  ProbeCounts& probes;
+  Quiet& quiet;
+  RpcNetwork& calls;
+};
+
+// Where a planned crash strikes.
+enum class CrashPoint : std::uint8_t {
+  kNone = 0,
+  kBeforeStoring,  // a write to the log waits for the disk
+  kAfterStoring,   // it is on the disk, and the replica does not know yet
+};
+
+// How long a machine's disk and processor take.
+class Latency {
+ public:
+  static constexpr Duration kPerfectDiskTimeMax = Microseconds(600);
+
+  Latency(const Settings& settings, Surroundings world, const Random& random)
+      : settings_(settings), world_(world), random_(random) {}
+
+  Duration DrawLogWrite() { return DrawWrite({}); }
+  Duration DrawStateWrite() { return DrawWrite(state_stalled_until_); }
+  Duration DrawLoad();
+  // From the end of a write until the replica is told.
+  Duration DrawLogReport() { return Microseconds(1 + random_.Between(0, settings_.disk_min_us)); }
+  Duration InstallationReport() const { return Microseconds(3 * settings_.load_spread_us); }
+  Duration OfWork(std::uint64_t units) const {
+    return {static_cast<std::int64_t>(units) * settings_.work_unit_ns};
+  }
+  // When the disk will have done all that it was given.
+  SimTime busy_until() const { return busy_until_; }
+  void ForgetWork() { busy_until_ = {}; }
+
+  void SlowDown(Duration by) { slower_ = slower_ + by; }
+  // No operation that begins before `until` ends before it.
+  void StallDisk(SimTime until) { stalled_until_ = std::max(stalled_until_, until); }
+  void StallState(SimTime until) { state_stalled_until_ = std::max(state_stalled_until_, until); }
+  // From now on the disk is fast unless a fault slows it down, and work takes no time.
+  void MakePerfect();
+
+ private:
+  Duration DrawWrite(SimTime stalled_until);
+  Duration Occupy(Duration usual, Duration extra);
+
+  Settings settings_;
+  Surroundings world_;
+  Random random_;
+  Duration slower_;
+  SimTime stalled_until_;
+  SimTime state_stalled_until_;
+  SimTime busy_until_;
+};
+
+class Machine {
+ public:
+  // Connects the process to its peers, and supervises it.
+  class Owner {
+   public:
+    virtual ~Owner() = default;
+    // As server::Launcher::StartNode(). To succeed, it calls Serve().
+    virtual std::optional<server::StartFailure> StartNode(const server::Settings& settings) = 0;
+    // Called before a starting process contacts other machines. It may block.
+    virtual void BeforeFirstCall() {}
+    virtual void Send(raft::Message message) = 0;
+    virtual bool IsConnected(NodeId peer, const std::string& address) const = 0;
+    // The effects were carried out, unless the replica has diverged. Some fields were moved from.
+    virtual void OnEffects(const Effects& effects) = 0;
+    // The disk has failed while the process was doing `what`. The process must stop.
+    virtual void OnDiskFailure(const absl::Status& status, const char* what) = 0;
+  };
+
+  // `place` is the machine's number in the Network, or 0. `owner` must outlive this.
+  Machine(Owner* owner, NodeId place, const MachineAddresses& where, const Settings& settings,
+          const ClockError& error, const Random& random, Surroundings surroundings);
+  ~Machine();
+  Machine(const Machine&) = delete;
+  Machine& operator=(const Machine&) = delete;
+
+  // Creates a process that has no task yet. REQUIRES: there is none.
+  void StartProcess();
+  // Lets the process run `replica` on `store`, and serve clients and peers after services().Listen().
+  void Serve(const server::Settings& settings, Replica replica, storage::NodeStore store,
+             const ServiceLimits& limits, bool keeps_member_file);
+  // Unwinds the process's tasks and closes its files. The disk must have been told first.
+  void KillProcess();
+  // The process stands still while time passes. Pauses nest, and outlast a process.
+  void Pause();
+  void Resume();
+  // To be called after `clock` has changed.
+  void ClockChanged();
+  // Called by the driver.
+  void SetMembership(const raft::Membership& membership);
+
+  bool has_process() const { return process_ != nullptr; }
+  bool serves() const { return services_ != nullptr; }
+  bool paused() const { return pauses_ > 0; }
+  // Whether the process must be killed after the current event. It handles no more input.
+  bool must_stop() const { return is_exiting || (has_process() && disk.crashed()); }
+  // Counts the processes that have ended.
+  std::uint32_t life() const { return life_; }
+  Process& process() { return *process_; }
+  SimLauncher& launcher() { return *launcher_; }
+  NodeServices& services() { return *services_; }
+  const NodeServices& services() const { return *services_; }
+
+  Owner& owner;
+  const NodeId number;
+  const Surroundings world;
+  NodeListeners listeners;
+  MachineAddresses addresses;
+  server::Settings flags;  // of its processes
+  Clock clock;
+  Latency latency;
+  Disk disk;
+  Vfs vfs;
+  SimFileSystem files{vfs};
+  bool is_exiting = false;
+  // JoinCluster requests that were sent and got no response.
+  std::uint64_t joins_in_doubt = 0;
+  CrashPoint crash_point = CrashPoint::kNone;
+  // The power fails at this change of the disk, counted from the next write to state.db. 0: never.
+  std::uint64_t cut_in_state_write = 0;
+
+ private:
+  const Random process_random_;
+  std::uint32_t life_ = 0;
+  int pauses_ = 0;
+  std::unique_ptr<Process> process_;
+  std::unique_ptr<SimLauncher> launcher_;
+  std::unique_ptr<server::MemberFileKeeper> member_file_;
+  std::unique_ptr<NodeServices> services_;
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_MACHINE_MACHINE_H_
