@@ -5,7 +5,7 @@ subdir('history')
 # The simulated world. Without implicit_include_directories : false, standard headers would be looked
 # for among ours first.
 sim_src = []
-foreach layer : ['base', 'trace', 'plan', 'workloads', 'machine', 'oracles', 'rules', 'story', 'clients',
+foreach layer : ['base', 'trace', 'plan', 'workloads', 'machine', 'check', 'story', 'clients',
     'drills', 'users', 'faults', 'planner', 'page', 'world', 'explore']
   subdir(layer)
 endforeach

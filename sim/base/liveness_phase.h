@@ -16,8 +16,6 @@
 
 namespace lockstep::sim {
 
-inline constexpr char kProgressProperty[] = "a healthy quorum serves every request";
-
 class LivenessPhase {
  public:
   explicit LivenessPhase(std::size_t nodes) {

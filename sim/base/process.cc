@@ -198,8 +198,7 @@ bool Process::Suspend(Instant deadline) {
     return false;
   }
   if (current_ == nullptr) {
-    throw Violation("handlers do not block",
-                    "code outside a task waits for a lock, a condition or a task");
+    throw Violation("bounded-work", "code outside a task waits for a lock, a condition or a task");
   }
   if (deadline != Instant::Never()) {
     WakeAt(*current_, clock_ == nullptr ? SimTime{deadline.ns}

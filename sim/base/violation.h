@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/base/property.h"
 
 namespace lockstep::sim {
 
@@ -50,10 +51,16 @@ inline Evidence RevisionEvidence(Revision revision) {
 // A property that was found broken. The world stops at once: what happens after it proves nothing.
 class Violation : public std::runtime_error {
  public:
-  // `property` names what is broken, the same for every failure of one kind. The most telling
-  // evidence comes first.
-  Violation(const char* property, const std::string& text, std::vector<Evidence> evidence = {})
-      : std::runtime_error(text), property_(property), evidence_(std::move(evidence)) {}
+  // The most telling evidence comes first.
+  Violation(Property property, const std::string& text, std::vector<Evidence> evidence = {})
+      : std::runtime_error(text), property_(property.id()), evidence_(std::move(evidence)) {}
+  // For a property that an application has named.
+  static Violation OfApplication(std::string property, const std::string& text,
+                                 std::vector<Evidence> evidence = {}) {
+    Violation violation("assertion", text, std::move(evidence));
+    violation.property_ = std::move(property);
+    return violation;
+  }
 
   const std::string& property() const { return property_; }
   const std::vector<Evidence>& evidence() const { return evidence_; }

@@ -28,7 +28,7 @@ template <class Response>
 Response ParseAs(const std::string& bytes) {
   Response response;
   if (!response.ParseFromString(bytes)) {
-    throw Violation("responses are well-formed", response.GetTypeName() + " cannot be parsed");
+    throw Violation("response-format", response.GetTypeName() + " cannot be parsed");
   }
   return response;
 }
@@ -188,9 +188,8 @@ bool Clients::CloseSession(Client& client, Task& task, SessionId session) {
   repeated.mutable_session()->set_id(session.value);
   repeated.mutable_session()->set_sequence(1);
   if (Send(client, task, {.method = kNativeTxn, .request = repeated})) {
-    throw Violation("closed sessions are unknown",
-                    absl::StrCat("a command succeeded in session ", session.value,
-                                 ", which was closed before it was sent"));
+    throw Violation("exactly-once", absl::StrCat("a command succeeded in session ", session.value,
+                                                 ", which was closed before it was sent"));
   }
   return true;
 }
@@ -430,7 +429,7 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
       } else if (settings().own_limits == 3) {
         world_.probes.Count(Probe::kRequestBeyondLimits);
       } else if (task.record.has_value()) {
-        throw Violation("valid requests are accepted",
+        throw Violation("refusal-reason",
                         absl::StrCat("node ", from.value, " refused ", Describe(*task.operation),
                                      ": ", error.text),
                         Waiting());
@@ -454,7 +453,7 @@ void Clients::CheckProgress(const Client& client, const Task& task,
     return;
   }
   throw Violation(
-      kProgressProperty,
+      "progress",
       absl::StrCat("client ", client.index,
                    failed != nullptr
                        ? absl::StrCat(" got \"", failed->text, "\"")

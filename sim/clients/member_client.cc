@@ -25,7 +25,7 @@ template <class Response>
 Response Parse(const net::CallResult& result) {
   Response response;
   if (!response.ParseFromString(result.response)) {
-    throw Violation("responses are well-formed", "not a " + response.GetTypeName());
+    throw Violation("response-format", "not a " + response.GetTypeName());
   }
   return response;
 }
@@ -140,7 +140,7 @@ void MemberClient::TransferLeadership(NodeId id) {
     if (result.status.ok() && id != NodeId() &&
         Parse<v1::TransferLeadershipResponse>(result).node_id() != id.value) {
       throw Violation(
-          "operators are told what was committed",
+          "membership-change",
           "the response to " + Describe("TransferLeadership", id) + " names another node",
           transport_.LastCall());
     }
@@ -167,7 +167,7 @@ bool MemberClient::TryAdd(NodeId id, const std::string& peer_address) {
   const auto response = Parse<pb::MemberAddResponse>(result);
   responses.Succeeded(response.members());
   if (response.member().id() != id.value || !response.member().name().empty()) {
-    throw Violation("operators are told what was committed",
+    throw Violation("membership-change",
                     "the response to " + Describe("MemberAdd", id) + " names node " +
                         std::to_string(response.member().id()) + " '" + response.member().name() +
                         "'",
@@ -203,8 +203,7 @@ void MemberClient::SendBadUrls(NodeId id) {
     result = CallOnce(std::string(kEtcd) + "MemberUpdate", request);
   }
   if (result.status.ok()) {
-    throw Violation("operators are told what was committed", "invalid peer URLs were accepted",
-                    transport_.LastCall());
+    throw Violation("membership-change", "invalid peer URLs were accepted", transport_.LastCall());
   }
 }
 

@@ -15,10 +15,10 @@
 #include "google/protobuf/message_lite.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
+#include "sim/check/membership/member_responses.h"
+#include "sim/check/model/judge.h"
 #include "sim/machine/node.h"
 #include "sim/machine/rpc_network.h"
-#include "sim/oracles/judge.h"
-#include "sim/oracles/member_responses.h"
 #include "sim/plan/plan.h"
 #include "sim/story/traced_transport.h"
 

@@ -17,11 +17,11 @@
 #include "absl/status/statusor.h"
 #include "core/random.h"
 #include "sim/base/process.h"
+#include "sim/check/membership/identities.h"
+#include "sim/check/model/judge.h"
 #include "sim/clients/member_client.h"
 #include "sim/machine/node.h"
 #include "sim/machine/node_listener.h"
-#include "sim/oracles/identities.h"
-#include "sim/oracles/judge.h"
 #include "sim/plan/plan.h"
 
 namespace lockstep::sim {

@@ -34,9 +34,7 @@ constexpr const char* kForeignFiles[] = {
     "backups/lockstep-000000000000000b-9.part", "backups/lockstep-000000000000000a-3.part",
     "backups/lockstep-19700101T000000.000Z-r1-000000000000000a.snapshot.copy"};
 
-Violation RotationFailure(const std::string& why) {
-  return {"scheduled backups keep the newest good ones", why};
-}
+Violation RotationFailure(const std::string& why) { return {"backup", why}; }
 
 class BackupDrill {
  public:

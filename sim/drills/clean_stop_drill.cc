@@ -26,7 +26,7 @@ class CleanStopDrill {
       : node_(node),
         before_(node.replica().GetStatus(node.replica().node().now())),
         machine_(node.disk().Clone(), random, [id = node.id()](const std::string& why) {
-          return Violation("a clean stop keeps what was applied",
+          return Violation("clean-shutdown",
                            absl::StrCat("after a clean stop of node ", id.value, ", ", why),
                            {{.kind = Evidence::Kind::kStored, .node = id}});
         }) {}

@@ -6,8 +6,8 @@
 #define LOCKSTEP_SIM_DRILLS_CLEAN_STOP_DRILL_H_
 
 #include "core/random.h"
+#include "sim/check/model/judge.h"
 #include "sim/machine/node.h"
-#include "sim/oracles/judge.h"
 
 namespace lockstep::sim {
 

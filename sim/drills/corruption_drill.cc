@@ -50,7 +50,7 @@ class CorruptionDrill {
         machine_(node.disk().Clone(), random,
                  [id = node.id()](const std::string& why) {
                    return Violation(
-                       "corruption is detected",
+                       "corruption-detection",
                        absl::StrCat("on a copy of the files of node ", id.value, ", ", why),
                        {{.kind = Evidence::Kind::kStored, .node = id}});
                  }),

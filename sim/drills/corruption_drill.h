@@ -5,8 +5,8 @@
 #define LOCKSTEP_SIM_DRILLS_CORRUPTION_DRILL_H_
 
 #include "core/random.h"
+#include "sim/check/model/judge.h"
 #include "sim/machine/node.h"
-#include "sim/oracles/judge.h"
 
 namespace lockstep::sim {
 

@@ -156,14 +156,13 @@ void Deployment::Note(const std::string& step) {
   absl::StrAppend(&steps_, steps_.empty() ? "" : "; ", step);
 }
 
-void Deployment::Fail(const char* property, const std::string& what) const {
+void Deployment::Fail(Property property, const std::string& what) const {
   throw Violation(property, absl::StrCat("in a drill (", steps_, "), ", what));
 }
 
 void Deployment::Check(const absl::Status& status) const {
   if (!status.ok()) {
-    Fail("a drill's operations succeed",
-         "an operation failed without an injected fault: " + status.ToString());
+    Fail("drill-setup", "an operation failed without an injected fault: " + status.ToString());
   }
 }
 

@@ -87,7 +87,7 @@ class Deployment {
 
   // Adds a step to the list that violations quote.
   void Note(const std::string& step);
-  [[noreturn]] void Fail(const char* property, const std::string& what) const;
+  [[noreturn]] void Fail(Property property, const std::string& what) const;
   // For what must succeed.
   void Check(const absl::Status& status) const;
 

@@ -64,7 +64,7 @@ class MemberDirectoryDrill {
   MemberDirectoryDrill(Random random, bool changes_wal_dir)
       : machine_(std::make_unique<Disk>(), random,
                  [this](const std::string& why) {
-                   return Violation("a node's data follows member/",
+                   return Violation("member-directory",
                                     absl::StrCat(why, " (steps: ", story_, ")"));
                  }),
         random_(machine_.random()),

@@ -27,10 +27,10 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
 #include "sim/base/violation.h"
+#include "sim/check/model/key_value_text.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/salvage_drill.h"
 #include "sim/machine/lone_node.h"
-#include "sim/oracles/key_value_text.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"
 
@@ -54,7 +54,7 @@ class RecoveryDrill {
         machine_(disk.Clone(), random,
                  [node = identity.node](const std::string& why) {
                    return Violation(
-                       "one node's files make a cluster",
+                       "recovery",
                        absl::StrCat("in a recovery from the files of node ", node.value, ", ", why),
                        {{.kind = Evidence::Kind::kStored, .node = node}});
                  }),

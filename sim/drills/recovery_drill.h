@@ -8,8 +8,8 @@
 #define LOCKSTEP_SIM_DRILLS_RECOVERY_DRILL_H_
 
 #include "core/random.h"
+#include "sim/check/model/judge.h"
 #include "sim/disk/disk.h"
-#include "sim/oracles/judge.h"
 #include "sim/plan/plan.h"
 #include "storage/identity.h"
 

@@ -20,7 +20,7 @@ void RequireDenial(Deployment& deployment, const server::Address& address, const
           .Call<v1::MembersResponse>(address, absl::StrCat("/lockstep.v1.Cluster/", method),
                                      request, Deployment::Client::kAnonymous)
           .ok()) {
-    deployment.Fail("permissions hold",
+    deployment.Fail("permissions",
                     absl::StrCat(address.ToString(), " served ", method,
                                  " without credentials, but authentication is enabled"));
   }
@@ -50,8 +50,7 @@ void RequireWaiterOutlivesToken(Deployment& deployment, const server::Address& a
     if (const auto response =
             deployment.Call<v3lockpb::LockResponse>(address, "/v3lockpb.Lock/Lock", lock, call);
         !response.ok()) {
-      deployment.Fail("a waiting call outlives its token",
-                      "Lock failed: " + response.status().ToString());
+      deployment.Fail("permissions", "Lock failed: " + response.status().ToString());
     }
   }
 }
@@ -70,7 +69,7 @@ void RehearseAnonymousReplay(Random random) {
   }
   for (std::int64_t writes = random.Between(10, 30); writes > 0; --writes) {
     if (!deployment.Await(Seconds(30), [&] { return deployment.Put(deployment.Node(0), "v"); })) {
-      deployment.Fail("a drill's cluster serves", "a put failed for 30 s, but nothing is faulty");
+      deployment.Fail("drill-setup", "a put failed for 30 s, but nothing is faulty");
     }
   }
   deployment.EnableAuth(deployment.Node(0));

@@ -40,9 +40,7 @@ constexpr char kSnapshotFile[] = "/snapshot.db";
 constexpr char kRestoredCluster[] = "restored";
 constexpr std::uint64_t kRestoreSteps = 58;
 
-Violation RestoreFailure(const std::string& why) {
-  return {"a backup restores the committed data", why};
-}
+Violation RestoreFailure(const std::string& why) { return {"backup", why}; }
 
 std::string WithHash(std::string database) {
   server::Sha256 hash;

@@ -8,8 +8,8 @@
 
 #include "core/random.h"
 #include "core/types.h"
+#include "sim/check/model/judge.h"
 #include "sim/disk/disk.h"
-#include "sim/oracles/judge.h"
 #include "sim/plan/plan.h"
 #include "storage/identity.h"
 

@@ -16,8 +16,8 @@
 #include "core/kv/successor.h"
 #include "core/kv/tables.h"
 #include "server/node/base/settings.h"
+#include "sim/check/model/key_value_text.h"
 #include "sim/drills/drill_machine.h"
-#include "sim/oracles/key_value_text.h"
 #include "storage/node_store.h"
 #include "storage/sqlite.h"
 
@@ -34,7 +34,7 @@ class SalvageDrill {
         machine_(
             disk.Clone(), random,
             [node = identity.node](const std::string& why) {
-              return Violation("each key is salvaged or listed",
+              return Violation("recovery",
                                absl::StrCat("with a flipped bit in the state.db of node ",
                                             node.value, ", ", why),
                                {{.kind = Evidence::Kind::kStored, .node = node}});

@@ -23,9 +23,7 @@ constexpr std::uint64_t kSpaceReserveBytes = 32 << 10;
 constexpr std::uint64_t kSpaceValueBytes = 2 << 10;
 constexpr std::uint64_t kSpaceKeys = 192;
 
-Violation SpaceFailure(const std::string& why) {
-  return {"freeing space needs no space that is not there", why};
-}
+Violation SpaceFailure(const std::string& why) { return {"disk-space", why}; }
 
 class MeasuredStore final : public storage::StoreDisk {
  public:

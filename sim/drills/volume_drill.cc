@@ -27,7 +27,7 @@ namespace {
 
 using Subset = std::set<std::size_t>;
 
-constexpr char kOneClusterServes[] = "volumes yield one cluster";
+constexpr Property kOneClusterServes = "cluster-identity";
 constexpr char kVolumeBackups[] = "/backups";
 constexpr char kVolumeState[] = "/data/state.db";
 constexpr std::size_t kReplicasMax = 5;
@@ -334,9 +334,8 @@ class VolumeDrill {
     for (const std::size_t i : corrupt) {
       if (!Node(i).disk().Exists(kVolumeState)) {
         deployment_.Fail(
-            "a repair deletes nothing",
-            absl::StrCat("machine ", i,
-                         " moved its files aside, but no leader can have accepted it"));
+            "join", absl::StrCat("machine ", i,
+                                 " moved its files aside, but no leader can have accepted it"));
       }
     }
     return false;
@@ -425,14 +424,12 @@ class VolumeDrill {
       deployment_.RunFor(Milliseconds(1));
     }
     for (int i = 0; i < kCopies; ++i) {
-      DrillMachine copy(Node(number).disk().Clone(), random_.Child(1), [](const std::string& why) {
-        return Violation("a repair deletes nothing", why, {});
-      });
+      DrillMachine copy(Node(number).disk().Clone(), random_.Child(1),
+                        [](const std::string& why) { return Violation("join", why, {}); });
       if (const auto plan = server::PlanRecovery(copy.files(), options);
           plan.ok() && plan->keys == 0) {
-        deployment_.Fail("a repair deletes nothing",
-                         absl::StrCat("a recovery from machine ", number,
-                                      " during its repair would yield an empty cluster"));
+        deployment_.Fail("join", absl::StrCat("a recovery from machine ", number,
+                                              " during its repair would yield an empty cluster"));
       }
       deployment_.RunFor(Milliseconds(1 << 2 * i));
     }
@@ -443,8 +440,7 @@ class VolumeDrill {
     for (std::size_t i = 0; i < size_; ++i) {
       const std::optional<server::StartFailure>& exit = Node(i).last_exit();
       if (!harmed.contains(i) && exit && exit->code == server::ExitCode::kExpelled) {
-        deployment_.Fail("no intact member is expelled",
-                         Describe(i) + ", but its volume is intact");
+        deployment_.Fail("cluster-identity", Describe(i) + ", but its volume is intact");
       }
     }
     for (const DeployedNode* const copy : copies_) {

@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/base/violation.h"
-#include "sim/oracles/promises.h"
+#include "sim/check/raft/safety.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim::explore {
@@ -90,7 +90,7 @@ void Member::Start() {
   node_ = raft::Node::Start(ConfigOf(id_), DurableStateOf(disk_), checkpoint_, Random(id_.value),
                             now_, &error);
   if (!node_.has_value()) {
-    throw Violation("a node starts on what it stored",
+    throw Violation("storage-errors",
                     absl::StrCat(NodeText(id_),
                                  " should start on the state that it stored, but failed: ", error));
   }
@@ -132,14 +132,14 @@ void Member::PersistNext() {
       (after.current_term == before.current_term && before.voted_for != NodeId() &&
        after.voted_for != before.voted_for)) {
     throw Violation(
-        "votes are kept",
+        "vote-durability",
         absl::StrCat(NodeText(id_), " stored term ", after.current_term.value, " with vote ",
                      after.voted_for.value, ", but had already stored term ",
                      before.current_term.value, " with vote ", before.voted_for.value));
   }
   if (disk_.base().index > checkpoint_.position.index) {
     throw Violation(
-        "compaction keeps the data",
+        "durability",
         absl::StrCat(NodeText(id_), " compacted its log up to index ", disk_.base().index.value,
                      ", but its checkpoint covers only index ", checkpoint_.position.index.value));
   }
@@ -284,7 +284,7 @@ void Member::Answer(Facts& facts) {
       return false;
     }
     if (applied < read.must_see) {
-      throw Violation("reads are linearizable",
+      throw Violation("linearizability",
                       absl::StrCat(NodeText(id_), " served a read at index ", applied.value,
                                    ", but a client had received a response at index ",
                                    read.must_see.value, " before the read began"));
@@ -306,7 +306,7 @@ void Member::Check(const raft::View* before) const {
     for (const raft::Entry& entry : write.entries) {
       if (written.TermAt(entry.index) == entry.term) {
         throw Violation(
-            "only conflicts remove entries",
+            "log-matching",
             absl::StrCat(NodeText(id_), " overwrote index ", entry.index.value, " of term ",
                          entry.term.value,
                          " and the entries after it, but its log already held that entry"));
@@ -316,7 +316,7 @@ void Member::Check(const raft::View* before) const {
   }
   if (written.hard_state() != raft::HardState{view.current_term, view.voted_for} ||
       written.last() != view.last || written.base() != view.base) {
-    throw Violation("changes are written",
+    throw Violation("durability",
                     absl::StrCat(NodeText(id_), " has term ", view.current_term.value, ", vote ",
                                  view.voted_for.value, " and log ", Text(ShadowOf(*node_)),
                                  " in memory, but its disk and pending writes give term ",
@@ -326,9 +326,8 @@ void Member::Check(const raft::View* before) const {
   const Index believed = view.durable_index;
   if (believed > disk_.base().index && believed > checkpoint_.position.index &&
       disk_.TermAt(believed) != node_->log().TermAt(believed)) {
-    throw Violation("what counts as durable is",
-                    absl::StrCat(NodeText(id_), " treats index ", believed.value,
-                                 " as durable, but that entry is not on its disk"));
+    throw Violation("durability", absl::StrCat(NodeText(id_), " treats index ", believed.value,
+                                               " as durable, but that entry is not on its disk"));
   }
 }
 
@@ -351,7 +350,7 @@ void Member::CheckKept(const LogShadow& before, const raft::Message* message) co
     const bool replaced = before.TermAt(log.base().index) != log.base().term;
     if (!appended_over && !replaced) {
       throw Violation(
-          "only conflicts remove entries",
+          "log-matching",
           absl::StrCat(
               NodeText(id_), " removed index ", index.value,
               " from its log, but no append or snapshot of its leader conflicted with that entry"));

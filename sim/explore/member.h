@@ -26,8 +26,8 @@
 #include "core/raft/invariants.h"
 #include "core/raft/node.h"
 #include "core/raft/state_sink.h"
+#include "sim/check/model/log_shadow.h"
 #include "sim/explore/bounds.h"
-#include "sim/oracles/log_shadow.h"
 
 namespace lockstep::sim::explore {
 

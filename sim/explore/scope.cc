@@ -115,8 +115,7 @@ bool FinishOne(World& world, const std::vector<std::uint64_t>& among, State* sta
     State next;
     const World::Result result = world.Apply(*state, action, &next);
     if (result == World::Result::kBroken) {
-      throw Violation("before the exploration",
-                      world.broken().property + ": " + world.broken().text);
+      throw Violation("drill-setup", world.broken().property + ": " + world.broken().text);
     }
     if (result == World::Result::kChanged) {
       *state = next;
@@ -150,18 +149,16 @@ State Begin(World& world, const std::vector<Cue>& beginning) {
                             cue.step == StepKind::kWrite ? 9U : 0U};
         if (cue.step == StepKind::kWrite &&
             world.space().brief(state.members[action.node]).role != raft::Role::kLeader) {
-          throw Violation("before the exploration",
-                          absl::StrCat("the scope's setup needs node ", cue.node,
-                                       " to be the leader, but it is not"));
+          throw Violation("drill-setup", absl::StrCat("the scope's setup needs node ", cue.node,
+                                                      " to be the leader, but it is not"));
         }
         const World::Result result = world.Apply(state, action, &next);
         if (result == World::Result::kBroken) {
-          throw Violation("before the exploration",
-                          world.broken().property + ": " + world.broken().text);
+          throw Violation("drill-setup", world.broken().property + ": " + world.broken().text);
         }
         if (result != World::Result::kChanged) {
           throw Violation(
-              "before the exploration",
+              "drill-setup",
               absl::StrCat("a step of the scope's setup must change the state, but had no effect: ",
                            world.Describe(state, action)));
         }

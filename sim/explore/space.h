@@ -16,11 +16,11 @@
 #include <string>
 #include <vector>
 
+#include "sim/check/model/canonical_log.h"
 #include "sim/explore/bounds.h"
 #include "sim/explore/identity.h"
 #include "sim/explore/member.h"
 #include "sim/explore/numbering.h"
-#include "sim/oracles/canonical_log.h"
 
 namespace lockstep::sim::explore {
 

@@ -5,8 +5,8 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/base/violation.h"
-#include "sim/oracles/leader_completeness.h"
-#include "sim/oracles/majorities.h"
+#include "sim/check/model/majorities.h"
+#include "sim/check/raft/safety.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim::explore {
@@ -230,7 +230,7 @@ void World::CheckCluster(const State& state, NodeId acted, const Outcome& outcom
     NodeId& leader = history.leaders[brief.term.value];
     if (leader != NodeId() && leader != acted) {
       throw Violation(
-          "election safety",
+          "election-safety",
           absl::StrCat("node ", acted.value, " became leader of term ", brief.term.value,
                        ", but node ", leader.value, " had already been elected in that term"));
     }
@@ -264,7 +264,7 @@ void World::CheckElected(const State& next, NodeId elected, Term term) const {
   const raft::Node& leader = space_.member(next.members[elected.value - 1]).node();
   if (std::string lacks = LacksMajority(leader.membership().membership, voted); !lacks.empty()) {
     throw Violation(
-        "votes are durable",
+        "vote-durability",
         absl::StrCat("node ", elected.value, " became leader of term ", term.value, ", but only ",
                      lacks, " had stored a vote for it, which is no majority"));
   }
@@ -284,7 +284,7 @@ void World::CheckLogMatching(const State& next, NodeId changed) const {
       if (ours.term == theirs.term &&
           (ours != theirs || log.TermAt(index.Previous()) != other.TermAt(index.Previous()))) {
         throw Violation(
-            "log matching",
+            "log-matching",
             absl::StrCat(
                 "node ", changed.value, " holds index ", index.value, " of term ", ours.term.value,
                 ", but node ", i + 1, " holds it ",

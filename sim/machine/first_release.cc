@@ -46,7 +46,7 @@ bool IsReadable(const raft::SnapshotPart& part) {
 }
 
 [[noreturn]] void Fail(const raft::Message& message, const std::string& what) {
-  throw Violation("members of the first release can read it",
+  throw Violation("compatibility",
                   "node " + std::to_string(message.from.value) + " sent node " +
                       std::to_string(message.to.value) + " " + what +
                       ", but that node runs the first release and cannot read it",
@@ -97,7 +97,7 @@ void CheckRelease02Reads(const raft::Message& message) {
   }
   if (!is_readable) {
     throw Violation(
-        "members of release 0.2 can read it",
+        "compatibility",
         "node " + std::to_string(message.from.value) + " sent node " +
             std::to_string(message.to.value) +
             " data of a later cluster version, but that node runs release 0.2 and cannot read it",

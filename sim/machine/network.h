@@ -154,6 +154,8 @@ class Network {
   std::uint64_t sent() const { return sent_; }
   std::uint64_t delivered() const { return delivered_; }
 
+  ProbeCounts& probes() { return probes_; }
+
  private:
   struct InTransit {
     raft::Message message;

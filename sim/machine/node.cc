@@ -52,7 +52,6 @@ SimNode::SimNode(NodeId id, const Settings& settings, const ClockError& clock, c
   for (NodeListener* const listener : listeners) {
     AddListener(listener);
   }
-  Tell(&NodeListener::ClockChanged);
 }
 
 // ---- Life
@@ -130,8 +129,8 @@ void SimNode::TryAlone(std::uint64_t writes) {
     return;
   }
   const auto failure = [this](const std::string& why) {
-    return Violation("a node serves alone", "with node " + std::to_string(id_.value) +
-                                                " as a single-node cluster, " + why);
+    return Violation("drill-setup", "with node " + std::to_string(id_.value) +
+                                        " as a single-node cluster, " + why);
   };
   const storage::FirstStart first{.incarnation = trial_incarnation_,
                                   .membership = raft::MembershipOf({id_})};

@@ -152,7 +152,7 @@ void NodeServices::Stop(Duration timeout, std::function<void()> exit) {
                               bool is_complete) {
       if (const Index stored = driver_.replica().GetStatus({}).checkpoint_index;
           is_complete && stored < applied) {
-        throw Violation("a clean stop stores all that was applied",
+        throw Violation("clean-shutdown",
                         absl::StrCat("node ", machine_.number.value,
                                      " stopped cleanly with a checkpoint at index ", stored.value,
                                      ", but had applied index ", applied.value),

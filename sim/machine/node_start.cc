@@ -178,7 +178,7 @@ std::optional<server::StartFailure> SimNode::StartNode(const server::Settings& s
     return Failed({server::ExitCode::kDataFolder, error, true});
   }
   if (!replica.has_value()) {
-    throw Violation("a node starts on its own files",
+    throw Violation("storage-errors",
                     "node " + std::to_string(id_.value) +
                         " should start on its own files, but failed: " + error,
                     {{.kind = Evidence::Kind::kStarted, .node = id_}});

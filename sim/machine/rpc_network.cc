@@ -108,8 +108,10 @@ void RpcNetwork::ToServer(const Connection& connection, std::function<void(RpcPo
 
 void RpcNetwork::ToClient(const Connection& connection, std::function<void()> deliver) {
   if (const std::optional<SimTime> arrival = Arrival(connection, /*to_server=*/false)) {
-    scheduler_.Call(*arrival, [connection, deliver = std::move(deliver)] {
-      if (connection->reader != nullptr && !connection->end.has_value()) {
+    scheduler_.Call(*arrival, [this, connection, deliver = std::move(deliver)] {
+      if (connection->reader == nullptr) {
+        network_.probes().Count(Probe::kLateReplyIgnored);
+      } else if (!connection->end.has_value()) {
         deliver();
         connection->reader->NotifyAll();
       }

@@ -216,7 +216,7 @@ void RpcPort::Respond(rpc::Call& call) {
     std::array<char, rpc::Prefix::kBytes> prefix{};
     if (call.message.copy(prefix.data(), prefix.size()) != prefix.size() ||
         rpc::Prefix::Read(prefix).length != call.message.size() - prefix.size()) {
-      throw Violation("responses are well-formed",
+      throw Violation("response-format",
                       "a response of " + open->method->first +
                           " has a length prefix that does not match its size of " +
                           std::to_string(call.message.size()) + " bytes with the prefix");

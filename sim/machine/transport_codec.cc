@@ -71,10 +71,10 @@ void DecodeInvalid(raft::Message message, Random& random) {
     message.term = {kTooLarge};
   }
   if (net::DecodeMessage(net::EncodeMessage(message)).ok()) {
-    throw Violation("invalid messages are refused",
-                    "the codec accepted a message of kind " + std::to_string(message.body.index()) +
-                        " from node " + std::to_string(message.from.value) +
-                        ", but must refuse it because a field is invalid");
+    throw Violation("request-validation", "the codec accepted a message of kind " +
+                                              std::to_string(message.body.index()) + " from node " +
+                                              std::to_string(message.from.value) +
+                                              ", but must refuse it because a field is invalid");
   }
 }
 
@@ -83,16 +83,16 @@ void DecodeInvalid(raft::Message message, Random& random) {
 raft::Message ThroughCodec(const raft::Message& message) {
   absl::StatusOr<raft::Message> decoded = net::DecodeMessage(net::EncodeMessage(message));
   if (!decoded.ok()) {
-    throw Violation("codec round trip",
+    throw Violation("compatibility",
                     "node " + std::to_string(message.from.value) + " encoded a message for node " +
                         std::to_string(message.to.value) +
                         ", but it cannot be decoded: " + decoded.status().ToString());
   }
   if (*decoded != message) {
-    throw Violation("codec round trip", "node " + std::to_string(message.from.value) +
-                                            " encoded a message for node " +
-                                            std::to_string(message.to.value) +
-                                            ", but it decodes to a different message");
+    throw Violation("compatibility", "node " + std::to_string(message.from.value) +
+                                         " encoded a message for node " +
+                                         std::to_string(message.to.value) +
+                                         ", but it decodes to a different message");
   }
   return *std::move(decoded);
 }

@@ -6,7 +6,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "sim/base/probes.h"
+#include "sim/base/property.h"
 #include "sim/faults/faults.h"
 #include "sim/plan/plan.h"
 #include "sim/workloads/actions.h"
@@ -130,6 +132,21 @@ std::string PlanReferencePage() {
   for (const SettingField& field : SettingFields()) {
     absl::StrAppend(&page, "| `", field.name, "` | ", defaults.*field.field, " | ",
                     RangeOf(field.min, field.max), " | ", field.help, " |\n");
+  }
+  page +=
+      "\n## Properties\n\nA verdict names one of these IDs. The last column lists the settings "
+      "whose limits it checks.\n";
+  for (const PropertyRow& row : kProperties) {
+    const std::string statement(row.statement);
+    page +=
+        row.id.empty()
+            ? absl::StrCat("\n### ", statement, "\n\n| ID | property | settings |\n|---|---|---|\n")
+            : absl::StrCat(
+                  "| `", std::string(row.id), "` | ", statement, " | ",
+                  row.limits.empty()
+                      ? ""
+                      : "`" + absl::StrReplaceAll(std::string(row.limits), {{" ", "`, `"}}) + "`",
+                  " |\n");
   }
   std::vector<std::string> probes;
   probes.reserve(kProbeCount);

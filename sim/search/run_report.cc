@@ -98,7 +98,7 @@ RunResult RunGuarded(const RunFunction& run, const Plan& plan, const RunOptions&
     return run(plan, options);
   } catch (const std::exception& exception) {
     RunResult result;
-    result.failure = Failure{"no exception leaves a run", exception.what()};
+    result.failure = Failure{"crash", exception.what()};
     return result;
   }
 }

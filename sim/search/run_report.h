@@ -34,8 +34,8 @@ RunResult RunGuarded(const RunFunction& run, const Plan& plan, const RunOptions&
 RunResult ResultOf(const WorkerPool::Outcome& outcome);
 
 // The properties that a worker's death breaks.
-inline constexpr char kCrash[] = "the simulator does not crash";
-inline constexpr char kHang[] = "the simulator does not hang";
+inline constexpr char kCrash[] = "crash";
+inline constexpr char kHang[] = "hang";
 
 // What is broken and where, the same for all failures that look alike: the property and the text
 // without what differs between runs, its numbers and quoted values. One line.

@@ -8,8 +8,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
+#include "sim/check/kv/lease_ends.h"
 #include "sim/history/history.h"
-#include "sim/oracles/lease_ends.h"
 #include "sim/trace/describe.h"
 #include "sim/trace/user_text.h"
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "core/types.h"
-#include "sim/oracles/canonical_log.h"
-#include "sim/oracles/reference.h"
+#include "sim/check/model/canonical_log.h"
+#include "sim/check/model/reference.h"
 #include "sim/trace/event.h"
 
 namespace lockstep::sim::story {

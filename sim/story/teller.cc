@@ -5,8 +5,8 @@
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
+#include "sim/check/model/judge.h"
 #include "sim/machine/node.h"
-#include "sim/oracles/judge.h"
 #include "sim/story/data_trace.h"
 #include "sim/story/watch_trace.h"
 #include "sim/trace/describe.h"

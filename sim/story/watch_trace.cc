@@ -6,7 +6,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "sim/oracles/watch_events.h"
+#include "sim/check/kv/watch_events.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim::story {

@@ -42,7 +42,7 @@ class ApplicationTransport final : public net::StreamingTransport {
     if (is_for_machine && result.status.code == absl::StatusCode::kInvalidArgument &&
         !world_.plan.settings.application->expects_rejections) {
       throw Violation(
-          "commands and queries are valid",
+          "state-machine-contract",
           "a request must be valid unless Application::expects_rejections is set, but " +
               result.status.text,
           transport_.LastCall());
@@ -125,7 +125,7 @@ std::vector<Evidence> EvidenceOf(const Reference& reference, Revision revision) 
 
 void Require(bool holds, const std::string& property, const std::string& text) {
   if (!holds) {
-    throw Violation(property.c_str(), text);
+    throw Violation::OfApplication(property, text);
   }
 }
 
@@ -234,8 +234,8 @@ void ApplicationRun::Call(const std::string& who, std::vector<Evidence> evidence
   } catch (const AssertionFailure&) {
     throw;
   } catch (const std::exception& exception) {
-    failure.emplace("the workload throws no exception",
-                    absl::StrCat(who, " threw: ", exception.what()));
+    failure = Violation::OfApplication("the workload throws no exception",
+                                       absl::StrCat(who, " threw: ", exception.what()));
   }
   if (!failure.has_value()) {
     return;
@@ -244,8 +244,8 @@ void ApplicationRun::Call(const std::string& who, std::vector<Evidence> evidence
   for (const std::uint64_t note : notes_) {
     evidence.push_back({.kind = Evidence::Kind::kNote, .operation = note});
   }
-  throw Violation(Printable(failure->property()).c_str(), Printable(failure->what()),
-                  std::move(evidence));
+  throw Violation::OfApplication(Printable(failure->property()), Printable(failure->what()),
+                                 std::move(evidence));
 }
 
 void ApplicationRun::Check() {
@@ -267,7 +267,7 @@ void ApplicationRun::CheckTimeouts() const {
   }
   const PlannedOperation& operation = *running_.begin()->second.operation;
   throw Violation(
-      "actions return",
+      "hang",
       absl::StrCat("the action ", operation.name, " of client ", operation.client,
                    " must return within ", application_.action_timeout.ns / Seconds(1).ns,
                    " s once the faults have ended, but still runs"),

@@ -211,14 +211,14 @@ void RaiseAlarm(User& user) {
     user.Require(!called.ok() || judge.AnyDuringCall([&](const PlainAuth& auth) {
       return auth.alarms.contains(alarm) == raises;
     }),
-                 "alarms hold", called.start, "nothing has come of", request);
+                 "permissions", called.start, "nothing has come of", request);
     pb::PutRequest put;
     put.set_key(DrawGuardedKey(user));
     const auto written =
         judge.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put, {{Need::kWrite, {put.key()}}});
     user.Require(!written.ok() ||
                      judge.AnyDuringCall([](const PlainAuth& auth) { return auth.alarms.empty(); }),
-                 "alarms hold", written.start, "an alarm was active during", put);
+                 "permissions", written.start, "an alarm was active during", put);
     if (AuthErrorOf(written.status.text) == kv::CommandError::kCorruptAlarm) {
       user.world.probes.Count(Probe::kRefusedByAlarm);
     }

@@ -10,12 +10,12 @@
 #include <vector>
 
 #include "core/kv/types.h"
-#include "sim/oracles/plain_auth.h"
+#include "sim/check/model/plain_auth.h"
 #include "sim/users/user.h"
 
 namespace lockstep::sim {
 
-inline constexpr char kPermissionsHold[] = "permissions hold";
+inline constexpr Property kPermissionsHold = "permissions";
 
 // The few names and keys that all scripts share, so that they meet.
 std::string DrawUserName(User& user);

@@ -413,8 +413,7 @@ void KeepTokenAlive(User& user, AuthJudge& judge) {
                               judge.AnySince(first, [revision](const PlainAuth& auth) {
                                 return auth.revision != revision;
                               });
-      user.Require(has_excuse, "a token in use stays valid", start, "it has expired before",
-                   pb::StatusRequest());
+      user.Require(has_excuse, "permissions", start, "it has expired before", pb::StatusRequest());
       return;
     }
   }

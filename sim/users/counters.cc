@@ -128,14 +128,14 @@ class CountersWorkload final : public Workload {
     Require(!throws || !outcome.done(), "exceptions fail their request",
             "the state machine threw at " + request + ", but the client was told that it is done");
     if (const std::optional<net::Error> error = outcome.error(); error.has_value() && !throws) {
-      Require(error->kind != net::ErrorKind::kInvalid, "refusals have a reason",
+      Require(error->kind != net::ErrorKind::kInvalid, "refusal-reason",
               "the request " + request + " is valid, but was refused: " + error->text);
     }
   }
 
   static void Misuse(Actor& actor) {
     const auto refused = [](const auto& outcome, const char* what) {
-      Require(!outcome.done(), "the state machine is protected",
+      Require(!outcome.done(), "state-machine-contract",
               absl::StrCat(what, " must be refused, but was done"));
     };
     etcdserverpb::DeleteRangeRequest all_rows;

@@ -114,7 +114,7 @@ class DoctorVisit {
     for (const ctl::Finding& finding : diagnosis_.findings) {
       absl::StrAppend(&reported, " [", finding.kind->name, ": ", finding.message, "]");
     }
-    user_.Fail("doctor reports the true state",
+    user_.Fail("health-report",
                absl::StrCat("ran doctor at node ", start_.member.value, ": ", truth,
                             ", but it reported", reported.empty() ? " nothing" : reported));
   }

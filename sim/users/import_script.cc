@@ -21,7 +21,7 @@ namespace {
 
 namespace ctl = server::ctl;
 
-constexpr char kImportProperty[] = "an import equals its source";
+constexpr Property kImportProperty = "import";
 
 std::string InTarget(const std::string& key) { return std::string(kTargetPrefix) + key; }
 
@@ -163,8 +163,7 @@ void Import(User& user) {
     Require(user,
             !absl::StrContains(result.error->text, "another import is in progress") ||
                 !MarkWasWrittenOnce(user.store(), start),
-            "an import resumes",
-            "it has taken the last write of an earlier run for another import");
+            "import", "it has taken the last write of an earlier run for another import");
   }
   target.Shutdown();
 }

@@ -17,7 +17,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kRefusedProperty[] = "invalid requests are refused";
+constexpr Property kRefusedProperty = "request-validation";
 constexpr char kUnparsable[] = "\x0f\xff";  // a field of a wire type that does not exist
 
 struct InvalidRequest {

@@ -127,7 +127,7 @@ void CheckExecuted(User& user, const pb::TxnRequest& request,
            execution.response.SerializeAsString() == response.SerializeAsString();
   };
   if (!explains(after) && !(after > called.start.revision && explains(after.Previous()))) {
-    user.Require(false, "etcd responses match the model", called.start,
+    user.Require(false, "etcd-api", called.start,
                  "the response " + ToText(called.response) + " is wrong for", request);
   }
 }
@@ -187,7 +187,7 @@ void CallSingle(User& user, std::string_view method, const google::protobuf::Mes
   user.Require(called.error != EtcdError::kResponseTooLarge ||
                    !IsReadInPages(txn.success(0).request_range()) ||
                    user.store().reply_bytes_max() < ScriptKeyBytes(user.settings()),
-               "ranges of any size are served", called.start, "it refuses as too large", request);
+               "refusal-reason", called.start, "it refuses as too large", request);
   CheckTxn(user, txn, AsTxn(called, slot));
 }
 
@@ -243,7 +243,7 @@ void CallCompact(User& user) {
   } else {
     user.CheckUnavailable(called, request);
   }
-  user.Require(is_right, "etcd responses match the model", called.start,
+  user.Require(is_right, "etcd-api", called.start,
                "\"" + called.status.text + "\" is the wrong result of", request);
 }
 
@@ -270,8 +270,8 @@ void StreamRange(User& user) {
     user.process.Sleep(pause);
   }
   if (!stream->status().has_value()) {
-    user.Require(!user.MustProgress(called.start), "streams make progress", called.start,
-                 "the response stalls", request);
+    user.Require(!user.MustProgress(called.start), "progress", called.start, "the response stalls",
+                 request);
     return;
   }
   called.status = *stream->status();
@@ -318,8 +318,8 @@ void HashKeys(User& user) {
       user.world.hashes.emplace(response.hash_revision(), response.hash()).first->second;
   user.Require(has_revision && has_compaction &&
                    (hash == response.hash() || user.world.judge.HasSeenAlteredData()),
-               "etcd responses match the model", called.start,
-               "HashKV differs from the data or from an earlier response", response);
+               "etcd-api", called.start, "HashKV differs from the data or from an earlier response",
+               response);
 }
 
 }  // namespace
@@ -398,8 +398,8 @@ void CheckTxn(User& user, const pb::TxnRequest& request, const Called<pb::TxnRes
   const RequestErrors errors =
       Validate(request, static_cast<int>(kCoreDefaults.limits.transaction_operations_max));
   if (called.ok()) {
-    user.Require(!errors.is_invalid, "invalid requests are refused", called.start,
-                 "it has executed", request);
+    user.Require(!errors.is_invalid, "request-validation", called.start, "it has executed",
+                 request);
     CheckExecuted(user, request, called);
     user.world.probes.Count(Probe::kEtcdRequestExecuted);
     return;

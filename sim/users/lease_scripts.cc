@@ -9,7 +9,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kLeaseProperty[] = "etcd leases match the model";
+constexpr Property kLeaseProperty = "etcd-api";
 constexpr std::int64_t kLeaseTtlMax = 9'000'000'000;
 
 // Its TTL in seconds; 0 if there is no such lease. No ID is granted twice, so a lease that is absent
@@ -143,8 +143,7 @@ void KeepAlive(User& user) {
     }
   }
   if (const std::optional<net::CallStatus>& status = stream->status(); !status.has_value()) {
-    user.Require(!user.MustProgress(start), "streams make progress", start, "no response to",
-                 request);
+    user.Require(!user.MustProgress(start), "progress", start, "no response to", request);
   } else if (status->ok()) {
     user.Require(count == sent.size(), kLeaseProperty, start,
                  "the stream ends without a response to", request);

@@ -16,7 +16,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kAdminProperty[] = "administrative calls match the model";
+constexpr Property kAdminProperty = "client-library";
 
 class Administrator {
  public:

@@ -220,12 +220,12 @@ bool LibraryClient::IsHealthy(const std::vector<CallStart>& starts) const {
 void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
                                   const std::optional<net::Error>& error, const char* what) const {
   Require(user_, !error.has_value() || error->text != net::MalformedResponseError().text,
-          "responses are well-formed", absl::StrCat(what, " has failed on a malformed response"));
+          "response-format", absl::StrCat(what, " has failed on a malformed response"));
   // The shortest attempts need many retries, and a member without a route adds a pause to each.
   const bool retries_slowly = connections_->reaches_only_endpoints &&
                               client_->options().attempt_timeout < user_.election_timeout() / 10;
   if (error.has_value() && error->kind == net::ErrorKind::kDeadline && !retries_slowly) {
-    Require(user_, !IsHealthy(starts), "the library makes progress",
+    Require(user_, !IsHealthy(starts), "progress",
             absl::StrCat(what, " has failed in a healthy cluster: ", error->text));
   }
 }
@@ -234,7 +234,7 @@ bool LibraryClient::ReachesLeader() const { return !connections_->reaches_only_e
 
 std::uint64_t LibraryClient::losses() const { return connections_->losses; }
 
-void Require(const User& user, bool holds, const char* property, const std::string& what,
+void Require(const User& user, bool holds, Property property, const std::string& what,
              std::vector<Evidence> more) {
   if (!holds) {
     user.Fail(property, "used the client library: " + what, std::move(more));

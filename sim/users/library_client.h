@@ -76,7 +76,7 @@ class LibraryClient {
 };
 
 // Throws Violation unless `holds`.
-void Require(const User& user, bool holds, const char* property, const std::string& what,
+void Require(const User& user, bool holds, Property property, const std::string& what,
              std::vector<Evidence> more = {});
 
 }  // namespace lockstep::sim

@@ -16,10 +16,10 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kExactlyOnce[] = "the library writes exactly once";
-constexpr char kNative[] = "native responses match the model";
-constexpr char kPages[] = "pages are of one revision";
-constexpr char kResumes[] = "a resumed watch misses and repeats nothing";
+constexpr Property kExactlyOnce = "exactly-once";
+constexpr Property kNative = "client-library";
+constexpr Property kPages = "client-library";
+constexpr Property kResumes = "watch-events";
 
 EtcdError EtcdErrorOf(net::ErrorCause cause) {
   switch (cause) {

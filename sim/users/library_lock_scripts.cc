@@ -14,9 +14,9 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kOneHolder[] = "one lock holder";
-constexpr char kNotForgotten[] = "no waiter is forgotten";
-constexpr char kElections[] = "elections match the model";
+constexpr Property kOneHolder = "lock-exclusion";
+constexpr Property kNotForgotten = "lock-progress";
+constexpr Property kElections = "etcd-api";
 
 class Contender {
  public:
@@ -46,7 +46,7 @@ class Contender {
       Require(user_, !is_forgotten_, kNotForgotten,
               "it is first in the queue of " + name_ + " and still waits");
       const net::Error error = *acquired.error();
-      Require(user_, error.kind != net::ErrorKind::kInvalid, "valid requests are accepted",
+      Require(user_, error.kind != net::ErrorKind::kInvalid, "refusal-reason",
               "a wait for " + name_ + " has failed: " + error.text);
       if (error.kind != net::ErrorKind::kDeadline) {
         library_.CheckProgress(starts, error, "a wait for a lock");
@@ -54,8 +54,7 @@ class Contender {
       Require(user_,
               user_.process.Now() >= gives_up || error.kind == net::ErrorKind::kNoSpace ||
                   error.kind == net::ErrorKind::kDeadline || !library_.IsHealthy(starts),
-              "the library makes progress",
-              "a wait for " + name_ + " has failed early: " + error.text);
+              "progress", "a wait for " + name_ + " has failed early: " + error.text);
       const std::vector<kv::KeyValue> queue =
           KeysAt(user_.store(), {name_ + "/", name_ + "0"}, user_.store().revision());
       const bool is_queued =
@@ -141,8 +140,8 @@ class Contender {
         user_.process.Sleep(user_.election_timeout() / 2);
       }
     }
-    Require(user_, !library_.IsHealthy(starts) || !clocks.LeasesHold(),
-            "the library makes progress", "a lease was lost in a healthy cluster");
+    Require(user_, !library_.IsHealthy(starts) || !clocks.LeasesHold(), "progress",
+            "a lease was lost in a healthy cluster");
   }
 
   void Proclaim(const net::Lock& lock) {

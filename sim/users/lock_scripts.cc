@@ -12,8 +12,8 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kOneHolder[] = "one lock holder";
-constexpr char kElectionProperty[] = "elections match the model";
+constexpr Property kOneHolder = "lock-exclusion";
+constexpr Property kElectionProperty = "etcd-api";
 
 // Opens a call that waits. With authentication, it may have root's token instead of its certificate.
 class WaitingCall {
@@ -48,7 +48,7 @@ class WaitingCall {
     }
     const bool has_excuse =
         !must_outlive_token_ || user_.HasTinyLimits() || !user_.MustProgress(start);
-    user_.Require(has_excuse, "a waiting call outlives its token", start,
+    user_.Require(has_excuse, "permissions", start,
                   "\"" + status.text + "\" has ended the accepted call", request);
     return true;
   }
@@ -179,7 +179,7 @@ class Waiter {
     turn_since_ = std::min(turn_since_, now);
     const SimTime long_ago = now - user_.election_timeout() * 8;
     if (turn_since_ <= long_ago && user_.MustProgress(start_)) {
-      user_.Fail("no waiter is forgotten",
+      user_.Fail("lock-progress",
                  absl::StrCat("still waits on node ", start_.member.value, " for ", name_,
                               ", but nobody has been ahead of its key ", key_, " for ",
                               (now - turn_since_).ns / Milliseconds(1).ns, " ms"),
@@ -199,7 +199,7 @@ class Waiter {
     user_.world.probes.Count(Probe::kLockWaitAbandoned);
     user_.process.Sleep(user_.election_timeout() * 3);
     if (OwnKey().has_value() && !user_.HasTinyLimits() && user_.MustProgress(start_)) {
-      user_.Fail("no waiter is forgotten",
+      user_.Fail("lock-progress",
                  absl::StrCat("canceled its wait on node ", start_.member.value, " for ", name_,
                               ", but its key ", key_, " is still in the queue"),
                  {RevisionEvidence(created_)});
@@ -433,8 +433,7 @@ void ObserveElection(User& user) {
   user.Require(is_reported() || stream->status().has_value() ||
                    FirstInQueue(user, request.name(), user.store().revision()) != elected ||
                    !user.MustProgress(start),
-               "streams make progress", start,
-               "an observer has not got the current leader, but only", last);
+               "progress", start, "an observer has not got the current leader, but only", last);
 }
 
 }  // namespace lockstep::sim

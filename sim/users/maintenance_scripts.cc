@@ -12,7 +12,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kStatusProperty[] = "members report their state";
+constexpr Property kStatusProperty = "health-report";
 
 // Whether a maintenance call has to ask the replica for a permission. A member that has joined cannot know that
 // authentication is disabled until it has applied the entry that added it.
@@ -84,9 +84,8 @@ void AskHash(User& user, NodeId member) {
   const pb::HashResponse& response = called.response;
   const std::uint32_t earlier =
       user.world.hashes.emplace(response.header().revision(), response.hash()).first->second;
-  user.Require(earlier == response.hash() || user.world.judge.HasSeenAlteredData(),
-               "etcd responses match the model", called.start,
-               "Hash differs from an earlier hash of that revision", response);
+  user.Require(earlier == response.hash() || user.world.judge.HasSeenAlteredData(), "etcd-api",
+               called.start, "Hash differs from an earlier hash of that revision", response);
 }
 
 // These have nothing to do here. They must respond as etcd does, and disturb nothing.
@@ -98,8 +97,7 @@ void CallWithoutEffect(User& user) {
     const auto called =
         user.Call<pb::DefragmentResponse>(member, "/etcdserverpb.Maintenance/Defragment", request);
     user.Require(!IsAnswered(user, called, request) || !called.response.has_header(),
-                 "responses are well-formed", called.start, "etcd's response has no header",
-                 called.response);
+                 "response-format", called.start, "etcd's response has no header", called.response);
   } else if (kind == 1) {
     AskHash(user, member);
   } else {
@@ -162,7 +160,7 @@ void CheckReadiness(User& user) {
     user.Require(health.status() != HealthCheckResponse::NOT_SERVING ||
                      user.settings().node_tasks == 0 || user.world.judge.HasSeenAlteredData() ||
                      user.world.judge.WasAnother() || !user.MustProgress(start),
-                 "a ready node can serve", start, "a healthy member reports", health);
+                 "health-report", start, "a healthy member reports", health);
     return;
   }
   user.world.probes.Count(Probe::kNodeReportedReady);
@@ -173,7 +171,7 @@ void CheckReadiness(User& user) {
   user.Require((called.error != EtcdError::kStateUnconfirmed &&
                 (called.error != EtcdError::kNoLeader || user.required_leader())) ||
                    user.node(start.member).life() != start.life,
-               "a ready node can serve", start,
+               "health-report", start,
                "it is ready, and responds \"" + called.status.text + "\" to", read);
 }
 
@@ -220,14 +218,14 @@ void SaveSnapshot(User& user) {
     user.Require(may_fail || user.node(start.member)
                                  .disk()
                                  .Explains(stream->status().value_or(net::CallStatus()).text),
-                 "snapshots can be saved", start,
+                 "backup", start,
                  "\"" + stream->status().value_or(net::CallStatus()).text + "\" is the response to",
                  request);
     return;
   }
   server::Sha256 hash;
   hash.Add(file);
-  user.Require(hash.Finish() == last, "snapshots can be saved", start,
+  user.Require(hash.Finish() == last, "backup", start,
                "the last message is not the hash of the response to", request);
   user.world.probes.Count(Probe::kSnapshotSaved);
   if (!was_another && !member.is_another() && (replays || user.OneIn(6)) &&

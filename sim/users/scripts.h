@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "sim/oracles/watch_events.h"
+#include "sim/check/kv/watch_events.h"
 #include "sim/users/user.h"
 
 namespace lockstep::sim {

@@ -107,13 +107,12 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
                                                 request.SerializeAsString(), parameters);
   const Duration took = world.scheduler.now() - start.time;
   if (MustProgress(start) && method != "/v3lockpb.Lock/Lock" && took > election_timeout() * 2) {
-    Fail(kProgressProperty,
+    Fail("progress",
          absl::StrCat("waited ", took.ns / 1'000'000, " ms for ", std::string(method), " on node ",
                       member.value, ", but the bound is two election timeouts"));
   }
   if (result.status.ok() && !response->ParseFromString(result.response)) {
-    Fail("responses are well-formed",
-         absl::StrCat("cannot parse the response to ", std::string(method)));
+    Fail("response-format", absl::StrCat("cannot parse the response to ", std::string(method)));
   }
   return result.status;
 }
@@ -131,13 +130,12 @@ std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view meth
 bool User::Read(net::CallStream& stream, Instant until, google::protobuf::Message* response) {
   const std::optional<std::string> bytes = stream.Read(until);
   if (bytes.has_value() && !response->ParseFromString(*bytes)) {
-    throw Violation("responses are well-formed",
-                    std::string(response->GetTypeName()) + " cannot be parsed");
+    throw Violation("response-format", std::string(response->GetTypeName()) + " cannot be parsed");
   }
   return bytes.has_value();
 }
 
-void User::Fail(const char* property, std::string_view sentence, std::vector<Evidence> more) const {
+void User::Fail(Property property, std::string_view sentence, std::vector<Evidence> more) const {
   if (library_call != 0) {
     more.push_back({.kind = Evidence::Kind::kCall, .operation = library_call});
   }
@@ -151,7 +149,7 @@ void User::Fail(const char* property, std::string_view sentence, std::vector<Evi
                   std::move(more));
 }
 
-void User::Require(bool holds, const char* property, const CallStart& start, std::string_view what,
+void User::Require(bool holds, Property property, const CallStart& start, std::string_view what,
                    const google::protobuf::Message& message) const {
   if (!holds) {
     Fail(property, absl::StrCat("called node ", start.member.value, ": ", std::string(what), ": ",
@@ -162,19 +160,19 @@ void User::Require(bool holds, const char* property, const CallStart& start, std
 Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& header,
                            bool is_linearizable) const {
   const Revision revision{static_cast<std::uint64_t>(header.revision())};
-  Require(header.member_id() != 0 && header.cluster_id() != 0, "responses are well-formed", start,
+  Require(header.member_id() != 0 && header.cluster_id() != 0, "response-format", start,
           "the header names no member", header);
   const auto got = [&] {
     return absl::StrCat("got a response of revision ", header.revision(), " from node ",
                         start.member.value);
   };
   if (revision < Revision{1} || revision > store().revision()) {
-    Fail("reads show what is committed",
+    Fail("read-result",
          absl::StrCat(got(), ", but the last committed one is revision ", store().revision().value),
          {RevisionEvidence(store().revision())});
   }
   if (is_linearizable && revision < start.revision) {
-    Fail("reads are fresh",
+    Fail("read-freshness",
          absl::StrCat(got(), ", but revision ", start.revision.value,
                       " was committed before the call began"),
          {RevisionEvidence(start.revision)});
@@ -211,7 +209,7 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
     default:
       has_reason = false;
   }
-  Require(has_reason, "refusals have a reason", start,
+  Require(has_reason, "refusal-reason", start,
           "nothing explains the error \"" + status.text + "\" for", request);
 }
 

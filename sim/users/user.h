@@ -21,10 +21,10 @@
 #include "sim/base/liveness_phase.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
+#include "sim/check/model/etcd_model.h"
+#include "sim/check/model/judge.h"
 #include "sim/machine/node.h"
 #include "sim/machine/rpc_network.h"
-#include "sim/oracles/etcd_model.h"
-#include "sim/oracles/judge.h"
 #include "sim/plan/plan.h"
 #include "sim/story/teller.h"
 #include "sim/story/traced_transport.h"
@@ -137,10 +137,10 @@ class User {
   // ---- Oracles
 
   // Throws Violation. `sentence` follows "client 3 ". The evidence is `more` and the user's last call.
-  [[noreturn]] void Fail(const char* property, std::string_view sentence,
+  [[noreturn]] void Fail(Property property, std::string_view sentence,
                          std::vector<Evidence> more = {}) const;
   // Fails unless `holds`. `what` is about the call that began at `start`, and introduces `message`.
-  void Require(bool holds, const char* property, const CallStart& start, std::string_view what,
+  void Require(bool holds, Property property, const CallStart& start, std::string_view what,
                const google::protobuf::Message& message) const;
   // Checks who responded, and returns the header's revision. It must be committed and, if `is_linearizable`,
   // not older than the call.

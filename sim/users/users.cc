@@ -135,14 +135,14 @@ void Users::CheckEnd() {
        world_.judge.exactly_once().reference().store().changes()) {
     if (change.made.has_value() &&
         world_.refused_values.contains(std::string(change.made->value.view()))) {
-      throw Violation("refusals are certain", "a put of " + change.key +
-                                                  " was refused, and was executed at revision " +
-                                                  std::to_string(change.id.revision.value));
+      throw Violation("certain-refusal", "a put of " + change.key +
+                                             " was refused, and was executed at revision " +
+                                             std::to_string(change.id.revision.value));
     }
     const std::string value(change.made.has_value() ? change.made->value.view() : "");
     if (world_.values_put_once.contains(value) &&
         !executed.emplace(value, change.id.revision).second) {
-      throw Violation("the library writes exactly once",
+      throw Violation("exactly-once",
                       "one put of " + change.key + " was executed twice, at revision " +
                           std::to_string(executed.at(value).value) + " and at revision " +
                           std::to_string(change.id.revision.value),

@@ -12,7 +12,7 @@
 namespace lockstep::sim {
 namespace {
 
-constexpr char kWatchProperty[] = "etcd watches match the model";
+constexpr Property kWatchProperty = "watch-events";
 
 pb::WatchCreateRequest DrawWatch(User& user) {
   pb::WatchCreateRequest create;
@@ -186,7 +186,7 @@ class WatchStream {
     // At cluster version 1 there is no history, and a watch of the past waits for one.
     user_.Require(is_complete() || stream_->status().has_value() || !start_.has_latest_version ||
                       !user_.MustProgress(start_),
-                  "streams make progress", start_, "a watch gets no more events",
+                  "progress", start_, "a watch gets no more events",
                   watches_.empty() ? pb::WatchCreateRequest() : watches_.begin()->second.request);
   }
 

@@ -29,7 +29,7 @@ bool AddressesAreListed(const World& world, SimTime since) {
     }
     if (world.now() > since + bound) {
       throw Violation(
-          "members are listed at their addresses",
+          "catch-up",
           absl::StrCat("node ", id.value, " listens at ", node.addresses().peer.ToString(),
                        " (peers) and ", node.addresses().client.ToString(),
                        " (clients), but the committed configuration lists it as '",

@@ -65,7 +65,7 @@ void Backups::Check(const World& world, const SimNode& node, const std::string& 
   const auto later = committed_.lower_bound(name.time);
   if (later != committed_.begin() && name.revision < std::prev(later)->second &&
       !world.judge().HasSeenAlteredData()) {
-    throw Violation("a scheduled backup is up to date",
+    throw Violation("backup",
                     absl::StrCat("node ", node.id().value, " wrote ", path, ", but revision ",
                                  std::prev(later)->second.value, " was committed before that time"),
                     {{.kind = Evidence::Kind::kStored, .node = node.id()}});
@@ -92,7 +92,7 @@ bool Backups::AreCurrent(const World& world, SimTime since) const {
       continue;
     }
     if (world.now() > since + interval * 3 + world.SettlingBound()) {
-      throw Violation("scheduled backups are written",
+      throw Violation("backup",
                       absl::StrCat("node ", id.value,
                                    " should write a backup in each interval, but has written none "
                                    "in three intervals of a healthy cluster"),

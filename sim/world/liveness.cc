@@ -125,7 +125,7 @@ std::string PostMortem(const World& world) {
 void CheckLiveness(const World& world, SimTime since) {
   const Duration bound = world.SettlingBound();
   if (world.now() > since + bound && world.MajorityIsLeft()) {
-    throw Violation("liveness",
+    throw Violation("catch-up",
                     absl::StrCat(FirstSymptom(world), " after ", bound.ns / 1'000'000,
                                  " ms without faults, but a majority is up and the cluster should "
                                  "have recovered by then:\n",

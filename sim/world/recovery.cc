@@ -12,7 +12,7 @@
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
-#include "sim/oracles/majorities.h"
+#include "sim/check/model/majorities.h"
 #include "sim/world/liveness.h"
 #include "sim/world/world.h"
 
@@ -96,7 +96,6 @@ bool World::MayKeepLastingFaults() const {
 
 void World::EndLastingFaults() {
   nemesis_.EndLastingFaults();
-  CheckAllLeadership();
   Retarget(HealthyNodes(/*only_members=*/false));
 }
 
@@ -157,7 +156,7 @@ void World::CheckProgress() {
     }
     const raft::Node& raft = node(leader).replica().node();
     if (raft.role() != Role::kLeader || raft.current_term() != term) {
-      throw Violation("leaders stay",
+      throw Violation("stable-leader",
                       absl::StrCat("node ", leader.value, " stopped leading term ", term.value,
                                    " in the liveness phase:\n", PostMortem(*this)),
                       {{.kind = Evidence::Kind::kLed, .node = leader, .term = term}});
@@ -166,8 +165,7 @@ void World::CheckProgress() {
       continue;
     }
     if (const std::string late = users_.DescribeLateWatch(committed); !late.empty()) {
-      throw Violation("watches are current",
-                      "for an election timeout of the liveness phase, " + late);
+      throw Violation("progress", "for an election timeout of the liveness phase, " + late);
     }
     watches_due = now() + timeout;
     committed = store.revision();
@@ -204,7 +202,7 @@ void World::CheckRetention() {
   const SimTime limit = now() + Seconds(2) + timeout * 10;
   for (std::string found = excess(); !found.empty() && MajorityIsLeft(); found = excess()) {
     if (now() > limit) {
-      throw Violation("history is within its retention", "at rest, the history has " + found);
+      throw Violation("retention", "at rest, the history has " + found);
     }
     RunUntil(now() + timeout);
   }

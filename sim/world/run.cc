@@ -143,7 +143,7 @@ RunResult RunPlanTwice(const Plan& plan, const RunOptions& options) {
     return result.failure.has_value() ? result.failure->property : "";
   };
   // That verdict names the command, which says more than the first event that differs.
-  const bool is_explained = property(first) == "the state machine is deterministic";
+  const bool is_explained = property(first) == "state-machine-determinism";
   const bool differ = property(first) != property(second) ||
                       (!is_explained && first.fingerprint != second.fingerprint);
   if (differ && !records) {

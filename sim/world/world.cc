@@ -9,7 +9,6 @@
 #include "sim/history/linearizability.h"
 #include "sim/history/linearizability_proof.h"
 #include "sim/machine/node_services.h"
-#include "sim/oracles/lease_reads.h"
 #include "sim/trace/describe.h"
 #include "sim/workloads/actions.h"
 #include "sim/world/addresses.h"
@@ -53,8 +52,7 @@ World::World(const Plan& plan, Trace& trace)
                        probes_},
                trace, story_, quiet_),
       refused_(plan.settings, nodes_, network_, scheduler_,
-               Random(plan.seed).Child(kRefusedConnections)),
-      leadership_(static_cast<std::size_t>(plan.settings.nodes)) {
+               Random(plan.seed).Child(kRefusedConnections)) {
   judge_.Begin(BeginningOf(plan.settings));
   judge_.SetBounds(ReplicaConfigOf(plan.settings, NodeId{1}).bounds);
   judge_.Host(StateMachineOf(plan.settings));
@@ -67,17 +65,18 @@ World::World(const Plan& plan, Trace& trace)
   SeedSqlite(Random(plan.seed).Child(kSqlite).Next());
   const Random nodes = Random(plan.seed).Child(kNodes);
   for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(plan.settings.nodes); ++id) {
-    node_oracles_.emplace_back(NodeId{id}, plan.settings, judge_, quiet_, probes_);
-    node_probes_.emplace_back(probes_);
     nodes_.push_back(std::make_unique<SimNode>(
         NodeId{id}, plan.settings, plan.clocks[id - 1], nodes.Child(id),
         Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_},
-        std::vector<NodeListener*>{&story_, &identities_, &node_oracles_.back(),
-                                   &node_probes_.back(), &operators_}));
-    rules_.Watch(*nodes_.back(), {plan.settings, judge_, quiet_, network_, nodes_});
-    nodes_.back()->AddListener(&triggers_);
-    nodes_.back()->AddListener(&refused_);
-    nodes_.back()->AddListener(this);
+        std::vector<NodeListener*>{&story_, &identities_}));
+  }
+  checkers_.emplace(CheckContext{plan.settings, judge_, quiet_, probes_, nodes_}, judge_);
+  for (const std::unique_ptr<SimNode>& node : nodes_) {
+    for (NodeListener* const listener : std::initializer_list<NodeListener*>{
+             &node_probes_.emplace_back(probes_), &operators_, &triggers_, &refused_}) {
+      node->AddListener(listener);
+    }
+    node->machine().ClockChanged();
   }
 }
 
@@ -140,7 +139,7 @@ void World::CheckHistory() {
   const history::History resolved = clients_.ResolvedHistory(Clients::Writes::kAsCalled);
   const absl::StatusOr<history::CheckReport> report = history::CheckLinearizability(resolved);
   if (!report.ok()) {
-    throw Violation("histories are well-formed", report.status().ToString());
+    throw Violation("linearizability", report.status().ToString());
   }
   if (report->verdict == history::Verdict::kIllegal) {
     std::vector<Evidence> evidence;
@@ -160,7 +159,7 @@ void World::CheckServicesAtRest() {
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     while (node->running() && !node->services().Leftovers().empty()) {
       if (now() > limit) {
-        throw Violation("resource bounds", "the services of node " +
+        throw Violation("resource-bounds", "the services of node " +
                                                std::to_string(node->id().value) + " still hold " +
                                                node->services().Leftovers());
       }
@@ -181,9 +180,6 @@ void World::Step() {
   nemesis_.CrashWhatIsDue();
   backups_.Look(*this, probes_);
   BeginTriggeredFaults();
-  if (is_whole_run_ && !healed_) {
-    pace_.Look(*this);
-  }
 }
 
 void World::RunUntil(SimTime time) {
@@ -230,46 +226,7 @@ void World::Dispatch(const Event& event) {
     case EventKind::kFaultTurn:
     case EventKind::kRestart:
       nemesis_.Handle(event);
-      CheckAllLeadership();
       return;
-  }
-}
-
-void World::Rested(const SimNode& rested) {
-  CheckLeases(rested);
-  CheckLeadership(node(rested.id()));
-}
-
-void World::CheckLeases(const SimNode& node) {
-  if (!node.running() || node.is_another() || node.replica().node().role() != raft::Role::kLeader) {
-    return;
-  }
-  const auto check = [&](const SimNode& each) {
-    if (!each.is_another() && each.running() && each.driver().HoldsLease() &&
-        each.replica().node().current_term() < last_led_) {
-      CheckLeaseHeld(each.id(), each.replica().node().current_term(), last_led_, judge_.clocks());
-    }
-  };
-  if (node.replica().node().current_term() > last_led_) {
-    last_led_ = node.replica().node().current_term();
-    for (const auto& each : nodes_) {
-      check(*each);
-    }
-  } else {
-    check(node);
-  }
-}
-
-void World::CheckLeadership(SimNode& node) {
-  if (node.running() && !node.is_another()) {
-    leadership_.Look(node, nodes_, judge_.clocks(), now());
-  }
-}
-
-// Some faults are told to the nodes that they strike.
-void World::CheckAllLeadership() {
-  for (const std::unique_ptr<SimNode>& node : nodes_) {
-    CheckLeadership(*node);
   }
 }
 
@@ -292,12 +249,6 @@ void World::ScheduleNextFault() {
 
 // ---- Faults
 
-std::size_t World::BeginFault(const Fault& fault) {
-  const std::size_t number = nemesis_.Begin(fault);
-  CheckAllLeadership();
-  return number;
-}
-
 void World::BeginOrArm(const Fault& fault) {
   if (fault.trigger.has_value()) {
     triggers_.Arm(fault);
@@ -314,11 +265,6 @@ void World::BeginTriggeredFaults() {
     BeginFault(fault);
     nemesis_.CrashWhatIsDue();
   }
-}
-
-void World::EndFault(std::size_t number) {
-  nemesis_.End(number);
-  CheckAllLeadership();
 }
 
 void World::Heal() {

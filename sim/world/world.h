@@ -20,6 +20,9 @@
 #include "sim/base/probes.h"
 #include "sim/base/quiet.h"
 #include "sim/base/scheduler.h"
+#include "sim/check/checker.h"
+#include "sim/check/membership/identities.h"
+#include "sim/check/model/judge.h"
 #include "sim/clients/client.h"
 #include "sim/clients/operator.h"
 #include "sim/faults/nemesis.h"
@@ -28,17 +31,11 @@
 #include "sim/machine/node.h"
 #include "sim/machine/node_probes.h"
 #include "sim/machine/rpc_network.h"
-#include "sim/oracles/identities.h"
-#include "sim/oracles/judge.h"
-#include "sim/oracles/leadership.h"
-#include "sim/oracles/node_oracles.h"
 #include "sim/plan/plan.h"
-#include "sim/rules/rules.h"
 #include "sim/story/teller.h"
 #include "sim/trace/trace.h"
 #include "sim/users/users.h"
 #include "sim/world/backups.h"
-#include "sim/world/pace.h"
 #include "sim/world/refused_connections.h"
 
 namespace lockstep::sim {
@@ -47,7 +44,7 @@ namespace lockstep::sim {
 struct OutOfEvents {};
 
 // One at a time in a process: see SeedSqlite().
-class World : private NodeListener {
+class World {
  public:
   // REQUIRES: Validate(plan) is empty; plan and trace outlive the world.
   World(const Plan& plan, Trace& trace);
@@ -67,9 +64,9 @@ class World : private NodeListener {
   void RunUntil(SimTime time);
 
   // Lets a fault begin now, whatever its own time says. Returns the number to end it with.
-  std::size_t BeginFault(const Fault& fault);
+  std::size_t BeginFault(const Fault& fault) { return nemesis_.Begin(fault); }
   // Ends it, if it has not ended and has an end.
-  void EndFault(std::size_t number);
+  void EndFault(std::size_t number) { nemesis_.End(number); }
 
   // Ends all faults but the lasting ones: nodes start, clocks run, and links and disks are perfect. Clients wait as
   // long as it takes.
@@ -119,11 +116,6 @@ class World : private NodeListener {
   bool HasLatestVersionIfPossible() const;
 
   void Dispatch(const Event& event);
-  // A node has done something: looks whether two leaders get in each other's way.
-  void Rested(const SimNode& node) override;
-  void CheckLeases(const SimNode& node);
-  void CheckLeadership(SimNode& node);
-  void CheckAllLeadership();
   void CheckServicesAtRest();
   void CheckRetention();
   void CheckHistory();
@@ -145,10 +137,9 @@ class World : private NodeListener {
   LivenessPhase liveness_;
   Network network_;
   RpcNetwork calls_;
-  std::deque<NodeOracles> node_oracles_;  // by id - 1, as all of these
-  std::deque<NodeProbes> node_probes_;
+  std::deque<NodeProbes> node_probes_;  // by ID - 1
   Triggers triggers_{probes_};
-  Rules rules_;
+  std::optional<Checkers> checkers_;
   Nodes nodes_;
   UserWorld user_world_;
   Clients clients_;
@@ -158,17 +149,13 @@ class World : private NodeListener {
   Nemesis nemesis_;
   RefusedConnections refused_;
 
-  Term last_led_;  // the latest that somebody was seen to lead
-
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;
   Duration operation_delay_;  // of the liveness phase's load, after the times of the plan
   std::size_t next_fault_ = 0;
   bool healed_ = false;
   Backups backups_;
-  Leadership leadership_;
-  Pace pace_;
-  bool is_whole_run_ = false;  // under `Run`: pace is checked, and the liveness load is held back
+  bool is_whole_run_ = false;  // under `Run`: the liveness load is held back
   std::optional<std::uint64_t> events_max_;
 };
 

@@ -13,7 +13,7 @@
 #include "core/kv/digest.h"
 #include "core/kv/requests.h"
 #include "core/kv/store.h"
-#include "sim/oracles/plain_store.h"
+#include "sim/check/model/plain_store.h"
 #include "tests/core/kv_generators.h"
 #include "tests/core/kv_open_image.h"
 

@@ -4,11 +4,13 @@
 
 #include <algorithm>
 #include <stdexcept>
+#include <type_traits>
 #include <utility>
 #include <variant>
 
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
+#include "sim/machine/node_services.h"
 #include "sim/planner/validate.h"
 #include "sim/world/liveness.h"
 
@@ -174,8 +176,24 @@ void Cluster::SlowDisk(NodeId node, Duration by) {
 
 // ---- Requests
 
+RequestId Cluster::Submit(NodeId node, decltype(Request::body) body, Duration patience) {
+  last_request_ = last_request_.Next();
+  const auto record = [this, id = last_request_](auto result) {
+    if constexpr (!std::is_same_v<decltype(result), server::Unserved>) {
+      replies_.emplace(id, Reply{.id = id, .result = std::move(result)});
+    }
+  };
+  world_.node(node).services().context().dispatcher->Submit(
+      std::move(body), {}, world_.node(node).LocalTime() + patience,
+      [record](server::ReplyResult result, const server::AnswerBytes::Hold&) {
+        std::visit(record, std::move(result));
+      });
+  RunFor(sim::ServiceLimits().thread_switch);
+  return last_request_;
+}
+
 RequestId Cluster::Propose(NodeId node, kv::Transact transact) {
-  return world_.Submit(node, std::move(transact), kPatience);
+  return Submit(node, std::move(transact), kPatience);
 }
 
 RequestId Cluster::ProposePut(NodeId node, const std::string& key, const std::string& value) {
@@ -189,7 +207,7 @@ RequestId Cluster::StartRead(NodeId node, const std::string& key) {
 }
 
 RequestId Cluster::StartRead(NodeId node, Read read) {
-  return world_.Submit(node, std::move(read), kPatience);
+  return Submit(node, std::move(read), kPatience);
 }
 
 void Cluster::Put(const std::string& key, const std::string& value) {
@@ -203,13 +221,13 @@ void Cluster::Put(const std::string& key, const std::string& value) {
 SessionId Cluster::OpenSession() {
   const NodeId leader = ElectLeader();
   const RequestId request =
-      world_.Submit(leader, kv::OpenSession{.time_to_live = Seconds(600)}, kPatience);
+      Submit(leader, kv::OpenSession{.time_to_live = Seconds(600)}, kPatience);
   return std::get<kv::SessionOpened>(std::get<kv::CommandResult>(Await(request).result)).session;
 }
 
 const Reply& Cluster::Await(RequestId request) {
   RunUntil([&] { return Answered(request); }, "an answer");
-  return *world_.AnswerTo(request);
+  return replies_.at(request);
 }
 
 const kv::TransactionResult* Cluster::ResultOf(RequestId request) {

@@ -77,7 +77,9 @@ class Cluster {
   void Put(const std::string& key, const std::string& value);
   SessionId OpenSession();
 
-  bool Answered(RequestId request) const { return world_.AnswerTo(request) != nullptr; }
+  // Submits a request to the dispatcher of a running node, and waits until its replica has it.
+  RequestId Submit(NodeId node, decltype(Request::body) body, Duration patience);
+  bool Answered(RequestId request) const { return replies_.contains(request); }
   // What came of it, waiting for it if need be.
   const kv::TransactionResult* ResultOf(RequestId request);
   const ReadResult* ReadOf(RequestId request);
@@ -95,6 +97,8 @@ class Cluster {
 
   sim::Plan plan_;
   sim::Trace trace_;
+  RequestId last_request_;
+  std::map<RequestId, Reply> replies_;
   sim::World world_;
   std::vector<NodeId> ids_;
   std::vector<std::size_t> faults_;

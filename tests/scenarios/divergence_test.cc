@@ -73,7 +73,7 @@ TEST(DivergenceTest, ALeaderWithOtherDataIsFoundAndMadeAnew) {
   cluster.Put("kept", "1");
   const NodeId altered = cluster.OtherThan({cluster.ElectLeader()});
   AlterMemory(cluster, altered);
-  cluster.world().Submit(cluster.ElectLeader(), TransferLeadership{altered}, Seconds(1));
+  cluster.Submit(cluster.ElectLeader(), TransferLeadership{altered}, Seconds(1));
   cluster.RunUntil([&] { return cluster.Leads(altered); }, "the altered node to lead");
   ExpectFoundAndReplaced(cluster, altered);
 }

@@ -144,7 +144,7 @@ Tried CutOffALeader(std::uint64_t seed, std::int64_t bound_ppm, std::int64_t lea
       }
     }
   } catch (const sim::Violation& violation) {
-    EXPECT_EQ(violation.property(), "leases are exclusive");
+    EXPECT_EQ(violation.property(), "leader-lease");
     tried.caught = true;
   }
   tried.served = cluster.Reached(sim::Probe::kLeaseReadServed) - before;

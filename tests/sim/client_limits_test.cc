@@ -10,7 +10,7 @@
 #include "core/kv/requests.h"
 #include "core/kv/sessions.h"
 #include "core/random.h"
-#include "sim/oracles/kept_replies.h"
+#include "sim/check/model/kept_replies.h"
 
 namespace lockstep::sim {
 namespace {

@@ -81,7 +81,7 @@ TEST(ExploreTest, ALyingDiskIsFoundByTheFewestSteps) {
   const State first = world.First();
   const SearchResult found = Search(world, first, {.depth = *bounds.depth, .stop = {}});
   ASSERT_TRUE(found.broken.has_value());
-  EXPECT_EQ(found.broken->property, "votes are durable") << found.broken->text;
+  EXPECT_EQ(found.broken->property, "vote-durability") << found.broken->text;
   // A timeout; a pre-vote and its answer; the candidate's vote on its disk; a request for a vote,
   // the voter's vote on its disk; the crash of either; the answer.
   EXPECT_EQ(found.steps.size(), 8u);

@@ -115,7 +115,7 @@ raft::Body AppendOf(raft::EntryKind kind, const std::string& payload) {
 }
 
 TEST(FoundingTest, WhatTheFirstReleaseCannotReadIsFound) {
-  constexpr char kProperty[] = "members of the first release can read it";
+  constexpr char kProperty[] = "compatibility";
   raft::Membership members = raft::MembershipOf({{1}, {2}});
   const auto membership = [&] {
     return BrokenBy(AppendOf(raft::EntryKind::kMembership, raft::EncodeMembership(members)));

@@ -1,7 +1,7 @@
 // What the judge itself looks at: that disks keep what was synced, and that nodes are what they
 // write.
 
-#include "sim/oracles/judge.h"
+#include "sim/check/model/judge.h"
 
 #include <gtest/gtest.h>
 
@@ -64,7 +64,6 @@ class JudgeTest : public testing::Test {
   }
 
   std::string BrokenByStart(const StoredState& stored) {
-    judge_.Stopped(kNode);
     return Broken([&] { judge_.Started(kNode, stored); });
   }
 
@@ -75,13 +74,13 @@ class JudgeTest : public testing::Test {
 TEST_F(JudgeTest, FindsThatASyncedEntryIsGone) {
   Store({Appending(1)});
   judge_.LogStored(kNode);
-  EXPECT_EQ(BrokenByStart(Holding({})), "disks keep what was synced");
+  EXPECT_EQ(BrokenByStart(Holding({})), "durability");
 }
 
 TEST_F(JudgeTest, ATransactionUnderWayIsThereWhollyOrNotAtAll) {
   const std::vector<raft::Write> both = {Appending(1), Appending(2)};
   Store(both);
-  EXPECT_EQ(BrokenByStart(Holding({both[0]})), "disks keep what was synced");
+  EXPECT_EQ(BrokenByStart(Holding({both[0]})), "durability");
 }
 
 TEST_F(JudgeTest, ATransactionUnderWayMayBeThere) {
@@ -90,7 +89,7 @@ TEST_F(JudgeTest, ATransactionUnderWayMayBeThere) {
   EXPECT_EQ(BrokenByStart(Holding(both)), "");
   EXPECT_EQ(probes_.Of(Probe::kUnacknowledgedWriteSurvived), 1U);
   // It was found, and must be there from now on.
-  EXPECT_EQ(BrokenByStart(Holding({})), "disks keep what was synced");
+  EXPECT_EQ(BrokenByStart(Holding({})), "durability");
 }
 
 TEST_F(JudgeTest, ATransactionUnderWayMayBeLost) {
@@ -104,7 +103,7 @@ TEST_F(JudgeTest, FindsThatAStoredStateIsGone) {
   summary.applied_index = {1};
   judge_.StoringState(kNode, summary);
   judge_.StateStored(kNode);
-  EXPECT_EQ(BrokenByStart({}), "disks keep what was synced");
+  EXPECT_EQ(BrokenByStart({}), "durability");
 }
 
 TEST_F(JudgeTest, FindsALogThatWasCompactedBeyondTheState) {
@@ -117,16 +116,14 @@ TEST_F(JudgeTest, FindsALogThatWasCompactedBeyondTheState) {
               Store({compaction});
               judge_.LogStored(kNode);
             }),
-            "compaction keeps the data");
+            "durability");
 }
 
 TEST_F(JudgeTest, ADiskThatMayHaveForgottenIsBelievedAndRemembered) {
   Store({Appending(1)});
   judge_.LogStored(kNode);
-  judge_.Stopped(kNode);
   judge_.Started(kNode, Holding({Appending(1)}), true);
   EXPECT_FALSE(judge_.promises_are_void());
-  judge_.Stopped(kNode);
   judge_.Started(kNode, Holding({}), true);
   EXPECT_TRUE(judge_.promises_are_void());
 }
@@ -150,7 +147,7 @@ TEST(JudgeOfMembersTest, FindsACampaignOfWhoNeverWasAVoter) {
                           .compact_to = {}});
   EXPECT_EQ(Broken([&] { judge.Campaigns(NodeId{1}); }), "");
   EXPECT_EQ(Broken([&] { judge.Campaigns(NodeId{2}); }), "");
-  EXPECT_EQ(Broken([&] { judge.Campaigns(NodeId{3}); }), "only voters campaign");
+  EXPECT_EQ(Broken([&] { judge.Campaigns(NodeId{3}); }), "campaigning");
 }
 
 // Whose memory was altered may tell others of it; they are wrong only where such are a majority.
@@ -194,7 +191,7 @@ TEST_F(SteppedTest, ANodeThatIsWhatItWritesIsFine) {
 }
 
 TEST_F(SteppedTest, FindsAChangeThatIsNotWritten) {
-  EXPECT_EQ(Broken([&] { judge_.Stepped(kNode, *replica_); }), "changes are written");
+  EXPECT_EQ(Broken([&] { judge_.Stepped(kNode, *replica_); }), "durability");
 }
 
 TEST_F(SteppedTest, FindsAnEntryThatCountsAsDurableAndIsNotOnDisk) {
@@ -210,7 +207,7 @@ TEST_F(SteppedTest, FindsAnEntryThatCountsAsDurableAndIsNotOnDisk) {
   EXPECT_EQ(Broken([&] { judge_.Stepped(kNode, *replica_); }), "");
   replica_->Persisted(effects_.write->id, Instant{} + Seconds(10));
   (void)replica_->TakeEffects();
-  EXPECT_EQ(Broken([&] { judge_.Stepped(kNode, *replica_); }), "what counts as durable is");
+  EXPECT_EQ(Broken([&] { judge_.Stepped(kNode, *replica_); }), "durability");
 }
 
 }  // namespace

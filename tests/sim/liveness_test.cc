@@ -68,7 +68,7 @@ TEST_F(LivenessTest, FindsAClusterThatCouldElectALeaderAndHasNone) {
   for (const std::uint64_t node : {1, 2, 3}) {
     world_.BeginFault({.kind = FaultKind::kIsolate, .node = node, .lasts = Seconds(3600)});
   }
-  EXPECT_EQ(FoundAfterTheBound(), "liveness");
+  EXPECT_EQ(FoundAfterTheBound(), "catch-up");
   EXPECT_TRUE(Contains("cut links: n1->n2 n1->n3 n2->n1"));
   EXPECT_TRUE(Contains("there is no leader"));
   EXPECT_TRUE(verdict_.starts_with("there is no leader after ")) << verdict_;
@@ -78,7 +78,7 @@ TEST_F(LivenessTest, FindsANodeThatStaysBehind) {
   const NodeId leader = world_.Leader();
   const NodeId slow{leader == NodeId{1} ? 2U : 1U};
   world_.BeginFault({.kind = FaultKind::kPause, .node = slow.value, .lasts = Seconds(3600)});
-  EXPECT_EQ(FoundAfterTheBound(), "liveness");
+  EXPECT_EQ(FoundAfterTheBound(), "catch-up");
   EXPECT_TRUE(Contains("paused"));
   EXPECT_TRUE(Contains("leads, but makes no progress"));
 }
@@ -164,7 +164,7 @@ TEST_F(LivenessPhaseTest, FindsAWatchThatFallsBehind) {
   plan_.operations.insert(plan_.operations.begin(), 8, watch);
   plan_.operations.push_back({.at = plan_.operations.back().at + Seconds(2), .keys = {0}});
   ASSERT_EQ(Run(), "");
-  EXPECT_EQ(Run([](World& world) { world.network().CutClient(1); }), "watches are current");
+  EXPECT_EQ(Run([](World& world) { world.network().CutClient(1); }), "progress");
 }
 
 TEST_F(LivenessPhaseTest, FindsOneSlowFollower) {
@@ -172,7 +172,7 @@ TEST_F(LivenessPhaseTest, FindsOneSlowFollower) {
       Run([](World& world) {
         world.node({world.Leader().value % 3 + 1}).machine().latency.SlowDown(Milliseconds(150));
       }),
-      kProgressProperty);
+      "progress");
 }
 
 }  // namespace

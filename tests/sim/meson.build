@@ -50,7 +50,7 @@ sim_tests = {
   'sim' : ['process_test.cc', 'client_limits_test.cc', 'client_test.cc', 'clock_test.cc', 'fault_rows_test.cc', 'founding_test.cc',
     'judge_test.cc', 'liveness_test.cc', 'network_test.cc', 'node_listener_test.cc', 'oracles_test.cc',
     'plan_test.cc', 'scheduler_test.cc', 'story_clients_test.cc', 'story_test.cc', 'verdicts_test.cc',
-    'waste_test.cc',
+    'checkers_test.cc', 'narrow_link_test.cc',
     'workloads_test.cc', 'world_test.cc'],
   # Whole clusters, once for each fault and each moment of it.
   'faults' : ['faults_test.cc'],

@@ -16,6 +16,7 @@
 #include "core/raft/node.h"
 #include "sim/disk/vfs.h"
 #include "sim/machine/node.h"
+#include "sim/machine/node_services.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/plan/plan.h"
 #include "sim/planner/draw.h"
@@ -56,7 +57,7 @@ class NodeListenerTest : public testing::Test {
   std::vector<std::string> HeardUntil(const Done& done) {
     recorder_.facts.clear();
     while (!done()) {
-      node_.Handle(scheduler_.Pop());
+      scheduler_.RunCallback(scheduler_.Pop());
     }
     return recorder_.facts;
   }
@@ -81,8 +82,7 @@ class NodeListenerTest : public testing::Test {
                 ClockError(),
                 Random(1),
                 Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_},
-                {&recorder_},
-                [this](NodeId, const Reply&) { ++answers_; }};
+                {&recorder_}};
 };
 
 TEST_F(NodeListenerTest, HearsOfAWriteFromTheRequestToTheAnswer) {
@@ -92,10 +92,10 @@ TEST_F(NodeListenerTest, HearsOfAWriteFromTheRequestToTheAnswer) {
   HeardUntil([&] { return !node_.driver().stores_log(); });
 
   recorder_.facts.clear();
-  node_.Submit({.id = {1},
-                .deadline = {},
-                .body = kv::Transact{.transaction = kv::PutTransaction("k", "v")}},
-               Seconds(1));
+  node_.services().context().dispatcher->Submit(
+      kv::Transact{.transaction = kv::PutTransaction("k", "v")}, {}, Instant::Never(),
+      [this](const server::ReplyResult&, const server::AnswerBytes::Hold&) { ++answers_; });
+  HeardUntil([&] { return !recorder_.facts.empty(); });
   EXPECT_EQ(recorder_.facts,
             (std::vector<std::string>{"request", "handled", "effects", "waits", "rest"}));
   EXPECT_EQ(

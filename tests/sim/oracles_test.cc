@@ -14,30 +14,13 @@
 #include "core/kv/requests.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
-#include "sim/oracles/acknowledgements.h"
-#include "sim/oracles/bounded_reads.h"
-#include "sim/oracles/bounds.h"
-#include "sim/oracles/campaign_rule.h"
-#include "sim/oracles/canonical_log.h"
-#include "sim/oracles/check_quorum.h"
-#include "sim/oracles/digests.h"
-#include "sim/oracles/election_safety.h"
-#include "sim/oracles/exactly_once.h"
-#include "sim/oracles/fresh_reads.h"
-#include "sim/oracles/leader_completeness.h"
-#include "sim/oracles/lease_ends.h"
-#include "sim/oracles/lease_reads.h"
-#include "sim/oracles/leftovers.h"
-#include "sim/oracles/log_matching.h"
-#include "sim/oracles/log_shadow.h"
-#include "sim/oracles/overdue_requests.h"
-#include "sim/oracles/promises.h"
-#include "sim/oracles/read_states.h"
-#include "sim/oracles/reference.h"
-#include "sim/oracles/rounds.h"
-#include "sim/oracles/space_rule.h"
-#include "sim/oracles/transfer_rule.h"
-#include "sim/oracles/watch_answers.h"
+#include "sim/check/kv/lease_ends.h"
+#include "sim/check/kv/watch_answers.h"
+#include "sim/check/model/canonical_log.h"
+#include "sim/check/model/exactly_once.h"
+#include "sim/check/model/log_shadow.h"
+#include "sim/check/model/reference.h"
+#include "sim/check/raft/safety.h"
 
 namespace lockstep::sim {
 namespace {
@@ -154,7 +137,7 @@ TEST_F(ElectionSafetyTest, FindsTwoLeadersInATerm) {
   Vote(kA, 1, kA);
   Vote(kB, 1, kA);
   oracle_.Elected(kA, Term{1}, kVoters);
-  EXPECT_EQ(Broken([&] { oracle_.Elected(kB, Term{1}, kVoters); }), "election safety");
+  EXPECT_EQ(Broken([&] { oracle_.Elected(kB, Term{1}, kVoters); }), "election-safety");
 }
 
 TEST_F(ElectionSafetyTest, NamesBothLeaders) {
@@ -168,7 +151,7 @@ TEST_F(ElectionSafetyTest, NamesBothLeaders) {
 
 TEST_F(ElectionSafetyTest, FindsALeaderWithoutAMajorityOfVotesOnDisk) {
   Vote(kA, 1, kA);
-  EXPECT_EQ(Broken([&] { oracle_.Elected(kA, Term{1}, kVoters); }), "votes are durable");
+  EXPECT_EQ(Broken([&] { oracle_.Elected(kA, Term{1}, kVoters); }), "vote-durability");
 }
 
 // Node A and B vote in the configuration that is left, B and C in the one that is entered.
@@ -183,10 +166,10 @@ raft::Membership Joint() {
 TEST_F(ElectionSafetyTest, FindsALeaderThatOneHalfOfAJointConfigurationDidNotElect) {
   Vote(kB, 1, kB);
   Vote(kC, 1, kB);
-  EXPECT_EQ(Broken([&] { oracle_.Elected(kB, Term{1}, Joint()); }), "votes are durable");
+  EXPECT_EQ(Broken([&] { oracle_.Elected(kB, Term{1}, Joint()); }), "vote-durability");
   Vote(kA, 2, kB);
   Vote(kB, 2, kB);
-  EXPECT_EQ(Broken([&] { oracle_.Elected(kB, Term{2}, Joint()); }), "votes are durable");
+  EXPECT_EQ(Broken([&] { oracle_.Elected(kB, Term{2}, Joint()); }), "vote-durability");
   Vote(kA, 3, kB);
   Vote(kB, 3, kB);
   Vote(kC, 3, kB);
@@ -199,14 +182,14 @@ TEST_F(ElectionSafetyTest, ALearnersVoteCountsForNothing) {
   raft::Membership membership = raft::MembershipOf({kA, kB});
   membership.members[kC].learner = true;
   membership.next_id = {4};
-  EXPECT_EQ(Broken([&] { oracle_.Elected(kA, Term{1}, membership); }), "votes are durable");
+  EXPECT_EQ(Broken([&] { oracle_.Elected(kA, Term{1}, membership); }), "vote-durability");
 }
 
 TEST_F(ElectionSafetyTest, FindsAVoteThatWasForgottenOrChangedAndATermThatWentBack) {
   Vote(kA, 3, kB);
-  EXPECT_EQ(Broken([&] { Vote(kA, 3, kC); }), "votes are kept");
-  EXPECT_EQ(Broken([&] { Vote(kA, 3, NodeId()); }), "votes are kept");
-  EXPECT_EQ(Broken([&] { Vote(kA, 2, kB); }), "votes are kept");
+  EXPECT_EQ(Broken([&] { Vote(kA, 3, kC); }), "vote-durability");
+  EXPECT_EQ(Broken([&] { Vote(kA, 3, NodeId()); }), "vote-durability");
+  EXPECT_EQ(Broken([&] { Vote(kA, 2, kB); }), "vote-durability");
 }
 
 TEST(LogMatchingTest, FindsOtherContentsAndOtherPredecessors) {
@@ -215,11 +198,11 @@ TEST(LogMatchingTest, FindsOtherContentsAndOtherPredecessors) {
   oracle.Appended(kB, LogOf({Put(1, 1), Put(2, 2)}), Index{1});
   oracle.Appended(kC, LogOf({Put(1, 1), Put(2, 1)}), Index{2});
   EXPECT_EQ(Broken([&] { oracle.Appended(kC, LogOf({Put(1, 1, "w")}), Index{1}); }),
-            "log matching");
+            "log-matching");
   EXPECT_EQ(Broken([&] {
               oracle.Appended(kC, LogOf({Put(1, 2), Put(2, 2)}), Index{2});
             }),
-            "log matching");
+            "log-matching");
 }
 
 TEST(CanonicalLogTest, TakesOverWhatIsCommittedFirstAndFindsAnythingElseLater) {
@@ -229,7 +212,7 @@ TEST(CanonicalLogTest, TakesOverWhatIsCommittedFirstAndFindsAnythingElseLater) {
   canonical.Committed(kB, LogOf({Put(1, 1), Put(2, 1), Put(3, 2)}), Index{0}, Index{3});
   EXPECT_EQ(canonical.TermAt(Index{3}), Term{2});
 
-  const std::string property = "state machine safety";
+  const std::string property = "state-machine-safety";
   EXPECT_EQ(Broken([&] {
               canonical.Committed(kC, LogOf({Put(1, 1), Put(2, 2)}), Index{0}, Index{2});
             }),
@@ -246,8 +229,8 @@ TEST(CanonicalLogTest, FindsASnapshotOfWhatWasNeverCommitted) {
   CanonicalLog canonical;
   canonical.Committed(kA, LogOf({Put(1, 1), Put(2, 1)}), Index{0}, Index{2});
   canonical.Covered(kB, {{2}, {1}});
-  EXPECT_EQ(Broken([&] { canonical.Covered(kB, {{3}, {1}}); }), "state machine safety");
-  EXPECT_EQ(Broken([&] { canonical.Covered(kB, {{2}, {2}}); }), "state machine safety");
+  EXPECT_EQ(Broken([&] { canonical.Covered(kB, {{3}, {1}}); }), "state-machine-safety");
+  EXPECT_EQ(Broken([&] { canonical.Covered(kB, {{2}, {2}}); }), "state-machine-safety");
 }
 
 class LeaderCompletenessTest : public testing::Test {
@@ -261,11 +244,11 @@ class LeaderCompletenessTest : public testing::Test {
 TEST_F(LeaderCompletenessTest, FindsALeaderThatLacksWhatIsCommitted) {
   CheckLeaderIsComplete(kB, Term{3}, LogOf({Put(1, 1), Put(2, 2), Put(3, 3)}), canonical_);
   EXPECT_EQ(Broken([&] { CheckLeaderIsComplete(kB, Term{3}, LogOf({Put(1, 1)}), canonical_); }),
-            "leader completeness");
+            "leader-completeness");
   EXPECT_EQ(Broken([&] {
               CheckLeaderIsComplete(kB, Term{3}, LogOf({Put(1, 1), Put(2, 1)}), canonical_);
             }),
-            "leader completeness");
+            "leader-completeness");
 }
 
 // Its votes came late: others have elected a leader of a later term, which has committed meanwhile,
@@ -277,11 +260,11 @@ TEST_F(LeaderCompletenessTest, AcceptsALeaderThatLacksWhatALaterTermHasCommitted
   canonical.Committed(kA, full, Index{1}, Index{3});
   CheckLeaderIsComplete(kB, Term{2}, LogOf({Put(1, 1)}), canonical);
   EXPECT_EQ(Broken([&] { CheckLeaderIsComplete(kB, Term{2}, LogOf({}), canonical); }),
-            "leader completeness");
+            "leader-completeness");
   EXPECT_EQ(Broken([&] {
               CheckLeaderIsComplete(kB, Term{3}, LogOf({Put(1, 1), Put(2, 1)}), canonical);
             }),
-            "leader completeness");
+            "leader-completeness");
 }
 
 TEST_F(LeaderCompletenessTest, FindsACommitThatNoMajorityOfDisksHolds) {
@@ -292,7 +275,7 @@ TEST_F(LeaderCompletenessTest, FindsACommitThatNoMajorityOfDisksHolds) {
               CheckCommitIsOnAQuorum(kA, true, Term{2}, Index{0}, canonical_, kVoters,
                                      {&full, &part, &part});
             }),
-            "committed entries are durable");
+            "commit-rule");
 }
 
 TEST_F(LeaderCompletenessTest, FindsACommitOfAnOlderTermByCountingAndByAFollower) {
@@ -301,12 +284,12 @@ TEST_F(LeaderCompletenessTest, FindsACommitOfAnOlderTermByCountingAndByAFollower
               CheckCommitIsOnAQuorum(kA, true, Term{3}, Index{0}, canonical_, kVoters,
                                      {&full, &full, &full});
             }),
-            "commit rule");
+            "commit-rule");
   EXPECT_EQ(Broken([&] {
               CheckCommitIsOnAQuorum(kA, false, Term{2}, Index{0}, canonical_, kVoters,
                                      {&full, &full, &full});
             }),
-            "only leaders commit");
+            "commit-rule");
 }
 
 raft::Message From(NodeId from, std::uint64_t term, raft::Body body) {
@@ -316,9 +299,9 @@ raft::Message From(NodeId from, std::uint64_t term, raft::Body body) {
 TEST(PromisesTest, AVoteMustBeOnDiskBeforeItIsGiven) {
   const raft::Message vote = From(kA, 2, raft::RequestVoteReply{.granted = true});
   LogShadow disk;
-  EXPECT_EQ(Broken([&] { CheckPromise(vote, disk, Index{}); }), "promises are durable");
+  EXPECT_EQ(Broken([&] { CheckPromise(vote, disk, Index{}); }), "durable-before-send");
   disk.Apply(WriteOf(raft::HardState{Term{2}, kC}));
-  EXPECT_EQ(Broken([&] { CheckPromise(vote, disk, Index{}); }), "promises are durable");
+  EXPECT_EQ(Broken([&] { CheckPromise(vote, disk, Index{}); }), "durable-before-send");
   LogShadow right;
   right.Apply(WriteOf(raft::HardState{Term{2}, kB}));
   CheckPromise(vote, right, Index{});
@@ -337,11 +320,11 @@ TEST(PromisesTest, WhatIsAcknowledgedMustBeOnDiskAndSoMustTheTerm) {
   };
   CheckPromise(ack(2, 1), disk, Index{});
   CheckPromise(ack(5, 1), disk, Index{5});  // a checkpoint covers it
-  EXPECT_EQ(Broken([&] { CheckPromise(ack(3, 1), disk, Index{}); }), "promises are durable");
-  EXPECT_EQ(Broken([&] { CheckPromise(ack(2, 2), disk, Index{}); }), "promises are durable");
+  EXPECT_EQ(Broken([&] { CheckPromise(ack(3, 1), disk, Index{}); }), "durable-before-send");
+  EXPECT_EQ(Broken([&] { CheckPromise(ack(2, 2), disk, Index{}); }), "durable-before-send");
   const raft::Message snapshot = From(kA, 1, raft::InstallSnapshotReply{.match = {7}});
   CheckPromise(snapshot, disk, Index{7});
-  EXPECT_EQ(Broken([&] { CheckPromise(snapshot, disk, Index{6}); }), "promises are durable");
+  EXPECT_EQ(Broken([&] { CheckPromise(snapshot, disk, Index{6}); }), "durable-before-send");
 }
 
 TEST(AcknowledgementsTest, WhatALeaderCountsMustBeOnTheFollowersDisk) {
@@ -355,8 +338,8 @@ TEST(AcknowledgementsTest, WhatALeaderCountsMustBeOnTheFollowersDisk) {
   };
   EXPECT_EQ(counts(Term{4}, 3, 4), "");
   EXPECT_EQ(counts(Term{4}, 1, 1), "");
-  EXPECT_EQ(counts(Term{4}, 3, 2), "leaders count what is stored");
-  EXPECT_EQ(counts(Term{4}, 4, 4), "leaders count what is stored");
+  EXPECT_EQ(counts(Term{4}, 3, 2), "follower-progress");
+  EXPECT_EQ(counts(Term{4}, 4, 4), "follower-progress");
   EXPECT_EQ(counts(Term{4}, 4, 4, 4), "");
   EXPECT_EQ(counts(Term{3}, 4, 3), "");  // it follows another by now
 }
@@ -367,107 +350,16 @@ TEST(RoundsTest, FindsAnAnswerOfSomebodyWhoHasNotHeardOfTheRound) {
     return Broken([&] { follower.CheckCounted(kA, term, kB, round); });
   };
   EXPECT_EQ(counts(Term{1}, 0), "");
-  EXPECT_EQ(counts(Term{1}, 1), "rounds are heard");
+  EXPECT_EQ(counts(Term{1}, 1), "follower-progress");
   follower.Heard(Term{2}, 5);
   follower.Heard(Term{2}, 4);  // late
   EXPECT_EQ(counts(Term{2}, 5), "");
-  EXPECT_EQ(counts(Term{2}, 6), "rounds are heard");
+  EXPECT_EQ(counts(Term{2}, 6), "follower-progress");
   EXPECT_EQ(counts(Term{1}, 6), "") << "it may have answered before it followed another";
   follower.Heard(Term{3}, 1);
-  EXPECT_EQ(counts(Term{3}, 5), "rounds are heard") << "that was in an earlier term";
+  EXPECT_EQ(counts(Term{3}, 5), "follower-progress") << "that was in an earlier term";
 }
 
-TEST(FreshReadsTest, FindsAReadOfLessThanWasCommittedBeforeIt) {
-  const AskedRead asked{.read = {}, .at = {}, .committed = {6}, .committed_at_age = {}};
-  EXPECT_EQ(Broken([&] { CheckFresh(kA, asked, Revision{6}); }), "");
-  EXPECT_EQ(Broken([&] { CheckFresh(kA, asked, Revision{5}); }), "reads are fresh");
-}
-
-TEST(LeaseReadsTest, FindsAStaleReadThatNoClockExcuses) {
-  const AskedRead asked{.read = {}, .at = {}, .committed = {6}, .committed_at_age = {}};
-  ClockBounds clocks(3);
-  const auto stale = [&](std::uint64_t revision) {
-    return CheckLeaseRead(kA, asked, Revision{revision}, clocks);
-  };
-  EXPECT_FALSE(stale(6));
-  EXPECT_EQ(Broken([&] { stale(5); }), "leases are exclusive");
-  EXPECT_EQ(Broken([&] { CheckLeaseHeld(kA, Term{1}, Term{2}, clocks); }), "leases are exclusive");
-  clocks.IsNow(kB, true, false);  // a follower may have voted early
-  EXPECT_TRUE(stale(5));
-  clocks.IsNow(kB, false, true);  // or a leader believe in its lease too long
-  EXPECT_TRUE(stale(5));
-  EXPECT_FALSE(stale(6));
-  clocks.Trust();
-  EXPECT_EQ(Broken([&] { stale(5); }), "leases are exclusive");
-}
-
-TEST(BoundedReadsTest, FindsDataThatIsOlderThanAllowed) {
-  CommitTimes times;
-  times.Committed(SimTime{} + Seconds(1), Revision{2});
-  times.Committed(SimTime{} + Seconds(2), Revision{2});
-  times.Committed(SimTime{} + Seconds(3), Revision{5});
-  EXPECT_EQ(times.Before(SimTime{} + Seconds(1)), Revision{});
-  EXPECT_EQ(times.Before(SimTime{} + Seconds(3)), Revision{2});
-  EXPECT_EQ(times.Before(SimTime{} + Seconds(4)), Revision{5});
-
-  const AskedRead asked{.read = {.keys = {}, .max_age = Seconds(1)},
-                        .at = {},
-                        .committed = {9},
-                        .committed_at_age = {5}};
-  ClockBounds clocks(3);
-  const auto old = [&](std::uint64_t revision) {
-    return CheckBoundedRead(kA, asked, Revision{revision}, clocks);
-  };
-  EXPECT_FALSE(old(5));
-  EXPECT_EQ(Broken([&] { old(4); }), "data is no older than allowed");
-  clocks.IsNow(kB, true, true);
-  clocks.IsNow(kA, true, false);
-  EXPECT_EQ(Broken([&] { old(4); }), "data is no older than allowed") << "its own is not slow";
-  clocks.IsNow(kA, false, true);
-  EXPECT_TRUE(old(4));
-}
-
-TEST(ReadStatesTest, FindsAReadOfWhatWasNeverCommitted) {
-  Reference reference;
-  std::uint64_t index = 0;
-  for (const char* value : {"1", "2"}) {
-    reference.Apply({.index = {++index},
-                     .term = {1},
-                     .time = {},
-                     .kind = raft::EntryKind::kCommand,
-                     .payload = Bytes(kv::EncodeCommand(
-                         kv::Transact{.transaction = kv::PutTransaction("k", value)}))});
-  }
-  ASSERT_EQ(reference.revision(), Revision{3});
-  const Read read{.keys = {"k"}};
-  const auto broken = [&](ReadStates& states, std::uint64_t revision, const char* value) {
-    ReadResult result{.revision = {revision}, .keys = {std::nullopt}};
-    if (value != nullptr) {
-      result.keys.front() = kv::KeyValue{.key = "k",
-                                         .value = value,
-                                         .create_revision = {2},
-                                         .mod_revision = {revision},
-                                         .version = revision - 1};
-    }
-    AskedRead asked = {};
-    asked.read = read;
-    asked.shown = states.shown();
-    return Broken([&] { states.Answered(kA, asked, result, reference); });
-  };
-  ReadStates states;
-  EXPECT_EQ(broken(states, 1, nullptr), "");
-  EXPECT_EQ(broken(states, 2, "1"), "");
-  EXPECT_EQ(broken(states, 3, "2"), "");
-  EXPECT_EQ(broken(states, 2, "1"), "reads of a node never go back");
-  states.Stopped();
-  EXPECT_EQ(broken(states, 2, "1"), "");
-  EXPECT_EQ(broken(states, 2, "2"), "reads show what is committed");
-  EXPECT_EQ(broken(states, 3, nullptr), "reads show what is committed");
-  EXPECT_EQ(broken(states, 4, "2"), "reads show what is committed");
-}
-
-// Watches of everything from revision 2 on, in a store whose revisions 2 to 4 put `a`, put `b` and delete
-// `a`.
 class WatchAnswersTest : public testing::Test {
  protected:
   WatchAnswersTest() {
@@ -513,29 +405,26 @@ TEST_F(WatchAnswersTest, AllThatHappenedMayBeToldInParts) {
 }
 
 TEST_F(WatchAnswersTest, FindsWhatIsLeftOutOrToldTwice) {
-  EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{4}, {PutOf("a", 2), DeleteOfA()}}),
-            "watches tell of changes once, in order");
-  EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{4}, {PutOf("a", 2), PutOf("b", 3)}}),
-            "watches leave nothing out");
-  EXPECT_EQ(BrokenBy(WatchProgress{0, Revision{2}}), "watches leave nothing out");
+  EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{4}, {PutOf("a", 2), DeleteOfA()}}), "watch-events");
+  EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{4}, {PutOf("a", 2), PutOf("b", 3)}}), "watch-events");
+  EXPECT_EQ(BrokenBy(WatchProgress{0, Revision{2}}), "watch-events");
   Say(WatchEvents{0, Revision{2}, {PutOf("a", 2)}});
-  EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{2}, {PutOf("a", 2)}}),
-            "watches tell of changes once, in order");
+  EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{2}, {PutOf("a", 2)}}), "watch-events");
 }
 
 TEST_F(WatchAnswersTest, FindsWhatWasNotThereBefore) {
   const auto removal = std::make_shared<WatchEvent>(*DeleteOfA());
   removal->previous = PutOf("b", 3)->key_value;
   EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{4}, {PutOf("a", 2), PutOf("b", 3), removal}}),
-            "watches tell what was there before");
+            "watch-events");
 }
 
 TEST_F(WatchAnswersTest, FindsAnEndWithoutAReason) {
-  EXPECT_EQ(BrokenBy(WatchCanceled{0, Revision{4}, {}}), "answers fit their requests");
-  EXPECT_EQ(BrokenBy(WatchCanceled{0, Revision{4}, Revision{3}}), "refusals are right");
+  EXPECT_EQ(BrokenBy(WatchCanceled{0, Revision{4}, {}}), "response-format");
+  EXPECT_EQ(BrokenBy(WatchCanceled{0, Revision{4}, Revision{3}}), "refusal-reason");
   store_.Execute(kv::Compact{{3}});
   Say(WatchCanceled{0, Revision{4}, Revision{3}});
-  EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{4}, {DeleteOfA()}}), "answers fit their requests");
+  EXPECT_EQ(BrokenBy(WatchEvents{0, Revision{4}, {DeleteOfA()}}), "response-format");
 }
 
 // A lease of a second, which the third entry ends.
@@ -567,21 +456,8 @@ TEST(LeaseEndsTest, FindsALeaseThatEndsTooEarlyOrTooLate) {
     return Broken([&] { oracle.Committed(reference, log, clocks); });
   };
   EXPECT_EQ(broken(Milliseconds(999), Milliseconds(1'000)), "");
-  EXPECT_EQ(broken(Milliseconds(500), Milliseconds(990)), "leases live as long as promised");
-  EXPECT_EQ(broken(Milliseconds(1'010), Milliseconds(1'020)), "leases end when they are due");
-}
-
-TEST(OverdueRequestsTest, FindsARequestThatWaitsForWhatIsApplied) {
-  OverdueRequests waiting;
-  waiting.Appended(RequestId{1}, Index{5});
-  waiting.Appended(RequestId{2}, Index{6});
-  waiting.Rested(kA, Index{4});
-  waiting.Answered(RequestId{1});
-  waiting.Answered(RequestId{3});  // a read
-  waiting.Rested(kA, Index{5});
-  EXPECT_EQ(Broken([&] { waiting.Rested(kA, Index{6}); }), "nobody waits for what has happened");
-  waiting.Stopped();
-  waiting.Rested(kA, Index{6});
+  EXPECT_EQ(broken(Milliseconds(500), Milliseconds(990)), "lease-expiry");
+  EXPECT_EQ(broken(Milliseconds(1'010), Milliseconds(1'020)), "lease-expiry");
 }
 
 TEST(DigestsTest, FindsReplicasThatDifferAtOneIndex) {
@@ -590,7 +466,7 @@ TEST(DigestsTest, FindsReplicasThatDifferAtOneIndex) {
   digests.Applied(kB, {.applied_index = {3}, .digest = 7});
   digests.Applied(kB, {.applied_index = {4}, .digest = 8});
   EXPECT_EQ(Broken([&] { digests.Applied(kC, {.applied_index = {3}, .digest = 8}); }),
-            "replicas agree");
+            "replica-digest");
 }
 
 // Session 1 is opened by the first entry; its sequence 1 is in the log twice.
@@ -641,263 +517,28 @@ TEST_F(ExactlyOnceTest, FindsAReplicaThatExecutedARetryAgain) {
     // memory.
     (void)machine.Apply(entry.index == Index{3} ? Command(3, 1, InSession("once", 2)) : entry);
   }
-  EXPECT_EQ(Broken([&] { oracle_.Applied(kA, Index{0}, machine); }), "state is what was committed");
+  EXPECT_EQ(Broken([&] { oracle_.Applied(kA, Index{0}, machine); }), "reference-state");
 }
 
 TEST_F(ExactlyOnceTest, FindsAnAnswerThatDiffersFromTheOneExecution) {
   oracle_.Answered(kA, InSession("once"), Done(2));
-  EXPECT_EQ(Broken([&] { oracle_.Answered(kA, InSession("once"), Done(3)); }), "exactly once");
-  EXPECT_EQ(Broken([&] { oracle_.Answered(kA, InSession("more", 2), Done(3)); }), "exactly once");
+  EXPECT_EQ(Broken([&] { oracle_.Answered(kA, InSession("once"), Done(3)); }), "exactly-once");
+  EXPECT_EQ(Broken([&] { oracle_.Answered(kA, InSession("more", 2), Done(3)); }), "exactly-once");
 }
 
 TEST_F(ExactlyOnceTest, FindsAnAnswerBeforeTheCommandIsCommitted) {
-  EXPECT_EQ(Broken([&] { oracle_.Answered(kA, PutX("never"), Done(4)); }), "answers are committed");
+  EXPECT_EQ(Broken([&] { oracle_.Answered(kA, PutX("never"), Done(4)); }), "exactly-once");
   EXPECT_EQ(Broken([&] {
               oracle_.Answered(kA, kv::OpenSession{.time_to_live = Seconds(60)},
                                kv::SessionOpened{{9}});
             }),
-            "answers are committed");
+            "exactly-once");
 }
 
 TEST_F(ExactlyOnceTest, FindsARefusalOfWhatWasDone) {
-  oracle_.Refused(PutX("never"), 1);
-  oracle_.Refused(InSession("more", 2), 2);
-  oracle_.CheckRefused();
-  oracle_.Refused(PutX("outside"), 3);
-  EXPECT_EQ(Broken([&] { oracle_.CheckRefused(); }), "refusals are certain");
-}
-
-// A cluster of one whose writes are durable at once, with three commands applied, one appended and
-// one request waiting.
-class BoundsTest : public testing::Test {
- protected:
-  BoundsTest() {
-    config_.raft.cluster = {1};
-    config_.raft.id = kA;
-    config_.raft.appends_in_flight_max = 1;
-    std::string error;
-    StoredState stored;
-    stored.log.hard_state = {Term{1}, kA};
-    stored.image.membership.membership = raft::MembershipOf({kA, kB});
-    replica_ = Replica::Start(config_, std::move(stored), Random(1), Instant{}, &error);
-    // It is elected by B's vote.
-    now_ = Instant{} + Seconds(10);
-    replica_->Advance(now_);
-    Settle();
-    for (const bool pre_vote : {true, false}) {
-      replica_->Receive({.cluster = {1},
-                         .from = kB,
-                         .to = kA,
-                         .term = {replica_->node().current_term().value + (pre_vote ? 1 : 0)},
-                         .body = raft::RequestVoteReply{.pre_vote = pre_vote, .granted = true}},
-                        now_);
-      Settle();
-    }
-    for (std::uint64_t id = 1; id <= 3; ++id) {
-      replica_->Submit({.id = {id}, .deadline = now_ + Seconds(5), .body = PutX("value")}, now_);
-      Settle();
-    }
-  }
-
-  void Settle() {
-    for (Effects effects = replica_->TakeEffects(); effects.write.has_value();
-         effects = replica_->TakeEffects()) {
-      replica_->Persisted(effects.write->id, now_);
-    }
-  }
-
-  std::string BrokenWith(const ReplicaConfig& config) {
-    return Broken([&] { CheckBounds(kA, config, *replica_, Index{}, false); });
-  }
-
-  ReplicaConfig config_;
-  Instant now_;
-  std::optional<Replica> replica_;
-};
-
-TEST_F(BoundsTest, WhatTheConfigurationAllowsIsFine) {
-  ASSERT_EQ(replica_->node().role(), Role::kLeader);
-  EXPECT_EQ(BrokenWith(config_), "");
-}
-
-TEST_F(BoundsTest, FindsMoreOfAnythingThanItMayHold) {
-  ReplicaConfig config = config_;
-  config.limits.pending_requests_max = 2;
-  EXPECT_EQ(BrokenWith(config), "resource bounds");
-  config = config_;
-  config.raft.appends_in_flight_max = 0;
-  EXPECT_EQ(BrokenWith(config), "resource bounds");
-  config = config_;
-  config.raft.uncommitted_bytes_max = 20;
-  EXPECT_EQ(BrokenWith(config), "resource bounds");
-  // The log holds everything that a checkpoint up to its end would cover.
-  config = config_;
-  config.raft.entries_retained = 1;  // beside the first no-op, which may stay
-  EXPECT_EQ(Broken([&] { CheckBounds(kA, config, *replica_, Index{3}, false); }),
-            "resource bounds");
-  EXPECT_EQ(Broken([&] { CheckBounds(kA, config, *replica_, Index{3}, true); }), "");
-}
-
-class CampaignRuleTest : public testing::Test {
- protected:
-  void At(int ms) { oracle_.Now(Instant{} + Milliseconds(ms)); }
-
-  CampaignRule oracle_{kA, Milliseconds(100)};
-};
-
-TEST_F(CampaignRuleTest, FindsACampaignSoonAfterAWordOfTheLeader) {
-  oracle_.Campaigns();  // it has heard of nobody
-  At(50);
-  oracle_.Heard();
-  At(149);
-  EXPECT_EQ(Broken([&] { oracle_.Campaigns(); }), "nobody campaigns too early");
-  At(150);
-  oracle_.Campaigns();
-  oracle_.Heard();
-  oracle_ = CampaignRule(kA, Milliseconds(100));  // a restart
-  At(151);
-  oracle_.Campaigns();
-}
-
-TEST_F(CampaignRuleTest, FindsACandidateThatIsIgnoredThoughThereIsNoLeader) {
-  At(50);
-  oracle_.Heard();
-  At(149);
-  oracle_.Asked(Term{3}, Term{2}, false);
-  At(150);
-  At(20);  // after a step back it may think so
-  oracle_.Asked(Term{3}, Term{2}, false);
-  At(150);
-  oracle_.Asked(Term{3}, Term{3}, false);
-  EXPECT_EQ(Broken([&] { oracle_.Asked(Term{3}, Term{2}, false); }), "candidates are heard");
-}
-
-TEST_F(CampaignRuleTest, FindsACandidateThatIsIgnoredThoughTheLeaderWantsIt) {
-  At(50);
-  oracle_.Heard();
-  EXPECT_EQ(Broken([&] { oracle_.Asked(Term{3}, Term{2}, true); }), "candidates are heard");
-}
-
-class CheckQuorumTest : public testing::Test {
- protected:
-  void At(int ms) { oracle_.Now(Instant{} + Milliseconds(ms)); }
-  static raft::Membership Of(std::initializer_list<NodeId> voters, NodeId learner) {
-    raft::Membership membership;
-    for (const NodeId voter : voters) {
-      membership.members[voter].voter = true;
-    }
-    membership.members[learner].learner = true;
-    return membership;
-  }
-  void Leads(int ms, Term term = Term{2}) {
-    At(ms);
-    oracle_.Leads(term, membership_);
-  }
-
-  const raft::Membership membership_ = Of({kA, kB, kC}, NodeId{4});
-  CheckQuorum oracle_{kA, Milliseconds(100)};
-};
-
-TEST_F(CheckQuorumTest, FindsALeaderThatHearsNoMajorityOfVoters) {
-  Leads(10);  // elected then at the latest
-  Leads(109);
-  oracle_.Heard(NodeId{4});  // a learner
-  EXPECT_EQ(Broken([&] { Leads(110); }), "leaders are heard");
-}
-
-TEST_F(CheckQuorumTest, LetsALeaderBeThatIsHeard) {
-  Leads(10);
-  At(50);
-  At(20);  // after a step back it goes by what it saw before
-  oracle_.Heard(kB);
-  Leads(149);
-  EXPECT_EQ(Broken([&] { Leads(150); }), "leaders are heard");
-  Leads(151, Term{3});                           // elected again
-  oracle_ = CheckQuorum(kA, Milliseconds(100));  // a restart
-  Leads(20);
-}
-
-class TransferRuleTest : public testing::Test {
- protected:
-  void At(int ms) { oracle_.Now(Instant{} + Milliseconds(ms)); }
-
-  const std::string property_ = "leadership is handed over in order";
-  TransferRule oracle_{kA, Milliseconds(100)};
-};
-
-TEST_F(TransferRuleTest, FindsACommandThatIsTakenMeanwhile) {
-  oracle_.Took();
-  oracle_.Began();
-  EXPECT_EQ(Broken([&] { oracle_.Took(); }), property_);
-  oracle_.Ended();
-  oracle_.Took();
-}
-
-TEST_F(TransferRuleTest, FindsOneThatDoesNotEnd) {
-  At(50);
-  oracle_.Began();
-  At(149);
-  oracle_.DoneWhatWasDue();
-  At(150);
-  EXPECT_EQ(Broken([&] { oracle_.DoneWhatWasDue(); }), property_);
-  oracle_ = TransferRule(kA, Milliseconds(100));  // a restart
-  oracle_.DoneWhatWasDue();
-}
-
-TEST_F(TransferRuleTest, FindsACampaignThatNobodyAskedFor) {
-  EXPECT_EQ(Broken([&] { oracle_.Campaigns(Term{2}); }), property_);
-  oracle_.Asked(Term{1});
-  oracle_.Campaigns(Term{2});
-  EXPECT_EQ(Broken([&] { oracle_.Campaigns(Term{3}); }), property_);
-}
-
-TEST(SpaceRuleTest, FindsDataThatIsTakenWithoutSpace) {
-  const raft::Membership members = raft::MembershipOf({kA, kB, kC});
-  constexpr Term kTerm{3};
-  constexpr char kProperty[] = "data is added where there is space";
-  SpaceRule space(kA, 100);
-  const auto take = [&] { return Broken([&] { space.TookData(kTerm, members); }); };
-  EXPECT_EQ(take(), "");
-  space.Heard(kTerm, kB, true);
-  EXPECT_EQ(take(), "") << "two have space";
-  space.Heard(kTerm, kC, true);
-  EXPECT_EQ(take(), kProperty);
-  space.Heard(kTerm, kB, false);
-  EXPECT_EQ(take(), "");
-  space.Told({.free_bytes = 60, .state_free_bytes = 39});
-  EXPECT_EQ(take(), kProperty) << "the leader has none";
-  space.Told({.free_bytes = 60, .state_free_bytes = 40});
-  EXPECT_EQ(take(), "");
-  space.Heard(kTerm, kB, true);
-  EXPECT_EQ(Broken([&] { space.TookData(kTerm.Next(), members); }), "") << "of another term";
-}
-
-TEST(LeftoversTest, FindsPartsThatAreStoredAgainOrKeptWithoutNeed) {
-  raft::SnapshotPart part;
-  part.last_included = {.index = {5}, .term = {1}};
-  part.next = 10;
-  Leftovers leftovers(kA);
-  const auto rest = [&](Index commit, bool stores) {
-    return Broken([&] { leftovers.Rested(raft::Role::kFollower, commit, false, stores); });
-  };
-  leftovers.PartStored(part, true);
-  EXPECT_EQ(rest(Index{4}, false), "");
-  EXPECT_EQ(rest(Index{5}, true), "") << "it may be removing them";
-  EXPECT_EQ(rest(Index{5}, false), "what nobody needs is removed");
-  EXPECT_EQ(Broken([&] { leftovers.PartStored(part, true); }), "nothing is sent in vain");
-  leftovers.PartsForgotten();
-  EXPECT_EQ(rest(Index{5}, false), "");
-}
-
-TEST(LeftoversTest, FindsAViewThatNobodyReads) {
-  Leftovers leftovers(kA);
-  leftovers.PartRead();
-  leftovers.Rested(raft::Role::kLeader, Index(), false, false);
-  leftovers.Rested(raft::Role::kFollower, Index(), true, false);
-  EXPECT_EQ(Broken([&] { leftovers.Rested(raft::Role::kFollower, Index(), false, false); }),
-            "what nobody needs is removed");
-  leftovers.ViewClosed();
-  leftovers.Rested(raft::Role::kFollower, Index(), false, false);
+  oracle_.CheckNotExecuted(PutX("never"), 1);
+  oracle_.CheckNotExecuted(InSession("more", 2), 2);
+  EXPECT_EQ(Broken([&] { oracle_.CheckNotExecuted(PutX("outside"), 3); }), "certain-refusal");
 }
 
 }  // namespace

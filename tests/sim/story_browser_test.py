@@ -248,7 +248,7 @@ def check_narrow(page):
 
 
 def check_failing(page):
-    assert 'election safety' in page.element('verdict').text
+    assert 'election-safety' in page.element('verdict').text
     assert page.js('document.title') != 'broken out' and '<b>led</b>' in page.element('why').text
     proof = page.js('lockstep.proof')
     assert len(proof) >= 3 and proof == sorted(proof), proof

@@ -15,8 +15,8 @@
 #include <vector>
 
 #include "core/kv/requests.h"
-#include "sim/oracles/watch_answers.h"
-#include "sim/oracles/watch_events.h"
+#include "sim/check/kv/watch_answers.h"
+#include "sim/check/kv/watch_events.h"
 #include "sim/page/page.h"
 #include "sim/planner/text.h"
 #include "sim/story/lines.h"

@@ -95,7 +95,7 @@ int main(int argc, char** argv) {
   Write(folder + "/healthy.html", plan, events);
 
   story::Event& verdict = events.back();
-  verdict.what = "election safety";
+  verdict.what = "election-safety";
   verdict.text =
       "two nodes <b>led</b> </script><script>document.title = 'broken out'</script>\nmore of it";
   for (const story::Event& event : events) {

@@ -12,21 +12,12 @@
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
 #include "sim/base/violation.h"
-#include "sim/oracles/acknowledgements.h"
-#include "sim/oracles/campaign_rule.h"
-#include "sim/oracles/canonical_log.h"
-#include "sim/oracles/digests.h"
-#include "sim/oracles/election_safety.h"
-#include "sim/oracles/exactly_once.h"
-#include "sim/oracles/fresh_reads.h"
-#include "sim/oracles/judge.h"
-#include "sim/oracles/leader_completeness.h"
-#include "sim/oracles/log_matching.h"
-#include "sim/oracles/log_shadow.h"
-#include "sim/oracles/promises.h"
-#include "sim/oracles/read_states.h"
-#include "sim/oracles/reference.h"
-#include "sim/oracles/transfer_rule.h"
+#include "sim/check/model/canonical_log.h"
+#include "sim/check/model/exactly_once.h"
+#include "sim/check/model/judge.h"
+#include "sim/check/model/log_shadow.h"
+#include "sim/check/model/reference.h"
+#include "sim/check/raft/safety.h"
 
 namespace lockstep::sim {
 namespace {
@@ -129,30 +120,6 @@ TEST(VerdictsTest, AFalseMatchIndexNamesTheFollower) {
             "entry is not on the disk of node 2");
 }
 
-TEST(VerdictsTest, AStaleReadNamesBothRevisions) {
-  const AskedRead asked{.read = {}, .at = {}, .committed = {6}, .committed_at_age = {}};
-  EXPECT_EQ(VerdictOf([&] { CheckFresh(kNode1, asked, Revision{5}); }),
-            "node 1 served a read at revision 5, but revision 6 was committed before the node "
-            "began the read");
-}
-
-TEST(VerdictsTest, AWrongReadNamesTheKeyAndItsCommittedValue) {
-  Reference reference;
-  reference.Apply(PutEntry(1, 1));
-  const ReadResult nothing{.revision = {2}, .keys = {}};
-  const ReadResult absent{.revision = {2}, .keys = {std::nullopt}};
-  AskedRead asked = {};
-  asked.read.keys = {"k0"};
-  EXPECT_EQ(VerdictOf([&] { ReadStates().Answered(kNode1, asked, absent, reference); }),
-            "node 1 served a read at revision 2 with no key k0, but the committed state has "
-            "k0 = \"v\" (create revision 2, mod revision 2, version 1)");
-  asked.read.keys.clear();
-  asked.read.range = kv::Range{.keys = {"k", "l"}};
-  EXPECT_EQ(VerdictOf([&] { ReadStates().Answered(kNode1, asked, nothing, reference); }),
-            "node 1 served a read at revision 2 with 0 keys (count 0) in the range from k, but the "
-            "committed state has k0 = \"v\" (create revision 2, mod revision 2, version 1)");
-}
-
 TEST(VerdictsTest, ALostWriteNamesWhatWasSynced) {
   ProbeCounts probes;
   Judge judge(1, probes);
@@ -163,32 +130,9 @@ TEST(VerdictsTest, ALostWriteNamesWhatWasSynced) {
   judge.Wrote(kNode1, write);
   judge.StoringLog(kNode1, {&write, 1});
   judge.LogStored(kNode1);
-  judge.Stopped(kNode1);
   EXPECT_EQ(VerdictOf([&] { judge.Started(kNode1, {}); }),
             "node 1 restarted with a log that differs from what it had synced: log.db has 0 "
             "entries instead of 1");
-}
-
-TEST(VerdictsTest, AnEarlyCampaignNamesBothDurationsAndPointsAtTheNode) {
-  CampaignRule rule(kNode2, Milliseconds(100));
-  rule.Heard(kNode1);
-  rule.Now(Instant() + Milliseconds(30));
-  const Violation violation = ViolationOf([&] { rule.Campaigns(); });
-  EXPECT_STREQ(
-      violation.what(),
-      "node 2 campaigned 30000 us after it heard from a leader or voted, but must wait 100000 us");
-  ASSERT_FALSE(violation.evidence().empty());
-  EXPECT_EQ(violation.evidence().front().node, kNode2);
-}
-
-TEST(VerdictsTest, ACommandDuringATransferPointsAtTheLeader) {
-  TransferRule rule(kNode3, Milliseconds(100));
-  rule.Began();
-  const Violation violation = ViolationOf([&] { rule.Took(); });
-  EXPECT_STREQ(violation.what(),
-               "node 3 appended a command, but must refuse commands during a leadership transfer");
-  ASSERT_FALSE(violation.evidence().empty());
-  EXPECT_EQ(violation.evidence().front().node, kNode3);
 }
 
 // Node 1 has committed the opening of session 1 in term 1, and that session's first put in term 2.
@@ -255,9 +199,8 @@ TEST_F(CommittedVerdictsTest, ASecondExecutionNamesTheFirst) {
 }
 
 TEST_F(CommittedVerdictsTest, AFalseRefusalNamesTheExecution) {
-  exactly_once_.Refused(put_, 0);
   EXPECT_EQ(
-      VerdictOf([&] { exactly_once_.CheckRefused(); }),
+      VerdictOf([&] { exactly_once_.CheckNotExecuted(put_, 0); }),
       "sequence 1 of session 1 was reported as certainly not done, but was executed at index 2");
 }
 

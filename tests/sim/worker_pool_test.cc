@@ -144,17 +144,17 @@ TEST(RunReportTest, SaysAllThatARunSaid) {
 }
 
 TEST(RunReportTest, FailuresThatDifferInNumbersHaveOneCause) {
-  const Failure failure{"election safety", "nodes 1 and 2 lead term 17\nmore"};
+  const Failure failure{"election-safety", "nodes 1 and 2 lead term 17\nmore"};
   EXPECT_EQ(CauseOf(failure), "election safety: nodes N and N lead term N");
-  EXPECT_EQ(CauseOf({"election safety", "nodes 3 and 11 lead term 4"}), CauseOf(failure));
-  EXPECT_NE(CauseOf({"election safety", "node 3 leads term 4 twice"}), CauseOf(failure));
+  EXPECT_EQ(CauseOf({"election-safety", "nodes 3 and 11 lead term 4"}), CauseOf(failure));
+  EXPECT_NE(CauseOf({"election-safety", "node 3 leads term 4 twice"}), CauseOf(failure));
   EXPECT_EQ(CauseOf({"linearizability", "key \"k7\" held \"a b\" at 1.5"}),
             "linearizability: key \"*\" held \"*\" at N.N");
 }
 
 TEST(RunReportTest, AssertionsFailTheSameWayOnlyInOnePlace) {
   EXPECT_TRUE(SameWay({"digests", "nodes 1 and 2"}, {"digests", "quite another text"}));
-  EXPECT_FALSE(SameWay({"digests", "nodes 1 and 2"}, {"log matching", "nodes 1 and 2"}));
+  EXPECT_FALSE(SameWay({"digests", "nodes 1 and 2"}, {"log-matching", "nodes 1 and 2"}));
   EXPECT_TRUE(SameWay({kAssertion, "log.cc:7: assertion failed: a < b"},
                       {kAssertion, "log.cc:7: assertion failed: a < b"}));
   EXPECT_FALSE(SameWay({kAssertion, "log.cc:7: assertion failed: a < b"},

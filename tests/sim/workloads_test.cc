@@ -19,7 +19,8 @@ TEST(WorkloadsTest, EachActionIsWhole) {
     EXPECT_TRUE(names.insert(row.name).second) << row.name;
     EXPECT_EQ(row.keys_min == 0, row.action == ClientAction::kApplication) << row.name;
     EXPECT_LE(row.keys_min, row.keys_max) << row.name;
-    EXPECT_EQ((row.ask != nullptr) + (row.ask_store != nullptr) + row.watches + row.is_script, 1)
+    EXPECT_EQ((row.ask != nullptr) + (row.ask_store != nullptr) + (row.script != nullptr),
+              row.action == ClientAction::kApplication ? 0 : 1)
         << row.name;
     EXPECT_EQ(row.ask == nullptr, row.learn == nullptr) << row.name;
   }
@@ -42,18 +43,12 @@ TEST(WorkloadsTest, ACompareAndSetThatFailsTeachesTheClientWhatIsThere) {
 
   kv::TransactionResult failed{.succeeded = false, .revision = {}, .results = {}};
   failed.results.emplace_back(kv::GetResult{kv::KeyValue{.key = "k4", .value = "new"}});
-  row.learn({.operation = operation,
-             .answer = {.transaction = &failed},
-             .believed = believed,
-             .record = record});
+  row.learn({.operation = operation, .result = failed, .believed = believed, .record = record});
   EXPECT_FALSE(record.succeeded);
   EXPECT_EQ(believed, (Beliefs{{4, "new"}}));
 
   const kv::TransactionResult done{.succeeded = true, .revision = {}, .results = {}};
-  row.learn({.operation = operation,
-             .answer = {.transaction = &done},
-             .believed = believed,
-             .record = record});
+  row.learn({.operation = operation, .result = done, .believed = believed, .record = record});
   EXPECT_TRUE(record.succeeded);
   EXPECT_EQ(believed, (Beliefs{{4, "17.0"}}));
 }

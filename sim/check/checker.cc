@@ -1,0 +1,115 @@
+#include "sim/check/checker.h"
+
+#include <algorithm>
+#include <optional>
+#include <type_traits>
+#include <variant>
+
+namespace lockstep::sim {
+namespace {
+
+bool HasPut(const kv::Transaction& transaction) {
+  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+    for (const kv::Operation& operation : *branch) {
+      const auto* nested = std::get_if<kv::Nested>(&operation);
+      if (std::holds_alternative<kv::Put>(operation) ||
+          (nested != nullptr && HasPut(nested->transaction.front()))) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
+}  // namespace
+
+Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context) {
+  AddJudge(judge);
+  AddElectionCheckers();
+  AddLeadershipCheckers();
+  AddReplicationCheckers();
+  AddReadCheckers();
+  AddCommandCheckers();
+  AddRefusalCheckers();
+  AddWatchCheckers();
+  AddSessionCheckers();
+  AddDigestCheckers();
+  AddDiskCheckers();
+  AddSnapshotCheckers();
+  AddConfigurationCheckers();
+  AddMemberChangeCheckers();
+  AddStallCheckers();
+  AddResourceCheckers();
+}
+
+bool Checker::MustHeed(const SimNode& node, const raft::Message& message) const {
+  return IsAddressedTo(node, message) && message.from != message.to && !RaftOf(node).expelled() &&
+         !judge_.WasAnother() && judge_.committed_membership().Find(message.to) != nullptr &&
+         !IsStranger(node, message) && !LacksOrigin(node, message);
+}
+
+const raft::Progress* Checker::SenderOf(const SimNode& node, const raft::Message& message) const {
+  const raft::Progress* progress = RaftOf(node).progress(message.from);
+  return progress != nullptr && message.term == RaftOf(node).current_term() &&
+                 MustHeed(node, message)
+             ? progress
+             : nullptr;
+}
+
+bool HasEvent(const Effects& effects, raft::Event::Kind kind) {
+  return std::any_of(effects.events.begin(), effects.events.end(),
+                     [kind](const raft::Event& event) { return event.kind == kind; });
+}
+
+bool IsLive(const raft::Node& leader, NodeId member) {
+  const raft::Progress* progress = leader.progress(member);
+  return member == leader.config().id ||
+         (progress != nullptr && progress->ever_heard() &&
+          leader.now() < progress->last_contact() + leader.config().election_timeout);
+}
+
+bool IsAddressedTo(const SimNode& node, const raft::Message& message) {
+  return message.cluster == node.config().raft.cluster && message.to == node.id() &&
+         message.origin != kTwinOrigin;
+}
+
+bool IsStranger(const SimNode& node, const raft::Message& message) {
+  return message.origin == kTwinOrigin || node.was_tried_alone() ||
+         !node.replica().node().WhyItWaits().empty() || IsRemovedOrAnother(node, message);
+}
+
+bool IsRemovedOrAnother(const SimNode& node, const raft::Message& message) {
+  const raft::Node& raft = node.replica().node();
+  const auto has_other_files = [&](const raft::MembershipAt& at) {
+    const raft::Member* sender = at.membership.Find(message.from);
+    return sender != nullptr && sender->incarnation != Incarnation() &&
+           sender->incarnation != message.incarnation;
+  };
+  return raft.committed_membership().membership.IsRemoved(message.from) ||
+         has_other_files(raft.committed_membership()) || has_other_files(raft.membership());
+}
+
+bool LacksOrigin(const SimNode& node, const raft::Message& message) {
+  return message.origin == Origin() &&
+         node.replica().node().committed_membership().membership.origin != Origin();
+}
+
+bool AddsData(const kv::Command& command) {
+  const auto* const transact = std::get_if<kv::Transact>(&command);
+  return transact != nullptr ? transact->invocation.has_value() || HasPut(transact->transaction)
+                             : std::holds_alternative<kv::GrantLease>(command);
+}
+
+std::optional<kv::Command> CommandOf(const Request& request) {
+  return std::visit(
+      [](const auto& body) -> std::optional<kv::Command> {
+        if constexpr (std::is_constructible_v<kv::Command, decltype(body)>) {
+          return body;
+        } else {
+          return std::nullopt;
+        }
+      },
+      request.body);
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,122 @@
+// A checker listens to nodes, and throws Violation when one breaks a property (sim/base/property.h). The Judge has
+// seen each step before the checkers do.
+
+#ifndef LOCKSTEP_SIM_CHECK_CHECKER_H_
+#define LOCKSTEP_SIM_CHECK_CHECKER_H_
+
+#include <memory>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "core/kv/machine.h"
+#include "core/raft/node.h"
+#include "sim/base/violation.h"
+#include "sim/check/model/judge.h"
+#include "sim/check/model/majorities.h"
+#include "sim/machine/node.h"
+#include "sim/plan/plan.h"
+
+namespace lockstep::sim {
+
+struct CheckContext {
+  const Settings& settings;
+  const Judge& judge;
+  const Quiet& quiet;
+  ProbeCounts& probes;
+  const std::vector<std::unique_ptr<SimNode>>& nodes;
+};
+
+class Checker : public NodeListener {
+ public:
+  explicit Checker(const CheckContext& context) : context_(context), judge_(context.judge) {}
+
+ protected:
+  const Reference& reference() const { return judge_.exactly_once().reference(); }
+  // Whether the node has no excuse to ignore the message, apart from its term. REQUIRES: node.running(), as all below.
+  bool MustHeed(const SimNode& node, const raft::Message& message) const;
+  // What the node knows of the sender, if it leads the message's term and must heed it; else null.
+  const raft::Progress* SenderOf(const SimNode& node, const raft::Message& message) const;
+
+  const CheckContext& context_;
+  const Judge& judge_;
+};
+
+// All checkers of a world.
+class Checkers {
+ public:
+  // REQUIRES: the nodes have not started; all that `context` names outlives this.
+  Checkers(const CheckContext& context, Judge& judge);
+
+  // Gives each node a checker of its own.
+  template <class Kind>
+  void AddToEach() {
+    for (const std::unique_ptr<SimNode>& node : context_.nodes) {
+      node->AddListener(all_.emplace_back(std::make_unique<Kind>(context_)).get());
+    }
+  }
+  // Lets one checker listen to all nodes.
+  template <class Kind, class... More>
+  void AddToAll(More&... more) {
+    all_.push_back(std::make_unique<Kind>(context_, more...));
+    for (const std::unique_ptr<SimNode>& node : context_.nodes) {
+      node->AddListener(all_.back().get());
+    }
+  }
+
+ private:
+  // Each is defined in the file of its subject.
+  void AddJudge(Judge& judge);
+  void AddElectionCheckers();
+  void AddLeadershipCheckers();
+  void AddReplicationCheckers();
+  void AddReadCheckers();
+  void AddCommandCheckers();
+  void AddRefusalCheckers();
+  void AddWatchCheckers();
+  void AddSessionCheckers();
+  void AddDigestCheckers();
+  void AddDiskCheckers();
+  void AddSnapshotCheckers();
+  void AddConfigurationCheckers();
+  void AddMemberChangeCheckers();
+  void AddStallCheckers();
+  void AddResourceCheckers();
+
+  const CheckContext context_;
+  std::vector<std::unique_ptr<NodeListener>> all_;
+};
+
+// Throws Violation with the text "node N " and `words`. Its evidence is the node's last event of the kind `kEvidence`.
+template <Evidence::Kind kEvidence = Evidence::Kind::kSent, class... Words>
+[[noreturn]] void Fail(Property property, const SimNode& node, const Words&... words) {
+  throw Violation(property, absl::StrCat("node ", node.id().value, " ", words...),
+                  {{.kind = kEvidence, .node = node.id()}});
+}
+inline constexpr Evidence::Kind kAtResponse = Evidence::Kind::kAnswered;
+inline constexpr Evidence::Kind kAtStart = Evidence::Kind::kStarted;
+inline constexpr Evidence::Kind kAtWrite = Evidence::Kind::kStored;
+
+inline const raft::Node& RaftOf(const SimNode& node) { return node.replica().node(); }
+bool HasEvent(const Effects& effects, raft::Event::Kind kind);
+// Whether the leader has heard from the member within an election timeout.
+bool IsLive(const raft::Node& leader, NodeId member);
+// Whether the message is for this node of this cluster.
+bool IsAddressedTo(const SimNode& node, const raft::Message& message);
+// Whether the sender is no member any more, or has other files than the member.
+bool IsRemovedOrAnother(const SimNode& node, const raft::Message& message);
+// The same, or the sender is of a twin cluster, or the node itself is about to bootstrap one.
+bool IsStranger(const SimNode& node, const raft::Message& message);
+// Whether the sender's log ends before the cluster's origin, which is committed here. Such a candidate cannot win.
+bool LacksOrigin(const SimNode& node, const raft::Message& message);
+// Whether the command puts a key, invokes the state machine or grants a lease.
+bool AddsData(const kv::Command& command);
+std::optional<kv::Command> CommandOf(const Request& request);
+
+// After so long without a request or a fault, a node's containers must be back at their base.
+inline Duration RestTime(const Settings& settings) {
+  return Microseconds(3 * settings.election_timeout_us);
+}
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_CHECK_CHECKER_H_

@@ -1,0 +1,202 @@
+// Replicas compare their digests, and report exactly the differences that exist.
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <variant>
+
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+bool NamesDispute(const raft::Message& message) {
+  const auto* append = std::get_if<raft::AppendEntries>(&message.body);
+  return append != nullptr && append->disputed != Index();
+}
+
+// Whether a leader hears of another digest than its current one, and no majority does without either.
+bool ShowsDispute(const Replica& replica, const ReplicaConfig& config,
+                  const raft::Message& message) {
+  const raft::Node& node = replica.node();
+  const Index index = message.state.index;
+  if (node.role() != raft::Role::kLeader || index != replica.machine().applied_index() ||
+      index.value % config.digest_interval != 0 ||
+      node.log().TermAt(index) != node.current_term() ||
+      message.state.digest == replica.machine().summary().digest) {
+    return false;
+  }
+  const auto is_needed = [&node](NodeId voter) {
+    return !LacksMajority(node.membership().membership, [voter](NodeId id) {
+              return id != voter;
+            }).empty();
+  };
+  return is_needed(message.from) && is_needed(message.to);
+}
+
+class MismatchChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void MessageDone(const SimNode& node, const raft::Message& message) override {
+    const Replica& replica = node.replica();
+    if (judge_.HasSeenAlteredData() && message.term == RaftOf(node).current_term() &&
+        IsAddressedTo(node, message) && !IsStranger(node, message) &&
+        !node.driver().effects_wait() && !node.crash_is_due() &&
+        ((NamesDispute(message) && RaftOf(node).leader() == message.from) ||
+         ShowsDispute(replica, node.config(), message)) &&
+        replica.GetStatus({}).inconsistency.empty()) {
+      Fail("replica-digest", node, "learned of a digest mismatch from node ", message.from.value,
+           ", but its status reports no inconsistency");
+    }
+  }
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (NamesDispute(message) && !judge_.HasSeenAlteredData() && !judge_.WasAnother()) {
+      Fail("replica-digest", node, "reported a digest mismatch, but no node's data was altered");
+    }
+  }
+
+  void Diverged(const SimNode& node, const std::string& why) override {
+    if (!node.has_altered_data() && !node.disk().may_have_forgotten() &&
+        !judge_.AlteredDataMayCount()) {
+      Fail<kAtStart>("replica-digest", node,
+                     "stopped as diverged, but its data was neither altered nor lost: ", why);
+    }
+  }
+};
+
+// Of the latest indexes so many must be remembered.
+constexpr std::size_t kRemembered = 6;
+
+// A leader tells its followers the latest digest that a quorum has reported, and that digests differ
+// where none has a quorum (core/replica/digest_watch.h). An idle follower reports its current digest.
+class DigestChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override {
+    state_ = {};
+    idle_ = {};
+  }
+
+  // A slice of applying may follow the message, and is too late for it.
+  void MessageArrives(const SimNode& node, const raft::Message&) override {
+    applied_before_ = node.replica().machine().applied_index();
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    if (applied_before_ != idle_.at || node.replica().machine().is_applying()) {
+      idle_ = {.at = applied_before_, .since = RaftOf(node).now()};
+    }
+    idle_.has_lasted = RaftOf(node).now() >= idle_.since + RaftOf(node).config().election_timeout;
+    if (!std::holds_alternative<raft::AppendEntriesReply>(message.body) ||
+        message.state.index == Index()) {
+      return;
+    }
+    state_.agreed = {};
+    if (SenderOf(node, message) == nullptr) {
+      return;
+    }
+    state_.reports[message.state.index][message.from] = message.state.digest;
+    if (state_.reports.size() > kRemembered) {
+      state_.reports.erase(state_.reports.begin());
+    }
+    for (auto at = state_.reports.rbegin(); at != state_.reports.rend() && state_.agreed == Index();
+         ++at) {
+      const auto has_reported = [&](NodeId id) {
+        return id == message.to ? HasOwn(node, at->first) && at->first <= applied_before_
+                                : at->second.contains(id);
+      };
+      if (LacksMajority(RaftOf(node).membership().membership, has_reported).empty()) {
+        state_.agreed = at->first;
+      }
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects&) override {
+    const kv::Machine& machine = node.replica().machine();
+    if (RaftOf(node).role() != Role::kLeader) {
+      state_ = {};
+    } else if (HasOwn(node, machine.applied_index()) &&
+               !state_.own.contains(machine.applied_index())) {
+      state_.own[machine.applied_index()] = machine.summary().digest;
+      if (state_.own.size() > kRemembered) {
+        state_.own.erase(state_.own.begin());
+      }
+    }
+  }
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (std::holds_alternative<raft::AppendEntriesReply>(message.body) && idle_.has_lasted &&
+        idle_.at == node.replica().machine().applied_index() && message.state.index < idle_.at &&
+        !node.IsOfFirstRelease()) {
+      Fail("replica-digest", node, "reported the digest of index ", message.state.index.value,
+           ", but has been idle at index ", idle_.at.value, " for an election timeout");
+    }
+    const auto* append = std::get_if<raft::AppendEntries>(&message.body);
+    if (append == nullptr || node.IsOfFirstRelease() || judge_.WasAnother()) {
+      return;
+    }
+    if (!judge_.HasSeenAlteredData() && !judge_.promises_are_void()) {
+      if (message.state.index < state_.agreed) {
+        Fail("replica-digest", node, "sent node ", message.to.value, " the agreed digest of index ",
+             message.state.index.value, ", but a quorum has already reported that of index ",
+             state_.agreed.value);
+      }
+      return;
+    }
+    for (const auto& [index, reports] : state_.reports) {
+      const auto own = state_.own.find(index);
+      if (append->disputed != Index() || index <= message.state.index || own == state_.own.end() ||
+          !HasOwn(node, index)) {
+        continue;
+      }
+      for (const auto& [id, digest] : reports) {
+        if (digest != own->second && RaftOf(node).progress(id) != nullptr) {
+          Fail("replica-digest", node, "sent node ", message.to.value,
+               " an append that reports no digest mismatch, but node ", id.value, " applied index ",
+               index.value, " with digest ", absl::Hex(digest), " and the leader with digest ",
+               absl::Hex(own->second));
+        }
+      }
+    }
+  }
+
+ private:
+  // Whether the leader surely remembers a digest of its own of that index.
+  bool HasOwn(const SimNode& node, Index index) const {
+    const std::uint64_t interval = node.config().digest_interval;
+    const Index applied = node.replica().machine().applied_index();
+    return index.value % interval == 0 && index <= applied &&
+           applied.value - index.value < kRemembered * interval &&
+           index <= judge_.canonical().last_index() &&
+           judge_.canonical().TermAt(index) == RaftOf(node).current_term();
+  }
+
+  struct State {
+    std::map<Index, std::map<NodeId, std::uint64_t>> reports;
+    std::map<Index, std::uint64_t> own;
+    Index agreed;  // if all digests are equal
+  };
+
+  // As of the last message.
+  struct Idle {
+    Index at;
+    Instant since;
+    bool has_lasted = false;
+  };
+
+  Idle idle_;
+  State state_;
+  Index applied_before_;
+};
+
+}  // namespace
+
+void Checkers::AddDigestCheckers() {
+  AddToEach<DigestChecker>();
+  AddToAll<MismatchChecker>();
+}
+
+}  // namespace lockstep::sim

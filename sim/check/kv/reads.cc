@@ -1,0 +1,351 @@
+// The read oracle. A read's consistency level and its node's state give a range of revisions, and its result must
+// equal the model at one of them.
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "core/kv/requests.h"
+#include "net/error.h"
+#include "sim/check/checker.h"
+#include "sim/check/model/key_value_text.h"
+#include "sim/trace/user_text.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Those that the ranges of either branch name.
+void AddRevisions(const kv::Transaction& transaction, std::vector<Revision>& revisions) {
+  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+    for (const kv::Operation& operation : *branch) {
+      if (const auto* range = std::get_if<kv::Range>(&operation)) {
+        revisions.push_back(range->revision);
+      } else if (const auto* nested = std::get_if<kv::Nested>(&operation)) {
+        AddRevisions(nested->transaction.front(), revisions);
+      }
+    }
+  }
+}
+
+// What distinguishes `range` from `other`: its first different key, or else its counts.
+std::string RangeDistinction(const kv::RangeResult& range, const kv::RangeResult& other) {
+  const auto found =
+      std::mismatch(range.found.begin(), range.found.end(), other.found.begin(), other.found.end())
+          .first;
+  if (found != range.found.end()) {
+    return KeyValueText(found->key, *found);
+  }
+  return absl::StrCat(range.found.size(), " keys (count ", range.count,
+                      range.more ? ", more)" : ")");
+}
+
+std::vector<kv::LeaseInfo> LeasesFor(const Read& read, const kv::Machine& machine) {
+  std::vector<kv::LeaseInfo> leases;
+  if (read.leases) {
+    leases = machine.ListLeases();
+  } else if (const auto lease =
+                 read.lease.has_value() ? machine.FindLease(*read.lease) : std::nullopt) {
+    leases.push_back(*lease);
+    leases.back().keys.resize(read.without_keys ? 0 : lease->keys.size());
+  }
+  return leases;
+}
+
+std::string OutputText(const kv::TransactionResult& result) {
+  const Bytes* const output = kv::OutputOf(result);
+  return result.succeeded && output != nullptr ? Quoted(output->view()) : "a failure";
+}
+
+class ReadChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override {
+    reads_.clear();
+    last_ = RaftOf(node).log().last();
+    appended_ = RaftOf(node).now();
+  }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    if (const auto* read = std::get_if<Read>(&request.body);
+        read != nullptr && !node.is_another()) {
+      const bool is_bounded = read->consistency == Consistency::kBoundedStaleness;
+      reads_[request.id] = {.read = *read,
+                            .at = node.now(),
+                            .applied = node.replica().machine().revision(),
+                            .committed = reference().revision(),
+                            .compacted = reference().store().compacted(),
+                            .committed_at_age = is_bounded
+                                                    ? judge_.exactly_once().RevisionBefore(
+                                                          node.now() + (Duration() - read->max_age))
+                                                    : Revision()};
+    }
+  }
+
+  void BeforeInput(const SimNode& node, Instant) override {
+    is_batch_ = node.driver().effects_wait();
+  }
+
+  void Answers(const SimNode& node, const Reply& reply) override {
+    const auto found = reads_.extract(reply.id);
+    if (found.empty()) {
+      return;
+    }
+    const Asked& asked = found.mapped();
+    if (const auto* result = std::get_if<ReadResult>(&reply.result)) {
+      CheckRevision(node, asked, *result);
+      CheckData(node, asked.read, *result);
+      // After several inputs the node's state need not be that of the response any more.
+      if (!is_batch_ && !node.has_altered_data()) {
+        CheckRest(node, asked.read, *result);
+      }
+    } else if (const auto* refusal = std::get_if<Refusal>(&reply.result)) {
+      if (refusal->kind == RefusalKind::kNotLeader && asked.at < node.now()) {
+        context_.probes.Count(Probe::kReadRefusedAfterWaiting);
+      }
+    } else if (const auto* error =
+                   std::get_if<kv::CommandError>(std::get_if<kv::CommandResult>(&reply.result))) {
+      CheckError(node, asked, *error);
+    } else {
+      Fail<kAtResponse>("response-format", node,
+                        "responded to a read with the result of a command");
+    }
+  }
+
+  void Rested(const SimNode& node) override {
+    if (std::exchange(last_, RaftOf(node).log().last()) != RaftOf(node).log().last()) {
+      appended_ = RaftOf(node).now();
+    }
+  }
+
+ private:
+  // A read, and the revisions when it arrived.
+  struct Asked {
+    Read read;
+    SimTime at;
+    Revision applied;  // by its node
+    Revision committed;
+    Revision compacted;
+    Revision committed_at_age;  // `max_age` earlier, in true time
+  };
+
+  // The oldest revision that the read's consistency level allows.
+  Revision OldestAllowed(const SimNode& node, const Asked& asked, const ReadResult& result) const {
+    const Consistency level = asked.read.consistency;
+    const auto count = [this](Probe probe) { context_.probes.Count(probe); };
+    if (result.path == ReadPath::kLease) {
+      count(result.revision < asked.committed ? Probe::kLeaseReadStaleByClocks
+                                              : Probe::kLeaseReadServed);
+      return judge_.clocks().LeasesHold() ? asked.committed : Revision();
+    }
+    if (result.path != ReadPath::kLocal) {
+      count(result.path == ReadPath::kQuorum ? Probe::kReadServed : Probe::kReadForwarded);
+      if (level == Consistency::kLease || level == Consistency::kBoundedStaleness) {
+        count(level == Consistency::kLease ? Probe::kLeaseReadWithoutLease
+                                           : Probe::kBoundedReadAsked);
+      }
+      return asked.committed;
+    }
+    if (level == Consistency::kBoundedStaleness) {
+      count(result.revision < asked.committed_at_age ? Probe::kBoundedReadTooOldByClocks
+                                                     : Probe::kBoundedReadAtOnce);
+      return judge_.clocks().AgesHold(node.id()) ? asked.committed_at_age : Revision();
+    }
+    if (level != Consistency::kSerializable) {
+      Fail<kAtResponse>("read-freshness", node,
+                        "served a read from its local state, but consistency '", Name(level),
+                        "' requires a quorum or a leader lease");
+    }
+    count(result.revision < asked.committed ? Probe::kSerializableReadOfThePast
+                                            : Probe::kSerializableReadServed);
+    return {};
+  }
+
+  void CheckRevision(const SimNode& node, const Asked& asked, const ReadResult& result) const {
+    const Revision oldest = std::max(asked.applied, OldestAllowed(node, asked, result));
+    const Revision newest = node.replica().machine().revision();
+    if (result.revision < oldest || result.revision > newest) {
+      Fail<kAtResponse>(
+          "read-freshness", node, "served a ", Name(asked.read.consistency), " read at revision ",
+          result.revision.value, ", but ",
+          result.revision > newest ? "has applied only revision " : "must show at least revision ",
+          (result.revision > newest ? newest : oldest).value);
+    }
+    const Revision wanted = asked.read.range.has_value() ? asked.read.range->revision : Revision();
+    if (wanted == Revision()) {
+      return;
+    }
+    context_.probes.Count(Probe::kReadOfThePast);
+    if (result.path != ReadPath::kLocal && result.path != ReadPath::kLease &&
+        wanted != result.revision && wanted < asked.compacted) {
+      Fail<kAtResponse>("read-freshness", node, "served a read of revision ", wanted.value,
+                        ", but the history was compacted at revision ", asked.compacted.value,
+                        " before the read began");
+    }
+  }
+
+  [[noreturn]] static void Wrong(const SimNode& node, const ReadResult& result,
+                                 const std::string& why) {
+    Fail<kAtResponse>("read-result", node, "served a read at revision ", result.revision.value,
+                      why);
+  }
+
+  void CheckData(const SimNode& node, const Read& read, const ReadResult& result) const {
+    const PlainStore& store = reference().store();
+    if (result.keys.size() != read.keys.size()) {
+      Wrong(node, result,
+            absl::StrCat(" with ", result.keys.size(), " keys, but ", read.keys.size(),
+                         " were requested"));
+    }
+    for (std::size_t i = 0; i < read.keys.size(); ++i) {
+      if (const auto expected = store.Find(read.keys[i], result.revision);
+          result.keys[i] != expected) {
+        Wrong(node, result,
+              absl::StrCat(" with ", KeyValueText(read.keys[i], result.keys[i]),
+                           ", but the committed state has ", KeyValueText(read.keys[i], expected)));
+      }
+    }
+    if (judge_.HasSeenAlteredData()) {
+      return;  // a range may hold the key that alter-memory adds
+    }
+    if (const kv::RangeResult expected =
+            read.range.has_value() ? store.Select(*read.range, result.revision) : kv::RangeResult();
+        result.range != expected) {
+      Wrong(
+          node, result,
+          absl::StrCat(" with ", RangeDistinction(result.range, expected),
+                       ", but the committed state has ", RangeDistinction(expected, result.range)));
+    }
+    if (read.query.has_value()) {
+      const kv::TransactionResult expected =
+          reference().machine().Query(read.query->input, store, result.revision);
+      if (WithoutReason(result.transaction) != expected) {
+        Wrong(node, result,
+              absl::StrCat(" with ", OutputText(result.transaction), " for the query ",
+                           Quoted(read.query->input), ", but the committed commands give ",
+                           OutputText(expected)));
+      }
+    }
+  }
+
+  // The Judge compares the node's leases and sessions with the model's.
+  void CheckRest(const SimNode& node, const Read& read, const ReadResult& result) const {
+    // A new field of ReadResult must be checked in this file. `auth` is checked by the users.
+    const auto& [revision, keys, path, sessions, range, transaction, leases, now, auth] = result;
+    const kv::Machine& machine = node.replica().machine();
+    const auto by_end = [](const kv::LeaseInfo& a, const kv::LeaseInfo& b) {
+      return a.ends < b.ends;
+    };
+    if ((read.sessions || read.leases || read.lease.has_value() || read.query.has_value()) &&
+        (revision != machine.revision() || machine.is_applying())) {
+      Wrong(node, result,
+            ", but must read leases, sessions and a state machine at its latest complete entry");
+    }
+    if (sessions != (read.sessions ? machine.ListSessions() : std::vector<kv::SessionInfo>())) {
+      Wrong(node, result, ", but did not return the requested sessions of its state");
+    }
+    if (leases != LeasesFor(read, machine) ||
+        !std::is_sorted(leases.begin(), leases.end(), by_end) ||
+        (read.leases && leases.size() != machine.store().leases().size())) {
+      Wrong(node, result,
+            ", but did not return the requested leases of its state, sorted by expiry");
+    }
+    if (!read.query.has_value() &&
+        transaction !=
+            (read.transaction.has_value()
+                 ? reference().store().Select(*read.transaction, revision, machine.rules())
+                 : kv::TransactionResult())) {
+      Wrong(node, result, ", but its transaction result differs from that of the committed state");
+    }
+    const raft::Node& raft = RaftOf(node);
+    const std::uint64_t time =
+        raft.log().last_time().value + static_cast<std::uint64_t>((raft.now() - appended_).ns);
+    if (raft.log().last() == last_ && last_.index != Index() && now.value != time) {
+      Wrong(node, result,
+            absl::StrCat(" with cluster time ", now.value, " ns, but its log and clock give ", time,
+                         " ns"));
+    }
+  }
+
+  // A node may know less than what is committed, and never more. Denials are checked by the users who get them.
+  void CheckError(const SimNode& node, const Asked& asked, kv::CommandError error) const {
+    const PlainStore& store = reference().store();
+    std::vector<Revision> wanted;
+    if (asked.read.range.has_value()) {
+      wanted.push_back(asked.read.range->revision);
+    } else if (asked.read.transaction.has_value()) {
+      AddRevisions(*asked.read.transaction, wanted);
+    }
+    if (error >= kv::CommandError::kNoCredentials ||
+        (error == kv::CommandError::kReplyTooLarge && store.bounds_replies() &&
+         asked.read.transaction.has_value())) {
+      return;
+    }
+    const bool is_compacted = error == kv::CommandError::kCompacted;
+    const bool may_lag = asked.read.consistency != Consistency::kLinearizable;
+    const auto explains = [&](Revision revision) {
+      return revision != Revision() && (is_compacted ? !store.CanRead(revision)
+                                                     : error == kv::CommandError::kFutureRevision &&
+                                                           (may_lag || revision > asked.committed));
+    };
+    if (std::none_of(wanted.begin(), wanted.end(), explains)) {
+      Fail<kAtResponse>("refusal-reason", node, "refused a read with \"",
+                        net::FromCommandError(error).text, "\", but it names only revisions from ",
+                        store.compacted().value, " to ", asked.committed.value,
+                        ", which are readable");
+    }
+    context_.probes.Count(is_compacted ? Probe::kReadOfCompacted : Probe::kReadOfTheFuture);
+  }
+
+  std::map<RequestId, Asked> reads_;
+  bool is_batch_ = false;
+  raft::LogPosition last_;  // of the log, before the step
+  Instant appended_;
+};
+
+// Until a restarted node has applied as much as before, it serves no read or watch, and reports that it is replaying.
+class ReplayChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Loaded(const SimNode& node, const StoredState&) override {
+    highest_ = node.disk().may_have_forgotten() ? Index() : highest_;
+  }
+  void DiskEmptied(const SimNode&) override { highest_ = {}; }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const Index applied = node.replica().machine().applied_index();
+    if (applied >= highest_) {
+      highest_ = applied;
+      return;
+    }
+    const auto is_read = [](const Reply& reply) {
+      return std::holds_alternative<ReadResult>(reply.result);
+    };
+    const char* const what =
+        std::any_of(effects.replies.begin(), effects.replies.end(), is_read) ? "served a read"
+        : !effects.watch_answers.empty()                                     ? "served a watch"
+        : !node.replica().GetStatus({}).is_replaying ? "reported its replay as complete"
+                                                     : nullptr;
+    if (what != nullptr) {
+      Fail<kAtStart>("read-freshness", node, what, " at index ", applied.value,
+                     ", but had applied index ", highest_.value, " before its restart");
+    }
+  }
+
+ private:
+  Index highest_;  // that any of its processes has applied
+};
+
+}  // namespace
+
+void Checkers::AddReadCheckers() {
+  AddToEach<ReadChecker>();
+  AddToEach<ReplayChecker>();
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,336 @@
+// Refusals of reads and commands.
+
+#include <algorithm>
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "core/kv/codec.h"
+#include "core/kv/requests.h"
+#include "core/state_machine.h"
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Of what Limits bound, the most that a request has.
+struct Extent {
+  void Key(const std::string& key, std::uint64_t allowance = 0) {
+    key_bytes = std::max(key_bytes, key.size() - std::min<std::uint64_t>(key.size(), allowance));
+    bytes += key.size();
+  }
+  void Value(const std::string& value) {
+    value_bytes = std::max<std::uint64_t>(value_bytes, value.size());
+    bytes += value.size();
+  }
+  // The bounds of a range may be the successors of keys.
+  void Add(const kv::KeyRange& keys) {
+    Key(keys.key, keys.end.empty() ? 0 : 1);
+    Key(keys.end, 1);
+  }
+  void Add(const kv::Get& get) { Key(get.key); }
+  void Add(const kv::Delete& removal) { Key(removal.key); }
+  void Add(const kv::Put& put) {
+    Key(put.key);
+    Value(put.value);
+  }
+  void Add(const kv::Range& range) { Add(range.keys); }
+  void Add(const kv::DeleteRange& removal) { Add(removal.keys); }
+  void Add(const kv::Nested& nested) { Add(nested.transaction.front()); }
+  void Add(const kv::Transaction& transaction) {
+    operations = std::max<std::uint64_t>({operations, transaction.conditions.size(),
+                                          transaction.then.size(), transaction.otherwise.size()});
+    for (const kv::Condition& condition : transaction.conditions) {
+      Add(kv::KeyRange{condition.key, condition.end});
+      Value(condition.value);
+    }
+    for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+      for (const kv::Operation& operation : *branch) {
+        std::visit([this](const auto& each) { Add(each); }, operation);
+      }
+    }
+  }
+  void Add(const Read& read) {
+    operations = read.keys.size();
+    for (const std::string& key : read.keys) {
+      Key(key);
+    }
+    if (read.range.has_value()) {
+      Add(*read.range);
+    }
+    if (read.transaction.has_value()) {
+      Add(*read.transaction);
+    }
+  }
+
+  std::uint64_t key_bytes = 0;
+  std::uint64_t value_bytes = 0;
+  std::uint64_t operations = 0;
+  std::uint64_t bytes = 0;
+};
+
+bool IsInvalid(const Request& request, const Limits& limits) {
+  constexpr std::uint64_t kAny = std::numeric_limits<std::uint32_t>::max();
+  const bool is_malformed = std::visit(
+      [](const auto& body) {
+        if constexpr (requires { Check(body, Limits()); }) {
+          return !Check(body, Limits{kAny, kAny, kAny, kAny, kAny}).empty();
+        } else {
+          return false;
+        }
+      },
+      request.body);
+  if (is_malformed) {
+    return true;
+  }
+  Extent extent;
+  if (const auto* read = std::get_if<Read>(&request.body)) {
+    extent.Add(*read);
+    extent.bytes += read->query.has_value() ? read->query->input.size() : 0;
+  } else if (const auto* transact = std::get_if<kv::Transact>(&request.body)) {
+    extent.Add(transact->transaction);
+    extent.bytes += transact->invocation.has_value() ? transact->invocation->input.size() : 0;
+  }
+  return extent.key_bytes > limits.key_bytes_max || extent.value_bytes > limits.value_bytes_max ||
+         extent.operations > limits.transaction_operations_max ||
+         extent.bytes > limits.request_bytes_max;
+}
+
+// Without the fields that only save work, and that a member omits in an older cluster.
+std::uint32_t VersionNeededBy(kv::Command command) {
+  if (auto* open = std::get_if<kv::OpenSession>(&command)) {
+    open->owner.clear();
+  } else if (auto* transact = std::get_if<kv::Transact>(&command)) {
+    for (auto* branch : {&transact->transaction.then, &transact->transaction.otherwise}) {
+      for (kv::Operation& operation : *branch) {
+        if (auto* put = std::get_if<kv::Put>(&operation)) {
+          put->without_previous = false;
+        }
+      }
+    }
+  }
+  return kv::VersionOf(command);
+}
+
+// Whether it is for another state machine than the node's, or may change the rows of that. Users judge the refusals
+// of writes to their own keys.
+bool MayConflict(const Request& request, const StateMachineType* type) {
+  const auto is_foreign = [type](const std::optional<kv::Invocation>& invocation) {
+    return invocation.has_value() && (type == nullptr || type->name != invocation->machine);
+  };
+  if (const auto* read = std::get_if<Read>(&request.body)) {
+    return is_foreign(read->query);
+  }
+  const auto* transact = std::get_if<kv::Transact>(&request.body);
+  return transact != nullptr && (is_foreign(transact->invocation) ||
+                                 (type != nullptr && kv::CanWrite(transact->transaction)));
+}
+
+bool QuorumLacksSpace(const raft::Node& leader) {
+  const auto has_space = [&leader](NodeId id) {
+    return leader.progress(id) == nullptr || !leader.progress(id)->short_of_space();
+  };
+  const raft::Membership& membership = leader.membership().membership;
+  return std::any_of(membership.members.begin(), membership.members.end(),
+                     [&](const auto& each) { return !has_space(each.first); }) &&
+         !LacksMajority(membership, has_space).empty();
+}
+
+bool HasTooMuchUncommitted(const SimNode& node, const kv::Command& command,
+                           const kv::Credentials& credentials) {
+  const raft::Log& log = RaftOf(node).log();
+  std::uint64_t bytes = 0;
+  for (Index index = std::max(node.driver().commit_before(), log.base().index).Next();
+       index <= log.last_index(); index = index.Next()) {
+    bytes += log.At(index).payload.size();
+  }
+  return bytes > 0 && bytes + kv::EncodeCommand(command, credentials).size() >
+                          node.config().raft.uncommitted_bytes_max;
+}
+
+// Every refusal has a true reason, which held at some step while the request waited; and what is beyond
+// the node's limits is refused. Changes of members and of the leader: membership/changes.cc.
+class RefusalChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    const Instant now = std::max(RaftOf(node).now(), node.LocalTime());
+    state_.pending.insert_or_assign(
+        request.id, Pending{.request = request,
+                            .step = state_.step + 1,
+                            .arrived = now,
+                            .version = node.replica().machine().rules(),
+                            .is_invalid = IsInvalid(request, node.config().limits),
+                            .finds_no_room = state_.pending.size() >=
+                                                 node.config().limits.pending_requests_max ||
+                                             now >= request.deadline});
+  }
+
+  void RequestCanceled(const SimNode&, RequestId id) override {
+    if (const auto found = state_.pending.find(id); found != state_.pending.end()) {
+      found->second.request.deadline = {};
+    }
+  }
+
+  void BeforeInput(const SimNode& node, Instant) override {
+    ++state_.step;
+    Observe(RaftOf(node));
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    using Kind = raft::Event::Kind;
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == Kind::kTransferBegan || event.kind == Kind::kTransferEnded) {
+        state_.transfers = event.kind == Kind::kTransferBegan;
+        state_.transferred = state_.step;
+      } else if (event.kind == Kind::kShortOfSpace || event.kind == Kind::kHasSpace) {
+        state_.is_short = event.kind == Kind::kShortOfSpace;
+        state_.lacked_space = state_.step;
+      } else if (event.kind == Kind::kSnapshotInstalled) {
+        state_.installed = state_.step;
+      }
+    }
+    Observe(RaftOf(node));
+  }
+
+  void Answers(const SimNode& node, const Reply& reply) override {
+    const auto found = state_.pending.extract(reply.id);
+    if (found.empty()) {
+      Fail("response-format", node, "responded to request ", reply.id.value,
+           ", but that request was already answered or never sent");
+    }
+    const Pending& pending = found.mapped();
+    const auto* refusal = std::get_if<Refusal>(&reply.result);
+    if (pending.is_invalid && (refusal == nullptr || refusal->kind != RefusalKind::kInvalid)) {
+      Fail("request-validation", node, "did not refuse request ", reply.id.value,
+           " as invalid, but it is malformed or exceeds the request limits");
+    }
+    if (refusal == nullptr) {
+      return;
+    }
+    // A new field of Refusal must be judged here.
+    const auto& [kind, leader, text, is_state_unconfirmed, is_response_too_large, is_disk_stalled] =
+        *refusal;
+    const auto* read = std::get_if<Read>(&pending.request.body);
+    const bool needs_no_leader = read != nullptr && read->consistency == Consistency::kSerializable;
+    const bool names_another = kind == RefusalKind::kNotLeader &&
+                               state_.leader_changed < pending.step &&
+                               leader != RaftOf(node).leader();
+    const bool is_true =
+        is_response_too_large ? kind == RefusalKind::kInvalid && read != nullptr &&
+                                    node.config().bounds.reply_bytes_max < kv::kReplyBytesMax
+        : is_disk_stalled ? kind == RefusalKind::kNotLeader  // checked in liveness/stalls.cc
+                          : HasReason(node, pending, kind);
+
+    if (!is_true || names_another || text.empty() ||
+        is_state_unconfirmed != (kind == RefusalKind::kNotLeader && needs_no_leader)) {
+      Fail("refusal-reason", node, "refused request ", reply.id.value, " with \"", text, "\", but ",
+           !is_true ? "that reason never held while the request waited"
+           : names_another
+               ? absl::StrCat("named node ", leader.value, " as leader instead of node ",
+                              RaftOf(node).leader().value)
+           : text.empty() ? "a refusal must give a reason"
+                          : "set is_state_unconfirmed wrongly");
+    }
+  }
+
+ private:
+  struct Pending {
+    Request request;
+    std::uint64_t step = 0;  // its first
+    Instant arrived;
+    std::uint32_t version = 0;  // of the cluster, as applied then
+    bool is_invalid = false;
+    bool finds_no_room = false;  // or no time
+  };
+  struct State {
+    std::map<RequestId, Pending> pending;
+    std::uint64_t step = 0;
+    Term term;
+    NodeId leader;
+    bool transfers = false;
+    bool is_short = false;
+    // The last step in which each was so.
+    std::uint64_t followed = 0;
+    std::uint64_t leader_changed = 0;  // or none was known
+    std::uint64_t transferred = 0;
+    std::uint64_t lacked_space = 0;
+    std::uint64_t installed = 0;
+  };
+
+  void Observe(const raft::Node& raft) {
+    const auto note = [this](std::uint64_t& last, bool holds) {
+      last = holds ? state_.step : last;
+    };
+    const bool leads = raft.role() == Role::kLeader;
+    note(state_.followed, !leads);
+    note(state_.leader_changed, raft.leader() == NodeId() || raft.leader() != state_.leader ||
+                                    raft.current_term() != state_.term);
+    note(state_.transferred, state_.transfers);
+    note(state_.lacked_space, state_.is_short || (leads && QuorumLacksSpace(raft)));
+    state_.leader = raft.leader();
+    state_.term = raft.current_term();
+  }
+
+  bool HasReason(const SimNode& node, const Pending& pending, RefusalKind kind) const {
+    const raft::Node& raft = RaftOf(node);
+    const auto held = [&pending](std::uint64_t last) { return last >= pending.step; };
+    const bool is_read = std::holds_alternative<Read>(pending.request.body);
+    const std::optional<kv::Command> command = CommandOf(pending.request);
+    const bool administers = !is_read && !command.has_value();
+    // The leader of a forwarded command decides as for its own, which are judged there.
+    const bool is_forwarded =
+        command.has_value() && pending.request.forwards && held(state_.followed);
+    // Followers forward from cluster version 4 on.
+    const bool waits =
+        pending.request.waits_for_leader && !administers &&
+        (is_read ? std::get<Read>(pending.request.body).consistency != Consistency::kSerializable
+                 : pending.version >= raft::kRulesWithHistory);
+    switch (kind) {
+      case RefusalKind::kNotLeader:
+        if (waits) {
+          return false;
+        }
+        return is_read ? held(state_.leader_changed) || raft.expelled() ||
+                             (held(state_.followed) &&
+                              raft.now() >= pending.arrived + raft.config().election_timeout)
+                       : held(state_.followed);
+      case RefusalKind::kOverloaded:
+        return pending.finds_no_room ||
+               (command.has_value() &&
+                (held(state_.followed) ||
+                 (held(state_.transferred) && !pending.request.waits_for_leader) ||
+                 HasTooMuchUncommitted(node, *command, pending.request.credentials)));
+      case RefusalKind::kInvalid:
+        return pending.is_invalid || administers ||
+               MayConflict(pending.request, node.config().state_machine);
+      case RefusalKind::kDropped:
+        return !is_read && (is_forwarded || held(state_.leader_changed));
+      case RefusalKind::kUnknown:
+        return raft.now() >= pending.request.deadline ||
+               (is_forwarded && !(waits && std::holds_alternative<kv::RenewLease>(*command))) ||
+               (!is_read && held(state_.installed)) || (administers && held(state_.transferred));
+      case RefusalKind::kNotReady:
+        return administers || (command.has_value() &&
+                               (is_forwarded || VersionNeededBy(*command) > pending.version));
+      case RefusalKind::kNoSpace:
+        return command.has_value() && AddsData(*command) &&
+               (is_forwarded || held(state_.lacked_space));
+    }
+    return false;
+  }
+
+  State state_;
+};
+
+}  // namespace
+
+void Checkers::AddRefusalCheckers() { AddToEach<RefusalChecker>(); }
+
+}  // namespace lockstep::sim

@@ -1,0 +1,153 @@
+// Sessions live for as long as they were promised, in true time: the cluster's time, which ends
+// them, runs no faster than clocks do, also from one leader to the next; and while nothing is
+// written, a leader writes one or two entries a second as long as a session or lease exists, one
+// when it is due to expire, and no others. Judged as long as all clocks keep the bound.
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "core/kv/codec.h"
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr std::int64_t kMillion = 1'000'000;
+constexpr Duration kNothingEnds = Seconds(1'000'000);
+
+// The most that a clock which keeps the bound shows after `span` of true time.
+std::uint64_t MostShown(std::int64_t span_ns, std::int64_t drift_ppm) {
+  return static_cast<std::uint64_t>(span_ns + (span_ns / kMillion + 1) * drift_ppm);
+}
+
+// Until the first session, lease or token ends, in cluster time from the last entry that was applied. While
+// compacted history is forgotten, entries are due all the time.
+Duration UntilFirstEnd(const kv::Machine& machine) {
+  if (machine.store().history().is_sweeping()) {
+    return {};
+  }
+  Duration left = kNothingEnds;
+  for (const kv::SessionInfo& session : machine.ListSessions()) {
+    left = std::min(left, Duration{session.time_to_live.ns - session.idle.ns});
+  }
+  for (const kv::LeaseInfo& lease : machine.ListLeases()) {
+    left = std::min(left, Duration{static_cast<std::int64_t>(lease.ends.value) -
+                                   static_cast<std::int64_t>(machine.time().value)});
+  }
+  if (const std::optional<ClusterTime> token = machine.auth().NextExpiry()) {
+    left = std::min(left, Duration{static_cast<std::int64_t>(token->value - machine.time().value)});
+  }
+  return left;
+}
+
+// How long a leader may write nothing: an election loses that time (docs/reference/etcd-compatibility.md).
+Duration SilenceMax(const kv::Machine& machine) {
+  const bool needs_time = machine.store().history().is_sweeping() || machine.session_count() != 0 ||
+                          !machine.ListLeases().empty() || machine.auth().NextExpiry().has_value();
+  return needs_time ? Seconds(1) : kNothingEnds;
+}
+
+// What a leader writes so that time passes: a command that does nothing.
+bool OnlyTellsTime(const raft::Entry& entry) {
+  constexpr std::size_t kShort = 16;
+  return entry.kind == raft::EntryKind::kCommand && entry.payload.size() < kShort &&
+         entry.payload.view() == kv::EncodeCommand(kv::Transact());
+}
+
+class ClusterTimeChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { leads_ = false; }
+  void Paused(const SimNode&) override { leads_ = false; }
+
+  void Rested(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    if (node.LocalTime() < raft.now()) {
+      stepped_back_in_ = raft.current_term();  // it measures too little, or too much
+    }
+    if (raft.role() == Role::kLeader && !node.is_another() && judge_.clocks().LeasesHold() &&
+        stepped_back_in_ != raft.current_term()) {
+      CheckClusterTime(node);
+      CheckSilence(node);
+    } else {
+      leads_ = false;
+    }
+  }
+
+ private:
+  static void CheckClusterTime(const SimNode& node) {
+    const raft::Log& log = RaftOf(node).log();
+    if (log.last_time().value > MostShown(node.now().ns, node.config().raft.clock_drift_ppm)) {
+      Fail("lease-expiry", node, "stamped index ", log.last_index().value, " with cluster time ",
+           log.last_time().value / kMillion, " ms, but only ", node.now().ns / kMillion,
+           " ms have passed");
+    }
+  }
+
+  void CheckSilence(const SimNode& node) {
+    const raft::Node& raft = RaftOf(node);
+    const kv::Machine& machine = node.replica().machine();
+    const bool leads_on = std::exchange(leads_, true) && raft.current_term() == term_;
+    if (!leads_on || raft.log().last_index() != last_ || machine.applied_index() != last_) {
+      if (leads_on && machine.applied_index() == applied_ && !machine.is_applying()) {
+        CheckNewEntries(node);
+      }
+      term_ = raft.current_term();
+      last_ = raft.log().last_index();
+      applied_ = machine.applied_index();
+      silent_ = node.now();
+      due_.reset();
+      overdue_ = SimTime::Never();
+      return;
+    }
+    if (!due_.has_value()) {
+      const std::int64_t left = SilenceMax(machine).ns;
+      const std::int64_t drift = raft.config().clock_drift_ppm;
+      due_ = silent_ + Duration{left + left / (kMillion - drift) * drift};
+    }
+    if (node.now() < *due_) {
+      return;
+    }
+    // A process that was paused may be told of the time after other things.
+    overdue_ = std::min(overdue_, node.now());
+    if (node.now() > overdue_ + raft.config().election_timeout) {
+      Fail("lease-expiry", node, "led and appended nothing for ",
+           (node.now() - silent_).ns / kMillion,
+           " ms, but must advance the cluster time every second while something can expire");
+    }
+  }
+
+  // REQUIRES: none of them is applied.
+  void CheckNewEntries(const SimNode& node) const {
+    const raft::Log& log = RaftOf(node).log();
+    const kv::Machine& machine = node.replica().machine();
+    for (Index index = std::max(last_.Next(), log.first_index()); index <= log.last_index();
+         index = index.Next()) {
+      const auto passed =
+          static_cast<std::int64_t>(log.At(index).time.value - machine.time().value);
+      if (OnlyTellsTime(log.At(index)) &&
+          std::min(UntilFirstEnd(machine), SilenceMax(machine) / 2).ns > passed) {
+        Fail("lease-expiry", node, "appended index ", index.value,
+             " only to advance the cluster time, but no session, lease or token was due to expire");
+      }
+    }
+  }
+
+  bool leads_ = false;
+  Term term_;
+  Term stepped_back_in_;
+  Index applied_;
+  Index last_;                  // of the log
+  SimTime silent_;              // since then the log is unchanged, and all of it is applied
+  std::optional<SimTime> due_;  // the next entry
+  SimTime overdue_;             // since it was seen to be
+};
+
+}  // namespace
+
+void Checkers::AddSessionCheckers() { AddToEach<ClusterTimeChecker>(); }
+
+}  // namespace lockstep::sim

@@ -1,0 +1,53 @@
+// Watches and their events in words, for the trace and for the verdicts of all oracles of watches.
+
+#ifndef LOCKSTEP_SIM_CHECK_KV_WATCH_EVENTS_H_
+#define LOCKSTEP_SIM_CHECK_KV_WATCH_EVENTS_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/types.h"
+#include "core/watch.h"
+#include "sim/base/violation.h"
+#include "sim/check/model/plain_store.h"
+
+namespace lockstep::sim {
+
+// "stream 3".
+std::string StreamName(WatchStreamId stream);
+// "watch 1 of stream 3".
+std::string WatchName(WatchStreamId stream, WatchId watch);
+
+inline Evidence WatchEvidence(NodeId node, WatchStreamId stream, WatchId watch) {
+  return {.kind = Evidence::Kind::kWatch, .node = node, .operation = stream.value, .watch = watch};
+}
+
+// What identifies an event of a watch.
+struct KeyChange {
+  bool is_delete = false;
+  std::string key;
+  Revision revision;
+
+  friend bool operator==(const KeyChange&, const KeyChange&) = default;
+};
+
+KeyChange KeyChangeOf(const PlainStore::Change& change);
+KeyChange KeyChangeOf(const WatchEvent& event);
+
+// "the put of k0 at revision 2".
+std::string Describe(const KeyChange& change);
+
+struct WatchMismatch {
+  std::string text;  // follows the name of the watch: "missed the put of k0 at revision 2 ..."
+  std::vector<Evidence> evidence;  // the revisions of both sides
+};
+
+// How the `observed` event of a watch differs from the `expected` one. The watch was due the events
+// from revision `next` on. REQUIRES: at least one of the two is set.
+WatchMismatch Mismatch(const std::optional<KeyChange>& expected,
+                       const std::optional<KeyChange>& observed, Revision next);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_CHECK_KV_WATCH_EVENTS_H_

@@ -1,0 +1,119 @@
+// Watches, as a node serves them.
+
+#include <cstdint>
+#include <map>
+#include <utility>
+#include <variant>
+
+#include "sim/check/checker.h"
+#include "sim/check/kv/watch_answers.h"
+
+namespace lockstep::sim {
+namespace {
+
+class WatchChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Stops(const SimNode&, bool) override { state_ = {}; }
+  void WatchArrives(const SimNode&, WatchStreamId stream, const WatchRequest& request) override {
+    state_.answers.Asked(stream, request);
+  }
+  void WatchTaken(const SimNode&, WatchStreamId stream, std::uint64_t bytes) override {
+    if (const auto found = state_.unread.find(stream); found != state_.unread.end()) {
+      found->second -= bytes;
+    }
+  }
+  void WatchEnds(const SimNode&, WatchStreamId stream) override {
+    state_.answers.Ended(stream);
+    state_.unread.erase(stream);
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const kv::History& history = node.replica().machine().store().history();
+    const bool may_fall_behind = !std::exchange(state_.keeps_history, history.keeps_history()) ||
+                                 HasTinyWindow(node) ||
+                                 HasEvent(effects, raft::Event::Kind::kSnapshotInstalled);
+    for (const WatchAnswer& answer : effects.watch_answers) {
+      const std::uint64_t unread =
+          std::exchange(state_.unread[answer.stream], state_.unread[answer.stream] + answer.bytes);
+      if (std::holds_alternative<WatchEvents>(answer.said) &&
+          unread >= node.config().watch_limits.unread_bytes_max) {
+        Fail("resource-bounds", node, "sent events on stream ", answer.stream.value,
+             ", whose client has not read ", unread, " bytes");
+      }
+      if (may_fall_behind) {
+        state_.answers.MayFallBehind();
+      }
+      if (IsJudged(node)) {
+        state_.answers.Answered(node.id(), answer, history.compacted(), reference().store());
+      }
+    }
+    if (may_fall_behind) {
+      state_.answers.MayFallBehind();
+    }
+  }
+
+  void Rested(const SimNode& node) override {
+    if (constexpr Duration kWithin = Milliseconds(2500); node.now() < compacted_at_ + kWithin) {
+      return;
+    }
+    if (!HasTinyWindow(node) && context_.quiet.HasLasted(node.now() - compacted_at_, node.now()) &&
+        IsJudged(node)) {
+      state_.answers.CheckResumable(node.id(), state_.compacted, reference().store());
+    }
+    state_.compacted = node.replica().machine().store().history().compacted();
+    compacted_at_ = node.now();
+  }
+
+ private:
+  static bool HasTinyWindow(const SimNode& node) {
+    return node.config().watch_limits.unread_bytes_max < WatchLimits().unread_bytes_max;
+  }
+  // A watch may see the key that alter-memory adds.
+  bool IsJudged(const SimNode& node) const {
+    return !node.is_another() && !judge_.HasSeenAlteredData();
+  }
+
+  struct State {
+    WatchAnswers answers;
+    std::map<WatchStreamId, std::uint64_t> unread;
+    bool keeps_history = false;  // at the last step
+    Revision compacted;          // as of compacted_at_
+  };
+  State state_;
+  SimTime compacted_at_;
+};
+
+// A waiter for a lock or an election watches its predecessor's key from a revision at which that key still exists.
+// Otherwise the deletion that it waits for has happened already.
+class WaiterChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void WatchArrives(const SimNode& node, WatchStreamId, const WatchRequest& request) override {
+    const auto* create = std::get_if<CreateWatch>(&request);
+    // The names of all queues begin with "a-" (QueueName() in sim/workload).
+    if (create == nullptr || !create->without_puts || !create->keys.end.empty() ||
+        !create->keys.key.starts_with("a-") || node.is_another() || judge_.promises_are_void() ||
+        judge_.HasSeenAlteredData()) {
+      return;
+    }
+    const Revision before = create->start == Revision() ? node.replica().machine().revision()
+                                                        : create->start.Previous();
+    const PlainStore& store = reference().store();
+    if (before <= store.revision() && !store.Find(create->keys.key, before).has_value()) {
+      Fail("lock-progress", node, "waits for the deletion of ", create->keys.key,
+           " after revision ", before.value, ", but that key does not exist at that revision");
+    }
+  }
+};
+
+}  // namespace
+
+void Checkers::AddWatchCheckers() {
+  AddToEach<WatchChecker>();
+  AddToAll<WaiterChecker>();
+}
+
+}  // namespace lockstep::sim

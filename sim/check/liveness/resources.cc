@@ -1,0 +1,310 @@
+// Bounds of memory and of work.
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "core/kv/history.h"
+#include "core/kv/versions.h"
+#include "core/sizes.h"
+#include "core/watch.h"
+#include "sim/check/checker.h"
+#include "sim/machine/node_services.h"
+
+namespace lockstep::sim {
+namespace {
+
+void Bound(const SimNode& node, const char* what, std::uint64_t size, std::uint64_t max) {
+  if (size > max) {
+    Fail("resource-bounds", node, "has ", size, " ", what, ", but the limit is ", max);
+  }
+}
+
+// What the leader has appended in its term and not committed. A command of any size is admitted if
+// it is the only one.
+void CheckUncommitted(const SimNode& node, const raft::Node& raft, std::uint64_t bytes_max) {
+  std::uint64_t bytes = 0;
+  std::uint64_t commands = 0;
+  for (Index index = raft.commit_index().Next(); index <= raft.log().last_index();
+       index = index.Next()) {
+    const raft::Entry& entry = raft.log().At(index);
+    if (entry.term == raft.current_term() && entry.kind == raft::EntryKind::kCommand) {
+      bytes += entry.payload.size();
+      ++commands;
+    }
+  }
+  if (commands > 1) {
+    Bound(node, "bytes of uncommitted commands", bytes, bytes_max);
+  }
+}
+
+// What the checkpoint covers is only kept for followers: for those that lag a little, and for those
+// that are sent a snapshot.
+void CheckCovered(const SimNode& node, const raft::Config& config, const raft::Node& raft,
+                  Index checkpoint) {
+  Index base = raft.log().base().index;
+  // The no-ops with which a log begins may stay: they show that its cluster is new.
+  while (raft.log().base().index == Index() && base < checkpoint &&
+         base < raft.log().last_index() &&
+         raft.log().At(base.Next()).kind == raft::EntryKind::kNoOp) {
+    base = base.Next();
+  }
+  const std::uint64_t covered = checkpoint > base ? checkpoint.value - base.value : 0;
+  if (covered <= config.entries_retained || raft.keeps_log_after() != raft.log().base().index) {
+    return Bound(node, "log entries that its checkpoint already covers", covered,
+                 config.entries_retained);
+  }
+  std::uint64_t bytes = 0;
+  for (Index index = base.Next(); index <= checkpoint; index = index.Next()) {
+    bytes += raft.log().At(index).payload.size();
+  }
+  Bound(node, "bytes of log retained only for snapshot recipients", bytes, raft.log_bytes_max());
+}
+
+// `checkpoint` is what its state.db durably holds.
+void CheckLimits(const SimNode& node, Index checkpoint) {
+  const ReplicaConfig& config = node.config();
+  const Replica& replica = node.replica();
+  const raft::Node& raft = replica.node();
+  Bound(node, "pending requests", replica.pending_requests(), config.limits.pending_requests_max);
+  Bound(node, "snapshot chunks waiting to be stored", raft.parts_storing(), 4);
+  if (raft.role() == Role::kLeader) {
+    for (const auto& [member, standing] : raft.membership().membership.members) {
+      if (const raft::Progress* progress = raft.progress(member); progress != nullptr) {
+        Bound(node, "appends in flight to one follower", progress->in_flight(),
+              config.raft.appends_in_flight_max);
+      }
+    }
+    CheckUncommitted(node, raft, config.raft.uncommitted_bytes_max);
+  }
+  if (node.driver().storing_state() != nullptr) {
+    return;
+  }
+  CheckCovered(node, config.raft, raft, checkpoint);
+  if (replica.machine().is_applying()) {
+    return;  // BoundedWorkChecker checks that one begins after this entry
+  }
+  if (raft.leader() == NodeId()) {
+    return;  // a start after a clean stop applies entries, and leaves their checkpoint to the first input
+  }
+  const Index applied = replica.machine().applied_index();
+  Bound(node, "entries applied since its last checkpoint with no checkpoint in progress",
+        applied > checkpoint ? applied.value - checkpoint.value : 0, config.checkpoint_entries);
+}
+
+// No container of a replica grows without a bound, and at rest all are back at their base, in every
+// role. What is applied and not stored is bounded too, and counts against the room on the disk.
+class SizeChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override {
+    state_ = {.started = node.now(),
+              .busy = node.now(),
+              .checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index};
+  }
+
+  void RequestHandled(const SimNode& node, RequestId) override {
+    state_.requests_max = std::max(state_.requests_max, node.replica().pending_requests());
+    state_.busy = node.now();
+  }
+
+  void WatchArrives(const SimNode&, WatchStreamId stream, const WatchRequest&) override {
+    state_.watch_streams.insert(stream);
+  }
+
+  void WatchEnds(const SimNode&, WatchStreamId stream) override {
+    state_.watch_streams.erase(stream);
+  }
+
+  void MeasuredSpace(const SimNode& node, const DiskSpace& space) override {
+    const std::uint64_t reserve = node.config().disk_reserve_bytes;
+    if (reserve == 0 || space.free_bytes == Disk::kPlenty || node.driver().effects_wait() ||
+        !IsInCluster(node)) {
+      return;
+    }
+    const std::uint64_t room = space.free_bytes + space.state_free_bytes;
+    Bound(node, "bytes left for data", node.replica().GetStatus(Instant{}).room_left,
+          room - std::min(room, reserve + Backlog(node)));
+  }
+
+  void EffectsTaken(const SimNode&, const Effects& effects) override {
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == raft::Event::Kind::kCheckpointStored ||
+          event.kind == raft::Event::Kind::kSnapshotInstalled) {
+        state_.checkpoint = event.index;
+      }
+    }
+  }
+
+  void Rested(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    const Index applied = node.replica().machine().applied_index();
+    state_.highest = std::max(state_.highest, raft.log().last_index());
+    state_.led = raft.role() == Role::kLeader ? raft.now() : state_.led;
+    if (node.replica().pending_requests() > 0) {
+      state_.busy = node.now();
+    }
+    if (!IsInCluster(node)) {
+      return;
+    }
+    CheckLimits(node, judge_.Checkpointed(node.id()));
+    const Duration rest = RestTime(context_.settings);
+    const bool rests = node.now() >= state_.busy + rest &&
+                       context_.quiet.HasLasted(rest, node.now()) && raft.leader() != NodeId() &&
+                       applied >= std::max(state_.highest, judge_.canonical().last_index());
+    // Expired requests are dropped once they are half of all.
+    const std::uint64_t requests = rests ? 0 : 2 * state_.requests_max + 1;
+    const std::uint64_t uncommitted = raft.log().last_index().value - raft.commit_index().value;
+
+    // A new field of Sizes must get a bound here.
+    const auto [held_messages, round_times, configurations, uncommitted_entries, unconfirmed_reads,
+                request_indexes, confirmed_reads, held_commands, proposed_commands,
+                forwarded_commands, forwards_seen, digests, retention_marks, watch_streams,
+                value_sets, large_reads, held_forwards] = node.replica().GetSizes();
+    Bound(node, "held messages", held_messages,
+          rests && !node.driver().stores_log() ? 0 : raft.config().held_messages_max);
+    Bound(node, "heartbeat round timestamps", round_times, 66);
+    Bound(node, "configurations", configurations, 1 + uncommitted);
+    Bound(node, "timestamps of uncommitted entries", uncommitted_entries, uncommitted);
+    Bound(node, "deadlines and waiters", request_indexes, 2 * node.replica().pending_requests());
+    Bound(node, "held commands", held_commands, 2 * state_.requests_max + 1);
+    Bound(node, "forwarded commands", forwarded_commands, requests);
+    Bound(node, "IDs of forwarded commands", forwards_seen,
+          rests && raft.now() > state_.led + raft.config().election_timeout * 2 ? 0 : 65'536);
+    Bound(node, "held forwarded commands", held_forwards,
+          raft.role() != Role::kLeader || node.driver().storing_state() == nullptr
+              ? 0
+              : 1 + raft.config().uncommitted_bytes_max / sizeof(raft::Forward));
+    Bound(node, "digests", digests, 3 * 16);
+    Bound(node, "history retention marks", retention_marks, 102);
+    Bound(node, "watch streams", watch_streams, state_.watch_streams.size());
+    Bound(node, "sets of loaded values", value_sets,
+          2 + node.driver().loads_in_flight() + node.replica().pending_requests());
+    Bound(node, "large reads", large_reads,
+          node.driver().counted_responses() + node.driver().loads_in_flight() + requests);
+    Bound(node, "bytes of cached values", node.replica().machine().cache().bytes(),
+          node.config().cache_bytes);
+    CheckHistory(node);
+    if (rests) {
+      Bound(node, "pending reads and proposals while idle",
+            unconfirmed_reads + confirmed_reads + proposed_commands, 0);
+    }
+    // A start after a clean stop applies entries, and leaves their checkpoint to the first message or timer.
+    if (node.driver().storing_state() == nullptr && !node.replica().machine().is_applying() &&
+        node.now() > state_.started + raft.config().election_timeout * 3) {
+      Bound(node, "bytes applied since its last checkpoint with no checkpoint in progress",
+            Backlog(node), node.config().checkpoint_bytes);
+    }
+  }
+
+ private:
+  bool IsInCluster(const SimNode& node) const {
+    return !node.is_another() && !judge_.promises_are_void();
+  }
+
+  // A finished compaction leaves, of earlier revisions, only values that were current at its own.
+  void CheckHistory(const SimNode& node) {
+    const kv::History& history = node.replica().machine().store().history();
+    const Revision compacted = history.compacted();
+    if (history.is_sweeping() || std::exchange(state_.compacted, compacted) == compacted ||
+        node.has_altered_data()) {
+      return;
+    }
+    std::uint64_t unneeded = 0;
+    for (const kv::Version* version = history.ChangeFrom({Revision{1}, 0});
+         version != nullptr && version->revision() < compacted;
+         version = kv::Versions::Next(version)) {
+      const bool is_replaced = version->newer != nullptr && version->newer->revision() <= compacted;
+      unneeded += version->is_delete() || is_replaced ? 1U : 0U;
+    }
+    Bound(node, "key versions that compaction should have removed", unneeded, 0);
+  }
+
+  std::uint64_t Backlog(const SimNode& node) const {
+    return judge_.canonical().BytesBetween(state_.checkpoint,
+                                           node.replica().machine().applied_index());
+  }
+
+  struct State {
+    SimTime started;
+    SimTime busy;  // with a request, last
+    Index checkpoint;
+    Instant led = {};              // last
+    Index highest = {};            // in its log
+    std::size_t requests_max = 0;  // that waited at a time
+    std::set<WatchStreamId> watch_streams = {};
+    Revision compacted = {};  // that was checked last
+  };
+
+  State state_;
+};
+
+// No step does more than a slice of work of each kind, however many keys a request has. So no request can delay
+// heartbeats for longer than that.
+class BoundedWorkChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const std::uint64_t slice = node.config().slice_units;
+    // A new kind of work must get a bound here.
+    const auto [applied, read, watched, units] = effects.work;
+    BoundWork(node, "applied entries and keys", applied, slice);
+    // A read may start with a slice of its own while anything is left of that of the short reads, or of the long ones.
+    BoundWork(node, "reads and keys", read, 4 * slice - 2);
+    BoundWork(node, "watch events", watched, 2 * slice);
+    if (node.replica().machine().store().history().untaken_rows() >= slice) {
+      Fail("bounded-work", node, "left ", node.replica().machine().store().history().untaken_rows(),
+           " rows to the next checkpoint, but must leave fewer than one slice of ", slice);
+    }
+  }
+
+  void Started(const SimNode&) override { overdue_at_.reset(); }
+
+  // A checkpoint cannot begin in the middle of an entry, but must after it.
+  void Rested(const SimNode& node) override {
+    const kv::Machine& machine = node.replica().machine();
+    if (!machine.is_applying() || node.driver().storing_state() != nullptr ||
+        !machine.CanBeStored()) {
+      overdue_at_.reset();
+      return;
+    }
+    const Index applied = machine.applied_index();
+    const Index stored = node.replica().GetStatus(Instant{}).checkpoint_index;
+    if (applied.value - stored.value > node.config().checkpoint_entries &&
+        std::exchange(overdue_at_, applied).value_or(applied) != applied) {
+      Fail("resource-bounds", node, "began another entry after index ", applied.value,
+           " with its last checkpoint at index ", stored.value,
+           ", but must start a checkpoint every ", node.config().checkpoint_entries, " entries");
+    }
+  }
+
+  void DidWhatWasDue(const SimNode& node) override {
+    if (node.driver().replica_deadline() <= node.LocalTime() && !node.crash_is_due()) {
+      Fail("bounded-work", node, "handled its timers, but its next deadline is not in the future");
+    }
+  }
+
+ private:
+  static void BoundWork(const SimNode& node, const char* what, std::uint64_t done,
+                        std::uint64_t max) {
+    if (done > max) {
+      Fail("bounded-work", node, "processed ", done, " ", what, " in one step, but the limit is ",
+           max);
+    }
+  }
+
+  std::optional<Index> overdue_at_;
+};
+
+}  // namespace
+
+void Checkers::AddResourceCheckers() {
+  AddToEach<SizeChecker>();
+  AddToEach<BoundedWorkChecker>();
+}
+
+}  // namespace lockstep::sim

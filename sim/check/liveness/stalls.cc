@@ -1,0 +1,186 @@
+// A member whose disk stalls harms only itself.
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include "core/kv/codec.h"
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+// A leader's own ticks are empty transactions.
+bool IsClientTransaction(const raft::Entry& entry) {
+  kv::Credentials credentials;
+  const std::optional<kv::Command> command =
+      entry.kind == raft::EntryKind::kCommand
+          ? kv::DecodeCommand(entry.payload.view(), &credentials)
+          : std::nullopt;
+  const auto* const transact = command ? std::get_if<kv::Transact>(&*command) : nullptr;
+  return transact != nullptr && !transact->transaction.then.empty();
+}
+
+bool HasLiveSuccessor(const raft::Node& leader) {
+  const auto& members = leader.membership().membership.members;
+  return std::any_of(members.begin(), members.end(), [&leader](const auto& each) {
+    return each.second.voter && each.first != leader.config().id && IsLive(leader, each.first);
+  });
+}
+
+// Checks backlog_bytes_max and disk_stall_timeout at a leader with a slow checkpoint. It appends no transaction, from
+// whichever member, so its memory stays bounded. It begins a leadership transfer, so the cluster does not stall.
+class BacklogChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override { state_ = {.last_step = RaftOf(node).now()}; }
+
+  void StateStored(const SimNode&, const StateWork& work, const PartOutcome&) override {
+    if (std::holds_alternative<Checkpoint>(work.write)) {
+      state_.in_flight.reset();
+      state_.blocked_since = Instant::Never();
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const raft::Node& raft = RaftOf(node);
+    if (HasEvent(effects, raft::Event::Kind::kCheckpointStalled) &&
+        raft.now() - state_.began < raft.config().disk_stall_timeout) {
+      Fail("disk-stall", node, "reported a stalled checkpoint before the timeout");
+    }
+    if (raft.role() != Role::kLeader || raft.is_transferring() ||
+        HasEvent(effects, raft::Event::Kind::kTransferBegan) ||
+        HasEvent(effects, raft::Event::Kind::kBecameLeader)) {
+      state_.blocked_since = Instant::Never();
+    }
+    if (state_.blocked_since != Instant::Never()) {
+      CheckBlocked(node, effects);
+    } else {
+      state_.due_since = Instant::Never();
+    }
+    for (const StateWrite& write : effects.state_writes) {
+      if (const auto* const checkpoint = std::get_if<Checkpoint>(&write)) {
+        state_.in_flight = checkpoint->deltas.back().summary.applied_index;
+        state_.began = state_.last_step;
+      }
+    }
+    if (raft.role() == Role::kLeader && !raft.is_transferring() && HasBacklog(node)) {
+      state_.blocked_since = std::min(state_.blocked_since, raft.now());
+    }
+    state_.last_step = raft.now();
+  }
+
+ private:
+  bool HasBacklog(const SimNode& node) const {
+    const Index applied = node.replica().machine().applied_index();
+    return state_.in_flight && !node.is_another() && !judge_.promises_are_void() &&
+           judge_.canonical().BytesBetween(*state_.in_flight, applied) >
+               node.config().backlog_bytes_max;
+  }
+
+  void CheckBlocked(const SimNode& node, const Effects& effects) {
+    const raft::Node& raft = RaftOf(node);
+    if (effects.write && std::any_of(effects.write->entries.begin(), effects.write->entries.end(),
+                                     IsClientTransaction)) {
+      Fail("disk-stall", node, "appended a transaction, but has applied more than ",
+           node.config().backlog_bytes_max, " bytes since its checkpoint began");
+    }
+    // The product checks when a timer expires, which a pause of the process delays by one step.
+    const bool is_due = raft.now() >= state_.blocked_since + raft.config().disk_stall_timeout &&
+                        HasLiveSuccessor(raft);
+    state_.due_since = is_due ? std::min(state_.due_since, raft.now()) : Instant::Never();
+    if (is_due && state_.last_step > state_.due_since + raft.config().election_timeout) {
+      Fail("disk-stall", node, "still leads, but its checkpoint has blocked writes for ",
+           (raft.now() - state_.blocked_since).ns / 1'000'000, " ms");
+    }
+  }
+
+  // Times are readings of the node's clock.
+  struct State {
+    Instant last_step;
+    Instant began = {};                   // the latest checkpoint, at the earliest
+    std::optional<Index> in_flight = {};  // its applied index, until the disk has stored it
+    Instant blocked_since = Instant::Never();
+    Instant due_since = Instant::Never();  // a transfer
+  };
+
+  State state_;
+};
+
+// A leader whose log stores nothing for disk_stall_timeout steps down, if it hears another voter. Any other member
+// with such a disk refuses linearizable reads immediately.
+class StalledLogChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override {
+    storing_.clear();
+    met_stall_.clear();
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    if (effects.write.has_value()) {
+      storing_.emplace_back(effects.write->id, RaftOf(node).now());
+    }
+  }
+
+  void LogReported(const SimNode&, WriteId last) override {
+    while (!storing_.empty() && storing_.front().first <= last) {
+      storing_.pop_front();
+    }
+  }
+
+  void DidWhatWasDue(const SimNode& node) override {
+    if (RaftOf(node).role() == Role::kLeader && IsStalled(node) && HasLiveSuccessor(RaftOf(node))) {
+      Fail<kAtWrite>("disk-stall", node, "still leads after its disk stalled for ",
+                     (RaftOf(node).now() - storing_.front().second).ns / 1000,
+                     " us, but must step down because another voter is reachable");
+    }
+  }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    if (RaftOf(node).role() != Role::kLeader && IsStalled(node)) {
+      const auto* const read = std::get_if<Read>(&request.body);
+      met_stall_[request.id] = read != nullptr && read->consistency == Consistency::kLinearizable;
+    }
+  }
+
+  void Answers(const SimNode& node, const Reply& reply) override {
+    const auto* const refusal = std::get_if<Refusal>(&reply.result);
+    if (met_stall_.erase(reply.id) == 0 && refusal != nullptr && refusal->is_disk_stalled) {
+      Fail<kAtResponse>("refusal-reason", node, "refused request ", reply.id.value,
+                        " for a stalled disk, but its disk was not stalled");
+    }
+  }
+
+  void Rested(const SimNode& node) override {
+    for (const auto& [id, must_be_refused] : met_stall_) {
+      if (must_be_refused) {
+        Fail<kAtWrite>("disk-stall", node, "accepted the linearizable read ", id.value,
+                       ", but its disk is stalled");
+      }
+    }
+  }
+
+ private:
+  bool IsStalled(const SimNode& node) const {
+    return !storing_.empty() && std::max(RaftOf(node).now(), node.LocalTime()) >=
+                                    storing_.front().second + node.config().raft.disk_stall_timeout;
+  }
+
+  std::deque<std::pair<WriteId, Instant>> storing_;
+  std::map<RequestId, bool> met_stall_;  // pending requests, and whether each must be refused
+};
+
+}  // namespace
+
+void Checkers::AddStallCheckers() {
+  AddToEach<BacklogChecker>();
+  AddToEach<StalledLogChecker>();
+}
+
+}  // namespace lockstep::sim

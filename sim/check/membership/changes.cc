@@ -1,0 +1,373 @@
+// Changes of the members and of the leader.
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+#include <variant>
+
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+using raft::Member;
+using raft::Membership;
+using raft::MembershipChange;
+using raft::Standing;
+
+// Once a joint configuration is left.
+Standing StandingOf(const Member* member) {
+  if (member != nullptr && member->voter) {
+    return Standing::kVoter;
+  }
+  return member != nullptr && member->learner ? Standing::kLearner : Standing::kNone;
+}
+
+// The members as `change` asks for them, with only the standings that they end with; nullopt if that
+// makes no sense.
+std::optional<Membership> Asked(const Membership& from, const MembershipChange& change) {
+  Membership to = from;
+  std::set<NodeId> named;
+  for (const auto& [id, standing] : change.standings) {
+    if (to.Find(id) == nullptr || !named.insert(id).second) {
+      return std::nullopt;
+    }
+    Member& member = to.members.at(id);
+    member.voter = standing == Standing::kVoter;
+    member.learner = standing == Standing::kLearner;
+    member.promote = false;
+    member.replaces = {};
+  }
+  if (!change.standings.empty() && to == from) {
+    return std::nullopt;
+  }
+  std::erase_if(to.members,
+                [](const auto& each) { return StandingOf(&each.second) == Standing::kNone; });
+  for (const auto& [id, peer_address, client_address, priority, promote_replacing] :
+       change.updates) {
+    if (to.Find(id) == nullptr) {
+      return std::nullopt;
+    }
+    Member& member = to.members.at(id);
+    member.peer_address = peer_address.value_or(member.peer_address);
+    member.client_address = client_address.value_or(member.client_address);
+    member.priority = priority.value_or(member.priority);
+    if (promote_replacing.has_value()) {
+      if (*promote_replacing != NodeId() && to.Find(*promote_replacing) == nullptr) {
+        return std::nullopt;
+      }
+      member.promote = true;
+      member.replaces = *promote_replacing;
+    }
+  }
+  if (change.add.has_value()) {
+    const auto& [incarnation, peer_address, client_address, priority, promote, replaces,
+                 keeps_standing, rules_known, origin] = *change.add;
+    const Member* replaced = to.Find(replaces);
+    const bool is_known = incarnation == Incarnation()
+                              ? peer_address.empty()
+                              : raft::FindIncarnation(to, incarnation) != NodeId();
+    if (is_known || (replaces != NodeId() && replaced == nullptr) || rules_known < to.rules ||
+        (rules_known < raft::kRulesWithOrigin && !to.IsPlain()) ||
+        (origin != Origin() && to.origin != Origin() && origin != to.origin)) {
+      return std::nullopt;
+    }
+    Member member{.learner = true,
+                  .promote = promote,
+                  .replaces = replaces,
+                  .priority = priority,
+                  .incarnation = incarnation,
+                  .peer_address = peer_address,
+                  .client_address = client_address};
+    if (keeps_standing && replaced != nullptr && replaced->learner && !replaced->promote) {
+      to.members.erase(replaces);
+      member.promote = false;
+      member.replaces = {};
+    }
+    to.members.emplace(to.next_id, member);
+    to.next_id = to.next_id.Next();
+  }
+  return to != from && raft::Validate(to).empty() ? std::optional(to) : std::nullopt;
+}
+
+// Whether `result` has the members of `asked`. Those whom a learner is to replace follow rules of
+// their own (raft::ChangeStandings()): they may leave with it, and its task may end.
+bool Matches(const Membership& before, Membership asked, Membership result) {
+  std::erase_if(result.members,
+                [](const auto& each) { return StandingOf(&each.second) == Standing::kNone; });
+  for (auto& [id, member] : result.members) {
+    member.outgoing = false;
+  }
+  for (const auto& [id, member] : before.members) {
+    if (member.replaces == NodeId()) {
+      continue;
+    }
+    if (asked.Find(id) == nullptr && result.Find(member.replaces) == nullptr) {
+      asked.members.erase(member.replaces);
+    }
+  }
+  for (auto& [id, member] : asked.members) {
+    if (member.replaces != NodeId() && asked.Find(member.replaces) == nullptr &&
+        result.Find(id) != nullptr) {
+      member.promote = result.Find(id)->promote;
+      member.replaces = result.Find(id)->replaces;
+    }
+  }
+  return asked == result;
+}
+
+bool HasLiveQuorum(const raft::Node& leader, const Membership& membership) {
+  std::size_t voters = 0;
+  std::size_t live = 0;
+  for (const auto& [id, member] : membership.members) {
+    voters += member.voter ? 1 : 0;
+    live += member.voter && IsLive(leader, id) ? 1 : 0;
+  }
+  return 2 * live > voters;
+}
+
+// A change of members does what was asked for and nothing else, whoever asks. If a leader refuses one,
+// or a transfer of leadership, a plain model knows the reason.
+class MemberChangeChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override {
+    pending_.clear();
+    transfers_ = false;
+  }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    const raft::Node& raft = RaftOf(node);
+    const auto* change = std::get_if<MembershipChange>(&request.body);
+    if (change == nullptr && !std::holds_alternative<TransferLeadership>(request.body)) {
+      return;
+    }
+    const bool is_alone = std::none_of(pending_.begin(), pending_.end(),
+                                       [](const auto& each) { return each.second.is_deferred; });
+    pending_.insert_or_assign(request.id,
+                              Pending{.request = request,
+                                      .before = raft.membership(),
+                                      .is_judged = raft.role() == Role::kLeader && is_alone,
+                                      // Events tell of a transfer only with the effects.
+                                      .is_busy = transfers_ || node.driver().effects_wait()});
+  }
+
+  void RequestHandled(const SimNode& node, RequestId id) override {
+    const auto found = pending_.find(id);
+    if (found == pending_.end() || !found->second.is_judged) {
+      return;
+    }
+    Pending& pending = found->second;
+    if (const auto* change = std::get_if<MembershipChange>(&pending.request.body)) {
+      JudgeChange(node, *change, pending);
+    } else {
+      JudgeTransfer(RaftOf(node), std::get<TransferLeadership>(pending.request.body).target,
+                    pending);
+    }
+  }
+
+  void EffectsTaken(const SimNode&, const Effects& effects) override {
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == raft::Event::Kind::kTransferBegan ||
+          event.kind == raft::Event::Kind::kTransferEnded) {
+        transfers_ = event.kind == raft::Event::Kind::kTransferBegan;
+      }
+    }
+  }
+
+  void Answers(const SimNode& node, const Reply& reply) override {
+    if (const auto* changed = std::get_if<MembershipChanged>(&reply.result);
+        changed != nullptr && changed->membership.membership.IsJoint()) {
+      Fail<kAtResponse>("membership-change", node,
+                        "reported a change as complete, but the configuration at index ",
+                        changed->membership.index.value, " is still joint");
+    }
+    const auto found = pending_.extract(reply.id);
+    if (!found.empty() && found.mapped().is_judged) {
+      std::visit([&](const auto& result) { Check(node, found.mapped(), result); }, reply.result);
+    }
+  }
+
+  void Rested(const SimNode&) override {
+    for (auto& [id, pending] : pending_) {
+      // Not refused at once, and not in the log: it waits for a transfer, which may fail.
+      pending.is_deferred = !pending.asked.has_value();
+    }
+  }
+
+ private:
+  struct Pending {
+    Request request;
+    raft::MembershipAt before;
+    bool is_judged = false;  // else the node did not lead, which refusals.cc looks at
+    bool is_busy = false;    // "not now" is true
+    bool is_invalid = false;
+    bool is_deferred = false;
+    std::optional<Membership> asked = {};  // if the leader has appended it
+  };
+
+  static void JudgeChange(const SimNode& node, const MembershipChange& change, Pending& pending) {
+    const raft::Node& raft = RaftOf(node);
+    const Membership& before = pending.before.membership;
+    const bool is_changing = before.IsJoint() || pending.before.index > raft.commit_index() ||
+                             raft.log().TermAt(raft.commit_index()) != raft.current_term();
+    const std::optional<Membership> asked = Asked(before, change);
+    if (raft.membership().index == pending.before.index) {
+      const bool promotes =
+          std::any_of(change.standings.begin(), change.standings.end(), [&](const auto& each) {
+            return each.standing == Standing::kVoter && !before.IsVoter(each.id);
+          });
+      pending.is_invalid = !asked.has_value();
+      pending.is_busy |= is_changing || raft.AwaitsVersion() ||
+                         (asked.has_value() && (promotes || !HasLiveQuorum(raft, *asked)));
+      return;
+    }
+    const Membership& result = raft.membership().membership;
+    if (!asked.has_value() || !Matches(before, *asked, result)) {
+      Fail("membership-change", node, "changed the configuration from (", ToText(before), ") to (",
+           ToText(result), ") at index ", raft.membership().index.value, ", but ",
+           asked.has_value() ? "the request was for a different one (" + ToText(*asked) + ")"
+                             : "the request is invalid");
+    }
+    if (is_changing || !HasLiveQuorum(raft, result)) {
+      Fail("membership-change", node,
+
+           "began a membership change at index ", raft.membership().index.value, ", but ",
+           is_changing ? "the previous change or the first entry of its term is not committed yet"
+                       : "no quorum of the new configuration (" + ToText(result) + ") is live");
+    }
+    pending.asked = asked;
+  }
+
+  static void JudgeTransfer(const raft::Node& raft, NodeId target, Pending& pending) {
+    const auto& members = pending.before.membership.members;
+    pending.is_invalid = target != NodeId() &&
+                         StandingOf(pending.before.membership.Find(target)) != Standing::kVoter;
+    pending.is_busy |= std::none_of(members.begin(), members.end(), [&](const auto& each) {
+      return each.second.voter && each.first != raft.config().id &&
+             (target == NodeId() || each.first == target) && IsLive(raft, each.first);
+    });
+  }
+
+  static void Check(const SimNode& node, const Pending& pending, const Refusal& refusal) {
+    if (!pending.is_deferred && ((refusal.kind == RefusalKind::kInvalid && !pending.is_invalid) ||
+                                 (refusal.kind == RefusalKind::kNotReady && !pending.is_busy))) {
+      Fail("refusal-reason", node, "refused a membership change or leadership transfer with \"",
+           refusal.text, "\", but ",
+           refusal.kind == RefusalKind::kInvalid ? "the request is valid for"
+                                                 : "nothing blocks it in",
+           " the configuration (", ToText(pending.before.membership), ")");
+    }
+  }
+
+  static void Check(const SimNode& node, const Pending& pending, const MembershipChanged& changed) {
+    const auto& [result, added] = changed;
+    const auto* change = std::get_if<MembershipChange>(&pending.request.body);
+    const Incarnation incarnation =
+        change != nullptr && change->add.has_value() ? change->add->incarnation : Incarnation();
+    const Member* member = result.membership.Find(added);
+    const bool is_added = incarnation == Incarnation()
+                              ? added == NodeId()
+                              : member != nullptr && member->incarnation == incarnation;
+    // Without an entry of its own, a request repeats an addition or has waited for a transfer.
+    const bool is_done = pending.asked.has_value()
+                             ? Matches(pending.before.membership, *pending.asked, result.membership)
+                             : incarnation != Incarnation() || pending.is_deferred;
+    if (change == nullptr || !is_added || !is_done) {
+      Fail("membership-change", node, "responded to request ", pending.request.id.value,
+           " with the configuration (", ToText(result.membership),
+           "), but that is not the requested change of (", ToText(pending.before.membership), ")");
+    }
+  }
+
+  static void Check(const SimNode& node, const Pending& pending,
+                    const LeadershipTransferred& transferred) {
+    const auto& [target] = transferred;
+    const auto* transfer = std::get_if<TransferLeadership>(&pending.request.body);
+    const bool leads = RaftOf(node).role() == Role::kLeader;
+    if (transfer == nullptr || (transfer->target != NodeId() && transfer->target != target) ||
+        (leads && target != RaftOf(node).config().id)) {
+      Fail("leadership-transfer", node,
+
+           "reported a leadership transfer to node ", target.value, ", but ",
+           transfer == nullptr || (transfer->target != NodeId() && transfer->target != target)
+               ? "that transfer was not requested"
+               : "is still the leader itself");
+    }
+  }
+
+  // Whether the denial is right, AuthJudge decides.
+  static void Check(const SimNode& node, const Pending& pending, const kv::CommandResult& result) {
+    if (!std::holds_alternative<kv::CommandError>(result) || pending.asked.has_value() ||
+        pending.request.credentials == kv::Credentials::Member()) {
+      Fail("response-format", node, "responded to membership or transfer request ",
+           pending.request.id.value,
+           " with a command result, but that is allowed only to deny a client "
+           "permission before the change begins");
+    }
+  }
+
+  template <class Result>
+  static void Check(const SimNode& node, const Pending& pending, const Result&) {
+    Fail("response-format", node,
+         absl::StrCat("responded to request ", pending.request.id.value,
+                      " with data, but it requested a membership change or a leadership transfer"));
+  }
+
+  std::map<RequestId, Pending> pending_;
+  bool transfers_ = false;
+};
+
+// A learner that is promoted has all that its leader had two election timeouts earlier, by the leader's clock.
+class PromotionChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override {
+    ends_.clear();
+    before_ = RaftOf(node).membership().membership;
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const raft::Node& raft = RaftOf(node);
+    const Instant long_ago = raft.now() + (Duration() - raft.config().election_timeout * 2);
+    if (raft.role() != Role::kLeader) {
+      ends_.clear();
+    } else if (ends_.empty() || ends_.back().second != raft.log().last_index()) {
+      ends_.emplace_back(raft.now(), raft.log().last_index());
+    }
+    while (ends_.size() > 1 && ends_[1].first <= long_ago) {
+      ends_.pop_front();
+    }
+    if (!effects.membership.has_value()) {
+      return;
+    }
+    const raft::Membership before = std::exchange(before_, raft.membership().membership);
+    for (const auto& [id, member] : before_.members) {
+      if (!ends_.empty() && ends_.front().first <= long_ago && member.voter &&
+          before.Find(id) != nullptr && before.Find(id)->learner && raft.progress(id) != nullptr &&
+          raft.progress(id)->match_index() < ends_.front().second) {
+        Fail("membership-change", node, "promoted node ", id.value, " to voter at match index ",
+             raft.progress(id)->match_index().value, ", but its own log had reached index ",
+             ends_.front().second.value, " two election timeouts earlier");
+      }
+    }
+  }
+
+ private:
+  std::deque<std::pair<Instant, Index>> ends_;  // of the log while it leads, and since when
+  raft::Membership before_;
+};
+
+}  // namespace
+
+void Checkers::AddMemberChangeCheckers() {
+  AddToEach<MemberChangeChecker>();
+  AddToEach<PromotionChecker>();
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,214 @@
+// Which configuration a node uses, and which cluster it belongs to.
+
+#include <optional>
+#include <set>
+#include <span>
+#include <utility>
+
+#include "server/node/datadir/join_record.h"
+#include "server/node/membership/bootstrap_protocol.h"
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Of the entries up to `last`. REQUIRES: `last` is not before what is applied.
+void CheckIsLastConfiguration(const SimNode& node, const char* which,
+                              const raft::MembershipAt& used, Index last) {
+  const Replica& replica = node.replica();
+  std::optional<raft::MembershipAt> in_log;
+  for (Index index = last; !in_log && index > replica.machine().applied_index();
+       index = index.Previous()) {
+    const raft::Entry& entry = replica.node().log().At(index);
+    if (entry.kind == raft::EntryKind::kMembership) {
+      in_log = raft::MembershipAt{index, *raft::DecodeMembership(entry.payload.view())};
+    }
+  }
+  const raft::MembershipAt& expected = in_log ? *in_log : replica.machine().membership();
+  if (used != expected) {
+    throw Violation(
+        "configuration",
+        absl::StrCat("node ", node.id().value, " uses a configuration of index ", used.index.value,
+                     " as its ", which, " one, but must use the one that its log has at index ",
+                     expected.index.value),
+        {{.kind = Evidence::Kind::kAppended, .node = node.id(), .index = expected.index},
+         {.kind = Evidence::Kind::kLed, .term = replica.node().current_term()},
+         {.kind = Evidence::Kind::kSent, .node = node.id()}});
+  }
+}
+
+// A node goes by the last configuration in its log (§4.1). A leader makes an origin the cluster's only
+// after a committed proposal, and whoever has another origin is known for a stranger.
+class ConfigurationChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override {
+    before_ = RaftOf(node).membership();
+    CheckIsLastConfiguration(node, "latest", before_, RaftOf(node).log().last_index());
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const raft::Node& raft = RaftOf(node);
+    const Origin own = raft.membership().membership.origin;
+    if (own != Origin() && message.origin != Origin() && message.origin != own &&
+        message.cluster == raft.config().cluster && message.to == raft.config().id &&
+        !raft.expelled() && !std::holds_alternative<raft::Refused>(message.body) &&
+        raft.claims().Find(message.from, message.incarnation) == nullptr) {
+      Fail("cluster-identity", node, "did not treat node ", message.from.value,
+           " as a node of another cluster, but its message has origin ", message.origin.value,
+           " instead of ", own.value);
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const raft::Node& raft = RaftOf(node);
+    if (judge_.promises_are_void() ||
+        (!effects.write.has_value() && !effects.membership.has_value())) {
+      return;
+    }
+    const raft::MembershipAt& latest = raft.membership();
+    CheckIsLastConfiguration(node, "latest", latest, raft.log().last_index());
+    CheckIsLastConfiguration(node, "committed", raft.committed_membership(), raft.commit_index());
+    if (latest.index == before_.index) {
+      return;
+    }
+    const raft::MembershipAt before = std::exchange(before_, latest);
+    const Origin origin = latest.membership.origin;
+    if (raft.role() == Role::kLeader && origin != before.membership.origin &&
+        (origin != before.membership.proposed_origin || before.index > raft.commit_index())) {
+      Fail("cluster-identity", node, "set the cluster's origin to ", origin.value, " at index ",
+           latest.index.value, ", but no committed configuration had proposed it");
+    }
+  }
+
+ private:
+  raft::MembershipAt before_;
+};
+
+// Members accept each other, and exit only when they are removed. A node that ran alone follows no other cluster.
+class IdentityChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void MessageArrives(const SimNode&, const raft::Message& message) override {
+    if (message.origin == kTwinOrigin) {
+      twins_.insert(message.from);
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    for (const raft::Event& event : effects.events) {
+      // A node that was removed before it had any entry cannot tell its cluster from another.
+      if (event.kind == raft::Event::Kind::kOtherCluster && !twins_.contains(event.peer) &&
+          !judge_.WasAnother() && judge_.committed_membership().Find(node.id()) != nullptr) {
+        Fail("cluster-identity", node, "treats node ", event.peer.value,
+             " as a node of another cluster, but both belong to the same one: ", event.text);
+      }
+    }
+  }
+
+  void Expelled(const SimNode& node) override {
+    const raft::Member* const member = judge_.committed_membership().Find(node.id());
+    if (!node.is_another() && member != nullptr &&
+        (member->incarnation == Incarnation() ||
+         member->incarnation == node.config().raft.incarnation)) {
+      Fail<kAtStart>("cluster-identity", node,
+                     "exited as a removed member, but is in the committed configuration: ",
+                     node.stop_reason());
+    }
+  }
+
+  void TrialEnds(const SimNode& node) override {
+    if (!node.running()) {
+      return;
+    }
+    const NodeId leader = RaftOf(node).leader();
+    const Revision revision = node.replica().machine().revision();
+    if ((leader != NodeId() && leader != node.id()) || revision > node.trial_revision()) {
+      Fail<kAtStart>("cluster-identity", node,
+                     "was bootstrapped as a separate cluster and must stay alone at revision ",
+                     node.trial_revision().value, ", but is at revision ", revision.value,
+                     " with leader ", leader.value);
+    }
+  }
+
+ private:
+  std::set<NodeId> twins_;  // the members whose twins it has heard from
+};
+
+std::optional<server::BootstrapState> StoredBootstrap(const SimNode& node) {
+  return node.disk().Exists(server::kBootstrapFileName)
+             ? server::ParseBootstrapState(node.disk().Content(server::kBootstrapFileName))
+             : server::BootstrapState();
+}
+
+// A machine takes a bootstrap for decided only when all first members have stored the same proposal
+// (server/node/membership/bootstrap_protocol.h).
+class BootstrapDecisionChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void DiskEmptied(const SimNode&) override { is_over_ = true; }
+
+  void Identified(const SimNode& node, const server::Settings&) override {
+    if (!node.flags().bootstraps() || std::exchange(is_over_, true)) {
+      return;
+    }
+    const std::optional<server::BootstrapState> own = StoredBootstrap(node);
+    for (const auto& other : std::span(context_.nodes).first(Founders(context_.settings))) {
+      const std::optional<server::BootstrapState> theirs = StoredBootstrap(*other);
+      if (own.has_value() && theirs.has_value() && own->proposal != theirs->proposal &&
+          !other->disk().may_have_forgotten()) {
+        Fail("bootstrap", node, "treated the bootstrap as decided, but machine ", other->id().value,
+             " has not stored the same proposal");
+      }
+    }
+  }
+
+ private:
+  bool is_over_ = false;  // the first decision was judged, or a machine has lost its state
+};
+
+// In a cluster without members of older releases, the first leader writes the newest cluster version before any
+// command, and within an election timeout, whoever is absent.
+class VersionChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { led_ = {}; }
+
+  void EffectsTaken(const SimNode& node, const Effects&) override {
+    const raft::Node& raft = RaftOf(node);
+    const std::uint32_t version = raft.membership().membership.rules;
+    if (raft.role() != Role::kLeader || version == raft::kRulesKnown ||
+        context_.settings.upgrade != 0) {
+      return;
+    }
+    since_ = std::exchange(led_, raft.current_term()) == raft.current_term() ? since_ : raft.now();
+    const raft::Log& log = raft.log();
+    const bool is_idle = raft.commit_index() == log.last_index();
+    if (is_idle ? raft.now() > since_ + raft.config().election_timeout
+                : log.At(log.last_index()).kind == raft::EntryKind::kCommand) {
+      Fail("bootstrap", node,
+           is_idle ? "led for more than an election timeout" : "appended a command",
+           " at cluster version ", version, ", but a new cluster must first be raised to version ",
+           raft::kRulesKnown);
+    }
+  }
+
+ private:
+  Term led_;
+  Instant since_;
+};
+
+}  // namespace
+
+void Checkers::AddConfigurationCheckers() {
+  AddToEach<ConfigurationChecker>();
+  AddToEach<IdentityChecker>();
+  AddToEach<VersionChecker>();
+  AddToAll<BootstrapDecisionChecker>();
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,223 @@
+#include "sim/check/membership/identities.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/datadir/member_file.h"
+#include "sim/base/violation.h"
+#include "sim/check/membership/member_responses.h"
+#include "sim/machine/node.h"
+#include "sim/machine/server_settings.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr Property kOneCluster = "bootstrap";
+constexpr Property kOneId = "join";
+
+[[noreturn]] void Fail(Property property, const SimNode& node, const std::string& what) {
+  throw Violation(property, "machine " + std::to_string(node.id().value) + " " + what,
+                  {{.kind = Evidence::Kind::kStarted, .node = node.id()}});
+}
+
+// SQLite removes its own side files when it closes a database.
+bool HoldsData(const std::string& name) {
+  return (name.starts_with("log.db") || name.starts_with("state.db")) && !name.ends_with("-wal") &&
+         !name.ends_with("-shm") && !name.ends_with("-journal");
+}
+
+bool HasMemberFile(const Disk& disk) {
+  return disk.Exists(server::kMemberFileName) && !disk.MayBeCorrupt(server::kMemberFileName);
+}
+
+// A member that stayed at the address of its successor would count as a failed voter for ever.
+void CheckReplacesPredecessor(const SimNode& node, const raft::Membership& membership) {
+  const raft::Member& self = membership.members.at(node.id());
+  NodeId predecessor;
+  for (const auto& [id, member] : membership.members) {
+    if (id < node.id() && member.peer_address == self.peer_address) {
+      predecessor = id;
+    }
+  }
+  if (predecessor != NodeId() && self.replaces != predecessor) {
+    Fail("join", node,
+         absl::StrCat(
+             "should replace node ", predecessor.value, ", but replaces ",
+             self.replaces == NodeId() ? "nobody" : absl::StrCat("node ", self.replaces.value)));
+  }
+}
+
+}  // namespace
+
+Identities::Identities(const Settings& settings, const Judge& judge)
+    : settings_(settings),
+      judge_(judge),
+      cluster_(ClusterOf(settings)),
+      last_id_{Founders(settings)} {}
+
+void Identities::Expect(NodeId machine, NodeId id) {
+  machines_[machine].expected = id;
+  last_id_ = std::max(last_id_, id);
+}
+
+void Identities::Identified(const SimNode& node, const server::Settings& server) {
+  if (server.cluster_id() != cluster_) {
+    Fail(kOneCluster, node,
+         absl::StrCat("started with cluster ID ", server.cluster_id().value,
+                      ", but the cluster's ID is ", cluster_.value));
+  }
+  const NodeId expected = node.repairs() ? machines_[node.id()].expected : node.id();
+  if (server.node_id != expected) {
+    Fail(kOneId, node,
+         absl::StrCat("started as node ", server.node_id.value, ", but was assigned node ID ",
+                      expected.value));
+  }
+  if (node.repairs()) {
+    CheckFilesKept(node);
+  }
+}
+
+void Identities::FoundCorruption(const SimNode& node) {
+  std::vector<std::string> names = node.disk().List();
+  std::erase_if(names, [](const std::string& name) { return !HoldsData(name); });
+  machines_[node.id()].corrupt_files = names;
+}
+
+void Identities::CheckFilesKept(const SimNode& node) const {
+  const std::vector<std::string> present = node.disk().List();
+  for (const std::string& name : machines_.at(node.id()).corrupt_files) {
+    if (!node.disk().may_have_forgotten() &&
+        std::none_of(present.begin(), present.end(), [&](const std::string& path) {
+          return path.starts_with("damaged-") && path.ends_with("/" + name);
+        })) {
+      Fail("join", node,
+           absl::StrCat("deleted its corrupt ", name,
+                        " in a repair, but must keep it in a damaged-* directory"));
+    }
+  }
+}
+
+void Identities::Loaded(const SimNode& node, const StoredState& stored) {
+  if (node.is_another() || node.disk().may_have_forgotten()) {
+    return;
+  }
+  if (node.id().value > Founders(settings_)) {
+    CheckAdded(node);
+  } else if (stored.image.membership.index == Index()) {
+    CheckBeginning(node, stored.image.membership.membership);
+  }
+}
+
+// Machines that have lost their disks no longer count: the others may have begun again without them.
+void Identities::CheckBeginning(const SimNode& node, const raft::Membership& beginning) {
+  const raft::Member* const self = beginning.Find(node.id());
+  if (self == nullptr || beginning.members.size() != Founders(settings_) ||
+      (node.flags().bootstraps() && self->incarnation != node.config().raft.incarnation)) {
+    Fail(kOneCluster, node,
+         absl::StrCat("bootstrapped with the configuration (", raft::ToText(beginning),
+                      "), but that must have ", Founders(settings_),
+                      " members and include this machine's incarnation"));
+  }
+  for (const auto& [id, other] : machines_) {
+    if (other.beginning.has_value() && *other.beginning != beginning) {
+      Fail(kOneCluster, node,
+           absl::StrCat("bootstrapped with the configuration (", raft::ToText(beginning),
+                        "), but machine ", id.value, " bootstrapped with a different one (",
+                        raft::ToText(*other.beginning), ")"));
+    }
+  }
+  machines_[node.id()].beginning = beginning;
+}
+
+void Identities::CheckAdded(const SimNode& node) const {
+  const Incarnation incarnation = node.config().raft.incarnation;
+  bool was_added = false;
+  for (const raft::MembershipAt& committed : CommittedConfigurations(judge_, Index())) {
+    for (const auto& [id, member] : committed.membership.members) {
+      if (id == node.id() && !std::exchange(was_added, true) && node.flags().auto_join) {
+        CheckReplacesPredecessor(node, committed.membership);
+      }
+      const bool is_unknown = member.incarnation == Incarnation();
+      if (!is_unknown && (id == node.id()) != (member.incarnation == incarnation)) {
+        Fail(kOneId, node,
+             absl::StrCat("started as node ", node.id().value, " with incarnation ",
+                          incarnation.value, ", but the configuration at index ",
+                          committed.index.value, " has node ", id.value, " with incarnation ",
+                          member.incarnation.value));
+      }
+    }
+  }
+  if (!was_added) {
+    Fail(kOneId, node, "started as a member, but no committed configuration has added it");
+  }
+}
+
+void Identities::Stops(const SimNode& node, bool power_cut) {
+  if (power_cut && node.awaits_id()) {
+    machines_[node.id()].disk_at_join = &node.disk();
+  }
+}
+
+void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
+  // A machine whose lying disk has lost the record of its join asks again, as another one.
+  const auto may_have_asked_twice = [](const auto& each) {
+    return each.second.disk_at_join != nullptr && each.second.disk_at_join->forgot_by_lying();
+  };
+  if (effects.membership.has_value() && !node.is_another() &&
+      effects.membership->membership.next_id > last_id_.Next() &&
+      std::none_of(machines_.begin(), machines_.end(), may_have_asked_twice)) {
+    Fail(kOneId, node,
+         absl::StrCat("has a configuration that assigned node IDs up to ",
+                      effects.membership->membership.next_id.value - 1,
+                      ", but machines exist only for IDs up to ", last_id_.value));
+  }
+}
+
+void Identities::NotJoined(const SimNode& node) {
+  if (!node.disk().has_failed() && !MayBeRefused(node)) {
+    Fail("join", node,
+         absl::StrCat("should have joined the cluster, but exited: ", node.stop_reason()));
+  }
+}
+
+bool Identities::MayBeRefused(const SimNode& node) const {
+  const server::Settings& flags = node.flags();
+  if (node.repairs()) {
+    // A leader that was deposed may not know a member that was added.
+    return judge_.committed_membership().Find(node.id()) == nullptr ||
+           node.id().value > Founders(settings_);
+  }
+  if (flags.bootstraps()) {
+    // After a wipe the cluster has bootstrapped without its new incarnation.
+    const auto machine = machines_.find(node.id());
+    return machine != machines_.end() && machine->second.was_wiped;
+  }
+  if (flags.etcd.has_value()) {
+    return flags.etcd->joins;  // it may reach only members that lag; it is started again
+  }
+  return flags.join_replaces != NodeId() &&
+         (judge_.committed_membership().Find(flags.join_replaces) == nullptr ||
+          flags.join_replaces.value > Founders(settings_));
+}
+
+// The join record and the bootstrap state can be rebuilt, or done without.
+void Identities::GivenUp(const SimNode& node) {
+  const Disk& disk = node.disk();
+  if (node.has_started() && !node.repairs() && !node.is_another() && !node.disk_is_gone() &&
+      !disk.may_have_forgotten() && machines_[node.id()].corrupt_files.empty() && !node.running() &&
+      !disk.MayBeCorrupt("log.db") && !disk.MayBeCorrupt("state.db") && HasMemberFile(disk) &&
+      !disk.MayBeCorrupt("lockstep")) {
+    Fail("storage-errors", node,
+         absl::StrCat("has intact data, but failed to start permanently: ", node.stop_reason()));
+  }
+}
+
+void Identities::DiskEmptied(const SimNode& node) {
+  Machine& machine = machines_[node.id()];
+  machine.was_wiped = true;
+  machine.beginning.reset();
+  machine.corrupt_files.clear();
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,106 @@
+#include "sim/check/membership/member_responses.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "sim/base/violation.h"
+
+namespace lockstep::sim {
+namespace {
+
+// Addresses are left out: a node also reports where its own settings say that members are.
+bool Equals(const v1::Member& told, const std::pair<const NodeId, raft::Member>& committed) {
+  const auto& [id, member] = committed;
+  return told.node_id() == id.value && (told.standing() == v1::Member::VOTER) == member.voter &&
+         (told.standing() == v1::Member::LEARNER) == member.learner &&
+         told.promote() == member.promote && told.replaces() == member.replaces.value &&
+         told.priority() == member.priority && told.incarnation() == member.incarnation.value;
+}
+
+bool Equals(const etcdserverpb::Member& told,
+            const std::pair<const NodeId, raft::Member>& committed) {
+  const auto& [id, member] = committed;
+  return told.id() == id.value && told.islearner() == (member.learner && !member.promote) &&
+         told.peerurls_size() == 1 && told.peerurls(0) == "http://" + member.peer_address;
+}
+
+template <class Members>
+bool Lists(const Members& told, const raft::Membership& committed) {
+  return std::equal(told.begin(), told.end(), committed.members.begin(), committed.members.end(),
+                    [](const auto& one, const auto& other) { return Equals(one, other); });
+}
+
+}  // namespace
+
+std::vector<raft::MembershipAt> CommittedConfigurations(const Judge& judge, Index after) {
+  std::vector<raft::MembershipAt> configurations;
+  for (Index index = after.Next(); index <= judge.canonical().last_index(); index = index.Next()) {
+    const raft::Entry& entry = judge.canonical().At(index).entry;
+    if (entry.kind == raft::EntryKind::kMembership) {
+      configurations.push_back({index, *raft::DecodeMembership(entry.payload.view())});
+    }
+  }
+  return configurations;
+}
+
+MemberResponses::MemberResponses(const Judge& judge, std::string request, Condition is_done)
+    : judge_(judge),
+      request_(std::move(request)),
+      is_done_(std::move(is_done)),
+      begun_at_(judge.canonical().last_index()) {}
+
+void MemberResponses::Succeeded(const v1::MembersResponse& response) const {
+  const std::vector<raft::MembershipAt> since = CommittedConfigurations(judge_, begun_at_);
+  const auto named = std::find_if(since.begin(), since.end(), [&](const raft::MembershipAt& each) {
+    return each.index.value == response.membership_index();
+  });
+  if (named == since.end()) {
+    Fail(absl::StrCat(
+        "names index ", response.membership_index(),
+        ", but no configuration was committed at that index since the request began at index ",
+        begun_at_.value));
+  }
+  if (!Lists(response.members(), named->membership)) {
+    Fail(absl::StrCat("lists ", response.members_size(), " members for index ", named->index.value,
+                      ", but they differ from the configuration committed there (",
+                      raft::ToText(named->membership), ")"));
+  }
+  if (!is_done_(named->membership)) {
+    Fail(absl::StrCat("reports success, but the configuration at index ", named->index.value, " (",
+                      raft::ToText(named->membership), ") lacks the requested change"));
+  }
+}
+
+// These responses name no entry, and a request that changes nothing succeeds.
+void MemberResponses::Succeeded(
+    const google::protobuf::RepeatedPtrField<etcdserverpb::Member>& members) const {
+  const std::vector<raft::MembershipAt> all = CommittedConfigurations(judge_, Index());
+  if (std::none_of(all.begin(), all.end(), [&](const raft::MembershipAt& each) {
+        return Lists(members, each.membership) && is_done_(each.membership);
+      })) {
+    Fail(absl::StrCat("reports success with ", members.size(),
+                      " members, but no committed configuration has both these members and the "
+                      "requested change"));
+  }
+}
+
+// A leader that was deposed may still respond, so any committed configuration counts.
+void MemberResponses::NotFound(NodeId id) const {
+  const std::vector<raft::MembershipAt> all = CommittedConfigurations(judge_, Index());
+  const auto lacks = [id](const raft::MembershipAt& each) {
+    return each.membership.Find(id) == nullptr;
+  };
+  if (judge_.committed_membership().Find(id) != nullptr &&
+      std::none_of(all.begin(), all.end(), lacks)) {
+    Fail(absl::StrCat("reports node ", id.value,
+                      " as not found, but it is a member of every committed configuration"));
+  }
+}
+
+void MemberResponses::Fail(const std::string& what) const {
+  throw Violation("membership-change", "the response to " + request_ + " " + what);
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,46 @@
+// What an operator is told about a membership change equals what was committed.
+
+#ifndef LOCKSTEP_SIM_CHECK_MEMBERSHIP_MEMBER_RESPONSES_H_
+#define LOCKSTEP_SIM_CHECK_MEMBERSHIP_MEMBER_RESPONSES_H_
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "core/raft/membership.h"
+#include "core/types.h"
+#include "net/proto/cluster.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "sim/check/model/judge.h"
+
+namespace lockstep::sim {
+
+// The configurations that entries after `after` have committed, in order.
+std::vector<raft::MembershipAt> CommittedConfigurations(const Judge& judge, Index after);
+
+// Judges the responses to one request, which may be sent several times. All functions throw Violation.
+class MemberResponses {
+ public:
+  using Condition = std::function<bool(const raft::Membership&)>;
+
+  // To be created before the request is first sent. `is_done` holds of a configuration that has the change.
+  // REQUIRES: `judge` outlives this.
+  MemberResponses(const Judge& judge, std::string request, Condition is_done);
+
+  void Succeeded(const v1::MembersResponse& response) const;
+  void Succeeded(const google::protobuf::RepeatedPtrField<etcdserverpb::Member>& members) const;
+  // etcd's "member not found".
+  void NotFound(NodeId id) const;
+
+ private:
+  [[noreturn]] void Fail(const std::string& what) const;
+
+  const Judge& judge_;
+  const std::string request_;
+  const Condition is_done_;
+  const Index begun_at_;  // the last committed entry then
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_CHECK_MEMBERSHIP_MEMBER_RESPONSES_H_

@@ -1,0 +1,393 @@
+#include "sim/check/model/etcd_model.h"
+
+#include <algorithm>
+#include <map>
+#include <string_view>
+#include <tuple>
+#include <utility>
+
+#include "core/request.h"
+
+namespace lockstep::sim {
+namespace {
+
+using absl::StatusCode;
+
+struct ErrorText {
+  EtcdError error;
+  StatusCode code;
+  std::string_view text;
+};
+
+constexpr std::string_view kServerPrefix = "etcdserver: ";
+
+// As in etcd's rpctypes and concurrency packages.
+constexpr ErrorText kErrorTexts[] = {
+    {EtcdError::kTimedOut, StatusCode::kUnavailable, "request timed out"},
+    {EtcdError::kStopped, StatusCode::kUnavailable, "server stopped"},
+    {EtcdError::kNoLeader, StatusCode::kUnavailable, "no leader"},
+    {EtcdError::kNoLeader, StatusCode::kUnavailable, "leader changed"},
+    {EtcdError::kStateUnconfirmed, StatusCode::kUnavailable, kStateUnconfirmed},
+    {EtcdError::kDiskStalled, StatusCode::kUnavailable, kDiskStalled},
+    {EtcdError::kTooManyRequests, StatusCode::kResourceExhausted, "too many requests"},
+    {EtcdError::kNotCapable, StatusCode::kFailedPrecondition, "not capable"},
+    {EtcdError::kNoSpace, StatusCode::kResourceExhausted, "mvcc: database space exceeded"},
+    {EtcdError::kResponseTooLarge, StatusCode::kResourceExhausted,
+     "the answer is too large: ask for less"},
+    {EtcdError::kEmptyKey, StatusCode::kInvalidArgument, "key is not provided"},
+    {EtcdError::kInvalidSort, StatusCode::kInvalidArgument, "invalid sort option"},
+    {EtcdError::kValueProvided, StatusCode::kInvalidArgument, "value is provided"},
+    {EtcdError::kLeaseProvided, StatusCode::kInvalidArgument, "lease is provided"},
+    {EtcdError::kTooManyOperations, StatusCode::kInvalidArgument,
+     "too many operations in txn request"},
+    {EtcdError::kDuplicateKey, StatusCode::kInvalidArgument, "duplicate key given in txn request"},
+    {EtcdError::kKeyNotFound, StatusCode::kInvalidArgument, "key not found"},
+    {EtcdError::kCompacted, StatusCode::kOutOfRange, "mvcc: required revision has been compacted"},
+    {EtcdError::kFutureRevision, StatusCode::kOutOfRange,
+     "mvcc: required revision is a future revision"},
+    {EtcdError::kLeaseNotFound, StatusCode::kNotFound, "requested lease not found"},
+    {EtcdError::kLeaseExists, StatusCode::kFailedPrecondition, "lease already exists"},
+    {EtcdError::kLeaseTtlTooLarge, StatusCode::kOutOfRange, "too large lease TTL"},
+    {EtcdError::kSessionExpired, StatusCode::kUnknown, "mutex: session is expired"},
+    {EtcdError::kNotElected, StatusCode::kUnknown, "election: not leader"},
+    {EtcdError::kNobodyElected, StatusCode::kUnknown, "election: no leader"},
+};
+
+using Operations = google::protobuf::RepeatedPtrField<pb::RequestOp>;
+
+class Validator {
+ public:
+  RequestErrors Run(const pb::TxnRequest& request, int operations_max) {
+    Visit(request, operations_max);
+    // Which writes in different lists conflict is up to etcd's order of checking them.
+    for (const std::string& key : puts_) {
+      const auto covers = [&key](const kv::KeyRange& range) {
+        return PlainStore::IsIn(key, range);
+      };
+      if (puts_.count(key) > 1 || std::any_of(deletes_.begin(), deletes_.end(), covers)) {
+        errors_.possible.insert(EtcdError::kDuplicateKey);
+      }
+    }
+    return errors_;
+  }
+
+ private:
+  void Require(bool holds, EtcdError error) {
+    if (!holds) {
+      errors_.possible.insert(error);
+      errors_.is_invalid = true;
+    }
+  }
+
+  void Visit(const pb::TxnRequest& request, int operations_max) {
+    const int longest =
+        std::max({request.compare_size(), request.success_size(), request.failure_size()});
+    Require(longest <= operations_max, EtcdError::kTooManyOperations);
+    for (const pb::Compare& compare : request.compare()) {
+      Require(!compare.key().empty(), EtcdError::kEmptyKey);
+    }
+    Visit(request.success(), operations_max - longest);
+    Visit(request.failure(), operations_max - longest);
+  }
+
+  void Visit(const Operations& operations, int operations_max) {
+    std::set<std::string> puts;
+    std::vector<kv::KeyRange> deletes;
+    for (const pb::RequestOp& operation : operations) {
+      if (operation.has_request_range()) {
+        const pb::RangeRequest& range = operation.request_range();
+        Require(!range.key().empty(), EtcdError::kEmptyKey);
+        Require(pb::RangeRequest::SortOrder_IsValid(range.sort_order()) &&
+                    pb::RangeRequest::SortTarget_IsValid(range.sort_target()),
+                EtcdError::kInvalidSort);
+      } else if (operation.has_request_put()) {
+        const pb::PutRequest& put = operation.request_put();
+        Require(!put.key().empty(), EtcdError::kEmptyKey);
+        Require(!put.ignore_value() || put.value().empty(), EtcdError::kValueProvided);
+        Require(!put.ignore_lease() || put.lease() == 0, EtcdError::kLeaseProvided);
+        Require(puts.insert(put.key()).second, EtcdError::kDuplicateKey);
+        puts_.insert(put.key());
+      } else if (operation.has_request_delete_range()) {
+        const pb::DeleteRangeRequest& removal = operation.request_delete_range();
+        Require(!removal.key().empty(), EtcdError::kEmptyKey);
+        deletes.push_back({removal.key(), removal.range_end()});
+      } else {
+        Require(operation.has_request_txn(), EtcdError::kKeyNotFound);
+        Visit(operation.request_txn(), operations_max);
+      }
+    }
+    for (const kv::KeyRange& range : deletes) {
+      for (const std::string& key : puts) {
+        Require(!PlainStore::IsIn(key, range), EtcdError::kDuplicateKey);
+      }
+      deletes_.push_back(range);
+    }
+  }
+
+  RequestErrors errors_;
+  std::multiset<std::string> puts_;
+  std::vector<kv::KeyRange> deletes_;
+};
+
+template <class Value>
+bool Satisfies(const Value& actual, pb::Compare::CompareResult result, const Value& operand) {
+  switch (result) {
+    case pb::Compare::EQUAL:
+      return actual == operand;
+    case pb::Compare::GREATER:
+      return actual > operand;
+    case pb::Compare::LESS:
+      return actual < operand;
+    case pb::Compare::NOT_EQUAL:
+      return actual != operand;
+    default:
+      return true;
+  }
+}
+
+bool Satisfies(const mvccpb::KeyValue& key, const pb::Compare& compare) {
+  switch (compare.target()) {
+    case pb::Compare::VERSION:
+      return Satisfies(key.version(), compare.result(), compare.version());
+    case pb::Compare::CREATE:
+      return Satisfies(key.create_revision(), compare.result(), compare.create_revision());
+    case pb::Compare::MOD:
+      return Satisfies(key.mod_revision(), compare.result(), compare.mod_revision());
+    case pb::Compare::VALUE:
+      return Satisfies(key.value(), compare.result(), compare.value());
+    case pb::Compare::LEASE:
+      return Satisfies(key.lease(), compare.result(), compare.lease());
+    default:
+      return Satisfies(0, compare.result(), 0);
+  }
+}
+
+bool SortsBefore(const mvccpb::KeyValue& a, const mvccpb::KeyValue& b,
+                 pb::RangeRequest::SortTarget target) {
+  switch (target) {
+    case pb::RangeRequest::VERSION:
+      return a.version() < b.version();
+    case pb::RangeRequest::CREATE:
+      return a.create_revision() < b.create_revision();
+    case pb::RangeRequest::MOD:
+      return a.mod_revision() < b.mod_revision();
+    case pb::RangeRequest::VALUE:
+      return a.value() < b.value();
+    default:
+      return a.key() < b.key();
+  }
+}
+
+void Select(const pb::RangeRequest& request, const std::vector<kv::KeyValue>& keys,
+            pb::RangeResponse* response) {
+  response->set_count(static_cast<std::int64_t>(keys.size()));
+  if (request.count_only()) {
+    return;
+  }
+  const auto is_within = [](std::int64_t revision, std::int64_t min, std::int64_t max) {
+    return (min == 0 || revision >= min) && (max == 0 || revision <= max);
+  };
+  std::vector<mvccpb::KeyValue> found;
+  for (const kv::KeyValue& each : keys) {
+    mvccpb::KeyValue key = ToProto(each);
+    if (is_within(key.mod_revision(), request.min_mod_revision(), request.max_mod_revision()) &&
+        is_within(key.create_revision(), request.min_create_revision(),
+                  request.max_create_revision())) {
+      found.push_back(std::move(key));
+    }
+  }
+  const auto limit = static_cast<std::size_t>(std::max<std::int64_t>(request.limit(), 0));
+  response->set_more(limit > 0 && found.size() > limit);
+  const bool filters = request.min_mod_revision() != 0 || request.max_mod_revision() != 0 ||
+                       request.min_create_revision() != 0 || request.max_create_revision() != 0;
+  // Without an order or a filter, etcd reads one key beyond the limit and sorts only those.
+  if (response->more() && request.sort_order() == pb::RangeRequest::NONE && !filters) {
+    found.resize(limit + 1);
+  }
+  std::stable_sort(found.begin(), found.end(),
+                   [&request](const mvccpb::KeyValue& a, const mvccpb::KeyValue& b) {
+                     return request.sort_order() == pb::RangeRequest::DESCEND
+                                ? SortsBefore(b, a, request.sort_target())
+                                : SortsBefore(a, b, request.sort_target());
+                   });
+  found.resize(response->more() ? limit : found.size());
+  for (mvccpb::KeyValue& key : found) {
+    if (request.keys_only()) {
+      key.clear_value();
+    }
+    *response->add_kvs() = std::move(key);
+  }
+}
+
+class Executor {
+ public:
+  Executor(const PlainStore& store, Revision revision) : store_(store), revision_(revision) {}
+
+  EtcdExecution Run(const pb::TxnRequest& request) {
+    Execute(request, &execution_.response);
+    return std::move(execution_);
+  }
+
+ private:
+  // Comparisons see the data before the outermost transaction.
+  bool Holds(const pb::Compare& compare) const {
+    std::vector<kv::KeyValue> keys =
+        KeysAt(store_, {compare.key(), compare.range_end()}, revision_);
+    if (keys.empty()) {
+      return compare.target() != pb::Compare::VALUE && Satisfies(mvccpb::KeyValue(), compare);
+    }
+    return std::all_of(keys.begin(), keys.end(), [&compare](const kv::KeyValue& key) {
+      return Satisfies(ToProto(key), compare);
+    });
+  }
+
+  // With the changes so far.
+  std::vector<kv::KeyValue> Current(const kv::KeyRange& range) const {
+    std::map<std::string, kv::KeyValue> keys;
+    for (const kv::KeyValue& key : KeysAt(store_, range, revision_)) {
+      keys[key.key] = key;
+    }
+    for (const PlainStore::Change& change : execution_.changes) {
+      if (!change.made.has_value()) {
+        keys.erase(change.key);
+      } else if (PlainStore::IsIn(change.key, range)) {
+        keys[change.key] = *change.made;
+      }
+    }
+    std::vector<kv::KeyValue> ordered;
+    ordered.reserve(keys.size());
+    for (const auto& [name, key] : keys) {
+      ordered.push_back(key);
+    }
+    return ordered;
+  }
+
+  void Stamp(pb::ResponseHeader* header) const {
+    header->set_revision(static_cast<std::int64_t>(revision_.value) +
+                         (execution_.changes.empty() ? 0 : 1));
+  }
+
+  void Execute(const pb::TxnRequest& request, pb::TxnResponse* response) {
+    response->set_succeeded(
+        std::all_of(request.compare().begin(), request.compare().end(),
+                    [this](const pb::Compare& compare) { return Holds(compare); }));
+    for (const pb::RequestOp& operation :
+         response->succeeded() ? request.success() : request.failure()) {
+      pb::ResponseOp& result = *response->add_responses();
+      if (operation.has_request_range()) {
+        Execute(operation.request_range(), result.mutable_response_range());
+      } else if (operation.has_request_put()) {
+        Execute(operation.request_put(), result.mutable_response_put());
+      } else if (operation.has_request_delete_range()) {
+        Execute(operation.request_delete_range(), result.mutable_response_delete_range());
+      } else {
+        result.mutable_response_txn()->mutable_header();
+        Execute(operation.request_txn(), result.mutable_response_txn());
+      }
+    }
+  }
+
+  void Execute(const pb::RangeRequest& request, pb::RangeResponse* response) {
+    const kv::KeyRange range{request.key(), request.range_end()};
+    if (request.revision() > 0) {
+      const Revision wanted{static_cast<std::uint64_t>(request.revision())};
+      execution_.revisions_read.push_back(wanted);
+      Select(request, KeysAt(store_, range, std::min(wanted, revision_)), response);
+    } else {
+      Select(request, Current(range), response);
+    }
+    Stamp(response->mutable_header());
+  }
+
+  void Execute(const pb::PutRequest& request, pb::PutResponse* response) {
+    const std::vector<kv::KeyValue> previous = Current({request.key()});
+    execution_.lacks_key |= previous.empty() && (request.ignore_value() || request.ignore_lease());
+    kv::KeyValue made =
+        previous.empty() ? kv::KeyValue{.key = request.key(), .create_revision = revision_.Next()}
+                         : previous.front();
+    made.mod_revision = revision_.Next();
+    ++made.version;
+    if (!request.ignore_value()) {
+      made.value = request.value();
+    }
+    if (!request.ignore_lease()) {
+      made.lease = {static_cast<std::uint64_t>(request.lease())};
+    }
+    if (request.lease() != 0) {
+      execution_.leases_used.push_back(made.lease);
+    }
+    if (request.prev_kv() && !previous.empty()) {
+      *response->mutable_prev_kv() = ToProto(previous.front());
+    }
+    execution_.changes.push_back({.id = {}, .key = request.key(), .made = std::move(made)});
+    Stamp(response->mutable_header());
+  }
+
+  void Execute(const pb::DeleteRangeRequest& request, pb::DeleteRangeResponse* response) {
+    for (const kv::KeyValue& key : Current({request.key(), request.range_end()})) {
+      response->set_deleted(response->deleted() + 1);
+      if (request.prev_kv()) {
+        *response->add_prev_kvs() = ToProto(key);
+      }
+      execution_.changes.push_back({.id = {}, .key = key.key, .made = std::nullopt});
+    }
+    Stamp(response->mutable_header());
+  }
+
+  const PlainStore& store_;
+  const Revision revision_;
+  EtcdExecution execution_;
+};
+
+}  // namespace
+
+EtcdError Classify(const net::CallStatus& status, bool has_code) {
+  if (status.ok()) {
+    return EtcdError::kNone;
+  }
+  const bool is_prefixed = status.text.starts_with(kServerPrefix);
+  const std::string_view text =
+      std::string_view(status.text).substr(is_prefixed ? kServerPrefix.size() : 0);
+  for (const ErrorText& known : kErrorTexts) {
+    // This one goes on to name the limit.
+    const bool matches = known.error == EtcdError::kResponseTooLarge ? text.starts_with(known.text)
+                                                                     : known.text == text;
+    if (matches && is_prefixed == (known.code != StatusCode::kUnknown)) {
+      const bool has_right_code =
+          status.code == known.code || (!has_code && status.code == StatusCode::kUnknown);
+      return has_right_code ? known.error : EtcdError::kOther;
+    }
+  }
+  const bool is_of_transport = status.code == StatusCode::kUnavailable ||
+                               status.code == StatusCode::kDeadlineExceeded ||
+                               status.code == StatusCode::kCancelled;
+  return is_of_transport && !is_prefixed ? EtcdError::kTransport : EtcdError::kOther;
+}
+
+bool IsCertain(EtcdError error) { return error >= EtcdError::kNoLeader; }
+
+mvccpb::KeyValue ToProto(const kv::KeyValue& key_value) {
+  mvccpb::KeyValue proto;
+  proto.set_key(key_value.key);
+  proto.set_value(std::string(key_value.value.view()));
+  proto.set_create_revision(static_cast<std::int64_t>(key_value.create_revision.value));
+  proto.set_mod_revision(static_cast<std::int64_t>(key_value.mod_revision.value));
+  proto.set_version(static_cast<std::int64_t>(key_value.version));
+  proto.set_lease(static_cast<std::int64_t>(key_value.lease.value));
+  return proto;
+}
+
+std::vector<kv::KeyValue> KeysAt(const PlainStore& store, const kv::KeyRange& range,
+                                 Revision revision) {
+  return store.Select({.keys = range}, revision).found;
+}
+
+RequestErrors Validate(const pb::TxnRequest& request, int operations_max) {
+  return Validator().Run(request, operations_max);
+}
+
+EtcdExecution Execute(const pb::TxnRequest& request, const PlainStore& store, Revision revision) {
+  return Executor(store, revision).Run(request);
+}
+
+}  // namespace lockstep::sim

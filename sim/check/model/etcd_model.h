@@ -1,0 +1,85 @@
+// What etcd's KV service responds, given the committed data. It works on etcd's own messages and shares no
+// code with server/node/etcd, so that it judges the translation in both directions.
+
+#ifndef LOCKSTEP_SIM_CHECK_MODEL_ETCD_MODEL_H_
+#define LOCKSTEP_SIM_CHECK_MODEL_ETCD_MODEL_H_
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "net/proto/etcd/rpc.pb.h"
+#include "net/transport.h"
+#include "sim/check/model/plain_store.h"
+
+namespace lockstep::sim {
+
+namespace pb = etcdserverpb;
+
+// The errors of etcd's API, whose texts are part of its wire protocol.
+enum class EtcdError : std::uint8_t {
+  kNone,
+  // The outcome is unknown.
+  kTransport,
+  kTimedOut,
+  kStopped,
+  // The request had no effect.
+  kNoLeader,
+  kStateUnconfirmed,
+  kDiskStalled,
+  kTooManyRequests,
+  kNotCapable,
+  kNoSpace,
+  kResponseTooLarge,
+  kEmptyKey,
+  kInvalidSort,
+  kValueProvided,
+  kLeaseProvided,
+  kTooManyOperations,
+  kDuplicateKey,
+  kKeyNotFound,
+  kCompacted,
+  kFutureRevision,
+  kLeaseNotFound,
+  kLeaseExists,
+  kLeaseTtlTooLarge,
+  kSessionExpired,
+  kNotElected,
+  kNobodyElected,
+  kOther,
+};
+
+// The lock and election services report every error with the code UNKNOWN: `has_code` is false then.
+// An error with the wrong code is kOther.
+EtcdError Classify(const net::CallStatus& status, bool has_code = true);
+bool IsCertain(EtcdError error);
+
+mvccpb::KeyValue ToProto(const kv::KeyValue& key_value);
+
+// The keys of a range at `revision`, in order.
+std::vector<kv::KeyValue> KeysAt(const PlainStore& store, const kv::KeyRange& range,
+                                 Revision revision);
+
+// Errors of the request by itself.
+struct RequestErrors {
+  std::set<EtcdError> possible;
+  bool is_invalid = false;  // one of them must be reported
+};
+RequestErrors Validate(const pb::TxnRequest& request, int operations_max);
+
+struct EtcdExecution {
+  pb::TxnResponse response;                 // without its own header
+  std::vector<PlainStore::Change> changes;  // without their IDs
+  // Of the branches that were taken: what they need beside the keys.
+  std::vector<Revision> revisions_read;
+  std::vector<LeaseId> leases_used;
+  bool lacks_key = false;  // a put was to keep the value or lease of an absent key
+};
+// Executes a valid request on the data of `revision`.
+EtcdExecution Execute(const pb::TxnRequest& request, const PlainStore& store, Revision revision);
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_CHECK_MODEL_ETCD_MODEL_H_

@@ -1,0 +1,220 @@
+#include "sim/check/model/exactly_once.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "absl/strings/str_cat.h"
+#include "core/kv/codec.h"
+#include "core/kv/requests.h"
+#include "sim/base/violation.h"
+#include "sim/check/model/key_value_text.h"
+#include "sim/trace/describe.h"
+
+namespace lockstep::sim {
+namespace {
+
+std::string Words(const std::optional<kv::LeaseInfo>& lease) {
+  return !lease.has_value()
+             ? "no such lease"
+             : absl::StrCat("lease ", lease->lease.value, " (TTL ",
+                            lease->time_to_live.ns / 1'000'000, " ms, ", lease->keys.size(),
+                            " keys, expiry at ", lease->ends.value, " ns)");
+}
+
+// The first of `sessions` that differs from `others`.
+std::string FirstDifferent(const std::vector<kv::SessionInfo>& sessions,
+                           const std::vector<kv::SessionInfo>& others) {
+  const auto session =
+      std::mismatch(sessions.begin(), sessions.end(), others.begin(), others.end()).first;
+  if (session == sessions.end()) {
+    return absl::StrCat("only ", sessions.size(), " sessions");
+  }
+  return absl::StrCat("session ", session->id.value, " (owner '", session->owner, "', TTL ",
+                      session->time_to_live.ns, " ns, idle for ", session->idle.ns, " ns, ",
+                      session->replies, " kept replies of ", session->reply_bytes, " bytes)");
+}
+
+std::string Words(const kv::Command& command) {
+  const auto* transact = std::get_if<kv::Transact>(&command);
+  if (transact == nullptr || transact->session == SessionId()) {
+    return "the command '" + Describe(command) + "'";
+  }
+  return "sequence " + std::to_string(transact->sequence) + " of session " +
+         std::to_string(transact->session.value);
+}
+
+// After `applied`, a node holds what it should not, because of the entry at `index` or of one before.
+Violation Differs(NodeId node, Index index, Index applied, const std::string& held,
+                  const std::string& expected) {
+  return Violation("reference-state",
+                   absl::StrCat("node ", node.value, " has ", held, " after index ", applied.value,
+                                ", but executing each committed entry once gives ", expected),
+                   {{.kind = Evidence::Kind::kApplied, .node = node, .index = applied},
+                    {.kind = Evidence::Kind::kExecuted, .index = index},
+                    {.kind = Evidence::Kind::kAppended, .node = node, .index = index}});
+}
+
+}  // namespace
+
+void ExactlyOnce::Committed(const CanonicalLog& canonical, SimTime now) {
+  while (executed_ < canonical.last_index()) {
+    executed_ = executed_.Next();
+    committed_at_.push_back(std::max(now, committed_at_.back() + Duration{1}));
+    reference_.Apply(canonical.At(executed_).entry);
+  }
+}
+
+void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine) const {
+  const Index applied = machine.applied_index();
+  for (Index index = before.Next(); index <= applied; index = index.Next()) {
+    for (const PlainStore::Change& change : reference_.ChangesBy(index)) {
+      const std::string& key = change.key;
+      const std::optional<kv::KeyValue> expected = reference_.At(key, applied);
+      std::optional<kv::KeyValue> held;
+      if (const kv::Version* const version = machine.store().history().Find(key)) {
+        // Looking must not change what is cached. A value that is only on disk is judged when it is read.
+        held = version->ToKeyValue(/*with_value=*/false);
+        if (version->has_value()) {
+          held->value = version->value();
+        } else if (expected.has_value() && expected->value.size() == version->value_size()) {
+          held->value = expected->value;
+        }
+      }
+      if (held != expected) {
+        throw Differs(node, index, applied, KeyValueText(key, held), KeyValueText(key, expected));
+      }
+    }
+  }
+  if (machine.revision() != reference_.RevisionAt(applied)) {
+    throw Differs(node, applied, applied, "revision " + std::to_string(machine.revision().value),
+                  "revision " + std::to_string(reference_.RevisionAt(applied).value));
+  }
+  // Whoever commits an entry first has applied no more than the reference.
+  if (applied == reference_.last_index()) {
+    CheckOthers(node, machine);
+  }
+}
+
+// All that a store holds beside its keys.
+void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
+  const Index applied = machine.applied_index();
+  const PlainStore& store = reference_.store();
+  const Revision compacted = machine.store().history().compacted();
+  if (compacted != store.compacted()) {
+    throw Differs(node, applied, applied, absl::StrCat("compaction revision ", compacted.value),
+                  absl::StrCat("compaction revision ", store.compacted().value));
+  }
+  if (const std::string held = reference_.auth().DifferenceFrom(machine.auth(), true);
+      !held.empty()) {
+    throw Differs(node, applied, applied, held, "the auth state of the reference model");
+  }
+  if (machine.ListSessions() != reference_.sessions()) {
+    throw Differs(node, applied, applied,
+                  FirstDifferent(machine.ListSessions(), reference_.sessions()),
+                  FirstDifferent(reference_.sessions(), machine.ListSessions()));
+  }
+  for (const auto& [id, lease] : store.leases()) {
+    const kv::LeaseInfo expected{.lease = id,
+                                 .time_to_live = lease.time_to_live,
+                                 .ends = PlainStore::EndOf(lease),
+                                 .keys = store.KeysOf(id)};
+    const std::optional<kv::LeaseInfo> held = machine.FindLease(id);
+    if (held != expected) {
+      throw Differs(node, lease.entry, applied, Words(held), Words(expected));
+    }
+  }
+  if (machine.store().leases().size() != store.leases().size()) {
+    throw Differs(node, applied, applied,
+                  std::to_string(machine.store().leases().size()) + " leases",
+                  absl::StrCat(store.leases().size(), " leases"));
+  }
+}
+
+// The answer, and the entries that hold the command.
+std::vector<Evidence> ExactlyOnce::AnswerEvidence(NodeId node, const kv::Command& command) const {
+  std::vector<Evidence> evidence = {{.kind = Evidence::Kind::kAnswered, .node = node}};
+  const std::vector<Index>* entries = reference_.EntriesWith(command);
+  for (std::size_t i = 0; entries != nullptr && i < entries->size(); ++i) {
+    evidence.push_back({.kind = Evidence::Kind::kAppended, .index = (*entries)[i]});
+  }
+  return evidence;
+}
+
+void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
+                           const kv::CommandResult& result) const {
+  const auto* transact = std::get_if<kv::Transact>(&command);
+  const auto* done = std::get_if<kv::TransactionResult>(&result);
+  // What only reads may be executed again: then any of its executions gave the answer.
+  if (transact != nullptr && transact->session != SessionId() && done != nullptr &&
+      kv::CanWrite(*transact)) {
+    const Reference::Execution* executed =
+        reference_.ExecutedInSession(transact->session, transact->sequence);
+    if (executed == nullptr || executed->result != *done) {
+      throw Violation(
+          "exactly-once",
+          absl::StrCat("node ", node.value, " returned a result at revision ", done->revision.value,
+                       " for ", Words(command), ", but ",
+                       executed == nullptr
+                           ? "no committed entry executed that command"
+                           : absl::StrCat("its only execution, at index ", executed->index.value,
+                                          ", gave a different result at revision ",
+                                          executed->result.revision.value)),
+          AnswerEvidence(node, command));
+    }
+    return;
+  }
+  const std::vector<Index>* entries = reference_.EntriesWith(command);
+  const bool known = entries != nullptr &&
+                     std::any_of(entries->begin(), entries->end(),
+                                 [&](Index index) { return reference_.ResultAt(index) == result; });
+  if (!known) {
+    throw Violation(
+        "exactly-once",
+        absl::StrCat("node ", node.value, " returned a result for ", Words(command), ", but ",
+                     entries == nullptr ? "no committed entry holds that command"
+                                        : "no committed entry with that command gave this result"),
+        AnswerEvidence(node, command));
+  }
+}
+
+Index ExactlyOnce::ExecutionOf(const kv::Transact& command) const {
+  if (command.session != SessionId()) {
+    const Reference::Execution* executed =
+        reference_.ExecutedInSession(command.session, command.sequence);
+    return executed == nullptr ? Index() : executed->index;
+  }
+  const std::vector<Index>* entries = reference_.EntriesWith(command);
+  return entries == nullptr ? Index() : entries->front();
+}
+
+const kv::TransactionResult* ExactlyOnce::ResultOf(const kv::Transact& command) const {
+  const Index executed = ExecutionOf(command);
+  return executed == Index() ? nullptr
+                             : std::get_if<kv::TransactionResult>(&*reference_.ResultAt(executed));
+}
+
+SimTime ExactlyOnce::TimeOf(const kv::Transact& command) const {
+  return committed_at_[ExecutionOf(command).value];
+}
+
+Revision ExactlyOnce::RevisionBefore(SimTime time) const {
+  const auto later = std::lower_bound(committed_at_.begin() + 1, committed_at_.end(), time);
+  return reference_.RevisionAt({static_cast<std::uint64_t>(later - committed_at_.begin() - 1)});
+}
+
+void ExactlyOnce::CheckNotExecuted(const kv::Transact& command,
+                                   std::optional<std::uint64_t> operation) const {
+  if (ResultOf(command) != nullptr) {
+    std::vector<Evidence> evidence = AnswerEvidence({}, command);
+    if (operation.has_value()) {
+      evidence.front() = {.kind = Evidence::Kind::kOperation, .operation = *operation};
+    }
+    throw Violation("certain-refusal",
+                    absl::StrCat(Words(command),
+                                 " was reported as certainly not done, but was executed at index ",
+                                 ExecutionOf(command).value),
+                    evidence);
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,353 @@
+#include "sim/check/model/judge.h"
+
+#include <algorithm>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "core/assert.h"
+#include "core/kv/machine.h"
+#include "core/raft/node.h"
+#include "sim/base/violation.h"
+#include "sim/check/model/majorities.h"
+#include "sim/check/raft/safety.h"
+
+namespace lockstep::sim {
+namespace {
+
+std::string NodeText(NodeId node) { return "node " + std::to_string(node.value); }
+
+}  // namespace
+
+Judge::Judge(std::size_t nodes, ProbeCounts& probes)
+    : nodes_(nodes), election_safety_(nodes), probes_(probes), clocks_(nodes) {
+  for (const Node& node : nodes_) {
+    durable_.push_back(&node.durable);
+  }
+}
+
+void Judge::Begin(const raft::Membership& membership) {
+  committed_membership_ = membership;
+  NoteVoters(membership);
+  for (const auto& [id, member] : membership.members) {
+    At(id).membership = membership;
+  }
+}
+
+void Judge::Started(NodeId id, const StoredState& stored, bool may_have_forgotten) {
+  Node& node = At(id);
+  if (may_have_forgotten) {
+    promises_are_void_ = promises_are_void_ || !node.durable.DifferenceFrom(stored.log).empty() ||
+                         stored.image.summary != node.state;
+    Believe(node, stored);
+  } else {
+    CheckLogLoaded(id, stored.log);
+    CheckStateLoaded(id, stored.image.summary);
+  }
+  election_safety_.HardStateDurable(id, node.durable.hard_state());
+  canonical_.Covered(id, {node.state.applied_index, node.state.applied_term});
+  if (!node.is_altered) {
+    digests_.Applied(id, node.state);
+  }
+  node.memory = node.durable;
+  node.applied = node.state.applied_index;
+  node.view.reset();
+}
+
+void Judge::Reverted(NodeId id, const StoredState& found) {
+  Believe(At(id), found);
+  At(id).reverted_in = found.log.hard_state.current_term;
+}
+
+void Judge::MayHaveLostCheckpoints(NodeId id, const kv::Summary& found) {
+  if (found.applied_index < At(id).state.applied_index) {
+    At(id).state = found;
+  }
+}
+
+void Judge::Believe(Node& node, const StoredState& stored) {
+  node.storing_log.clear();
+  node.storing_state.reset();
+  node.durable = LogShadow(stored.log);
+  node.state = stored.image.summary;
+}
+
+// A transaction that had not returned may have happened or not, but not by half; everything else is
+// there unchanged.
+void Judge::CheckLogLoaded(NodeId id, const raft::DurableState& log) {
+  Node& node = At(id);
+  const std::string difference = node.durable.DifferenceFrom(log);
+  if (!node.storing_log.empty()) {
+    LogShadow stored = node.durable;
+    for (const raft::Write& write : node.storing_log) {
+      stored.Apply(write);
+    }
+    node.storing_log.clear();
+    if (stored.DifferenceFrom(log).empty()) {
+      node.durable = stored;
+      probes_.Count(Probe::kUnacknowledgedWriteSurvived);
+      return;
+    }
+    probes_.Count(Probe::kUnacknowledgedWriteLost);
+  }
+  if (!difference.empty()) {
+    throw Violation(
+        "durability",
+        absl::StrCat(NodeText(id),
+                     " restarted with a log that differs from what it had synced: log.db has ",
+                     difference),
+        {{.kind = Evidence::Kind::kStarted, .node = id},
+         {.kind = Evidence::Kind::kStored, .node = id}});
+  }
+}
+
+void Judge::CheckStateLoaded(NodeId id, const kv::Summary& summary) {
+  Node& node = At(id);
+  if (node.storing_state.has_value() && summary == *node.storing_state) {
+    node.state = summary;
+  }
+  node.storing_state.reset();
+  if (summary != node.state) {
+    throw Violation(
+        "durability",
+        absl::StrCat(
+            NodeText(id), " loaded the state of index ", summary.applied_index.value, " (digest ",
+            absl::Hex(summary.digest), ") from state.db, but had synced that of index ",
+            node.state.applied_index.value, " (digest ", absl::Hex(node.state.digest), ")"),
+        {{.kind = Evidence::Kind::kStarted, .node = id},
+         {.kind = Evidence::Kind::kStored, .node = id}});
+  }
+}
+
+void Judge::Configured(NodeId id, const raft::Node& raft) {
+  At(id).membership = raft.membership().membership;
+  At(id).matches.Configured(raft);
+}
+
+bool Judge::Knows(NodeId id, NodeId other) const {
+  const Node& node = At(id);
+  if (node.membership.members.empty()) {
+    return true;
+  }
+  const auto since = known_since_.find(other);
+  if (since == known_since_.end()) {
+    return false;
+  }
+  return node.state.applied_index >= since->second ||
+         node.durable.TermAt(since->second) == canonical_.TermAt(since->second);
+}
+
+bool Judge::HasSeenAlteredData() const {
+  return std::any_of(nodes_.begin(), nodes_.end(),
+                     [](const Node& node) { return node.was_altered; });
+}
+
+bool Judge::AlteredDataMayCount() const {
+  const auto was_altered = [this](NodeId id) { return At(id).was_altered; };
+  return std::any_of(nodes_.begin(), nodes_.end(), [&](const Node& node) {
+    return !node.membership.members.empty() && LacksMajority(node.membership, was_altered).empty();
+  });
+}
+
+void Judge::Wrote(NodeId id, const raft::Write& write) {
+  Node& node = At(id);
+  node.memory.Apply(write);
+  if (!write.entries.empty()) {
+    log_matching_.Appended(id, node.memory, write.entries.front().index);
+  }
+  for (const raft::Entry& entry : write.entries) {
+    lease_ends_.Wrote(entry, now_);
+    if (entry.kind == raft::EntryKind::kMembership) {
+      NoteVoters(*raft::DecodeMembership(entry.payload.view()));
+    }
+  }
+}
+
+void Judge::NoteVoters(const raft::Membership& membership) {
+  for (const auto& [id, member] : membership.members) {
+    if (member.voter) {
+      At(id).has_been_voter = true;
+    }
+  }
+}
+
+// Which configurations may still be in force where is the core's to know; none of them has a node
+// that never voted anywhere.
+void Judge::Campaigns(NodeId id) const {
+  if (!At(id).has_been_voter) {
+    throw Violation(
+        "campaigning",
+        absl::StrCat(NodeText(id), " campaigned, but was never a voter in any configuration"),
+        {{.kind = Evidence::Kind::kSent, .node = id}});
+  }
+}
+
+void Judge::Stepped(NodeId id, const Replica& replica) {
+  Node& node = At(id);
+  node.highest_applied = std::max(node.highest_applied, replica.machine().applied_index());
+  const raft::View view(replica.node());
+  raft::CheckState(view);
+  if (node.view.has_value()) {
+    raft::CheckStep(*node.view, view);
+  }
+  CheckShadow(node, view);
+
+  const bool led = node.view.has_value() && node.view->role == raft::Role::kLeader &&
+                   node.view->current_term == view.current_term;
+  if (view.role == raft::Role::kLeader && !led) {
+    election_safety_.Elected(id, view.current_term, node.membership);
+    CheckLeaderIsComplete(id, view.current_term, node.memory, canonical_);
+  }
+  // A node that starts has committed what it had applied; Started() has looked at that.
+  const Index commit_before = node.view.has_value() ? node.view->commit_index : node.applied;
+  if (view.commit_index > commit_before) {
+    CheckCommit(node, view, commit_before);
+  }
+  CheckApplied(node, id, replica);
+  node.view = view;
+}
+
+// What a node does must be what it says: oracles judge by what it writes.
+void Judge::CheckShadow(const Node& node, const raft::View& view) const {
+  const raft::HardState hard_state{view.current_term, view.voted_for};
+  if (node.memory.hard_state() != hard_state || node.memory.last() != view.last ||
+      node.memory.base() != view.base) {
+    throw Violation(
+        "durability",
+        absl::StrCat(NodeText(view.id), " has term ", view.current_term.value, ", vote ",
+                     view.voted_for.value, " and log (", view.base.index.value, ", ",
+                     view.last.index.value, "] ending in term ", view.last.term.value,
+                     " in memory, but its writes give term ",
+                     node.memory.hard_state().current_term.value, ", vote ",
+                     node.memory.hard_state().voted_for.value, " and log (",
+                     node.memory.base().index.value, ", ", node.memory.last().index.value,
+                     "] ending in term ", node.memory.last().term.value),
+        {{.kind = Evidence::Kind::kVoted, .node = view.id}});
+  }
+  const Index believed = view.durable_index;
+  if (believed > node.durable.base().index && believed > node.state.applied_index &&
+      node.durable.TermAt(believed) != node.memory.TermAt(believed)) {
+    throw Violation("durability",
+                    absl::StrCat(NodeText(view.id), " treats index ", believed.value,
+                                 " as durable, but that entry is not on its disk"),
+                    {{.kind = Evidence::Kind::kAppended, .node = view.id, .index = believed},
+                     {.kind = Evidence::Kind::kStored, .node = view.id}});
+  }
+}
+
+void Judge::CheckCommit(Node& node, const raft::View& view, Index before) {
+  const Index known = canonical_.last_index();
+  canonical_.Committed(view.id, node.memory, before, view.commit_index);
+  if (canonical_.last_index() == known) {
+    return;
+  }
+  // A leader that is not a voter any more gives up in the step in which it commits that.
+  const bool led = node.view.has_value() && node.view->role == raft::Role::kLeader &&
+                   node.view->current_term == view.current_term;
+  CheckCommitIsOnAQuorum(view.id, led || view.role == raft::Role::kLeader, view.current_term, known,
+                         canonical_, node.membership, durable_);
+  if (canonical_.TermAt(known.Next()) < view.current_term) {
+    probes_.Count(Probe::kOlderTermEntryCommitted);
+  }
+  exactly_once_.Committed(canonical_, now_);
+  if (lease_ends_.HasNew(exactly_once_.reference())) {
+    probes_.Count(Probe::kLeaseExpired);
+  }
+  if (clocks_.LeasesHold()) {
+    for (const Duration delay :
+         lease_ends_.Committed(exactly_once_.reference(), canonical_, clocks_)) {
+      probes_.Count(delay <= Milliseconds(10)    ? Probe::kLeaseEndedWithin10Ms
+                    : delay <= Milliseconds(100) ? Probe::kLeaseEndedWithin100Ms
+                    : delay <= Seconds(1)        ? Probe::kLeaseEndedWithinASecond
+                                                 : Probe::kLeaseEndedLater);
+    }
+  } else {
+    lease_ends_.Pass(exactly_once_.reference());
+  }
+  for (Index index = known.Next(); index <= canonical_.last_index(); index = index.Next()) {
+    const raft::Entry& entry = node.memory.At(index)->entry;
+    if (entry.kind == raft::EntryKind::kMembership) {
+      committed_membership_ = *raft::DecodeMembership(entry.payload.view());
+      for (const auto& [member, what] : committed_membership_.members) {
+        if (what.incarnation != Incarnation()) {
+          known_since_.try_emplace(member, index);
+        }
+      }
+    }
+  }
+}
+
+void Judge::CheckApplied(Node& node, NodeId id, const Replica& replica) {
+  // In the middle of an entry the keys are those of no index.
+  if (replica.machine().applied_index() == node.applied || replica.machine().is_applying()) {
+    return;
+  }
+  const kv::Summary summary = replica.machine().summary();
+  if (summary.applied_index < node.applied) {
+    throw Violation(
+        "state-machine-safety",
+        absl::StrCat(NodeText(id), " has applied index ", summary.applied_index.value,
+                     ", but had already applied index ", node.applied.value),
+        {{.kind = Evidence::Kind::kApplied, .node = id, .index = node.applied},
+         {.kind = Evidence::Kind::kApplied, .node = id, .index = summary.applied_index}});
+  }
+  canonical_.Covered(id, {summary.applied_index, summary.applied_term});
+  if (!node.is_altered) {
+    digests_.Applied(id, summary);
+  }
+  exactly_once_.Applied(id, node.applied, replica.machine());
+  node.applied = summary.applied_index;
+}
+
+void Judge::Heard(NodeId id, NodeId from, const Replica& replica) {
+  const raft::Node& raft = replica.node();
+  const raft::Progress* progress = raft.progress(from);
+  if (progress == nullptr) {
+    return;  // does not lead
+  }
+  const Index match = progress->match_index();
+  At(id).matches.Heard(raft.current_term(), from, match);
+  const std::optional<Term> held = raft.log().TermAt(match);
+  const Term term = held ? *held : canonical_.TermAt(match);  // compacted, so it was committed
+  const Node& follower = At(from);
+  follower.heard_rounds.CheckCounted(id, raft.current_term(), from, progress->acknowledged_round());
+  if (raft.current_term() != follower.reverted_in) {
+    CheckAcknowledged(id, raft.current_term(), from, {match, term}, follower.durable,
+                      follower.state.applied_index);
+  }
+}
+
+void Judge::Sent(const raft::Message& message) const {
+  const Node& node = At(message.from);
+  CheckPromise(message, node.durable, node.state.applied_index);
+}
+
+void Judge::StoringLog(NodeId id, std::span<const raft::Write> writes) {
+  At(id).storing_log.assign(writes.begin(), writes.end());
+}
+
+void Judge::LogStored(NodeId id) {
+  Node& node = At(id);
+  for (const raft::Write& write : node.storing_log) {
+    node.durable.Apply(write);
+  }
+  node.storing_log.clear();
+  election_safety_.HardStateDurable(id, node.durable.hard_state());
+  if (node.durable.base().index > node.state.applied_index) {
+    throw Violation(
+        "durability",
+        absl::StrCat(NodeText(id), " compacted its log up to index ",
+                     node.durable.base().index.value, ", but its checkpoint covers only index ",
+                     node.state.applied_index.value),
+        {{.kind = Evidence::Kind::kStored, .node = id}});
+  }
+}
+
+void Judge::StoringState(NodeId id, const kv::Summary& summary) { At(id).storing_state = summary; }
+
+void Judge::StateStored(NodeId id, bool was_accepted) {
+  Node& node = At(id);
+  node.state = was_accepted ? *node.storing_state : node.state;
+  node.storing_state.reset();
+}
+
+}  // namespace lockstep::sim

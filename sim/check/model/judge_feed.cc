@@ -1,0 +1,122 @@
+// Tells the Judge what the nodes do. What runs under a member's ID without being that member is left out.
+
+#include <cstdint>
+#include <map>
+#include <span>
+#include <utility>
+#include <variant>
+
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+class JudgeFeed : public Checker {
+ public:
+  JudgeFeed(const CheckContext& context, Judge& judge) : Checker(context), fed_(judge) {}
+
+  void ClockChanged(const SimNode& node) override {
+    const std::int64_t bound = context_.settings.clock_drift_ppm;
+    if (node.clock().WhenCaughtUp(node.now()) > node.now()) {
+      fed_.clocks().WasSetBack();
+    }
+    fed_.clocks().IsNow(node.id(), node.clock().HasGainedMoreThan(bound),
+                        node.clock().HasLostMoreThan(bound));
+  }
+  void IdentityChanged(const SimNode& node) override {
+    if (node.is_another()) {
+      fed_.SawAnother();
+    }
+  }
+  void DataAltered(const SimNode& node) override {
+    fed_.Altered(node.id(), node.has_altered_data());
+  }
+
+  void Loaded(const SimNode& node, const StoredState& stored) override {
+    if (node.disk().may_have_lost_transactions()) {
+      if (stored.log.base.index > stored.image.summary.applied_index) {
+        return;  // it must refuse to start
+      }
+      fed_.MayHaveLostCheckpoints(node.id(), stored.image.summary);
+    }
+    if (std::exchange(reverts_[node.id()], node.disk().reverts()) != node.disk().reverts()) {
+      fed_.Reverted(node.id(), stored);
+    }
+    if (!node.is_another()) {
+      fed_.Started(node.id(), stored, node.disk().forgot_by_lying());
+    }
+  }
+  void Started(const SimNode& node) override {
+    if (!node.is_another()) {
+      fed_.Configured(node.id(), RaftOf(node));
+    }
+  }
+
+  void MessageDone(const SimNode& node, const raft::Message& message) override {
+    if (!node.is_another()) {
+      fed_.Heard(node.id(), message.from, node.replica());
+    }
+    if (!IsAddressedTo(node, message) || message.term != RaftOf(node).current_term()) {
+      return;
+    }
+    if (const auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
+      fed_.HeardRound(node.id(), message.term, append->round);
+    } else if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
+      fed_.HeardRound(node.id(), message.term, snapshot->round);
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    if (node.is_another()) {
+      return;
+    }
+    fed_.Now(node.now());
+    if (effects.write.has_value()) {
+      fed_.Wrote(node.id(), *effects.write);
+    }
+    fed_.Stepped(node.id(), node.replica());
+    if (effects.membership.has_value()) {
+      fed_.Configured(node.id(), RaftOf(node));
+    }
+    if (HasEvent(effects, raft::Event::Kind::kBecamePreCandidate)) {
+      fed_.Campaigns(node.id());
+    }
+  }
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (!node.is_another()) {
+      fed_.Sent(message);
+    }
+  }
+
+  void StoresLog(const SimNode& node, std::span<const raft::Write> writes) override {
+    if (!node.is_another()) {
+      fed_.StoringLog(node.id(), writes);
+    }
+  }
+  void LogStored(const SimNode& node, WriteId) override {
+    if (!node.is_another()) {
+      fed_.LogStored(node.id());
+    }
+  }
+  void StoresState(const SimNode& node, const StateWork& work) override {
+    if (!node.is_another() && work.summary.has_value()) {
+      fed_.StoringState(node.id(), *work.summary);
+    }
+  }
+  void StateStored(const SimNode& node, const StateWork& work,
+                   const PartOutcome& outcome) override {
+    if (!node.is_another() && work.summary.has_value()) {
+      fed_.StateStored(node.id(), /*was_accepted=*/outcome.rejected.empty());
+    }
+  }
+
+ private:
+  Judge& fed_;
+  std::map<NodeId, std::uint64_t> reverts_;  // of each disk, at the last start
+};
+
+}  // namespace
+
+void Checkers::AddJudge(Judge& judge) { AddToAll<JudgeFeed>(judge); }
+
+}  // namespace lockstep::sim

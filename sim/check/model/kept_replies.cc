@@ -1,0 +1,226 @@
+#include "sim/check/model/kept_replies.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <tuple>
+#include <type_traits>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "core/kv/requests.h"
+
+namespace lockstep::sim {
+namespace {
+
+// The bounds that core/kv/bounds.h states, repeated here so that a change of them is noticed.
+static_assert(kv::Bounds() == kv::Bounds{10'000, 1024, 4 << 20, 17 << 20, 64 << 20, 256 << 20});
+constexpr std::uint64_t kUnwrittenSparedNs = 1'000'000'000;
+constexpr std::uint64_t kIdleSparedNs = 10'000'000'000;
+
+std::uint64_t BytesOf(const std::optional<kv::KeyValue>& value) {
+  return value.has_value() ? value->key.size() + value->value.size() : 0;
+}
+std::uint64_t BytesOf(const std::vector<kv::KeyValue>& values) {
+  std::uint64_t bytes = 0;
+  for (const kv::KeyValue& value : values) {
+    bytes += 96 + value.key.size() + value.value.size();
+  }
+  return bytes;
+}
+std::uint64_t BytesOf(const kv::TransactionResult& reply) {
+  std::uint64_t bytes = 128;
+  for (const kv::OperationResult& result : reply.results) {
+    bytes += 104;
+    if (const auto* get = std::get_if<kv::GetResult>(&result)) {
+      bytes += BytesOf(get->found);
+    } else if (const auto* put = std::get_if<kv::PutResult>(&result)) {
+      bytes += BytesOf(put->previous);
+    } else if (const auto* removal = std::get_if<kv::DeleteResult>(&result)) {
+      bytes += BytesOf(removal->previous);
+    } else if (const auto* range = std::get_if<kv::RangeResult>(&result)) {
+      bytes += BytesOf(range->found);
+    } else if (const auto* removals = std::get_if<kv::DeleteRangeResult>(&result)) {
+      bytes += BytesOf(removals->previous);
+    } else {
+      bytes += BytesOf(std::get<kv::NestedResult>(result).result.front());
+    }
+  }
+  return bytes;
+}
+
+}  // namespace
+
+void KeptReplies::SetRules(std::uint32_t rules) {
+  rules_ = rules;
+  if (rules_ < 2) {
+    return;
+  }
+  for (auto& [id, session] : sessions_) {
+    std::vector<std::uint64_t> large;
+    for (const auto& [sequence, reply] : session.replies) {
+      if (BytesOf(reply) > bounds_.kept_reply_bytes_max) {
+        large.push_back(sequence);
+      }
+    }
+    for (const std::uint64_t sequence : large) {
+      Forget(session, sequence);
+    }
+  }
+  ForgetOfIdle();
+}
+
+void KeptReplies::Advance(ClusterTime now) {
+  now_ = now.value;
+  for (auto session = sessions_.begin(); session != sessions_.end();) {
+    if (session->second.last_used + session->second.time_to_live > now_) {
+      ++session;
+      continue;
+    }
+    bytes_ -= session->second.bytes;
+    session = sessions_.erase(session);
+  }
+}
+
+kv::CommandResult KeptReplies::Open(SessionId id, const kv::OpenSession& command) {
+  if (rules_ >= 2 && sessions_.size() >= bounds_.sessions_max) {
+    MakeRoom();
+  }
+  if (sessions_.size() >= bounds_.sessions_max) {
+    return kv::CommandError::kTooManySessions;
+  }
+  Session& session = sessions_[id];
+  session.time_to_live =
+      static_cast<std::uint64_t>(std::max<std::int64_t>(command.time_to_live.ns, 0));
+  session.owner = command.owner;
+  session.last_used = now_;
+  return kv::SessionOpened{id};
+}
+
+kv::CommandResult KeptReplies::Close(SessionId id) {
+  const auto found = sessions_.find(id);
+  if (found == sessions_.end()) {
+    return kv::SessionClosed{false};
+  }
+  bytes_ -= found->second.bytes;
+  sessions_.erase(found);
+  return kv::SessionClosed{true};
+}
+
+std::optional<kv::CommandResult> KeptReplies::Admit(const kv::Transact& command) {
+  const auto found = sessions_.find(command.session);
+  if (found == sessions_.end()) {
+    return kv::CommandError::kUnknownSession;
+  }
+  Session& session = found->second;
+  session.last_used = now_;
+  Acknowledge(session, command.acknowledged);
+  if (command.sequence <= session.acknowledged) {
+    return kv::CommandError::kAcknowledged;
+  }
+  if (const auto kept = session.replies.find(command.sequence); kept != session.replies.end()) {
+    ++replays_;
+    return kept->second;
+  }
+  if (session.forgotten.contains(command.sequence)) {
+    return kv::CommandError::kReplyForgotten;
+  }
+  // The oldest that its client waits for ends the refusals, and so is none of them.
+  const bool oldest = command.sequence == session.acknowledged + 1 && rules_ > 1;
+  if (IsKept(command) && !oldest &&
+      (session.replies.size() + session.forgotten.size() >= bounds_.unacknowledged_replies_max ||
+       session.bytes >= bounds_.unacknowledged_reply_bytes_max)) {
+    return kv::CommandError::kTooManyUnacknowledged;
+  }
+  return std::nullopt;
+}
+
+void KeptReplies::Keep(const kv::Transact& command, const kv::TransactionResult& result) {
+  if (!IsKept(command)) {
+    return;
+  }
+  const std::uint64_t bytes = BytesOf(result);
+  Session& session = sessions_.at(command.session);
+  session.replies.emplace(command.sequence, result);
+  session.bytes += bytes;
+  bytes_ += bytes;
+  if (rules_ < 2) {
+    return;
+  }
+  if (bytes > bounds_.kept_reply_bytes_max) {
+    Forget(session, command.sequence);
+  }
+  ForgetOfIdle();
+}
+
+std::vector<kv::SessionInfo> KeptReplies::List() const {
+  std::vector<kv::SessionInfo> list;
+  for (const auto& [id, session] : sessions_) {
+    list.push_back({id, session.owner, Duration{static_cast<std::int64_t>(session.time_to_live)},
+                    Duration{static_cast<std::int64_t>(now_ - session.last_used)},
+                    session.replies.size(), session.bytes});
+  }
+  return list;
+}
+
+// What only reads may be executed again.
+bool KeptReplies::IsKept(const kv::Transact& command) const {
+  return rules_ < 2 || kv::CanWrite(command);
+}
+
+void KeptReplies::Acknowledge(Session& session, std::uint64_t acknowledged) {
+  session.acknowledged = std::max(session.acknowledged, acknowledged);
+  while (!session.replies.empty() && session.replies.begin()->first <= session.acknowledged) {
+    Forget(session, session.replies.begin()->first);
+  }
+  session.forgotten.erase(session.forgotten.begin(),
+                          session.forgotten.upper_bound(session.acknowledged));
+}
+
+void KeptReplies::Forget(Session& session, std::uint64_t sequence) {
+  const auto reply = session.replies.find(sequence);
+  const std::uint64_t bytes = BytesOf(reply->second);
+  session.bytes -= bytes;
+  bytes_ -= bytes;
+  session.replies.erase(reply);
+  session.forgotten.insert(sequence);
+}
+
+void KeptReplies::ForgetOfIdle() {
+  if (bytes_ <= bounds_.kept_replies_bytes_max) {
+    return;
+  }
+  std::vector<std::pair<std::uint64_t, SessionId>> by_use;
+  for (const auto& [id, session] : sessions_) {
+    by_use.emplace_back(session.last_used, id);
+  }
+  std::sort(by_use.begin(), by_use.end());
+  for (const auto& [last_used, id] : by_use) {
+    if (bytes_ <= bounds_.kept_replies_bytes_max / 4 * 3) {
+      return;
+    }
+    Session& session = sessions_.at(id);
+    while (!session.replies.empty()) {
+      Forget(session, session.replies.begin()->first);
+    }
+  }
+}
+
+// First those that have never written, then those that were idle for longest.
+void KeptReplies::MakeRoom() {
+  std::vector<std::tuple<bool, std::uint64_t, SessionId>> unused;
+  for (const auto& [id, session] : sessions_) {
+    const bool has_written =
+        session.acknowledged > 0 || !session.replies.empty() || !session.forgotten.empty();
+    if (session.last_used + (has_written ? kIdleSparedNs : kUnwrittenSparedNs) <= now_) {
+      unused.emplace_back(has_written, session.last_used, id);
+    }
+  }
+  std::sort(unused.begin(), unused.end());
+  unused.resize(std::min(unused.size(), std::max<std::size_t>(bounds_.sessions_max / 100, 1)));
+  for (const auto& [has_written, last_used, id] : unused) {
+    Close(id);
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,80 @@
+// Users, roles, tokens and alarms in the plainest way, from the rules in docs/reference/auth.md. Shares no code with
+// core/kv/auth.h and core/kv/authorize.h.
+
+#ifndef LOCKSTEP_SIM_CHECK_MODEL_PLAIN_AUTH_H_
+#define LOCKSTEP_SIM_CHECK_MODEL_PLAIN_AUTH_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "core/kv/auth.h"
+#include "core/kv/types.h"
+#include "core/types.h"
+#include "sim/check/model/plain_store.h"
+
+namespace lockstep::sim {
+
+// One thing that a request needs.
+struct Need {
+  enum Kind : std::uint8_t { kValidToken, kUser, kRoot, kMember, kRead, kWrite };
+  Kind kind = kUser;
+  kv::KeyRange keys = {};    // of kRead and kWrite
+  bool is_of_lease = false;  // the key is attached to one: root is not even asked for a current JWT
+};
+using Needs = std::vector<Need>;
+
+// In the order in which etcd checks them. `store` has the keys of leases.
+Needs NeedsOf(const kv::Command& command, const PlainStore& store);
+
+struct PlainAuth {
+  struct User {
+    std::string password_hash;
+    bool no_password = false;
+    std::uint64_t password_revision = 0;
+    std::set<std::string> roles = {};
+    friend bool operator==(const User&, const User&) = default;
+  };
+  struct Token {
+    std::string user;
+    std::string digest;
+    Duration time_to_live;
+    ClusterTime ends;
+    friend bool operator==(const Token&, const Token&) = default;
+  };
+  using Error = std::optional<kv::CommandError>;
+
+  // Empty if the credentials name nobody.
+  std::string NameOf(const kv::Credentials& sender) const;
+  bool IsRoot(const kv::Credentials& sender) const;
+  Error Denies(const kv::Credentials& sender, const Needs& needs) const;
+  Error AlarmRefuses(const kv::Command& command) const;
+
+  Error Execute(const kv::AuthChange& change);
+  Error Execute(const kv::LogIn& log_in, Index index, ClusterTime now);
+  Error Renew(const kv::Credentials& token, ClusterTime now);
+
+  // How a replica's state differs, in words; empty if it does not.
+  std::string DifferenceFrom(const kv::Auth& auth, bool with_tokens_and_alarms) const;
+
+  friend bool operator==(const PlainAuth&, const PlainAuth&) = default;
+
+  bool is_enabled = false;
+  std::uint64_t revision = 1;
+  std::map<std::string, User> users = {};
+  std::map<std::string, std::vector<kv::Permission>> roles = {};
+  std::map<std::uint64_t, Token> tokens = {};
+  std::set<kv::Alarm> alarms = {};
+
+ private:
+  bool Covers(const std::string& user, const Need& need) const;
+  Error ChangeUser(const kv::AuthChange& change);
+  Error ChangeRole(const kv::AuthChange& change);
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_CHECK_MODEL_PLAIN_AUTH_H_

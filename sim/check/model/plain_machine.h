@@ -1,0 +1,57 @@
+// What a user's state machine is to do to the store (core/kv/hosted_machine.h), in the plainest way: one instance
+// applies all commands. It also checks the user's code: an instance that is loaded from the rows must behave the same.
+
+#ifndef LOCKSTEP_SIM_CHECK_MODEL_PLAIN_MACHINE_H_
+#define LOCKSTEP_SIM_CHECK_MODEL_PLAIN_MACHINE_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "core/kv/types.h"
+#include "core/state_machine.h"
+#include "core/types.h"
+#include "sim/check/model/plain_store.h"
+
+namespace lockstep::sim {
+
+// Functions throw Violation if the user's code is wrong. The result of a failure has no reason.
+// `result` without the text of the state machine's exception, which the model does not know.
+kv::TransactionResult WithoutReason(kv::TransactionResult result);
+
+class PlainMachine {
+ public:
+  // REQUIRES: `type` outlives this.
+  explicit PlainMachine(const StateMachineType& type) : type_(type), instance_(type.make()) {}
+
+  bool IsRow(const std::string& key) const { return key.starts_with(RowPrefixOf(type_.name)); }
+
+  // Executes the committed entry at `index`.
+  kv::TransactionResult Apply(const std::string& command, Index index, PlainStore& store);
+  kv::TransactionResult Query(const std::string& query, const PlainStore& store,
+                              Revision revision) const;
+
+  std::unique_ptr<StateMachine> Load(const PlainStore& store, Revision revision) const;
+
+ private:
+  struct Effect {
+    std::optional<std::string> response;  // nullopt: it has failed
+    RowChanges changes = {};
+    friend bool operator==(const Effect&, const Effect&) = default;
+  };
+  using Call = std::function<Effect(StateMachine&)>;
+
+  static Effect Try(const Call& call, StateMachine& machine);
+  static std::string Describe(const Effect& effect, const Effect& other);
+  // Makes the call on the instance that has applied all commands, and on a loaded one.
+  Effect CallBoth(const Call& call, const std::string& what, Index index,
+                  const PlainStore& store) const;
+
+  const StateMachineType& type_;
+  std::unique_ptr<StateMachine> instance_;
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_CHECK_MODEL_PLAIN_MACHINE_H_

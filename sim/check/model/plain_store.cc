@@ -1,0 +1,543 @@
+#include "sim/check/model/plain_store.h"
+
+#include <algorithm>
+#include <iterator>
+#include <limits>
+#include <utility>
+
+#include "core/kv/digest.h"
+#include "core/raft/membership.h"
+
+namespace lockstep::sim {
+namespace {
+
+using kv::CommandError;
+using kv::KeyValue;
+using kv::SortOrder;
+using kv::SortTarget;
+using kv::Target;
+
+std::uint64_t NumberOf(const std::optional<KeyValue>& found, Target target) {
+  if (!found.has_value()) {
+    return 0;
+  }
+  if (target == Target::kVersion) {
+    return found->version;
+  }
+  if (target == Target::kCreateRevision) {
+    return found->create_revision.value;
+  }
+  return target == Target::kLease ? found->lease.value : found->mod_revision.value;
+}
+
+bool Holds(const kv::Condition& condition, const std::optional<KeyValue>& found,
+           std::uint32_t rules) {
+  int order = 0;
+  if (condition.target == Target::kValue) {
+    if (!found.has_value()) {
+      return false;
+    }
+    order = found->value.view().compare(condition.value);
+  } else {
+    const std::uint64_t number = NumberOf(found, condition.target);
+    order = number < condition.number ? -1 : number > condition.number ? 1 : 0;
+    const bool signs_differ = (number ^ condition.number) >> 63 != 0;
+    if (signs_differ && condition.target == Target::kLease &&
+        rules >= raft::kRulesWithSignedLeases) {
+      order = -order;
+    }
+  }
+  switch (condition.comparison) {
+    case kv::Comparison::kEqual:
+      return order == 0;
+    case kv::Comparison::kNotEqual:
+      return order != 0;
+    case kv::Comparison::kLess:
+      return order < 0;
+    case kv::Comparison::kGreater:
+      return order > 0;
+  }
+  return false;
+}
+
+bool IsWithin(Revision revision, Revision min, Revision max) {
+  return revision >= min && (max == Revision() || revision <= max);
+}
+
+bool HasBounds(const kv::Range& range) {
+  return range.mod_revision_min != Revision() || range.mod_revision_max != Revision() ||
+         range.create_revision_min != Revision() || range.create_revision_max != Revision();
+}
+
+bool IsLess(const KeyValue& a, const KeyValue& b, SortTarget target) {
+  switch (target) {
+    case SortTarget::kKey:
+      return a.key < b.key;
+    case SortTarget::kVersion:
+      return a.version < b.version;
+    case SortTarget::kCreateRevision:
+      return a.create_revision < b.create_revision;
+    case SortTarget::kModRevision:
+      return a.mod_revision < b.mod_revision;
+    case SortTarget::kValue:
+      return a.value.view() < b.value.view();
+  }
+  return false;
+}
+
+// As types.h says: it takes the place of what the transaction has deleted too.
+KeyValue Made(const kv::Put& put, const std::optional<KeyValue>& old, Revision revision) {
+  KeyValue made{.key = put.key,
+                .value = Bytes(put.value),
+                .create_revision = revision,
+                .mod_revision = revision,
+                .version = 1,
+                .lease = put.lease};
+  if (old.has_value()) {
+    made.create_revision = old->create_revision;
+    made.version = old->version + 1;
+    made.value = put.keeps_value ? old->value : made.value;
+    made.lease = put.keeps_lease ? old->lease : made.lease;
+  }
+  return made;
+}
+
+}  // namespace
+
+bool PlainStore::IsIn(const std::string& key, const kv::KeyRange& range) {
+  if (range.end.empty()) {
+    return key == range.key;
+  }
+  return key >= range.key && (range.end == kv::kNoEnd || key < range.end);
+}
+
+void PlainStore::KeepHistory() {
+  if (!std::exchange(keeps_history_, true) && revision_ > Revision{1}) {
+    began_ = revision_;
+    compacted_ = revision_;
+  }
+}
+
+// ---- Reading
+
+std::optional<KeyValue> PlainStore::Find(const std::string& key) const {
+  const auto found = keys_.find(key);
+  return found == keys_.end() ? std::nullopt : std::optional(found->second);
+}
+
+std::optional<KeyValue> PlainStore::Find(const std::string& key, Revision revision) const {
+  const auto found = changes_of_.find(key);
+  if (found == changes_of_.end()) {
+    return std::nullopt;
+  }
+  const auto later = std::upper_bound(found->second.begin(), found->second.end(), revision,
+                                      [this](Revision wanted, std::size_t position) {
+                                        return wanted < changes_[position].id.revision;
+                                      });
+  return later == found->second.begin() ? std::nullopt : changes_[*std::prev(later)].made;
+}
+
+PlainStore::Keys PlainStore::At(Revision revision) const {
+  Keys keys;
+  for (const auto& [key, positions] : changes_of_) {
+    if (std::optional<KeyValue> found = Find(key, revision)) {
+      keys.emplace(key, *std::move(found));
+    }
+  }
+  return keys;
+}
+
+std::span<const PlainStore::Change> PlainStore::ChangesBetween(Revision after,
+                                                               Revision last) const {
+  const auto above = [this](Revision revision) {
+    return std::upper_bound(
+        changes_.begin(), changes_.end(), revision,
+        [](Revision wanted, const Change& change) { return wanted < change.id.revision; });
+  };
+  return after < last ? std::span(above(after), above(last)) : std::span<const Change>();
+}
+
+std::variant<kv::RangeResult, CommandError> PlainStore::Read(const kv::Range& range) const {
+  if (range.revision > revision_) {
+    return CommandError::kFutureRevision;
+  }
+  if (range.revision != Revision() && !CanRead(range.revision)) {
+    return CommandError::kCompacted;
+  }
+  return Select(range, revision_);
+}
+
+kv::RangeResult PlainStore::Select(const kv::Range& range, Revision revision) const {
+  const Revision at = range.revision == Revision() ? revision : range.revision;
+  kv::RangeResult result;
+  std::vector<KeyValue> all;
+  const auto look = [&](const KeyValue& found) {
+    ++result.count;
+    if (IsWithin(found.mod_revision, range.mod_revision_min, range.mod_revision_max) &&
+        IsWithin(found.create_revision, range.create_revision_min, range.create_revision_max)) {
+      all.push_back(found);
+    }
+  };
+  for (auto each = changes_of_.lower_bound(range.keys.key);
+       each != changes_of_.end() && IsIn(each->first, range.keys); ++each) {
+    if (const std::optional<KeyValue> found = Find(each->first, at)) {
+      look(*found);
+    }
+  }
+  if (range.count_only) {
+    return result;
+  }
+  result.more = range.limit > 0 && all.size() > range.limit;
+  // Without an order, a limit cuts before it is sorted by what is no key, as etcd does it.
+  if (result.more && range.order == SortOrder::kNone && !HasBounds(range)) {
+    all.resize(range.limit + 1);
+  }
+  std::stable_sort(all.begin(), all.end(), [&range](const KeyValue& a, const KeyValue& b) {
+    return range.order == SortOrder::kDescending ? IsLess(b, a, range.target)
+                                                 : IsLess(a, b, range.target);
+  });
+  if (result.more) {
+    all.resize(range.limit);
+  }
+  if (range.keys_only) {
+    for (KeyValue& each : all) {
+      each.value = {};
+    }
+  }
+  result.found = std::move(all);
+  return result;
+}
+
+// ---- Transactions
+
+void PlainStore::Judge(const kv::Transaction& transaction, Verdicts& verdicts) const {
+  verdicts[&transaction] = std::all_of(
+      transaction.conditions.begin(), transaction.conditions.end(),
+      [this](const kv::Condition& condition) { return Holds(condition, revision_, rules_); });
+  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+    for (const kv::Operation& operation : *branch) {
+      if (const auto* nested = std::get_if<kv::Nested>(&operation)) {
+        Judge(nested->transaction.front(), verdicts);
+      }
+    }
+  }
+}
+
+bool PlainStore::Holds(const kv::Condition& condition, Revision revision,
+                       std::uint32_t rules) const {
+  const std::vector<KeyValue> found =
+      Select(kv::Range{.keys = {condition.key, condition.end}}, revision).found;
+  return found.empty() ? sim::Holds(condition, std::nullopt, rules)
+                       : std::all_of(found.begin(), found.end(), [&](const KeyValue& each) {
+                           return sim::Holds(condition, each, rules);
+                         });
+}
+
+kv::TransactionResult PlainStore::Select(const kv::Transaction& transaction, Revision revision,
+                                         std::uint32_t rules) const {
+  kv::TransactionResult result;
+  result.revision = revision;
+  result.succeeded = std::all_of(
+      transaction.conditions.begin(), transaction.conditions.end(),
+      [&](const kv::Condition& condition) { return Holds(condition, revision, rules); });
+  for (const kv::Operation& each : result.succeeded ? transaction.then : transaction.otherwise) {
+    if (const auto* get = std::get_if<kv::Get>(&each)) {
+      result.results.emplace_back(kv::GetResult{Find(get->key, revision)});
+    } else if (const auto* range = std::get_if<kv::Range>(&each)) {
+      result.results.emplace_back(Select(*range, revision));
+    } else {
+      result.results.emplace_back(kv::NestedResult{
+          {Select(std::get<kv::Nested>(each).transaction.front(), revision, rules)}});
+    }
+  }
+  return result;
+}
+
+void PlainStore::Flatten(const kv::Transaction& transaction, const Verdicts& verdicts,
+                         std::vector<const kv::Operation*>& operations) {
+  for (const kv::Operation& each :
+       verdicts.at(&transaction) ? transaction.then : transaction.otherwise) {
+    if (const auto* nested = std::get_if<kv::Nested>(&each)) {
+      Flatten(nested->transaction.front(), verdicts, operations);
+    } else {
+      operations.push_back(&each);
+    }
+  }
+}
+
+std::uint64_t PlainStore::EstimateReply(const std::vector<const kv::Operation*>& operations,
+                                        bool selects) const {
+  std::uint64_t bytes = 0;
+  std::uint64_t written = 0;
+  std::map<std::string, std::uint64_t> named;  // the size of each value so far
+  const auto add_range = [&](kv::Range range) {
+    if (!selects) {
+      const bool needs_all = range.order != SortOrder::kNone || HasBounds(range);
+      range = {.keys = range.keys,
+               .revision = range.revision,
+               .limit = needs_all ? 0 : range.limit,
+               .keys_only = range.keys_only,
+               .count_only = range.count_only};
+      bytes += written;
+    }
+    for (const KeyValue& each : Select(range, revision_).found) {
+      bytes += each.key.size() + each.value.size();
+    }
+    for (const auto& [key, value_bytes] : named) {
+      if (selects && !range.count_only && IsIn(key, range.keys)) {
+        bytes += key.size() + (range.keys_only ? 0 : value_bytes);
+      }
+    }
+  };
+  const auto add_key = [&](const std::string& key, bool is_returned,
+                           std::optional<std::uint64_t> new_bytes) {
+    const std::optional<KeyValue> found = Find(key);
+    std::uint64_t& value_bytes =
+        named.emplace(key, found.has_value() ? found->value.size() : 0).first->second;
+    bytes += is_returned ? key.size() + value_bytes : 0;
+    if (new_bytes.has_value()) {
+      value_bytes = *new_bytes;
+      written += key.size() + value_bytes;
+    }
+  };
+  for (const kv::Operation* each : operations) {
+    if (const auto* get = std::get_if<kv::Get>(each)) {
+      add_key(get->key, true, std::nullopt);
+    } else if (const auto* put = std::get_if<kv::Put>(each)) {
+      add_key(put->key, !put->without_previous,
+              put->keeps_value ? std::nullopt : std::optional<std::uint64_t>(put->value.size()));
+    } else if (const auto* removal = std::get_if<kv::Delete>(each)) {
+      add_key(removal->key, true, 0);
+    } else if (const auto* range = std::get_if<kv::Range>(each)) {
+      add_range(*range);
+    } else if (const auto& removals = std::get<kv::DeleteRange>(*each);
+               !removals.without_previous) {
+      add_range({.keys = removals.keys});
+    }
+  }
+  return bytes;
+}
+
+bool PlainStore::ReplyFits(const kv::Transaction& transaction, const Verdicts& verdicts) const {
+  if (!bounds_replies() || rules_ < 2) {
+    return true;
+  }
+  std::vector<const kv::Operation*> operations;
+  Flatten(transaction, verdicts, operations);
+  return EstimateReply(operations, false) <= reply_bytes_max_ ||
+         (rules_ >= raft::kRulesWithSelectedSize &&
+          EstimateReply(operations, true) <= reply_bytes_max_);
+}
+
+std::optional<CommandError> PlainStore::Refuses(const kv::Transaction& transaction,
+                                                const Verdicts& verdicts) const {
+  for (const kv::Operation& each :
+       verdicts.at(&transaction) ? transaction.then : transaction.otherwise) {
+    std::optional<CommandError> error;
+    if (const auto* nested = std::get_if<kv::Nested>(&each)) {
+      error = Refuses(nested->transaction.front(), verdicts);
+    } else if (const auto* range = std::get_if<kv::Range>(&each)) {
+      const auto read = Read(*range);
+      if (const auto* refusal = std::get_if<CommandError>(&read)) {
+        error = *refusal;
+      }
+    } else if (const auto* put = std::get_if<kv::Put>(&each)) {
+      if (put->lease != LeaseId() && leases_.count(put->lease) == 0) {
+        error = CommandError::kLeaseNotFound;
+      } else if ((put->keeps_value || put->keeps_lease) && keys_.count(put->key) == 0) {
+        error = CommandError::kKeyNotFound;
+      }
+    }
+    if (error.has_value()) {
+      return error;
+    }
+  }
+  return std::nullopt;
+}
+
+kv::CommandResult PlainStore::Execute(const kv::Transaction& transaction) {
+  Verdicts verdicts;
+  Judge(transaction, verdicts);
+  if (const std::optional<CommandError> error = Refuses(transaction, verdicts)) {
+    return *error;
+  }
+  if (!ReplyFits(transaction, verdicts)) {
+    return CommandError::kReplyTooLarge;
+  }
+  Begin();
+  kv::TransactionResult result = Execute(transaction, verdicts);
+  End();
+  return result;
+}
+
+kv::RowId PlainStore::NextChange() const {
+  constexpr std::uint32_t kChangesInOldRevision = 65'536;
+  const bool splits = rules_ < raft::kRulesWithLargeRevisions && next_.sub == kChangesInOldRevision;
+  return splits ? kv::RowId{next_.revision.Next(), 0} : next_;
+}
+
+void PlainStore::Add(const std::string& key, std::optional<KeyValue> made) {
+  next_ = NextChange();
+  if (made.has_value()) {
+    keys_[key] = *made;
+  } else {
+    keys_.erase(key);
+  }
+  changes_of_[key].push_back(changes_.size());
+  changes_.push_back({next_, key, std::move(made)});
+  ++next_.sub;
+}
+
+void PlainStore::End() {
+  if (next_.sub > 0) {
+    revision_ = next_.revision;
+  }
+}
+
+kv::TransactionResult PlainStore::Execute(const kv::Transaction& transaction,
+                                          const Verdicts& verdicts) {
+  kv::TransactionResult result;
+  result.succeeded = verdicts.at(&transaction);
+  for (const kv::Operation& each : result.succeeded ? transaction.then : transaction.otherwise) {
+    result.results.push_back(
+        std::visit([&](const auto& operation) { return Execute(operation, verdicts); }, each));
+  }
+  result.revision = next_.sub > 0 ? next_.revision : revision_;
+  return result;
+}
+
+kv::OperationResult PlainStore::Execute(const kv::Get& get, const Verdicts&) {
+  return kv::GetResult{Find(get.key)};
+}
+
+kv::OperationResult PlainStore::Execute(const kv::Put& put, const Verdicts&) {
+  const std::optional<KeyValue> old = Find(put.key);
+  Add(put.key, Made(put, old, NextChange().revision));
+  return kv::PutResult{put.without_previous ? std::nullopt : old};
+}
+
+kv::OperationResult PlainStore::Execute(const kv::Delete& removal, const Verdicts&) {
+  const std::optional<KeyValue> old = Find(removal.key);
+  if (old.has_value()) {
+    Add(removal.key, std::nullopt);
+  }
+  return kv::DeleteResult{old};
+}
+
+// It sees what the transaction has done so far, which no revision has yet.
+kv::OperationResult PlainStore::Execute(const kv::Range& range, const Verdicts&) {
+  return Select(range, next_.revision);
+}
+
+kv::OperationResult PlainStore::Execute(const kv::DeleteRange& removal, const Verdicts&) {
+  kv::DeleteRangeResult result;
+  const Keys before = keys_;
+  for (const auto& [key, key_value] : before) {
+    if (!IsIn(key, removal.keys)) {
+      continue;
+    }
+    Add(key, std::nullopt);
+    ++result.deleted;
+    if (!removal.without_previous) {
+      result.previous.push_back(key_value);
+    }
+  }
+  return result;
+}
+
+kv::OperationResult PlainStore::Execute(const kv::Nested& nested, const Verdicts& verdicts) {
+  return kv::NestedResult{{Execute(nested.transaction.front(), verdicts)}};
+}
+
+// ---- History and leases
+
+kv::CommandResult PlainStore::Execute(const kv::Compact& command) {
+  if (command.advances && command.revision <= kv::kAdvanceRevisionMax) {
+    revision_ = std::max(revision_, command.revision);
+    compacted_ = std::max(compacted_, command.revision);
+    return kv::Compacted{revision_};
+  }
+  if (command.revision > revision_) {
+    return CommandError::kFutureRevision;
+  }
+  const bool is_first = command.revision == Revision() && compacted_ == Revision();
+  if (!is_first && command.revision <= compacted_) {
+    return CommandError::kCompacted;
+  }
+  compacted_ = command.revision;
+  return kv::Compacted{revision_};
+}
+
+kv::CommandResult PlainStore::Execute(const kv::GrantLease& command, Index index, ClusterTime now) {
+  LeaseId lease = command.lease;
+  if (lease == LeaseId()) {
+    // Any id that is free would do. All replicas must choose the same one, and so must this.
+    kv::Hasher hasher(index.value);
+    do {
+      lease = {hasher.Number(now.value).Finish() & std::numeric_limits<std::int64_t>::max()};
+    } while (lease == LeaseId() || leases_.count(lease) != 0);
+  }
+  if (!leases_.emplace(lease, Lease{command.time_to_live, now, index}).second) {
+    return CommandError::kLeaseExists;
+  }
+  return kv::LeaseGranted{lease, command.time_to_live, revision_};
+}
+
+kv::CommandResult PlainStore::Execute(const kv::RevokeLease& command) {
+  if (leases_.count(command.lease) == 0) {
+    return CommandError::kLeaseNotFound;
+  }
+  EndLease(command.lease);
+  return kv::LeaseRevoked{revision_};
+}
+
+kv::CommandResult PlainStore::Execute(const kv::RenewLease& command, Index index, ClusterTime now) {
+  const auto found = leases_.find(command.lease);
+  if (found == leases_.end()) {
+    return CommandError::kLeaseNotFound;
+  }
+  found->second.renewed = now;
+  found->second.entry = index;
+  return kv::LeaseRenewed{found->second.time_to_live, revision_};
+}
+
+ClusterTime PlainStore::EndOf(const Lease& lease) {
+  return {lease.renewed.value + static_cast<std::uint64_t>(lease.time_to_live.ns)};
+}
+
+std::vector<std::string> PlainStore::KeysOf(LeaseId lease) const {
+  std::vector<std::string> keys;
+  for (const auto& [key, key_value] : keys_) {
+    if (key_value.lease == lease) {
+      keys.push_back(key);
+    }
+  }
+  return keys;
+}
+
+void PlainStore::EndLease(LeaseId lease) {
+  Begin();
+  for (const std::string& key : KeysOf(lease)) {
+    Add(key, std::nullopt);
+  }
+  End();
+  leases_.erase(lease);
+}
+
+std::vector<PlainStore::Lease> PlainStore::EndLeases(ClusterTime now) {
+  std::vector<std::pair<ClusterTime, LeaseId>> due;
+  for (const auto& [id, lease] : leases_) {
+    if (EndOf(lease) <= now) {
+      due.emplace_back(EndOf(lease), id);
+    }
+  }
+  std::sort(due.begin(), due.end());
+  std::vector<Lease> ended;
+  for (const auto& [end, lease] : due) {
+    ended.push_back(leases_.at(lease));
+    EndLease(lease);
+  }
+  return ended;
+}
+
+}  // namespace lockstep::sim

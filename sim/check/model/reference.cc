@@ -1,0 +1,214 @@
+#include "sim/check/model/reference.h"
+
+#include <algorithm>
+#include <variant>
+
+#include "core/assert.h"
+#include "core/kv/codec.h"
+#include "core/kv/requests.h"
+#include "sim/base/violation.h"
+#include "sim/trace/user_text.h"
+
+namespace lockstep::sim {
+namespace {
+
+// What tells a command from others. Sent again, one of a session may acknowledge more than before;
+// and a leader may make it fit for members of the first release.
+std::string IdentityOf(const kv::Command& command) {
+  if (const auto* open = std::get_if<kv::OpenSession>(&command)) {
+    return kv::EncodeCommand(kv::OpenSession{open->time_to_live});
+  }
+  const auto* transact = std::get_if<kv::Transact>(&command);
+  if (transact == nullptr) {
+    return kv::EncodeCommand(command);
+  }
+  if (transact->session != SessionId()) {
+    return kv::EncodeCommand(
+        kv::Transact{.session = transact->session, .sequence = transact->sequence});
+  }
+  kv::Transact fit = *transact;
+  kv::FitFirstRelease(fit.transaction);
+  return kv::EncodeCommand(fit);
+}
+
+}  // namespace
+
+void Reference::Apply(const raft::Entry& entry) {
+  CORE_ASSERT(entry.index.value == results_.size());
+  now_ = entry.time;
+  // Whatever the entry is, what was due by then has ended before.
+  kept_replies_.Advance(now_);
+  for (const PlainStore::Lease& lease : store_.EndLeases(now_)) {
+    expiries_.push_back({entry.index, lease});
+  }
+  std::erase_if(auth_.tokens, [this](const auto& each) { return each.second.ends <= now_; });
+  results_.emplace_back();
+  revisions_.push_back(store_.revision());  // now, since a hosted state machine may throw
+  if (entry.kind == raft::EntryKind::kMembership) {
+    const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
+    CORE_ASSERT(membership.has_value());
+    if (membership->rules != rules_) {
+      kept_replies_.SetRules(membership->rules);
+    }
+    rules_ = membership->rules;
+    store_.SetRules(rules_);
+    if (rules_ >= raft::kRulesWithHistory) {
+      store_.KeepHistory();
+    }
+  } else if (entry.kind == raft::EntryKind::kCommand) {
+    const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view(), &sender_);
+    if (!command.has_value() || kv::VersionOf(*command) > rules_ ||
+        (sender_ != kv::Credentials() && rules_ < raft::kRulesWithAuth)) {
+      results_.back() = kv::CommandError::kUndecodable;
+    } else {
+      by_command_[IdentityOf(*command)].push_back(entry.index);
+      results_.back() = ExecuteIfPermitted(*command, entry.index);
+    }
+  }
+  revisions_.back() = store_.revision();
+  if (auth_ != auth()) {
+    auth_history_.emplace(entry.index, auth_);
+  }
+}
+
+kv::CommandResult Reference::ExecuteIfPermitted(const kv::Command& command, Index index) {
+  if (auth_.is_enabled || std::holds_alternative<kv::LogIn>(command)) {
+    if (const auto denial = auth_.Denies(sender_, NeedsOf(command, store_))) {
+      return *denial;
+    }
+  }
+  const auto is_foreign = [this](SessionId session) {
+    const std::vector<kv::SessionInfo> open =
+        auth_.IsRoot(sender_) ? std::vector<kv::SessionInfo>() : sessions();
+    return std::any_of(open.begin(), open.end(), [&](const kv::SessionInfo& each) {
+      return each.id == session && session_users_.at(session) != auth_.NameOf(sender_);
+    });
+  };
+  if (const auto* close = std::get_if<kv::CloseSession>(&command);
+      close && is_foreign(close->session)) {
+    return kv::CommandError::kPermissionDenied;
+  }
+  if (const auto* transact = std::get_if<kv::Transact>(&command);
+      transact && is_foreign(transact->session)) {
+    return kv::CommandError::kUnknownSession;
+  }
+  if (const auto refusal = auth_.AlarmRefuses(command)) {
+    return *refusal;
+  }
+  return std::visit([&](const auto& body) { return Execute(body, index); }, command);
+}
+
+kv::CommandResult Reference::Execute(const kv::AuthChange& command, Index) {
+  if (const auto error = auth_.Execute(command)) {
+    return *error;
+  }
+  for (const auto& [session, user] : session_users_) {
+    if (command.action == kv::AuthChange::Action::kDeleteUser && user == command.user) {
+      kept_replies_.Close(session);
+    }
+  }
+  return kv::AuthChanged{revision()};
+}
+
+kv::CommandResult Reference::Execute(const kv::LogIn& command, Index index) {
+  const auto error = auth_.Execute(command, index, now_);
+  return error ? kv::CommandResult(*error) : kv::TokenIssued{index, revision()};
+}
+
+kv::CommandResult Reference::Execute(const kv::RenewToken&, Index) {
+  const auto error = auth_.Renew(sender_, now_);
+  return error ? kv::CommandResult(*error) : kv::AuthChanged{revision()};
+}
+
+kv::CommandResult Reference::Execute(const kv::SetAlarm& command, Index) {
+  const bool was_active = auth_.alarms.erase(command.alarm) == 1;
+  if (command.is_active) {
+    auth_.alarms.insert(command.alarm);
+  }
+  return kv::AlarmSet{was_active, revision()};
+}
+
+kv::CommandResult Reference::Execute(const kv::OpenSession& command, Index index) {
+  session_users_[{index.value}] = auth_.NameOf(sender_);
+  return kept_replies_.Open(SessionId{index.value}, command);
+}
+
+kv::CommandResult Reference::Execute(const kv::CloseSession& command, Index) {
+  return kept_replies_.Close(command.session);
+}
+
+kv::CommandResult Reference::Execute(const kv::Compact& command, Index) {
+  return store_.Execute(command);
+}
+
+kv::CommandResult Reference::Execute(const kv::GrantLease& command, Index index) {
+  return store_.Execute(command, index, now_);
+}
+
+kv::CommandResult Reference::Execute(const kv::RevokeLease& command, Index) {
+  return store_.Execute(command);
+}
+
+kv::CommandResult Reference::Execute(const kv::RenewLease& command, Index index) {
+  return store_.Execute(command, index, now_);
+}
+
+kv::CommandResult Reference::Invoke(const kv::Invocation& invocation, Index index) {
+  if (!machine_.has_value() || !machine_->IsRow(RowPrefixOf(invocation.machine))) {
+    throw Violation("state-machine-contract",
+                    "entry " + std::to_string(index.value) +
+                        " is a command for the state machine " + Quoted(invocation.machine) +
+                        ", which no node runs",
+                    {{.kind = Evidence::Kind::kAppended, .index = index}});
+  }
+  return machine_->Apply(invocation.input, index, store_);
+}
+
+kv::CommandResult Reference::Transact(const kv::Transaction& transaction, Index index) {
+  const Revision before = store_.revision();
+  kv::CommandResult result = store_.Execute(transaction);
+  if (!machine_.has_value()) {
+    return result;
+  }
+  for (const PlainStore::Change& change : store_.ChangesBetween(before, store_.revision())) {
+    if (machine_->IsRow(change.key)) {
+      throw Violation("state-machine-contract",
+                      "only the state machine may change its row " + Quoted(change.key) +
+                          ", but the transaction in entry " + std::to_string(index.value) + " did",
+                      {{.kind = Evidence::Kind::kAppended, .index = index}});
+    }
+  }
+  return result;
+}
+
+// What is refused is not remembered: sent again, it may be executed.
+kv::CommandResult Reference::Execute(const kv::Transact& command, Index index) {
+  const bool is_in_session = command.session != SessionId();
+  if (is_in_session) {
+    if (std::optional<kv::CommandResult> answer = kept_replies_.Admit(command)) {
+      return *std::move(answer);
+    }
+  }
+  kv::CommandResult result = command.invocation.has_value() ? Invoke(*command.invocation, index)
+                                                            : Transact(command.transaction, index);
+  if (const auto* done = std::get_if<kv::TransactionResult>(&result); done && is_in_session) {
+    kept_replies_.Keep(command, *done);
+    if (kv::CanWrite(command)) {  // what only reads may be executed again
+      executed_.emplace(std::pair(command.session, command.sequence), Execution{index, *done});
+    }
+  }
+  return result;
+}
+
+const Reference::Execution* Reference::ExecutedInSession(SessionId session,
+                                                         std::uint64_t sequence) const {
+  const auto found = executed_.find(std::pair(session, sequence));
+  return found == executed_.end() ? nullptr : &found->second;
+}
+
+const std::vector<Index>* Reference::EntriesWith(const kv::Command& command) const {
+  const auto found = by_command_.find(IdentityOf(command));
+  return found == by_command_.end() ? nullptr : &found->second;
+}
+
+}  // namespace lockstep::sim

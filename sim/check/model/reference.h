@@ -1,0 +1,127 @@
+// A second, plain implementation of the data: what the committed commands do, from types.h and
+// sessions.h as they are written, without a line of core/kv's stores. The simulator executes every
+// committed entry in it once, and compares what replicas hold and tell their clients.
+
+#ifndef LOCKSTEP_SIM_CHECK_MODEL_REFERENCE_H_
+#define LOCKSTEP_SIM_CHECK_MODEL_REFERENCE_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/kv/types.h"
+#include "core/raft/message.h"
+#include "core/types.h"
+#include "sim/check/model/kept_replies.h"
+#include "sim/check/model/plain_auth.h"
+#include "sim/check/model/plain_machine.h"
+#include "sim/check/model/plain_store.h"
+
+namespace lockstep::sim {
+
+class Reference {
+ public:
+  // To be called before the first entry.
+  void SetBounds(const kv::Bounds& bounds) {
+    kept_replies_.SetBounds(bounds);
+    store_.SetReplyBytesMax(bounds.reply_bytes_max);
+  }
+
+  // The same for the user's state machine, or null.
+  void Host(const StateMachineType* type) {
+    if (type != nullptr) {
+      machine_.emplace(*type);
+    }
+  }
+  bool has_machine() const { return machine_.has_value(); }
+  const PlainMachine& machine() const { return *machine_; }
+
+  // Executes the next committed entry. REQUIRES: entry.index follows the last one.
+  void Apply(const raft::Entry& entry);
+
+  // The data after all entries.
+  const PlainStore& store() const { return store_; }
+  std::vector<kv::SessionInfo> sessions() const { return kept_replies_.List(); }
+  const PlainAuth& auth() const { return auth_history_.rbegin()->second; }
+  // Each state of it, by the index that made it.
+  const std::map<Index, PlainAuth>& auth_history() const { return auth_history_; }
+  Revision revision() const { return store_.revision(); }
+  Index last_index() const { return {results_.size() - 1}; }
+
+  // The revision that the data had after the entry at `index`, and a key then; nullopt if it was
+  // absent. REQUIRES: `index` was applied.
+  Revision RevisionAt(Index index) const { return revisions_[index.value]; }
+  std::optional<kv::KeyValue> At(const std::string& key, Index index) const {
+    return store_.Find(key, RevisionAt(index));
+  }
+  // What the entry at `index` has changed.
+  std::span<const PlainStore::Change> ChangesBy(Index index) const {
+    return store_.ChangesBetween(RevisionAt(index.Previous()), RevisionAt(index));
+  }
+
+  // The result of the entry at `index`; nullopt for a no-op. REQUIRES: `index` was applied.
+  const std::optional<kv::CommandResult>& ResultAt(Index index) const {
+    return results_[index.value];
+  }
+
+  // The one execution of this sequence of this session. Null if it was not executed.
+  struct Execution {
+    Index index;
+    kv::TransactionResult result;
+  };
+  const Execution* ExecutedInSession(SessionId session, std::uint64_t sequence) const;
+
+  // The entries with this command, in order; of a session those with its sequence. Null if there
+  // are none.
+  const std::vector<Index>* EntriesWith(const kv::Command& command) const;
+
+  // The leases that have ended because their time had come, in order.
+  struct Expiry {
+    Index by;  // the entry that was that late
+    PlainStore::Lease lease;
+  };
+  const std::vector<Expiry>& expiries() const { return expiries_; }
+
+  // How often an entry was answered with a reply that was saved before.
+  std::uint64_t replays() const { return kept_replies_.replays(); }
+
+ private:
+  kv::CommandResult ExecuteIfPermitted(const kv::Command& command, Index index);
+  kv::CommandResult Invoke(const kv::Invocation& invocation, Index index);
+  kv::CommandResult Transact(const kv::Transaction& transaction, Index index);
+  kv::CommandResult Execute(const kv::AuthChange& command, Index index);
+  kv::CommandResult Execute(const kv::LogIn& command, Index index);
+  kv::CommandResult Execute(const kv::RenewToken& command, Index index);
+  kv::CommandResult Execute(const kv::SetAlarm& command, Index index);
+  kv::CommandResult Execute(const kv::OpenSession& command, Index index);
+  kv::CommandResult Execute(const kv::CloseSession& command, Index index);
+  kv::CommandResult Execute(const kv::Transact& command, Index index);
+  kv::CommandResult Execute(const kv::Compact& command, Index index);
+  kv::CommandResult Execute(const kv::GrantLease& command, Index index);
+  kv::CommandResult Execute(const kv::RevokeLease& command, Index index);
+  kv::CommandResult Execute(const kv::RenewLease& command, Index index);
+
+  std::uint32_t rules_ = 1;  // raft::Membership::rules
+  ClusterTime now_;          // of the last entry
+  PlainStore store_;
+  std::optional<PlainMachine> machine_;
+  KeptReplies kept_replies_;
+  PlainAuth auth_;
+  std::map<Index, PlainAuth> auth_history_{{Index(), PlainAuth()}};
+  kv::Credentials sender_;  // of the entry that is being applied
+  std::map<SessionId, std::string> session_users_;
+  std::vector<Expiry> expiries_;
+
+  std::vector<Revision> revisions_{Revision{1}};                         // after it, by index
+  std::vector<std::optional<kv::CommandResult>> results_{std::nullopt};  // by index
+  std::map<std::pair<SessionId, std::uint64_t>, Execution> executed_;
+  std::map<std::string, std::vector<Index>> by_command_;  // as IdentityOf() has it
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_CHECK_MODEL_REFERENCE_H_

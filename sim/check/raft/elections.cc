@@ -1,0 +1,237 @@
+// When nodes may campaign and vote.
+
+#include <algorithm>
+#include <optional>
+#include <tuple>
+#include <variant>
+
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+Duration PatienceAfterRefusal(const raft::Config& config) {
+  return config.fast_failover && !config.lease_reads ? config.heartbeat_interval * 3 / 2
+                                                     : config.election_timeout;
+}
+
+// A vote goes only to a log that is as up-to-date (§3.6.1), and not within an election timeout of
+// hearing from another leader (§4.2.3), on which leases rest; less if that leader refuses connections. It is refused for no other reason than
+// these, or a vote or a leader in the term.
+class VoteChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override {
+    heard_.reset();
+    may_have_heard_ = RaftOf(node).now();
+    is_released_ = false;
+  }
+
+  void ConnectionRefused(const SimNode& node, NodeId peer) override {
+    is_released_ |= RaftOf(node).leader() == peer;
+    if (heard_.has_value() && heard_->leader == peer) {
+      heard_->refuses = true;
+    }
+  }
+
+  void MessageArrives(const SimNode& node, const raft::Message&) override {
+    const raft::Node& raft = RaftOf(node);
+    before_ = {raft.current_term(), raft.voted_for(), raft.leader()};
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const raft::Node& raft = RaftOf(node);
+    if (std::holds_alternative<raft::AppendEntries>(message.body) ||
+        std::holds_alternative<raft::InstallSnapshot>(message.body)) {
+      may_have_heard_ = raft.now();
+      is_released_ = false;
+      if (message.term == raft.current_term() && raft.leader() == message.from &&
+          MustHeed(node, message)) {
+        heard_ = Heard{message.from, raft.now()};
+      } else if (heard_.has_value() && heard_->leader != raft.leader()) {
+        heard_.reset();  // it may follow another leader by now
+      }
+    } else if (const auto* request = std::get_if<raft::RequestVote>(&message.body);
+               request != nullptr && !request->pre_vote && message.term >= before_.term &&
+               MustHeed(node, message)) {
+      Check(node, message, *request);
+    }
+  }
+
+ private:
+  struct Before {
+    Term term;
+    NodeId voted_for;
+    NodeId leader;
+  };
+  struct Heard {
+    NodeId leader;
+    Instant at;
+    bool refuses = false;
+  };
+
+  void Check(const SimNode& node, const raft::Message& message,
+             const raft::RequestVote& request) const {
+    const raft::Node& raft = RaftOf(node);
+    const bool is_same_term = message.term == before_.term;
+    if (is_same_term && (before_.voted_for != NodeId() || before_.leader != NodeId())) {
+      return;  // core/raft/invariants.h: no vote changes
+    }
+    const raft::LogPosition own = raft.log().last();
+    const bool is_up_to_date =
+        std::tie(request.last_log.term, request.last_log.index) >= std::tie(own.term, own.index);
+    const bool led = before_.leader == raft.config().id;
+    const auto patience = [&raft](bool refuses) {
+      return refuses ? PatienceAfterRefusal(raft.config()) : raft.config().election_timeout;
+    };
+    if (raft.current_term() != message.term || raft.voted_for() != message.from) {
+      if (is_up_to_date &&
+          (request.transfer || (!led && raft.now() >= may_have_heard_ + patience(is_released_)))) {
+        Fail("voting", node, "refused its vote to node ", message.from.value, " in term ",
+             message.term.value, ", but the candidate's log is up-to-date and ",
+             request.transfer ? "the request is for a leadership transfer" : "no leader is active");
+      }
+      return;
+    }
+    if (!is_up_to_date) {
+      Fail("voting", node, "voted for node ", message.from.value, " in term ", message.term.value,
+           ", but the candidate's log (index ", request.last_log.index.value, " of term ",
+           request.last_log.term.value, ") is behind its own (index ", own.index.value, " of term ",
+           own.term.value, ")");
+    }
+    const bool hears = heard_.has_value() && heard_->leader != message.from &&
+                       raft.now() < heard_->at + patience(heard_->refuses);
+    if (!request.transfer && (led || hears)) {
+      Fail("voting", node,
+
+           "voted for node ", message.from.value, " in term ", message.term.value, ", but ",
+           led ? "was the leader itself"
+               : absl::StrCat("had heard from leader ", heard_->leader.value, " only ",
+                              (raft.now() - heard_->at).ns / 1000, " us earlier"));
+    }
+  }
+
+  Before before_;               // the message
+  std::optional<Heard> heard_;  // for certain
+  Instant may_have_heard_;
+  bool is_released_ = false;  // its leader has refused a connection since
+};
+
+// A term exists only if somebody has campaigned in it: a pre-vote raises nobody's (§9.6).
+class TermChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override {
+    highest_ = std::max(highest_, RaftOf(node).current_term());
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects&) override {
+    const raft::Node& raft = RaftOf(node);
+    if (raft.current_term() > highest_ && raft.voted_for() != raft.config().id) {
+      Fail("campaigning", node, "is in term ", raft.current_term().value,
+           ", but the highest term in which any node has campaigned is ", highest_.value);
+    }
+    highest_ = std::max(highest_, raft.current_term());
+  }
+
+ private:
+  Term highest_;
+};
+
+// A node that hears a leader, or has just voted, waits an election timeout before it campaigns (§3.4); less if that
+// leader refuses connections. After that time it adopts a candidate's term. If its clock has stepped back, it may go
+// by the earlier reading or by the current one.
+class CampaignChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    heard_.reset();
+    const auto is_self = [&node](NodeId id) { return id == node.id(); };
+    if (raft.config().lease_reads && raft.current_term() != Term() &&
+        !LacksMajority(raft.committed_membership().membership, is_self).empty()) {
+      Hear(node, {});  // it keeps what it may have promised before
+    }
+  }
+
+  void MessageArrives(const SimNode& node, const raft::Message&) override {
+    led_ = RaftOf(node).role() == Role::kLeader;
+  }
+
+  void MessageDone(const SimNode& node, const raft::Message& message) override {
+    const raft::Node& raft = RaftOf(node);
+    if (!IsAddressedTo(node, message)) {
+      return;
+    }
+    if (const auto* vote = std::get_if<raft::RequestVote>(&message.body)) {
+      const bool hears =
+          heard_.has_value() && node.LocalTime() < heard_->latest + raft.config().election_timeout;
+      if (!vote->pre_vote && (!hears || vote->transfer) && raft.current_term() < message.term &&
+          !led_ && !IsStranger(node, message) && !LacksOrigin(node, message) && !raft.expelled()) {
+        Fail("voting", node, "stayed in term ", raft.current_term().value,
+             " after a vote request for term ", message.term.value,
+             ", but must adopt that term because ",
+             vote->transfer ? "the request is for a leadership transfer"
+                            : "it hears from no leader");
+      }
+    } else if ((std::holds_alternative<raft::AppendEntries>(message.body) ||
+                std::holds_alternative<raft::InstallSnapshot>(message.body)) &&
+               message.term == raft.current_term() &&
+               // A node that waits for a bootstrap, and votes for nobody, may follow a leader.
+               (!IsStranger(node, message) ||
+                (raft.leader() == message.from && !IsRemovedOrAnother(node, message)))) {
+      Hear(node, message.from);
+    }
+  }
+
+  void ConnectionRefused(const SimNode& node, NodeId peer) override {
+    if (heard_.has_value() && heard_->leader == peer) {
+      heard_->patience = PatienceAfterRefusal(node.config().raft);
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const raft::Node& raft = RaftOf(node);
+    // A leader that is known by now was heard after the vote.
+    if (effects.write.has_value() && effects.write->hard_state.has_value() &&
+        raft.voted_for() != NodeId() && raft.voted_for() != node.id() &&
+        raft.leader() == NodeId()) {
+      Hear(node, {});
+    }
+    if (HasEvent(effects, raft::Event::Kind::kBecamePreCandidate) && heard_.has_value() &&
+        raft.now() < heard_->at + heard_->patience) {
+      Fail("campaigning", node, "campaigned ", (raft.now() - heard_->at).ns / 1000,
+           " us after it heard from a leader or voted, but must wait ", heard_->patience.ns / 1000,
+           " us");
+    }
+  }
+
+ private:
+  struct Heard {
+    Instant at;
+    Instant latest;  // reading of the clock until then
+    NodeId leader;   // 0: it has voted
+    Duration patience;
+  };
+
+  void Hear(const SimNode& node, NodeId leader) {
+    heard_ =
+        Heard{node.LocalTime(), RaftOf(node).now(), leader, node.config().raft.election_timeout};
+  }
+
+  std::optional<Heard> heard_;
+  bool led_ = false;  // before the message
+};
+
+}  // namespace
+
+void Checkers::AddElectionCheckers() {
+  AddToEach<VoteChecker>();
+  AddToEach<CampaignChecker>();
+  AddToAll<TermChecker>();
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,183 @@
+// When a leader must step down, how it transfers leadership, and when it has a lease.
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+// A leader that has not heard from a majority of the voters for an election timeout steps down (§6.2).
+class QuorumChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { term_ = {}; }
+
+  void MessageDone(const SimNode& node, const raft::Message& message) override {
+    if (message.term == RaftOf(node).current_term() && IsAddressedTo(node, message)) {
+      heard_[message.from] = RaftOf(node).now();
+    }
+  }
+
+  void DidWhatWasDue(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    if (raft.role() != Role::kLeader) {
+      return;
+    }
+    if (std::exchange(term_, raft.current_term()) != raft.current_term()) {
+      heard_.clear();
+    }
+    const Duration timeout = raft.config().election_timeout;
+    const auto hears = [&](NodeId voter) {
+      return voter == node.id() ||
+             raft.now() < heard_.try_emplace(voter, raft.now()).first->second + timeout;
+    };
+    if (const std::string lacks = LacksMajority(raft.membership().membership, hears);
+        !lacks.empty()) {
+      Fail("check-quorum", node, "still leads term ", term_.value,
+           ", but must step down because it heard from only ", lacks, " in the last ",
+           timeout.ns / 1000, " us");
+    }
+  }
+
+ private:
+  Term term_;  // that it led last
+  std::map<NodeId, Instant>
+      heard_;  // of a voter that was not heard in that term: when it was first seen
+};
+
+// During a transfer (§3.10) a leader accepts no command, for at most an election timeout. Only the target campaigns
+// as a transferee.
+class TransferChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override {
+    began_.reset();
+    asked_ = {};
+  }
+
+  void MessageArrives(const SimNode& node, const raft::Message& message) override {
+    if (std::holds_alternative<raft::TimeoutNow>(message.body) && IsAddressedTo(node, message)) {
+      asked_ = std::max(asked_, message.term);
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const bool was_transferring =
+        began_.has_value() && !HasEvent(effects, raft::Event::Kind::kTransferEnded);
+    const auto is_command = [](const raft::Entry& entry) {
+      return entry.kind == raft::EntryKind::kCommand;
+    };
+    if (was_transferring && effects.write.has_value() &&
+        std::any_of(effects.write->entries.begin(), effects.write->entries.end(), is_command)) {
+      Fail("leadership-transfer", node,
+           "appended a command, but must refuse commands during a leadership transfer");
+    }
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == raft::Event::Kind::kTransferBegan) {
+        began_ = RaftOf(node).now();
+      } else if (event.kind == raft::Event::Kind::kTransferEnded) {
+        began_.reset();
+      }
+    }
+  }
+
+  void DidWhatWasDue(const SimNode& node) override {
+    const Duration timeout = node.config().raft.election_timeout;
+    if (began_.has_value() && RaftOf(node).now() >= *began_ + timeout && !node.crash_is_due()) {
+      Fail("leadership-transfer", node, "has been transferring leadership for ",
+           (RaftOf(node).now() - *began_).ns / 1000, " us, but must abort the transfer after ",
+           timeout.ns / 1000, " us");
+    }
+  }
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (const auto* vote = std::get_if<raft::RequestVote>(&message.body);
+        vote != nullptr && vote->transfer && asked_.Next() != message.term) {
+      Fail(
+          "leadership-transfer", node, "campaigned in term ", message.term.value,
+          " as the target of a leadership transfer, but received no TimeoutNow in the term before");
+    }
+  }
+
+ private:
+  std::optional<Instant> began_;
+  Term asked_;  // of the latest TimeoutNow
+};
+
+// While all clocks keep their bound, nobody is elected during a leader's lease, and a majority's promises are a lease.
+class LeaderLeaseChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Rested(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    if (raft.role() != Role::kLeader || node.is_another() || !judge_.clocks().LeasesHold()) {
+      return;
+    }
+    CheckPromisesCount(node);
+    if (raft.current_term() <= latest_) {
+      return CheckExclusive(node);
+    }
+    latest_ = raft.current_term();
+    for (const std::unique_ptr<SimNode>& each : context_.nodes) {
+      CheckExclusive(*each);
+    }
+  }
+
+ private:
+  void CheckExclusive(const SimNode& node) const {
+    if (!node.running() || node.is_another() || RaftOf(node).current_term() >= latest_ ||
+        !node.driver().HoldsLease()) {
+      return;
+    }
+    const Term term = RaftOf(node).current_term();
+    throw Violation(
+        "leader-lease",
+        absl::StrCat("node ", node.id().value, " still holds the leader lease of term ", term.value,
+                     ", but another node was elected leader of term ", latest_.value),
+        {{.kind = Evidence::Kind::kLed, .term = latest_},
+         {.kind = Evidence::Kind::kLed, .node = node.id(), .term = term}});
+  }
+
+  static void CheckPromisesCount(const SimNode& node) {
+    const raft::Node& raft = RaftOf(node);
+    const Instant local = node.LocalTime();
+    if (!raft.config().lease_reads || raft.transfer_voids_lease() ||
+        raft.log().TermAt(raft.commit_index()) != raft.current_term() || raft.LeaseEnd() > local) {
+      return;
+    }
+    // All promises are void once its clock steps back. A leader that needs none has no lease then either.
+    bool is_promised = false;
+    const auto has_promised = [&](NodeId id) {
+      const raft::Progress* progress = raft.progress(id);
+      const bool has = progress != nullptr && progress->promised_until() > local;
+      is_promised |= has;
+      return has || id == node.id();
+    };
+    if (LacksMajority(raft.membership().membership, has_promised).empty() && is_promised) {
+      Fail("leader-lease", node,
+           "holds no leader lease, but a majority of voters has granted one that has not expired");
+    }
+  }
+
+  Term latest_;  // that anybody has led
+};
+
+}  // namespace
+
+void Checkers::AddLeadershipCheckers() {
+  AddToEach<QuorumChecker>();
+  AddToEach<TransferChecker>();
+  AddToAll<LeaderLeaseChecker>();
+}
+
+}  // namespace lockstep::sim

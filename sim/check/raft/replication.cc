@@ -1,0 +1,193 @@
+// What a leader knows of its followers, and what it sends them.
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "core/kv/part.h"
+#include "sim/check/checker.h"
+#include "storage/compression.h"
+#include "storage/snapshot_part.h"
+
+namespace lockstep::sim {
+namespace {
+
+// A leader believes each acknowledgement, sends only what follows it, and tells a follower that has
+// lost what it acknowledged. A follower installs no snapshot of what its log holds (§5.1).
+class ReplicationChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { term_ = {}; }
+
+  void MessageArrives(const SimNode& node, const raft::Message&) override {
+    parts_before_ = RaftOf(node).parts_storing();
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const raft::Node& raft = RaftOf(node);
+    if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
+      if (raft.parts_storing() > parts_before_ && raft.log().Holds(snapshot->part.last_included)) {
+        Fail("log-matching", node, "accepted a snapshot at index ",
+             snapshot->part.last_included.index.value, " from node ", message.from.value,
+             ", but its log already holds that entry");
+      }
+    } else if (const auto* response = std::get_if<raft::AppendEntriesReply>(&message.body)) {
+      if (const raft::Progress* progress = SenderOf(node, message)) {
+        Check(node, message.from, *response, *progress);
+      }
+    }
+  }
+
+  void EffectsTaken(const SimNode& node, const Effects& effects) override {
+    const raft::Node& raft = RaftOf(node);
+    if (std::exchange(term_.term, raft.current_term()) != raft.current_term()) {
+      term_ = {.term = raft.current_term()};
+    }
+    for (const raft::Message& message : effects.messages) {
+      if (const auto* append = std::get_if<raft::AppendEntries>(&message.body);
+          append != nullptr && message.term == term_.term) {
+        term_.round = std::max(term_.round, append->round);
+      } else if (std::holds_alternative<raft::Refused>(message.body) &&
+                 term_.forgetful == message.to) {
+        term_.forgetful.reset();
+      }
+    }
+    if (term_.forgetful.has_value()) {
+      Fail("follower-progress", node, "learned that node ", term_.forgetful->value,
+           " lost entries that it had acknowledged, but did not report that to it");
+    }
+    for (const auto& [id, member] : raft.membership().membership.members) {
+      const raft::Progress* progress = raft.progress(id);
+      if (progress == nullptr) {
+        continue;
+      }
+      if (Match& match = term_.matches[id]; match.index != progress->match_index()) {
+        match = {progress->match_index(), term_.round};
+      }
+      if (progress->state() != raft::Progress::State::kSnapshot &&
+          (progress->next_index() <= progress->match_index() ||
+           progress->next_index() > raft.log().last_index().Next())) {
+        Fail("follower-progress", node, "has next index ", progress->next_index().value,
+             " for node ", id.value, ", but it must be above match index ",
+             progress->match_index().value, " and at most ", raft.log().last_index().Next().value);
+      }
+    }
+  }
+
+ private:
+  struct Match {
+    Index index;
+    std::uint64_t round = 0;  // the last that had begun when it was known
+  };
+  struct OfTerm {
+    Term term;
+    std::uint64_t round = 0;
+    std::map<NodeId, Match> matches = {};
+    std::optional<NodeId> forgetful = {};  // and not told yet
+  };
+
+  void Check(const SimNode& node, NodeId from, const raft::AppendEntriesReply& response,
+             const raft::Progress& progress) {
+    if (!response.success) {
+      const Match& match = term_.matches[from];
+      if (match.index == progress.match_index() && response.match <= match.index &&
+          response.round > match.round) {
+        term_.forgetful = from;
+      }
+    } else if (response.match <= RaftOf(node).log().last_index() &&
+               progress.match_index() < response.match) {
+      Fail("follower-progress", node, "kept match index ", progress.match_index().value,
+           " for node ", from.value, ", but that node acknowledged index ", response.match.value);
+    }
+  }
+
+  std::size_t parts_before_ = 0;
+  OfTerm term_;
+};
+
+// A message of an earlier term changes nothing that a leader knows of its sender (§5.1).
+class StaleTermChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void MessageArrives(const SimNode& node, const raft::Message& message) override {
+    const raft::Progress* const progress =
+        message.term < RaftOf(node).current_term() ? RaftOf(node).progress(message.from) : nullptr;
+    before_ = progress != nullptr ? std::optional(*progress) : std::nullopt;
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const raft::Progress* const after =
+        before_.has_value() ? RaftOf(node).progress(message.from) : nullptr;
+    // Promises are forgotten when the clock steps back.
+    if (after != nullptr && (after->match_index() != before_->match_index() ||
+                             after->acknowledged_round() != before_->acknowledged_round() ||
+                             after->last_contact() != before_->last_contact() ||
+                             after->promised_until() > before_->promised_until())) {
+      Fail("follower-progress", node, "updated the progress of node ", message.from.value,
+           " from a message of term ", message.term.value, ", but leads term ",
+           RaftOf(node).current_term().value);
+    }
+  }
+
+ private:
+  std::optional<raft::Progress> before_;
+};
+
+// Whether the part would be over the limit also without its last row. What a row has beside its
+// key and value is left out of account.
+bool IsOverLimit(const raft::SnapshotPart& part, std::uint64_t bytes_max) {
+  const std::uint64_t allowed = 2 * bytes_max + 4096;
+  if (part.data.size() <= allowed && !storage::IsCompressed(part.data.view())) {
+    return false;
+  }
+  std::string error;
+  std::optional<kv::Image> image = storage::UnpackPart(part, &error);
+  if (!image.has_value() || image->rows.size() < 2) {
+    return false;
+  }
+  image->rows.pop_back();
+  return kv::EncodePart(*image, part.offset, true).data.size() > allowed;
+}
+
+class MessageSizeChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    const raft::Config& config = node.config().raft;
+    if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body);
+        snapshot != nullptr && IsOverLimit(snapshot->part, config.snapshot_part_bytes)) {
+      Fail("message-size", node, "sent a snapshot chunk of ", snapshot->part.data.size(),
+           " bytes, but the configured chunk size is ", config.snapshot_part_bytes, " bytes");
+    }
+    const auto* append = std::get_if<raft::AppendEntries>(&message.body);
+    if (append == nullptr || append->entries.size() <= 1) {
+      return;
+    }
+    std::uint64_t bytes = 0;
+    for (const raft::Entry& entry : append->entries) {
+      bytes += entry.payload.size();
+    }
+    if (append->entries.size() > config.append_entries_max || bytes > config.append_bytes_max) {
+      Fail("message-size", node, "sent an append of ", append->entries.size(), " entries and ",
+           bytes, " bytes, but the limits are ", config.append_entries_max, " entries and ",
+           config.append_bytes_max, " bytes");
+    }
+  }
+};
+
+}  // namespace
+
+void Checkers::AddReplicationCheckers() {
+  AddToEach<ReplicationChecker>();
+  AddToEach<StaleTermChecker>();
+  AddToAll<MessageSizeChecker>();
+}
+
+}  // namespace lockstep::sim

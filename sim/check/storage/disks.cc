@@ -1,0 +1,250 @@
+// Errors of a disk, its free space, and the size of the log file.
+
+#include <algorithm>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <variant>
+
+#include "core/kv/codec.h"
+#include "core/raft/message.h"
+#include "core/types.h"
+#include "sim/check/checker.h"
+#include "sim/disk/disk.h"
+#include "sim/machine/node.h"
+#include "sim/machine/node_listener.h"
+
+namespace lockstep::sim {
+namespace {
+
+class StorageErrorChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Loaded(const SimNode&, const StoredState& stored) override {
+    has_gap_ = stored.log.base.index > stored.image.summary.applied_index;
+  }
+  void Started(const SimNode& node) override {
+    if (has_gap_) {
+      Fail<kAtStart>("durability", node,
+                     "started, but must refuse to because its log begins after the last index of "
+                     "its checkpoint");
+    }
+  }
+
+  void StoresLog(const SimNode& node, std::span<const raft::Write>) override {
+    errors_ = node.disk().counters().write_errors;
+  }
+  void StoresState(const SimNode& node, const StateWork&) override {
+    errors_ = node.disk().counters().write_errors;
+  }
+  void LogStored(const SimNode& node, WriteId) override { CheckNoErrorWasIgnored(node); }
+  void StateStored(const SimNode& node, const StateWork&, const PartOutcome&) override {
+    CheckNoErrorWasIgnored(node);
+  }
+
+  void StorageFailed(const SimNode& node, const absl::Status& status, const char* what) override {
+    const bool is_gone = node.disk_is_gone() && absl::IsFailedPrecondition(status);
+    if (!is_gone && !node.disk().Explains(std::string(status.message()))) {
+      Fail<kAtWrite>("storage-errors", node, "got a storage error (", what,
+                     "), but no disk fault explains it: ", status.ToString());
+    }
+  }
+
+ private:
+  void CheckNoErrorWasIgnored(const SimNode& node) const {
+    if (const std::uint64_t failed = node.disk().counters().write_errors - errors_; failed != 0) {
+      Fail<kAtWrite>("storage-errors", node, "reported a save as successful, but ", failed,
+                     " of its writes or syncs failed");
+    }
+  }
+
+  bool has_gap_ = false;
+  std::uint64_t errors_ = 0;  // when the last save began
+};
+
+// A leader adds no data while its disk, or a majority's as last reported, is below the reserve. It notices when a
+// follower has space again. The quota follows the keys that exist.
+class SpaceChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void SawSpace(const SimNode& node, const DiskSpace& space) override {
+    state_.is_short = space.free_bytes + space.state_free_bytes < node.config().disk_reserve_bytes;
+  }
+
+  void MeasuredSpace(const SimNode& node, const DiskSpace& space) override {
+    if (context_.settings.data_bytes_max != 0 && space.free_bytes == Disk::kPlenty) {
+      CheckQuota(node);
+    }
+  }
+
+  void MessageDone(const SimNode& node, const raft::Message& message) override {
+    const auto* const reply = std::get_if<raft::AppendEntriesReply>(&message.body);
+    if (reply == nullptr || message.term != RaftOf(node).current_term() ||
+        !IsAddressedTo(node, message) || IsStranger(node, message)) {
+      return;
+    }
+    state_.short_in[message.from] = reply->short_of_space ? message.term : Term();
+    const raft::Progress* const progress = SenderOf(node, message);
+    // Responses may be reordered, and a follower may wait until it has somewhat more than the reserve.
+    const bool is_wronged = progress != nullptr && progress->short_of_space() &&
+                            context_.nodes[message.from.value - 1]->disk().room() == Disk::kPlenty;
+    SimTime& since = state_.wronged.try_emplace(message.from, node.now()).first->second;
+    since = is_wronged && context_.quiet.HasLasted({}, node.now()) ? since : node.now();
+    if (node.now() > since + node.config().raft.election_timeout * 10 &&
+        context_.settings.data_bytes_max == 0) {
+      Fail("disk-space", node, "treats the disk of node ", message.from.value,
+           " as full, but that has had free space for ", (node.now() - since).ns / 1'000'000,
+           " ms");
+    }
+  }
+
+  void RequestArrives(const SimNode& node, const Request&) override {
+    last_ = RaftOf(node).log().last_index();
+  }
+
+  // The entries of a step may also be those of held commands.
+  void RequestHandled(const SimNode& node, RequestId) override {
+    const raft::Node& raft = RaftOf(node);
+    const auto has_space = [&](NodeId voter) {
+      return state_.short_in[voter] != raft.current_term();
+    };
+    if (raft.log().last_index() <= last_ ||
+        (!state_.is_short && LacksMajority(raft.membership().membership, has_space).empty())) {
+      return;
+    }
+    for (Index index = last_.Next(); index <= raft.log().last_index(); index = index.Next()) {
+      const raft::Entry& entry = raft.log().At(index);
+      const std::optional<kv::Command> command = entry.kind == raft::EntryKind::kCommand
+                                                     ? kv::DecodeCommand(entry.payload.view())
+                                                     : std::nullopt;
+      if (command.has_value() && AddsData(*command)) {
+        Fail("disk-space", node, "accepted a command that adds data, but ",
+             state_.is_short ? "its own disk is low on space" : "no majority has disk space");
+      }
+      context_.probes.Count(Probe::kDeletedWithoutSpace);
+    }
+  }
+
+ private:
+  static void CheckQuota(const SimNode& node) {
+    // What a key costs beside its value, at least and at most.
+    constexpr std::uint64_t kOverheadMin = 64;
+    constexpr std::uint64_t kOverheadMax = 80;
+    const std::uint64_t quota = node.config().data_bytes_max;
+    std::uint64_t keys = 0;
+    std::uint64_t values = 0;
+    node.replica().machine().store().history().Walk({"", std::string(kv::kNoEnd)}, {},
+                                                    [&](const kv::Version& version) {
+                                                      ++keys;
+                                                      values += version.value_size();
+                                                      return true;
+                                                    });
+    const bool refuses = node.replica().GetStatus({}).short_of_space;
+    if (refuses ? values + keys * kOverheadMax < quota - quota / 16
+                : values + keys * kOverheadMin >= quota) {
+      Fail("disk-space", node, refuses ? "refuses" : "accepts", " more data, but its ", keys,
+           " keys with ", values, " bytes of values ", refuses ? "are well below" : "reach",
+           " its quota of ", quota, " bytes");
+    }
+  }
+
+  struct State {
+    bool is_short = false;
+    std::map<NodeId, Term> short_in;    // the term in which a follower's latest response said so
+    std::map<NodeId, SimTime> wronged;  // since when a follower with space counts as full
+  };
+  State state_;
+  Index last_;  // of the log, before a request
+};
+
+constexpr char kFile[] = "log.db-entries";
+constexpr std::uint64_t kBlockBytes = 512;
+
+// With generous headers.
+std::uint64_t BlocksFor(std::span<const raft::Write> writes) {
+  std::uint64_t bytes = 64;
+  for (const raft::Write& write : writes) {
+    for (const raft::Entry& entry : write.entries) {
+      bytes += 32 + entry.payload.size();
+    }
+  }
+  return 1 + bytes / (kBlockBytes - 16);
+}
+
+std::uint64_t FileBlocks(const SimNode& node) {
+  return node.disk().Exists(kFile) ? node.disk().Content(kFile).size() / kBlockBytes : 0;
+}
+
+// The log's file reuses the space of what is compacted or reset: it grows only with what it must hold at
+// one time.
+class LogFileChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override {
+    const raft::Log& log = RaftOf(node).log();
+    highest_ = std::max(highest_, log.last_index());
+    base_ = {};
+    needed_ = peak_ = FileBlocks(node);
+    saves_ = {{needed_, highest_}};  // all that the file holds
+  }
+
+  void StoresLog(const SimNode&, std::span<const raft::Write> writes) override {
+    Save save{.blocks = BlocksFor(writes), .last = {}};
+    for (const raft::Write& write : writes) {
+      if (write.reset_to.has_value()) {
+        base_ = write.reset_to->index;
+        save.last = {};
+        for (Save& earlier : saves_) {
+          earlier.last = {};
+        }
+      }
+      save.last = write.entries.empty() ? save.last : write.entries.back().index;
+      base_ = write.compact_to.has_value() ? write.compact_to->index : base_;
+    }
+    highest_ = std::max(highest_, save.last);
+    saves_.push_back(save);
+    needed_ += save.blocks;
+    peak_ = std::max(peak_, needed_);
+  }
+
+  void LogStored(const SimNode& node, WriteId) override {
+    for (; saves_.size() > 1 && saves_.front().last <= base_; saves_.pop_front()) {
+      needed_ -= saves_.front().blocks;
+    }
+    // The file grows by a quarter at a time.
+    if (const std::uint64_t blocks = FileBlocks(node); blocks > peak_ + peak_ / 4 + 12) {
+      Fail("resource-bounds", node, "has a log file of ", blocks,
+           " blocks, but never needed more than ", peak_);
+    }
+  }
+
+ private:
+  struct Save {
+    std::uint64_t blocks = 0;
+    Index last;  // of its entries
+  };
+
+  std::deque<Save> saves_;    // from the first one that has an entry after `base_`
+  std::uint64_t needed_ = 0;  // their blocks
+  std::uint64_t peak_ = 0;
+  Index base_;
+  Index highest_;  // that any process has written
+};
+
+}  // namespace
+
+void Checkers::AddDiskCheckers() {
+  AddToEach<StorageErrorChecker>();
+  AddToEach<SpaceChecker>();
+  AddToEach<LogFileChecker>();
+}
+
+}  // namespace lockstep::sim

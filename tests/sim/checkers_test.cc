@@ -1,0 +1,192 @@
+// Each checker is shown a forged step of a node in a healthy cluster.
+
+#include <gtest/gtest.h>
+
+#include <set>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_split.h"
+#include "core/kv/requests.h"
+#include "sim/plan/plan.h"
+#include "sim/world/world.h"
+
+namespace lockstep::sim {
+namespace {
+
+using Listener = NodeListener;
+
+// Three nodes that have committed k0 at revision 2.
+class CheckersTest : public testing::Test {
+ protected:
+  CheckersTest() {
+    world_.Start();
+    world_.RunUntil(SimTime{} + Seconds(5));
+    leader_ = world_.Leader();
+    follower_ = {leader_.value % 3 + 1};
+  }
+
+  static Plan MakePlan() {
+    Plan plan;
+    plan.clocks.resize(3);
+    plan.settings.append_entries_max = 2;
+    plan.settings.disk_reserve_bytes = 1000;
+    plan.operations = {{.at = SimTime{} + Seconds(3), .action = ClientAction::kPut, .keys = {0}}};
+    return plan;
+  }
+
+  // "property: text", or nothing.
+  template <class... Arguments>
+  std::string Show(NodeId id, const Arguments&... arguments) {
+    try {
+      world_.node(id).machine().listeners.Tell(arguments...);
+    } catch (const Violation& violation) {
+      return violation.property() + ": " + violation.what();
+    }
+    return "";
+  }
+
+  std::string Respond(NodeId id, decltype(Request::body) body, decltype(Reply::result) result) {
+    request_ = request_.Next();
+    Show(id, &Listener::RequestArrives,
+         Request{.id = request_, .deadline = Instant::Never(), .body = std::move(body)});
+    return Show(id, &Listener::Answers, Reply{.id = request_, .result = std::move(result)});
+  }
+
+  // The correct result of a read of k0 at the leader.
+  ReadResult Current() {
+    const raft::Node& raft = world_.node(leader_).replica().node();
+    return {.revision = {2},
+            .keys = {world_.node(leader_).replica().machine().Find("k0")},
+            .path = ReadPath::kQuorum,
+            .now = raft.log().last_time()};
+  }
+
+  raft::Message From(NodeId from, NodeId to, raft::Body body) {
+    return {.cluster = kCluster,
+            .from = from,
+            .to = to,
+            .term = world_.node(from).replica().node().current_term(),
+            .body = std::move(body)};
+  }
+
+  std::string ShowEvent(NodeId id, raft::Event::Kind kind) {
+    Effects effects;
+    effects.events.push_back({.kind = kind});
+    return Show(id, &Listener::EffectsTaken, effects);
+  }
+
+  const Plan plan_ = MakePlan();
+  Trace trace_;
+  World world_{plan_, trace_};
+  NodeId leader_;
+  NodeId follower_;
+  RequestId request_{1000};
+};
+
+#define EXPECT_VERDICT(verdict, part) EXPECT_PRED_FORMAT2(testing::IsSubstring, part, verdict)
+
+TEST_F(CheckersTest, FindsAStaleRead) {
+  EXPECT_VERDICT(
+      Respond(leader_, Read{.keys = {"k0"}}, ReadResult{.revision = {1}, .keys = {std::nullopt}}),
+      "linearizable read at revision 1, but must show at least revision 2");
+}
+
+TEST_F(CheckersTest, FindsALinearizableReadWithoutAQuorum) {
+  ReadResult local = Current();
+  local.path = ReadPath::kLocal;
+  EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, local), "read-freshness: ");
+}
+
+TEST_F(CheckersTest, FindsAReadOfWhatWasNotCommitted) {
+  ReadResult absent = Current();
+  absent.keys = {std::nullopt};
+  EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, absent),
+                 "with no key k0, but the committed state has k0 = ");
+  absent.keys.clear();
+  EXPECT_VERDICT(Respond(leader_, Read{.keys = {}, .range = kv::Range{.keys = {"k", "l"}}}, absent),
+                 "with 0 keys (count 0), but the committed state has k0");
+}
+
+TEST_F(CheckersTest, FindsAReadThatIsRefusedAsCompactedWithoutACompaction) {
+  EXPECT_VERDICT(
+      Respond(leader_, Read{.keys = {}, .range = kv::Range{.keys = {"k"}, .revision = {2}}},
+              kv::CommandResult(kv::CommandError::kCompacted)),
+      "refusal-reason: ");
+}
+
+TEST_F(CheckersTest, FindsTheResultOfACommandThatWasNotCommitted) {
+  EXPECT_VERDICT(
+      Respond(leader_, kv::Transact{.transaction = kv::PutTransaction("x", "v")},
+              kv::CommandResult(kv::TransactionResult{.succeeded = true, .revision = {3}})),
+      "exactly-once: ");
+}
+
+TEST_F(CheckersTest, FindsARefusalWithoutAReason) {
+  EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}},
+                         Refusal{.kind = RefusalKind::kOverloaded, .text = "busy"}),
+                 "refusal-reason: ");
+}
+
+TEST_F(CheckersTest, FindsACampaignSoonAfterAHeartbeat) {
+  EXPECT_VERDICT(ShowEvent(follower_, raft::Event::Kind::kBecamePreCandidate), "campaigning: ");
+}
+
+TEST_F(CheckersTest, FindsACandidateThatIsIgnoredInATransfer) {
+  raft::Message request = From(leader_, follower_, raft::RequestVote{.transfer = true});
+  request.term = request.term.Next();
+  request.incarnation = world_.node(leader_).config().raft.incarnation;
+  request.origin = world_.node(leader_).replica().node().membership().membership.origin;
+  EXPECT_VERDICT(Show(follower_, &Listener::MessageDone, request), "voting: ");
+}
+
+TEST_F(CheckersTest, FindsATransfereeThatWasNotAsked) {
+  EXPECT_VERDICT(Show(follower_, &Listener::Sends,
+                      From(follower_, leader_, raft::RequestVote{.transfer = true}), 1U),
+                 "leadership-transfer: ");
+}
+
+TEST_F(CheckersTest, FindsATransferThatDoesNotEnd) {
+  ASSERT_EQ(ShowEvent(leader_, raft::Event::Kind::kTransferBegan), "");
+  EXPECT_THROW(world_.RunUntil(world_.now() + Seconds(2)), Violation);
+}
+
+TEST_F(CheckersTest, FindsAnAppendOverItsLimit) {
+  raft::AppendEntries append;
+  append.entries.resize(3);
+  EXPECT_VERDICT(Show(leader_, &Listener::Sends, From(leader_, follower_, append), 1U),
+                 "message-size: ");
+}
+
+TEST_F(CheckersTest, FindsASnapshotViewThatAFollowerKeeps) {
+  Show(follower_, &Listener::PartRead, PartWanted());
+  EXPECT_VERDICT(Show(follower_, &Listener::Rested), "snapshot-transfer: ");
+}
+
+TEST_F(CheckersTest, FindsAStorageErrorWithoutAFault) {
+  EXPECT_VERDICT(Show(follower_, &Listener::StorageFailed, absl::InternalError("lost"), "saving"),
+                 "storage-errors: ");
+}
+
+TEST_F(CheckersTest, FindsAMemberThatExitsWithoutBeingRemoved) {
+  EXPECT_VERDICT(Show(follower_, &Listener::Expelled), "cluster-identity: ");
+}
+
+TEST(PropertiesTest, EachLimitOfTheCoreNamesThePropertyThatChecksIt) {
+  std::multiset<std::string> named;
+  for (const PropertyRow& row : kProperties) {
+    for (const absl::string_view limit :
+         absl::StrSplit(std::string(row.limits), ' ', absl::SkipEmpty())) {
+      named.emplace(limit);
+    }
+  }
+  for (const SettingField& field : SettingFields()) {
+    if (named.erase(field.name) == 0) {
+      EXPECT_EQ(field.set, nullptr) << field.name;
+    }
+  }
+  EXPECT_EQ(named, std::multiset<std::string>());
+}
+
+}  // namespace
+}  // namespace lockstep::sim
