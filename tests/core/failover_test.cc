@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "core/replica.h"
+#include "tests/core/raft_cluster.h"
 #include "tests/core/replicas.h"
 
 namespace lockstep {
@@ -70,6 +71,20 @@ TEST_P(FailoverTest, ADeadLeaderIsReplacedAfterOneMissedHeartbeat) {
 
 TEST_P(FailoverTest, ARestartedClusterElectsSoon) {
   EXPECT_LE(Restart(&Enable), Milliseconds(150));
+}
+
+TEST_P(FailoverTest, APreVoteThatFindsNobodyIsRepeatedSoon) {
+  raft::RaftCluster cluster(GetParam(), [](raft::Config& config) { config.early_election = true; });
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  for (std::uint64_t id = 1; id <= GetParam(); ++id) {
+    cluster.Isolate(id);
+    cluster.Restart(id);
+  }
+  cluster.Run(Milliseconds(400));
+  cluster.Heal();
+  cluster.Run(Milliseconds(400));
+  EXPECT_NE(cluster.Leader(), 0U);
 }
 
 TEST_P(FailoverTest, AWriteWaitsForTheNextLeader) {

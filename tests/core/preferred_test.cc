@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <variant>
+#include <vector>
 
 #include "tests/core/raft_cluster.h"
 
@@ -76,6 +78,47 @@ TEST(PreferredTest, WhoWouldNotWinIsNotAskedToCampaign) {
   cluster.Drop(nullptr);
   cluster.Run(Seconds(60));
   EXPECT_EQ(cluster.Leader(), 5u) << "by now it would win";
+}
+
+int TransfersBegunBy(RaftCluster& cluster, std::uint64_t id) {
+  const std::vector<Event>& events = cluster.events(id);
+  return static_cast<int>(std::count_if(events.begin(), events.end(), [](const Event& event) {
+    return event.kind == Event::Kind::kTransferBegan;
+  }));
+}
+
+TEST(PreferredTest, AVoterThatDoesNotTakeOverIsAskedOnceInTenElectionTimeouts) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  cluster.Drop([](const Message& m) { return std::holds_alternative<TimeoutNow>(m.body); });
+  ASSERT_EQ(cluster.Change(1, {.updates = {{.id = {2}, .priority = 1}}}), "");
+  cluster.Run(Seconds(25));
+  EXPECT_GE(TransfersBegunBy(cluster, 1), 1);
+  EXPECT_LE(TransfersBegunBy(cluster, 1), 3);
+}
+
+TEST(PreferredTest, AVoterThatLacksCommittedEntriesIsNotAsked) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  cluster.PersistAtOnce(2, false);
+  cluster.Propose(1, "x");
+  cluster.Deliver();
+  cluster.node(1).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.Run(Milliseconds(500));
+  EXPECT_EQ(cluster.Leader(), 3u);
+}
+
+TEST(PreferredTest, ALeaderThatIsShortOfSpaceSkipsVotersThatAreToo) {
+  RaftCluster cluster(5);
+  cluster.Elect(1);
+  cluster.node(2).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.Run(Milliseconds(300));
+  cluster.node(1).SetShortage(Node::Shortage::kDisk, cluster.now());
+  cluster.Run(Seconds(15));
+  EXPECT_GE(cluster.Leader(), 3u);
+  EXPECT_EQ(TransfersBegunBy(cluster, 2), 0);
 }
 
 // The disk of the one that is preferred stands still for 8 s in every so many.

@@ -533,5 +533,20 @@ TEST(ReadTest, ALoneVoterConfirmsItself) {
   EXPECT_EQ(cluster.ready(1).size(), 1u);
 }
 
+TEST(ReadIndexTest, AFollowersReadIsConfirmedWhileTheLeaderAlwaysHasItsOwn) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  ASSERT_TRUE(cluster.Read(2, 7));
+  for (std::uint64_t request = 100; request < 140; ++request) {
+    ASSERT_TRUE(cluster.Read(1, request));
+    const Message message = cluster.network().front();
+    cluster.network().pop_front();
+    ASSERT_TRUE(cluster.node(1).Read({request + 100}, cluster.now()));
+    cluster.Receive(message);
+  }
+  EXPECT_EQ(cluster.ready(2).size(), 1u);
+}
+
 }  // namespace
 }  // namespace lockstep::raft

@@ -181,7 +181,8 @@ TEST(PropertiesTest, EachLimitOfTheCoreNamesThePropertyThatChecksIt) {
     }
   }
   for (const SettingField& field : SettingFields()) {
-    if (named.erase(field.name) == 0) {
+    if (named.erase(field.name) == 0 &&
+        field.field != &Settings::maintenance_interval_us) {  // which limits nothing
       EXPECT_EQ(field.set, nullptr) << field.name;
     }
   }
