@@ -5,8 +5,8 @@ subdir('history')
 # The simulated world. Without implicit_include_directories : false, standard headers would be looked
 # for among ours first.
 sim_src = []
-foreach layer : ['base', 'trace', 'plan', 'workloads', 'machine', 'check', 'story', 'clients',
-    'drills', 'users', 'faults', 'planner', 'page', 'world', 'explore']
+foreach layer : ['base', 'trace', 'plan', 'machine', 'check', 'report', 'workload', 'drills', 'faults', 'world',
+    'explore']
   subdir(layer)
 endforeach
 if grouped
@@ -20,7 +20,7 @@ sim_lib = static_library('sim', sim_src, 'world/run.cc', page_template,
 sim_dep = declare_dependency(link_with : sim_lib, include_directories : root_inc,
   dependencies : [node_services_dep, import_dep, doctor_dep, sim_disk_dep, sim_check_dep])
 
-subdir('search')
+subdir('hunt')
 
 # CLI11 is heavy to compile: it is in program.cc alone.
 sim_cli_src = files('cli/explore_command.cc', 'cli/program.cc', 'cli/run_command.cc', 'cli/shrink_command.cc',
@@ -30,8 +30,8 @@ if grouped
 endif
 sim_cli_lib = static_library('sim_cli', sim_cli_src,
   include_directories : root_inc, implicit_include_directories : false,
-  dependencies : [sim_search_dep, dependency('CLI11')])
-sim_cli_dep = declare_dependency(link_with : sim_cli_lib, dependencies : sim_search_dep)
+  dependencies : [sim_hunt_dep, dependency('CLI11')])
+sim_cli_dep = declare_dependency(link_with : sim_cli_lib, dependencies : sim_hunt_dep)
 meson.override_dependency('lockstep-sim', sim_cli_dep)
 if is_subproject
   subdir_done()
@@ -40,7 +40,7 @@ endif
 if with_grpc
   install_headers('application.h', 'gtest.h', 'rapidcheck.h', 'simulator.h', subdir : 'lockstep/sim')
   simulator_lib = static_library('lockstep-sim', install : true,
-    link_whole : [sim_cli_lib, sim_search_lib, sim_lib, sim_disk_lib, sim_check_lib])
+    link_whole : [sim_cli_lib, sim_hunt_lib, sim_lib, sim_disk_lib, sim_check_lib])
   pkgconfig.generate(name : 'lockstep-sim', filebase : 'lockstep-sim', subdirs : 'lockstep',
     description : 'the deterministic simulator of Lockstep, for applications and state machines of your own',
     libraries : ['-L${libdir}', '-llockstep-sim', '-llockstep-common'] + common_system_deps,

@@ -31,8 +31,8 @@ MAY_USE = {
 
 # The directories of a room, from the bottom up: each may include only itself and those before it.
 LAYERS = {
-    'sim': ('base', 'disk', 'history', 'trace', 'plan', 'workloads', 'machine', 'oracles', 'rules', 'story',
-            'clients', 'drills', 'users', 'faults', 'planner', 'page', 'world', 'search', 'explore', 'cli'),
+    'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine', 'check', 'report', 'workload', 'drills', 'faults',
+            'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli'),
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/datadir', 'node/runtime', 'node/auth',
                'node/backup', 'node/native',
                'node/etcd', 'node/membership', 'node/assembly',
@@ -85,9 +85,9 @@ INCLUDE_EXCEPTIONS = {
     # Around the simulation, not in it: how long it took, how long to go on, with how many processes.
     ('sim/world/run.cc', 'chrono'): 'measures real time for people',
     ('sim/world/run.cc', 'ctime'): 'measures real time for people',
-    ('sim/search/stopwatch.h', 'chrono'): 'searches for a given real time',
-    ('sim/search/worker_pool.cc', 'unistd.h'): 'forks a process for each job',
-    ('sim/search/hunt.cc', 'unistd.h'): 'asks whether people see the progress',
+    ('sim/hunt/stopwatch.h', 'chrono'): 'searches for a given real time',
+    ('sim/hunt/worker_pool.cc', 'unistd.h'): 'forks a process for each job',
+    ('sim/hunt/hunt.cc', 'unistd.h'): 'asks whether people see the progress',
     ('sim/cli/explore_command.cc', 'unistd.h'): 'asks whether a person watches the progress',
     ('sim/cli/stop_at.cc', 'unistd.h'): 'names the process for a debugger',
     ('sim/cli/program.cc', 'thread'): 'asks how many processors there are; starts none',
@@ -174,8 +174,8 @@ def is_deterministic(path):
 def layer_of(path):
     """The position of its directory in LAYERS; None if it is in none."""
     room = path.split('/')[0]
-    return next((position for position, layer in enumerate(LAYERS[room])
-                 if path.startswith(f'{room}/{layer}/')), None)
+    layers = [layer for layer in LAYERS[room] if path.startswith(f'{room}/{layer}/')]
+    return LAYERS[room].index(max(layers, key=len)) if layers else None
 
 
 def offence_of_layers(file, header):

@@ -15,7 +15,7 @@
 namespace lockstep::sim {
 
 // One thing that happened and that a violation rests on, so that the story of the run can point at
-// it (sim/story/proof.h finds the event). Fields that the kind does not name are zero.
+// it (sim/report/proof.h finds the event). Fields that the kind does not name are zero.
 struct Evidence {
   enum class Kind : std::uint8_t {
     kLed = 1,    // `node` became leader of `term`; node 0: whoever did

@@ -11,8 +11,8 @@
 #include "sim/base/violation.h"
 #include "sim/explore/search.h"
 #include "sim/explore/world.h"
-#include "sim/search/hunt.h"
-#include "sim/search/interrupt.h"
+#include "sim/hunt/hunt.h"
+#include "sim/hunt/interrupt.h"
 
 namespace lockstep::sim::explore {
 namespace {

@@ -36,7 +36,7 @@ struct ExploreCommand {
 };
 
 // Prints what was explored, and the shortest way to the first guarantee that was found broken.
-// Returns an ExitCode (sim/search/hunt.h).
+// Returns an ExitCode (sim/hunt/hunt.h).
 int Explore(const ExploreCommand& command, const std::string& program);
 
 }  // namespace lockstep::sim::explore

@@ -7,7 +7,7 @@
 
 namespace lockstep::sim {
 
-// `application` is null for lockstep-sim. Returns an ExitCode (sim/search/hunt.h).
+// `application` is null for lockstep-sim. Returns an ExitCode (sim/hunt/hunt.h).
 int RunProgram(int argc, char** argv, const Application* application);
 
 }  // namespace lockstep::sim

@@ -7,14 +7,14 @@
 #include <optional>
 #include <string>
 
+#include "sim/plan/generate/draw.h"
 #include "sim/plan/plan.h"
-#include "sim/planner/draw.h"
 
 namespace lockstep::sim {
 
 struct RunCommand {
   std::optional<std::uint64_t> seed;     // one of these two is set
-  std::optional<std::string> plan_file;  // sim/planner/text.h
+  std::optional<std::string> plan_file;  // sim/plan/format/text.h
   Budget budget = Budget::kWithin;       // of the seed's plan
   bool trace = false;
   bool show_plan = false;
@@ -29,7 +29,7 @@ struct RunCommand {
 // The plan in a file; what is wrong with it goes to the standard error.
 std::optional<Plan> LoadPlan(const std::string& path, const Application* application);
 
-// Prints what the run was and what it did. Returns an ExitCode (sim/search/hunt.h).
+// Prints what the run was and what it did. Returns an ExitCode (sim/hunt/hunt.h).
 int Run(const RunCommand& command, const std::string& program);
 
 struct BenchmarkCommand {

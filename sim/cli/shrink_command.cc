@@ -4,11 +4,11 @@
 #include <fstream>
 
 #include "sim/cli/run_command.h"
-#include "sim/planner/draw.h"
-#include "sim/search/hunt.h"
-#include "sim/search/interrupt.h"
-#include "sim/search/shrink_report.h"
-#include "sim/search/subject.h"
+#include "sim/hunt/hunt.h"
+#include "sim/hunt/interrupt.h"
+#include "sim/hunt/shrink_report.h"
+#include "sim/hunt/subject.h"
+#include "sim/plan/generate/draw.h"
 
 namespace lockstep::sim {
 

@@ -8,13 +8,13 @@
 #include <string>
 
 #include "core/types.h"
-#include "sim/planner/draw.h"
+#include "sim/plan/generate/draw.h"
 
 namespace lockstep::sim {
 
 struct ShrinkCommand {
   std::optional<std::uint64_t> seed;     // one of these two is set
-  std::optional<std::string> plan_file;  // sim/planner/text.h
+  std::optional<std::string> plan_file;  // sim/plan/format/text.h
   Budget budget = Budget::kWithin;       // of the seed's plan
   unsigned jobs = 1;
   Duration time = Seconds(120);
@@ -24,7 +24,7 @@ struct ShrinkCommand {
   const Application* application = nullptr;
 };
 
-// Progress goes to the standard error. Returns an ExitCode (sim/search/hunt.h): clean if a plan was found
+// Progress goes to the standard error. Returns an ExitCode (sim/hunt/hunt.h): clean if a plan was found
 // that fails, usage if the plan given does not.
 int ShrinkAndTell(const ShrinkCommand& command, const std::string& program);
 

@@ -1,4 +1,5 @@
-#include "sim/drills/backup_drill.h"
+// The directory of scheduled backups (server/node/backup/backup_directory.h), shared by two members, through
+// interruptions, corruption and wrong clocks.
 
 #include <algorithm>
 #include <array>
@@ -17,6 +18,7 @@
 #include "sim/base/pick.h"
 #include "sim/drills/bolt_files.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/drills/drills.h"
 #include "sim/machine/node_services.h"
 #include "storage/status.h"
 

@@ -1,4 +1,6 @@
-#include "sim/drills/clean_stop_drill.h"
+// A clean stop and the next start (server/node/datadir/clean_stop.h), with a copy of a running node's disk. With the
+// record, the node serves what it had applied without a leader; it never serves less, and no record counts twice or
+// for a log that has changed.
 
 #include <cstdint>
 #include <optional>
@@ -13,6 +15,7 @@
 #include "server/node/datadir/clean_stop.h"
 #include "server/node/datadir/node_files.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/drills/drills.h"
 #include "sim/machine/node_services.h"
 
 namespace lockstep::sim {

@@ -1,4 +1,5 @@
-#include "sim/drills/corruption_drill.h"
+// Corruption and operator mistakes, many of each, on a copy of a stopped node's disk. A start is refused
+// and changes no database, or it finds the node's identity and data unchanged.
 
 #include <algorithm>
 #include <cstddef>
@@ -24,6 +25,7 @@
 #include "sim/base/violation.h"
 #include "sim/disk/disk.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/drills/drills.h"
 #include "sim/machine/node_services.h"
 #include "storage/node_store.h"
 

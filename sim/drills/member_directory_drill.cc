@@ -1,4 +1,7 @@
-#include "sim/drills/member_directory_drill.h"
+// What etcd's operators do to member/ (server/node/datadir/member_directory.h): they delete it, replace it with a
+// restore, and put it back, also while a start is unfinished. Each start must follow the table in that header, and no
+// data that the node has had may be deleted. They also change, lose and move wal-dir (wal_directory.h): the log must
+// follow it, and never go back.
 
 #include <algorithm>
 #include <cstddef>
@@ -21,6 +24,7 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/drills/drills.h"
 #include "sim/drills/etcd_restore.h"
 #include "storage/node_store.h"
 

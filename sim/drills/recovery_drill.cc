@@ -1,4 +1,8 @@
-#include "sim/drills/recovery_drill.h"
+// What operators do when a majority is lost for good (server/node/datadir/recover.h), done with a copy
+// of one node's disk while the cluster goes on. The command is interrupted and repeated; the old files must
+// survive, and what comes out must hold what the node had, and get on by itself.
+// Clients of the old cluster live on, and were told more than this node knows: no number that was
+// given to them may stand for anything else.
 
 #include <algorithm>
 #include <cstdint>
@@ -29,7 +33,7 @@
 #include "sim/base/violation.h"
 #include "sim/check/model/key_value_text.h"
 #include "sim/drills/drill_machine.h"
-#include "sim/drills/salvage_drill.h"
+#include "sim/drills/drills.h"
 #include "sim/machine/lone_node.h"
 #include "storage/node_store.h"
 #include "storage/recovery.h"

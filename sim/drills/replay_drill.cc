@@ -1,4 +1,5 @@
-#include "sim/drills/replay_drill.h"
+// All members of a cluster with authentication crash, with checkpoints from before it was enabled. A client without
+// credentials must achieve nothing while they replay their logs. Before the crash, a waiting Lock must outlive its token.
 
 #include <cstddef>
 #include <cstdint>
@@ -10,6 +11,7 @@
 #include "net/proto/etcd/lock.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
 #include "sim/drills/deployment.h"
+#include "sim/drills/drills.h"
 
 namespace lockstep::sim {
 namespace {

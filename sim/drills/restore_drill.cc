@@ -1,4 +1,4 @@
-#include "sim/drills/restore_drill.h"
+// Backup and restore (server/node/datadir/restore.h), on a machine of their own while the cluster goes on.
 
 #include <algorithm>
 #include <cstddef>
@@ -27,6 +27,7 @@
 #include "sim/base/pick.h"
 #include "sim/drills/bolt_files.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/drills/drills.h"
 #include "storage/node_store.h"
 #include "storage/state_reader.h"
 #include "storage/status.h"

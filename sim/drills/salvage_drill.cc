@@ -1,4 +1,5 @@
-#include "sim/drills/salvage_drill.h"
+// `lockstepctl recover --salvage` on a copy of a node's files with a flipped bit. Each key is intact or listed, users
+// and leases are unchanged, and nothing is lost without the flag.
 
 #include <algorithm>
 #include <cstddef>
@@ -18,6 +19,7 @@
 #include "server/node/base/settings.h"
 #include "sim/check/model/key_value_text.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/drills/drills.h"
 #include "storage/node_store.h"
 #include "storage/sqlite.h"
 

@@ -1,4 +1,5 @@
-#include "sim/drills/space_drill.h"
+// Deletes, puts and maintenance of state.db on a nearly full disk, mostly while a backup's reader pins the write-ahead
+// log. A node that accepts puts only above its reserve never fills the disk, and gets the deleted data's space back.
 
 #include <cstdint>
 #include <memory>
@@ -11,6 +12,7 @@
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/drills/drills.h"
 #include "storage/node_store.h"
 #include "storage/state_reader.h"
 #include "storage/store_disk.h"

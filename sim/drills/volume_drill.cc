@@ -1,4 +1,9 @@
-#include "sim/drills/volume_drill.h"
+// An operator copies, loses, corrupts and restores any subset of a cluster's volumes, and changes its size. The drill
+// checks the rule of server/node/membership/identity.h by what clients see:
+//   - no intact member is expelled, and no copy serves;
+//   - all nodes that serve are one cluster, and it is not empty while any volume or backup is left;
+//   - while a quorum of the volumes is intact, no write is lost, and auto-join rebuilds the others;
+//   - without that quorum, corrupt files stay in place.
 
 #include <algorithm>
 #include <cstddef>
@@ -21,6 +26,7 @@
 #include "server/node/datadir/restore.h"
 #include "sim/drills/deployment.h"
 #include "sim/drills/drill_machine.h"
+#include "sim/drills/drills.h"
 
 namespace lockstep::sim {
 namespace {

@@ -2,7 +2,7 @@
 
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
-#include "sim/users/users.h"
+#include "sim/workload/users.h"
 
 namespace lockstep::sim {
 

@@ -1,20 +1,14 @@
 // What operators do offline, on a machine of their own (sim/drills). With the plan's seed, `amount` seeds all that a
 // drill draws.
 
+#include "sim/drills/drills.h"
+
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "sim/drills/backup_drill.h"
-#include "sim/drills/clean_stop_drill.h"
-#include "sim/drills/corruption_drill.h"
-#include "sim/drills/member_directory_drill.h"
-#include "sim/drills/recovery_drill.h"
-#include "sim/drills/replay_drill.h"
-#include "sim/drills/restore_drill.h"
-#include "sim/drills/space_drill.h"
-#include "sim/drills/volume_drill.h"
+#include "sim/drills/drills.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"

@@ -17,16 +17,16 @@
 #include "sim/base/quiet.h"
 #include "sim/base/scheduler.h"
 #include "sim/check/model/judge.h"
-#include "sim/clients/client.h"
-#include "sim/clients/operator.h"
 #include "sim/disk/disk.h"
 #include "sim/faults/lasting.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node.h"
 #include "sim/plan/fault.h"
 #include "sim/plan/plan.h"
-#include "sim/story/teller.h"
+#include "sim/report/teller.h"
 #include "sim/trace/trace.h"
+#include "sim/workload/client.h"
+#include "sim/workload/operator.h"
 
 namespace lockstep::sim {
 

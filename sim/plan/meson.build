@@ -1,4 +1,13 @@
 sim_src += files(
+  'format/edit.cc',
+  'format/reference_page.cc',
+  'format/text.cc',
+  'format/validate.cc',
+  'generate/application.cc',
+  'generate/draw.cc',
+  'generate/membership.cc',
+  'generate/operations.cc',
+  'generate/scenarios.cc',
   'plan.cc',
   'setting_fields.cc',
 )

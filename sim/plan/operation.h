@@ -13,7 +13,7 @@
 
 namespace lockstep::sim {
 
-// What each does is said in sim/workloads, where it has its row. The numbers are part of what a
+// What each does is said in sim/workload, where it has its row. The numbers are part of what a
 // seed means: new actions come last.
 enum class ClientAction : std::uint8_t {
   kGet = 1,

@@ -1,5 +1,5 @@
 // A run as data: the cluster, its settings, every fault and every client operation with its time. A
-// plan is drawn from a seed or read from text (sim/planner), and executed by a World.
+// plan is drawn from a seed or read from text (sim/plan/generate), and executed by a World.
 
 #ifndef LOCKSTEP_SIM_PLAN_PLAN_H_
 #define LOCKSTEP_SIM_PLAN_PLAN_H_
@@ -97,7 +97,7 @@ struct Settings {
       0;  // 1: each start draws tiny sizes; 2: also tiny admission limits
   std::int64_t history_revisions_max = 0;
   std::int64_t backup_interval_us = 0;
-  // Above 0, all clients and operators but those of sim/users/auth_scripts.cc are root. 1: members have
+  // Above 0, all clients and operators but those of sim/workload/scripts/auth_scripts.cc are root. 1: members have
   // certificates; 2: they have none, so that nobody can join.
   std::int64_t auth = 0;
   std::int64_t jwt = 0;  // 0 or 1: logins get a JWT

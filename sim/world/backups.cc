@@ -10,7 +10,7 @@
 #include "server/node/datadir/directory.h"
 #include "sim/base/process.h"
 #include "sim/base/violation.h"
-#include "sim/drills/restore_drill.h"
+#include "sim/drills/drills.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {

@@ -7,11 +7,11 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "sim/base/violation.h"
-#include "sim/page/page.h"
-#include "sim/story/difference.h"
-#include "sim/story/lines.h"
+#include "sim/report/difference.h"
+#include "sim/report/html/page.h"
+#include "sim/report/lines.h"
 #include "sim/trace/user_text.h"
-#include "sim/users/counters.h"
+#include "sim/workload/scripts/counters.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {

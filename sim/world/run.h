@@ -11,11 +11,11 @@
 
 #include "core/types.h"
 #include "sim/base/probes.h"
-#include "sim/clients/client.h"
 #include "sim/history/history.h"
 #include "sim/plan/plan.h"
 #include "sim/trace/provenance.h"
 #include "sim/trace/trace.h"
+#include "sim/workload/client.h"
 
 namespace lockstep::sim {
 

@@ -10,7 +10,7 @@
 #include "sim/history/linearizability_proof.h"
 #include "sim/machine/node_services.h"
 #include "sim/trace/describe.h"
-#include "sim/workloads/actions.h"
+#include "sim/workload/actions.h"
 #include "sim/world/addresses.h"
 
 namespace lockstep::sim {

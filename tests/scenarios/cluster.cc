@@ -11,7 +11,7 @@
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
 #include "sim/machine/node_services.h"
-#include "sim/planner/validate.h"
+#include "sim/plan/format/validate.h"
 #include "sim/world/liveness.h"
 
 namespace lockstep {

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "sim/machine/rpc_port.h"
-#include "sim/planner/draw.h"
-#include "sim/workloads/actions.h"
+#include "sim/plan/generate/draw.h"
+#include "sim/workload/actions.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {
@@ -96,7 +96,8 @@ TEST(ApiCoverageTest, EveryMethodIsCalledAndEveryRequestFieldIsSet) {
     world.Start();
     world.RunUntil(SimTime{} + Microseconds(plan.settings.fault_phase_us));
   }
-  EXPECT_EQ(missing, std::set<std::string>()) << "draw these in sim/users or sim/clients";
+  EXPECT_EQ(missing, std::set<std::string>())
+      << "draw these in sim/workload/scripts or sim/workload";
 }
 
 }  // namespace

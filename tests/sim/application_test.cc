@@ -20,11 +20,11 @@
 #include "net/client/lock.h"
 #include "net/client/watcher.h"
 #include "sim/gtest.h"
-#include "sim/planner/draw.h"
-#include "sim/planner/text.h"
-#include "sim/planner/validate.h"
+#include "sim/hunt/subject.h"
+#include "sim/plan/format/text.h"
+#include "sim/plan/format/validate.h"
+#include "sim/plan/generate/draw.h"
 #include "sim/rapidcheck.h"
-#include "sim/search/subject.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {

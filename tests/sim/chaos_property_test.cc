@@ -15,12 +15,12 @@
 #include <vector>
 
 #include "sim/faults/faults.h"
+#include "sim/hunt/run_report.h"
+#include "sim/hunt/shrink.h"
+#include "sim/hunt/shrink_report.h"
+#include "sim/plan/format/text.h"
+#include "sim/plan/format/validate.h"
 #include "sim/plan/plan.h"
-#include "sim/planner/text.h"
-#include "sim/planner/validate.h"
-#include "sim/search/run_report.h"
-#include "sim/search/shrink.h"
-#include "sim/search/shrink_report.h"
 
 namespace lockstep::sim {
 namespace {

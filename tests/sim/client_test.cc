@@ -1,7 +1,7 @@
 // Clients with many commands under way in one session: each command has its effect once and its own
 // answer, whatever overtakes what, and all of them settle.
 
-#include "sim/clients/client.h"
+#include "sim/workload/client.h"
 
 #include <gtest/gtest.h>
 
@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "sim/faults/faults.h"
+#include "sim/plan/format/text.h"
+#include "sim/plan/format/validate.h"
 #include "sim/plan/plan.h"
-#include "sim/planner/text.h"
-#include "sim/planner/validate.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {

@@ -8,9 +8,9 @@
 #include <map>
 #include <string>
 
+#include "sim/plan/format/text.h"
+#include "sim/plan/format/validate.h"
 #include "sim/plan/plan.h"
-#include "sim/planner/text.h"
-#include "sim/planner/validate.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {

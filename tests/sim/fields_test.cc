@@ -16,7 +16,7 @@
 #include "absl/strings/str_split.h"
 #include "core/replica.h"
 #include "sim/machine/node_listener.h"
-#include "sim/planner/draw.h"
+#include "sim/plan/generate/draw.h"
 #include "sim/trace/trace.h"
 #include "sim/world/world.h"
 

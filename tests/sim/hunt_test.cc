@@ -1,7 +1,7 @@
 // A hunt counts, groups, remembers and goes on. Runs are made up: what a seed does is up to the
 // test.
 
-#include "sim/search/hunt.h"
+#include "sim/hunt/hunt.h"
 
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -17,9 +17,9 @@
 #include <sstream>
 #include <string>
 
-#include "sim/planner/draw.h"
-#include "sim/planner/text.h"
-#include "sim/search/hunt_record.h"
+#include "sim/hunt/hunt_record.h"
+#include "sim/plan/format/text.h"
+#include "sim/plan/generate/draw.h"
 
 namespace lockstep::sim {
 namespace {

@@ -8,8 +8,8 @@
 #include <cstdint>
 #include <string>
 
+#include "sim/plan/format/validate.h"
 #include "sim/plan/plan.h"
-#include "sim/planner/validate.h"
 #include "sim/trace/trace.h"
 #include "sim/world/world.h"
 

@@ -18,8 +18,8 @@
 #include "sim/machine/node.h"
 #include "sim/machine/node_services.h"
 #include "sim/machine/rpc_network.h"
+#include "sim/plan/generate/draw.h"
 #include "sim/plan/plan.h"
-#include "sim/planner/draw.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim {

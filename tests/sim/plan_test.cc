@@ -8,10 +8,10 @@
 #include <string>
 
 #include "sim/faults/faults.h"
-#include "sim/planner/draw.h"
-#include "sim/planner/text.h"
-#include "sim/planner/validate.h"
-#include "sim/workloads/actions.h"
+#include "sim/plan/format/text.h"
+#include "sim/plan/format/validate.h"
+#include "sim/plan/generate/draw.h"
+#include "sim/workload/actions.h"
 
 namespace lockstep::sim {
 namespace {

@@ -1,7 +1,7 @@
 // What must stay stays, all else goes. The runs here are made up: a plan "fails" if it has what the
 // test says, so that the smallest plan is known.
 
-#include "sim/search/shrink.h"
+#include "sim/hunt/shrink.h"
 
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -12,9 +12,9 @@
 #include <string>
 #include <vector>
 
-#include "sim/planner/draw.h"
-#include "sim/planner/text.h"
-#include "sim/planner/validate.h"
+#include "sim/plan/format/text.h"
+#include "sim/plan/format/validate.h"
+#include "sim/plan/generate/draw.h"
 
 namespace lockstep::sim {
 namespace {

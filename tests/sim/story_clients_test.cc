@@ -17,11 +17,11 @@
 #include "core/kv/requests.h"
 #include "sim/check/kv/watch_answers.h"
 #include "sim/check/kv/watch_events.h"
-#include "sim/page/page.h"
-#include "sim/planner/text.h"
-#include "sim/story/lines.h"
-#include "sim/story/proof.h"
-#include "sim/story/watch_trace.h"
+#include "sim/plan/format/text.h"
+#include "sim/report/html/page.h"
+#include "sim/report/lines.h"
+#include "sim/report/proof.h"
+#include "sim/report/watch_trace.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim::story {

@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "sim/page/page.h"
-#include "sim/planner/draw.h"
+#include "sim/plan/generate/draw.h"
+#include "sim/report/html/page.h"
 #include "sim/trace/event.h"
 #include "sim/world/world.h"
 

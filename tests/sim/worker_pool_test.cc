@@ -1,6 +1,6 @@
 // Workers answer, crash and hang, and the pool tells which.
 
-#include "sim/search/worker_pool.h"
+#include "sim/hunt/worker_pool.h"
 
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -11,8 +11,8 @@
 #include <map>
 #include <string>
 
-#include "sim/search/run_report.h"
-#include "sim/search/stopwatch.h"
+#include "sim/hunt/run_report.h"
+#include "sim/hunt/stopwatch.h"
 
 namespace lockstep::sim {
 namespace {

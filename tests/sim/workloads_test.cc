@@ -7,8 +7,8 @@
 
 #include "core/kv/requests.h"
 #include "sim/base/violation.h"
-#include "sim/workloads/actions.h"
-#include "sim/workloads/sessions.h"
+#include "sim/workload/actions.h"
+#include "sim/workload/sessions.h"
 
 namespace lockstep::sim {
 namespace {

@@ -8,8 +8,8 @@
 #include <string>
 
 #include "sim/history/file.h"
-#include "sim/planner/draw.h"
-#include "sim/planner/text.h"
+#include "sim/plan/format/text.h"
+#include "sim/plan/generate/draw.h"
 #include "sim/world/run.h"
 
 namespace lockstep::sim {

@@ -34,7 +34,7 @@ std::vector<const PlainStore::Change*> ChangesFor(const CreateWatch& asked, Revi
   return changes;
 }
 
-// Such denials are judged by the users who get them (sim/users/auth_scripts.cc).
+// Such denials are judged by the users who get them (sim/workload/scripts/auth_scripts.cc).
 bool MayBeDenied(const CreateWatch& asked) {
   const kv::Credentials& sender = asked.credentials;
   return sender != kv::Credentials::Member() &&

@@ -1,5 +1,0 @@
-sim_src += files(
-  'client.cc',
-  'member_client.cc',
-  'operator.cc',
-)

@@ -1,0 +1,15 @@
+// The reference of the plan format, from the tables that define it.
+
+#ifndef LOCKSTEP_SIM_PLAN_FORMAT_REFERENCE_PAGE_H_
+#define LOCKSTEP_SIM_PLAN_FORMAT_REFERENCE_PAGE_H_
+
+#include <string>
+
+namespace lockstep::sim {
+
+// As Markdown. A test compares docs/plans.md with it.
+std::string PlanReferencePage();
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_PLAN_FORMAT_REFERENCE_PAGE_H_

@@ -1,0 +1,157 @@
+#include "sim/plan/format/validate.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+
+#include "sim/application.h"
+#include "sim/faults/faults.h"
+#include "sim/faults/lasting.h"
+#include "sim/workload/actions.h"
+#include "storage/page_size.h"
+
+namespace lockstep::sim {
+namespace {
+
+std::string Between(const char* what, std::int64_t min, std::int64_t max, std::int64_t is) {
+  return std::string(what) + " is " + std::to_string(is) + ", not between " + std::to_string(min) +
+         " and " + std::to_string(max);
+}
+
+bool IsNode(const Plan& plan, std::uint64_t id) {
+  return id >= 1 && id <= static_cast<std::uint64_t>(plan.settings.nodes);
+}
+
+std::string ValidateFault(const Plan& plan, const Fault& fault) {
+  const FaultRow& row = RowOf(fault.kind);
+  const std::string name = row.name;
+  if (fault.at < SimTime{} || fault.lasts < Duration{}) {
+    return name + ": a time is negative";
+  }
+  if (fault.lasts == kForever && !MayLast(fault.kind)) {
+    return name + ": it cannot last forever";
+  }
+  if (row.node && fault.node != kWhoeverLeads && !IsNode(plan, fault.node)) {
+    return name + ": there is no node " + std::to_string(fault.node);
+  }
+  if (row.peer && !IsNode(plan, fault.peer)) {
+    return name + ": there is no node " + std::to_string(fault.peer);
+  }
+  if (row.group && (fault.group == 0 || fault.group >> plan.settings.nodes != 0)) {
+    return name + ": the group is empty or has nodes that do not exist";
+  }
+  if (row.client && fault.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
+    return name + ": there is no client " + std::to_string(fault.client);
+  }
+  if (row.is_drill && HasOwnBounds(plan.settings)) {
+    return name + ": it needs the default bounds of sessions and replies";
+  }
+  if (row.amount != nullptr && (fault.amount < row.amount_min || fault.amount > row.amount_max)) {
+    return name + ": " + Between(row.amount, row.amount_min, row.amount_max, fault.amount);
+  }
+  return "";
+}
+
+bool HasAction(const Application* application, const std::string& name) {
+  return application != nullptr &&
+         std::any_of(application->actions.begin(), application->actions.end(),
+                     [&name](const ApplicationAction& each) { return each.name == name; });
+}
+
+std::string ValidateOperation(const Plan& plan, const PlannedOperation& operation) {
+  const ActionRow& row = RowOf(operation.action);
+  const std::string name = row.name;
+  if (operation.at < SimTime{}) {
+    return name + ": a time is negative";
+  }
+  if (operation.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
+    return name + ": there is no client " + std::to_string(operation.client);
+  }
+  if (operation.action == ClientAction::kApplication &&
+      !HasAction(plan.settings.application, operation.name)) {
+    return name + ": there is no action \"" + operation.name + "\"";
+  }
+  if ((operation.action == ClientAction::kAuthAdmin ||
+       operation.action == ClientAction::kAuthUser) &&
+      plan.settings.auth == 0) {
+    return name + ": needs the setting auth, without which clients have no credentials";
+  }
+  if (operation.keys.size() < row.keys_min || operation.keys.size() > row.keys_max) {
+    return name + ": " + std::to_string(operation.keys.size()) + " keys";
+  }
+  if (row.writes && operation.consistency != Consistency::kLinearizable) {
+    return name + ": only reads have a consistency";
+  }
+  if ((operation.consistency == Consistency::kBoundedStaleness) !=
+          (operation.max_age > Duration{}) ||
+      operation.max_age < Duration{}) {
+    return name + ": a maximal age goes with bounded staleness, and that with one";
+  }
+  for (std::size_t i = 0; i < operation.keys.size(); ++i) {
+    if (operation.keys[i] >= static_cast<std::uint64_t>(plan.settings.keys)) {
+      return name + ": there is no key " + std::to_string(operation.keys[i]);
+    }
+    for (std::size_t j = 0; j < i; ++j) {
+      if (operation.keys[i] == operation.keys[j]) {
+        return name + ": key " + std::to_string(operation.keys[i]) + " is named twice";
+      }
+    }
+  }
+  return "";
+}
+
+}  // namespace
+
+std::string Validate(const Plan& plan) {
+  for (const SettingField& field : SettingFields()) {
+    const std::int64_t value = plan.settings.*field.field;
+    if (value < field.min || value > field.max) {
+      return Between(field.name, field.min, field.max, value);
+    }
+  }
+  if (!storage::IsPageSize(static_cast<std::uint64_t>(plan.settings.page_bytes))) {
+    return "page_bytes is not a power of two";
+  }
+  if (plan.settings.sector_bytes != 512 && plan.settings.sector_bytes != 4096) {
+    return "sector_bytes is neither 512 nor 4096";
+  }
+  const std::string config = raft::Validate(ReplicaConfigOf(plan.settings, NodeId{1}).raft);
+  if (!config.empty()) {
+    return config;
+  }
+  if (plan.settings.upgrade != 0 &&
+      (plan.settings.bootstrap != kMembersGiven || plan.settings.member_api_etcd_permille != 0)) {
+    return "earlier releases are simulated only with given members and the native API";
+  }
+  if (plan.settings.upgrade != 0 && StateMachineOf(plan.settings) != nullptr) {
+    return "earlier releases cannot run a state machine";
+  }
+  if (plan.settings.spares >= plan.settings.nodes) {
+    return "no member is left beside " + std::to_string(plan.settings.spares) + " spares";
+  }
+  if (plan.clocks.size() != static_cast<std::size_t>(plan.settings.nodes)) {
+    return std::to_string(plan.clocks.size()) + " clocks for " +
+           std::to_string(plan.settings.nodes) + " nodes";
+  }
+  for (const ClockError& clock : plan.clocks) {
+    if (clock.offset < Duration{}) {
+      return "a clock's offset is negative";
+    }
+    if (clock.drift_ppm < -900'000 || clock.drift_ppm > 1'000'000) {
+      return Between("a clock's drift_ppm", -900'000, 1'000'000, clock.drift_ppm);
+    }
+  }
+  for (const Fault& fault : plan.faults) {
+    if (std::string wrong = ValidateFault(plan, fault); !wrong.empty()) {
+      return wrong;
+    }
+  }
+  for (const PlannedOperation& operation : plan.operations) {
+    if (std::string wrong = ValidateOperation(plan, operation); !wrong.empty()) {
+      return wrong;
+    }
+  }
+  return "";
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,533 @@
+#include "sim/plan/generate/draw.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "core/random.h"
+#include "sim/base/pick.h"
+#include "sim/faults/faults.h"
+#include "sim/plan/generate/application.h"
+#include "sim/plan/generate/membership.h"
+#include "sim/plan/generate/operations.h"
+#include "sim/plan/generate/scenarios.h"
+
+namespace lockstep::sim {
+namespace {
+
+// The streams of a seed. Their numbers are part of what a seed means.
+enum Stream : std::uint64_t {
+  kShape = 1,
+  kRaftSettings,
+  kNetworkSettings,
+  kDiskSettings,
+  kClocks,
+  kOperations,
+  kStalledLeaders,
+  kVictims,
+  kLastLoss,
+  kFirstStarts,
+  kAbsence,
+  kOperators,
+  kReads,
+  kLeaseDuels,
+  kSnapshots,
+  kRepair,
+  kLastingFaults,
+  kOwnLimits,
+  kUpgrade,
+  kTrials,
+  kOvertaken,
+  kStore,
+  kServices = 70,
+  kScripts,
+  kValues = 78,
+  kMembership = 80,
+  kTriggers = 85,
+  kCorrelation,
+  kBounds,
+  kInspections,
+  kCutsAfterFailedSyncs = 90,
+  kUsers,
+  kApplication,
+  kDensity,
+  kLivenessLoad,
+  kOutsiders,
+  kFaults = 100,  // plus the kind
+};
+
+// A dense plan has a shorter fault phase, with more faults and fewer operations in each second.
+constexpr std::int64_t kShorter = 4;
+constexpr std::int64_t kDenser = 3;
+constexpr std::int64_t kQuieter = 2;
+
+// Of a plan for measuring: what the seed does not decide.
+struct Measured {
+  std::int64_t nodes;
+  std::int64_t operations_per_second;
+};
+
+Settings DrawSettings(const Random& seed, const std::optional<Measured>& measured, bool is_dense) {
+  Settings settings;
+  Random shape = seed.Child(kShape);
+  settings.nodes = Pick(shape, {1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7});
+  if (measured.has_value()) {
+    settings.nodes = measured->nodes;
+  }
+  // Half of the clusters change their members while all else goes on.
+  if (Random operators = seed.Child(kOperators); !measured.has_value() && operators.Chance(1, 2)) {
+    settings.spares = std::min<std::int64_t>(operators.Between(0, 3), 9 - settings.nodes);
+    settings.nodes += settings.spares;
+    settings.repair = seed.Child(kRepair).Chance(1, 2) ? 1 : 0;
+  }
+  settings.clients = shape.Between(2, 8);
+  settings.keys = Pick(shape, {1, 3, 5, 10});
+  settings.fault_phase_us = shape.Between(15'000'000, 40'000'000) / (is_dense ? kShorter : 1);
+  settings.client_queue_max = is_dense ? 3 : kMany;
+
+  Random raft = seed.Child(kRaftSettings);
+  settings.election_timeout_us = Pick(raft, {150'000, 300'000, 500'000, 1'000'000});
+  const std::int64_t heartbeats = raft.Between(3, is_dense ? 4 : 10);
+  settings.heartbeat_interval_us = settings.election_timeout_us / heartbeats;
+  settings.retransmit_timeout_us = settings.election_timeout_us / Pick(raft, {1, 2, 4});
+  settings.snapshot_timeout_us = settings.election_timeout_us * Pick(raft, {2, 4, 8});
+  if (raft.Chance(1, 2)) {
+    settings.append_entries_max = Pick(raft, {1, 2, 8, 64});
+    settings.append_bytes_max = Pick(raft, {1, 200, 4096, 1 << 20});
+    settings.appends_in_flight_max = Pick(raft, {1, 2, 8, 64});
+  }
+  if (raft.Chance(1, 4)) {
+    settings.uncommitted_bytes_max = Pick(raft, {100, 1000, 10'000});
+  }
+  if (raft.Chance(2, 3)) {
+    settings.checkpoint_entries = Pick(raft, {1, 2, 5, 20, 100});
+    settings.entries_retained = Pick(raft, {0, 1, 5, 50, 10'000});
+  }
+  if (raft.Chance(1, 8)) {
+    settings.pending_requests_max = Pick(raft, {1, 3, 10});
+  }
+
+  Random net = seed.Child(kNetworkSettings);
+  const std::int64_t timeout = settings.election_timeout_us;
+  settings.delay_min_us = net.Between(20, 500);
+  settings.delay_spread_us = Pick(net, {0, 200, 2'000, timeout / 40, timeout / 15});
+  if (net.Chance(1, 2)) {
+    settings.tail_permille = net.Between(1, 50);
+    settings.delay_tail_us = Pick(net, {timeout / 4, timeout, 4 * timeout});
+  }
+  settings.loss_permille = net.Chance(1, 2) ? net.Between(1, 100) : 0;
+  settings.duplicate_permille = net.Chance(1, 2) ? net.Between(1, 200) : 0;
+  settings.in_order = net.Chance(1, 3) ? 1 : 0;
+  settings.cut_loses_in_flight = net.Chance(1, 2) ? 1 : 0;
+  settings.codec_permille = net.Chance(1, 2) ? Pick(net, {20, 100, 1000}) : 0;
+  settings.mangle_permille = net.Chance(1, 2) ? net.Between(1, 50) : 0;
+  settings.stray_permille = net.Chance(1, 3) ? Pick(net, {5, 50, 200}) : 0;
+
+  settings.tells_losses = net.Child(0).Between(0, 3) % 3;
+  if (net.Chance(1, 2)) {
+    settings.late_copy_permille = Pick(net, {5, 20, 100});
+    settings.late_copy_us = timeout * Pick(net, {4, 10, 30});
+  }
+
+  Random disk = seed.Child(kDiskSettings);
+  settings.disk_min_us = disk.Between(20, 200);
+  settings.disk_spread_us = Pick(disk, {0, 300, 3'000, timeout / 40});
+  if (disk.Chance(1, 3)) {
+    settings.disk_stall_permille = disk.Between(1, 20);
+    settings.disk_stall_us = Pick(disk, {timeout / 4, timeout, 3 * timeout});
+  }
+  Random sectors = seed.Child(kDiskSettings).Child(0);
+  settings.sector_bytes = Pick(sectors, {512, 4096});
+  settings.page_bytes = Pick(disk, {512, 1024, 4096});
+  if (disk.Chance(1, 2)) {
+    // Longer than what a disk takes that only stalls now and then.
+    settings.disk_stall_timeout_us = timeout * Pick(disk, {6, 12});
+  }
+
+  Random work = seed.Child(kOperations).Child(0);
+  settings.attempt_timeout_us = timeout * Pick(work, {1, 2, 4, 20});
+  settings.patience_us = timeout * Pick(work, {3, 10, 20});
+  settings.session_permille = Pick(work, {0, 500, 1000, 1000});
+  settings.session_ttl_us = Pick(work, {2 * timeout, 10 * timeout, 60'000'000, 60'000'000});
+  settings.value_bytes = Pick(work, {0, 16, 16, 300});
+  settings.reads_wait = work.Chance(1, 3) ? 1 : 0;
+  settings.in_flight_max = Pick(work, {1, 1, 2, 4, 16, 64});
+  settings.session_owner_bytes = Pick(work, {0, 5, kSessionOwnerBytesMax});
+
+  Random reads = seed.Child(kReads);
+  settings.lease_reads = Pick(reads, {0, 0, 1, 1, 1, 2});
+  settings.clock_drift_ppm = Pick(reads, {100, 10'000, 200'000});  // see DrawClocks()
+  settings.fast_failover = Pick(reads, {0, 1, 2, 2});
+  settings.early_election = Pick(reads, {0, 1, 1});
+
+  settings.own_limits = seed.Child(kOwnLimits).Chance(1, 2) ? 2 : 0;
+  if (Random upgrade = seed.Child(kUpgrade); upgrade.Chance(1, 8)) {
+    settings.upgrade = Pick(upgrade, {1, 1, 2});
+  } else if (upgrade.Chance(1, 8)) {
+    settings.upgrade = 3;
+  }
+
+  // Compaction comes by itself in half of the runs.
+  Random store = seed.Child(kStore);
+  settings.forward_permille = Pick(store, {0, 300, 1000});
+  settings.history_age_us =
+      Pick(store, {0, settings.history_age_us, settings.history_age_us, 4 * timeout, 30 * timeout});
+  settings.history_bytes =
+      Pick(store, {settings.history_bytes, settings.history_bytes, 2'000, 20'000});
+
+  settings.watch_progress_us = timeout * Pick(store, {1, 5, 50});
+  if (store.Chance(1, 8)) {
+    // About what the keys take, so that it is reached and released.
+    settings.data_bytes_max =
+        settings.keys * (settings.value_bytes + 72) * Pick(store, {2, 3, 4}) / 2;
+  }
+
+  if (Random services = seed.Child(kServices); !measured.has_value()) {
+    settings.node_tasks = Pick(services, {0, 0, 1});
+    settings.tiny_thresholds = Pick(services, {0, 1, 1, 2});
+    settings.history_revisions_max = settings.node_tasks * Pick(services, {0, 0, 3, 50});
+  }
+
+  if (Random values = seed.Child(kValues); !measured.has_value()) {
+    settings.cache_bytes = Pick(values, {0, 0, 300, 3'000, settings.cache_bytes});
+    settings.load_bytes = Pick(values, {1, settings.load_bytes});
+    settings.load_spread_us = Pick(values, {0, timeout / 1000, timeout / 100, timeout / 50});
+    settings.maintenance_interval_us = timeout * Pick(values, {0, 0, 3, 10});
+    settings.starts_from_index = Pick(values, {0, 1, 1});
+    if (values.Chance(1, 3)) {
+      settings.large_read_bytes = Pick(values, {1, 50});
+      settings.large_reads_bytes_max = Pick(values, {2, 400});
+    }
+    if (values.Chance(1, 4)) {
+      settings.backlog_bytes_max = Pick(values, {0, 500});
+    }
+    settings.slice_units = Pick(values, {1, 1, 3, 12, settings.slice_units});
+    settings.work_unit_ns = timeout * Pick(values, {0, 0, 1, 20}) / 1000;
+  }
+
+  Random snapshots = seed.Child(kSnapshots);
+  settings.snapshot_part_bytes = Pick(snapshots, {1, 1, 100, 1 << 20});  // 1: a row each
+  const std::int64_t in_a_timeout = Pick(snapshots, {20'000, 100'000, 32 << 20});
+  settings.snapshot_bytes_per_second = in_a_timeout * 1'000'000 / timeout;
+  settings.snapshot_kept_us = settings.snapshot_timeout_us * Pick(snapshots, {1, 3, 20});
+  settings.snapshot_log_bytes_max = Pick(snapshots, {0, 2'000, 512 << 20, 512 << 20});
+  return settings;
+}
+
+std::vector<ClockError> DrawClocks(const Settings& settings, Random random) {
+  std::vector<ClockError> clocks;
+  const std::int64_t drift_max = Pick(random, {0, 50, 10'000, 100'000});
+  for (std::int64_t i = 0; i < settings.nodes; ++i) {
+    ClockError clock;
+    clock.offset = Microseconds(random.Between(0, 3'600'000'000));
+    if (random.Chance(1, 8)) {
+      // It has run for so long that milliseconds or microseconds stop fitting into 32 bits.
+      const std::int64_t limit = std::int64_t{1} << 31;
+      clock.offset = Microseconds(Pick(random, {limit, 2 * limit, 1000 * limit, 2000 * limit}) -
+                                  random.Between(0, settings.fault_phase_us));
+    }
+    clock.drift_ppm = random.Between(-drift_max, drift_max);
+    clocks.push_back(clock);
+  }
+  return clocks;
+}
+
+// First members whose files may be damaged: within the budget a minority.
+std::vector<std::uint64_t> DrawVictims(const Settings& settings, Budget budget, Random random) {
+  std::vector<std::uint64_t> victims;
+  for (std::int64_t id = 1; id <= settings.nodes - settings.spares; ++id) {
+    victims.push_back(static_cast<std::uint64_t>(id));
+  }
+  for (std::size_t i = victims.size() - 1; i > 0; --i) {
+    std::swap(victims[i], victims[random.Below(i + 1)]);
+  }
+  if (budget == Budget::kWithin) {
+    victims.resize(Minority(settings));
+  }
+  return victims;
+}
+
+// Draws single faults of the kind that it is asked for.
+class FaultDraw {
+ public:
+  FaultDraw(const Settings& settings, const std::vector<std::uint64_t>& victims, Random random)
+      : settings_(settings), victims_(victims), random_(random) {}
+
+  Fault Draw(FaultKind kind, std::int64_t at_us) {
+    Fault fault{.at = SimTime{} + Microseconds(at_us), .kind = kind};
+    const auto nodes = static_cast<std::uint64_t>(settings_.nodes);
+    const FaultRow& row = RowOf(kind);
+    if (row.node) {
+      fault.node = random_.Chance(1, 2) ? kWhoeverLeads : 1 + random_.Below(nodes);
+    }
+    if (row.damages_files) {
+      // A majority that starts anew is a cluster of its own, and nobody could tell.
+      fault.node = victims_[random_.Below(kind == FaultKind::kStartAnew ? Minority(settings_)
+                                                                        : victims_.size())];
+    }
+    if (row.client) {
+      fault.client = random_.Below(static_cast<std::uint64_t>(settings_.clients));
+    }
+    if (row.peer) {
+      fault.node = 1 + random_.Below(nodes);
+      fault.peer = 1 + (fault.node + random_.Below(nodes - 1)) % nodes;
+    }
+    if (row.group) {
+      fault.group = 1 + random_.Below((std::uint64_t{1} << nodes) - 2);
+    }
+    if (row.lasts) {
+      fault.lasts = Microseconds(DrawLength(kind));
+    }
+    if (row.draw_amount != nullptr) {
+      fault.amount = row.draw_amount(random_, settings_);
+    }
+    return fault;
+  }
+
+ private:
+  // Times around the election timeout are where most depends on how long something lasts.
+  std::int64_t DrawLength(FaultKind kind) {
+    const std::int64_t timeout = settings_.election_timeout_us;
+    const std::int64_t base =
+        kind == FaultKind::kCrashAll
+            ? Pick(random_, {timeout / 10, timeout, 3 * timeout})
+            : Pick(random_, {timeout / 10, timeout / 2, timeout, timeout * 3 / 2, 2 * timeout,
+                             4 * timeout, 10 * timeout});
+    return std::max<std::int64_t>(1, base * 9 / 10 + random_.Between(0, base / 5));
+  }
+
+  const Settings& settings_;
+  const std::vector<std::uint64_t>& victims_;
+  Random random_;
+};
+
+// What operators ask for, each as likely as it is listed.
+constexpr FaultKind kRequests[] = {FaultKind::kJoin,     FaultKind::kJoin,    FaultKind::kReplace,
+                                   FaultKind::kReplace,  FaultKind::kLeave,   FaultKind::kDemote,
+                                   FaultKind::kPromote,  FaultKind::kPromote, FaultKind::kTransfer,
+                                   FaultKind::kTransfer, FaultKind::kReshape, FaultKind::kReshape,
+                                   FaultKind::kPrefer};
+
+// Requests of operators, in place of a fault of each kind by itself: they only make sense together.
+void AddRequests(const Settings& settings, std::int64_t density, Random random,
+                 std::vector<Fault>& faults) {
+  if (!random.Chance(1, 2)) {
+    return;
+  }
+  const std::int64_t mean_us = Pick(random, {500'000, 2'000'000, 5'000'000}) / density;
+  for (std::int64_t at_us = random.Between(0, 2 * mean_us); at_us < settings.fault_phase_us;
+       at_us += 1 + random.Between(0, 2 * mean_us)) {
+    Fault request{.at = SimTime{} + Microseconds(at_us)};
+    request.kind = kRequests[random.Below(std::size(kRequests))];
+    request.node = random.Chance(1, 3)
+                       ? kWhoeverLeads
+                       : 1 + random.Below(static_cast<std::uint64_t>(settings.nodes));
+    if (!RowOf(request.kind).node) {
+      request.node = 1;
+    }
+    if (request.kind == FaultKind::kReshape) {
+      if (settings.nodes == 1) {
+        continue;
+      }
+      request.group = 1 + random.Below((std::uint64_t{1} << settings.nodes) - 2);
+    }
+    faults.push_back(request);
+  }
+}
+
+bool Possible(FaultKind kind, const Settings& settings, const std::vector<std::uint64_t>& victims,
+              Budget budget) {
+  const FaultRow& row = RowOf(kind);
+  if (row.in_company || (row.damages_files && victims.empty()) ||
+      (kind == FaultKind::kStartAnew && Minority(settings) == 0) ||
+      (kind == FaultKind::kStateStall &&
+       settings.backlog_bytes_max == Settings().backlog_bytes_max) ||  // no run reaches that
+      (row.is_beyond_model && budget == Budget::kWithin)) {
+    return false;
+  }
+  return settings.nodes > 1 || (!row.peer && !row.group && kind != FaultKind::kIsolate);
+}
+
+// Swizzled clogging (FoundationDB): a few nodes are clogged one after the other, and unclogged in
+// another order.
+void AddSwizzledClogs(const Fault& first, const Settings& settings, Random& random,
+                      std::vector<Fault>& faults) {
+  for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(settings.nodes); ++id) {
+    if (random.Chance(1, 2)) {
+      Fault clog = first;
+      clog.node = id;
+      clog.at = first.at + Microseconds(random.Between(0, 2 * settings.election_timeout_us));
+      clog.lasts = Microseconds(random.Between(1, 1 + 2 * first.lasts.ns / 1000));
+      faults.push_back(clog);
+    }
+  }
+}
+
+// Adds faults of one kind, on average `mean_us` apart.
+void AddFaults(const Settings& settings, FaultKind kind, std::int64_t mean_us,
+               const std::vector<std::uint64_t>& victims, const Random& seed,
+               std::vector<Fault>& faults) {
+  Random times = seed.Child(kFaults + static_cast<std::uint64_t>(kind)).Child(0);
+  FaultDraw draw(settings, victims,
+                 seed.Child(kFaults + static_cast<std::uint64_t>(kind)).Child(1));
+  std::int64_t at_us = times.Between(0, 2 * mean_us);
+  while (at_us < settings.fault_phase_us) {
+    const Fault fault = draw.Draw(kind, at_us);
+    if (kind == FaultKind::kClog) {
+      AddSwizzledClogs(fault, settings, times, faults);
+    } else {
+      faults.push_back(fault);
+    }
+    // Some come in bursts: a flapping link, a node that crashes again while it recovers.
+    std::int64_t gap_us = times.Between(0, 2 * mean_us);
+    if (times.Chance(1, 5)) {
+      gap_us = std::min(gap_us,
+                        fault.lasts.ns / 1000 + times.Between(0, settings.election_timeout_us / 2));
+    }
+    at_us += std::max<std::int64_t>(1, gap_us);
+  }
+}
+
+// Any probe may trigger any fault that the cluster must survive. Half of the draws are from the
+// states that are shortest, and from the faults that end a state at once.
+void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fault>& faults) {
+  using enum Probe;
+  static constexpr Probe kShortStates[] = {
+      kElectionStarted,    kLeaderElected,   kVersionProposed,
+      kMembershipProposed, kLearnerPromoted, kSnapshotPartSent,
+      kSnapshotInstalled,  kLogTruncated,    kGroupCommitOfSeveralWrites,
+      kNodeShortOfSpace};
+  static constexpr FaultKind kSudden[] = {FaultKind::kCrash, FaultKind::kCrashInWrite,
+                                          FaultKind::kIsolate, FaultKind::kPause,
+                                          FaultKind::kDiskStall};
+  const std::vector<std::uint64_t> no_victims;
+  FaultDraw draw(settings, no_victims, random.Child(0));
+  for (std::int64_t left = Pick(random, {0, 0, 5, 20, 40}); left > 0; --left) {
+    const FaultKind kind = random.Chance(1, 2) ? kSudden[random.Below(std::size(kSudden))]
+                                               : FaultRows()[random.Below(FaultRows().size())].kind;
+    const bool is_request = std::count(std::begin(kRequests), std::end(kRequests), kind) != 0;
+    if (is_request ? settings.nodes == 1 : !Possible(kind, settings, no_victims, Budget::kWithin)) {
+      continue;
+    }
+    Fault fault =
+        draw.Draw(kind, random.Chance(1, 3) ? 0 : random.Between(0, settings.fault_phase_us));
+    fault.trigger = random.Chance(1, 2) ? kShortStates[random.Below(std::size(kShortStates))]
+                                        : static_cast<Probe>(random.Below(kProbeCount));
+    fault.strikes_trigger = RowOf(kind).node && random.Chance(2, 3);
+    faults.push_back(fault);
+  }
+}
+
+template <typename Planned>  // faults or operations
+void SortByTime(std::vector<Planned>& planned) {
+  std::stable_sort(planned.begin(), planned.end(),
+                   [](const Planned& a, const Planned& b) { return a.at < b.at; });
+}
+
+Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& measured,
+          const Application* application) {
+  const Random parent(seed);
+  Plan plan;
+  plan.seed = seed;
+  // A plan with an application is never dense: its timeouts are seconds.
+  const bool is_dense =
+      !measured.has_value() && application == nullptr && !parent.Child(kDensity).Chance(1, 12);
+  const std::int64_t density = is_dense ? kDenser : 1;
+  plan.settings = DrawSettings(parent, measured, is_dense);
+  plan.clocks = DrawClocks(plan.settings, parent.Child(kClocks));
+  Random rate = parent.Child(kOperations).Child(2);
+  std::int64_t operations_per_second = Pick(rate, {5, 20, 20, 50}) / (is_dense ? kQuieter : 1);
+  if (measured.has_value()) {
+    operations_per_second = measured->operations_per_second;
+  }
+  plan.operations = DrawOperations(plan.settings, operations_per_second, parent.Child(kOperations));
+  if (!measured.has_value()) {
+    const std::vector<PlannedOperation> load =
+        DrawLivenessLoad(plan.settings, parent.Child(kLivenessLoad));
+    plan.operations.insert(plan.operations.end(), load.begin(), load.end());
+  }
+  DrawConsistencies(plan.settings, parent.Child(kReads).Child(1), plan.operations);
+  if (!measured.has_value()) {
+    for (const std::vector<PlannedOperation>& more :
+         {DrawStoreOperations(plan.settings, parent.Child(kStore).Child(1)),
+          DrawWatches(plan.settings, parent.Child(kStore).Child(2)),
+          DrawLongHistories(plan.settings, parent.Child(kStore).Child(3)),
+          DrawAdvances(plan.settings, parent.Child(kStore).Child(4)),
+          DrawLargeRevision(plan.settings, parent.Child(kStore).Child(5)),
+          DrawScripts(plan.settings, is_dense, parent.Child(kScripts)),
+          DrawInspections(plan.settings, parent.Child(kInspections))}) {
+      plan.operations.insert(plan.operations.end(), more.begin(), more.end());
+    }
+  }
+  const std::vector<std::uint64_t> victims =
+      DrawVictims(plan.settings, budget, parent.Child(kVictims));
+  for (const FaultRow& row : FaultRows()) {
+    Random random = parent.Child(kFaults + static_cast<std::uint64_t>(row.kind)).Child(2);
+    // A node that is lost does nothing more: within the model seldom enough that most runs lose one
+    // or none.
+    const bool damages = row.damages_files || row.is_beyond_model;
+    const bool often = damages && budget == Budget::kBeyond;
+    const bool wanted =
+        random.Chance(often ? 2 : 1, 4) && Possible(row.kind, plan.settings, victims, budget);
+    std::int64_t mean_us = Pick(random, {1'000'000, 3'000'000, 8'000'000, 20'000'000});
+    if (row.is_drill) {
+      mean_us = 20'000'000;
+    } else if (damages) {
+      mean_us = often ? 10'000'000 : Pick(random, {20'000'000, 60'000'000});
+    }
+    if (wanted) {
+      AddFaults(plan.settings, row.kind, row.is_drill ? mean_us : mean_us / density, victims,
+                parent, plan.faults);
+    }
+  }
+  CorrelateFaults(plan.settings, parent.Child(kCorrelation), plan.faults);
+  if (!measured.has_value()) {
+    AddTriggeredFaults(plan.settings, parent.Child(kTriggers), plan.faults);
+  }
+  StallSomeIsolatedLeaders(parent.Child(kStalledLeaders), plan.faults);
+  CutStartsAfterFailedSyncs(parent.Child(kCutsAfterFailedSyncs), plan.faults);
+  LoseOneAtTheEnd(plan.settings, victims, parent.Child(kLastLoss), plan.faults);
+  CutSomeFirstStarts(plan.settings, parent.Child(kFirstStarts), plan.faults);
+  KeepOneAway(plan.settings, parent.Child(kAbsence), plan.faults);
+  KeepOneFromTheFounding(plan.settings, parent.Child(kUpgrade).Child(1), plan.faults);
+  TrySomeAlone(plan.settings, parent.Child(kTrials), plan.faults);
+  if (!measured.has_value()) {
+    AddRequests(plan.settings, density, parent.Child(kOperators).Child(1), plan.faults);
+    FillDisksOfPreferred(plan.settings, parent.Child(kOperators).Child(2), plan.faults);
+    RemoveOneDuringItsSnapshot(parent.Child(kAbsence).Child(0), plan);
+    DrawMembership(parent.Child(kMembership), victims, plan);
+  }
+  DuelForLeases(parent.Child(kLeaseDuels), plan);
+  if (!measured.has_value()) {
+    OvertakeLeaders(parent.Child(kOvertaken), plan);
+    LetLeadersStutter(parent.Child(kOvertaken).Child(0), plan);
+    LetFaultsLast(parent.Child(kLastingFaults), plan);
+    SlowDownAllDisks(parent.Child(kLastingFaults).Child(2), plan);
+    AddUsers(parent.Child(kUsers), plan);
+    ShrinkBounds(parent.Child(kBounds), plan);
+    ShortenQueues(parent.Child(kLastingFaults).Child(1), plan);
+  }
+  if (application != nullptr) {
+    TurnIntoPlanOf(*application, parent.Child(kApplication), plan);
+  } else if (!measured.has_value()) {
+    AddCounters(parent.Child(kApplication), plan);
+    KeepMinorityFaulty(parent.Child(kOutsiders), plan);
+  }
+  SortByTime(plan.faults);
+  SortByTime(plan.operations);
+  return plan;
+}
+
+}  // namespace
+
+Plan DrawPlan(std::uint64_t seed, Budget budget, const Application* application) {
+  Plan plan = Draw(seed, budget, std::nullopt, application);
+  plan.origin = {.seed = seed, .is_beyond = budget == Budget::kBeyond};
+  return plan;
+}
+
+Plan DrawBenchmarkPlan(std::uint64_t seed, std::int64_t operations_per_second) {
+  return Draw(seed, Budget::kWithin,
+              Measured{.nodes = 5, .operations_per_second = operations_per_second}, nullptr);
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,90 @@
+#include "sim/report/data_trace.h"
+
+#include <cstddef>
+#include <optional>
+#include <span>
+#include <string>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "core/kv/codec.h"
+#include "sim/check/kv/lease_ends.h"
+#include "sim/history/history.h"
+#include "sim/trace/describe.h"
+#include "sim/trace/user_text.h"
+
+namespace lockstep::sim::story {
+namespace {
+
+// REQUIRES: the changes are those of one revision.
+std::string RevisionText(std::span<const PlainStore::Change> changes) {
+  constexpr std::size_t kListedMax = 4;
+  std::string text = absl::StrCat("revision ", changes.front().id.revision.value);
+  for (std::size_t i = 0; i < changes.size() && i < kListedMax; ++i) {
+    const std::optional<kv::KeyValue>& made = changes[i].made;
+    absl::StrAppend(&text, i == 0 ? ": " : ", ", made.has_value() ? "put " : "delete ",
+                    Printable(changes[i].key));
+    if (made.has_value()) {
+      absl::StrAppend(&text, " ", history::Quote(std::string(made->value.view())),
+                      made->lease == LeaseId() ? "" : " with " + LeaseName(made->lease));
+    }
+  }
+  if (changes.size() > kListedMax) {
+    absl::StrAppend(&text, " and ", changes.size() - kListedMax, " more");
+  }
+  return text;
+}
+
+// REQUIRES: the entry holds a command.
+bool InvokesStateMachine(const raft::Entry& entry) {
+  const std::optional<kv::Command> command = kv::DecodeCommand(entry.payload.view());
+  const auto* const transact = command.has_value() ? std::get_if<kv::Transact>(&*command) : nullptr;
+  return transact != nullptr && transact->invocation.has_value();
+}
+
+}  // namespace
+
+std::vector<Event> ExecutionOf(Index index, const CanonicalLog& log, const Reference& reference) {
+  const raft::Entry& entry = log.At(index).entry;
+  std::vector<Event> events;
+  const auto add = [&](const char* what, Revision revision, const std::string& text) {
+    events.push_back({.kind = Kind::kExecute,
+                      .what = what,
+                      .number = revision.value,
+                      .term = entry.term,
+                      .index = index,
+                      .text = absl::StrCat(text, " (entry ", index.value, ")")});
+  };
+  for (const Reference::Expiry& expiry : reference.expiries()) {
+    if (expiry.by == index) {
+      add("expire", {}, LeaseName(LeaseOf(expiry, reference, log)) + " expires");
+    }
+  }
+  if (const std::optional<kv::CommandResult>& result = reference.ResultAt(index)) {
+    if (const auto* granted = std::get_if<kv::LeaseGranted>(&*result)) {
+      add("grant", {},
+          absl::StrCat(LeaseName(granted->lease), " is granted for ",
+                       granted->time_to_live.ns / Milliseconds(1).ns, " ms"));
+    } else if (std::holds_alternative<kv::LeaseRenewed>(*result)) {
+      add("renew", {}, Describe(entry));
+    } else if (std::holds_alternative<kv::LeaseRevoked>(*result)) {
+      add("revoke", {}, Describe(entry));
+    } else if (std::holds_alternative<kv::Compacted>(*result)) {
+      add("compact", {}, Describe(entry));
+    } else if (!reference.ChangesBy(index).empty() && InvokesStateMachine(entry)) {
+      add("command", {}, Describe(entry));
+    }
+  }
+  for (std::span<const PlainStore::Change> left = reference.ChangesBy(index); !left.empty();) {
+    const Revision revision = left.front().id.revision;
+    std::size_t count = 1;
+    while (count < left.size() && left[count].id.revision == revision) {
+      ++count;
+    }
+    add("revision", revision, RevisionText(left.first(count)));
+    left = left.subspan(count);
+  }
+  return events;
+}
+
+}  // namespace lockstep::sim::story

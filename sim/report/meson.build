@@ -1,0 +1,10 @@
+sim_src += files(
+  'data_trace.cc',
+  'difference.cc',
+  'lines.cc',
+  'proof.cc',
+  'teller.cc',
+  'traced_transport.cc',
+  'watch_trace.cc',
+)
+subdir('html')

@@ -1,0 +1,522 @@
+#include "sim/report/teller.h"
+
+#include <string_view>
+#include <utility>
+
+#include "core/kv/machine.h"
+#include "core/raft/node.h"
+#include "sim/check/model/judge.h"
+#include "sim/machine/node.h"
+#include "sim/report/data_trace.h"
+#include "sim/report/watch_trace.h"
+#include "sim/trace/describe.h"
+
+namespace lockstep::sim::story {
+namespace {
+
+std::string Number(std::uint64_t number) { return std::to_string(number); }
+
+std::vector<LogEntry> InWords(const std::vector<raft::Entry>& entries) {
+  std::vector<LogEntry> words;
+  for (const raft::Entry& entry : entries) {
+    words.push_back({entry.index, entry.term, Describe(entry)});
+  }
+  return words;
+}
+
+State StateOf(const Replica& replica) {
+  const raft::Node& node = replica.node();
+  return {.role = node.role(),
+          .term = node.current_term(),
+          .voted_for = node.voted_for(),
+          .leader = node.leader(),
+          .last = node.log().last_index(),
+          .durable = node.durable_index(),
+          .commit = node.commit_index(),
+          .applied = replica.machine().applied_index()};
+}
+
+// A transaction may have thousands of operations, and is sent many times.
+std::string Abridged(const std::string& text) {
+  constexpr std::size_t kTextMax = 200;
+  return text.size() > kTextMax ? text.substr(0, kTextMax) + " ..." : text;
+}
+
+// What has changed, in words.
+std::string Difference(const State& before, const State& now) {
+  std::string text;
+  const auto add = [&](bool changed, const std::string& what) {
+    if (changed) {
+      text += (text.empty() ? "" : ", ") + what;
+    }
+  };
+  add(before.role != now.role, sim::Name(now.role));
+  add(before.term != now.term, "term " + Number(now.term.value));
+  add(before.voted_for != now.voted_for,
+      now.voted_for == NodeId() ? "no vote" : "vote for " + NodeName(now.voted_for));
+  add(before.leader != now.leader,
+      now.leader == NodeId() ? "no known leader" : "leader " + NodeName(now.leader));
+  add(before.last != now.last, "last index " + Number(now.last.value));
+  add(before.durable != now.durable, "durable " + Number(now.durable.value));
+  add(before.commit != now.commit, "commit " + Number(now.commit.value));
+  add(before.applied != now.applied, "applied " + Number(now.applied.value));
+  return text;
+}
+
+// Without its outcome, which is told apart: an operation under way is not of unknown outcome yet.
+std::string InWords(const history::Operation& record) {
+  constexpr std::string_view kSuffix = " (unknown)";
+  std::string text = history::Describe(record);
+  if (record.outcome == history::Outcome::kUnknown && text.ends_with(kSuffix)) {
+    text.resize(text.size() - kSuffix.size());
+  }
+  return text;
+}
+
+// Says of a message that reaches `target` why it should not have; of any other nothing.
+std::string StrayNote(const raft::Message& message, ClusterId cluster, NodeId target) {
+  if (message.cluster != cluster) {
+    return ", which is another cluster's";
+  }
+  return message.to != target ? ", which is for " + NodeName(message.to) : "";
+}
+
+}  // namespace
+
+void Teller::Tell(Event event) {
+  if (!on()) {
+    return;
+  }
+  RecordExecutions();
+  event.at = scheduler_.now();
+  trace_.Tell(event);
+}
+
+// The judge executes entries while it checks a node's effects, after this has seen them. So they are
+// recorded before the next event, or when the node has rested.
+void Teller::RecordExecutions() {
+  if (judge_ == nullptr) {
+    return;
+  }
+  const Reference& reference = judge_->exactly_once().reference();
+  while (executed_ < reference.last_index()) {
+    executed_ = executed_.Next();
+    for (Event& event : ExecutionOf(executed_, judge_->canonical(), reference)) {
+      event.at = scheduler_.now();
+      trace_.Tell(event);
+    }
+  }
+}
+
+// ---- Nodes
+
+void Teller::Loaded(const SimNode& machine, const StoredState& stored) {
+  if (!on()) {
+    return;
+  }
+  const NodeId node = machine.id();
+  At(node).runs = true;
+  At(node).told.reset();
+  At(node).serving.clear();
+  const raft::DurableState& log = stored.log;
+  Tell({.kind = Kind::kStart,
+        .node = node,
+        .peer = log.hard_state.voted_for,
+        .term = log.hard_state.current_term,
+        .index = log.base.index,
+        .base_term = log.base.term,
+        .entries = InWords(log.entries),
+        .text = "starts at index " + Number(stored.image.summary.applied_index.value) + " with " +
+                Number(log.entries.size()) + (log.entries.size() == 1 ? " entry" : " entries") +
+                ", term " + Number(log.hard_state.current_term.value)});
+}
+
+void Teller::Stops(const SimNode& machine, bool power_cut) {
+  if (!on()) {
+    return;
+  }
+  const NodeId node = machine.id();
+  At(node).runs = false;
+  if (machine.stops_by_itself()) {
+    Tell({.kind = Kind::kCrash,
+          .what = "stop",
+          .node = node,
+          .text = "stops: " + machine.stop_reason()});
+  } else {
+    Tell({.kind = Kind::kCrash,
+          .what = power_cut ? "power" : "process",
+          .node = node,
+          .text = power_cut ? "loses power" : "is killed"});
+  }
+}
+
+void Teller::GivenUp(const SimNode& node) {
+  if (on()) {
+    Tell({.kind = Kind::kCrash,
+          .what = "given-up",
+          .node = node.id(),
+          .text = "is given up: " + node.stop_reason()});
+  }
+}
+
+void Teller::Paused(const SimNode& node) {
+  if (on()) {
+    At(node.id()).paused = true;
+    Tell({.kind = Kind::kPause, .node = node.id(), .text = "pauses"});
+  }
+}
+
+void Teller::Resumed(const SimNode& node) {
+  if (on()) {
+    At(node.id()).paused = false;
+    Tell({.kind = Kind::kResume, .node = node.id(), .text = "goes on"});
+  }
+}
+
+void Teller::EffectsTaken(const SimNode& machine, const Effects& effects) {
+  if (!on()) {
+    return;
+  }
+  const NodeId node = machine.id();
+  if (effects.write.has_value()) {
+    TellWrite(node, *effects.write);
+  }
+  TellState(node, StateOf(machine.replica()));
+  // Last, so that who looks at the moment of a notice sees what the node has become.
+  for (const raft::Event& event : effects.events) {
+    Tell({.kind = Kind::kNotice,
+          .what = sim::Name(event.kind),
+          .node = node,
+          .peer = event.peer,
+          .term = event.term,
+          .index = event.index,
+          .text = Describe(event)});
+  }
+  for (const WatchAnswer& response : effects.watch_answers) {
+    Tell(WatchResponded(node, response));
+  }
+}
+
+void Teller::RequestArrives(const SimNode& node, const Request& request) {
+  if (on()) {
+    At(node.id()).serving[request.id] = Abridged(Describe(request));
+  }
+}
+
+// Before the oracles judge the reply, so that the trace of a violation holds it.
+void Teller::Answers(const SimNode& node, const Reply& reply) {
+  if (!on()) {
+    return;
+  }
+  const auto request = At(node.id()).serving.extract(reply.id);
+  Tell({.kind = Kind::kServe,
+        .node = node.id(),
+        .text = "serves " + (request.empty() ? "a request" : request.mapped()) + ": " +
+                Describe(reply)});
+}
+
+void Teller::WatchArrives(const SimNode& node, WatchStreamId stream, const WatchRequest& request) {
+  if (on()) {
+    Tell(WatchRequested(node.id(), stream, request));
+  }
+}
+
+void Teller::WatchEnds(const SimNode& node, WatchStreamId stream) {
+  if (on()) {
+    Tell(WatchClosed(node.id(), stream));
+  }
+}
+
+void Teller::Rested(const SimNode&) {
+  if (on()) {
+    RecordExecutions();
+  }
+}
+
+void Teller::TellWrite(NodeId node, const raft::Write& write) {
+  const std::string prefix = "write " + Number(write.id.value) + ": ";
+  if (write.hard_state.has_value()) {
+    Tell({.kind = Kind::kVote,
+          .node = node,
+          .peer = write.hard_state->voted_for,
+          .number = write.id.value,
+          .term = write.hard_state->current_term,
+          .text = prefix + "term " + Number(write.hard_state->current_term.value) +
+                  (write.hard_state->voted_for == NodeId()
+                       ? ", no vote"
+                       : ", vote for " + NodeName(write.hard_state->voted_for))});
+  }
+  if (write.reset_to.has_value()) {
+    Tell({.kind = Kind::kReset,
+          .node = node,
+          .number = write.id.value,
+          .index = write.reset_to->index,
+          .base_term = write.reset_to->term,
+          .text = prefix + "the log begins after " + Describe(*write.reset_to)});
+  }
+  if (!write.entries.empty()) {
+    const raft::Entry& first = write.entries.front();
+    Tell({.kind = Kind::kAppend,
+          .node = node,
+          .number = write.id.value,
+          .index = first.index,
+          .entries = InWords(write.entries),
+          .text = prefix + "entries from " + Describe(raft::LogPosition{first.index, first.term}) +
+                  ", " + Number(write.entries.size()) + " of them: " + Describe(first) +
+                  (write.entries.size() > 1 ? " …" : "")});
+  }
+  if (write.compact_to.has_value()) {
+    Tell({.kind = Kind::kCompact,
+          .node = node,
+          .number = write.id.value,
+          .index = write.compact_to->index,
+          .base_term = write.compact_to->term,
+          .text = prefix + "the log is not needed up to " + Describe(*write.compact_to)});
+  }
+}
+
+void Teller::TellState(NodeId node, const State& state) {
+  // What a node that starts is, is told in full.
+  constexpr State kNothing{.role = raft::Role{0}};
+  std::optional<State>& told = At(node).told;
+  if (told == state) {
+    return;
+  }
+  Tell({.kind = Kind::kState,
+        .node = node,
+        .term = state.term,
+        .state = state,
+        .text = "now " + Difference(told.value_or(kNothing), state)});
+  told = state;
+}
+
+void Teller::LogWaits(const SimNode& node, std::span<const raft::Write> writes) {
+  if (on()) {
+    Tell({.kind = Kind::kLogBegin,
+          .node = node.id(),
+          .number = writes.back().id.value,
+          .text = "begins to store writes up to " + Number(writes.back().id.value)});
+  }
+}
+
+void Teller::LogStored(const SimNode& node, WriteId last) {
+  if (on()) {
+    Tell({.kind = Kind::kLogEnd,
+          .node = node.id(),
+          .number = last.value,
+          .text = "has stored writes up to " + Number(last.value)});
+  }
+}
+
+void Teller::StateWaits(const SimNode& node, const StateWork& work) {
+  TellStateWork(Kind::kStateBegin, node.id(), work, "begins to store");
+}
+
+void Teller::StateStored(const SimNode& node, const StateWork& work, const PartOutcome& outcome) {
+  if (outcome.rejected.empty()) {
+    TellStateWork(Kind::kStateEnd, node.id(), work, "has stored");
+  }
+}
+
+// A checkpoint, or the last part of a snapshot, which installs it.
+void Teller::TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb) {
+  if (!on() || !work.summary.has_value()) {
+    return;
+  }
+  const auto* checkpoint = std::get_if<Checkpoint>(&work.write);
+  const CheckpointId id =
+      checkpoint != nullptr ? checkpoint->id : std::get<ReceivedPart>(work.write).id;
+  const std::string what = checkpoint != nullptr ? "checkpoint" : "installation";
+  const Index applied = work.summary->applied_index;
+  Tell({.kind = kind,
+        .what = what,
+        .node = node,
+        .number = id.value,
+        .index = applied,
+        .text = std::string(verb) + " the " + what + " of index " + Number(applied.value)});
+}
+
+// ---- Messages
+
+void Teller::TellMessage(Kind kind, const raft::Message& message, std::uint64_t number,
+                         std::string text) {
+  const bool at_receiver = kind == Kind::kReceive;
+  Tell({.kind = kind,
+        .what = NameOf(message),
+        .node = at_receiver ? message.to : message.from,
+        .peer = at_receiver ? message.from : message.to,
+        .number = number,
+        .term = message.term,
+        .text = std::move(text)});
+}
+
+void Teller::Sends(const SimNode&, const raft::Message& message, std::uint64_t number) {
+  if (on()) {
+    TellMessage(Kind::kSend, message, number,
+                "-> " + NodeName(message.to) + " " + Describe(message));
+  }
+}
+
+void Teller::Straying(const raft::Message& message, std::uint64_t number, NodeId target) {
+  if (on()) {
+    raft::Message stray = message;
+    stray.to = target;
+    TellMessage(
+        Kind::kSend, stray, number,
+        "-> " + NodeName(target) + " " + Describe(message) + StrayNote(message, cluster_, target));
+  }
+}
+
+void Teller::Duplicated(const raft::Message& message, std::uint64_t number) {
+  if (on()) {
+    TellMessage(Kind::kDuplicate, message, number,
+                "message to " + NodeName(message.to) + " is duplicated: " + Describe(message));
+  }
+}
+
+void Teller::Lost(const raft::Message& message, std::uint64_t number, const char* why) {
+  if (on()) {
+    TellMessage(Kind::kLost, message, number,
+                "message to " + NodeName(message.to) + " " + why + ": " + Describe(message));
+  }
+}
+
+void Teller::Delivered(const raft::Message& message, std::uint64_t number, NodeId target) {
+  if (!on()) {
+    return;
+  }
+  raft::Message arrived = message;
+  arrived.to = target;
+  if (!At(target).runs) {
+    return Lost(arrived, number, "reaches nobody, it is down");
+  }
+  TellMessage(Kind::kReceive, arrived, number,
+              "<- " + NodeName(message.from) + " " + Describe(message) +
+                  StrayNote(message, cluster_, target) +
+                  (At(target).paused ? ", which waits for the end of the pause" : ""));
+}
+
+// ---- Clients
+
+void Teller::Invoked(std::size_t client, std::uint64_t operation,
+                     const history::Operation& record) {
+  if (on()) {
+    Tell({.kind = Kind::kInvoke,
+          .what = history::Name(record.action),
+          .client = client,
+          .number = operation,
+          .text = "begins " + InWords(record)});
+  }
+}
+
+void Teller::Returned(std::size_t client, std::uint64_t operation,
+                      const history::Operation& record) {
+  if (on()) {
+    Tell({.kind = Kind::kReturn,
+          .what = history::Name(record.outcome),
+          .client = client,
+          .number = operation,
+          .text = "ends " + InWords(record) + ": " + history::Name(record.outcome)});
+  }
+}
+
+void Teller::Requested(const Attempt& attempt, const std::string& request,
+                       std::optional<std::uint64_t> operation, std::uint64_t call) {
+  Tell({.kind = Kind::kRequest,
+        .node = attempt.node,
+        .client = attempt.client,
+        .number = attempt.number,
+        .operation = operation,
+        .call = call,
+        .text = "-> " + NodeName(attempt.node) + " request " + Number(attempt.number) + ": " +
+                Abridged(request)});
+}
+
+void Teller::Reached(const Attempt& attempt, CallStage stage) {
+  const std::string request = "request " + Number(attempt.number);
+  const std::string client = "c" + Number(attempt.client);
+  const Node& node = At(attempt.node);
+  switch (stage) {
+    case CallStage::kArrived:
+      return TellAttempt(Kind::kArrive, attempt,
+                         "<- " + client + " " + request +
+                             (!node.runs    ? ", and is down"
+                              : node.paused ? ", and is paused"
+                                            : ""));
+    case CallStage::kAnswered:
+      return TellAttempt(Kind::kAnswer, attempt, "-> " + client + " to " + request);
+    case CallStage::kLost:
+      return TellAttempt(Kind::kLost, attempt,
+                         "the connection for " + request + " of " + client + " breaks");
+  }
+}
+
+void Teller::Replied(const Attempt& attempt, const std::string& response) {
+  TellAttempt(Kind::kReply, attempt,
+              "<- " + NodeName(attempt.node) + " to request " + Number(attempt.number) + ": " +
+                  Abridged(response));
+}
+
+void Teller::TellAttempt(Kind kind, const Attempt& attempt, std::string text) {
+  Tell({.kind = kind,
+        .node = attempt.node,
+        .client = attempt.client,
+        .number = attempt.number,
+        .text = std::move(text)});
+}
+
+// ---- Calls
+
+void Teller::Called(const Call& call, const std::string& action, const std::string& text) {
+  Tell({.kind = Kind::kCall,
+        .what = action,
+        .node = call.node,
+        .client = call.client,
+        .number = call.number,
+        .text = "begins " + text});
+}
+
+void Teller::CallEnded(const Call& call, history::Outcome outcome, const std::string& action,
+                       const std::string& result) {
+  Tell({.kind = Kind::kCallEnd,
+        .what = history::Name(outcome),
+        .node = call.node,
+        .client = call.client,
+        .number = call.number,
+        .text = "ends " + action + ": " + history::Name(outcome) +
+                (result.empty() ? "" : ", " + result)});
+}
+
+// ---- Faults
+
+void Teller::Healed() {
+  if (on()) {
+    Tell({.kind = Kind::kHeal, .text = "all faults end"});
+  }
+}
+
+// ---- The end
+
+void Teller::RecordVerdict(Event verdict) {
+  if (operations_ != nullptr) {
+    verdict.totals = {.events = scheduler_.popped(), .operations = *operations_};
+  }
+  Tell(std::move(verdict));
+  has_verdict_ = true;
+}
+
+void Teller::Clean() {
+  if (on()) {
+    RecordVerdict(
+        {.kind = Kind::kVerdict, .what = "clean", .text = "nothing that is checked was broken"});
+  }
+}
+
+void Teller::Violated(const std::string& property, const std::string& text,
+                      const std::vector<Evidence>& evidence) {
+  if (on()) {
+    RecordVerdict({.kind = Kind::kVerdict, .what = property, .evidence = evidence, .text = text});
+  }
+}
+
+}  // namespace lockstep::sim::story

@@ -1,0 +1,149 @@
+// Makes events of what the world, its nodes, its network and its clients do. Each function is
+// called where the fact happens, returns at once if nobody listens, and changes nothing.
+
+#ifndef LOCKSTEP_SIM_REPORT_TELLER_H_
+#define LOCKSTEP_SIM_REPORT_TELLER_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/replica.h"
+#include "sim/base/scheduler.h"
+#include "sim/history/history.h"
+#include "sim/machine/network.h"
+#include "sim/machine/node_listener.h"
+#include "sim/machine/rpc_network.h"
+#include "sim/plan/plan.h"
+#include "sim/trace/event.h"
+#include "sim/trace/trace.h"
+
+namespace lockstep::sim {
+class Judge;
+}
+
+namespace lockstep::sim::story {
+
+// What the events of one call have in common.
+struct Call {
+  std::uint64_t number = 0;               // from Teller::NextCall()
+  std::optional<std::uint64_t> client{};  // none: an operator
+  NodeId node{};                          // that is called; 0: any
+};
+
+// One request of a client's operation.
+struct Attempt {
+  std::uint64_t number = 0;  // from Teller::NextCall()
+  std::uint64_t client = 0;
+  NodeId node;
+};
+
+class Teller : public NodeListener, public NetworkListener {
+ public:
+  Teller(Trace& trace, const Scheduler& scheduler, ClusterId cluster, std::size_t nodes)
+      : trace_(trace), scheduler_(scheduler), cluster_(cluster), nodes_(nodes) {}
+
+  // Where it finds the committed data and the counts of the verdict. REQUIRES: both outlive all events.
+  void Follow(const Judge& judge, const OperationCounts& operations) {
+    judge_ = &judge;
+    operations_ = &operations;
+  }
+
+  // For events that others put into words. Nothing is recorded after the verdict.
+  bool on() const { return trace_.on() && !has_verdict_; }
+  void Tell(Event event);
+  std::size_t node_count() const { return nodes_.size(); }
+
+  // ---- Nodes
+
+  void Loaded(const SimNode& node, const StoredState& stored) override;
+  void Stops(const SimNode& node, bool power_cut) override;
+  void GivenUp(const SimNode& node) override;
+  void Paused(const SimNode& node) override;
+  void Resumed(const SimNode& node) override;
+  void EffectsTaken(const SimNode& node, const Effects& effects) override;
+  void RequestArrives(const SimNode& node, const Request& request) override;
+  void Answers(const SimNode& node, const Reply& reply) override;
+  void WatchArrives(const SimNode& node, WatchStreamId stream,
+                    const WatchRequest& request) override;
+  void WatchEnds(const SimNode& node, WatchStreamId stream) override;
+  void Rested(const SimNode& node) override;
+  void LogWaits(const SimNode& node, std::span<const raft::Write> writes) override;
+  void LogStored(const SimNode& node, WriteId last) override;
+  void StateWaits(const SimNode& node, const StateWork& work) override;
+  void StateStored(const SimNode& node, const StateWork& work, const PartOutcome& outcome) override;
+
+  // ---- Messages, each with a number of its own
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t number) override;
+  void Straying(const raft::Message& message, std::uint64_t number, NodeId target) override;
+  void Duplicated(const raft::Message& message, std::uint64_t number) override;
+  void Lost(const raft::Message& message, std::uint64_t number, const char* why) override;
+  void Delivered(const raft::Message& message, std::uint64_t number, NodeId target) override;
+
+  // ---- Clients. An operation is its position in the history; a request may belong to a call instead, or to neither.
+
+  void Invoked(std::size_t client, std::uint64_t operation, const history::Operation& record);
+  void Returned(std::size_t client, std::uint64_t operation, const history::Operation& record);
+  // REQUIRES, for these three: on().
+  void Requested(const Attempt& attempt, const std::string& request,
+                 std::optional<std::uint64_t> operation, std::uint64_t call);
+  void Reached(const Attempt& attempt, CallStage stage);
+  void Replied(const Attempt& attempt, const std::string& response);
+
+  // ---- Calls outside the history, and notes
+
+  // The number of the next call or note, from 1. It does not depend on whether anybody listens.
+  std::uint64_t NextCall() { return ++calls_; }
+  // REQUIRES, for these two: on(). `action` names the kind of call; `result` may be empty.
+  void Called(const Call& call, const std::string& action, const std::string& text);
+  void CallEnded(const Call& call, history::Outcome outcome, const std::string& action,
+                 const std::string& result);
+
+  // ---- Faults
+
+  void Healed();
+
+  // ---- The end
+
+  void Clean();
+  void Violated(const std::string& property, const std::string& text,
+                const std::vector<Evidence>& evidence);
+
+ private:
+  struct Node {
+    bool runs = false;
+    bool paused = false;
+    std::optional<State> told;
+    std::map<RequestId, std::string> serving;  // in words
+  };
+
+  // Records what the entries that were committed since the last call did to the data.
+  void RecordExecutions();
+  void RecordVerdict(Event verdict);
+  void TellWrite(NodeId node, const raft::Write& write);
+  void TellState(NodeId node, const State& state);
+  void TellStateWork(Kind kind, NodeId node, const StateWork& work, const char* verb);
+  void TellMessage(Kind kind, const raft::Message& message, std::uint64_t number, std::string text);
+  void TellAttempt(Kind kind, const Attempt& attempt, std::string text);
+  Node& At(NodeId node) { return nodes_[node.value - 1]; }
+
+  Trace& trace_;
+  const Scheduler& scheduler_;
+  const ClusterId cluster_;
+  std::vector<Node> nodes_;  // by id - 1
+  std::uint64_t calls_ = 0;
+  const Judge* judge_ = nullptr;
+  const OperationCounts* operations_ = nullptr;
+  Index executed_;  // the last entry whose execution is recorded
+  bool has_verdict_ = false;
+};
+
+}  // namespace lockstep::sim::story
+
+#endif  // LOCKSTEP_SIM_REPORT_TELLER_H_

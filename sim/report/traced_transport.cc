@@ -1,0 +1,286 @@
+#include "sim/report/traced_transport.h"
+
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/text_format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <exception>
+#include <optional>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "net/proto/kv.pb.h"
+#include "net/status.h"
+#include "sim/machine/rpc_port.h"
+#include "sim/trace/describe.h"
+#include "sim/trace/trace.h"
+
+namespace lockstep::sim {
+namespace {
+
+namespace protobuf = google::protobuf;
+
+// ShortDebugString() differs from run to run in newer releases of protobuf.
+std::string FieldsText(const protobuf::Message& message) {
+  protobuf::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  printer.SetTruncateStringFieldLongerThan(60);
+  std::string text;
+  printer.PrintToString(message, &text);
+  return "{ " + text + "}";
+}
+
+// Clears the header of a response, and returns " at revision 5" if it had a revision.
+std::string TakeHeader(protobuf::Message& message) {
+  const protobuf::FieldDescriptor* const field = message.GetDescriptor()->FindFieldByName("header");
+  if (field == nullptr || field->message_type() == nullptr) {
+    return "";
+  }
+  const protobuf::Message& header = message.GetReflection()->GetMessage(message, field);
+  std::string revision;
+  if (const auto* const number = header.GetDescriptor()->FindFieldByName("revision")) {
+    protobuf::TextFormat::PrintFieldValueToString(header, number, -1, &revision);
+  }
+  message.GetReflection()->ClearField(&message, field);
+  return revision.empty() || revision == "0" ? "" : " at revision " + revision;
+}
+
+// Takes the serialized transaction out of a message of Kv.Execute, and returns it in words.
+template <class Execute, class Txn>
+std::string TakeTransaction(protobuf::Message& message) {
+  auto* const execute = dynamic_cast<Execute*>(&message);
+  Txn txn;
+  if (execute == nullptr || execute->txn().empty() || !txn.ParseFromString(execute->txn())) {
+    return "";
+  }
+  execute->clear_txn();
+  const std::string revision = TakeHeader(txn);
+  return " " + FieldsText(txn) + revision;
+}
+
+// A method, by its path: "/etcdserverpb.KV/Range".
+class TracedMethod {
+ public:
+  explicit TracedMethod(std::string_view path) : path_(path) {}
+
+  // "KV.Range".
+  std::string name() const {
+    std::string name = path_.substr(path_.rfind('.') + 1);
+    std::replace(name.begin(), name.end(), '/', '.');
+    return name;
+  }
+  std::string Request(std::string_view bytes) const { return Text(bytes, /*is_request=*/true); }
+  std::string Response(std::string_view bytes) const { return Text(bytes, /*is_request=*/false); }
+
+  history::Outcome OutcomeOf(const net::CallStatus& status) const {
+    if (status.ok()) {
+      return history::Outcome::kOk;
+    }
+    const net::Error error =
+        path_.starts_with("/lockstep.") ? net::ErrorOf(status) : net::ErrorOfEtcd(status);
+    return error.certain ? history::Outcome::kFail : history::Outcome::kUnknown;
+  }
+
+ private:
+  std::string Text(std::string_view bytes, bool is_request) const {
+    constexpr std::size_t kTextMax = 400;
+    std::string full_name = path_.substr(path_.starts_with('/') ? 1 : 0);
+    std::replace(full_name.begin(), full_name.end(), '/', '.');
+    const protobuf::MethodDescriptor* const method =
+        protobuf::DescriptorPool::generated_pool()->FindMethodByName(full_name);
+    if (method == nullptr) {
+      return Counted(bytes.size(), "byte");
+    }
+    const std::unique_ptr<protobuf::Message> message(
+        protobuf::MessageFactory::generated_factory()
+            ->GetPrototype(is_request ? method->input_type() : method->output_type())
+            ->New());
+    if (!message->ParseFromString(std::string(bytes))) {
+      return Counted(bytes.size(), "malformed byte");
+    }
+    const std::string revision = TakeHeader(*message);
+    const std::string transaction =
+        is_request ? TakeTransaction<v1::ExecuteRequest, etcdserverpb::TxnRequest>(*message)
+                   : TakeTransaction<v1::ExecuteResponse, etcdserverpb::TxnResponse>(*message);
+    const std::string fields = FieldsText(*message) + transaction;
+    // So that requests that differ only in the omitted part are different events.
+    const bool is_cut = fields.size() > kTextMax || fields.find("<truncated>") != std::string::npos;
+    const std::string checksum =
+        is_request && is_cut ? absl::StrCat(" (checksum ", absl::Hex(FingerprintOf(bytes)), ")")
+                             : "";
+    return (fields.size() > kTextMax ? fields.substr(0, kTextMax) + " ..." : fields) + checksum +
+           revision;
+  }
+
+  const std::string path_;
+};
+
+// Who listens at `address`, or else whose client port it is by default; 0 if nobody's.
+NodeId NodeAt(const RpcNetwork& network, const std::string& address, std::size_t nodes) {
+  if (const RpcPort* const port = network.PortAt(address)) {
+    return port->machine();
+  }
+  for (NodeId id{1}; id.value <= nodes; id = id.Next()) {
+    if (ClientAddressOf(id) == address) {
+      return id;
+    }
+  }
+  return {};
+}
+
+std::string Destination(const story::Call& call, const std::string& address) {
+  return " on " + (call.node == NodeId() ? address : NodeName(call.node));
+}
+
+}  // namespace
+
+std::string ToText(const protobuf::Message& message) {
+  return absl::StrCat(message.GetDescriptor()->name(), " ", FieldsText(message));
+}
+
+std::string ResponseText(std::string_view method, std::string_view response) {
+  return TracedMethod(method).Response(response);
+}
+
+void RecordIfKilled(story::Teller& story, const Process& process, const story::Call& call) {
+  if (story.on() && !process.alive()) {
+    story.CallEnded(call, history::Outcome::kUnknown, "its call", "the caller was killed");
+  }
+}
+
+// Takes its numbers whether or not anybody listens, so that those of other calls do not depend on that.
+class TracedTransport::Stream final : public net::CallStream {
+ public:
+  Stream(const TracedTransport& transport, const story::Call& call, std::string_view method,
+         std::unique_ptr<net::CallStream> stream)
+      : story_(transport.story_),
+        process_(transport.process_),
+        last_(transport.last_),
+        call_(call),
+        method_(method),
+        stream_(std::move(stream)),
+        numbers_{.call = call.number} {}
+  Stream(const Stream&) = delete;
+  Stream& operator=(const Stream&) = delete;
+
+  ~Stream() override {
+    if (!story_.on() || has_ended_) {
+      return;
+    }
+    RecordIfKilled(story_, process_, call_);
+    // A violation that unwinds the task is not the caller's doing.
+    if (process_.alive() && std::uncaught_exceptions() == 0) {
+      story_.CallEnded(call_,
+                       numbers_.response != 0 ? history::Outcome::kOk : history::Outcome::kUnknown,
+                       method_.name(), "closed by the caller");
+    }
+  }
+
+  void Write(std::string_view request) override {
+    const std::uint64_t number = story_.NextCall();
+    if (numbers_.request == 0) {
+      numbers_.request = number;
+    }
+    if (story_.on()) {
+      Note(number, "request", "-> ", method_.Request(request));
+    }
+    stream_->Write(request);
+  }
+
+  void CloseWrites() override { stream_->CloseWrites(); }
+
+  std::optional<std::string> Read(Instant until) override {
+    std::optional<std::string> response = stream_->Read(until);
+    if (response.has_value()) {
+      numbers_.response = story_.NextCall();
+      if (story_.on()) {
+        Note(numbers_.response, "response", "<- ", method_.Response(*response));
+      }
+    }
+    if (const std::optional<net::CallStatus>& end = status();
+        story_.on() && end.has_value() && !std::exchange(has_ended_, true)) {
+      story_.CallEnded(call_, method_.OutcomeOf(*end), method_.name(), end->text);
+    }
+    *last_ = numbers_;
+    return response;
+  }
+
+  const std::optional<net::CallStatus>& status() const override { return stream_->status(); }
+
+ private:
+  void Note(std::uint64_t number, const char* what, const char* direction,
+            const std::string& text) {
+    story_.Tell({.kind = story::Kind::kNote,
+                 .what = what,
+                 .node = call_.node,
+                 .client = call_.client,
+                 .number = number,
+                 .call = call_.number,
+                 .text = absl::StrCat(direction, method_.name(), " ", text)});
+  }
+
+  story::Teller& story_;
+  const Process& process_;
+  const std::shared_ptr<Numbers> last_;
+  const story::Call call_;
+  const TracedMethod method_;
+  const std::unique_ptr<net::CallStream> stream_;
+  Numbers numbers_;
+  bool has_ended_ = false;
+};
+
+story::Call TracedTransport::NewCall(const std::string& address) {
+  return {.number = story_.NextCall(),
+          .client = caller_.client,
+          .node = story_.on() ? NodeAt(network_, address, story_.node_count()) : NodeId()};
+}
+
+net::CallResult TracedTransport::Call(const std::string& address, std::string_view method,
+                                      std::string_view request,
+                                      const net::CallParameters& parameters) {
+  const story::Call call = NewCall(address);
+  if (story_.on()) {
+    const TracedMethod traced(method);
+    story_.Called(call, traced.name(),
+                  traced.name() + " " + traced.Request(request) + Destination(call, address));
+  }
+  absl::Cleanup if_killed = [&] { RecordIfKilled(story_, process_, call); };
+  net::CallResult result = transport_.Call(address, method, request, parameters);
+  std::move(if_killed).Cancel();
+  if (story_.on()) {
+    const TracedMethod traced(method);
+    story_.CallEnded(call, traced.OutcomeOf(result.status), traced.name(),
+                     result.status.ok() ? traced.Response(result.response) : result.status.text);
+  }
+  *last_ = {.call = call.number};
+  return result;
+}
+
+std::unique_ptr<net::CallStream> TracedTransport::Open(const std::string& address,
+                                                       std::string_view method,
+                                                       const net::CallParameters& parameters) {
+  const story::Call call = NewCall(address);
+  if (story_.on()) {
+    const std::string name = TracedMethod(method).name();
+    story_.Called(call, name, name + Destination(call, address));
+  }
+  return std::make_unique<Stream>(*this, call, method,
+                                  transport_.Open(address, method, parameters));
+}
+
+std::vector<Evidence> TracedTransport::LastCall() const {
+  std::vector<Evidence> evidence;
+  if (last_->call != 0) {
+    evidence.push_back({.kind = Evidence::Kind::kCall, .operation = last_->call});
+  }
+  for (const std::uint64_t note : {last_->request, last_->response}) {
+    if (note != 0) {
+      evidence.push_back({.kind = Evidence::Kind::kNote, .operation = note});
+    }
+  }
+  return evidence;
+}
+
+}  // namespace lockstep::sim

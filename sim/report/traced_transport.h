@@ -1,0 +1,82 @@
+// The gRPC calls of a simulated process, as events of the trace: a call and its end for each, and a
+// note for each message on a stream.
+
+#ifndef LOCKSTEP_SIM_REPORT_TRACED_TRANSPORT_H_
+#define LOCKSTEP_SIM_REPORT_TRACED_TRANSPORT_H_
+
+#include <google/protobuf/message.h>
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/transport.h"
+#include "sim/base/process.h"
+#include "sim/base/violation.h"
+#include "sim/machine/rpc_network.h"
+#include "sim/report/teller.h"
+
+namespace lockstep::sim {
+
+// On one line.
+std::string ToText(const google::protobuf::Message& message);
+
+std::string ResponseText(std::string_view method, std::string_view response);
+
+// For a task that is unwound in the middle of `call`: ends the call if its process was killed.
+void RecordIfKilled(story::Teller& story, const Process& process, const story::Call& call);
+
+class TracedTransport final : public net::StreamingTransport {
+ public:
+  // REQUIRES: everything named outlives this and its streams.
+  TracedTransport(RpcNetwork& network, Process& process, const Caller& caller, story::Teller& story)
+      : network_(network),
+        process_(process),
+        caller_(caller),
+        story_(story),
+        transport_(network, process, caller) {}
+  TracedTransport(const TracedTransport&) = delete;
+  TracedTransport& operator=(const TracedTransport&) = delete;
+
+  net::CallResult Call(const std::string& address, std::string_view method,
+                       std::string_view request, const net::CallParameters& parameters) override;
+  std::unique_ptr<net::CallStream> Open(const std::string& address, std::string_view method,
+                                        const net::CallParameters& parameters) override;
+  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
+                                                  const std::string& domain,
+                                                  Duration timeout) override {
+    return transport_.LookUp(service, domain, timeout);
+  }
+
+  // The call that has returned or was read from last. Of a stream, also its first request and its
+  // latest response.
+  std::vector<Evidence> LastCall() const;
+
+  // Added to each call.
+  std::vector<std::pair<std::string, std::string>>& headers() { return transport_.headers; }
+
+ private:
+  class Stream;
+  // Numbers of events; 0: none.
+  struct Numbers {
+    std::uint64_t call = 0;
+    std::uint64_t request = 0;
+    std::uint64_t response = 0;
+  };
+
+  story::Call NewCall(const std::string& address);
+
+  RpcNetwork& network_;
+  Process& process_;
+  const Caller caller_;
+  story::Teller& story_;
+  SimTransport transport_;
+  const std::shared_ptr<Numbers> last_ = std::make_shared<Numbers>();  // streams may outlive this
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_REPORT_TRACED_TRANSPORT_H_

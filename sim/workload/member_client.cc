@@ -1,0 +1,324 @@
+#include "sim/workload/member_client.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include "core/raft/node.h"
+#include "net/proto/cluster.pb.h"
+#include "net/proto/etcd/rpc.pb.h"
+#include "net/status.h"
+#include "sim/base/violation.h"
+#include "sim/machine/node_services.h"
+
+namespace lockstep::sim {
+namespace {
+
+namespace pb = etcdserverpb;
+using raft::Membership;
+
+constexpr char kNative[] = "/lockstep.v1.Cluster/";
+constexpr char kEtcd[] = "/etcdserverpb.Cluster/";
+
+template <class Response>
+Response Parse(const net::CallResult& result) {
+  Response response;
+  if (!response.ParseFromString(result.response)) {
+    throw Violation("response-format", "not a " + response.GetTypeName());
+  }
+  return response;
+}
+
+std::string Describe(const std::string& method, NodeId id) {
+  return method + " of node " + std::to_string(id.value);
+}
+
+// Whether repeating the request would not help.
+bool IsFinal(absl::StatusCode code) {
+  return code == absl::StatusCode::kInvalidArgument || code == absl::StatusCode::kNotFound;
+}
+
+bool IsVoter(const Membership& members, NodeId id) {
+  return members.Find(id) != nullptr && members.Find(id)->voter;
+}
+
+}  // namespace
+
+MemberClient::MemberClient(const Settings& settings,
+                           const std::vector<std::unique_ptr<SimNode>>& nodes, const Judge& judge,
+                           Process& process, RpcNetwork& calls, ProbeCounts& probes,
+                           story::Teller& story, const Random& random, std::function<bool()> go_on)
+    : settings_(settings),
+      nodes_(nodes),
+      judge_(judge),
+      process_(process),
+      transport_(calls, process, {}, story),
+      probes_(probes),
+      random_(random),
+      go_on_(std::move(go_on)) {}
+
+bool MemberClient::DrawEtcd() {
+  return random_.Chance(static_cast<std::uint64_t>(settings_.member_api_etcd_permille), 1000);
+}
+
+void MemberClient::Remove(NodeId id) {
+  const auto is_removed = [id](const Membership& members) { return members.IsRemoved(id); };
+  if (DrawEtcd()) {
+    pb::MemberRemoveRequest request;
+    request.set_id(id.value);
+    return ChangeAsEtcd<pb::MemberRemoveResponse>("MemberRemove", request, id, is_removed);
+  }
+  v1::LeaveClusterRequest request;
+  request.set_node_id(id.value);
+  Change("LeaveCluster", request, id, is_removed);
+}
+
+void MemberClient::Promote(NodeId id) {
+  const auto is_voter = [id](const Membership& members) { return IsVoter(members, id); };
+  if (DrawEtcd()) {
+    pb::MemberPromoteRequest request;
+    request.set_id(id.value);
+    return ChangeAsEtcd<pb::MemberPromoteResponse>("MemberPromote", request, id, is_voter);
+  }
+  v1::PromoteRequest request;
+  request.set_node_id(id.value);
+  Change("Promote", request, id, is_voter);
+}
+
+void MemberClient::Replace(NodeId leaving, NodeId id) {
+  v1::ReplaceRequest request;
+  request.set_leaving_id(leaving.value);
+  request.set_node_id(id.value);
+  Change("Replace", request, id, [leaving, id](const Membership& members) {
+    return IsVoter(members, id) && members.IsRemoved(leaving);
+  });
+}
+
+void MemberClient::Demote(NodeId id) {
+  v1::DemoteRequest request;
+  request.set_node_id(id.value);
+  Change("Demote", request, id, [id](const Membership& members) {
+    return members.Find(id) != nullptr && members.Find(id)->learner && !members.Find(id)->promote;
+  });
+}
+
+void MemberClient::SetPriority(NodeId id) {
+  v1::UpdateMemberRequest request;
+  request.set_node_id(id.value);
+  request.set_priority(static_cast<std::uint32_t>(1 + random_.Below(4)));
+  const raft::Member* const listed = judge_.committed_membership().Find(id);
+  if (listed != nullptr && listed->priority != 0 && random_.Chance(1, 4)) {
+    request.set_priority(0);
+  }
+  // Only addresses that will not change any more: the request may arrive late.
+  const SimNode& machine = *nodes_[id.value - 1];
+  if (machine.has_started() && !machine.flags().etcd.has_value() && random_.Chance(1, 2)) {
+    request.set_client_address(machine.addresses().client.ToString());
+  }
+  if (machine.has_moved() && random_.Chance(1, 2)) {
+    request.set_peer_address(machine.addresses().peer.ToString());
+  }
+  Change("UpdateMember", request, id, [id, request](const Membership& members) {
+    const raft::Member* const member = members.Find(id);
+    return member != nullptr && member->priority == request.priority() &&
+           (!request.has_client_address() || member->client_address == request.client_address()) &&
+           (!request.has_peer_address() || member->peer_address == request.peer_address());
+  });
+}
+
+void MemberClient::TransferLeadership(NodeId id) {
+  net::CallResult result;
+  if (DrawEtcd()) {
+    pb::MoveLeaderRequest request;
+    request.set_targetid(id.value);
+    result = Call("/etcdserverpb.Maintenance/MoveLeader", request);
+  } else {
+    v1::TransferLeadershipRequest request;
+    request.set_node_id(id.value);
+    result = Call(std::string(kNative) + "TransferLeadership", request);
+    if (result.status.ok() && id != NodeId() &&
+        Parse<v1::TransferLeadershipResponse>(result).node_id() != id.value) {
+      throw Violation(
+          "membership-change",
+          "the response to " + Describe("TransferLeadership", id) + " names another node",
+          transport_.LastCall());
+    }
+  }
+  if (result.status.ok()) {
+    probes_.Count(Probe::kLeadershipTransferred);
+  }
+}
+
+bool MemberClient::TryAdd(NodeId id, const std::string& peer_address) {
+  pb::MemberAddRequest request;
+  request.add_peerurls("http://" + peer_address);
+  request.set_islearner(random_.Chance(1, 3));
+  const MemberResponses responses(
+      judge_, Describe("MemberAdd", id), [&](const Membership& members) {
+        const raft::Member* const member = members.Find(id);
+        return member != nullptr && member->peer_address == peer_address && member->learner &&
+               member->promote != request.islearner();
+      });
+  const net::CallResult result = CallOnce(std::string(kEtcd) + "MemberAdd", request);
+  if (!result.status.ok()) {
+    return false;
+  }
+  const auto response = Parse<pb::MemberAddResponse>(result);
+  responses.Succeeded(response.members());
+  if (response.member().id() != id.value || !response.member().name().empty()) {
+    throw Violation("membership-change",
+                    "the response to " + Describe("MemberAdd", id) + " names node " +
+                        std::to_string(response.member().id()) + " '" + response.member().name() +
+                        "'",
+                    transport_.LastCall());
+  }
+  probes_.Count(Probe::kMembershipChangedAsEtcd);
+  return true;
+}
+
+void MemberClient::SetPeerUrl(NodeId id, const std::string& peer_address) {
+  pb::MemberUpdateRequest request;
+  request.set_id(id.value);
+  request.add_peerurls("http://" + peer_address);
+  ChangeAsEtcd<pb::MemberUpdateResponse>(
+      "MemberUpdate", request, id, [&](const Membership& members) {
+        return members.Find(id) != nullptr && members.Find(id)->peer_address == peer_address;
+      });
+}
+
+void MemberClient::SendBadUrls(NodeId id) {
+  const std::vector<std::vector<std::string>> bad = {
+      {}, {"10.0.1.1:2380"}, {"https://10.0.1.1:2380"}, {"http://10.0.1.1:2380", "10.0.1.2:2380"}};
+  const std::vector<std::string>& urls = bad[random_.Below(bad.size())];
+  net::CallResult result;
+  if (random_.Chance(1, 2)) {
+    pb::MemberAddRequest request;
+    request.mutable_peerurls()->Add(urls.begin(), urls.end());
+    result = CallOnce(std::string(kEtcd) + "MemberAdd", request);
+  } else {
+    pb::MemberUpdateRequest request;
+    request.set_id(id.value);
+    request.mutable_peerurls()->Add(urls.begin(), urls.end());
+    result = CallOnce(std::string(kEtcd) + "MemberUpdate", request);
+  }
+  if (result.status.ok()) {
+    throw Violation("membership-change", "invalid peer URLs were accepted", transport_.LastCall());
+  }
+}
+
+void MemberClient::Reshape(std::uint64_t group) {
+  for (; go_on_(); Pause()) {
+    const SimNode* const machine = PickMachine();
+    if (machine == nullptr) {
+      continue;
+    }
+    raft::MembershipChange change;
+    for (const auto& [id, member] : machine->replica().node().membership().membership.members) {
+      const bool is_to_vote = (group >> (id.value - 1) & 1) != 0;
+      if (is_to_vote != member.voter) {
+        change.standings.push_back(
+            {id, is_to_vote ? raft::Standing::kVoter : raft::Standing::kLearner});
+      }
+    }
+    const Duration timeout = Microseconds(settings_.attempt_timeout_us);
+    const auto reply = std::make_shared<std::optional<server::ReplyResult>>();
+    machine->services().context().dispatcher->Submit(
+        change, PrivilegedIn(settings_), machine->LocalTime() + timeout,
+        [reply](server::ReplyResult result, const server::AnswerBytes::Hold&) {
+          *reply = std::move(result);
+        });
+    for (const Instant end = process_.Now() + timeout;
+         !reply->has_value() && process_.Now() < end;) {
+      Pause();
+    }
+    if (!reply->has_value()) {
+      continue;
+    }
+    if (std::holds_alternative<MembershipChanged>(**reply)) {
+      return probes_.Count(Probe::kMembershipChanged);
+    }
+    if (const auto* refusal = std::get_if<Refusal>(&**reply)) {
+      if (refusal->kind == RefusalKind::kInvalid) {
+        return probes_.Count(Probe::kMembershipChangeInvalid);
+      }
+      leader_ = refusal->leader;
+    }
+  }
+}
+
+void MemberClient::Pause() { process_.Sleep(Microseconds(1 + settings_.election_timeout_us / 4)); }
+
+const SimNode* MemberClient::PickMachine() {
+  std::vector<const SimNode*> running;
+  for (const std::unique_ptr<SimNode>& node : nodes_) {
+    if (node->running() && !node->was_tried_alone()) {
+      running.push_back(node.get());
+    }
+  }
+  const NodeId leader = std::exchange(leader_, NodeId());
+  const auto found = std::find_if(running.begin(), running.end(),
+                                  [leader](const SimNode* node) { return node->id() == leader; });
+  if (found != running.end()) {
+    return *found;
+  }
+  return running.empty() ? nullptr : running[random_.Below(running.size())];
+}
+
+net::CallResult MemberClient::CallOnce(const std::string& method,
+                                       const google::protobuf::MessageLite& request) {
+  const SimNode* const machine = PickMachine();
+  if (machine == nullptr) {
+    return {{.code = absl::StatusCode::kUnavailable, .was_sent = false}};
+  }
+  net::CallResult result =
+      transport_.Call(machine->addresses().client.ToString(), method, request.SerializeAsString(),
+                      {.deadline = process_.Now() + Microseconds(settings_.attempt_timeout_us)});
+  if (!result.status.ok()) {
+    const net::Error error = net::ErrorOf(result.status);
+    leader_ = error.leader;
+    if (error.kind == net::ErrorKind::kNotReady) {
+      probes_.Count(Probe::kMembershipChangeRefused);
+    }
+  }
+  return result;
+}
+
+net::CallResult MemberClient::Call(const std::string& method,
+                                   const google::protobuf::MessageLite& request) {
+  while (true) {
+    net::CallResult result = CallOnce(method, request);
+    if (IsFinal(result.status.code)) {
+      probes_.Count(Probe::kMembershipChangeInvalid);
+    }
+    if (result.status.ok() || IsFinal(result.status.code) || !go_on_()) {
+      return result;
+    }
+    Pause();
+  }
+}
+
+void MemberClient::Change(const std::string& method, const google::protobuf::MessageLite& request,
+                          NodeId id, MemberResponses::Condition is_done) {
+  const MemberResponses responses(judge_, Describe(method, id), std::move(is_done));
+  if (const net::CallResult result = Call(kNative + method, request); result.status.ok()) {
+    responses.Succeeded(Parse<v1::MembersResponse>(result));
+    probes_.Count(Probe::kMembershipChanged);
+  }
+}
+
+template <class Response>
+void MemberClient::ChangeAsEtcd(const std::string& method,
+                                const google::protobuf::MessageLite& request, NodeId id,
+                                MemberResponses::Condition is_done) {
+  const MemberResponses responses(judge_, Describe(method, id), std::move(is_done));
+  const net::CallResult result = Call(kEtcd + method, request);
+  if (result.status.ok()) {
+    responses.Succeeded(Parse<Response>(result).members());
+    probes_.Count(Probe::kMembershipChangedAsEtcd);
+  } else if (result.status.code == absl::StatusCode::kNotFound) {
+    responses.NotFound(id);
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,79 @@
+// An operator's requests to lockstep.v1.Cluster and to etcd's Cluster service. Each function blocks: it
+// repeats its request, at one running machine after another, until there is a definite response or
+// `go_on()` is false. Responses are judged (sim/oracles/member_responses.h).
+
+#ifndef LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_
+#define LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "core/random.h"
+#include "google/protobuf/message_lite.h"
+#include "sim/base/probes.h"
+#include "sim/base/process.h"
+#include "sim/check/membership/member_responses.h"
+#include "sim/check/model/judge.h"
+#include "sim/machine/node.h"
+#include "sim/machine/rpc_network.h"
+#include "sim/plan/plan.h"
+#include "sim/report/traced_transport.h"
+
+namespace lockstep::sim {
+
+class MemberClient {
+ public:
+  // REQUIRES: everything named outlives this.
+  MemberClient(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
+               const Judge& judge, Process& process, RpcNetwork& calls, ProbeCounts& probes,
+               story::Teller& story, const Random& random, std::function<bool()> go_on);
+
+  // Whether the next request is to use etcd's API.
+  bool DrawEtcd();
+
+  void Remove(NodeId id);
+  void Promote(NodeId id);
+  void Replace(NodeId leaving, NodeId id);
+  void Demote(NodeId id);
+  void SetPriority(NodeId id);
+  void TransferLeadership(NodeId id);
+  // Sends one MemberAdd for the machine that is to be node `id`. True: it has succeeded.
+  bool TryAdd(NodeId id, const std::string& peer_address);
+  void SetPeerUrl(NodeId id, const std::string& peer_address);
+  // Sends one MemberAdd or MemberUpdate whose URLs no cluster may accept.
+  void SendBadUrls(NodeId id);
+  // Makes the members in `group` voters and the others learners, in one step. No RPC asks for so much, so
+  // this goes straight to a node's dispatcher.
+  void Reshape(std::uint64_t group);
+
+  void Pause();
+
+ private:
+  // Null if no machine runs.
+  const SimNode* PickMachine();
+  net::CallResult CallOnce(const std::string& method, const google::protobuf::MessageLite& request);
+  // The last result.
+  net::CallResult Call(const std::string& method, const google::protobuf::MessageLite& request);
+  void Change(const std::string& method, const google::protobuf::MessageLite& request, NodeId id,
+              MemberResponses::Condition is_done);
+  template <class Response>
+  void ChangeAsEtcd(const std::string& method, const google::protobuf::MessageLite& request,
+                    NodeId id, MemberResponses::Condition is_done);
+
+  const Settings& settings_;
+  const std::vector<std::unique_ptr<SimNode>>& nodes_;
+  const Judge& judge_;
+  Process& process_;
+  TracedTransport transport_;
+  ProbeCounts& probes_;
+  Random random_;
+  const std::function<bool()> go_on_;
+  NodeId leader_;  // as the last response said; 0: not known
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_

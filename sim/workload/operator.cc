@@ -1,0 +1,239 @@
+#include "sim/workload/operator.h"
+
+#include <algorithm>
+
+#include "net/srv.h"
+#include "sim/machine/rpc_network.h"
+#include "sim/machine/server_settings.h"
+
+namespace lockstep::sim {
+namespace {
+
+enum Stream : std::uint64_t { kTasks = 1, kDns, kProcess, kRequests };
+
+constexpr NodeId kNobody{1000};
+
+}  // namespace
+
+Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
+                   Identities& identities, const Random& random, Surroundings world,
+                   story::Teller& story)
+    : settings_(settings),
+      nodes_(nodes),
+      judge_(judge),
+      identities_(identities),
+      random_(random.Child(kTasks)),
+      dns_random_(random.Child(kDns)),
+      world_(world),
+      process_(world.scheduler, nullptr, random.Child(kProcess)),
+      client_(settings, nodes, judge, process_, world.calls, world.probes, story,
+              random.Child(kRequests),
+              [this] { return (is_essential_ || !healed_) && process_.Now() < give_up_; }),
+      next_spare_{Founders(settings) + 1} {
+  world.calls.SetLookUp(
+      [this](const std::string& service, const std::string&) { return LookUp(service); });
+}
+
+void Operator::Ask(FaultKind kind, NodeId node, std::uint64_t group) {
+  Queue({.kind = kind, .node = node, .group = group});
+}
+
+void Operator::GivenUp(const SimNode& node) {
+  if (settings_.repair != 0 && !node.is_another() && node.repairs() != node.has_lost_files()) {
+    Queue({.kind = FaultKind::kReplace, .node = node.id(), .repairs = true});
+  }
+}
+
+void Operator::Heal() {
+  healed_ = true;
+  std::erase_if(queue_, [](const Task& task) { return !task.repairs; });
+}
+
+void Operator::Queue(const Task& task) {
+  queue_.push_back(task);
+  if (!is_busy_) {
+    is_busy_ = true;
+    world_.quiet.Begins();
+    // In an event of its own: a node may be in the middle of its start.
+    process_.Post({}, [this] { process_.Start([this] { Run(); }); });
+  }
+}
+
+void Operator::Run() {
+  while (!queue_.empty()) {
+    const Task task = queue_.front();
+    queue_.pop_front();
+    is_essential_ = task.repairs;
+    give_up_ = process_.Now() + Microseconds(10 * settings_.election_timeout_us);
+    Do(task);
+  }
+  is_busy_ = false;
+  world_.quiet.Ends(world_.scheduler.now());
+}
+
+void Operator::Do(const Task& task) {
+  if (client_.DrawEtcd() && random_.Chance(1, 8)) {
+    client_.SendBadUrls(task.node);
+  }
+  switch (task.kind) {
+    case FaultKind::kJoin:
+      return Add(NodeId());
+    case FaultKind::kReplace:
+      return task.repairs && node(task.node).repairs() ? Rejoin(node(task.node))
+                                                       : Add(Removable(task.node));
+    case FaultKind::kLeave:
+      return client_.Remove(Removable(task.node));
+    case FaultKind::kPromote:
+      if (settings_.spares > 0 && random_.Chance(1, 4)) {
+        return client_.Replace(Removable({1 + random_.Below(nodes_.size())}), task.node);
+      }
+      return client_.Promote(task.node);
+    case FaultKind::kDemote:
+      return client_.Demote(task.node);
+    case FaultKind::kPrefer:
+      return client_.SetPriority(task.node);
+    case FaultKind::kReshape:
+      return client_.Reshape(task.group);
+    case FaultKind::kMove:
+      return Move(node(task.node));
+    default:
+      return client_.TransferLeadership(task.node);
+  }
+}
+
+void Operator::Add(NodeId replaces) {
+  if (!has_spare()) {
+    return;
+  }
+  SimNode& machine = node(next_spare_);
+  if (settings_.bootstrap == kBootstrapAsEtcd || client_.DrawEtcd()) {
+    if (replaces != NodeId()) {
+      client_.Remove(replaces);
+    }
+    AddByUrl(machine);
+  } else {
+    identities_.Expect(machine.id(), machine.id());
+    machine.Join(JoinSettings(settings_, machine.id(), replaces, random_));
+  }
+  while (!machine.has_started() && !machine.given_up()) {
+    client_.Pause();
+  }
+  // Otherwise nobody knows whether its ID was used.
+  next_spare_ = machine.has_started() ? next_spare_.Next() : kNobody;
+}
+
+void Operator::AddByUrl(SimNode& machine) {
+  const NodeId id = machine.id();
+  const std::string address = machine.addresses().peer.ToString();
+  identities_.Expect(id, id);
+  // After a failure, the operator looks into the member list.
+  while (!client_.TryAdd(id, address)) {
+    added_in_doubt_.insert(id);
+    client_.Pause();
+    if (IsMember(id)) {
+      break;
+    }
+  }
+  if (random_.Chance(1, 8)) {
+    added_in_doubt_.insert(id);
+    client_.TryAdd(id, address);  // by mistake: it must not add a second member
+  }
+  std::vector<server::Address> peers;
+  for (const auto& [other, member] : judge_.committed_membership().members) {
+    if (other != id) {
+      peers.push_back(node(other).addresses().peer);
+    }
+  }
+  machine.Join(AddedMemberSettings(settings_, id, peers));
+}
+
+void Operator::Rejoin(SimNode& machine) {
+  if (!has_spare() || MayBeAddedAgain(machine.id())) {
+    return;
+  }
+  SimNode& successor = node(next_spare_);
+  identities_.Expect(machine.id(), successor.id());
+  machine.AllowRejoin();
+  const auto may_succeed = [&] {
+    return machine.successor() != NodeId()
+               ? !successor.given_up()
+               : !machine.has_lost_files() && (!healed_ || HasOtherFounder(machine.id()));
+  };
+  while (!successor.has_started() && may_succeed()) {
+    client_.Pause();
+  }
+  next_spare_ = successor.has_started() ? next_spare_.Next() : kNobody;
+}
+
+// At most one machine moves, so that the others can always find each other.
+void Operator::Move(SimNode& machine) {
+  const bool all_know_it = std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
+    return each->has_started() || each->id().value > Founders(settings_);
+  });
+  const NodeId id = machine.id();
+  if (has_moved_ || settings_.node_tasks == 0 || settings_.upgrade != 0 || !all_know_it ||
+      !machine.running() || machine.is_another() || MayBeAddedAgain(id)) {
+    return;
+  }
+  has_moved_ = true;
+  world_.probes.Count(Probe::kMachineMoved);
+  machine.MovePeerPort();
+  if (!machine.flags().etcd.has_value()) {
+    return;  // its address keeper corrects the member list
+  }
+  const std::string address = machine.addresses().peer.ToString();
+  is_essential_ = true;
+  while (IsMember(id) && judge_.committed_membership().Find(id)->peer_address != address) {
+    give_up_ = process_.Now() + Microseconds(10 * settings_.election_timeout_us);
+    client_.SetPeerUrl(id, address);
+    client_.Pause();
+  }
+}
+
+bool Operator::MayBeAddedAgain(NodeId id) const {
+  return added_in_doubt_.contains(id) ||
+         (id.value > Founders(settings_) && node(id).joins_in_doubt());
+}
+
+// A machine that joins later must not be removed by a late request before it has its ID.
+NodeId Operator::Removable(NodeId id) const {
+  const bool has_id = id.value <= Founders(settings_) || node(id).has_started();
+  return has_id && !MayBeAddedAgain(id) ? id : kNobody;
+}
+
+// Those are the addresses that a first member certainly knows.
+bool Operator::HasOtherFounder(NodeId id) const {
+  return std::any_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
+    return each->id() != id && each->id().value <= Founders(settings_) && IsMember(each->id()) &&
+           !each->given_up() && !each->is_another() && !each->has_moved();
+  });
+}
+
+// While faults last, it may fail, or give a list of peers that is incomplete or wrong.
+absl::StatusOr<std::vector<std::string>> Operator::LookUp(const std::string& service) {
+  const bool for_peers = service == net::kPeerService;
+  std::vector<std::string> addresses;
+  for (const std::unique_ptr<SimNode>& each : nodes_) {
+    if (!for_peers) {
+      addresses.push_back(each->addresses().client.ToString());
+    } else if (each->id().value <= Founders(settings_)) {
+      addresses.push_back(each->addresses().peer.ToString());
+    }
+  }
+  if (healed_ || !dns_random_.Chance(1, 8)) {
+    return addresses;
+  }
+  if (dns_random_.Chance(1, 3)) {
+    return absl::UnavailableError("the name server fails");
+  }
+  std::string& wrong = addresses[dns_random_.Below(addresses.size())];
+  if (dns_random_.Chance(1, 2)) {
+    wrong = "10.0.1.1:7101";
+  } else {
+    wrong = addresses.back();
+    addresses.pop_back();
+  }
+  return addresses;
+}
+
+}  // namespace lockstep::sim

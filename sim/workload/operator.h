@@ -1,0 +1,99 @@
+// Those who run the cluster: they add machines, remove, replace, promote and demote members, and transfer
+// leadership, while everything else goes on. They also run its name server.
+//
+// They do one task at a time, so that spare machines get their IDs in order. A task is given up after its
+// patience, except one that adds a machine or moves one: that may have happened already.
+
+#ifndef LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_
+#define LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "core/random.h"
+#include "sim/base/process.h"
+#include "sim/check/membership/identities.h"
+#include "sim/check/model/judge.h"
+#include "sim/machine/node.h"
+#include "sim/machine/node_listener.h"
+#include "sim/plan/plan.h"
+#include "sim/workload/member_client.h"
+
+namespace lockstep::sim {
+
+using Nodes = std::vector<std::unique_ptr<SimNode>>;
+
+class Operator final : public NodeListener {
+ public:
+  // REQUIRES: everything named outlives this.
+  Operator(const Settings& settings, Nodes& nodes, const Judge& judge, Identities& identities,
+           const Random& random, Surroundings world, story::Teller& story);
+  ~Operator() override { process_.Kill(); }
+  Operator(const Operator&) = delete;
+  Operator& operator=(const Operator&) = delete;
+
+  // `node` is the one that the request names, 0 if it names none; `group` as in Fault.
+  void Ask(FaultKind kind, NodeId node, std::uint64_t group);
+
+  // With Settings::repair, a node that repairs itself gets the next spare machine's ID, and one that
+  // cannot is replaced by that machine. This goes on after Heal().
+  void GivenUp(const SimNode& node) override;
+
+  // Only repairs, and the addition or move that has begun, are still carried out.
+  void Heal();
+  bool idle() const { return !is_busy_; }
+
+ private:
+  struct Task {
+    FaultKind kind;
+    NodeId node;  // that it names
+    std::uint64_t group = 0;
+    bool repairs = false;
+  };
+
+  void Queue(const Task& task);
+  void Run();
+  void Do(const Task& task);
+  void Add(NodeId replaces);
+  void AddByUrl(SimNode& machine);
+  void Rejoin(SimNode& machine);
+  void Move(SimNode& machine);
+
+  SimNode& node(NodeId id) const { return *nodes_[id.value - 1]; }
+  bool has_spare() const { return next_spare_.value <= nodes_.size(); }
+  bool IsMember(NodeId id) const { return judge_.committed_membership().Find(id) != nullptr; }
+  // A late copy of the request that added it would add it again once it is removed, or has moved.
+  bool MayBeAddedAgain(NodeId id) const;
+  // The ID to name in a request to remove `id`: one that nobody has, if that is not safe.
+  NodeId Removable(NodeId id) const;
+  bool HasOtherFounder(NodeId id) const;
+  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service);
+
+  const Settings& settings_;
+  Nodes& nodes_;
+  const Judge& judge_;
+  Identities& identities_;
+  Random random_;
+  Random dns_random_;
+  Surroundings world_;
+  Process process_;
+  MemberClient client_;
+
+  std::deque<Task> queue_;
+  bool is_busy_ = false;
+  bool is_essential_ = false;  // the current task: Heal() does not end it
+  Instant give_up_;            // the current request
+  NodeId next_spare_;          // beyond the last machine if none is left
+  std::set<NodeId> added_in_doubt_;
+  bool has_moved_ = false;
+  bool healed_ = false;
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_WORKLOAD_OPERATOR_H_

@@ -1,0 +1,228 @@
+// An administrator changes users, roles and alarms.
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "absl/strings/escaping.h"
+#include "server/node/etcd_files/auth_records.h"
+#include "sim/workload/scripts/auth_judge.h"
+#include "sim/workload/scripts/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+using Action = kv::AuthChange::Action;
+
+// The password stands in the place of its hash.
+kv::AuthChange DrawChange(User& user) {
+  const PlainAuth& auth = user.world.judge.exactly_once().reference().auth();
+  kv::AuthChange change{
+      .user = DrawUserName(user), .role = DrawRoleName(user), .password_hash = DrawPassword(user)};
+  if (!user.OneIn(8)) {
+    // What is missing for a cluster with users.
+    change.user = auth.is_enabled ? change.user : kv::kRoot;
+    change.role = auth.is_enabled ? change.role : kv::kRoot;
+    if (!auth.users.contains(change.user)) {
+      change.action = Action::kAddUser;
+      change.no_password = user.OneIn(8);
+      return change;
+    }
+    if (!auth.is_enabled) {
+      change.action =
+          auth.users.at(kv::kRoot).roles.contains(kv::kRoot) ? Action::kEnable : Action::kGrantRole;
+      return change;
+    }
+    if (!auth.roles.contains(change.role)) {
+      change.action = Action::kAddRole;
+      return change;
+    }
+  }
+  using enum kv::AuthChange::Action;
+  constexpr Action kFrequent[] = {kGrantPermission, kGrantPermission, kGrantPermission,
+                                  kGrantRole,       kGrantRole,       kRevokePermission,
+                                  kRevokeRole,      kChangePassword};
+  change.action =
+      user.OneIn(6)
+          ? static_cast<Action>(user.random.Between(1, static_cast<int>(kRevokePermission)))
+          : kFrequent[user.random.Below(std::size(kFrequent))];
+  const kv::KeyRange keys = DrawGuardedKeys(user, /*may_be_open=*/true);
+  change.permission = {keys.key, user.OneIn(20) ? "a" : keys.end,
+                       static_cast<kv::Permission::Type>(user.random.Below(3))};
+  if (const auto role = auth.roles.find(change.role);
+      change.action == kRevokePermission && role != auth.roles.end() && !role->second.empty()) {
+    change.permission = role->second[user.random.Below(role->second.size())];
+  }
+  if (change.action == kAddRole && user.OneIn(4)) {
+    change.role.clear();
+  }
+  return change;
+}
+
+class Administrator {
+ public:
+  Administrator(User& user, AuthJudge& judge, const kv::AuthChange& change)
+      : user_(user), judge_(judge), change_(change) {}
+
+  void Send() {
+    const auto& [action, name, role, password, no_password, permission] = change_;
+    switch (action) {
+      case Action::kEnable:
+        return Call("AuthEnable", pb::AuthEnableRequest());
+      case Action::kDisable:
+        return Call("AuthDisable", pb::AuthDisableRequest());
+      case Action::kAddUser: {
+        auto request = Named<pb::AuthUserAddRequest>(name);
+        request.set_password(password);
+        request.set_hashedpassword("ignored");
+        request.mutable_options()->set_no_password(no_password);
+        return Call("UserAdd", request);
+      }
+      case Action::kDeleteUser:
+        return Call("UserDelete", Named<pb::AuthUserDeleteRequest>(name));
+      case Action::kChangePassword: {
+        auto request = Named<pb::AuthUserChangePasswordRequest>(name);
+        if (user_.OneIn(4)) {
+          request.set_hashedpassword(
+              absl::Base64Escape(user_.UniqueValue().substr(0, 16) + "$" + password));
+        } else {
+          request.set_password(password);
+        }
+        return Call("UserChangePassword", request);
+      }
+      case Action::kGrantRole: {
+        auto request = OfRole<pb::AuthUserGrantRoleRequest>();
+        request.set_user(name);
+        return Call("UserGrantRole", request);
+      }
+      case Action::kRevokeRole: {
+        auto request = OfRole<pb::AuthUserRevokeRoleRequest>();
+        request.set_name(name);
+        return Call("UserRevokeRole", request);
+      }
+      case Action::kAddRole:
+        return Call("RoleAdd", Named<pb::AuthRoleAddRequest>(role));
+      case Action::kDeleteRole:
+        return Call("RoleDelete", OfRole<pb::AuthRoleDeleteRequest>());
+      case Action::kGrantPermission: {
+        auto request = Named<pb::AuthRoleGrantPermissionRequest>(role);
+        server::etcd_files::Encode(permission, request.mutable_perm());
+        return Call("RoleGrantPermission", request);
+      }
+      case Action::kRevokePermission: {
+        auto request = OfRole<pb::AuthRoleRevokePermissionRequest>();
+        request.set_key(permission.key);
+        request.set_range_end(permission.end);
+        return Call("RoleRevokePermission", request);
+      }
+    }
+  }
+
+ private:
+  template <class Request>
+  static Request Named(const std::string& name) {
+    Request request;
+    request.set_name(name);
+    return request;
+  }
+  template <class Request>
+  Request OfRole() const {
+    Request request;
+    request.set_role(change_.role);
+    return request;
+  }
+
+  // Without salts, and without what time changes.
+  static PlainAuth Comparable(PlainAuth auth) {
+    auth.tokens.clear();
+    for (auto& [name, each] : auth.users) {
+      each.password_hash.erase(0, each.password_hash.find('$') + 1);
+    }
+    return auth;
+  }
+
+  // All responses have only a header.
+  void Call(const std::string& name, const google::protobuf::Message& request) {
+    const bool hashes =
+        change_.action == Action::kAddUser || change_.action == Action::kChangePassword;
+    const auto called = judge_.Call<pb::AuthEnableResponse>("/etcdserverpb.Auth/" + name, request,
+                                                            {{Need::kRoot}}, /*is_local=*/hashes);
+    const std::optional<kv::CommandError> error = AuthErrorOf(called.status.text);
+    if (IsDenial(error) || error == kv::CommandError::kNoSpaceAlarm) {
+      return;
+    }
+    if (!called.ok() && !error) {
+      user_.CheckUnavailable(called, pb::AuthEnableRequest());
+      return;
+    }
+    // Some state has led to this result, and then to the state that the change makes of it.
+    std::vector<PlainAuth> expected;
+    const bool fits = judge_.AnyDuringCall([&](const PlainAuth& auth) {
+      PlainAuth after = auth;
+      std::optional<kv::CommandError> result = auth.Denies(judge_.credentials(), {{Need::kRoot}});
+      result = result ? result : after.Execute(change_);
+      if (!result) {
+        expected.push_back(Comparable(after));
+      }
+      return error ? result == error
+                   : std::count(expected.begin(), expected.end(), Comparable(auth)) > 0;
+    });
+    user_.Require(fits, kPermissionsHold, called.start,
+                  name + " for '" + change_.user + "' and '" + change_.role +
+                      "' does not do what it says: \"" + called.status.text + "\"",
+                  called.response);
+  }
+
+  User& user_;
+  AuthJudge& judge_;
+  const kv::AuthChange change_;
+};
+
+}  // namespace
+
+void ChangeUsers(User& user, AuthJudge& judge, const kv::AuthChange& change) {
+  Administrator(user, judge, change).Send();
+}
+
+void AdministerUsers(User& user) {
+  AuthJudge judge(user);
+  if (user.OneIn(5)) {
+    judge.DrawIdentity();
+  }
+  for (std::int64_t left = user.random.Between(1, 3); left > 0; --left) {
+    ChangeUsers(user, judge, DrawChange(user));
+  }
+}
+
+void RaiseAlarm(User& user) {
+  AuthJudge judge(user);
+  if (user.OneIn(5)) {
+    judge.DrawIdentity();
+  }
+  const kv::Alarm alarm{{1 + user.random.Below(2)},
+                        user.OneIn(2) ? kv::Alarm::Type::kNoSpace : kv::Alarm::Type::kCorrupt};
+  pb::AlarmRequest request;
+  request.set_memberid(alarm.member.value);
+  request.set_alarm(static_cast<pb::AlarmType>(alarm.type));
+  for (const bool raises : {true, false}) {
+    request.set_action(raises ? pb::AlarmRequest::ACTIVATE : pb::AlarmRequest::DEACTIVATE);
+    const auto called = judge.Call<pb::AlarmResponse>("/etcdserverpb.Maintenance/Alarm", request,
+                                                      {{Need::kRoot}}, /*is_local=*/true);
+    user.Require(!called.ok() || judge.AnyDuringCall([&](const PlainAuth& auth) {
+      return auth.alarms.contains(alarm) == raises;
+    }),
+                 "permissions", called.start, "nothing has come of", request);
+    pb::PutRequest put;
+    put.set_key(DrawGuardedKey(user));
+    const auto written =
+        judge.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put, {{Need::kWrite, {put.key()}}});
+    user.Require(!written.ok() ||
+                     judge.AnyDuringCall([](const PlainAuth& auth) { return auth.alarms.empty(); }),
+                 "permissions", written.start, "an alarm was active during", put);
+    if (AuthErrorOf(written.status.text) == kv::CommandError::kCorruptAlarm) {
+      user.world.probes.Count(Probe::kRefusedByAlarm);
+    }
+  }
+}
+
+}  // namespace lockstep::sim

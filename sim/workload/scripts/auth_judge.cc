@@ -1,0 +1,202 @@
+#include "sim/workload/scripts/auth_judge.h"
+
+#include <algorithm>
+#include <iterator>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "core/kv/machine.h"
+#include "net/error.h"
+#include "sim/machine/sim_crypto.h"
+
+namespace lockstep::sim {
+namespace {
+
+using kv::CommandError;
+using Proof = kv::Credentials::Proof;
+
+std::string OneOf(User& user, const std::vector<std::string>& all) {
+  return all[user.random.Below(all.size())];
+}
+
+const Reference& ReferenceOf(const User& user) {
+  return user.world.judge.exactly_once().reference();
+}
+
+}  // namespace
+
+std::string DrawUserName(User& user) {
+  return OneOf(user, {"ann", "ann", "ann", "bob", "bob", "root"});
+}
+std::string DrawRoleName(User& user) {
+  return OneOf(user, {"r", "r", "r", "r", "s", "s", "s", "root"});
+}
+std::string DrawPassword(User& user) { return user.OneIn(6) ? "other" : "usual"; }
+std::string DrawGuardedKey(User& user) {
+  return OneOf(user, {"p/1", "p/2", std::string("p/2\0", 4), "p/3", "p/4"});
+}
+
+kv::KeyRange DrawGuardedKeys(User& user, bool may_be_open) {
+  kv::KeyRange keys{DrawGuardedKey(user)};
+  if (user.OneIn(5)) {
+    keys = {"p/", "p0"};
+  } else if (may_be_open && user.OneIn(6)) {
+    keys.end = kv::kNoEnd;
+  } else if (const std::string other = DrawGuardedKey(user); other != keys.key && user.OneIn(2)) {
+    keys = {std::min(keys.key, other), std::max(keys.key, other)};
+  }
+  return keys;
+}
+
+std::optional<CommandError> AuthErrorOf(const std::string& text) {
+  for (auto number = static_cast<int>(CommandError::kNoSpaceAlarm);
+       number <= static_cast<int>(CommandError::kInvalidAuthChange); ++number) {
+    const auto error = static_cast<CommandError>(number);
+    if (absl::StrContains(text, std::string(net::AuthErrorText(error)))) {
+      return error;
+    }
+  }
+  return std::nullopt;
+}
+
+bool IsDenial(std::optional<CommandError> error) {
+  return error >= CommandError::kNoCredentials && error <= CommandError::kPermissionDenied;
+}
+
+void AuthJudge::ShowCertificate(const std::string& common_name) {
+  credentials_ = {Proof::kCertificate, common_name};
+  user_.transport.headers() = {{kCommonNameHeader, common_name}};
+}
+
+void AuthJudge::ShowNothing() {
+  credentials_ = {};
+  user_.transport.headers() = {{kCommonNameHeader, kNoCertificate}};
+}
+
+// Beside root's certificate, which must not count then.
+void AuthJudge::ShowToken(std::string token) {
+  token_ = std::move(token);
+  user_.transport.headers() = {
+      user_.OneIn(2) ? std::pair<std::string, std::string>("token", token_)
+                     : std::pair<std::string, std::string>("authorization", "Bearer " + token_)};
+}
+
+bool AuthJudge::LogIn(const std::string& name, const std::string& password) {
+  pb::AuthenticateRequest request;
+  request.set_name(name);
+  request.set_password(password);
+  const auto called =
+      Call<pb::AuthenticateResponse>("/etcdserverpb.Auth/Authenticate", request, {});
+  request.clear_password();
+  const auto matches = [&](const PlainAuth& auth) {
+    return auth.users.contains(name) &&
+           SimCrypto::IsHashOf(auth.users.at(name).password_hash, password);
+  };
+  const std::optional<CommandError> error = AuthErrorOf(called.status.text);
+  if (!called.ok()) {
+    // A password that is set again has another hash.
+    std::set<std::string> hashes;
+    const bool has_reason = AnyDuringCall([&](const PlainAuth& auth) {
+      hashes.insert(auth.users.contains(name) ? auth.users.at(name).password_hash : "");
+      return error == CommandError::kAuthNotEnabled ? !auth.is_enabled
+                                                    : !matches(auth) || hashes.size() > 1;
+    });
+    if (error == CommandError::kAuthNotEnabled ||
+        absl::StrContains(called.status.text, "authentication failed")) {
+      user_.Require(has_reason, kPermissionsHold, called.start,
+                    "\"" + called.status.text + "\" is no true response to", request);
+    } else {
+      user_.CheckUnavailable(called, request);
+    }
+    return false;
+  }
+  const std::string& token = called.response.token();
+  const std::optional<server::JwtClaims> claims = SimCrypto::ClaimsOf(token);
+  credentials_ = claims ? kv::Credentials{Proof::kJwt, claims->user, claims->revision}
+                        : kv::Credentials{Proof::kToken};
+  const bool is_numbered =
+      claims || absl::SimpleAtoi(token.substr(token.find('.') + 1), &credentials_.number);
+  const bool is_right = is_numbered && AnyDuringCall([&](const PlainAuth& auth) {
+                          if (claims) {
+                            return auth.is_enabled && matches(auth) && claims->user == name &&
+                                   claims->revision == auth.revision;
+                          }
+                          const auto issued = auth.tokens.find(credentials_.number);
+                          if (issued == auth.tokens.end()) {
+                            return false;
+                          }
+                          credentials_.name = issued->second.digest;
+                          return matches(auth) && issued->second.user == name &&
+                                 !absl::StrContains(token, issued->second.digest);
+                        });
+  user_.Require(is_right, kPermissionsHold, called.start,
+                "a token was issued without the user's password for", request);
+  user_.world.probes.Count(Probe::kLoggedIn);
+  ShowToken(token);
+  return true;
+}
+
+void AuthJudge::SpoilToken() {
+  ShowToken(credentials_.proof == Proof::kJwt ? SimCrypto::Expired(token_)
+                                              : "A" + token_.substr(user_.OneIn(4) ? 0 : 1));
+  credentials_ = {Proof::kInvalid};
+}
+
+void AuthJudge::DrawIdentity() {
+  if (user_.OneIn(3)) {
+    ShowCertificate(user_.OneIn(8) ? "nobody" : DrawUserName(user_));
+    return;
+  }
+  ShowNothing();
+  if (user_.OneIn(10)) {
+    return;
+  }
+  // Not as an argument: compilers evaluate those in different orders.
+  const std::string password = DrawPassword(user_);
+  if (LogIn(DrawUserName(user_), password) && user_.OneIn(8)) {
+    SpoilToken();
+  }
+}
+
+Index AuthJudge::Begin(NodeId member, bool is_local) const {
+  if (!is_local) {
+    return ReferenceOf(user_).last_index();
+  }
+  // One that restarts goes back to its checkpoint until it has replayed its log.
+  const Index own = user_.MustProgress(user_.Begin(member))
+                        ? user_.node(member).replica().machine().applied_index()
+                        : Index();
+  // A member waits for the entry of a token that it is shown.
+  return credentials_.proof == Proof::kToken ? std::max(own, Index{credentials_.number}) : own;
+}
+
+bool AuthJudge::AnySince(Index first, const std::function<bool(const PlainAuth&)>& fits) const {
+  const std::map<Index, PlainAuth>& history = ReferenceOf(user_).auth_history();
+  return std::any_of(std::prev(history.upper_bound(first)), history.end(),
+                     [&fits](const auto& each) { return fits(each.second); });
+}
+
+void AuthJudge::Check(Index first, const CallStart& start, const net::CallStatus& status,
+                      const Needs& needs, const google::protobuf::Message& request) const {
+  const std::optional<CommandError> error = AuthErrorOf(status.text);
+  if (needs.empty() || (!status.ok() && !IsDenial(error))) {
+    return;
+  }
+  const bool fits = AnySince(
+      first, [&](const PlainAuth& auth) { return auth.Denies(credentials_, needs) == error; });
+  user_.Require(fits, kPermissionsHold, start,
+                absl::StrCat("'", ReferenceOf(user_).auth().NameOf(credentials_), "' (proof ",
+                             static_cast<int>(credentials_.proof), ")",
+                             status.ok() ? " has no permission for"
+                                         : " is told \"" + status.text + "\" without a reason for"),
+                request);
+  if (!status.ok() || !ReferenceOf(user_).auth().IsRoot(credentials_)) {
+    user_.world.probes.Count(status.ok() ? Probe::kRequestPermitted : Probe::kRequestDenied);
+  }
+}
+
+}  // namespace lockstep::sim

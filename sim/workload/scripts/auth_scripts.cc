@@ -1,0 +1,476 @@
+// Users with and without permissions call every kind of method.
+
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "net/client.h"
+#include "net/proto/cluster.pb.h"
+#include "net/proto/etcd/lock.pb.h"
+#include "net/proto/kv.pb.h"
+#include "sim/machine/sim_crypto.h"
+#include "sim/workload/scripts/auth_judge.h"
+#include "sim/workload/scripts/library_client.h"
+#include "sim/workload/scripts/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+using kv::CommandError;
+using Proof = kv::Credentials::Proof;
+
+template <class Request>
+Request WithKeys(const kv::KeyRange& keys) {
+  Request request;
+  request.set_key(keys.key);
+  request.set_range_end(keys.end);
+  return request;
+}
+
+// Adds an operation of any kind, and what it needs.
+void DrawOperation(User& user, int depth, pb::RequestOp* operation, Needs* needs) {
+  const std::uint64_t kind = user.random.Below(depth > 0 ? 4 : 3);
+  const bool wants_previous = user.OneIn(3);
+  const kv::KeyRange keys =
+      kind == 1 ? kv::KeyRange{DrawGuardedKey(user)} : DrawGuardedKeys(user, kind == 0);
+  if (kind == 3) {
+    pb::TxnRequest& nested = *operation->mutable_request_txn();
+    DrawOperation(user, depth - 1, user.OneIn(2) ? nested.add_success() : nested.add_failure(),
+                  needs);
+    return;
+  }
+  if (kind == 0) {
+    *operation->mutable_request_range() = WithKeys<pb::RangeRequest>(keys);
+  } else if (kind == 1) {
+    operation->mutable_request_put()->set_key(keys.key);
+    operation->mutable_request_put()->set_prev_kv(wants_previous);
+  } else {
+    *operation->mutable_request_delete_range() = WithKeys<pb::DeleteRangeRequest>(keys);
+    operation->mutable_request_delete_range()->set_prev_kv(wants_previous);
+  }
+  if (kind != 0) {
+    needs->push_back({Need::kWrite, keys});
+  }
+  if (kind == 0 || wants_previous) {
+    needs->push_back({Need::kRead, keys});
+  }
+}
+
+void Transact(User& user, AuthJudge& judge) {
+  pb::TxnRequest request;
+  Needs needs;
+  if (user.OneIn(3)) {
+    needs.push_back({Need::kRead, DrawGuardedKeys(user, true)});
+    *request.add_compare() = WithKeys<pb::Compare>(needs.back().keys);
+  }
+  DrawOperation(user, 2, request.add_success(), &needs);
+  if (user.OneIn(3)) {
+    DrawOperation(user, 1, request.add_failure(), &needs);
+  }
+  if (user.OneIn(3)) {
+    v1::ExecuteRequest native;
+    native.set_txn(request.SerializeAsString());
+    judge.Call<v1::ExecuteResponse>("/lockstep.v1.Kv/Execute", native, needs);
+  } else {
+    judge.Call<pb::TxnResponse>("/etcdserverpb.KV/Txn", request, needs);
+  }
+}
+
+void ReadKeys(User& user, AuthJudge& judge) {
+  if (user.OneIn(4)) {
+    v1::GetRequest request;
+    Needs needs;
+    for (int i = 0; i < 2; ++i) {
+      request.add_keys(DrawGuardedKey(user));
+      needs.push_back({Need::kRead, {request.keys(i)}});
+    }
+    judge.Call<v1::GetResponse>("/lockstep.v1.Kv/Get", request, needs);
+    return;
+  }
+  const kv::KeyRange keys = DrawGuardedKeys(user, true);
+  auto request = WithKeys<pb::RangeRequest>(keys);
+  request.set_serializable(user.OneIn(2));
+  judge.Call<pb::RangeResponse>("/etcdserverpb.KV/Range", request, {{Need::kRead, keys}},
+                                request.serializable());
+}
+
+// Root attaches a key to the user's lease, so that the user needs a permission on that key too.
+void UseGuardedLease(User& user, AuthJudge& judge) {
+  pb::LeaseGrantRequest grant;
+  grant.set_ttl(20 * user.election_timeout().ns / Seconds(1).ns);
+  const auto granted =
+      judge.Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", grant, {{Need::kUser}});
+  if (!granted.ok()) {
+    return;
+  }
+  pb::PutRequest put;
+  put.set_key(DrawGuardedKey(user));
+  put.set_lease(granted.response.id());
+  const auto own = std::exchange(user.transport.headers(), {});
+  user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
+  user.transport.headers() = own;
+
+  pb::LeaseTimeToLiveRequest inspect;
+  inspect.set_id(put.lease());
+  inspect.set_keys(user.OneIn(2));
+  const auto told =
+      judge.Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", inspect,
+                                              inspect.keys() ? Needs() : Needs{{Need::kUser}});
+  for (const std::string& key : told.response.keys()) {
+    const bool may_read = judge.AnyDuringCall([&](const PlainAuth& auth) {
+      return !auth.Denies(judge.credentials(), {{Need::kRead, {key}, true}});
+    });
+    user.Require(may_read && inspect.keys(), kPermissionsHold, told.start,
+                 "the user may not know the keys of", told.response);
+  }
+  // The model judges these when their entries are applied.
+  put.set_key(DrawGuardedKey(user));
+  user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
+  pb::LeaseRevokeRequest revoke;
+  revoke.set_id(put.lease());
+  if (user.OneIn(2)) {
+    const std::unique_ptr<net::CallStream> stream =
+        user.Open(user.DrawMember(), "/etcdserverpb.Lease/LeaseKeepAlive");
+    stream->Write(revoke.SerializeAsString());  // both requests have only the ID
+    stream->Read(user.Deadline());
+  }
+  user.Call<pb::LeaseRevokeResponse>(user.DrawMember(), "/etcdserverpb.Lease/LeaseRevoke", revoke);
+}
+
+// No event comes of a change that was made after the permission was revoked.
+void WatchGuardedKeys(User& user, AuthJudge& judge) {
+  const kv::KeyRange keys = DrawGuardedKeys(user, false);
+  const Needs needs = {{Need::kRead, keys}};
+  pb::WatchRequest request;
+  *request.mutable_create_request() = WithKeys<pb::WatchCreateRequest>(keys);
+  const CallStart start = user.Begin(user.DrawMember());
+  const Index first = judge.Begin(start.member, /*is_local=*/true);
+  const std::unique_ptr<net::CallStream> stream =
+      user.Open(start.member, "/etcdserverpb.Watch/Watch");
+  stream->Write(request.SerializeAsString());
+  pb::WatchResponse response;
+  if (!User::Read(*stream, user.Deadline(), &response)) {
+    return;
+  }
+  judge.Check(first, start,
+              {.code = response.canceled() ? absl::StatusCode::kUnknown : absl::StatusCode::kOk,
+               .text = response.cancel_reason()},
+              needs, request);
+  if (response.canceled()) {
+    return;
+  }
+  // The watch belongs to the user from now on, whatever becomes of the token.
+  kv::Credentials owner = judge.credentials();
+  judge.AnySince(first, [&](const PlainAuth& auth) {
+    const std::string name = auth.NameOf(judge.credentials());
+    owner = name.empty() ? owner : kv::Credentials{Proof::kCertificate, name};
+    return !name.empty();
+  });
+  const auto own = std::exchange(user.transport.headers(), {});
+  AuthJudge root(user);
+  if (user.OneIn(2) && owner.proof != Proof::kToken) {  // a token's name is its digest
+    ChangeUsers(user, root,
+                {.action = kv::AuthChange::Action::kRevokeRole,
+                 .user = owner.name,
+                 .role = DrawRoleName(user)});
+  }
+  pb::PutRequest put;
+  put.set_key(keys.key);
+  user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
+  user.transport.headers() = own;
+
+  const Reference& reference = user.world.judge.exactly_once().reference();
+  const auto is_denied = [&](const PlainAuth& auth) {
+    return auth.Denies(owner, needs).has_value();
+  };
+  for (const Instant end = user.process.Now() + user.election_timeout();
+       User::Read(*stream, end, &response);) {
+    if (response.canceled() && response.compact_revision() == 0) {
+      user.Require(
+          judge.AnySince(first,
+                         [&](const PlainAuth& auth) {
+                           return is_denied(auth) || auth.Denies(judge.credentials(), needs);
+                         }),
+          kPermissionsHold, start, "the watch had its permission, and has ended with", response);
+      user.world.probes.Count(Probe::kWatchRevoked);
+      return;
+    }
+    for (const mvccpb::Event& event : response.events()) {
+      Index made = reference.last_index();
+      while (made > first && reference.RevisionAt(made.Previous()).value >=
+                                 static_cast<std::uint64_t>(event.kv().mod_revision())) {
+        made = made.Previous();
+      }
+      if (judge.AnySince(made, [&](const PlainAuth& auth) { return !is_denied(auth); })) {
+        continue;
+      }
+      Index revoked;
+      for (auto each = reference.auth_history().rbegin();
+           each != reference.auth_history().rend() && is_denied(each->second); ++each) {
+        revoked = each->first;
+      }
+      user.Fail(kPermissionsHold,
+                absl::StrCat("got the change of ", event.kv().key(), " at revision ",
+                             event.kv().mod_revision(), " on a watch of user '", owner.name,
+                             "', but entry ", revoked.value,
+                             " had revoked its permission and must have canceled it"),
+                {{.kind = Evidence::Kind::kAppended, .index = revoked}});
+    }
+  }
+}
+
+// One user's reply, which holds a value, must not go to another one who repeats its sequence number.
+void BorrowSession(User& user, AuthJudge& judge) {
+  v1::OpenSessionRequest open;
+  open.set_time_to_live_ms(
+      static_cast<std::uint64_t>(10 * user.election_timeout().ns / Milliseconds(1).ns));
+  open.set_forward(true);
+  const auto opened =
+      judge.Call<v1::OpenSessionResponse>("/lockstep.v1.Kv/OpenSession", open, {{Need::kUser}});
+  if (!opened.ok()) {
+    return;
+  }
+  const Index first = judge.Begin({}, /*is_local=*/false);
+  const kv::Credentials owner = judge.credentials();
+  const auto own = user.transport.headers();
+  AuthJudge other(user);
+  other.ShowCertificate(DrawUserName(user));
+  const auto others = std::exchange(user.transport.headers(), own);
+
+  v1::PutRequest put;
+  put.set_key(DrawGuardedKey(user));
+  put.mutable_session()->set_id(opened.response.session_id());
+  put.mutable_session()->set_sequence(1);
+  put.mutable_session()->set_forward(true);
+  const NodeId member = user.DrawMember();
+  const std::unique_ptr<net::CallStream> written = user.Open(member, "/lockstep.v1.Kv/Put");
+  written->Write(put.SerializeAsString());
+  if (user.OneIn(2)) {
+    written->Read(user.Deadline());  // else both are in flight together
+  }
+  user.transport.headers() = others;
+  v1::TxnRequest nothing;
+  *nothing.mutable_session() = put.session();
+  const auto called = user.Call<v1::TxnResponse>(member, "/lockstep.v1.Kv/Txn", nothing);
+  std::set<std::string> owners;
+  const bool may_use = judge.AnySince(
+      std::min(first, Index{opened.response.session_id()}), [&](const PlainAuth& auth) {
+        owners.insert(auth.NameOf(owner));
+        return auth.IsRoot(other.credentials()) || owners.contains(other.credentials().name);
+      });
+  user.Require(!called.ok() || may_use, kPermissionsHold, called.start,
+               "another user's session responds", called.response);
+  v1::CloseSessionRequest close;
+  close.set_session_id(opened.response.session_id());
+  close.set_forward(true);
+  user.Call<v1::CloseSessionResponse>(member, "/lockstep.v1.Kv/CloseSession", close);
+  user.transport.headers() = own;
+}
+
+// None of these changes anything.
+void Operate(User& user, AuthJudge& judge) {
+  constexpr std::uint64_t kNoMember = 99;
+  const CallStart start = user.Begin(user.DrawMember());
+  const Index first = judge.Begin(start.member, /*is_local=*/true);
+  const std::uint64_t kind = user.random.Below(7);
+  if (kind == 0) {
+    judge.Call<pb::StatusResponse>("/etcdserverpb.Maintenance/Status", pb::StatusRequest(),
+                                   {{Need::kUser}}, true);
+  } else if (kind == 1) {
+    judge.Call<v1::MembersResponse>("/lockstep.v1.Cluster/Members", v1::MembersRequest(),
+                                    {{Need::kUser}}, true);
+  } else if (kind == 2) {
+    judge.Call<pb::DefragmentResponse>("/etcdserverpb.Maintenance/Defragment",
+                                       pb::DefragmentRequest(), {{Need::kRoot}}, true);
+  } else if (kind == 3) {
+    judge.Call<v1::SessionsResponse>("/lockstep.v1.Kv/Sessions", v1::SessionsRequest(),
+                                     {{Need::kRoot}});
+  } else if (kind == 4) {
+    judge.Call<pb::CompactionResponse>("/etcdserverpb.KV/Compact", pb::CompactionRequest(),
+                                       {{Need::kRoot}});
+  } else if (kind == 5) {
+    const std::unique_ptr<net::CallStream> stream =
+        user.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
+    stream->Write("");
+    const bool has_data = stream->Read(user.Deadline()).has_value();
+    judge.Check(first, start,
+                has_data ? net::CallStatus()
+                         : stream->status().value_or(net::CallStatus{absl::StatusCode::kCancelled}),
+                {{Need::kRoot}}, pb::SnapshotRequest());
+  } else if (user.settings().auth == 2) {
+    // On a peer port without certificates only a token counts.
+    if (judge.credentials().proof == Proof::kCertificate) {
+      judge.ShowNothing();
+    }
+    v1::TransferLeadershipRequest request;
+    request.set_node_id(kNoMember);
+    const net::CallStatus status =
+        user.transport
+            .Call(user.node(start.member).addresses().peer.ToString(),
+                  "/lockstep.v1.Cluster/TransferLeadership", request.SerializeAsString(),
+                  {.deadline = user.Deadline()})
+            .status;
+    const bool is_permitted = status.text.ends_with("is not a voter");
+    judge.Check(Index(), start, is_permitted ? net::CallStatus() : status, {{Need::kRoot}},
+                request);
+  }
+}
+
+void Inquire(User& user, AuthJudge& judge) {
+  const std::string name = DrawUserName(user);
+  const std::string role = DrawRoleName(user);
+  const auto check = [&](const auto& called, bool is_for_all, const auto& is_true) {
+    const bool fits = !called.ok() || judge.AnyDuringCall([&](const PlainAuth& auth) {
+      return is_true(auth) && (is_for_all || !auth.Denies(judge.credentials(), {{Need::kUser}}));
+    });
+    user.Require(fits, kPermissionsHold, called.start, "this is not true, or not for this user",
+                 called.response);
+  };
+  const auto has_names = [](const auto& told, const auto& map) {
+    return std::equal(told.begin(), told.end(), map.begin(), map.end(),
+                      [](const std::string& a, const auto& b) { return a == b.first; });
+  };
+  const std::uint64_t kind = user.random.Below(5);
+  if (kind == 0) {
+    const auto called = judge.Call<pb::AuthStatusResponse>("/etcdserverpb.Auth/AuthStatus",
+                                                           pb::AuthStatusRequest(), {});
+    check(called, true, [&](const PlainAuth& auth) {
+      return called.response.enabled() == auth.is_enabled &&
+             called.response.authrevision() == auth.revision;
+    });
+  } else if (kind == 1) {
+    const auto called = judge.Call<pb::AuthUserListResponse>(
+        "/etcdserverpb.Auth/UserList", pb::AuthUserListRequest(), {{Need::kRoot}});
+    check(called, false,
+          [&](const PlainAuth& auth) { return has_names(called.response.users(), auth.users); });
+  } else if (kind == 2) {
+    const auto called = judge.Call<pb::AuthRoleListResponse>(
+        "/etcdserverpb.Auth/RoleList", pb::AuthRoleListRequest(), {{Need::kRoot}});
+    check(called, false,
+          [&](const PlainAuth& auth) { return has_names(called.response.roles(), auth.roles); });
+  } else if (kind == 3) {
+    pb::AuthUserGetRequest request;
+    request.set_name(name);
+    const auto called =
+        judge.Call<pb::AuthUserGetResponse>("/etcdserverpb.Auth/UserGet", request, {});
+    check(called, false, [&](const PlainAuth& auth) {
+      return (auth.IsRoot(judge.credentials()) || auth.NameOf(judge.credentials()) == name) &&
+             auth.users.contains(name) &&
+             auth.users.at(name).roles == std::set<std::string>(called.response.roles().begin(),
+                                                                called.response.roles().end());
+    });
+  } else {
+    pb::AuthRoleGetRequest request;
+    request.set_role(role);
+    const auto called =
+        judge.Call<pb::AuthRoleGetResponse>("/etcdserverpb.Auth/RoleGet", request, {});
+    std::vector<kv::Permission> told;
+    for (const authpb::Permission& each : called.response.perm()) {
+      told.push_back(
+          {each.key(), each.range_end(), static_cast<kv::Permission::Type>(each.permtype())});
+    }
+    check(called, false, [&](const PlainAuth& auth) {
+      const auto asking = auth.users.find(auth.NameOf(judge.credentials()));
+      return (auth.IsRoot(judge.credentials()) ||
+              (asking != auth.users.end() && asking->second.roles.contains(role))) &&
+             auth.roles.contains(role) && (role == kv::kRoot || auth.roles.at(role) == told);
+    });
+  }
+}
+
+// It writes its own key, and reads those of all who wait.
+void TakeGuardedLock(User& user, AuthJudge& judge) {
+  v3lockpb::LockRequest request;
+  request.set_name("p");
+  const NodeId member = user.DrawMember();
+  const Index first = judge.Begin(member, /*is_local=*/false);
+  const auto called = user.Call<v3lockpb::LockResponse>(member, "/v3lockpb.Lock/Lock", request);
+  if (called.ok()) {
+    judge.Check(first, called.start, called.status,
+                {{Need::kWrite, {called.response.key()}}, {Need::kRead, {"p/", "p0"}}}, request);
+  }
+}
+
+// A simple token that is used within its TTL lives on.
+void KeepTokenAlive(User& user, AuthJudge& judge) {
+  const CallStart start = user.Begin(user.DrawMember());
+  if (!judge.LogIn("root", "usual") || judge.credentials().proof != Proof::kToken) {
+    return;
+  }
+  const Index first = judge.Begin(start.member, /*is_local=*/false);
+  const std::uint64_t revision = user.world.judge.exactly_once().reference().auth().revision;
+  for (int i = 0; i < 3; ++i) {
+    user.process.Sleep(user.election_timeout() * 3);
+    const auto called = user.Call<pb::StatusResponse>(
+        start.member, "/etcdserverpb.Maintenance/Status", pb::StatusRequest());
+    if (!called.ok()) {
+      const bool has_excuse = AuthErrorOf(called.status.text) != CommandError::kInvalidToken ||
+                              user.HasTinyLimits() || !user.MustProgress(start) ||
+                              judge.AnySince(first, [revision](const PlainAuth& auth) {
+                                return auth.revision != revision;
+                              });
+      user.Require(has_excuse, "permissions", start, "it has expired before", pb::StatusRequest());
+      return;
+    }
+  }
+}
+
+// The library logs in whenever it must, so that only a wrong password leaves it unauthenticated.
+void UseLibraryAsUser(User& user, AuthJudge& judge) {
+  judge.ShowNothing();
+  const Index first = judge.Begin({}, /*is_local=*/false);
+  net::ClientOptions options{
+      .endpoints = {user.node(user.DrawMember()).addresses().client.ToString()},
+      .user = DrawUserName(user),
+      .password = "usual"};
+  options.call_timeout = user.election_timeout() * 8;
+  const std::unique_ptr<net::Client> client = *net::Client::Create(
+      options, &user.process,
+      std::shared_ptr<net::StreamingTransport>(std::shared_ptr<void>(), &user.transport));
+  for (int i = 0; i < 2; ++i) {
+    const std::string key = DrawGuardedKey(user);
+    const std::optional<net::Error> error =
+        user.OneIn(2) ? client->Get(key).error() : client->Put(key, "").error();
+    std::set<std::string> hashes;  // a login fails if the hash changes meanwhile
+    const bool fits = judge.AnySince(first, [&](const PlainAuth& auth) {
+      if (!error) {
+        return !auth.Denies({Proof::kCertificate, options.user}, {{Need::kRead, {key}}});
+      }
+      const std::string hash =
+          auth.users.contains(options.user) ? auth.users.at(options.user).password_hash : "";
+      hashes.insert(hash);
+      return error->cause != net::ErrorCause::kUnauthenticated ||
+             !SimCrypto::IsHashOf(hash, options.password) || hashes.size() > 1;
+    });
+    Require(user, fits, kPermissionsHold,
+            error ? "it does not log in again: " + error->text
+                  : "it has read " + key + " without a permission");
+    user.process.Sleep(user.DrawTime(user.election_timeout() * 8));
+  }
+  client->Shutdown();
+}
+
+}  // namespace
+
+void ActAsUser(User& user) {
+  using Script = void (*)(User&, AuthJudge&);
+  constexpr Script kScripts[] = {
+      Transact,        Transact,         Transact,         ReadKeys,      ReadKeys,
+      UseGuardedLease, WatchGuardedKeys, WatchGuardedKeys, BorrowSession, Operate,
+      Operate,         Inquire,          TakeGuardedLock};
+  AuthJudge judge(user);
+  if (user.OneIn(8)) {
+    (user.OneIn(2) ? KeepTokenAlive : UseLibraryAsUser)(user, judge);
+    return;
+  }
+  judge.DrawIdentity();
+  for (std::int64_t left = user.random.Between(1, 4); left > 0; --left) {
+    kScripts[user.random.Below(std::size(kScripts))](user, judge);
+  }
+}
+
+}  // namespace lockstep::sim

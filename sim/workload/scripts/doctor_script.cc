@@ -1,0 +1,286 @@
+// `lockstepctl doctor`, whose findings are compared with the true state of the world.
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "core/raft/node.h"
+#include "server/node/base/contact.h"
+#include "server/node/base/health_rules.h"
+#include "server/tools/ctl/doctor/doctor.h"
+#include "sim/workload/scripts/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+namespace ctl = server::ctl;
+namespace findings = ctl::findings;
+
+// Keeps the client from one address.
+class Firewall final : public net::StreamingTransport {
+ public:
+  Firewall(net::StreamingTransport& transport, std::string blocked)
+      : transport_(transport), blocked_(std::move(blocked)) {}
+
+  net::CallResult Call(const std::string& address, std::string_view method,
+                       std::string_view request, const net::CallParameters& parameters) override {
+    return transport_.Call(address == blocked_ ? "blocked:1" : address, method, request,
+                           parameters);
+  }
+  std::unique_ptr<net::CallStream> Open(const std::string& address, std::string_view method,
+                                        const net::CallParameters& parameters) override {
+    return transport_.Open(address, method, parameters);
+  }
+  absl::StatusOr<std::vector<std::string>> LookUp(const std::string& service,
+                                                  const std::string& domain,
+                                                  Duration timeout) override {
+    return transport_.LookUp(service, domain, timeout);
+  }
+
+ private:
+  net::StreamingTransport& transport_;
+  const std::string blocked_;
+};
+
+class DoctorVisit {
+ public:
+  explicit DoctorVisit(User& user)
+      : user_(user),
+        judge_(user.world.judge),
+        start_(user.Begin(user.DrawMember())),
+        membership_(judge_.committed_membership()),
+        terms_led_(judge_.terms_led()),
+        committed_(judge_.canonical().last_index()) {
+    for (const std::unique_ptr<SimNode>& node : user.world.nodes) {
+      if (!node->has_process()) {
+        down_at_start_.emplace(node->id(), node->life());
+      }
+      if (node->running()) {
+        had_leader_ = had_leader_ || node->replica().node().role() == Role::kLeader;
+      }
+    }
+    if (const NodeId other = user.DrawMember(); other != start_.member && user.OneIn(3)) {
+      blocked_ = other;
+    }
+  }
+
+  void Run() {
+    net::ClientOptions options;
+    options.endpoints = {AddressOf(start_.member)};
+    options.attempt_timeout = options.connect_timeout = user_.election_timeout() * 4;
+    const std::unique_ptr<net::Client> client =
+        *net::Client::Create(options, &user_.process,
+                             std::make_shared<Firewall>(
+                                 user_.transport, blocked_ == NodeId() ? "" : AddressOf(blocked_)));
+    diagnosis_ = ctl::Examine(*client, options.endpoints, user_.election_timeout() * 32);
+    client->Shutdown();
+
+    if (!user_.process.alive() || judge_.WasAnother() || judge_.promises_are_void()) {
+      return;
+    }
+    // RunTask() ignores this once a member's data was altered.
+    Expect(!Has(findings::kDigestMismatch), "the replicas are consistent");
+    if (diagnosis_.survey.View() != nullptr && SawCommittedMembership()) {
+      CheckDownMembersAreNamed();
+      CheckBrokenLinksAreNamed();
+    }
+    CheckLostQuorumIsNamed();
+    if (IsSettled()) {
+      CheckSettledCluster();
+    }
+  }
+
+ private:
+  std::string AddressOf(NodeId id) const { return user_.node(id).addresses().client.ToString(); }
+
+  bool Has(const ctl::FindingKind& kind, NodeId node = {}) const {
+    return std::any_of(diagnosis_.findings.begin(), diagnosis_.findings.end(),
+                       [&](const ctl::Finding& each) {
+                         return each.kind == &kind && (node == NodeId() || each.node == node.value);
+                       });
+  }
+
+  void Expect(bool holds, const std::string& truth) const {
+    if (holds) {
+      return;
+    }
+    std::string reported;
+    for (const ctl::Finding& finding : diagnosis_.findings) {
+      absl::StrAppend(&reported, " [", finding.kind->name, ": ", finding.message, "]");
+    }
+    user_.Fail("health-report",
+               absl::StrCat("ran doctor at node ", start_.member.value, ": ", truth,
+                            ", but it reported", reported.empty() ? " nothing" : reported));
+  }
+
+  bool WasDownThroughout(NodeId id) const {
+    return id.value <= user_.world.nodes.size() && !user_.node(id).has_process() &&
+           down_at_start_.contains({id, user_.node(id).life()});
+  }
+
+  // A member may have a stale list, or one that is not committed.
+  bool SawCommittedMembership() const {
+    const v1::StatusResponse& view = *diagnosis_.survey.View();
+    return membership_ == judge_.committed_membership() && !membership_.IsJoint() &&
+           std::cmp_equal(view.members_size(), membership_.members.size()) &&
+           std::all_of(view.members().begin(), view.members().end(),
+                       [this](const v1::Member& seen) {
+                         const raft::Member* const member = membership_.Find({seen.node_id()});
+                         return member != nullptr &&
+                                member->voter == (seen.standing() == v1::Member::VOTER);
+                       });
+  }
+
+  void CheckDownMembersAreNamed() const {
+    for (const auto& [id, member] : membership_.members) {
+      if (WasDownThroughout(id)) {
+        // A leader with a slow clock, or with late messages, may believe that it still hears it.
+        Expect(Has(findings::kMemberUnreachable, id) || Has(findings::kClientPortUnreachable, id),
+               absl::StrCat("node ", id.value, " was down throughout"));
+      }
+    }
+  }
+
+  // Links come and go during a visit, so the truth is what the virtual network showed each follower as it responded.
+  void CheckBrokenLinksAreNamed() const {
+    const v1::StatusResponse& view = *diagnosis_.survey.View();
+    for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
+      if (view.role() != v1::LEADER || status->role() == v1::LEADER ||
+          status->leader_id() != view.node_id() || status->version().starts_with("0.1.")) {
+        continue;
+      }
+      const NodeId from{status->node_id()};
+      for (const v1::Member& member : status->members()) {
+        const NodeId to{member.node_id()};
+        if (to != from && member.reached_at().empty() && membership_.Find(to) != nullptr) {
+          Expect(Has(findings::kPeerLinkDown, from) || Has(findings::kMemberPartitioned, from) ||
+                     Has(findings::kMemberPartitioned, to) || Has(findings::kMemberUnreachable, to),
+                 absl::StrCat("node ", from.value, " had no connection to node ", to.value));
+        }
+      }
+    }
+  }
+
+  void CheckLostQuorumIsNamed() const {
+    for (const v1::StatusResponse* const status : diagnosis_.survey.OfMembers()) {
+      const std::uint64_t named = status->leader_id();
+      if (named != 0 && diagnosis_.survey.Of(named) == nullptr && !WasDownThroughout({named})) {
+        return;  // nothing tells doctor that this node leads no more
+      }
+    }
+    if (!had_leader_ && terms_led_ == judge_.terms_led()) {
+      Expect(Has(findings::kQuorumLost) || Has(findings::kClusterUnreachable),
+             "the cluster had no leader throughout");
+    }
+  }
+
+  bool IsSettled() const {
+    const auto is_at_its_address = [this](const auto& each) {
+      return each.first.value <= user_.world.nodes.size() && !user_.node(each.first).has_moved() &&
+             server::ClientAddressIn(each.second.client_address) == AddressOf(each.first);
+    };
+    const auto agrees = [this](const auto& each) {
+      return user_.node(each.first).replica().node().membership().membership == membership_;
+    };
+    const auto& members = membership_.members;
+    return membership_ == judge_.committed_membership() && !membership_.IsJoint() &&
+           terms_led_ == judge_.terms_led() && !user_.HasTinyLimits() &&
+           std::all_of(members.begin(), members.end(), is_at_its_address) &&
+           user_.MustProgress(start_) && user_.world.liveness.targets().size() == members.size() &&
+           std::all_of(members.begin(), members.end(), agrees);
+  }
+
+  // Whether the plan gives a settled cluster cause for this finding.
+  bool HasCause(const ctl::Finding& finding) const {
+    const Settings& settings = user_.settings();
+    const ctl::FindingKind* const kind = finding.kind;
+    if (kind == &findings::kClientPortUnreachable) {
+      return blocked_ != NodeId() && finding.node == blocked_.value;
+    }
+    if (kind == &findings::kNoFaultTolerance) {
+      return Voters() == 2;
+    }
+    if (kind == &findings::kMemberLagging) {
+      return judge_.canonical().last_index() != committed_ ||
+             user_.node({finding.node}).replica().machine().applied_index() < committed_ ||
+             settings.tiny_thresholds != 0 || settings.own_limits != 0;
+    }
+    if (kind == &findings::kSlowDisk || kind == &findings::kDiskStalled) {
+      return !user_.world.plan.faults.empty() ||
+             Microseconds(2 * settings.disk_min_us + settings.disk_spread_us +
+                          settings.disk_stall_us) >= server::kSlowLogSync / 2;
+    }
+    if (kind == &findings::kDiskFilling || kind == &findings::kQuotaFilling ||
+        kind == &findings::kMemoryFilling || kind == &findings::kNoSpace) {
+      const SimNode& node = user_.node({finding.node});
+      return node.config().data_bytes_max != 0 || node.config().index_bytes_max != 0 ||
+             node.disk().room() < 4 * node.config().disk_reserve_bytes;
+    }
+    if (kind == &findings::kSettingMismatch) {
+      return settings.own_limits != 0 || settings.lease_reads == 2 || settings.upgrade != 0;
+    }
+    if (kind == &findings::kPeerAuthMissing) {
+      return settings.auth == 2;
+    }
+    if (kind == &findings::kAlarmRaised) {
+      return std::any_of(
+          user_.world.plan.operations.begin(), user_.world.plan.operations.end(),
+          [](const PlannedOperation& each) { return each.action == ClientAction::kAlarm; });
+    }
+    if (kind == &findings::kBackupFailing || kind == &findings::kBackupOverdue) {
+      return !user_.node({finding.node}).flags().backup_dir.empty();
+    }
+    // A member remembers a node of another cluster for a minute.
+    return kind == &findings::kMemberTrouble;
+  }
+
+  std::int64_t Voters() const {
+    return std::count_if(membership_.members.begin(), membership_.members.end(),
+                         [](const auto& each) { return each.second.voter; });
+  }
+
+  void CheckSettledCluster() const {
+    for (const ctl::Finding& finding : diagnosis_.findings) {
+      Expect(HasCause(finding),
+             absl::StrCat("the cluster is healthy and has no cause for ", finding.kind->name));
+    }
+    Expect(Voters() != 2 || Has(findings::kNoFaultTolerance), "two voters tolerate no failure");
+    const v1::StatusResponse* const view = diagnosis_.survey.View();
+    if (user_.settings().auth == 2 && view != nullptr && !view->replaying() &&
+        membership_.Find({view->node_id()}) != nullptr) {
+      const kv::Machine& machine = user_.node({view->node_id()}).replica().machine();
+      Expect(Has(findings::kPeerAuthMissing) || !machine.auth().is_enabled() ||
+                 machine.applied_index().value != view->applied_index(),
+             "authentication is enabled without peer certificates");
+    }
+    if (membership_.Find(blocked_) != nullptr) {
+      Expect(Has(findings::kClientPortUnreachable, blocked_),
+             absl::StrCat("the client port of node ", blocked_.value, " is blocked"));
+    }
+  }
+
+  User& user_;
+  const Judge& judge_;
+  // The world when the visit began.
+  const CallStart start_;
+  const raft::Membership membership_;
+  const std::size_t terms_led_;
+  const Index committed_;
+  std::set<std::pair<NodeId, std::uint32_t>> down_at_start_;  // with their lives
+  bool had_leader_ = false;
+
+  NodeId blocked_;  // 0: nobody
+  ctl::Diagnosis diagnosis_;
+};
+
+}  // namespace
+
+void RunDoctor(User& user) { DoctorVisit(user).Run(); }
+
+}  // namespace lockstep::sim

@@ -1,0 +1,84 @@
+// A net::Client in the simulator, with drawn options. Beside the faults of the world, it may meet members that
+// it cannot reach, members that lack lockstep.v1.Kv/Execute, and connections that break at the worst moment.
+
+#ifndef LOCKSTEP_SIM_WORKLOAD_SCRIPTS_LIBRARY_CLIENT_H_
+#define LOCKSTEP_SIM_WORKLOAD_SCRIPTS_LIBRARY_CLIENT_H_
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/cleanup/cleanup.h"
+#include "net/client.h"
+#include "net/transport.h"
+#include "sim/workload/user.h"
+
+namespace lockstep::sim {
+
+class LibraryClient {
+ public:
+  // Puts another transport between the client and the given one.
+  using Wrap = std::function<std::shared_ptr<net::StreamingTransport>(
+      std::shared_ptr<net::StreamingTransport>)>;
+
+  explicit LibraryClient(User& user, const Wrap& wrap = nullptr);
+
+  net::Client& client() { return *client_; }
+  // Returns the net::Outcome of `call`, a call of the library, and records it in the trace as `action` on `subject`.
+  template <class Function>
+  auto Traced(const char* action, std::string_view subject, const Function& call) {
+    const story::Call traced = RecordBegin(action, subject);
+    absl::Cleanup if_killed = [&] { RecordIfKilled(user_.world.story, user_.process, traced); };
+    auto outcome = call();
+    std::move(if_killed).Cancel();
+    Revision revision;
+    if constexpr (requires { revision = outcome.value().revision; }) {
+      revision = outcome.done() ? outcome.value().revision : Revision();
+    }
+    RecordEnd(traced, action, outcome.error(), revision);
+    return outcome;
+  }
+  // The script must call it last: a destructor must not wait while the process may be killed.
+  void Shutdown() { client_->Shutdown(); }
+
+  // From now on the client reaches nobody.
+  void Disconnect();
+
+  // The state of the world when a call begins.
+  std::vector<CallStart> Begin() const;
+  // Whether nothing since long before `starts` explains a failure.
+  bool IsHealthy(const std::vector<CallStart>& starts) const;
+  // Throws Violation if a call has run out of time in a healthy cluster, or rejects a response.
+  void CheckProgress(const std::vector<CallStart>& starts, const std::optional<net::Error>& error,
+                     const char* what) const;
+  // Whether it can reach members that are not its endpoints.
+  bool ReachesLeader() const;
+
+  // How many responses the connections have lost on purpose.
+  std::uint64_t losses() const;
+
+ private:
+  class Connections;
+
+  story::Call RecordBegin(const char* action, std::string_view subject);
+  void RecordEnd(const story::Call& call, const char* action,
+                 const std::optional<net::Error>& error, Revision revision);
+
+  User& user_;
+  std::vector<NodeId> members_;  // the endpoints
+  std::shared_ptr<Connections> connections_;
+  std::unique_ptr<net::Client> client_;
+};
+
+// Throws Violation unless `holds`.
+void Require(const User& user, bool holds, Property property, const std::string& what,
+             std::vector<Evidence> more = {});
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_WORKLOAD_SCRIPTS_LIBRARY_CLIENT_H_

@@ -1,0 +1,564 @@
+// Writes, paginated reads and watches through the client library.
+
+#include <algorithm>
+#include <compare>
+#include <deque>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "net/client/watcher.h"
+#include "sim/base/pick.h"
+#include "sim/trace/describe.h"
+#include "sim/workload/scripts/library_client.h"
+#include "sim/workload/scripts/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr Property kExactlyOnce = "exactly-once";
+constexpr Property kNative = "client-library";
+constexpr Property kPages = "client-library";
+constexpr Property kResumes = "watch-events";
+
+EtcdError EtcdErrorOf(net::ErrorCause cause) {
+  switch (cause) {
+    case net::ErrorCause::kCompacted:
+      return EtcdError::kCompacted;
+    case net::ErrorCause::kFutureRevision:
+      return EtcdError::kFutureRevision;
+    case net::ErrorCause::kLeaseNotFound:
+      return EtcdError::kLeaseNotFound;
+    case net::ErrorCause::kKeyNotFound:
+      return EtcdError::kKeyNotFound;
+    case net::ErrorCause::kResponseTooLarge:
+      return EtcdError::kResponseTooLarge;
+    default:
+      return EtcdError::kTransport;  // which needs no explanation
+  }
+}
+
+std::uint64_t NumberOf(kv::Target target, const std::optional<kv::KeyValue>& key) {
+  if (!key.has_value()) {
+    return 0;
+  }
+  if (target == kv::Target::kVersion) {
+    return key->version;
+  }
+  return (target == kv::Target::kCreateRevision ? key->create_revision : key->mod_revision).value;
+}
+
+bool Holds(const kv::Condition& condition, const std::optional<kv::KeyValue>& key) {
+  const bool is_of_value = condition.target == kv::Target::kValue;
+  if (is_of_value && !key.has_value()) {
+    return false;
+  }
+  const std::strong_ordering order = is_of_value
+                                         ? key->value.view() <=> std::string_view(condition.value)
+                                         : NumberOf(condition.target, key) <=> condition.number;
+  switch (condition.comparison) {
+    case kv::Comparison::kEqual:
+      return std::is_eq(order);
+    case kv::Comparison::kNotEqual:
+      return std::is_neq(order);
+    case kv::Comparison::kLess:
+      return std::is_lt(order);
+    default:
+      return std::is_gt(order);
+  }
+}
+
+// One write. It puts a unique value into one of the keys "c-*", by which its executions are counted.
+class Write {
+ public:
+  Write(User& user, LibraryClient& library)
+      : user_(user),
+        library_(library),
+        client_(library.client()),
+        key_(absl::StrCat("c-", user.random.Below(2))),
+        value_(user.UniqueValue()),
+        starts_(library.Begin()),
+        losses_(library.losses()) {
+    user.world.values_put_once.insert(value_);
+  }
+
+  void Run() {
+    // Some give up while an attempt is in flight.
+    if (user_.OneIn(8)) {
+      const Duration patience =
+          user_.DrawTime(user_.election_timeout() / Pick(user_.random, {1, 50}));
+      if (user_.OneIn(2)) {
+        options_.timeout = patience;
+      } else {
+        options_.cancelled = [this, end = user_.process.Now() + patience] {
+          return user_.process.Now() >= end;
+        };
+      }
+    }
+    switch (user_.random.Below(9)) {
+      case 0:
+        return Put();
+      case 1:
+        return PutConditionally();
+      case 2:
+        return Transact();
+      case 3:
+        return PutWithLease();
+      case 4:
+        return Delete();
+      default:
+        return Txn();
+    }
+  }
+
+ private:
+  // False unless it is done.
+  bool CheckOutcome(const std::optional<net::Error>& error) {
+    if (!options_.timeout.has_value()) {
+      library_.CheckProgress(starts_, error, "a write");
+    }
+    if (!error.has_value() && library_.losses() > losses_) {
+      user_.world.probes.Count(Probe::kLibraryWriteRetried);
+    }
+    if (error.has_value() && error->certain) {
+      user_.world.refused_values.insert(value_);
+    }
+    return !error.has_value();
+  }
+
+  void CheckPut(bool was_put, Revision revision) {
+    if (!was_put) {
+      user_.world.refused_values.insert(value_);
+      return;
+    }
+    const bool is_committed =
+        revision > starts_.front().revision && revision <= user_.store().revision();
+    const std::optional<kv::KeyValue> found =
+        is_committed ? user_.store().Find(key_, revision) : std::nullopt;
+    Require(user_,
+            found.has_value() && found->value.view() == value_ && found->mod_revision == revision,
+            kExactlyOnce,
+            absl::StrCat("a put of ", key_, " was reported as done at revision ", revision.value,
+                         ", but that revision is not the one of this put"),
+            {RevisionEvidence(revision)});
+  }
+
+  void Put() {
+    const bool without_previous = user_.OneIn(4);
+    const net::Outcome<net::PutReply> put = library_.Traced("Put", key_, [&] {
+      return client_.Put(key_, value_, options_, {.without_previous = without_previous});
+    });
+    if (CheckOutcome(put.error())) {
+      CheckPut(true, put.value().revision);
+      Require(user_,
+              (without_previous && !put.value().previous.has_value()) ||
+                  put.value().previous == user_.store().Find(key_, put.value().revision.Previous()),
+              kExactlyOnce,
+              absl::StrCat("a put of ", key_, " at revision ", put.value().revision.value,
+                           " returned another previous value than the key had"),
+              {RevisionEvidence(put.value().revision)});
+    }
+  }
+
+  void Delete() {
+    const net::Outcome<net::DeleteReply> deleted =
+        library_.Traced("Delete", key_, [&] { return client_.Delete(key_, options_); });
+    if (CheckOutcome(deleted.error())) {
+      const auto& [revision, previous] = deleted.value();
+      Require(
+          user_,
+          revision >= starts_.front().revision && revision <= user_.store().revision() &&
+              !user_.store().Find(key_, revision).has_value() &&
+              (!previous.has_value() || previous == user_.store().Find(key_, revision.Previous())),
+          kExactlyOnce,
+          absl::StrCat("a delete of ", key_, " was reported as done at revision ", revision.value,
+                       ", but the committed data differs"),
+          {RevisionEvidence(revision)});
+    }
+  }
+
+  void PutConditionally() {
+    const std::optional<kv::KeyValue> now = user_.store().Find(key_, user_.store().revision());
+    const net::Outcome<net::ConditionalReply> put =
+        library_.Traced(now.has_value() ? "CompareAndSet" : "PutIfAbsent", key_, [&] {
+          return now.has_value()
+                     ? client_.CompareAndSet(key_, std::string(now->value.view()), value_, options_)
+                     : client_.PutIfAbsent(key_, value_, options_);
+        });
+    if (CheckOutcome(put.error())) {
+      CheckPut(put.value().succeeded, put.value().revision);
+      const Revision before =
+          put.value().succeeded ? put.value().revision.Previous() : put.value().revision;
+      const std::optional<kv::KeyValue> found = user_.store().Find(key_, before);
+      const bool holds =
+          found.has_value() ? now.has_value() && found->value == now->value : !now.has_value();
+      Require(user_, put.value().succeeded == holds && (holds || put.value().current == found),
+              kNative, "a conditional put of " + key_ + " has the wrong result");
+    }
+  }
+
+  void Transact() {
+    constexpr kv::Target kTargets[] = {kv::Target::kValue, kv::Target::kVersion,
+                                       kv::Target::kCreateRevision, kv::Target::kModRevision};
+    constexpr kv::Comparison kComparisons[] = {kv::Comparison::kEqual, kv::Comparison::kNotEqual,
+                                               kv::Comparison::kLess, kv::Comparison::kGreater};
+    kv::Condition condition{
+        .key = key_,
+        .target = kTargets[user_.random.Below(std::size(kTargets))],
+        .comparison = kComparisons[user_.random.Below(std::size(kComparisons))]};
+    const std::optional<kv::KeyValue> now = user_.store().Find(key_, user_.store().revision());
+    if (condition.target == kv::Target::kValue) {
+      condition.value = now.has_value() && user_.OneIn(2) ? std::string(now->value.view()) : value_;
+    } else {
+      condition.number = NumberOf(condition.target, now) + user_.random.Below(2);
+    }
+    const kv::Put put{.key = key_, .value = value_, .without_previous = user_.OneIn(2)};
+    const net::Outcome<kv::TransactionResult> done = library_.Traced("Transact", key_, [&] {
+      return client_.Transact({.conditions = {condition},
+                               .then = {kv::Delete{key_ == "c-0" ? "c-1" : "c-0"}, put},
+                               .otherwise = {kv::Get{key_}, put}},
+                              options_);
+    });
+    if (CheckOutcome(done.error())) {
+      CheckPut(true, done.value().revision);
+      const kv::TransactionResult& result = done.value();
+      const std::optional<kv::KeyValue> found =
+          user_.store().Find(key_, result.revision.Previous());
+      Require(
+          user_,
+          result.succeeded == Holds(condition, found) &&
+              (result.succeeded || std::get<kv::GetResult>(result.results.front()).found == found),
+          kNative, "a transaction on " + key_ + " has the wrong result");
+    }
+  }
+
+  void PutWithLease() {
+    pb::PutRequest request;
+    request.set_key(key_);
+    request.set_value(value_);
+    request.set_lease(user_.OneIn(2) ? user_.DrawLease() : 0);
+    const net::Outcome<pb::PutResponse> put =
+        library_.Traced("Put", key_, [&] { return client_.Put(request, options_); });
+    if (CheckOutcome(put.error())) {
+      CheckPut(true, {static_cast<std::uint64_t>(put.value().header().revision())});
+    }
+  }
+
+  void Txn() {
+    pb::TxnRequest request = DrawTxn(user_, /*writes=*/true, /*depth=*/2);
+    for (pb::RequestOp* const operation : {request.add_success(), request.add_failure()}) {
+      operation->mutable_request_put()->set_key(key_);
+      operation->mutable_request_put()->set_value(value_);
+    }
+    const net::Outcome<pb::TxnResponse> done =
+        library_.Traced("Txn", key_, [&] { return client_.Txn(request, options_); });
+    Called<pb::TxnResponse> called{.start = starts_.front()};
+    if (CheckOutcome(done.error())) {
+      called.response = done.value();
+    } else if (const net::NotDone* const refused = done.not_done()) {
+      called.status = {.code = absl::StatusCode::kInvalidArgument, .text = refused->reason};
+      called.error = EtcdErrorOf(refused->cause);
+    } else {
+      return;
+    }
+    CheckTxn(user_, request, called);
+  }
+
+  User& user_;
+  LibraryClient& library_;
+  net::Client& client_;
+  const std::string key_;
+  const std::string value_;
+  const std::vector<CallStart> starts_;
+  const std::uint64_t losses_;
+  net::CallOptions options_;
+};
+
+void GetNatively(User& user, LibraryClient& library) {
+  net::Client& client = library.client();
+  net::ReadOptions read{.consistency = static_cast<Consistency>(user.random.Between(1, 4))};
+  if (read.consistency == Consistency::kBoundedStaleness) {
+    read.max_age = user.election_timeout();
+  }
+  const Revision oldest =
+      read.consistency == Consistency::kLinearizable ? user.store().revision() : Revision();
+  const std::vector<std::string> keys = {"c-0", "c-1"};
+  const net::Outcome<net::GetReply> got =
+      library.Traced("Get", "c-0, c-1", [&] { return client.Get(keys, {}, read); });
+  if (got.done()) {
+    const Revision revision = got.value().revision;
+    Require(user,
+            revision >= oldest && revision <= user.store().revision() &&
+                got.value().keys == std::vector{user.store().Find(keys[0], revision),
+                                                user.store().Find(keys[1], revision)},
+            kNative,
+            absl::StrCat("a get shows other data than that of revision ", revision.value,
+                         ", or is stale"));
+  }
+}
+
+// The native methods that write no key.
+void AskNatively(User& user, LibraryClient& library) {
+  net::Client& client = library.client();
+  const std::uint64_t choice = user.random.Below(6);
+  if (choice == 0) {
+    const Revision wanted = user.store().revision().Next();
+    const net::Outcome<Revision> reached =
+        library.Traced("AdvanceRevision", "", [&] { return client.AdvanceRevision(wanted); });
+    Require(user,
+            !reached.done() ||
+                (reached.value() >= wanted && reached.value() <= user.store().revision()),
+            kNative, "the revision was not advanced");
+  } else if (choice == 1) {
+    const net::Outcome<v1::MembersResponse> members =
+        library.Traced("Members", "", [&] { return client.Members(); });
+    Require(user, !members.done() || members.value().cluster_id() != 0, kNative,
+            "the member list names no cluster");
+  } else if (choice == 2) {
+    const net::Outcome<v1::SessionsResponse> sessions =
+        library.Traced("Sessions", "", [&] { return client.Sessions(); });
+    Require(
+        user,
+        !sessions.done() || sessions.value().header().revision() <= user.store().revision().value,
+        kNative, "the sessions are listed at a revision that is not committed");
+  } else {
+    GetNatively(user, library);
+  }
+}
+
+// The events that a watch of one range is still owed.
+class ExpectedEvents {
+ public:
+  ExpectedEvents(const User& user, kv::KeyRange keys, std::int64_t from)
+      : user_(user),
+        keys_(std::move(keys)),
+        seen_{static_cast<std::uint64_t>(from - 1)},
+        next_(seen_.Next()) {}
+
+  bool Covers(const mvccpb::Event& event) const {
+    return PlainStore::IsIn(event.kv().key(), keys_);
+  }
+
+  void Take(const mvccpb::Event& event) {
+    if (!NextRevision().has_value()) {
+      Fail(Mismatch(std::nullopt, KeyChangeOf(event), next_));
+    }
+    const PlainStore::Change& change = owed_.front();
+    const mvccpb::KeyValue expected = ToProto(
+        change.made.value_or(kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
+    if ((event.type() == mvccpb::Event::PUT) != change.made.has_value() ||
+        event.kv().SerializeAsString() != expected.SerializeAsString()) {
+      Fail(Mismatch(KeyChangeOf(change), KeyChangeOf(event), next_));
+    }
+    next_ = change.id.revision;
+    owed_.pop_front();
+  }
+
+  // Nullopt if nothing that is committed is owed.
+  std::optional<Revision> NextRevision() {
+    const PlainStore& store = user_.store();
+    if (seen_ < store.revision()) {
+      for (const PlainStore::Change& change : store.ChangesBetween(seen_, store.revision())) {
+        if (PlainStore::IsIn(change.key, keys_) && store.IsKnown(change)) {
+          owed_.push_back(change);
+        }
+      }
+      seen_ = store.revision();
+    }
+    return owed_.empty() ? std::nullopt : std::optional(owed_.front().id.revision);
+  }
+
+ private:
+  [[noreturn]] void Fail(const WatchMismatch& mismatch) const {
+    user_.Fail(kResumes,
+               "watched " + Describe(keys_) + " with the client library and " + mismatch.text,
+               mismatch.evidence);
+  }
+
+  const User& user_;
+  const kv::KeyRange keys_;
+  Revision seen_;
+  Revision next_;  // no event of an earlier revision is due
+  std::deque<PlainStore::Change> owed_;
+};
+
+class Watch {
+ public:
+  Watch(User& user, LibraryClient& library, net::WatchOptions options)
+      : user_(user),
+        library_(library),
+        options_(std::move(options)),
+        watcher_(&library.client(), options_) {}
+
+  void Run() {
+    const Instant end = user_.process.Now() + user_.DrawTime(user_.election_timeout() * 30);
+    if (!ReceiveUntil(end, [] { return false; })) {
+      return;
+    }
+    const std::vector<CallStart> starts = library_.Begin();
+    const auto is_complete = [&] {
+      return watcher_.from() != 0 &&
+             std::all_of(expected_.begin(), expected_.end(), [&](ExpectedEvents& one) {
+               const std::optional<Revision> next = one.NextRevision();
+               return !next.has_value() || *next > starts.front().revision;
+             });
+    };
+    if (ReceiveUntil(user_.process.Now() + user_.election_timeout() * 12,
+                     [&] { return is_complete() || !library_.IsHealthy(starts); })) {
+      Require(user_, is_complete() || !library_.IsHealthy(starts), kResumes,
+              "committed changes do not arrive");
+    }
+  }
+
+ private:
+  // False if the watch has ended.
+  template <class Condition>
+  bool ReceiveUntil(Instant end, const Condition& condition) {
+    while (user_.process.Now() < end && !condition()) {
+      if (watcher_.Wait(user_.election_timeout()) == net::Watcher::Next::kEnded) {
+        CheckEnd();
+        return false;
+      }
+      if (expected_.empty() && watcher_.from() != 0) {
+        for (const kv::KeyRange& keys : options_.keys) {
+          expected_.emplace_back(user_, keys,
+                                 options_.start != 0 ? options_.start : watcher_.from());
+        }
+      }
+      Check(watcher_.events());
+    }
+    return true;
+  }
+
+  void Check(const std::vector<mvccpb::Event>& events) {
+    if (events.empty()) {
+      return;
+    }
+    if (expected_.empty()) {  // the first range has events before the second was created
+      for (const kv::KeyRange& keys : options_.keys) {
+        expected_.emplace_back(user_, keys, options_.start);
+      }
+    }
+    for (const mvccpb::Event& event : events) {
+      const auto range = std::find_if(expected_.begin(), expected_.end(),
+                                      [&](const ExpectedEvents& one) { return one.Covers(event); });
+      Require(user_, range != expected_.end(), kResumes, "nobody watches " + ToText(event));
+      range->Take(event);
+    }
+    if (watcher_.begun() > 1) {
+      user_.world.probes.Count(Probe::kLibraryWatchResumed);
+    }
+  }
+
+  void CheckEnd() const {
+    const net::Error& error = watcher_.error();
+    const auto from = static_cast<std::uint64_t>(std::max(watcher_.from(), options_.start));
+    const bool was_compacted =
+        user_.store().compacted().value > from || user_.settings().upgrade != 0;
+    Require(user_, error.cause == net::ErrorCause::kCompacted && was_compacted, kResumes,
+            "the watch has ended: " + error.text);
+  }
+
+  User& user_;
+  LibraryClient& library_;
+  const net::WatchOptions options_;
+  net::Watcher watcher_;
+  std::deque<ExpectedEvents> expected_;  // by range, once the start is known
+};
+
+}  // namespace
+
+void WriteWithLibrary(User& user) {
+  LibraryClient library(user);
+  {
+    // They share one session.
+    std::vector<std::unique_ptr<net::Task>> writers;
+    for (std::int64_t left = Pick(user.random, {1, 1, 3}); left > 0; --left) {
+      writers.push_back(user.process.Spawn("writer", [&user, &library] {
+        for (std::int64_t writes = user.random.Between(1, 4); writes > 0; --writes) {
+          user.RunTask([&] { Write(user, library).Run(); });
+          user.process.Sleep(user.OneIn(3) ? user.DrawTime(user.election_timeout() * 4)
+                                           : Duration());
+        }
+      }));
+    }
+  }
+  if (user.OneIn(2)) {
+    AskNatively(user, library);
+  }
+  library.Shutdown();
+}
+
+void ReadPagesWithLibrary(User& user) {
+  LibraryClient library(user);
+  pb::RangeRequest request = DrawRange(user);
+  const bool is_paged = !user.OneIn(4);
+  if (is_paged) {
+    request.set_key("u");
+    request.set_range_end("v");
+    request.set_sort_target(pb::RangeRequest::KEY);
+  }
+  const net::PageOptions sizes{
+      .first_page_keys = user.random.Between(1, 2),
+      .page_bytes = static_cast<std::uint64_t>(Pick(user.random, {1, 1 << 20}))};
+  const std::vector<CallStart> starts = library.Begin();
+  Called<pb::RangeResponse> called{.start = starts.front()};
+  int pages = 0;
+  const net::Outcome<net::PagesRead> read = library.Traced("RangePages", request.key(), [&] {
+    return library.client().RangePages(
+        request,
+        [&](const pb::RangeResponse& page) {
+          if (pages++ == 0) {
+            *called.response.mutable_header() = page.header();
+          }
+          called.response.mutable_kvs()->MergeFrom(page.kvs());
+          user.process.Sleep(user.OneIn(2) ? user.DrawTime(user.election_timeout()) : Duration());
+          return true;
+        },
+        {}, sizes);
+  });
+  library.CheckProgress(starts, read.error(), "a paginated read");
+  const std::int64_t revision =
+      request.revision() > 0 ? request.revision() : called.response.header().revision();
+  if (read.done()) {
+    Require(user,
+            read.value().revision == revision && read.value().keys == called.response.kvs_size(),
+            kPages, "the summary differs from the pages");
+    called.response.set_count(read.value().count);
+    called.response.set_more(read.value().more);
+    if (pages > 1) {
+      user.world.probes.Count(Probe::kLibraryReadSeveralPages);
+    }
+  } else if (pages > 0 && read.Is(net::ErrorCause::kCompacted)) {
+    Require(user,
+            !user.store().CanRead({static_cast<std::uint64_t>(revision)}) ||
+                !called.start.has_latest_version,
+            kPages, "the revision was not compacted");
+    return;
+  } else {
+    called.status = {.code = absl::StatusCode::kInvalidArgument, .text = read.not_done()->reason};
+    Require(user,
+            !is_paged || user.store().reply_bytes_max() < ScriptKeyBytes(user.settings()) ||
+                !read.Is(net::ErrorCause::kResponseTooLarge),
+            kPages, "a page was too large, and no smaller one was requested");
+    called.error = EtcdErrorOf(read.not_done()->cause);
+  }
+  pb::TxnRequest txn;
+  *txn.add_success()->mutable_request_range() = request;
+  CheckTxn(user, txn, AsTxn(called, &pb::ResponseOp::mutable_response_range));
+}
+
+void WatchWithLibrary(User& user) {
+  LibraryClient library(user);
+  // One range has the keys of both kinds of writers, so that revisions have several events.
+  net::WatchOptions options{.keys = {{"c-", "v"}}, .with_previous = user.OneIn(2)};
+  if (user.OneIn(2)) {
+    options.start = user.DrawRevision();
+    if (user.OneIn(2)) {
+      options.keys = {{"c-", "c."}, {"u", "v"}};
+    }
+  }
+  Watch(user, library, options).Run();
+}
+
+}  // namespace lockstep::sim

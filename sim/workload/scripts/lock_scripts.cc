@@ -1,0 +1,439 @@
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "net/proto/etcd/election.pb.h"
+#include "net/proto/etcd/lock.pb.h"
+#include "sim/base/pick.h"
+#include "sim/workload/scripts/auth_judge.h"
+#include "sim/workload/scripts/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr Property kOneHolder = "lock-exclusion";
+constexpr Property kElectionProperty = "etcd-api";
+
+// Opens a call that waits. With authentication, it may have root's token instead of its certificate.
+class WaitingCall {
+ public:
+  WaitingCall(User& user, std::string_view method, const google::protobuf::Message& request)
+      : user_(user), judge_(user) {
+    const auto own = user.transport.headers();
+    first_ = judge_.Begin({}, /*is_local=*/false);
+    auth_revision_ = user.world.judge.exactly_once().reference().auth().revision;
+    has_token_ = user.settings().auth != 0 && user.OneIn(2) && judge_.LogIn("root", "usual");
+    start = user.Begin(user.DrawMember());
+    stream = user.Open(start.member, method);
+    user.transport.headers() = own;
+    stream->Write(request.SerializeAsString());
+    stream->CloseWrites();
+  }
+
+  // The member has permitted the call. A change of users until now may have revoked the token before that.
+  void NoteAccepted() {
+    if (has_token_ && !std::exchange(is_accepted_, true)) {
+      must_outlive_token_ = !judge_.AnySince(first_, [this](const PlainAuth& auth) {
+        return !auth.is_enabled || auth.revision != auth_revision_;
+      });
+    }
+  }
+
+  // Returns whether the call has ended for its token. That must not happen once it has been accepted.
+  bool CheckOutlivesToken(const google::protobuf::Message& request) const {
+    const net::CallStatus status = *stream->status();
+    if (!has_token_ || !IsDenial(AuthErrorOf(status.text))) {
+      return false;
+    }
+    const bool has_excuse =
+        !must_outlive_token_ || user_.HasTinyLimits() || !user_.MustProgress(start);
+    user_.Require(has_excuse, "permissions", start,
+                  "\"" + status.text + "\" has ended the accepted call", request);
+    return true;
+  }
+
+  CallStart start;
+  std::unique_ptr<net::CallStream> stream;
+
+ private:
+  User& user_;
+  AuthJudge judge_;
+  Index first_;
+  std::uint64_t auth_revision_ = 0;
+  bool has_token_ = false;
+  bool is_accepted_ = false;
+  bool must_outlive_token_ = false;
+};
+
+// One call of Lock or Campaign.
+class Waiter {
+ public:
+  Waiter(User& user, std::string name) : user_(user), name_(std::move(name)) {}
+
+  // Returns what to send: 0 lets the server grant a lease.
+  std::int64_t DrawLease() {
+    if (user_.OneIn(20)) {
+      lease_ = user_.UniqueLease();  // nobody has granted it
+    } else if (!user_.OneIn(6)) {
+      const std::int64_t id =
+          user_.OneIn(2) ? 0 : user_.UniqueLease() * user_.random.Between(-1, 1);
+      lease_ = GrantLease(
+          user_, id, user_.random.Between(1, 3) + user_.election_timeout().ns * 6 / Seconds(1).ns);
+    }
+    if (lease_ != 0) {
+      key_ = absl::StrCat(name_, lease_ < 0 ? "/-" : "/", absl::Hex(lease_ < 0 ? -lease_ : lease_));
+    }
+    return lease_;
+  }
+
+  // True if the call has succeeded.
+  bool Wait(std::string_view method, const google::protobuf::Message& request, EtcdError place_lost,
+            google::protobuf::Message* response) {
+    WaitingCall call(user_, method, request);
+    start_ = call.start;
+    std::unique_ptr<net::CallStream>& stream = call.stream;
+    const Instant end =
+        user_.process.Now() +
+        (user_.OneIn(4) ? user_.DrawTime(user_.election_timeout() / Pick(user_.random, {1, 1, 100}))
+                        : user_.election_timeout() * 30);
+    while (!stream->status().has_value() && user_.process.Now() < end) {
+      if (User::Read(*stream, std::min(end, user_.process.Now() + user_.election_timeout()),
+                     response)) {
+        return true;
+      }
+      CheckNotForgotten();
+      if (created_ != Revision() && !stream->status().has_value()) {
+        call.NoteAccepted();
+      }
+    }
+    if (const std::optional<net::CallStatus> status = stream->status()) {
+      const EtcdError error = Classify(*status, /*has_code=*/false);
+      const bool has_cause =
+          (error == place_lost && !OwnKey().has_value()) ||
+          (error == EtcdError::kLeaseNotFound &&
+           !user_.store().leases().contains({static_cast<std::uint64_t>(lease_)}));
+      if (!has_cause && !call.CheckOutlivesToken(request)) {
+        user_.CheckUnavailable(start_, *status, error, request);
+      }
+    } else {
+      stream.reset();
+      CheckLeavesQueue();
+    }
+    return false;
+  }
+
+  // Returns the key. Its create revision is the fencing token.
+  kv::KeyValue CheckHolds(const pb::ResponseHeader& header, const std::string& key,
+                          const google::protobuf::Message& response) const {
+    const Revision revision = user_.CheckHeader(start_, header, true);
+    const std::optional<kv::KeyValue> first = FirstInQueue(user_, name_, revision);
+    if (!first.has_value() || first->key != key) {
+      FailAsSecondHolder(user_, name_, key, revision);
+    }
+    kv::KeyValue held = *first;
+    user_.Require(held.lease != LeaseId() &&
+                      (lease_ == 0 ||
+                       (key == key_ && held.lease.value == static_cast<std::uint64_t>(lease_))),
+                  kOneHolder, start_, "the key does not expire with the caller's lease", response);
+    user_.world.probes.Count(held.create_revision.value <
+                                     static_cast<std::uint64_t>(header.revision())
+                                 ? Probe::kLockAcquiredAfterWaiting
+                                 : Probe::kLockAcquired);
+    return held;
+  }
+
+  const CallStart& start() const { return start_; }
+
+ private:
+  std::optional<kv::KeyValue> OwnKey() const {
+    return user_.store().Find(key_, user_.store().revision());
+  }
+
+  // REQUIRES: created_ is known.
+  bool HasPredecessor() const {
+    const std::optional<kv::KeyValue> first = FirstInQueue(user_, name_, user_.store().revision());
+    return first.has_value() && first->create_revision < created_;
+  }
+
+  Evidence LastChangeInQueue() const {
+    Revision last;
+    for (const PlainStore::Change& change :
+         user_.store().ChangesBetween(created_, turn_revision_)) {
+      last = change.key.starts_with(name_ + "/") ? change.id.revision : last;
+    }
+    return RevisionEvidence(last);
+  }
+
+  void CheckNotForgotten() {
+    if (const std::optional<kv::KeyValue> own = OwnKey()) {
+      created_ = own->create_revision;
+    }
+    if (created_ == Revision() || HasPredecessor()) {
+      return;
+    }
+    if (turn_revision_ == Revision()) {
+      turn_revision_ = user_.store().revision();
+    }
+    const SimTime now = user_.world.scheduler.now();
+    turn_since_ = std::min(turn_since_, now);
+    const SimTime long_ago = now - user_.election_timeout() * 8;
+    if (turn_since_ <= long_ago && user_.MustProgress(start_)) {
+      user_.Fail("lock-progress",
+                 absl::StrCat("still waits on node ", start_.member.value, " for ", name_,
+                              ", but nobody has been ahead of its key ", key_, " for ",
+                              (now - turn_since_).ns / Milliseconds(1).ns, " ms"),
+                 {RevisionEvidence(created_), LastChangeInQueue()});
+    }
+  }
+
+  // The key of a caller who has left would block the queue for as long as its lease is renewed.
+  void CheckLeavesQueue() {
+    user_.process.Sleep(user_.election_timeout() / 4);
+    if (const std::optional<kv::KeyValue> own = OwnKey()) {
+      created_ = own->create_revision;  // the entry may have been in flight
+    }
+    if (created_ == Revision() || !HasPredecessor()) {
+      return;  // its turn may have come before the cancellation did
+    }
+    user_.world.probes.Count(Probe::kLockWaitAbandoned);
+    user_.process.Sleep(user_.election_timeout() * 3);
+    if (OwnKey().has_value() && !user_.HasTinyLimits() && user_.MustProgress(start_)) {
+      user_.Fail("lock-progress",
+                 absl::StrCat("canceled its wait on node ", start_.member.value, " for ", name_,
+                              ", but its key ", key_, " is still in the queue"),
+                 {RevisionEvidence(created_)});
+    }
+  }
+
+  User& user_;
+  const std::string name_;
+  std::int64_t lease_ = 0;
+  std::string key_;  // empty if the server chooses the lease
+  CallStart start_;
+  Revision created_;        // of the key; 0: it was not seen
+  Revision turn_revision_;  // at which nobody was ahead; 0: not yet
+  SimTime turn_since_ = SimTime::Never();
+};
+
+// False: the holder dies, and its lease has to expire.
+bool Hold(User& user) {
+  user.process.Sleep(user.DrawTime(user.election_timeout() * (user.OneIn(4) ? 5 : 1)));
+  return !user.OneIn(8);
+}
+
+template <class Response>
+void Release(User& user, std::string_view method, const google::protobuf::Message& request,
+             const std::string& key, bool deletes) {
+  const bool existed = user.store().Find(key, user.store().revision()).has_value();
+  const auto called = user.Call<Response>(user.DrawMember(), method, request);
+  if (!called.ok()) {
+    user.CheckUnavailable(called, request);
+    return;
+  }
+  const Revision revision = user.CheckHeader(called.start, called.response.header(), true);
+  const bool exists = user.store().Find(key, revision).has_value();
+  // A lease may expire at any time, so a key that is to stay is judged only while its lease is there.
+  const std::optional<kv::KeyValue> before = user.store().Find(key, called.start.revision);
+  const bool must_stay =
+      !deletes && existed && user.store().leases().contains(before.value_or(kv::KeyValue()).lease);
+  if (deletes ? exists : !exists && must_stay) {
+    user.Fail(kOneHolder,
+              exists
+                  ? absl::StrCat("released ", key, ", but the key still exists at revision ",
+                                 revision.value)
+                  : absl::StrCat("resigned with a stale revision, which must have no effect, but ",
+                                 key, " was deleted"),
+              {LastChangeOf(user, key)});
+  }
+}
+
+void Proclaim(User& user, const v3electionpb::LeaderKey& leader) {
+  v3electionpb::ProclaimRequest request;
+  *request.mutable_leader() = leader;
+  request.set_value(user.UniqueValue());
+  const bool is_stale = user.OneIn(5);
+  request.mutable_leader()->set_rev(leader.rev() - (is_stale ? 1 : 0));
+  request.mutable_leader()->set_lease(user.OneIn(4) ? 0 : leader.lease());
+  const auto called = user.Call<v3electionpb::ProclaimResponse>(
+      user.DrawMember(), "/v3electionpb.Election/Proclaim", request);
+  if (called.ok()) {
+    const Revision revision = user.CheckHeader(called.start, called.response.header(), true);
+    const mvccpb::KeyValue key =
+        ToProto(user.store().Find(leader.key(), revision).value_or(kv::KeyValue()));
+    user.Require(key.value() == request.value() &&
+                     key.create_revision() == request.leader().rev() &&
+                     key.lease() == leader.lease(),
+                 kElectionProperty, called.start, "the key is " + ToText(key) + " after", request);
+    return;
+  }
+  if (IsCertain(called.error)) {
+    user.world.refused_values.insert(request.value());
+  }
+  if (called.error != EtcdError::kNotElected ||
+      !(is_stale || !user.store().Find(leader.key(), user.store().revision()).has_value())) {
+    user.CheckUnavailable(called, request);
+  }
+}
+
+bool IsElectedAt(const User& user, const std::string& name, const mvccpb::KeyValue& key,
+                 std::int64_t revision) {
+  const std::optional<kv::KeyValue> first =
+      FirstInQueue(user, name, {static_cast<std::uint64_t>(revision)});
+  return first.has_value() && ToProto(*first).SerializeAsString() == key.SerializeAsString();
+}
+
+void AskWhoIsElected(User& user, const v3electionpb::LeaderRequest& request) {
+  const auto called = user.Call<v3electionpb::LeaderResponse>(
+      user.DrawMember(), "/v3electionpb.Election/Leader", request);
+  if (called.ok()) {
+    user.CheckHeader(called.start, called.response.header(), true);
+    user.Require(IsElectedAt(user, request.name(), called.response.kv(),
+                             called.response.header().revision()),
+                 kElectionProperty, called.start, "this is not the first in the queue",
+                 called.response);
+    return;
+  }
+  bool was_empty = !FirstInQueue(user, request.name(), called.start.revision).has_value();
+  for (const PlainStore::Change& change :
+       user.store().ChangesBetween(called.start.revision, user.store().revision())) {
+    was_empty = was_empty || (change.key.starts_with(request.name()) &&
+                              !FirstInQueue(user, request.name(), change.id.revision).has_value());
+  }
+  if (called.error != EtcdError::kNobodyElected || !was_empty) {
+    user.CheckUnavailable(called, request);
+  }
+}
+
+}  // namespace
+
+std::optional<kv::KeyValue> FirstInQueue(const User& user, const std::string& name,
+                                         Revision revision) {
+  const std::vector<kv::KeyValue> keys = KeysAt(user.store(), {name + "/", name + "0"}, revision);
+  const auto first =
+      std::min_element(keys.begin(), keys.end(), [](const kv::KeyValue& a, const kv::KeyValue& b) {
+        return a.create_revision < b.create_revision;
+      });
+  return first == keys.end() ? std::nullopt : std::optional(*first);
+}
+
+Evidence LastChangeOf(const User& user, const std::string& key) {
+  const std::vector<PlainStore::Change>& changes = user.store().changes();
+  const auto last = std::find_if(changes.rbegin(), changes.rend(),
+                                 [&](const PlainStore::Change& each) { return each.key == key; });
+  return RevisionEvidence(last == changes.rend() ? Revision() : last->id.revision);
+}
+
+void FailAsSecondHolder(const User& user, const std::string& name, const std::string& key,
+                        Revision revision) {
+  const std::string got =
+      absl::StrCat("acquired ", name, " with key ", key, " at revision ", revision.value, ", but ");
+  const std::optional<kv::KeyValue> first = FirstInQueue(user, name, revision);
+  if (!first.has_value()) {
+    user.Fail(kOneHolder, got + "that key was not in the queue", {LastChangeOf(user, key)});
+  }
+  user.Fail(kOneHolder,
+            absl::StrCat(got, first->key, ", created at revision ", first->create_revision.value,
+                         ", held it at that revision"),
+            {RevisionEvidence(first->create_revision), LastChangeOf(user, first->key),
+             LastChangeOf(user, key), RevisionEvidence(revision)});
+}
+
+std::string QueueName(const User& user, const char* kind) {
+  return absl::StrCat("a-", kind, user.operation.keys.front());
+}
+
+void TakeLock(User& user) {
+  v3lockpb::LockRequest request;
+  request.set_name(QueueName(user, "lock"));
+  Waiter waiter(user, request.name());
+  request.set_lease(waiter.DrawLease());
+  v3lockpb::LockResponse response;
+  if (!waiter.Wait("/v3lockpb.Lock/Lock", request, EtcdError::kSessionExpired, &response)) {
+    return;
+  }
+  waiter.CheckHolds(response.header(), response.key(), response);
+  if (Hold(user)) {
+    v3lockpb::UnlockRequest unlock;
+    unlock.set_key(response.key());
+    Release<v3lockpb::UnlockResponse>(user, "/v3lockpb.Lock/Unlock", unlock, response.key(),
+                                      /*deletes=*/true);
+  }
+}
+
+void Campaign(User& user) {
+  v3electionpb::CampaignRequest request;
+  request.set_name(QueueName(user, "election"));
+  request.set_value(user.UniqueValue());
+  Waiter waiter(user, request.name());
+  request.set_lease(waiter.DrawLease());
+  v3electionpb::CampaignResponse response;
+  if (!waiter.Wait("/v3electionpb.Election/Campaign", request, EtcdError::kNotElected, &response)) {
+    return;
+  }
+  const v3electionpb::LeaderKey& leader = response.leader();
+  const mvccpb::KeyValue key =
+      ToProto(waiter.CheckHolds(response.header(), leader.key(), response));
+  user.Require(leader.name() == request.name() && leader.rev() == key.create_revision() &&
+                   leader.lease() == key.lease() && key.value() == request.value(),
+               kElectionProperty, waiter.start(), "the key is " + ToText(key), response);
+  for (std::uint64_t left = user.random.Below(3); left > 0; --left) {
+    Proclaim(user, leader);
+  }
+  if (Hold(user)) {
+    v3electionpb::ResignRequest resign;
+    *resign.mutable_leader() = leader;
+    const bool is_stale = user.OneIn(8);
+    resign.mutable_leader()->set_rev(leader.rev() - (is_stale ? 1 : 0));
+    Release<v3electionpb::ResignResponse>(user, "/v3electionpb.Election/Resign", resign,
+                                          leader.key(), /*deletes=*/!is_stale);
+  }
+}
+
+void ObserveElection(User& user) {
+  v3electionpb::LeaderRequest request;
+  request.set_name(QueueName(user, "election"));
+  AskWhoIsElected(user, request);
+  WaitingCall call(user, "/v3electionpb.Election/Observe", request);
+  const CallStart& start = call.start;
+  const std::unique_ptr<net::CallStream>& stream = call.stream;
+  const Instant end = user.process.Now() + user.DrawTime(user.election_timeout() * 12);
+  mvccpb::KeyValue last;
+  for (v3electionpb::LeaderResponse response; User::Read(*stream, end, &response);
+       last = response.kv()) {
+    const mvccpb::KeyValue& key = response.kv();
+    call.NoteAccepted();
+    user.CheckHeader(start, response.header(), false);
+    const bool was_elected = IsElectedAt(user, request.name(), key, response.header().revision()) ||
+                             IsElectedAt(user, request.name(), key, key.mod_revision());
+    const bool is_in_order = std::pair(last.create_revision(), last.mod_revision()) <=
+                             std::pair(key.create_revision(), key.mod_revision());
+    user.Require(was_elected && is_in_order, kElectionProperty, start,
+                 "after " + ToText(last) + " an observer gets", response);
+    user.world.probes.Count(Probe::kElectionObserved);
+  }
+  if (const std::optional<net::CallStatus>& status = stream->status()) {
+    if (!call.CheckOutlivesToken(request)) {
+      user.CheckUnavailable(start, *status, Classify(*status, /*has_code=*/false), request);
+    }
+    return;
+  }
+  // Whoever was elected two timeouts ago, and still is, must have been reported.
+  const Revision revision = user.store().revision();
+  const std::optional<kv::KeyValue> elected = FirstInQueue(user, request.name(), revision);
+  const auto is_reported = [&] {
+    return !elected.has_value() ||
+           static_cast<std::uint64_t>(last.mod_revision()) >= elected->mod_revision.value;
+  };
+  const Instant patience = user.process.Now() + user.election_timeout() * 2;
+  for (v3electionpb::LeaderResponse response;
+       !is_reported() && User::Read(*stream, patience, &response);) {
+    last = response.kv();
+  }
+  user.Require(is_reported() || stream->status().has_value() ||
+                   FirstInQueue(user, request.name(), user.store().revision()) != elected ||
+                   !user.MustProgress(start),
+               "progress", start, "an observer has not got the current leader, but only", last);
+}
+
+}  // namespace lockstep::sim

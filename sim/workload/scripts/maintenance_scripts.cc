@@ -1,0 +1,238 @@
+#include <algorithm>
+#include <set>
+
+#include "core/raft/node.h"
+#include "net/proto/health.pb.h"
+#include "server/node/assembly/services.h"
+#include "server/node/etcd_files/sha256.h"
+#include "sim/base/pick.h"
+#include "sim/drills/drills.h"
+#include "sim/workload/scripts/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr Property kStatusProperty = "health-report";
+
+// Whether a maintenance call has to ask the replica for a permission. A member that has joined cannot know that
+// authentication is disabled until it has applied the entry that added it.
+bool MayCheckPermission(const User& user, NodeId member) {
+  return user.settings().auth != 0 || member.value > Founders(user.settings());
+}
+
+// For calls that a member answers from its own state, whatever the cluster does.
+template <class Response>
+bool IsAnswered(const User& user, const Called<Response>& called,
+                const google::protobuf::Message& request) {
+  if (!called.ok() && MayCheckPermission(user, called.start.member)) {
+    user.CheckUnavailable(called, request);
+    return false;
+  }
+  user.Require(called.ok() || called.error == EtcdError::kTransport, kStatusProperty, called.start,
+               "\"" + called.status.text + "\" is the response to", request);
+  return called.ok();
+}
+
+void AskStatus(User& user) {
+  const pb::StatusRequest request;
+  const auto called =
+      user.Call<pb::StatusResponse>(user.DrawMember(), "/etcdserverpb.Maintenance/Status", request);
+  if (!IsAnswered(user, called, request)) {
+    return;
+  }
+  const pb::StatusResponse& status = called.response;
+  const Reference& reference = user.world.judge.exactly_once().reference();
+  const Revision revision = user.CheckHeader(called.start, status.header(), false);
+  const bool lacks_leader = std::find(status.errors().begin(), status.errors().end(),
+                                      "etcdserver: no leader") != status.errors().end();
+  user.Require(status.raftappliedindex() <= status.raftindex() &&
+                   status.raftindex() <= reference.last_index().value &&
+                   reference.RevisionAt({status.raftappliedindex()}) == revision &&
+                   lacks_leader == (status.leader() == 0) &&
+                   status.dbsizeinuse() <= status.dbsize(),
+               kStatusProperty, called.start, "the status contradicts itself or the log", status);
+}
+
+void AskAlarms(User& user) {
+  pb::AlarmRequest request;
+  request.set_alarm(static_cast<pb::AlarmType>(user.random.Below(3)));
+  request.set_memberid(user.OneIn(2) ? 0 : user.DrawMember().value);
+  const auto called =
+      user.Call<pb::AlarmResponse>(user.DrawMember(), "/etcdserverpb.Maintenance/Alarm", request);
+  if (!IsAnswered(user, called, request)) {
+    return;
+  }
+  for (const pb::AlarmMember& alarm : called.response.alarms()) {
+    const bool is_wanted = request.alarm() == pb::NONE || request.alarm() == alarm.alarm();
+    user.Require(
+        is_wanted && (alarm.alarm() == pb::NOSPACE || user.world.judge.HasSeenAlteredData()),
+        kStatusProperty, called.start, "the alarm has no cause, or was not asked for", alarm);
+  }
+}
+
+// The hash depends only on the revision: not on the member, nor on elections and restarts.
+void AskHash(User& user, NodeId member) {
+  const pb::HashRequest request;
+  const auto called =
+      user.Call<pb::HashResponse>(member, "/etcdserverpb.Maintenance/Hash", request);
+  if (!called.ok()) {
+    if (called.error != EtcdError::kCompacted) {
+      user.CheckUnavailable(called, request);
+    }
+    return;
+  }
+  const pb::HashResponse& response = called.response;
+  const std::uint32_t earlier =
+      user.world.hashes.emplace(response.header().revision(), response.hash()).first->second;
+  user.Require(earlier == response.hash() || user.world.judge.HasSeenAlteredData(), "etcd-api",
+               called.start, "Hash differs from an earlier hash of that revision", response);
+}
+
+// These have nothing to do here. They must respond as etcd does, and disturb nothing.
+void CallWithoutEffect(User& user) {
+  const NodeId member = user.DrawMember();
+  const std::uint64_t kind = user.random.Below(3);
+  if (kind == 0) {
+    const pb::DefragmentRequest request;
+    const auto called =
+        user.Call<pb::DefragmentResponse>(member, "/etcdserverpb.Maintenance/Defragment", request);
+    user.Require(!IsAnswered(user, called, request) || !called.response.has_header(),
+                 "response-format", called.start, "etcd's response has no header", called.response);
+  } else if (kind == 1) {
+    AskHash(user, member);
+  } else {
+    constexpr const char* kVersions[] = {"3.5", "3.5.0", "3.4", "three"};
+    const std::uint64_t version = user.random.Below(std::size(kVersions));
+    pb::DowngradeRequest request;
+    request.set_action(static_cast<pb::DowngradeRequest::DowngradeAction>(user.random.Below(3)));
+    request.set_version(kVersions[version]);
+    const auto called =
+        user.Call<pb::DowngradeResponse>(member, "/etcdserverpb.Maintenance/Downgrade", request);
+    const bool succeeds = request.action() == pb::DowngradeRequest::CANCEL ||
+                          (request.action() == pb::DowngradeRequest::VALIDATE && version < 2);
+    // Downgrade's own errors have no class.
+    if (called.error == EtcdError::kOther || IsAnswered(user, called, request)) {
+      user.Require(called.ok() == succeeds, kStatusProperty, called.start,
+                   "\"" + called.status.text + "\" is the wrong result of", request);
+    }
+  }
+}
+
+void ListMembers(User& user) {
+  pb::MemberListRequest request;
+  request.set_linearizable(user.OneIn(2));
+  const auto called = user.Call<pb::MemberListResponse>(
+      user.DrawMember(), "/etcdserverpb.Cluster/MemberList", request);
+  if (!called.ok()) {
+    user.CheckUnavailable(called, request);
+    return;
+  }
+  const raft::Membership& committed = user.world.judge.committed_membership();
+  const auto& listed = called.response.members();
+  const bool is_right = std::equal(
+      listed.begin(), listed.end(), committed.members.begin(), committed.members.end(),
+      [](const pb::Member& a, const auto& b) {
+        return a.id() == b.first.value && a.islearner() == (b.second.learner && !b.second.promote);
+      });
+  user.Require(is_right || !user.MustProgress(called.start), kStatusProperty, called.start,
+               "these are not the members", called.response);
+}
+
+// A member that reports ready serves reads, and a healthy one reports ready.
+void CheckReadiness(User& user) {
+  using grpc::health::v1::HealthCheckResponse;
+  grpc::health::v1::HealthCheckRequest request;
+  request.set_service(server::kKvServiceName);
+  const CallStart start = user.Begin(user.DrawMember());
+  HealthCheckResponse health;
+  if (user.OneIn(2)) {
+    health = user.Call<HealthCheckResponse>(start.member, "/grpc.health.v1.Health/Check", request)
+                 .response;
+  } else {
+    const std::unique_ptr<net::CallStream> stream =
+        user.Open(start.member, "/grpc.health.v1.Health/Watch");
+    stream->Write(request.SerializeAsString());
+    const Instant end = user.Deadline();
+    while (health.status() != HealthCheckResponse::SERVING && User::Read(*stream, end, &health)) {
+    }
+  }
+  if (health.status() != HealthCheckResponse::SERVING) {
+    user.Require(health.status() != HealthCheckResponse::NOT_SERVING ||
+                     user.settings().node_tasks == 0 || user.world.judge.HasSeenAlteredData() ||
+                     user.world.judge.WasAnother() || !user.MustProgress(start),
+                 "health-report", start, "a healthy member reports", health);
+    return;
+  }
+  user.world.probes.Count(Probe::kNodeReportedReady);
+  pb::RangeRequest read;
+  read.set_key("u");
+  read.set_serializable(true);
+  const auto called = user.Call<pb::RangeResponse>(start.member, "/etcdserverpb.KV/Range", read);
+  user.Require((called.error != EtcdError::kStateUnconfirmed &&
+                (called.error != EtcdError::kNoLeader || user.required_leader())) ||
+                   user.node(start.member).life() != start.life,
+               "health-report", start,
+               "it is ready, and responds \"" + called.status.text + "\" to", read);
+}
+
+}  // namespace
+
+void Inspect(User& user) {
+  constexpr void (*kScripts[])(User&) = {AskStatus,   AskAlarms,      CallWithoutEffect,
+                                         ListMembers, CheckReadiness, CheckReadiness};
+  kScripts[user.random.Below(std::size(kScripts))](user);
+}
+
+void SaveSnapshot(User& user) {
+  const pb::SnapshotRequest request;
+  const CallStart start = user.Begin(user.DrawMember());
+  const SimNode& member = user.node(start.member);
+  const bool was_another = member.is_another();
+  const Judge& judge = user.world.judge;
+  const Index highest = judge.HighestApplied(start.member);
+  const bool replays = member.running() && member.replica().machine().applied_index() < highest;
+  const Revision applied =
+      judge.promises_are_void() ? Revision() : judge.exactly_once().reference().RevisionAt(highest);
+  const std::unique_ptr<net::CallStream> stream =
+      user.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
+  stream->Write(request.SerializeAsString());
+  stream->CloseWrites();
+  const std::int64_t messages_max =
+      user.OneIn(5) ? user.random.Between(0, 3) : kMany;  // then the user leaves
+  std::string file;
+  std::string last;  // message: the hash
+  for (std::int64_t count = 0; count < messages_max; ++count) {
+    pb::SnapshotResponse response;
+    if (!User::Read(*stream, user.Deadline(), &response)) {
+      break;
+    }
+    file += std::exchange(last, response.blob());
+  }
+  if (!stream->status().has_value() || !stream->status()->ok()) {
+    // Disks fail and fill up, and two snapshots may be in progress.
+    const bool may_fail = messages_max != kMany || !user.MustProgress(start) ||
+                          user.HasTinyLimits() ||
+                          (stream->status().has_value() &&
+                           (Classify(*stream->status()) == EtcdError::kTransport ||
+                            stream->status()->code == absl::StatusCode::kResourceExhausted));
+    user.Require(may_fail || user.node(start.member)
+                                 .disk()
+                                 .Explains(stream->status().value_or(net::CallStatus()).text),
+                 "backup", start,
+                 "\"" + stream->status().value_or(net::CallStatus()).text + "\" is the response to",
+                 request);
+    return;
+  }
+  server::Sha256 hash;
+  hash.Add(file);
+  user.Require(hash.Finish() == last, "backup", start,
+               "the last message is not the hash of the response to", request);
+  user.world.probes.Count(Probe::kSnapshotSaved);
+  if (!was_another && !member.is_another() && (replays || user.OneIn(6)) &&
+      RehearseRestore(file + last, member.disk().may_have_forgotten() ? Revision() : applied,
+                      user.settings(), judge, Random(user.random.Next()))) {
+    user.world.probes.Count(Probe::kRestored);
+  }
+}
+
+}  // namespace lockstep::sim

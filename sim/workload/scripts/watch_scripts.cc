@@ -1,0 +1,367 @@
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "sim/trace/describe.h"
+#include "sim/workload/scripts/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+constexpr Property kWatchProperty = "watch-events";
+
+pb::WatchCreateRequest DrawWatch(User& user) {
+  pb::WatchCreateRequest create;
+  const kv::KeyRange keys = DrawKeys(user, /*may_be_open=*/true);
+  create.set_key(keys.key);
+  create.set_range_end(keys.end);
+  create.set_start_revision(user.OneIn(2) ? user.DrawRevision() : 0);
+  create.set_progress_notify(user.OneIn(2));
+  for (const auto filter : {pb::WatchCreateRequest::NOPUT, pb::WatchCreateRequest::NODELETE}) {
+    if (user.OneIn(6)) {
+      create.add_filters(filter);
+    }
+  }
+  create.set_prev_kv(user.OneIn(2));
+  create.set_watch_id(user.OneIn(3) ? user.random.Between(1, 3) : 0);
+  create.set_fragment(user.OneIn(2));
+  return create;
+}
+
+// The events that the watch is due from revision `next` to `last`.
+std::vector<mvccpb::Event> ExpectedEvents(const PlainStore& store,
+                                          const pb::WatchCreateRequest& request, Revision next,
+                                          Revision last) {
+  std::vector<mvccpb::Event> events;
+  if (last < next) {
+    return events;
+  }
+  for (const PlainStore::Change& change : store.ChangesBetween(next.Previous(), last)) {
+    const auto filter =
+        change.made.has_value() ? pb::WatchCreateRequest::NOPUT : pb::WatchCreateRequest::NODELETE;
+    if (!PlainStore::IsIn(change.key, {request.key(), request.range_end()}) ||
+        !store.IsKnown(change) ||
+        std::find(request.filters().begin(), request.filters().end(), filter) !=
+            request.filters().end()) {
+      continue;
+    }
+    mvccpb::Event& event = events.emplace_back();
+    event.set_type(change.made.has_value() ? mvccpb::Event::PUT : mvccpb::Event::DELETE);
+    *event.mutable_kv() = ToProto(
+        change.made.value_or(kv::KeyValue{.key = change.key, .mod_revision = change.id.revision}));
+    const std::optional<kv::KeyValue> previous =
+        store.Find(change.key, change.id.revision.Previous());
+    // etcd gives none with the event that creates a key.
+    if (request.prev_kv() && previous.has_value() && event.kv().version() != 1) {
+      *event.mutable_prev_kv() = ToProto(*previous);
+    }
+  }
+  return events;
+}
+
+// Judges the responses on one stream.
+class WatchStream {
+ public:
+  explicit WatchStream(User& user)
+      : user_(user),
+        start_(user.Begin(user.DrawMember())),
+        stream_(user.Open(start_.member, "/etcdserverpb.Watch/Watch")) {}
+
+  void Run() {
+    const Instant end = user_.process.Now() + user_.DrawTime(user_.election_timeout() * 12);
+    const Duration pause =
+        user_.OneIn(3) ? user_.DrawTime(user_.election_timeout() / 2) : Duration();
+    Create(DrawWatch(user_));
+    while (user_.process.Now() < end && !stream_->status().has_value()) {
+      if (pb::WatchResponse response; User::Read(
+              *stream_, std::min(end, user_.process.Now() + user_.election_timeout()), &response)) {
+        Check(response);
+        user_.process.Sleep(pause);
+      }
+      SendSomething();
+    }
+    if (const std::optional<net::CallStatus>& status = stream_->status()) {
+      user_.CheckUnavailable(start_, *status, Classify(*status), pb::WatchRequest());
+    } else if (user_.MustProgress(start_)) {
+      Drain();
+    }
+  }
+
+  // Creates `watches`, and serves them until the client has a reason or a whim to move. A slow client seldom reads
+  // during the faults. Returns the stream.
+  std::unique_ptr<net::CallStream> RunLasting(const std::vector<pb::WatchCreateRequest>& watches,
+                                              bool is_slow) {
+    is_lasting_ = true;
+    for (const pb::WatchCreateRequest& create : watches) {
+      Create(create);
+    }
+    const LivenessPhase& liveness = user_.world.liveness;
+    while (!stream_->status().has_value() && liveness.IsTarget(start_.member) &&
+           !user_.OneIn(user_.has_faults() ? 100 : 20)) {
+      const Instant turn = user_.process.Now() + user_.election_timeout() / 2;
+      if (is_slow && user_.has_faults() && !user_.OneIn(20)) {
+        user_.process.Sleep(user_.election_timeout() / 2);
+      }
+      for (pb::WatchResponse response;
+           user_.process.Now() < turn && User::Read(*stream_, turn, &response);) {
+        Check(response);
+      }
+      if (user_.has_faults()) {
+        SendSomething();
+      }
+    }
+    if (const std::optional<net::CallStatus>& status = stream_->status()) {
+      user_.CheckUnavailable(start_, *status, Classify(*status), pb::WatchRequest());
+    }
+    return std::move(stream_);
+  }
+
+  // The requests that continue its watches on another stream.
+  std::vector<pb::WatchCreateRequest> Resumptions() const {
+    std::vector<pb::WatchCreateRequest> requests(creating_.begin(), creating_.end());
+    for (const auto& [id, watch] : watches_) {
+      if (!watch.is_cancelled) {
+        requests.emplace_back(watch.request)
+            .set_start_revision(static_cast<std::int64_t>(watch.next.value));
+      }
+    }
+    return requests;
+  }
+
+ private:
+  struct Watch {
+    pb::WatchCreateRequest request;
+    Revision next;                         // the first revision whose events are missing
+    std::vector<mvccpb::Event> fragments;  // that have come of the next response
+    bool is_cancelled = false;             // by the client
+    bool is_compacted = false;
+  };
+
+  void Create(const pb::WatchCreateRequest& create) {
+    pb::WatchRequest request;
+    *request.mutable_create_request() = create;
+    creating_.push_back(create);
+    stream_->Write(request.SerializeAsString());
+  }
+
+  void Cancel(std::int64_t id) {
+    if (!std::exchange(watches_.at(id).is_cancelled, true)) {
+      pb::WatchRequest request;
+      request.mutable_cancel_request()->set_watch_id(id);
+      stream_->Write(request.SerializeAsString());
+    }
+  }
+
+  void SendSomething() {
+    pb::WatchRequest request;
+    const std::uint64_t kind = user_.random.Below(20);
+    if (kind < 2 && watches_.size() + creating_.size() < 4) {
+      Create(DrawWatch(user_));
+    } else if (kind == 2) {
+      request.mutable_progress_request();
+      stream_->Write(request.SerializeAsString());
+    } else if (kind == 3 && !watches_.empty()) {
+      Cancel(watches_.begin()->first);
+    }
+  }
+
+  // All that is committed now must arrive.
+  void Drain() {
+    const Revision committed = user_.store().revision();
+    const auto is_complete = [&] {
+      return creating_.empty() &&
+             std::all_of(watches_.begin(), watches_.end(), [&](const auto& each) {
+               return each.second.is_cancelled || each.second.is_compacted ||
+                      DueTo(each.second, committed).empty();
+             });
+    };
+    for (pb::WatchResponse response;
+         !is_complete() && User::Read(*stream_, user_.Deadline(), &response);) {
+      Check(response);
+    }
+    // At cluster version 1 there is no history, and a watch of the past waits for one.
+    user_.Require(is_complete() || stream_->status().has_value() || !start_.has_latest_version ||
+                      !user_.MustProgress(start_),
+                  "progress", start_, "a watch gets no more events",
+                  watches_.empty() ? pb::WatchCreateRequest() : watches_.begin()->second.request);
+  }
+
+  void Check(const pb::WatchResponse& response) {
+    if (response.created()) {
+      CheckCreated(response);
+      return;
+    }
+    if (response.watch_id() == -1) {
+      user_.world.probes.Count(Probe::kWatchProgressAsked);
+      for (auto& [id, watch] : watches_) {
+        CheckProgress(watch, response);
+      }
+      return;
+    }
+    const auto found = watches_.find(response.watch_id());
+    user_.Require(found != watches_.end(), kWatchProperty, start_, "the stream has no such watch",
+                  response);
+    Watch& watch = found->second;
+    if (response.canceled() && response.compact_revision() != 0) {
+      user_.Require(static_cast<std::uint64_t>(response.compact_revision()) >= watch.next.value,
+                    kWatchProperty, start_, "the watch needs no compacted revision", response);
+      watch.is_compacted = true;
+      if (is_lasting_ && !watch.is_cancelled) {  // it begins again with what is left of the history
+        user_.world.probes.Count(Probe::kWatchOfCompacted);
+        Cancel(found->first);
+        watch.request.set_start_revision(response.compact_revision());
+        Create(watch.request);
+      }
+    } else if (response.canceled()) {
+      user_.Require(watch.is_cancelled, kWatchProperty, start_, "nobody has cancelled the watch",
+                    response);
+      watches_.erase(found);
+    } else if (response.events().empty()) {
+      user_.world.probes.Count(Probe::kWatchTellsProgress);
+      CheckProgress(watch, response);
+    } else {
+      CheckEvents(watch, response);
+    }
+  }
+
+  void CheckCreated(const pb::WatchResponse& response) {
+    user_.Require(!creating_.empty(), kWatchProperty, start_, "nobody has created a watch",
+                  response);
+    const pb::WatchCreateRequest request = std::move(creating_.front());
+    creating_.pop_front();
+    const Revision revision = user_.CheckHeader(start_, response.header(), false);
+    const bool is_empty = !request.range_end().empty() && request.range_end() != kv::kNoEnd &&
+                          request.range_end() <= request.key();
+    const bool is_taken = request.watch_id() != 0 && watches_.contains(request.watch_id());
+    user_.Require(response.canceled() == (is_empty || is_taken), kWatchProperty, start_,
+                  ToText(response) + " is the wrong response to", request);
+    if (response.canceled()) {
+      return;
+    }
+    const Revision next = request.start_revision() == 0
+                              ? revision.Next()
+                              : Revision{static_cast<std::uint64_t>(request.start_revision())};
+    const bool is_new =
+        watches_.emplace(response.watch_id(), Watch{.request = request, .next = next}).second;
+    user_.Require(is_new && (request.watch_id() == 0 || request.watch_id() == response.watch_id()),
+                  kWatchProperty, start_, "the watch has the wrong ID", response);
+  }
+
+  void CheckProgress(Watch& watch, const pb::WatchResponse& response) {
+    const Revision revision = user_.CheckHeader(start_, response.header(), false);
+    if (!watch.is_compacted) {
+      if (const std::vector<mvccpb::Event> due = DueTo(watch, revision); !due.empty()) {
+        const KeyChange missed = KeyChangeOf(due.front());
+        Fail(watch, {absl::StrCat("missed ", Describe(missed),
+                                  ": it got a progress notification of revision ", revision.value,
+                                  " without that event"),
+                     {RevisionEvidence(missed.revision)}});
+      }
+      user_.Require(watch.fragments.empty(), kWatchProperty, start_,
+                    "a progress notification comes between fragments", response);
+      watch.next = std::max(watch.next, revision.Next());
+    }
+  }
+
+  void CheckEvents(Watch& watch, const pb::WatchResponse& response) {
+    const Revision revision = user_.CheckHeader(start_, response.header(), false);
+    watch.fragments.insert(watch.fragments.end(), response.events().begin(),
+                           response.events().end());
+    if (response.fragment()) {
+      user_.Require(watch.request.fragment(), kWatchProperty, start_,
+                    "the watch accepts no fragments", response);
+      user_.world.probes.Count(Probe::kWatchResponseFragmented);
+      return;
+    }
+    const std::vector<mvccpb::Event> events = std::exchange(watch.fragments, {});
+    user_.world.probes.Count(events.size() >= 100 ? Probe::kWatchToldOfMuch : Probe::kWatchTold);
+    const std::vector<mvccpb::Event> expected = DueTo(watch, revision);
+    const auto matches = [this](const mvccpb::Event& event, mvccpb::Event model) {
+      if (!event.has_prev_kv() &&
+          !user_.store().CanRead({static_cast<std::uint64_t>(event.kv().mod_revision() - 1)})) {
+        model.clear_prev_kv();
+      }
+      return event.SerializeAsString() == model.SerializeAsString();
+    };
+    // A cluster that was upgraded has no history of its first revisions.
+    const auto [got, due] =
+        std::mismatch(events.begin(), events.end(), expected.begin(), expected.end(), matches);
+    if (user_.settings().upgrade == 0 && (got != events.end() || due != expected.end())) {
+      Fail(watch, Mismatch(due == expected.end() ? std::nullopt : std::optional(KeyChangeOf(*due)),
+                           got == events.end() ? std::nullopt : std::optional(KeyChangeOf(*got)),
+                           watch.next));
+    }
+    watch.next = revision.Next();
+  }
+
+  [[noreturn]] void Fail(const Watch& watch, const WatchMismatch& mismatch) const {
+    user_.Fail(kWatchProperty,
+               absl::StrCat("watched ",
+                            Describe(kv::KeyRange{watch.request.key(), watch.request.range_end()}),
+                            " on node ", start_.member.value, " and ", mismatch.text),
+               mismatch.evidence);
+  }
+
+  std::vector<mvccpb::Event> DueTo(const Watch& watch, Revision last) const {
+    return ExpectedEvents(user_.store(), watch.request, watch.next, last);
+  }
+
+  User& user_;
+  const CallStart start_;
+  std::unique_ptr<net::CallStream> stream_;
+  std::deque<pb::WatchCreateRequest> creating_;
+  std::map<std::int64_t, Watch> watches_;
+  bool is_lasting_ = false;
+};
+
+}  // namespace
+
+KeyChange KeyChangeOf(const mvccpb::Event& event) {
+  return {event.type() == mvccpb::Event::DELETE,
+          event.kv().key(),
+          {static_cast<std::uint64_t>(event.kv().mod_revision())}};
+}
+
+void WatchKeys(User& user) { WatchStream(user).Run(); }
+
+void WatchUntilTheEnd(User& user) {
+  user.key_prefix = user.OneIn(2) ? 'k' : 's';
+  const bool is_slow = user.OneIn(3);
+  // With 20, a slow client soon has more than it may leave unread.
+  std::vector<pb::WatchCreateRequest> watches(user.OneIn(4) ? 20 : 1 + user.random.Below(3));
+  std::generate(watches.begin(), watches.end(), [&user] { return DrawWatch(user); });
+  std::optional<WatchStream> stream;
+  user.world.watchers[user.number] = [&](Revision revision) -> std::string {
+    for (const pb::WatchCreateRequest& watch : stream->Resumptions()) {
+      const Revision next{static_cast<std::uint64_t>(watch.start_revision())};
+      if (next == Revision() || !user.store().keeps_history()) {
+        continue;
+      }
+      if (const auto due = ExpectedEvents(user.store(), watch, next, revision); !due.empty()) {
+        return absl::StrCat("a watch of client ", user.operation.client, " waits for ",
+                            Describe(KeyChangeOf(due.front())), "\n");
+      }
+    }
+    return "";
+  };
+  const absl::Cleanup unregister = [&user] { user.world.watchers.erase(user.number); };
+
+  // Streams that stay open and are never read must delay no other client. With the tiny budgets of own_limits they
+  // may, until a read timeout of the real transport ends them (docs/reference/memory.md).
+  std::vector<std::unique_ptr<net::CallStream>> abandoned;
+  for (;; user.world.probes.Count(Probe::kWatchResumed)) {
+    std::unique_ptr<net::CallStream> left = stream.emplace(user).RunLasting(watches, is_slow);
+    if (abandoned.size() < 4 && user.settings().own_limits < 2 && user.OneIn(2)) {
+      abandoned.push_back(std::move(left));
+    }
+    left.reset();
+    watches = stream->Resumptions();
+    user.process.Sleep(user.DrawTime(user.election_timeout() / (user.has_faults() ? 2 : 20)));
+  }
+}
+
+}  // namespace lockstep::sim

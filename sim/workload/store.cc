@@ -1,0 +1,205 @@
+// Ranges, transactions, leases and compaction, through etcd's API. These have keys of their own, because a history
+// cannot describe keys that end with a lease.
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "net/proto/kv.pb.h"
+#include "sim/base/pick.h"
+#include "sim/workload/actions.h"
+#include "sim/workload/scripts/scripts.h"
+
+namespace lockstep::sim {
+namespace {
+
+template <class Request>
+StoreCall CallOf(const char* method, Request request) {
+  return {method, std::make_unique<Request>(std::move(request))};
+}
+
+StoreRequest ReadRange(User& user) {
+  pb::RangeRequest range = DrawRange(user);
+  range.set_serializable(user.operation.consistency == Consistency::kSerializable);
+  if (user.OneIn(4)) {  // the keys of the history
+    range.set_key("k");
+    range.set_range_end("l");
+  }
+  return CallOf("/etcdserverpb.KV/Range", std::move(range));
+}
+
+StoreRequest DeleteRange(User& user) {
+  pb::TxnRequest txn;
+  *txn.add_success()->mutable_request_delete_range() = DrawDelete(user, /*may_be_open=*/true);
+  return CallOf(kEtcdTxn, std::move(txn));
+}
+
+StoreRequest PutOnLease(User& user) {
+  pb::TxnRequest txn;
+  pb::PutRequest& put = *txn.add_success()->mutable_request_put();
+  put.set_key(user.DrawKey());
+  put.set_value(user.UniqueValue());
+  put.set_lease(user.DrawLease());
+  return CallOf(kEtcdTxn, std::move(txn));
+}
+
+StoreRequest Grant(User& user) {
+  pb::LeaseGrantRequest grant;
+  grant.set_id(user.OneIn(5) ? 0 : user.DrawLease());
+  grant.set_ttl(Pick(user.random, {1, 1, 2, 10}));
+  return CallOf("/etcdserverpb.Lease/LeaseGrant", std::move(grant));
+}
+
+template <class Request>
+StoreRequest OfLease(User& user, const char* method) {
+  Request request;
+  request.set_id(user.DrawLease());
+  return CallOf(method, std::move(request));
+}
+
+StoreRequest Compact(User& user) {
+  pb::CompactionRequest compact;
+  compact.set_revision(user.DrawRevision());
+  return CallOf("/etcdserverpb.KV/Compact", std::move(compact));
+}
+
+// Only the native API accepts several puts of one key.
+StoreRequest ManyPuts(User& user) {
+  const std::string prefix = absl::StrCat(user.UniqueLease(), ".");
+  kv::Transaction transaction;
+  for (int position = 0; position < 100; ++position) {
+    transaction.then.emplace_back(kv::Put{user.DrawKey(), absl::StrCat(prefix, position)});
+  }
+  return transaction;
+}
+
+StoreRequest Advance(User& user) {
+  v1::AdvanceRevisionRequest advance;
+  advance.set_revision(static_cast<std::uint64_t>(user.DrawRevision()) +
+                       (user.OneIn(2) ? user.random.Below(1000) : 0));
+  return CallOf("/lockstep.v1.Kv/AdvanceRevision", std::move(advance));
+}
+
+// 41^3 puts: more changes than the row IDs of one revision hold without a carry (core/kv/tables.h).
+StoreRequest LargeRevision(User&) {
+  constexpr int kWidth = 41;
+  pb::TxnRequest txn;
+  for (int key = 0; key < kWidth * kWidth * kWidth; ++key) {
+    pb::TxnRequest* level = &txn;
+    for (const int keys_below : {kWidth * kWidth, kWidth}) {
+      if (key % keys_below == 0) {
+        level->add_success();
+      }
+      level = level->mutable_success()->rbegin()->mutable_request_txn();
+    }
+    level->add_success()->mutable_request_put()->set_key(absl::StrCat("t", key));
+  }
+  return CallOf(kEtcdTxn, std::move(txn));
+}
+
+StoreRequest InspectStore(User& user) {
+  switch (user.random.Below(5)) {
+    case 0:
+      return CallOf("/lockstep.v1.Kv/Sessions", v1::SessionsRequest());
+    case 1:
+      return CallOf("/etcdserverpb.Lease/LeaseLeases", pb::LeaseLeasesRequest());
+    case 2: {
+      pb::LeaseTimeToLiveRequest request;
+      request.set_id(user.DrawLease());
+      request.set_keys(user.OneIn(2));
+      return CallOf("/etcdserverpb.Lease/LeaseTimeToLive", std::move(request));
+    }
+    default: {
+      // It is serializable if all its operations are.
+      const bool is_serializable = user.operation.consistency == Consistency::kSerializable;
+      pb::TxnRequest txn = DrawTxn(user, /*writes=*/false, is_serializable ? 0 : 2);
+      for (auto* const branch : {txn.mutable_success(), txn.mutable_failure()}) {
+        for (pb::RequestOp& operation : *branch) {
+          if (operation.has_request_range()) {
+            operation.mutable_request_range()->set_serializable(is_serializable);
+          }
+        }
+      }
+      return CallOf(kEtcdTxn, std::move(txn));
+    }
+  }
+}
+
+}  // namespace
+
+std::vector<ActionRow> StoreActions() {
+  return {
+      {.action = ClientAction::kRange,
+       .name = "range",
+       .help = "Reads a range, perhaps sorted, filtered or at an earlier revision.",
+       .keys_max = kKeysMax,
+       .writes = false,
+       .ask_store = ReadRange},
+      {.action = ClientAction::kDeleteRange,
+       .name = "delete-range",
+       .help = "Deletes a range.",
+       .keys_max = kKeysMax,
+       .ask_store = DeleteRange},
+      {.action = ClientAction::kPutOnLease,
+       .name = "put-on-lease",
+       .help = "Puts a key with a lease.",
+       .keys_max = kKeysMax,
+       .ask_store = PutOnLease},
+      {.action = ClientAction::kMixedTransaction,
+       .name = "mixed-txn",
+       .help = "A transaction with any conditions and operations, perhaps nested.",
+       .keys_max = kKeysMax,
+       .ask_store = [](User& user) -> StoreRequest {
+         return CallOf(kEtcdTxn, DrawTxn(user, true, 2));
+       }},
+      {.action = ClientAction::kGrantLease,
+       .name = "grant",
+       .help = "Grants a lease.",
+       .ask_store = Grant},
+      {.action = ClientAction::kRenewLease,
+       .name = "renew",
+       .help = "Renews a lease.",
+       .ask_store =
+           [](User& user) {
+             return OfLease<pb::LeaseKeepAliveRequest>(user, "/etcdserverpb.Lease/LeaseKeepAlive");
+           }},
+      {.action = ClientAction::kRevokeLease,
+       .name = "revoke",
+       .help = "Revokes a lease.",
+       .ask_store =
+           [](User& user) {
+             return OfLease<pb::LeaseRevokeRequest>(user, "/etcdserverpb.Lease/LeaseRevoke");
+           }},
+      {.action = ClientAction::kCompact,
+       .name = "compact",
+       .help = "Compacts the history.",
+       .ask_store = Compact},
+      {.action = ClientAction::kWatch,
+       .name = "watch",
+       .help = "Watches until the end of the run, and resumes at other nodes.",
+       .writes = false,
+       .script = WatchUntilTheEnd},
+      {.action = ClientAction::kManyPuts,
+       .name = "many-puts",
+       .help = "Puts enough versions for their compaction to take several entries.",
+       .keys_max = kKeysMax,
+       .ask_store = ManyPuts},
+      {.action = ClientAction::kAdvanceRevision,
+       .name = "advance",
+       .help = "Advances the revision.",
+       .ask_store = Advance},
+      {.action = ClientAction::kLargeRevision,
+       .name = "large-revision",
+       .help = "A transaction of more than 65,536 changes.",
+       .keys_max = kKeysMax,
+       .ask_store = LargeRevision},
+      {.action = ClientAction::kInspect,
+       .name = "inspect",
+       .help = "Reads leases or sessions, or with a read-only transaction.",
+       .writes = false,
+       .ask_store = InspectStore},
+  };
+}
+
+}  // namespace lockstep::sim

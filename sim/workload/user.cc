@@ -1,0 +1,235 @@
+#include "sim/workload/user.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "sim/base/violation.h"
+#include "sim/machine/node_services.h"
+#include "sim/workload/actions.h"
+
+namespace lockstep::sim {
+
+// The keys of the history begin with "k". They sort first, so no range without an end deletes them.
+User::User(UserWorld& shared, Process& client, const PlannedOperation& planned,
+           const Random& stream)
+    : world(shared),
+      process(client),
+      transport(shared.calls, client, {.client = planned.client}, shared.story),
+      operation(planned),
+      random(stream),
+      number(++shared.users),
+      key_prefix(RowOf(planned.action).is_script() ? 'u' : 's') {}
+
+std::string User::DrawKey() {
+  return key_prefix +
+         std::to_string(key_prefix == 's'
+                            ? operation.keys[random.Below(operation.keys.size())]
+                            : random.Below(static_cast<std::uint64_t>(settings().keys)));
+}
+
+NodeId User::DrawMember() {
+  if (world.liveness.is_active()) {
+    return world.liveness.DrawTarget(random);
+  }
+  // A replay is over too soon to be met by chance.
+  for (const std::unique_ptr<SimNode>& each : world.nodes) {
+    if (each->running() &&
+        each->replica().machine().applied_index() < world.judge.HighestApplied(each->id()) &&
+        OneIn(2)) {
+      return each->id();
+    }
+  }
+  NodeId member{1 + random.Below(world.nodes.size())};
+  while (node(member).successor() != NodeId()) {
+    member = node(member).successor();  // it has repaired itself
+  }
+  return member;
+}
+
+std::int64_t User::DrawRevision() {
+  const auto now = static_cast<std::int64_t>(store().revision().value);
+  const std::int64_t back = random.Between(0, OneIn(4) ? 100 : 10);
+  return std::max<std::int64_t>(now + 2 - back, 1);
+}
+
+std::int64_t User::DrawLease() {
+  if (key_prefix == 's') {
+    return random.Between(1, 4);
+  }
+  if (world.leases.empty() || OneIn(10)) {
+    return UniqueLease();
+  }
+  const std::size_t back = random.Below(std::min<std::size_t>(world.leases.size(), 3));
+  return static_cast<std::int64_t>(world.leases[world.leases.size() - 1 - back].value);
+}
+
+std::string User::UniqueValue() {
+  std::string value = absl::StrCat("u", number, ".", ++uniques_);
+  value.resize(std::max(value.size(), static_cast<std::size_t>(settings().value_bytes)), 'x');
+  return value;
+}
+
+std::int64_t User::UniqueLease() {
+  return static_cast<std::int64_t>(number + 1) * 1000 + ++uniques_;
+}
+
+CallStart User::Begin(NodeId member) const {
+  return {.time = world.scheduler.now(),
+          .member = member,
+          .life = node(member).life(),
+          .revision = store().revision(),
+          .has_latest_version = world.judge.committed_membership().rules >= raft::kRulesKnown};
+}
+
+void User::CountCall() const {
+  world.probes.Count(Probe::kScriptCalled);
+  if (world.liveness.is_active()) {
+    world.probes.Count(Probe::kScriptCalledInLivenessPhase);
+  }
+}
+
+net::CallStatus User::CallInto(NodeId member, std::string_view method,
+                               const google::protobuf::Message& request,
+                               google::protobuf::Message* response) {
+  CountCall();
+  const CallStart start = Begin(member);
+  // A short deadline reaches the replica.
+  const Instant deadline =
+      OneIn(20) ? process.Now() + DrawTime(election_timeout() / 50) : Deadline();
+  has_short_deadline_ = deadline < Deadline();
+  net::CallParameters parameters{.deadline = deadline};
+  required_leader_ = method.starts_with("/etcdserverpb.KV/") && OneIn(5);
+  if (required_leader_) {
+    parameters.headers.emplace_back("hasleader", "true");
+  }
+  const net::CallResult result = transport.Call(node(member).addresses().client.ToString(), method,
+                                                request.SerializeAsString(), parameters);
+  const Duration took = world.scheduler.now() - start.time;
+  if (MustProgress(start) && method != "/v3lockpb.Lock/Lock" && took > election_timeout() * 2) {
+    Fail("progress",
+         absl::StrCat("waited ", took.ns / 1'000'000, " ms for ", std::string(method), " on node ",
+                      member.value, ", but the bound is two election timeouts"));
+  }
+  if (result.status.ok() && !response->ParseFromString(result.response)) {
+    Fail("response-format", absl::StrCat("cannot parse the response to ", std::string(method)));
+  }
+  return result.status;
+}
+
+std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view method) {
+  CountCall();
+  net::CallParameters parameters;
+  if (OneIn(2)) {
+    parameters.headers.emplace_back("hasleader", "true");
+  }
+  has_short_deadline_ = false;
+  return transport.Open(node(member).addresses().client.ToString(), method, parameters);
+}
+
+bool User::Read(net::CallStream& stream, Instant until, google::protobuf::Message* response) {
+  const std::optional<std::string> bytes = stream.Read(until);
+  if (bytes.has_value() && !response->ParseFromString(*bytes)) {
+    throw Violation("response-format", std::string(response->GetTypeName()) + " cannot be parsed");
+  }
+  return bytes.has_value();
+}
+
+void User::Fail(Property property, std::string_view sentence, std::vector<Evidence> more) const {
+  if (library_call != 0) {
+    more.push_back({.kind = Evidence::Kind::kCall, .operation = library_call});
+  }
+  if (library_fault != 0) {
+    more.push_back({.kind = Evidence::Kind::kNote, .operation = library_fault});
+  }
+  for (const Evidence& evidence : transport.LastCall()) {
+    more.push_back(evidence);
+  }
+  throw Violation(property, absl::StrCat("client ", operation.client, " ", std::string(sentence)),
+                  std::move(more));
+}
+
+void User::Require(bool holds, Property property, const CallStart& start, std::string_view what,
+                   const google::protobuf::Message& message) const {
+  if (!holds) {
+    Fail(property, absl::StrCat("called node ", start.member.value, ": ", std::string(what), ": ",
+                                ToText(message)));
+  }
+}
+
+Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& header,
+                           bool is_linearizable) const {
+  const Revision revision{static_cast<std::uint64_t>(header.revision())};
+  Require(header.member_id() != 0 && header.cluster_id() != 0, "response-format", start,
+          "the header names no member", header);
+  const auto got = [&] {
+    return absl::StrCat("got a response of revision ", header.revision(), " from node ",
+                        start.member.value);
+  };
+  if (revision < Revision{1} || revision > store().revision()) {
+    Fail("read-result",
+         absl::StrCat(got(), ", but the last committed one is revision ", store().revision().value),
+         {RevisionEvidence(store().revision())});
+  }
+  if (is_linearizable && revision < start.revision) {
+    Fail("read-freshness",
+         absl::StrCat(got(), ", but revision ", start.revision.value,
+                      " was committed before the call began"),
+         {RevisionEvidence(start.revision)});
+  }
+  return revision;
+}
+
+void User::CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
+                            const google::protobuf::Message& request) const {
+  bool has_reason = !MustProgress(start) || has_short_deadline_;
+  switch (error) {
+    case EtcdError::kTransport:
+      // The library's errors have other codes, and LibraryClient checks them.
+      has_reason = has_reason || (status.code != absl::StatusCode::kDeadlineExceeded &&
+                                  status.code != absl::StatusCode::kUnavailable);
+      break;
+    case EtcdError::kStopped:
+    case EtcdError::kStateUnconfirmed:
+    case EtcdError::kDiskStalled:
+    case EtcdError::kTimedOut:
+      break;
+    case EtcdError::kNoSpace:  // judged by SpaceRule
+      return;
+    case EtcdError::kResponseTooLarge:
+      has_reason = store().bounds_replies();
+      break;
+    case EtcdError::kNoLeader:  // followers forward from cluster version 4 on
+    case EtcdError::kNotCapable:
+      has_reason = has_reason || !start.has_latest_version;
+      break;
+    case EtcdError::kTooManyRequests:
+      has_reason = has_reason || HasTinyLimits();
+      break;
+    default:
+      has_reason = false;
+  }
+  Require(has_reason, "refusal-reason", start,
+          "nothing explains the error \"" + status.text + "\" for", request);
+}
+
+void User::RunTask(const std::function<void()>& body) const {
+  try {
+    body();
+  } catch (const Violation&) {
+    if (!world.judge.HasSeenAlteredData()) {
+      throw;
+    }
+  }
+}
+
+bool User::HasTinyLimits() const {
+  const auto has_lowered_limits = [](const std::unique_ptr<SimNode>& each) {
+    return each->config().limits.pending_requests_max < kCoreDefaults.limits.pending_requests_max ||
+           each->config().raft.uncommitted_bytes_max < kCoreDefaults.raft.uncommitted_bytes_max;
+  };
+  return settings().tiny_thresholds == 2 ||
+         std::any_of(world.nodes.begin(), world.nodes.end(), has_lowered_limits);
+}
+
+}  // namespace lockstep::sim

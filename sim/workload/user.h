@@ -1,0 +1,180 @@
+// A user of the cluster's gRPC APIs. It runs one script, as a task of its client's process: it sends requests to
+// the real services, and judges each response by what is committed. A script ends by its own deadlines.
+
+#ifndef LOCKSTEP_SIM_WORKLOAD_USER_H_
+#define LOCKSTEP_SIM_WORKLOAD_USER_H_
+
+#include <google/protobuf/message.h>
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/random.h"
+#include "net/transport.h"
+#include "sim/base/liveness_phase.h"
+#include "sim/base/probes.h"
+#include "sim/base/process.h"
+#include "sim/check/model/etcd_model.h"
+#include "sim/check/model/judge.h"
+#include "sim/machine/node.h"
+#include "sim/machine/rpc_network.h"
+#include "sim/plan/plan.h"
+#include "sim/report/teller.h"
+#include "sim/report/traced_transport.h"
+
+namespace lockstep::sim {
+
+// What all users of a world share.
+struct UserWorld {
+  const Plan& plan;
+  const std::vector<std::unique_ptr<SimNode>>& nodes;
+  Scheduler& scheduler;
+  RpcNetwork& calls;
+  const LivenessPhase& liveness;
+  const Judge& judge;
+  ProbeCounts& probes;
+  story::Teller& story;
+  std::uint64_t users = 0;  // so far
+  // For Users::DescribeLateWatch(), by the number of the user.
+  std::map<std::uint64_t, std::function<std::string(Revision)>> watchers = {};
+
+  std::vector<LeaseId> leases = {};                   // that users were granted
+  std::set<std::string> refused_values = {};          // of puts that certainly had no effect
+  std::map<std::int64_t, std::uint32_t> hashes = {};  // from HashKV, by revision
+  std::set<std::string> values_put_once = {};         // of the library's writes
+  bool is_importing = false;
+  std::set<std::int64_t> imported_leases = {};  // their IDs in the target
+};
+
+// A call, and what was committed when it began.
+struct CallStart {
+  SimTime time;
+  NodeId member;
+  std::uint32_t life = 0;  // of the member
+  Revision revision;
+  bool has_latest_version = false;  // the cluster
+};
+
+template <class Response>
+struct Called {
+  CallStart start;
+  net::CallStatus status;
+  EtcdError error = EtcdError::kNone;
+  Response response;
+
+  bool ok() const { return status.ok(); }
+};
+
+class User {
+ public:
+  User(UserWorld& shared, Process& client, const PlannedOperation& planned, const Random& stream);
+
+  UserWorld& world;
+  Process& process;
+  TracedTransport transport;
+  const PlannedOperation& operation;
+  Random random;
+  const std::uint64_t number;  // unique in the run
+  // The first letter of the keys that it draws.
+  char key_prefix;
+  // The call of the client library that has returned last, by its number in the trace; 0: none.
+  std::uint64_t library_call = 0;
+  // The same of the last fault that was injected into the library's connections, a note.
+  std::uint64_t library_fault = 0;
+
+  const Settings& settings() const { return world.plan.settings; }
+  // The committed data.
+  const PlainStore& store() const { return world.judge.exactly_once().reference().store(); }
+  const SimNode& node(NodeId id) const { return *world.nodes[id.value - 1]; }
+  Duration election_timeout() const { return Microseconds(settings().election_timeout_us); }
+  bool has_faults() const {
+    return world.scheduler.now() < SimTime{} + Microseconds(settings().fault_phase_us);
+  }
+
+  // ---- Draws
+
+  NodeId DrawMember();
+  std::string DrawKey();
+  bool OneIn(std::uint64_t n) { return random.Chance(1, n); }
+  // Up to `max`.
+  Duration DrawTime(Duration max) { return {random.Between(0, max.ns)}; }
+  // Near the current revision: mostly of the past, sometimes of the future.
+  std::int64_t DrawRevision();
+  // Mostly one that a user was granted, and that may have expired. Operations outside scripts share four.
+  std::int64_t DrawLease();
+  // No other call of the run uses these.
+  std::string UniqueValue();
+  std::int64_t UniqueLease();
+
+  // ---- Calls
+
+  CallStart Begin(NodeId member) const;
+  // `method` is a path such as "/etcdserverpb.KV/Range".
+  template <class Response>
+  Called<Response> Call(NodeId member, std::string_view method,
+                        const google::protobuf::Message& request) {
+    Called<Response> called{.start = Begin(member)};
+    called.status = CallInto(member, method, request, &called.response);
+    called.error = Classify(called.status, /*has_code=*/!method.starts_with("/v3"));
+    return called;
+  }
+  // Sometimes with the header that requires a leader.
+  std::unique_ptr<net::CallStream> Open(NodeId member, std::string_view method);
+  // Whether the last Call() had that header.
+  bool required_leader() const { return required_leader_; }
+  // False if the stream has ended, or `until` has passed.
+  static bool Read(net::CallStream& stream, Instant until, google::protobuf::Message* response);
+  // When a call that begins now is given up.
+  Instant Deadline() { return process.Now() + election_timeout() * 8; }
+
+  // ---- Oracles
+
+  // Throws Violation. `sentence` follows "client 3 ". The evidence is `more` and the user's last call.
+  [[noreturn]] void Fail(Property property, std::string_view sentence,
+                         std::vector<Evidence> more = {}) const;
+  // Fails unless `holds`. `what` is about the call that began at `start`, and introduces `message`.
+  void Require(bool holds, Property property, const CallStart& start, std::string_view what,
+               const google::protobuf::Message& message) const;
+  // Checks who responded, and returns the header's revision. It must be committed and, if `is_linearizable`,
+  // not older than the call.
+  Revision CheckHeader(const CallStart& start, const pb::ResponseHeader& header,
+                       bool is_linearizable) const;
+  // For an error that the request and the data do not explain: the state of the cluster must.
+  void CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
+                        const google::protobuf::Message& request) const;
+  template <class Response>
+  void CheckUnavailable(const Called<Response>& called,
+                        const google::protobuf::Message& request) const {
+    CheckUnavailable(called.start, called.status, called.error, request);
+  }
+  // Whether the call must succeed: the liveness phase has lasted since it began.
+  bool MustProgress(const CallStart& start) const {
+    return world.liveness.Covers(start.time) && world.liveness.IsTarget(start.member);
+  }
+  // Whether the plan's limits are so low that this load may be refused as overloaded.
+  bool HasTinyLimits() const;
+  // Runs the body of one of its tasks. Once a member's data was altered, a violation only ends the
+  // task: that member contradicts the model until its digest is compared.
+  void RunTask(const std::function<void()>& body) const;
+
+ private:
+  void CountCall() const;
+  net::CallStatus CallInto(NodeId member, std::string_view method,
+                           const google::protobuf::Message& request,
+                           google::protobuf::Message* response);
+
+  std::int64_t uniques_ = 0;
+  bool has_short_deadline_ = false;  // the last call
+  bool required_leader_ = false;
+};
+
+}  // namespace lockstep::sim
+
+#endif  // LOCKSTEP_SIM_WORKLOAD_USER_H_

@@ -1,0 +1,154 @@
+#include "sim/workload/users.h"
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "sim/base/violation.h"
+#include "sim/workload/actions.h"
+
+namespace lockstep::sim {
+Users::Users(UserWorld& world, Trace& trace, const Random& random)
+    : world_(world),
+      random_(random),
+      watchers_(world.scheduler, nullptr, Random(0)),
+      clients_(static_cast<std::size_t>(world_.plan.settings.clients)) {
+  if (world_.plan.settings.application != nullptr) {
+    application_.emplace(world_, world.calls, trace);
+  }
+  for (Client& client : clients_) {
+    StartProcess(client);
+  }
+}
+
+Users::~Users() {
+  for (std::size_t client = 0; client < clients_.size(); ++client) {
+    Kill(client);
+  }
+}
+
+// An application's client is used by the tasks of a process, and uses that process.
+void Users::Kill(std::size_t client) {
+  clients_[client].process->Kill();
+  if (application_.has_value()) {
+    application_->Killed(client);
+    killed_.push_back(std::move(clients_[client].process));
+  }
+}
+
+void Users::CheckApplication() {
+  application_->Check();
+  // What an action has left running, such as the renewal of a lease, would keep the run from ending.
+  const Plan& plan = world_.plan;
+  if (world_.scheduler.now() <= SimTime{} + Microseconds(plan.settings.fault_phase_us) ||
+      plan.operations.empty() || world_.scheduler.now() <= plan.operations.back().at ||
+      std::any_of(clients_.begin(), clients_.end(),
+                  [](const Client& client) { return client.scripts > 0; })) {
+    return;
+  }
+  for (std::size_t client = 0; client < clients_.size(); ++client) {
+    if (clients_[client].process->task_count() > 0) {
+      Restart(client);
+      idle_since_ = world_.scheduler.now();
+    }
+  }
+}
+
+void Users::StartProcess(Client& client) {
+  client.scripts = 0;
+  client.process =
+      std::make_unique<Process>(world_.scheduler, nullptr, random_.Child(0).Child(++processes_));
+  for (int i = 0; i < client.pauses; ++i) {
+    client.process->Pause();
+  }
+}
+
+void Users::Begin(const PlannedOperation& operation) {
+  const auto perform = [this, &operation](Process& process) {
+    // By its time, so that removing one operation from a plan does not change another.
+    User user(world_, process, operation,
+              random_.Child(1).Child(static_cast<std::uint64_t>(operation.at.ns)));
+    user.RunTask([&] {
+      if (operation.action == ClientAction::kApplication) {
+        application_->Perform(operation, process);
+      } else {
+        RowOf(operation.action).script(user);
+      }
+    });
+  };
+  if (operation.action == ClientAction::kWatch) {
+    return watchers_.Start([this, perform] { perform(watchers_); });
+  }
+  if (!world_.liveness.is_active() &&
+      std::cmp_greater_equal(clients_[operation.client].scripts,
+                             world_.plan.settings.client_queue_max)) {
+    return;
+  }
+  Process& process = *clients_[operation.client].process;
+  ++clients_[operation.client].scripts;
+  process.Start([this, &process, &operation, perform] {
+    perform(process);
+    --clients_[operation.client].scripts;
+    idle_since_ = world_.scheduler.now();
+  });
+}
+
+void Users::Pause(std::size_t client) {
+  ++clients_[client].pauses;
+  clients_[client].process->Pause();
+}
+
+void Users::Resume(std::size_t client) {
+  --clients_[client].pauses;
+  clients_[client].process->Resume();
+}
+
+void Users::Restart(std::size_t client) {
+  Kill(client);
+  StartProcess(clients_[client]);
+}
+
+std::string Users::DescribeLateWatch(Revision revision) const {
+  for (const auto& [number, describe] : world_.watchers) {
+    if (std::string late = describe(revision); !late.empty()) {
+      return late;
+    }
+  }
+  return "";
+}
+
+bool Users::idle() const {
+  return std::all_of(clients_.begin(), clients_.end(),
+                     [](const Client& client) { return client.process->task_count() == 0; });
+}
+
+void Users::CheckEnd() {
+  if (application_.has_value() && idle()) {
+    application_->CheckEnd();
+  }
+  if (world_.refused_values.empty() && world_.values_put_once.empty()) {
+    return;
+  }
+  std::map<std::string, Revision> executed;
+  for (const PlainStore::Change& change :
+       world_.judge.exactly_once().reference().store().changes()) {
+    if (change.made.has_value() &&
+        world_.refused_values.contains(std::string(change.made->value.view()))) {
+      throw Violation("certain-refusal", "a put of " + change.key +
+                                             " was refused, and was executed at revision " +
+                                             std::to_string(change.id.revision.value));
+    }
+    const std::string value(change.made.has_value() ? change.made->value.view() : "");
+    if (world_.values_put_once.contains(value) &&
+        !executed.emplace(value, change.id.revision).second) {
+      throw Violation("exactly-once",
+                      "one put of " + change.key + " was executed twice, at revision " +
+                          std::to_string(executed.at(value).value) + " and at revision " +
+                          std::to_string(change.id.revision.value),
+                      {RevisionEvidence(executed.at(value)), RevisionEvidence(change.id.revision)});
+    }
+  }
+}
+
+}  // namespace lockstep::sim

@@ -1,9 +1,0 @@
-sim_src += files(
-  'actions.cc',
-  'api.cc',
-  'draw.cc',
-  'keys.cc',
-  'sessions.cc',
-  'store.cc',
-  'transactions.cc',
-)
