@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "core/buggify.h"
 #include "core/replica/impl.h"
 #include "core/take.h"
 
@@ -32,7 +33,7 @@ Effects Replica::Impl::TakeEffects() {
   AskForCommits(from_node.messages);
   forwarding_.AddTo(from_node.messages);
   const bool has_more_work = CanApply() || reads_.HasWork(machine_);
-  machine_.cache().Trim(config_.cache_bytes);
+  machine_.cache().Trim(Buggify(BuggifyPoint::kEmptyCache) ? 0 : config_.cache_bytes);
   Effects effects = Take(effects_);
   const kv::Effort applying = applier_.slice().Renew();
   const kv::Effort reading = reads_.RenewSlices();

@@ -133,6 +133,7 @@ NODE_IMPURE = re.compile(
 
 # Static state that no run can observe, and why.
 STATE_EXCEPTIONS = {
+    'lockstep::current_buggifier': 'set by a simulated world for one event at a time',
     'lockstep::sim::(anonymous namespace)::stack_pool': 'unused stacks of coroutines, as an allocator keeps memory',
 }
 

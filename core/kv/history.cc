@@ -107,6 +107,7 @@ History& History::operator=(History&& other) noexcept {
   moves_ = other.moves_;
   appended_ = other.appended_;
   live_bytes_ = other.live_bytes_;
+  live_name_bytes_ = other.live_name_bytes_;
   past_bytes_ = other.past_bytes_;
   erased_bytes_ = other.erased_bytes_;
   last_carry_ = other.last_carry_;
@@ -176,6 +177,7 @@ const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* sou
                                const RowView* stored) {
   if (key->newest != nullptr && !key->newest->is_delete()) {
     live_bytes_ -= key->newest->bytes();
+    live_name_bytes_ -= key->key().size();
     past_bytes_ += key->newest->bytes();
   }
   Version* const added = versions_.Append(key, row.id, row.create_revision, row.version, row.lease);
@@ -190,6 +192,7 @@ const Version* History::Append(Key* key, const KeyRowView& row, const Bytes* sou
   last_change_ = row.id.revision;
   appended_ += stored == nullptr ? 1 : 0;
   (added->is_delete() ? past_bytes_ : live_bytes_) += added->bytes();
+  live_name_bytes_ += added->is_delete() ? 0 : key->key().size();
   if (CarryOf(row.id) != 0) last_carry_ = std::max(last_carry_, added->row_id());
   if (keeps_history_ && IsTurn(*added)) turns_.push_back(added);
   if (added->is_shortcut()) shortcuts_.insert({key->key(), row.id.revision, added->row_id()});
@@ -202,6 +205,7 @@ void History::Erase(Version* version) {
   if (id <= delta_id_) removed_.push_back(id);
   const bool is_past = version->newer != nullptr || version->is_delete();
   (is_past ? past_bytes_ : live_bytes_) -= version->bytes();
+  live_name_bytes_ -= is_past ? 0 : version->key->key().size();
   if (CarryOf(version->id()) != 0) erased_carry_ = std::max(erased_carry_, id);
   erased_bytes_ += version->bytes();
   moves_ += keeps_history_ ? 0 : 1;

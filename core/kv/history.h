@@ -142,6 +142,11 @@ class History {
   std::size_t size() const { return tree_.living(); }  // keys that are there
   // About the memory that keys and versions take, without their values.
   std::size_t bytes() const { return versions_.bytes() + key_bytes_; }
+  // bytes(), and what it takes to delete all keys in one entry: a tombstone and a row of the checkpoint for each.
+  std::size_t reserved_bytes() const {
+    constexpr std::size_t kDeleteBytes = 144;
+    return bytes() + kDeleteBytes * size() + live_name_bytes_;
+  }
   // Not part of the state: readers restore values that were loaded.
   ValueCache& cache() const { return cache_; }
   // The rows up to this ID are in the deltas that were taken, or were there at construction.
@@ -223,6 +228,7 @@ class History {
   Revision last_change_;
   std::uint64_t moves_ = 0;
   std::uint64_t live_bytes_ = 0;
+  std::size_t live_name_bytes_ = 0;
   std::uint64_t past_bytes_ = 0;
   std::uint64_t erased_bytes_ = 0;
   std::uint64_t last_carry_ = 0;    // the highest ID that a row with a carry has ever had

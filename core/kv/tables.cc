@@ -116,8 +116,9 @@ void AppendContent(const KeyRowView& row, std::string* content) {
 
 Row ToRow(const KeyRowView& row) {
   Row out{.id = RowIdOf(row.id), .content = {}};
-  constexpr std::size_t kNumbersBytesMax = 48;
-  out.content.reserve(kNumbersBytesMax + row.key.size() + row.value.size());
+  const std::size_t numbers_bytes =
+      row.version == 0 ? 3 : 48;  // a delete has only its key, as a rule
+  out.content.reserve(numbers_bytes + row.key.size() + row.value.size());
   AppendContent(row, &out.content);
   return out;
 }

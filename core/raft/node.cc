@@ -4,6 +4,7 @@
 #include <type_traits>
 
 #include "core/assert.h"
+#include "core/buggify.h"
 #include "core/raft/quorum.h"
 #include "core/take.h"
 
@@ -526,6 +527,9 @@ void Node::RestartElectionTimer() {
   }
   const std::int64_t timeout = config_.election_timeout.ns;
   election_deadline_ = now_ + Duration{random_.Between(timeout, 2 * timeout - 1)};
+  if (Buggify(BuggifyPoint::kShortestTimeout)) {
+    election_deadline_ = now_ + config_.election_timeout;
+  }
 }
 
 // A vote leaves only once it is durable, so after a slow sync the election has just begun. Other
@@ -816,6 +820,9 @@ void Node::Replicate(NodeId peer, Progress& progress) {
     if (previous < log_.last_index()) {
       entries = log_.Slice(progress.next_index(), config_.append_entries_max,
                            progress.AppendBytesMax(config_));
+      if (Buggify(BuggifyPoint::kOneEntry)) {
+        entries.resize(1);
+      }
     } else if (progress.state() != Progress::State::kProbe || progress.match_index() == previous) {
       return;  // nothing it does not have
     }
@@ -861,7 +868,7 @@ Instant Node::QuorumContact() const {
 }
 
 void Node::StepDownUnlessQuorumHeard() {
-  if (now_ >= QuorumContact() + config_.election_timeout) {
+  if (now_ >= QuorumContact() + config_.election_timeout || Buggify(BuggifyPoint::kStepDown)) {
     BecomeFollower(current_term(), NodeId(), "no quorum responded within the election timeout",
                    Event::Reason::kNoQuorum);
     return;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/buggify.h"
+
 namespace lockstep {
 namespace {
 
@@ -45,7 +47,7 @@ std::optional<Checkpoint> Checkpoints::Begin(kv::Machine& machine, bool is_short
       machine.is_applying()) {
     return std::nullopt;
   }
-  if (!is_due || under_way_) {
+  if (under_way_ || !(is_due || Buggify(BuggifyPoint::kEarlyCheckpoint))) {
     if (entries_ - taken_entries_ > entries_max_ / kPieces ||
         bytes_ - taken_bytes_ > bytes_max_ / kPieces) {
       Take(machine);

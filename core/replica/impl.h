@@ -142,7 +142,14 @@ class Replica::Impl {
   }
 
   void Persisted(WriteId id, Instant now) {
-    node_.Persisted(id, now);
+    // A follower that acknowledges nothing gets no more than a window of entries, and soon counts as stalled.
+    if (node_.role() != raft::Role::kLeader &&
+        checkpoints_.backlog_bytes() / 2 > config_.backlog_bytes_max) {
+      node_.TimeIs(now);
+      withheld_write_ = id;
+    } else {
+      node_.Persisted(id, now);
+    }
     Proceed();
   }
 
@@ -153,6 +160,9 @@ class Replica::Impl {
     }
     machine_.cache().Stored(checkpoints_.stored_row());
     Emit(Event::Kind::kCheckpointStored, checkpoints_.stored());
+    if (withheld_write_.has_value()) {
+      node_.Persisted(*std::exchange(withheld_write_, std::nullopt), now);
+    }
     node_.Advance(now);
     node_.CheckpointCovers(checkpoints_.stored(), reserve_.log_is_short());
     Proceed();
@@ -304,7 +314,8 @@ class Replica::Impl {
 
   std::uint64_t IndexBytes() const {
     constexpr std::uint64_t kLeaseBytes = 256;
-    return machine_.store().history().bytes() + kLeaseBytes * machine_.store().leases().size();
+    return machine_.store().history().reserved_bytes() +
+           kLeaseBytes * machine_.store().leases().size();
   }
 
   // The tombstones of the newest revision can be compacted only after another write, so they must not prevent it.
@@ -435,6 +446,8 @@ class Replica::Impl {
   Watches watches_;
   Replay replay_;
   HeldCommands held_;
+  std::optional<WriteId>
+      withheld_write_;  // durable, but the node is told only after the checkpoint in flight
   Instant blocks_writes_since_ = Instant::Never();
 
   std::optional<std::string> cannot_apply_;

@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "absl/strings/escaping.h"
+#include "core/buggify.h"
 #include "core/kv/codec.h"
 #include "core/kv/machine_marker.h"
 #include "core/replica/impl.h"
@@ -99,7 +100,8 @@ void Replica::Impl::TransferIfCheckpointStalls() {
 void Replica::Impl::Apply() {
   Index expected = applied();
   const std::optional<Revision> awaited = is_applying() ? watches_.AwaitedRevision() : std::nullopt;
-  while (applier_.slice().left() > 0 && MayApply(awaited)) {
+  while (applier_.slice().left() > 0 && MayApply(awaited) &&
+         !Buggify(BuggifyPoint::kPauseApplying)) {
     const bool was_paused = machine_.is_applying();
     if (!was_paused) {
       const Index ahead = {applied().value + kv::Machine::kExpectedMax};

@@ -32,7 +32,7 @@ std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t
     if (room == 0) {
       due = machine.revision();
     } else if (history.past_bytes() > (bytes_ == 0 ? room / 2 : std::min(bytes_, room / 2)) ||
-               (index_bytes_ != 0 && history.bytes() > index_bytes_ - index_bytes_ / 8)) {
+               (index_bytes_ != 0 && history.reserved_bytes() > index_bytes_ - index_bytes_ / 8)) {
       // The oldest quarter goes. If that is not enough, the next one follows.
       due = std::max(due, Revision{history.compacted().value + revisions / 4 + 1});
     }

@@ -209,6 +209,8 @@ namespace lockstep::sim {
   PROBE(kSecondClusterYielded, "second cluster stopped serving") \
   PROBE(kScriptCalled, "call of a script") \
   PROBE(kScriptCalledInLivenessPhase, "call of a script checked for progress") \
+  PROBE(kBuggified, "rare path taken at a buggify point") \
+  PROBE(kWallClockStepped, "wall clock stepped") \
   PROBE(kLivenessPhaseBegan, "liveness phase") \
   PROBE(kLivenessPhaseBesideFaults, "liveness phase beside lasting faults")
 // clang-format on

@@ -97,7 +97,9 @@ Instant Process::Now() {
   return latest_;
 }
 
-Duration Process::UnixTime() { return kUnixTimeAtStart + Duration{scheduler_.now().ns}; }
+Duration Process::UnixTime() {
+  return kUnixTimeAtStart + Duration{scheduler_.now().ns} + wall_clock_error;
+}
 
 std::unique_ptr<net::Monitor> Process::NewMonitor() {
   return std::make_unique<FiberMonitor>(*this);

@@ -35,6 +35,9 @@ class Process final : public net::Environment {
   std::unique_ptr<net::Monitor> NewMonitor() override;
   std::unique_ptr<net::Task> Spawn(const char* name, std::function<void()> function) override;
 
+  // What UnixTime() shows beyond the true time.
+  Duration wall_clock_error;
+
   // Starts a task that nobody joins, and runs it until it first waits. Throws what it throws.
   void Start(std::function<void()> function);
   // Tasks that have not returned.

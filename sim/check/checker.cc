@@ -40,6 +40,7 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddMemberChangeCheckers();
   AddStallCheckers();
   AddResourceCheckers();
+  AddIdlenessCheckers();
 }
 
 bool Checker::MustHeed(const SimNode& node, const raft::Message& message) const {

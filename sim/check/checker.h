@@ -32,6 +32,10 @@ class Checker : public NodeListener {
 
  protected:
   const Reference& reference() const { return judge_.exactly_once().reference(); }
+  // Whether the plan may let a slow checkpoint stall a follower's log.
+  bool MayReachBacklog() const {
+    return context_.settings.backlog_bytes_max < Settings().backlog_bytes_max;
+  }
   // Whether the node has no excuse to ignore the message, apart from its term. REQUIRES: node.running(), as all below.
   bool MustHeed(const SimNode& node, const raft::Message& message) const;
   // What the node knows of the sender, if it leads the message's term and must heed it; else null.
@@ -81,6 +85,7 @@ class Checkers {
   void AddMemberChangeCheckers();
   void AddStallCheckers();
   void AddResourceCheckers();
+  void AddIdlenessCheckers();
 
   const CheckContext context_;
   std::vector<std::unique_ptr<NodeListener>> all_;

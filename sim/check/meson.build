@@ -9,6 +9,7 @@ sim_src += files(
   'kv/watch_answers.cc',
   'kv/watch_events.cc',
   'kv/watches.cc',
+  'liveness/idleness.cc',
   'liveness/resources.cc',
   'liveness/stalls.cc',
   'membership/changes.cc',

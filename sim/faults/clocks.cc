@@ -7,6 +7,14 @@
 
 namespace lockstep::sim {
 
+namespace {
+
+std::int64_t DrawWallClockStep(Random& random, const Settings&) {
+  return Pick(random, {1'000'000, -1'000'000, -10'000'000, kHour, -kHour});
+}
+
+}  // namespace
+
 std::vector<FaultRow> ClockFaults() {
   return {
       {.kind = FaultKind::kClockJump,
@@ -84,6 +92,42 @@ std::vector<FaultRow> ClockFaults() {
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kClockSteppedBack);
              strike.node().StepClockBack(strike.Time());
+           }},
+      {.kind = FaultKind::kWallClockStep,
+       .name = "wall-clock-step",
+       .help = "The node's time of day steps, and steps back at the end.",
+       .node = true,
+       .lasts = true,
+       .amount = "by_us",
+       .amount_min = -kHour,
+       .amount_max = kHour,
+       .draw_amount = DrawWallClockStep,
+       .begin =
+           [](Strike& strike) {
+             strike.at.probes.Count(Probe::kWallClockStepped);
+             strike.node().machine().StepWallClock(strike.Time());
+           },
+       .end =
+           [](Strike& strike) {
+             strike.node().machine().StepWallClock(Duration() - strike.Time());
+           }},
+      {.kind = FaultKind::kClientWallClockStep,
+       .name = "client-wall-clock-step",
+       .help = "The client's time of day steps, and steps back at the end.",
+       .client = true,
+       .lasts = true,
+       .amount = "by_us",
+       .amount_min = -kHour,
+       .amount_max = kHour,
+       .draw_amount = DrawWallClockStep,
+       .begin =
+           [](Strike& strike) {
+             strike.at.probes.Count(Probe::kWallClockStepped);
+             strike.at.users.StepWallClock(strike.fault.client, strike.Time());
+           },
+       .end =
+           [](Strike& strike) {
+             strike.at.users.StepWallClock(strike.fault.client, Duration() - strike.Time());
            }},
   };
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/buggify.h"
 #include "core/raft/node.h"
 #include "server/node/datadir/member_file.h"
 #include "sim/machine/launcher.h"
@@ -21,8 +22,11 @@ Duration Latency::DrawWrite(SimTime stalled_until) {
 }
 
 Duration Latency::DrawLoad() {
-  return Occupy(Microseconds(1 + random_.Between(0, settings_.load_spread_us)),
-                std::max(Duration(), stalled_until_ - world_.scheduler.now()) + slower_ / 2);
+  const Duration delay =
+      Microseconds(Buggify(BuggifyPoint::kSlowLoad) ? 4 * settings_.election_timeout_us : 0);
+  return Occupy(
+      Microseconds(1 + random_.Between(0, settings_.load_spread_us)),
+      std::max(Duration(), stalled_until_ - world_.scheduler.now()) + slower_ / 2 + delay);
 }
 
 Duration Latency::Occupy(Duration usual, Duration extra) {
@@ -67,6 +71,7 @@ void Machine::StartProcess() {
     disk.StartProcess();
   }
   process_ = std::make_unique<Process>(world.scheduler, &clock, process_random_.Child(life_));
+  process_->wall_clock_error = wall_clock_error_;
   for (int i = 0; i < pauses_; ++i) {
     process_->Pause();
   }
@@ -132,6 +137,13 @@ void Machine::ClockChanged() {
     process_->ClockChanged();
   }
   listeners.Tell(&NodeListener::ClockChanged);
+}
+
+void Machine::StepWallClock(Duration by) {
+  wall_clock_error_ = wall_clock_error_ + by;
+  if (has_process()) {
+    process_->wall_clock_error = wall_clock_error_;
+  }
 }
 
 void Machine::SetMembership(const raft::Membership& membership) {

@@ -136,6 +136,7 @@ class Machine {
   void Resume();
   // To be called after `clock` has changed.
   void ClockChanged();
+  void StepWallClock(Duration by);
   // Called by the driver.
   void SetMembership(const raft::Membership& membership);
 
@@ -173,6 +174,7 @@ class Machine {
   const Random process_random_;
   std::uint32_t life_ = 0;
   int pauses_ = 0;
+  Duration wall_clock_error_;
   std::unique_ptr<Process> process_;
   std::unique_ptr<SimLauncher> launcher_;
   std::unique_ptr<server::MemberFileKeeper> member_file_;

@@ -179,6 +179,7 @@ std::string NodeServices::Leftovers() const {
       {"bytes of responses", counts.answer_bytes},
       {"watches", static_cast<std::uint64_t>(watches_)},
       {"watch streams", static_cast<std::uint64_t>(watch_streams_)},
+      {"watch streams of the replica", driver_.replica().GetSizes().watch_streams},
       {"open calls", client_port_.has_value() ? client_port_->open_calls() : 0}};
   for (const auto& [what, size] : sizes) {
     if (size != 0) {

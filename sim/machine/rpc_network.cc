@@ -100,6 +100,7 @@ void RpcNetwork::ToServer(const Connection& connection, std::function<void(RpcPo
     }
     port->process_.Run([port, is_open = port->is_open_, deliver = std::move(deliver)] {
       if (*is_open) {
+        ++port->network_.frames_;
         deliver(*port);
       }
     });

@@ -67,6 +67,8 @@ class RpcNetwork {
   void SetLookUp(LookUp look_up) { look_up_ = std::move(look_up); }
   // `observer` sees each request that reaches a method.
   void Observe(Observer observer) { observer_ = std::move(observer); }
+  // Counts what clients have sent.
+  std::uint64_t frames() const { return frames_; }
   // Null if nobody listens at `address`.
   const RpcPort* PortAt(const std::string& address) const;
 
@@ -92,6 +94,7 @@ class RpcNetwork {
   Observer observer_;
   std::map<std::string, RpcPort*> ports_;  // by address
   std::uint64_t last_connection_ = 0;
+  std::uint64_t frames_ = 0;
 };
 
 // What both ends of a call know of it.

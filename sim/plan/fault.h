@@ -87,6 +87,8 @@ enum class FaultKind : std::uint8_t {
   kVolumeAccidents,
   kAnonymousReplay,
   kStateStall,
+  kWallClockStep,
+  kClientWallClockStep,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

@@ -57,6 +57,8 @@ enum class ClientAction : std::uint8_t {
   kAlarm,
   kApplication,
   kDoctor,
+  kRevokeAny,
+  kDeleteAny,
 };
 
 // A client that is busy starts it when it is free.

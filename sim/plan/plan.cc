@@ -1,5 +1,6 @@
 #include "sim/plan/plan.h"
 
+#include <algorithm>
 #include <initializer_list>
 
 #include "sim/application.h"
@@ -132,6 +133,11 @@ raft::Membership BeginningOf(const Settings& settings) {
     voters.push_back({id});
   }
   return raft::MembershipOf(voters);
+}
+
+bool HasFault(const Plan& plan, FaultKind kind) {
+  return std::any_of(plan.faults.begin(), plan.faults.end(),
+                     [kind](const Fault& fault) { return fault.kind == kind; });
 }
 
 }  // namespace lockstep::sim

@@ -143,6 +143,7 @@ struct Settings {
   std::int64_t repair = 0;
 
   // Clients: an attempt counts as lost after so long, an operation is given up after its patience.
+  std::int64_t buggify = 0;  // a bit for each BuggifyPoint
   std::int64_t attempt_timeout_us = 1'000'000;
   std::int64_t patience_us = 5'000'000;
   std::int64_t reads_wait = 0;          // 0 or 1: reads have no deadline at the node
@@ -243,6 +244,8 @@ std::size_t Minority(const Settings& settings);
 
 // The members of the cluster as it begins.
 raft::Membership BeginningOf(const Settings& settings);
+
+bool HasFault(const Plan& plan, FaultKind kind);
 
 }  // namespace lockstep::sim
 

@@ -2,6 +2,7 @@
 
 #include <type_traits>
 
+#include "core/buggify.h"
 #include "core/config_field.h"
 #include "sim/plan/plan.h"
 #include "storage/page_size.h"
@@ -189,6 +190,10 @@ const std::vector<SettingField>& SettingFields() {
        &Settings::disk_reserve_bytes, 0, kMany, &Set<&C::disk_reserve_bytes>},
       {"repair", "1: a node with corrupt files repairs itself, under the ID of a spare.",
        &Settings::repair, 0, 1},
+      {"buggify",
+       "A bit for each point of `core/buggify.h` that takes its rare path now and then during the "
+       "faults.",
+       &Settings::buggify, 0, (1 << static_cast<int>(BuggifyPoint::kCount)) - 1},
       {"attempt_timeout_us", "When a client counts an attempt as lost.",
        &Settings::attempt_timeout_us, 1, kHour},
       {"patience_us", "When a client gives up an operation.", &Settings::patience_us, 1, kHour},

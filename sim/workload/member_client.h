@@ -1,6 +1,6 @@
 // An operator's requests to lockstep.v1.Cluster and to etcd's Cluster service. Each function blocks: it
 // repeats its request, at one running machine after another, until there is a definite response or
-// `go_on()` is false. Responses are judged (sim/oracles/member_responses.h).
+// `go_on()` is false. Responses are judged (sim/check/membership/member_responses.h).
 
 #ifndef LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_
 #define LOCKSTEP_SIM_WORKLOAD_MEMBER_CLIENT_H_

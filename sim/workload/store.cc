@@ -1,11 +1,13 @@
 // Ranges, transactions, leases and compaction, through etcd's API. These have keys of their own, because a history
 // cannot describe keys that end with a lease.
 
+#include <iterator>
 #include <memory>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "core/kv/requests.h"
 #include "net/proto/kv.pb.h"
 #include "sim/base/pick.h"
 #include "sim/workload/actions.h"
@@ -56,6 +58,27 @@ StoreRequest OfLease(User& user, const char* method) {
   Request request;
   request.set_id(user.DrawLease());
   return CallOf(method, std::move(request));
+}
+
+StoreRequest RevokeAny(User& user) {
+  const auto& leases = user.store().leases();
+  pb::LeaseRevokeRequest revoke;
+  if (!leases.empty()) {
+    revoke.set_id(static_cast<std::int64_t>(
+        std::next(leases.begin(), static_cast<std::ptrdiff_t>(user.random.Below(leases.size())))
+            ->first.value));
+  }
+  return CallOf("/etcdserverpb.Lease/LeaseRevoke", std::move(revoke));
+}
+
+// The first key after a random letter, so that each workload is as likely. The history has a delete of its own.
+StoreRequest DeleteAny(User& user) {
+  const PlainStore::Keys& keys = user.store().keys();
+  const auto key = keys.lower_bound(
+      user.OneIn(2) ? "a-" + std::string(1, static_cast<char>(user.random.Between('a', 'l')))
+                    : std::string(1, static_cast<char>(user.random.Between('a', 'z'))));
+  return kv::DeleteTransaction(key == keys.end() || key->first.starts_with('k') ? "s0"
+                                                                                : key->first);
 }
 
 StoreRequest Compact(User& user) {
@@ -199,6 +222,14 @@ std::vector<ActionRow> StoreActions() {
        .help = "Reads leases or sessions, or with a read-only transaction.",
        .writes = false,
        .ask_store = InspectStore},
+      {.action = ClientAction::kRevokeAny,
+       .name = "revoke-any",
+       .help = "Revokes a lease of any client, as an operator might.",
+       .ask_store = RevokeAny},
+      {.action = ClientAction::kDeleteAny,
+       .name = "delete-any",
+       .help = "Deletes a key of any workload, also of a lock.",
+       .ask_store = DeleteAny},
   };
 }
 

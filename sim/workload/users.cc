@@ -59,6 +59,7 @@ void Users::StartProcess(Client& client) {
   client.scripts = 0;
   client.process =
       std::make_unique<Process>(world_.scheduler, nullptr, random_.Child(0).Child(++processes_));
+  client.process->wall_clock_error = client.wall_clock_error;
   for (int i = 0; i < client.pauses; ++i) {
     client.process->Pause();
   }
@@ -102,6 +103,11 @@ void Users::Pause(std::size_t client) {
 void Users::Resume(std::size_t client) {
   --clients_[client].pauses;
   clients_[client].process->Resume();
+}
+
+void Users::StepWallClock(std::size_t index, Duration by) {
+  Client& client = clients_[index];
+  client.process->wall_clock_error = client.wall_clock_error = client.wall_clock_error + by;
 }
 
 void Users::Restart(std::size_t client) {

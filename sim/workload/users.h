@@ -28,6 +28,7 @@ class Users {
   // ---- Faults of one client. Pauses nest.
   void Pause(std::size_t client);
   void Resume(std::size_t client);
+  void StepWallClock(std::size_t client, Duration by);
   // Its process is killed, and another one starts.
   void Restart(std::size_t client);
 
@@ -53,6 +54,7 @@ class Users {
   struct Client {
     std::unique_ptr<Process> process;
     int pauses = 0;
+    Duration wall_clock_error;
     std::size_t scripts = 0;  // that have begun and not ended
   };
 

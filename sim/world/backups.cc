@@ -51,8 +51,8 @@ void Backups::Look(const World& world, ProbeCounts& probes) {
       continue;
     }
     for (const std::string& path : node.disk().List()) {
-      if (path.ends_with(".snapshot") && path > newest_[id]) {
-        newest_[id] = path;
+      if (path.ends_with(".snapshot") && seen_.emplace(id, path).second) {
+        written_[id] = world.now();
         probes.Count(Probe::kBackupWritten);
         Check(world, node, path);
       }
@@ -64,7 +64,7 @@ void Backups::Check(const World& world, const SimNode& node, const std::string& 
   const BackupName name(path);
   const auto later = committed_.lower_bound(name.time);
   if (later != committed_.begin() && name.revision < std::prev(later)->second &&
-      !world.judge().HasSeenAlteredData()) {
+      !world.judge().HasSeenAlteredData() && !HasFault(world.plan(), FaultKind::kWallClockStep)) {
     throw Violation("backup",
                     absl::StrCat("node ", node.id().value, " wrote ", path, ", but revision ",
                                  std::prev(later)->second.value, " was committed before that time"),
@@ -86,9 +86,9 @@ bool Backups::AreCurrent(const World& world, SimTime since) const {
     return true;
   }
   for (const auto& [id, member] : world.judge().committed_membership().members) {
-    const auto newest = newest_.find(id);
+    const auto newest = written_.find(id);
     if (!world.node(id).running() ||
-        (newest != newest_.end() && BackupName(newest->second).time >= since)) {
+        (newest != written_.end() && newest->second > since + interval / 4)) {
       continue;
     }
     if (world.now() > since + interval * 3 + world.SettlingBound()) {

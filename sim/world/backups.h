@@ -5,7 +5,9 @@
 #define LOCKSTEP_SIM_WORLD_BACKUPS_H_
 
 #include <map>
+#include <set>
 #include <string>
+#include <utility>
 
 #include "core/types.h"
 #include "sim/base/probes.h"
@@ -29,7 +31,8 @@ class Backups {
   void Check(const World& world, const SimNode& node, const std::string& path);
 
   std::map<SimTime, Revision> committed_;  // since when
-  std::map<NodeId, std::string> newest_;
+  std::set<std::pair<NodeId, std::string>> seen_;
+  std::map<NodeId, SimTime> written_;  // when the latest of a node was seen
   SimTime next_listing_;
   int restores_ = 0;
 };

@@ -27,11 +27,6 @@ bool IsToldThatItIsApart(const SimNode& node) {
                      [](const auto& each) { return each.second.says_so; });
 }
 
-bool HasFault(const Plan& plan, FaultKind kind) {
-  return std::any_of(plan.faults.begin(), plan.faults.end(),
-                     [kind](const Fault& fault) { return fault.kind == kind; });
-}
-
 std::uint64_t CrashesOf(const Nodes& nodes) {
   std::uint64_t crashes = 0;
   for (const auto& node : nodes) {
@@ -132,9 +127,15 @@ void World::CheckProgress() {
   const NodeId leader = Leader();
   const Term term = node(leader).replica().node().current_term();
   const std::uint64_t crashes = CrashesOf(nodes_);
-  const auto& members = judge_.committed_membership().members;
-  const bool has_priorities = std::any_of(
-      members.begin(), members.end(), [](const auto& each) { return each.second.priority != 0; });
+  bool has_priorities = false;   // an operator sets one, or a machine may join with one
+  bool may_stop_member = false;  // corruption may be found late, and so may a removal
+  for (const Fault& fault : plan_.faults) {
+    const FaultRow& row = RowOf(fault.kind);
+    const bool changes_members = row.in_company && fault.kind != FaultKind::kTransfer;
+    has_priorities |= changes_members;
+    may_stop_member |= row.damages_files || row.is_beyond_model ||
+                       (changes_members && fault.kind != FaultKind::kPrefer);
+  }
   // A member that is only a few entries behind such a leader needs a snapshot, and loses the results of its writes.
   const bool retains_little = node(leader).config().raft.entries_retained <= 5;
   const std::vector<NodeId>& targets = liveness_.targets();
@@ -148,7 +149,11 @@ void World::CheckProgress() {
   Revision committed = store.revision();
   while (operations_begun_ < plan_.operations.size() || !clients_.idle() || !users_.idle()) {
     Step();
-    // Corruption may be found late. Other oracles check that the plan has caused each of these.
+    if (CrashesOf(nodes_) != crashes && !may_stop_member) {
+      throw Violation("stable-leader",
+                      "a node stopped in the liveness phase:\n" + PostMortem(*this));
+    }
+    // The plan allows each of these. The phase begins again afterwards.
     if (CrashesOf(nodes_) != crashes || !operators_.idle() ||
         (has_priorities && node(leader).replica().node().is_transferring()) ||
         (retains_little && std::any_of(targets.begin(), targets.end(), needs_snapshot))) {
@@ -205,6 +210,31 @@ void World::CheckRetention() {
       throw Violation("retention", "at rest, the history has " + found);
     }
     RunUntil(now() + timeout);
+  }
+}
+
+void World::CheckQuietAtRest() {
+  const Duration span = Microseconds(2 * plan_.settings.election_timeout_us);
+  const std::uint64_t messages = network_.sent();
+  const Index committed = judge_.canonical().last_index();
+  const Reference& reference = judge_.exactly_once().reference();
+  const Revision revision = reference.revision();
+  const std::size_t expiries = reference.expiries().size();
+  RunUntil(now() + span);
+  // Each heartbeat, health check and entry is a few round trips with each node.
+  const auto heartbeats = static_cast<std::uint64_t>(
+      2 + span.ns * 8 / 7 / Microseconds(plan_.settings.heartbeat_interval_us).ns);
+  const std::uint64_t health_checks = plan_.settings.node_tasks != 0 ? 10 * nodes_.size() : 0;
+  const std::uint64_t entries = judge_.canonical().last_index().value - committed.value;
+  const std::uint64_t allowed = 2 * nodes_.size() * (heartbeats + health_checks + 3 * entries);
+  if (network_.sent() - messages > allowed) {
+    throw Violation("idleness",
+                    absl::StrCat("at rest, the nodes sent ", network_.sent() - messages,
+                                 " messages in two election timeouts, but need at most ", allowed));
+  }
+  if (reference.revision() != revision && reference.expiries().size() == expiries) {
+    throw Violation("idleness", "at rest, a key changed although no lease expired",
+                    {RevisionEvidence(reference.revision())});
   }
 }
 

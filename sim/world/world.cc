@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/cleanup/cleanup.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
@@ -26,6 +27,7 @@ enum Stream : std::uint64_t {
   kCalls,
   kUsers,
   kRefusedConnections,
+  kBuggify,
 };
 
 }  // namespace
@@ -52,7 +54,9 @@ World::World(const Plan& plan, Trace& trace)
                        probes_},
                trace, story_, quiet_),
       refused_(plan.settings, nodes_, network_, scheduler_,
-               Random(plan.seed).Child(kRefusedConnections)) {
+               Random(plan.seed).Child(kRefusedConnections)),
+      buggifier_(plan.settings.buggify, Random(plan.seed).Child(kBuggify),
+                 Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}) {
   judge_.Begin(BeginningOf(plan.settings));
   judge_.SetBounds(ReplicaConfigOf(plan.settings, NodeId{1}).bounds);
   judge_.Host(StateMachineOf(plan.settings));
@@ -123,6 +127,7 @@ void World::Run(std::optional<std::uint64_t> events_max) {
     RunUntil(now() + RestTime(plan_.settings) + Microseconds(plan_.settings.election_timeout_us));
     CheckServicesAtRest();
     CheckRetention();
+    CheckQuietAtRest();
   }
   clients_.CheckRefusals();
   users_.CheckEnd();
@@ -175,7 +180,14 @@ void World::Step() {
   const Event event = scheduler_.Pop();
   trace_.Add(static_cast<std::uint64_t>(event.time.ns));
   trace_.Add(static_cast<std::uint64_t>(event.kind) << 32 | event.target);
-  Dispatch(event);
+  {
+    // Not in drills, which are faults.
+    const bool is_of_cluster =
+        event.kind == EventKind::kDeliver || event.kind == EventKind::kCallback;
+    current_buggifier = is_of_cluster && !healed_ ? &buggifier_ : nullptr;
+    const absl::Cleanup reset = [] { current_buggifier = nullptr; };
+    Dispatch(event);
+  }
   users_.Check();
   nemesis_.CrashWhatIsDue();
   backups_.Look(*this, probes_);

@@ -23,6 +23,7 @@
 #include "sim/check/checker.h"
 #include "sim/check/membership/identities.h"
 #include "sim/check/model/judge.h"
+#include "sim/faults/buggifier.h"
 #include "sim/faults/nemesis.h"
 #include "sim/faults/triggers.h"
 #include "sim/machine/network.h"
@@ -118,6 +119,7 @@ class World {
   void Dispatch(const Event& event);
   void CheckServicesAtRest();
   void CheckRetention();
+  void CheckQuietAtRest();
   void CheckHistory();
   bool IsStranded(const SimNode& node) const;
   bool HasNothingToDo(const SimNode& node) const;
@@ -148,6 +150,7 @@ class World {
   Operator operators_;
   Nemesis nemesis_;
   RefusedConnections refused_;
+  SimBuggifier buggifier_;
 
   std::size_t next_operation_ = 0;
   std::size_t operations_begun_ = 0;

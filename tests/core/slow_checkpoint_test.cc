@@ -57,6 +57,25 @@ TEST_F(SlowCheckpointTest, AForwardedWriteWaitsUntilTheCheckpointCompletes) {
   EXPECT_TRUE(Leads(leader_));
 }
 
+TEST_F(SlowCheckpointTest, AFollowerAcknowledgesNothingBeyondTwiceTheBacklog) {
+  cluster_.FinishCheckpoints(leader_);
+  cluster_.Run(Milliseconds(200));
+  cluster_.StallCheckpoints(follower_);
+  const auto applied = [this](std::uint64_t id) {
+    return cluster_.replica(id).machine().applied_index().value;
+  };
+  const std::uint64_t before = applied(follower_);
+  for (int i = 0; i < 20; ++i) {
+    cluster_.Put(leader_, "c", std::string(400, 'v'));
+  }
+  cluster_.Run(Seconds(6));
+  EXPECT_LE(applied(follower_), before + 6);
+  EXPECT_TRUE(std::get<Refusal>(cluster_.Ask(follower_, Read{.keys = {"c"}})).is_disk_stalled);
+  cluster_.FinishCheckpoints(follower_);
+  cluster_.Run(Seconds(2));
+  EXPECT_EQ(applied(follower_), applied(leader_));
+}
+
 TEST_F(SlowCheckpointTest, LeasesAndReadsDoNotWait) {
   ForwardPut();
   EXPECT_TRUE(HasSucceeded(Forward(kv::RenewLease{{7}})));

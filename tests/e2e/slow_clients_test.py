@@ -4,14 +4,17 @@
 Usage: slow_clients_test.py ROOT_OF_THE_SOURCES DIRECTORY_OF_PROGRAMS
 """
 
+import itertools
 import os
 import random
+import signal
 import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import grpc
 from grpc_clients_test import Client, generate, no_failed_call
 from nodes import TIMING, Nodes, run_tests
 
@@ -52,6 +55,11 @@ class Member:
                         lambda: self.nodes.ctl(1, 'status')['nodes'][0].get('pending_requests', 0) == count)
 
 
+def peak_mib(nodes):
+    status = Path(f'/proc/{nodes.running[1].pid}/status').read_text('utf-8')
+    return int(status.split('VmHWM:')[1].split()[0]) >> 10
+
+
 def read_all(lists):
     with ThreadPoolExecutor(len(lists)) as pool:
         assert list(pool.map(lambda call: len(next(call).kvs), lists)) == [KEYS] * len(lists)
@@ -82,10 +90,8 @@ def a_read_ends_when_its_client_has_left(member):
 def concurrent_lists_stay_within_the_memory_ceiling(member):
     clients = [member.connect() for _ in range(LISTS)]
     read_all([member.start_list(client) for client in clients])
-    status = Path(f'/proc/{member.nodes.running[1].pid}/status').read_text()
-    peak_mib = int(status.split('VmHWM:')[1].split()[0]) // 1024
-    print(f'# peak {peak_mib} MiB')
-    assert peak_mib < CEILING_MIB, peak_mib
+    print(f'# peak {peak_mib(member.nodes)} MiB')
+    assert peak_mib(member.nodes) < CEILING_MIB
 
 
 def a_watch_gets_its_events_although_others_do_not_read(member):
@@ -107,13 +113,43 @@ def a_watch_gets_its_events_although_others_do_not_read(member):
     member.nodes.wait('a stalled stream is reset', lambda: any(stream.done() for stream in stalled))
 
 
+def all_that_was_accepted_is_deleted_within_the_ceiling(programs, messages):
+    etcd = messages['etcd.rpc']
+    flags = [*TIMING, '--memory-bytes-max', f'{CEILING_MIB}MiB']
+    with Nodes(1, programs) as nodes:
+        nodes.start(1, [1], timing=flags)
+        nodes.put('ready', '')
+        with Client(messages, nodes.client[1]) as client:
+            transact = client.unary('/etcdserverpb.KV/Txn', etcd.TxnResponse)
+            keys = 0
+            try:
+                for keys in itertools.count(0, 125):
+                    puts = [{'request_put': {'key': b'k/%018d' % number, 'value': VALUE[:20]}}
+                            for number in range(keys, keys + 125)]
+                    transact(etcd.TxnRequest(success=puts), timeout=60)
+            except grpc.RpcError as error:
+                assert 'space' in error.details(), error.details()
+            filled = peak_mib(nodes)
+            delete = client.unary('/etcdserverpb.KV/DeleteRange', etcd.DeleteRangeResponse)
+            assert delete(etcd.DeleteRangeRequest(key=b'k/', range_end=b'k0'), timeout=120).deleted == keys > 400_000
+        deleted = peak_mib(nodes)
+        nodes.stop(1, signal.SIGKILL)  # the next process applies the delete again, and writes its checkpoint
+        nodes.start(1, [1], timing=flags)
+        nodes.put('after', '')
+        time.sleep(3)
+        print(f'# {keys} keys; peak MiB: {filled} filled, {deleted} deleted, {peak_mib(nodes)} restarted')
+        assert max(deleted, peak_mib(nodes)) < CEILING_MIB
+
+
 def main():
     root, programs = (os.path.abspath(argument) for argument in sys.argv[1:3])
     with tempfile.TemporaryDirectory() as directory, Nodes(1, programs) as nodes:
         member = Member(nodes, generate(root, directory))
         tests = (concurrent_lists_stay_within_the_memory_ceiling, a_get_passes_lists_and_they_wait_until_their_deadline,
                  a_read_ends_when_its_client_has_left, a_watch_gets_its_events_although_others_do_not_read)
-        return run_tests({test.__name__: lambda test=test: no_failed_call(lambda: test(member)) for test in tests})
+        cases = {test.__name__: lambda test=test: no_failed_call(lambda: test(member)) for test in tests}
+        large_delete = all_that_was_accepted_is_deleted_within_the_ceiling
+        return run_tests({**cases, large_delete.__name__: lambda: large_delete(programs, member.messages)})
 
 
 if __name__ == '__main__':

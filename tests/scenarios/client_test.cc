@@ -100,7 +100,7 @@ TEST(ClientTest, FollowerNamesTheLeader) {
   const NodeId follower = cluster.OtherThan({leader});
   const RequestId put = cluster.ProposePut(follower, "x", "1");
   EXPECT_EQ(cluster.RefusalOf(put), RefusalKind::kNotLeader);
-  EXPECT_EQ(std::get<Refusal>(cluster.world().AnswerTo(put)->result).leader, leader);
+  EXPECT_EQ(std::get<Refusal>(cluster.Await(put).result).leader, leader);
 }
 
 // Transactions take effect whole or not at all, with their conditions judged at that moment.

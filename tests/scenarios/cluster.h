@@ -81,6 +81,7 @@ class Cluster {
   RequestId Submit(NodeId node, decltype(Request::body) body, Duration patience);
   bool Answered(RequestId request) const { return replies_.contains(request); }
   // What came of it, waiting for it if need be.
+  const Reply& Await(RequestId request);
   const kv::TransactionResult* ResultOf(RequestId request);
   const ReadResult* ReadOf(RequestId request);
   std::optional<RefusalKind> RefusalOf(RequestId request);
@@ -92,7 +93,6 @@ class Cluster {
  private:
   static sim::Plan MakePlan(const ClusterOptions& options);
   const raft::Node& RaftOf(NodeId node) const { return world_.node(node).replica().node(); }
-  const Reply& Await(RequestId request);
   void Begin(sim::Fault fault);
 
   sim::Plan plan_;

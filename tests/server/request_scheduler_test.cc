@@ -25,7 +25,7 @@ class RequestSchedulerTest : public ::testing::Test {
 
   RequestScheduler& scheduler() {
     if (!scheduler_) {
-      scheduler_.emplace(limits_, RequestId(), &responses_);
+      scheduler_.emplace(limits_, &responses_);
     }
     return *scheduler_;
   }

@@ -131,7 +131,7 @@ TEST_F(ProcessTest, AViolationLeavesATaskThatHasAChild) {
     const std::unique_ptr<net::Task> child =
         process_.Spawn("child", [this] { process_.Sleep(Seconds(1000)); });
     process_.Sleep(Seconds(1));
-    throw Violation("a property", "is broken");
+    throw Violation("progress", "is broken");
   });
   EXPECT_THROW(RunFor(Seconds(1)), Violation);
   EXPECT_EQ(process_.task_count(), 0U);

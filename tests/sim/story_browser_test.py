@@ -279,7 +279,7 @@ def check_failing(page):
 
 
 def check_provenance(page):
-    assert page.js('document.title') == 'Lockstep 1.2.3, seed 100010: election safety', page.js('document.title')
+    assert page.js('document.title') == 'Lockstep 1.2.3, seed 100010: election-safety', page.js('document.title')
     assert page.element('title').text == 'Lockstep 1.2.3, seed 100010'
     assert page.element('command').text == 'replay <it>'
 

@@ -249,7 +249,7 @@ TEST(EvidenceTest, ACallStandsForItsBeginAndItsEnd) {
                                      {.kind = Kind::kNote, .number = 2, .text = "note"},
                                      {.kind = Kind::kNote, .number = 3, .text = "other"},
                                      {.kind = Kind::kCallEnd, .number = 1, .text = "end"}};
-  EXPECT_EQ(ProofTexts(events, Violation("p", "",
+  EXPECT_EQ(ProofTexts(events, Violation("progress", "",
                                          {{.kind = Evidence::Kind::kCall, .operation = 1},
                                           {.kind = Evidence::Kind::kNote, .operation = 2}})),
             (std::vector<std::string>{"begin", "note", "end"}));
@@ -260,7 +260,7 @@ TEST(EvidenceTest, ALostCheckpointIsShownWithTheCrashAndTheStart) {
                                      {.kind = Kind::kLogEnd, .node = {1}, .text = "log"},
                                      {.kind = Kind::kCrash, .node = {1}, .text = "crash"},
                                      {.kind = Kind::kStart, .node = {1}, .text = "start"}};
-  EXPECT_EQ(ProofTexts(events, Violation("p", "",
+  EXPECT_EQ(ProofTexts(events, Violation("progress", "",
                                          {{.kind = Evidence::Kind::kStarted, .node = {1}},
                                           {.kind = Evidence::Kind::kStored, .node = {1}}})),
             (std::vector<std::string>{"checkpoint", "log", "crash", "start"}));
@@ -273,7 +273,7 @@ TEST(EvidenceTest, WithoutAnyTheProofIsAboutWhatTheVerdictNames) {
                                      {.kind = Kind::kCall, .client = 3, .text = "client"},
                                      {.kind = Kind::kSend, .node = {1}, .text = "other"},
                                      {.kind = Kind::kSend, .node = {1}, .text = "last"}};
-  EXPECT_EQ(ProofTexts(events, Violation("p", "client 3 waits for revision 7 on node 2")),
+  EXPECT_EQ(ProofTexts(events, Violation("progress", "client 3 waits for revision 7 on node 2")),
             (std::vector<std::string>{"revision", "node", "client", "last"}));
 }
 

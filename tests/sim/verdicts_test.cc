@@ -32,7 +32,7 @@ Violation ViolationOf(const std::function<void()>& act) {
   } catch (const Violation& violation) {
     return violation;
   }
-  return {"none", "no violation"};
+  return {"crash", "no violation"};
 }
 
 std::string VerdictOf(const std::function<void()>& act) { return ViolationOf(act).what(); }

@@ -56,10 +56,8 @@ TEST(WorkloadsTest, ACompareAndSetThatFailsTeachesTheClientWhatIsThere) {
 TEST(WorkloadsTest, ASessionKnowsWhatIsUnderWayInIt) {
   ClientSession session(true, Random(1));
   session.Opened(SessionId{5});
-  const kv::Transact first = session.Next(kv::PutTransaction("a", "1"));
-  const kv::Transact second = session.Next(kv::PutTransaction("a", "2"));
-  session.Begins(first);
-  session.Begins(second);
+  const kv::Transact first = session.Begin(kv::PutTransaction("a", "1"));
+  const kv::Transact second = session.Begin(kv::PutTransaction("a", "2"));
   EXPECT_EQ(session.FirstBeside(second), first.sequence);
   session.Ends(first);
   EXPECT_EQ(session.FirstBeside(second), second.sequence);
@@ -67,7 +65,7 @@ TEST(WorkloadsTest, ASessionKnowsWhatIsUnderWayInIt) {
   // Nobody runs further ahead than replies are kept.
   kv::Transact last = second;
   while (!session.IsFull()) {
-    last = session.Next(kv::Transaction());
+    last = session.Begin(kv::Transaction());
     ASSERT_LT(last.sequence, 1000U);
   }
   EXPECT_EQ(last.sequence, second.sequence + 511);
@@ -78,15 +76,6 @@ TEST(WorkloadsTest, ASessionKnowsWhatIsUnderWayInIt) {
   EXPECT_TRUE(session.is_open());
   session.Unknown(SessionId{5});
   EXPECT_FALSE(session.is_open());
-}
-
-TEST(WorkloadsTest, LimitsThatNobodyCameNearAreFound) {
-  Plan plan;
-  EXPECT_THROW(CheckSessionLimit(kv::CommandError::kTooManySessions, plan, 10'000), Violation);
-  CheckSessionLimit(kv::CommandError::kTooManySessions, plan, 10'001);
-  EXPECT_THROW(CheckSessionLimit(kv::CommandError::kTooManyUnacknowledged, plan, 1), Violation);
-  plan.operations.push_back({.at = {}, .action = ClientAction::kLargeRevision, .keys = {0}});
-  CheckSessionLimit(kv::CommandError::kTooManyUnacknowledged, plan, 1);
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/assert.h"
+#include "core/buggify.h"
 #include "core/kv/digest.h"
 #include "core/kv/machine.h"
 #include "core/kv/payload.h"
@@ -106,7 +107,8 @@ bool Dispatcher::Admit(ClientRequest& request) {
   }
   Queued& queued = QueuedLike(request);
   if (queued.requests.fetch_add(1) >=
-      (request.is_paced ? limits_.paced_requests_max : limits_.queued_requests_max)) {
+          (request.is_paced ? limits_.paced_requests_max : limits_.queued_requests_max) ||
+      Buggify(BuggifyPoint::kRefuseRequest)) {
     queued.requests.fetch_sub(1);
     refused_.fetch_add(1);
     request.done(Unserved::kQueueFull, {});
@@ -199,7 +201,7 @@ AdmissionCounts Dispatcher::admission() const {
 std::optional<Request> Dispatcher::Accept(ClientRequest request, const Replica& replica) {
   scheduler_->SetMembers(replica.node().membership().membership.members.size());
   const Instant now = environment_.Now();
-  if (!scheduler_->CanStart(request)) {
+  if (!scheduler_->CanStart(request) || Buggify(BuggifyPoint::kQueueRequest)) {
     request.since = now;
     scheduler_->Wait(std::move(request));
     return std::nullopt;
@@ -290,7 +292,7 @@ void Dispatcher::Respond(Reply reply) {
     hold = large_reads_.Take(bytes);
     counted_.emplace_back(reply.id, hold->Observe());
   }
-  if (!hold) {
+  if (!hold || (bytes > 0 && Buggify(BuggifyPoint::kDropResponse))) {
     answers_refused_.fetch_add(1);
     const bool is_read = std::holds_alternative<ReadResult>(result);
     // A command has been executed, and only its session can tell how: a retry gets the response.

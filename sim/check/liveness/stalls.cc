@@ -42,6 +42,7 @@ class BacklogChecker : public Checker {
   void StateStored(const SimNode&, const StateWork& work, const PartOutcome&) override {
     if (std::holds_alternative<Checkpoint>(work.write)) {
       state_.in_flight.reset();
+      state_.withholds_after.reset();
       state_.blocked_since = Instant::Never();
     }
   }
@@ -71,14 +72,21 @@ class BacklogChecker : public Checker {
     if (raft.role() == Role::kLeader && !raft.is_transferring() && HasBacklog(node)) {
       state_.blocked_since = std::min(state_.blocked_since, raft.now());
     }
+    if (state_.withholds_after.has_value() && raft.durable_index() > *state_.withholds_after) {
+      Fail("disk-stall", node, "took index ", raft.durable_index().value,
+           " as stored, but has applied more than twice ", node.config().backlog_bytes_max,
+           " bytes since its checkpoint began");
+    }
+    const bool withholds = raft.role() != Role::kLeader && HasBacklog(node, 2);
+    state_.withholds_after = withholds ? std::optional(raft.durable_index()) : std::nullopt;
     state_.last_step = raft.now();
   }
 
  private:
-  bool HasBacklog(const SimNode& node) const {
+  bool HasBacklog(const SimNode& node, std::uint64_t times = 1) const {
     const Index applied = node.replica().machine().applied_index();
     return state_.in_flight && !node.is_another() && !judge_.promises_are_void() &&
-           judge_.canonical().BytesBetween(*state_.in_flight, applied) >
+           judge_.canonical().BytesBetween(*state_.in_flight, applied) / times >
                node.config().backlog_bytes_max;
   }
 
@@ -102,8 +110,9 @@ class BacklogChecker : public Checker {
   // Times are readings of the node's clock.
   struct State {
     Instant last_step;
-    Instant began = {};                   // the latest checkpoint, at the earliest
-    std::optional<Index> in_flight = {};  // its applied index, until the disk has stored it
+    Instant began = {};                         // the latest checkpoint, at the earliest
+    std::optional<Index> in_flight = {};        // its applied index, until the disk has stored it
+    std::optional<Index> withholds_after = {};  // the durable index of a follower with a backlog
     Instant blocked_since = Instant::Never();
     Instant due_since = Instant::Never();  // a transfer
   };
@@ -151,7 +160,8 @@ class StalledLogChecker : public Checker {
 
   void Answers(const SimNode& node, const Reply& reply) override {
     const auto* const refusal = std::get_if<Refusal>(&reply.result);
-    if (met_stall_.erase(reply.id) == 0 && refusal != nullptr && refusal->is_disk_stalled) {
+    if (met_stall_.erase(reply.id) == 0 && refusal != nullptr && refusal->is_disk_stalled &&
+        !MayReachBacklog()) {
       Fail<kAtResponse>("refusal-reason", node, "refused request ", reply.id.value,
                         " for a stalled disk, but its disk was not stalled");
     }

@@ -524,7 +524,7 @@ void PlainStore::EndLease(LeaseId lease) {
   leases_.erase(lease);
 }
 
-std::vector<PlainStore::Lease> PlainStore::EndLeases(ClusterTime now) {
+std::vector<std::pair<LeaseId, PlainStore::Lease>> PlainStore::EndLeases(ClusterTime now) {
   std::vector<std::pair<ClusterTime, LeaseId>> due;
   for (const auto& [id, lease] : leases_) {
     if (EndOf(lease) <= now) {
@@ -532,9 +532,9 @@ std::vector<PlainStore::Lease> PlainStore::EndLeases(ClusterTime now) {
     }
   }
   std::sort(due.begin(), due.end());
-  std::vector<Lease> ended;
+  std::vector<std::pair<LeaseId, Lease>> ended;
   for (const auto& [end, lease] : due) {
-    ended.push_back(leases_.at(lease));
+    ended.emplace_back(lease, leases_.at(lease));
     EndLease(lease);
   }
   return ended;

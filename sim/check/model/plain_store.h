@@ -48,7 +48,7 @@ class PlainStore {
   kv::CommandResult Execute(const kv::RevokeLease& command);
   kv::CommandResult Execute(const kv::RenewLease& command, Index index, ClusterTime now);
   // Ends the leases whose time has come, the one that was due first before the others. Returns them.
-  std::vector<Lease> EndLeases(ClusterTime now);
+  std::vector<std::pair<LeaseId, Lease>> EndLeases(ClusterTime now);
 
   std::variant<kv::RangeResult, kv::CommandError> Read(const kv::Range& range) const;
   // What the range holds, whether or not that may still be asked for. `revision` is that of the data if

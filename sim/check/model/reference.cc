@@ -38,8 +38,8 @@ void Reference::Apply(const raft::Entry& entry) {
   now_ = entry.time;
   // Whatever the entry is, what was due by then has ended before.
   kept_replies_.Advance(now_);
-  for (const PlainStore::Lease& lease : store_.EndLeases(now_)) {
-    expiries_.push_back({entry.index, lease});
+  for (const auto& [id, lease] : store_.EndLeases(now_)) {
+    expiries_.push_back({entry.index, id, lease});
   }
   std::erase_if(auth_.tokens, [this](const auto& each) { return each.second.ends <= now_; });
   results_.emplace_back();
@@ -193,9 +193,8 @@ kv::CommandResult Reference::Execute(const kv::Transact& command, Index index) {
                                                             : Transact(command.transaction, index);
   if (const auto* done = std::get_if<kv::TransactionResult>(&result); done && is_in_session) {
     kept_replies_.Keep(command, *done);
-    if (kv::CanWrite(command)) {  // what only reads may be executed again
-      executed_.emplace(std::pair(command.session, command.sequence), Execution{index, *done});
-    }
+    // A command that only reads may be executed again.
+    executed_.insert_or_assign({command.session, command.sequence}, Execution{index, *done});
   }
   return result;
 }

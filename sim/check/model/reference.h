@@ -82,6 +82,7 @@ class Reference {
   // The leases that have ended because their time had come, in order.
   struct Expiry {
     Index by;  // the entry that was that late
+    LeaseId id;
     PlainStore::Lease lease;
   };
   const std::vector<Expiry>& expiries() const { return expiries_; }

@@ -292,7 +292,7 @@ class ElectionTimerChecker : public Checker {
       state_.due = std::max(state_.due, raft.now() + raft.config().election_timeout * 2);
     }
     // After a pause, a replica with more work asks to be called a nanosecond from now.
-    if (raft.role() != Role::kLeader && !raft.expelled() &&
+    if (raft.role() != Role::kLeader && !raft.expelled() && !MayReachBacklog() &&
         effects.deadline > std::max(state_.due, raft.now() + Duration{1})) {
       Fail("campaigning", node, "postponed its election in term ", raft.current_term().value,
            " to ", (effects.deadline - state_.due).ns / 1000,

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "core/buggify.h"
 #include "core/random.h"
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"
@@ -52,6 +53,8 @@ enum Stream : std::uint64_t {
   kDensity,
   kLivenessLoad,
   kOutsiders,
+  kBuggify,
+  kInterference,
   kFaults = 100,  // plus the kind
 };
 
@@ -202,6 +205,12 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
     }
     settings.slice_units = Pick(values, {1, 1, 3, 12, settings.slice_units});
     settings.work_unit_ns = timeout * Pick(values, {0, 0, 1, 20}) / 1000;
+  }
+
+  Random buggify = seed.Child(kBuggify);
+  for (int point = 0; point < static_cast<int>(BuggifyPoint::kCount) && !measured.has_value();
+       ++point) {
+    settings.buggify |= buggify.Chance(1, 4) ? 1 << point : 0;
   }
 
   Random snapshots = seed.Child(kSnapshots);
@@ -454,6 +463,7 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
           DrawAdvances(plan.settings, parent.Child(kStore).Child(4)),
           DrawLargeRevision(plan.settings, parent.Child(kStore).Child(5)),
           DrawScripts(plan.settings, is_dense, parent.Child(kScripts)),
+          DrawInterference(plan.settings, parent.Child(kInterference)),
           DrawInspections(plan.settings, parent.Child(kInspections))}) {
       plan.operations.insert(plan.operations.end(), more.begin(), more.end());
     }
@@ -492,14 +502,12 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
   TrySomeAlone(plan.settings, parent.Child(kTrials), plan.faults);
   if (!measured.has_value()) {
     AddRequests(plan.settings, density, parent.Child(kOperators).Child(1), plan.faults);
-    FillDisksOfPreferred(plan.settings, parent.Child(kOperators).Child(2), plan.faults);
     RemoveOneDuringItsSnapshot(parent.Child(kAbsence).Child(0), plan);
     DrawMembership(parent.Child(kMembership), victims, plan);
   }
   DuelForLeases(parent.Child(kLeaseDuels), plan);
   if (!measured.has_value()) {
     OvertakeLeaders(parent.Child(kOvertaken), plan);
-    LetLeadersStutter(parent.Child(kOvertaken).Child(0), plan);
     LetFaultsLast(parent.Child(kLastingFaults), plan);
     SlowDownAllDisks(parent.Child(kLastingFaults).Child(2), plan);
     AddUsers(parent.Child(kUsers), plan);

@@ -247,4 +247,16 @@ std::vector<PlannedOperation> DrawInspections(const Settings& settings, Random r
   return reads;
 }
 
+std::vector<PlannedOperation> DrawInterference(const Settings& settings, Random random) {
+  std::vector<PlannedOperation> operations;
+  for (std::int64_t left = Pick(random, {0, 0, 4, 16}); left > 0; --left) {
+    operations.push_back(
+        {.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us)),
+         .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
+         .action = random.Chance(1, 2) ? ClientAction::kRevokeAny : ClientAction::kDeleteAny,
+         .keys = {0}});
+  }
+  return operations;
+}
+
 }  // namespace lockstep::sim

@@ -46,6 +46,9 @@ std::vector<PlannedOperation> DrawScripts(const Settings& settings, bool is_dens
 // Reads of everything but keys: read-only transactions, leases and sessions.
 std::vector<PlannedOperation> DrawInspections(const Settings& settings, Random random);
 
+// An operator who revokes other clients' leases and deletes their keys, during the faults.
+std::vector<PlannedOperation> DrawInterference(const Settings& settings, Random random);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_PLAN_GENERATE_OPERATIONS_H_

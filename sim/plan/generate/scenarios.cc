@@ -196,38 +196,6 @@ void RemoveOneDuringItsSnapshot(Random random, Plan& plan) {
   }
 }
 
-void LetLeadersStutter(Random random, Plan& plan) {
-  Settings& settings = plan.settings;
-  if (Founders(settings) < 3 || !random.Chance(1, 12)) {
-    return;
-  }
-  const std::int64_t timeout = settings.election_timeout_us;
-  settings.in_order = 0;
-  settings.duplicate_permille = 200;
-  settings.tail_permille = 200;
-  settings.delay_tail_us = timeout / 2;
-  for (std::int64_t at_us = 3 * timeout; at_us < settings.fault_phase_us; at_us += 4 * timeout) {
-    plan.faults.push_back({.at = SimTime{} + Microseconds(at_us),
-                           .kind = FaultKind::kPause,
-                           .node = kWhoeverLeads,
-                           .lasts = Microseconds(timeout + random.Between(0, timeout))});
-  }
-}
-
-void FillDisksOfPreferred(const Settings& settings, Random random, std::vector<Fault>& faults) {
-  std::vector<Fault> shortages;
-  for (const Fault& fault : faults) {
-    if (fault.kind == FaultKind::kPrefer && !fault.trigger.has_value() && random.Chance(1, 3)) {
-      shortages.push_back({.at = fault.at,
-                           .kind = FaultKind::kDiskShort,
-                           .node = fault.node,
-                           .lasts = Microseconds(10 * settings.election_timeout_us),
-                           .amount = settings.disk_reserve_bytes / 1024 * 3 / 4});
-    }
-  }
-  faults.insert(faults.end(), shortages.begin(), shortages.end());
-}
-
 void KeepOneFromTheFounding(const Settings& settings, Random random, std::vector<Fault>& faults) {
   const auto members = static_cast<std::uint64_t>(settings.nodes - settings.spares);
   if (settings.upgrade < 2 || members < 3 || !random.Chance(1, 2)) {
@@ -373,7 +341,6 @@ void LetFaultsLast(Random random, Plan& plan) {
 }
 
 void SlowDownAllDisks(Random random, Plan& plan) {
-  // Runs with narrow links require that the link is what limits a follower (sim/world/pace.h).
   if (!random.Chance(1, 40) || plan.settings.link_bytes_per_second != 0) {
     return;
   }

@@ -40,13 +40,6 @@ void KeepOneAway(const Settings& settings, Random random, std::vector<Fault>& fa
 // In some runs a member is away until it needs a snapshot, and is removed while it receives one.
 void RemoveOneDuringItsSnapshot(Random random, Plan& plan);
 
-// In some runs leaders pause for one to two election timeouts and resume during an election, among late and
-// duplicated messages.
-void LetLeadersStutter(Random random, Plan& plan);
-
-// Some members run short of space just when they become the preferred leader.
-void FillDisksOfPreferred(const Settings& settings, Random random, std::vector<Fault>& faults);
-
 // Keeps a node of the first release away while the cluster is founded, so that it can tell nobody
 // which commands it can read.
 void KeepOneFromTheFounding(const Settings& settings, Random random, std::vector<Fault>& faults);

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "net/client/election.h"
 #include "net/client/lock.h"
@@ -77,6 +78,19 @@ class Contender {
  private:
   bool Exists(const net::Lock& lock) const { return user_.store().keys().contains(lock.key()); }
 
+  // By an operator of the plan. That does not excuse an early expiry.
+  bool MayBeTakenAway(const net::LeaseKeeper& lease) const {
+    return absl::c_any_of(user_.world.plan.operations,
+                          [](const PlannedOperation& each) {
+                            return each.action == ClientAction::kRevokeAny ||
+                                   each.action == ClientAction::kDeleteAny;
+                          }) &&
+           absl::c_none_of(user_.world.judge.exactly_once().reference().expiries(),
+                           [&](const auto& each) {
+                             return each.id.value == static_cast<std::uint64_t>(lease.id());
+                           });
+  }
+
   bool IsForgotten() {
     if (const Revision revision = user_.store().revision(); looked_at_ != revision) {
       looked_at_ = revision;
@@ -123,8 +137,11 @@ class Contender {
       library_.Disconnect();
       end = user_.process.Now() + lease.time_to_live() * 2;
     }
-    while (!lease.lost()) {
-      if (!Exists(lock) && clocks.LeasesHold() && user_.process.Now() + drift < lease.expiry()) {
+    for (Instant asked = user_.process.Now(); !lease.lost(); asked = user_.process.Now()) {
+      Require(user_, asked < lease.expiry(), kOneHolder,
+              "its lease is not reported as lost after its expiry");
+      if (!Exists(lock) && !MayBeTakenAway(lease) && clocks.LeasesHold() &&
+          user_.process.Now() + drift < lease.expiry()) {
         user_.Fail(kOneHolder,
                    absl::StrCat("relies on holding ", name_, " for another ",
                                 (lease.expiry() - user_.process.Now()).ns / Milliseconds(1).ns,
@@ -140,8 +157,8 @@ class Contender {
         user_.process.Sleep(user_.election_timeout() / 2);
       }
     }
-    Require(user_, !library_.IsHealthy(starts) || !clocks.LeasesHold(), "progress",
-            "a lease was lost in a healthy cluster");
+    Require(user_, !library_.IsHealthy(starts) || !clocks.LeasesHold() || MayBeTakenAway(lease),
+            "progress", "a lease was lost in a healthy cluster");
   }
 
   void Proclaim(const net::Lock& lock) {
