@@ -31,7 +31,7 @@ MAY_USE = {
 
 # The directories of a room, from the bottom up: each may include only itself and those before it.
 LAYERS = {
-    'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine', 'check', 'report', 'workload', 'drills', 'faults',
+    'sim': ('base', 'disk', 'history', 'trace', 'plan', 'machine', 'check', 'report', 'drills', 'workload', 'faults',
             'plan/generate', 'plan/format', 'report/html', 'world', 'hunt', 'explore', 'cli'),
     'server': ('node/base', 'node/rpc', 'node/etcd_files', 'node/datadir', 'node/runtime', 'node/auth',
                'node/backup', 'node/native',

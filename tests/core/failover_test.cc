@@ -80,6 +80,8 @@ TEST_P(FailoverTest, APreVoteThatFindsNobodyIsRepeatedSoon) {
   for (std::uint64_t id = 1; id <= GetParam(); ++id) {
     cluster.Isolate(id);
     cluster.Restart(id);
+    cluster.node(id).CampaignEarly();
+    cluster.Collect(id);
   }
   cluster.Run(Milliseconds(400));
   cluster.Heal();

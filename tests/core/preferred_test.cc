@@ -101,7 +101,7 @@ TEST(PreferredTest, AVoterThatDoesNotTakeOverIsAskedOnceInTenElectionTimeouts) {
 TEST(PreferredTest, AVoterThatLacksCommittedEntriesIsNotAsked) {
   RaftCluster cluster(3);
   cluster.Elect(1);
-  cluster.Run(Milliseconds(300));
+  cluster.Run(Seconds(3));
   cluster.PersistAtOnce(2, false);
   cluster.Propose(1, "x");
   cluster.Deliver();

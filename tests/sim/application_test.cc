@@ -108,13 +108,13 @@ std::string VerdictOfTally() {
 TEST(ApplicationTest, TheFlawsOfAStateMachineAreNamedWithoutAnyFault) {
   EXPECT_EQ(VerdictOfTally<Flaw::kNone>(), "clean");
   EXPECT_EQ(VerdictOfTally<Flaw::kUnsaved>(),
-            "rows restore the state machine: the command \"add\" returned \"2\" on the instance "
+            "state-machine-contract: the command \"add\" returned \"2\" on the instance "
             "that applied all "
             "commands, but returned \"1\" on one that was loaded from the rows");
   EXPECT_TRUE(VerdictOfTally<Flaw::kGlobal>().starts_with(
-      "the state machine is deterministic: the command \"add\" returned"));
+      "state-machine-determinism: the command \"add\" returned"));
   EXPECT_TRUE(VerdictOfTally<Flaw::kUnloadable>().starts_with(
-      "rows restore the state machine: SaveRows() stored the row \"count\" as \"x\", but LoadRow() "
+      "state-machine-contract: SaveRows() stored the row \"count\" as \"x\", but LoadRow() "
       "threw"));
 }
 
@@ -154,8 +154,8 @@ TEST(ApplicationTest, ExceptionsAndHangsAreFailures) {
   Application sleeper = ApplicationOf({[](Actor& actor) { actor.Sleep(Seconds(20)); }});
   EXPECT_EQ(VerdictOf(sleeper), "clean");
   sleeper.action_timeout = Seconds(5);
-  EXPECT_TRUE(VerdictOf(sleeper).starts_with(
-      "actions return: the action act of client 0 must return within 5 s"));
+  EXPECT_TRUE(
+      VerdictOf(sleeper).starts_with("hang: the action act of client 0 must return within 5 s"));
 }
 
 TEST(ApplicationTest, AKilledClientDoesNotGoOn) {
@@ -206,7 +206,7 @@ TEST(ApplicationTest, ARejectedCommandFailsTheRunUnlessItIsExpected) {
   Application application =
       ApplicationOf({[](Actor& actor) { actor.client().Apply("typo", "add"); }});
   EXPECT_EQ(VerdictOf(application),
-            "commands and queries are valid: a request must be valid unless "
+            "state-machine-contract: a request must be valid unless "
             "Application::expects_rejections is set, but this cluster does not run the state "
             "machine \"typo\"");
   application.expects_rejections = true;

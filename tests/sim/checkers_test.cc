@@ -141,9 +141,9 @@ TEST_F(CheckersTest, FindsACandidateThatIsIgnoredInATransfer) {
 }
 
 TEST_F(CheckersTest, FindsATransfereeThatWasNotAsked) {
-  EXPECT_VERDICT(Show(follower_, &Listener::Sends,
-                      From(follower_, leader_, raft::RequestVote{.transfer = true}), 1U),
-                 "leadership-transfer: ");
+  raft::Message request = From(follower_, leader_, raft::RequestVote{.transfer = true});
+  request.term = request.term.Next();
+  EXPECT_VERDICT(Show(follower_, &Listener::Sends, request, 1U), "leadership-transfer: ");
 }
 
 TEST_F(CheckersTest, FindsATransferThatDoesNotEnd) {

@@ -125,7 +125,7 @@ TEST(ClientTest, NobodyStarvesWhereOneRequestIsTakenAtATime) {
   }
   const RunResult result = RunPlan(plan);
   EXPECT_EQ(TextOf(result), "");
-  EXPECT_GT(result.probes.Of(Probe::kRequestRefusedOverloaded), 100u);
+  EXPECT_GT(result.operations.ok, 450U) << "of 600; the others expire while they wait";
 }
 
 // Sessions end while commands are under way in them.

@@ -120,16 +120,21 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kReshape, Probe::kMembershipChanged},
   };
   for (const FaultRow& row : FaultRows()) {
-    Plan plan = QuietPlan();
-    Add(plan, Sensible(row, SimTime{} + Milliseconds(2000)));
-    ASSERT_EQ(Validate(plan), "") << row.name;
-    const RunResult result = RunPlan(plan);
-    EXPECT_FALSE(result.failure.has_value())
-        << row.name << ": " << result.failure->property << ": " << result.failure->text;
-    EXPECT_GT(result.operations.ok, 250U) << row.name;
-    if (const auto mark = marks.find(row.kind); mark != marks.end()) {
-      EXPECT_GT(result.probes.Of(mark->second), 0U) << row.name;
+    // A flipped bit may be unused, and an operation of the disk may be of another kind: then the next is tried.
+    bool is_marked = false;
+    for (std::int64_t attempt = 0; attempt < 10 && !is_marked; ++attempt) {
+      Plan plan = QuietPlan();
+      Fault fault = Sensible(row, SimTime{} + Milliseconds(2000));
+      fault.amount += attempt * (row.kind == FaultKind::kPageRot ? 8 * 4096 : 1);
+      Add(plan, fault);
+      ASSERT_EQ(Validate(plan), "") << row.name;
+      const RunResult result = RunPlan(plan);
+      EXPECT_FALSE(result.failure.has_value())
+          << row.name << ": " << result.failure->property << ": " << result.failure->text;
+      EXPECT_GT(result.operations.ok, 250U) << row.name;
+      is_marked = !marks.contains(row.kind) || result.probes.Of(marks.at(row.kind)) > 0;
     }
+    EXPECT_TRUE(is_marked) << row.name;
   }
 }
 

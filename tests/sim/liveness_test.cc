@@ -159,9 +159,12 @@ TEST_F(LivenessPhaseTest, LastingFaultsOfAMajorityEndBeforeThePhase) {
 }
 
 TEST_F(LivenessPhaseTest, FindsAWatchThatFallsBehind) {
-  const PlannedOperation watch{
-      .at = SimTime{} + Seconds(2), .client = 1, .action = ClientAction::kWatch, .keys = {0}};
-  plan_.operations.insert(plan_.operations.begin(), 8, watch);
+  for (std::int64_t i = 0; i < 8; ++i) {  // each draws its keys from its time
+    plan_.operations.insert(plan_.operations.begin(), {.at = SimTime{} + Milliseconds(2000 - i),
+                                                       .client = 1,
+                                                       .action = ClientAction::kWatch,
+                                                       .keys = {0}});
+  }
   plan_.operations.push_back({.at = plan_.operations.back().at + Seconds(2), .keys = {0}});
   ASSERT_EQ(Run(), "");
   EXPECT_EQ(Run([](World& world) { world.network().CutClient(1); }), "progress");

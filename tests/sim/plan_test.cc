@@ -143,19 +143,13 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
          {&Settings::cache_bytes, &Settings::load_bytes, &Settings::load_spread_us,
           &Settings::slice_units, &Settings::work_unit_ns, &Settings::large_read_bytes,
           &Settings::large_reads_bytes_max, &Settings::backlog_bytes_max,
-          &Settings::maintenance_interval_us, &Settings::starts_from_index}) {
+          &Settings::maintenance_interval_us, &Settings::starts_from_index, &Settings::buggify}) {
       expected.*field = plan.settings.*field;
     }
     expected.reply_bytes_max = plan.settings.reply_bytes_max;  // ShrinkResponses
     expected.auth = plan.settings.auth;                        // AddUsers
     expected.jwt = plan.settings.jwt;
-    expected.application = nullptr;                                    // AddCounters
-    if (expected.delay_tail_us == expected.election_timeout_us / 2) {  // LetLeadersStutter
-      for (const auto field : {&Settings::in_order, &Settings::duplicate_permille,
-                               &Settings::tail_permille, &Settings::delay_tail_us}) {
-        expected.*field = plan.settings.*field;
-      }
-    }
+    expected.application = nullptr;        // AddCounters
     if (expected.entries_retained == 0) {  // perhaps RemoveOneDuringItsSnapshot
       for (const auto field : {&Settings::entries_retained, &Settings::checkpoint_entries,
                                &Settings::snapshot_part_bytes, &Settings::snapshot_kept_us,

@@ -284,7 +284,7 @@ TEST(ProofTest, AResponseComesWithThePauseThatDelayedItsRequest) {
       WithVerdict({{.at = {1}, .kind = Kind::kResume, .node = {1}},
                    {.at = {2}, .kind = Kind::kArrive, .node = {1}, .number = 5},
                    {.at = {3}, .kind = Kind::kResume, .node = {1}},
-                   {.at = {3}, .kind = Kind::kAnswer, .node = {1}, .number = 5}},
+                   {.at = {3}, .kind = Kind::kServe, .node = {1}}},
                   {{.kind = Evidence::Kind::kAnswered, .node = {1}}});
   EXPECT_EQ(ProofOf(events), (std::vector<std::size_t>{1, 2, 3}));
 }

@@ -145,7 +145,7 @@ TEST(RunReportTest, SaysAllThatARunSaid) {
 
 TEST(RunReportTest, FailuresThatDifferInNumbersHaveOneCause) {
   const Failure failure{"election-safety", "nodes 1 and 2 lead term 17\nmore"};
-  EXPECT_EQ(CauseOf(failure), "election safety: nodes N and N lead term N");
+  EXPECT_EQ(CauseOf(failure), "election-safety: nodes N and N lead term N");
   EXPECT_EQ(CauseOf({"election-safety", "nodes 3 and 11 lead term 4"}), CauseOf(failure));
   EXPECT_NE(CauseOf({"election-safety", "node 3 leads term 4 twice"}), CauseOf(failure));
   EXPECT_EQ(CauseOf({"linearizability", "key \"k7\" held \"a b\" at 1.5"}),

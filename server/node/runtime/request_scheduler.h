@@ -28,7 +28,7 @@ class RequestScheduler {
  public:
   using ClientRequest = Dispatcher::ClientRequest;
 
-  // Requests get IDs above `last_id`. Responses count in `responses`, which must outlive this.
+  // Responses count in `responses`, which must outlive this.
   RequestScheduler(const AdmissionLimits& limits, const AnswerBytes* responses)
       : limits_(limits), responses_(*responses) {}
 

@@ -24,7 +24,9 @@ class SpinChecker : public Checker {
       requests_ = 0;
       waiting_ = node.services().driver().admission().requests;
     }
-    if (++requests_ > 100 + waiting_ + 4 * reference().store().changes().size()) {
+    // Without any frame, a test submits the requests itself.
+    if (causes.first > 0 &&
+        ++requests_ > 100 + waiting_ + 4 * reference().store().changes().size()) {
       Fail<kAtResponse>("idleness", node, "submitted ", requests_,
                         " requests while no client sent anything and no entry was applied");
     }

@@ -152,9 +152,11 @@ class CampaignChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     heard_.reset();
     const auto is_self = [&node](NodeId id) { return id == node.id(); };
-    if (raft.config().lease_reads && raft.current_term() != Term() &&
-        !LacksMajority(raft.committed_membership().membership, is_self).empty()) {
+    if (raft.config().lease_reads && raft.current_term() != Term()) {
       Hear(node, {});  // it keeps what it may have promised before
+      if (LacksMajority(raft.committed_membership().membership, is_self).empty()) {
+        heard_->patience = {};  // the only voter campaigns at once
+      }
     }
   }
 

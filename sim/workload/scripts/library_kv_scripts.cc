@@ -214,9 +214,10 @@ class Write {
     }
     const kv::Put put{.key = key_, .value = value_, .without_previous = user_.OneIn(2)};
     const net::Outcome<kv::TransactionResult> done = library_.Traced("Transact", key_, [&] {
+      const kv::Delete other{key_ == "c-0" ? "c-1" : "c-0"};
       return client_.Transact({.conditions = {condition},
-                               .then = {kv::Delete{key_ == "c-0" ? "c-1" : "c-0"}, put},
-                               .otherwise = {kv::Get{key_}, put}},
+                               .then = {other, put},
+                               .otherwise = {kv::Get{key_}, other, put}},
                               options_);
     });
     if (CheckOutcome(done.error())) {
