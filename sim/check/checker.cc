@@ -6,22 +6,6 @@
 #include <variant>
 
 namespace lockstep::sim {
-namespace {
-
-bool HasPut(const kv::Transaction& transaction) {
-  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
-    for (const kv::Operation& operation : *branch) {
-      const auto* nested = std::get_if<kv::Nested>(&operation);
-      if (std::holds_alternative<kv::Put>(operation) ||
-          (nested != nullptr && HasPut(nested->transaction.front()))) {
-        return true;
-      }
-    }
-  }
-  return false;
-}
-
-}  // namespace
 
 Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context) {
   AddJudge(judge);
@@ -93,12 +77,6 @@ bool IsRemovedOrAnother(const SimNode& node, const raft::Message& message) {
 bool LacksOrigin(const SimNode& node, const raft::Message& message) {
   return message.origin == Origin() &&
          node.replica().node().committed_membership().membership.origin != Origin();
-}
-
-bool AddsData(const kv::Command& command) {
-  const auto* const transact = std::get_if<kv::Transact>(&command);
-  return transact != nullptr ? transact->invocation.has_value() || HasPut(transact->transaction)
-                             : std::holds_alternative<kv::GrantLease>(command);
 }
 
 std::optional<kv::Command> CommandOf(const Request& request) {

@@ -113,8 +113,6 @@ bool IsRemovedOrAnother(const SimNode& node, const raft::Message& message);
 bool IsStranger(const SimNode& node, const raft::Message& message);
 // Whether the sender's log ends before the cluster's origin, which is committed here. Such a candidate cannot win.
 bool LacksOrigin(const SimNode& node, const raft::Message& message);
-// Whether the command puts a key, invokes the state machine or grants a lease.
-bool AddsData(const kv::Command& command);
 std::optional<kv::Command> CommandOf(const Request& request);
 
 // After so long without a request or a fault, a node's containers must be back at their base.

@@ -4,6 +4,7 @@
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"
+#include "sim/workload/users.h"
 
 namespace lockstep::sim {
 

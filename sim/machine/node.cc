@@ -115,6 +115,9 @@ void SimNode::WipeAndForget() {
   if (awaits_id() || IsSpare(settings_, id_)) {
     return;  // it would join again, under another ID
   }
+  if (settings_.bootstrap == kBootstrapAsEtcd && addresses().peer != AddressesOf(id_).peer) {
+    return;  // it has moved, so its --initial-cluster is refused
+  }
   has_started_ = false;
   disk_is_gone_ = false;
   is_another_ = true;

@@ -383,7 +383,13 @@ net::CallResult Clients::Attempt(Client& client, Task& task, const Rpc& rpc, Nod
 }
 
 bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& error, NodeId from) {
-  const auto try_another = [&] { client.target = world_.liveness.DrawTarget(client.random); };
+  // After the faults, a client prefers the member list to machines that have left or never joined.
+  const auto try_another = [&] {
+    int draws = patient_ ? 16 : 1;
+    do {
+      client.target = world_.liveness.DrawTarget(client.random);
+    } while (--draws > 0 && world_.judge.committed_membership().Find(client.target) == nullptr);
+  };
   switch (error.kind) {
     case net::ErrorKind::kNotLeader:
       world_.probes.Count(Probe::kRequestRefusedNotLeader);
@@ -444,7 +450,8 @@ void Clients::CheckProgress(const Client& client, const Task& task,
                             const net::Error* failed) const {
   const Duration timeout = Microseconds(settings().election_timeout_us);
   const bool has_tiny_limits =
-      settings().tiny_thresholds == 2 ||
+      settings().tiny_thresholds >=
+          (task.record.has_value() ? 2 : 1) ||  // a range may need a page for each key
       std::cmp_less(settings().pending_requests_max, kCoreDefaults.limits.pending_requests_max);
   // Less than a heartbeat interval in most plans, so that a wait for any timer is noticed.
   const Duration bound =

@@ -14,7 +14,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import grpc
+import grpc  # type: ignore[import]
 from grpc_clients_test import Client, generate, no_failed_call
 from nodes import TIMING, Nodes, run_tests
 

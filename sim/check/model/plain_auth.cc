@@ -51,7 +51,26 @@ void AddNeeds(const kv::Transaction& transaction, const PlainStore& store, Needs
   }
 }
 
+bool HasPut(const kv::Transaction& transaction) {
+  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
+    for (const kv::Operation& operation : *branch) {
+      const auto* nested = std::get_if<kv::Nested>(&operation);
+      if (std::holds_alternative<kv::Put>(operation) ||
+          (nested != nullptr && HasPut(nested->transaction.front()))) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
 }  // namespace
+
+bool AddsData(const kv::Command& command) {
+  const auto* const transact = std::get_if<kv::Transact>(&command);
+  return transact != nullptr ? transact->invocation.has_value() || HasPut(transact->transaction)
+                             : std::holds_alternative<kv::GrantLease>(command);
+}
 
 Needs NeedsOf(const kv::Command& command, const PlainStore& store) {
   Needs needs = {{Need::kUser}};
@@ -167,8 +186,7 @@ PlainAuth::Error PlainAuth::AlarmRefuses(const kv::Command& command) const {
     if (alarm.type == kv::Alarm::Type::kCorrupt && writes) {
       return CommandError::kCorruptAlarm;
     }
-    if (alarm.type == kv::Alarm::Type::kNoSpace &&
-        (grants || (transact != nullptr && AddsData(*transact)))) {
+    if (alarm.type == kv::Alarm::Type::kNoSpace && AddsData(command)) {
       error = CommandError::kNoSpaceAlarm;
     }
   }

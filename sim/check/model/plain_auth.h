@@ -75,6 +75,9 @@ struct PlainAuth {
   Error ChangeRole(const kv::AuthChange& change);
 };
 
+// Whether the command puts a key, invokes the state machine or grants a lease.
+bool AddsData(const kv::Command& command);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_CHECK_MODEL_PLAIN_AUTH_H_
