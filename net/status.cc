@@ -96,6 +96,7 @@ constexpr WireText kEtcdTexts[] = {
     {"no leader", ErrorKind::kNotLeader},
     {"leader changed", ErrorKind::kNotLeader},
     {"not capable", ErrorKind::kNotReady},
+    {"a compaction interrupted this large read", ErrorKind::kOverloaded},
     {"rpc not supported for learner", ErrorKind::kNotReady},
     {"invalid auth token", {}, {}, kv::CommandError::kInvalidToken},
     {"revision of auth store is old", {}, {}, kv::CommandError::kOldAuthRevision},

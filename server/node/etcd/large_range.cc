@@ -51,7 +51,9 @@ class Padding final : public rpc::MessageTail {
 class LargeRange final : public KeyWalk {
  public:
   LargeRange(MultiStepCalls* all, rpc::Client* client, Read read)
-      : KeyWalk(all, client), read_(std::move(read)) {}
+      : KeyWalk(all, client),
+        read_(std::move(read)),
+        has_revision_(range().revision != Revision()) {}
 
  private:
   kv::Range& range() { return *read_.range; }
@@ -64,7 +66,7 @@ class LargeRange final : public KeyWalk {
       const ReadResult& counted = std::get<ReadResult>(reply);
       FillHeader(node(), counted.revision, head_.mutable_header());
       head_.set_count(static_cast<std::int64_t>(counted.range.count));
-      if (range().revision == Revision()) {
+      if (!has_revision_) {
         range().revision = counted.revision;
       }
       Begin(range());
@@ -142,6 +144,14 @@ class LargeRange final : public KeyWalk {
     }
   }
 
+  // A client that has named no revision expects no compaction error. Clients repeat a read that is unavailable.
+  rpc::Status StatusOf(const absl::Status& error) const override {
+    return ToStatus(has_revision_ || error != Compacted()
+                        ? error
+                        : Error(absl::StatusCode::kUnavailable,
+                                "a compaction interrupted this large read: repeat it"));
+  }
+
   void BeforeFailure() override {
     if (is_sending_ && bytes_ >= 6) {
       client().SendPart(std::make_unique<Padding>(bytes_));
@@ -149,7 +159,8 @@ class LargeRange final : public KeyWalk {
   }
 
   Read read_;
-  pb::RangeResponse head_;  // all but the keys
+  const bool has_revision_;  // in the request
+  pb::RangeResponse head_;   // all but the keys
   // Counted, and not sent yet.
   std::uint64_t keys_ = 0;
   std::uint64_t bytes_ = 0;

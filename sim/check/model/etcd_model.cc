@@ -34,6 +34,8 @@ constexpr ErrorText kErrorTexts[] = {
     {EtcdError::kNoSpace, StatusCode::kResourceExhausted, "mvcc: database space exceeded"},
     {EtcdError::kResponseTooLarge, StatusCode::kResourceExhausted,
      "the answer is too large: ask for less"},
+    {EtcdError::kReadInterrupted, StatusCode::kUnavailable,
+     "a compaction interrupted this large read: repeat it"},
     {EtcdError::kEmptyKey, StatusCode::kInvalidArgument, "key is not provided"},
     {EtcdError::kInvalidSort, StatusCode::kInvalidArgument, "invalid sort option"},
     {EtcdError::kValueProvided, StatusCode::kInvalidArgument, "value is provided"},

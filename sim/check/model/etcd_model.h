@@ -33,6 +33,7 @@ enum class EtcdError : std::uint8_t {
   kNotCapable,
   kNoSpace,
   kResponseTooLarge,
+  kReadInterrupted,
   kEmptyKey,
   kInvalidSort,
   kValueProvided,

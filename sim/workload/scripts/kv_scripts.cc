@@ -147,10 +147,10 @@ bool HasCause(User& user, const pb::TxnRequest& request, const CallStart& start,
   }
   std::vector<Revision> revisions = {IsSerializable(request) ? Revision{1} : start.revision};
   // Compaction may overtake the pages of a large response.
-  if (error == EtcdError::kCompacted && store.bounds_replies() && request.success_size() == 1 &&
-      IsReadInPages(request.success(0).request_range()) &&
-      (!store.CanRead(revisions.front()) || !start.has_latest_version)) {
-    return true;
+  if (error == EtcdError::kReadInterrupted) {
+    return store.bounds_replies() && request.success_size() == 1 &&
+           IsReadInPages(request.success(0).request_range()) &&
+           (!store.CanRead(revisions.front()) || !start.has_latest_version);
   }
   for (const PlainStore::Change& change : store.ChangesBetween(start.revision, store.revision())) {
     if (change.id.revision != revisions.back()) {
