@@ -432,7 +432,9 @@ class Replica::Impl {
   ValueLoads loads_;
   Applier applier_;
   Marks before_entry_;
-  std::optional<Instant> next_maintenance_;
+  Instant next_maintenance_ = config_.maintenance_interval == Duration()
+                                  ? Instant::Never()
+                                  : node_.now() + config_.maintenance_interval;
   Requests requests_;
   WaitingReads reads_;
   ProposedCommands proposed_;

@@ -188,12 +188,7 @@ void Replica::Impl::Applied(const raft::Entry& entry, std::optional<kv::CommandR
 }
 
 void Replica::Impl::Maintain() {
-  if (config_.maintenance_interval == Duration()) {
-    return;
-  }
-  if (!next_maintenance_.has_value()) {
-    next_maintenance_ = node_.now() + config_.maintenance_interval;
-  } else if (node_.now() >= *next_maintenance_) {
+  if (node_.now() >= next_maintenance_) {
     next_maintenance_ = Instant::Never();
     const auto millis = static_cast<std::uint64_t>(config_.maintenance_interval.ns / 1'000'000);
     effects_.maintenance = {(config_.scrub_bytes_per_second * millis + 999) / 1000};

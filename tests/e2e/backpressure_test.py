@@ -15,7 +15,6 @@ import types
 from pathlib import Path
 from typing import cast
 
-import grpc  # type: ignore[import]
 
 from kv_calls import ALL_KEYS, ETCD, TIMEOUT_S, Calls, put
 from nodes import TIMING, Nodes, run_tests
@@ -135,13 +134,15 @@ def a_range_beyond_the_ceiling_is_streamed_from_one_revision(programs):
 
         assert 'more than 268435456 bytes' in call.error('Range', **ALL_KEYS, sort_order='DESCEND')
 
-        relay = PausingRelay(nodes.client[1])
-        slow = Calls(cast(Nodes, types.SimpleNamespace(client={1: relay.address}, wait=nodes.wait)))
-        listing = begin(slow, 'Range', **ALL_KEYS)
-        assert relay.paused.wait(TIMEOUT_S)
-        writer('Compact', revision=writer('Put', key=b'other').header.revision)
-        relay.resume.set()
-        assert listing.code() == grpc.StatusCode.OUT_OF_RANGE and 'compacted' in listing.details(), listing
+        for revision, code, text in ((writer('Put', key=b'other').header.revision, 'OUT_OF_RANGE', 'compacted'),
+                                     (0, 'UNAVAILABLE', 'repeat it')):
+            relay = PausingRelay(nodes.client[1])
+            slow = Calls(cast(Nodes, types.SimpleNamespace(client={1: relay.address}, wait=nodes.wait)))
+            listing = begin(slow, 'Range', **ALL_KEYS, revision=revision)
+            assert relay.paused.wait(TIMEOUT_S)
+            writer('Compact', revision=writer('Put', key=b'other').header.revision)
+            relay.resume.set()
+            assert listing.code().name == code and text in listing.details(), listing
 
 
 def watchers_share_a_large_revision(programs):

@@ -346,7 +346,7 @@ def filling_memory(cluster):
     cluster.launch('--memory-bytes-max=64MiB', '--key-bytes-max=1MiB', nodes=[1], timing=etcd_alerts.SLOW_ELECTIONS)
     with grpc.insecure_channel(cluster.client[1], [('grpc.enable_http_proxy', 0)]) as channel:
         put = channel.unary_unary('/etcdserverpb.KV/Put')
-        for n in range(30):  # MiB, of the index's 32
+        for n in range(15):  # each counts twice, with the reserve for its delete; the index has 32 MiB
             put(b'\x0a\x80\x80\x40' + bytes([n]) * (1 << 20), timeout=PATIENCE, wait_for_ready=True)  # only a key
     cluster.expect(WARNING, {('memory-filling', 1): 'memory-bytes-max'})
 

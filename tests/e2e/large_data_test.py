@@ -12,11 +12,10 @@ import signal
 import sqlite3
 import subprocess
 import sys
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 
-import grpc  # type: ignore[import]
-from kv_calls import ALL_KEYS, ETCD, Calls, put
+from kv_calls import ALL_KEYS, Calls, put
 from nodes import TIMING, Nodes, run_tests
 
 MIB = 1 << 20
@@ -53,15 +52,8 @@ def data_beyond_the_ceiling_survives_a_crash_and_gives_its_space_back(programs):
         assert 'too large' in call.error('Txn', success=[put(b'k'), {'request_range': ALL_KEYS}])
         assert call('Put', key=b'0000', prev_kv=True).prev_kv.value == value_of(0)
 
-        # A client receives a response only when it iterates.
-        lists = Calls(nodes).channel.unary_stream('/etcdserverpb.KV/Range')
-        unread = lists(ETCD.RangeRequest(**ALL_KEYS).SerializeToString(), timeout=120)
-        unread.initial_metadata()
         call('DeleteRange', **ALL_KEYS)
         call('Compact', revision=call('Put', key=b'last').header.revision)
-        with suppress(grpc.RpcError):
-            list(unread)
-        assert unread.code() == grpc.StatusCode.UNAVAILABLE and 'repeat it' in unread.details(), unread.details()
         state = Path(nodes.folder, '1', 'state.db')
         nodes.wait('state.db shrinks', lambda: state.stat().st_size < 200 * MIB, seconds=90)
 

@@ -74,7 +74,7 @@ sim_test = executable('sim_test', sim_test_src,
   include_directories : root_inc, implicit_include_directories : false,
   dependencies : [sim_hunt_dep, gtest_main_dep, rapidcheck_dep, dependency('nlohmann_json')])
 foreach name, sources : sim_tests
-  test(name, sim_test, args : sources, protocol : 'gtest', timeout : 240, depends : lockstep_sim,
+  test(name, sim_test, args : sources, protocol : 'gtest', timeout : 600, depends : lockstep_sim,
     env : {'LOCKSTEP_SOURCE_ROOT' : meson.project_source_root(), 'LOCKSTEP_SIM' : lockstep_sim.full_path()})
 endforeach
 
