@@ -135,6 +135,8 @@ class Contender {
                                                                       : user_.election_timeout());
     if (user_.OneIn(10)) {
       library_.Disconnect();
+      // No timer may depend on the wall clock.
+      user_.process.wall_clock_error = user_.process.wall_clock_error - lease.time_to_live();
       end = user_.process.Now() + lease.time_to_live() * 2;
     }
     for (Instant asked = user_.process.Now(); !lease.lost(); asked = user_.process.Now()) {
