@@ -80,8 +80,8 @@ bool World::MayKeepLastingFaults() const {
       HasFault(plan_, FaultKind::kDiskStall) && lasting.failed.contains(leader) &&
       !node(leader).driver().stores_log() && now() >= LivenessLoadBegins(plan_.settings) &&
       !node(leader).paused();
-  const bool awaits_stranger =
-      judge_.canonical().last_index() == Index() && HasFault(plan_, FaultKind::kTriedAlone);
+  const bool awaits_stranger = (judge_.canonical().last_index() == Index() || leader == NodeId()) &&
+                               HasFault(plan_, FaultKind::kTriedAlone);
   const bool changes_members = now() >= LivenessLoadBegins(plan_.settings) &&
                                (!operators_.idle() || awaits_stranger ||
                                 std::any_of(nodes_.begin(), nodes_.end(), is_joining));
@@ -127,7 +127,8 @@ void World::CheckProgress() {
   const NodeId leader = Leader();
   const Term term = node(leader).replica().node().current_term();
   const std::uint64_t crashes = CrashesOf(nodes_);
-  bool has_priorities = false;   // an operator sets one, or a machine may join with one
+  // An operator sets one, or a machine joins with one, also for a repair.
+  bool has_priorities = plan_.settings.spares != 0;
   bool may_stop_member = false;  // corruption may be found late, and so may a removal
   for (const Fault& fault : plan_.faults) {
     const FaultRow& row = RowOf(fault.kind);
