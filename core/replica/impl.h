@@ -448,8 +448,8 @@ class Replica::Impl {
   Watches watches_;
   Replay replay_;
   HeldCommands held_;
-  std::optional<WriteId>
-      withheld_write_;  // durable, but the node is told only after the checkpoint in flight
+  // Durable, but reported to node_ only when the checkpoint in flight completes.
+  std::optional<WriteId> withheld_write_;
   Instant blocks_writes_since_ = Instant::Never();
 
   std::optional<std::string> cannot_apply_;

@@ -194,7 +194,7 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
     case EtcdError::kDiskStalled:
     case EtcdError::kTimedOut:
       break;
-    case EtcdError::kNoSpace:  // judged by SpaceRule
+    case EtcdError::kNoSpace:  // judged by SpaceChecker
       return;
     case EtcdError::kResponseTooLarge:
       has_reason = store().bounds_replies();
