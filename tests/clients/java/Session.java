@@ -10,6 +10,8 @@ import io.etcd.jetcd.ClientBuilder;
 import io.etcd.jetcd.Election;
 import io.etcd.jetcd.KV;
 import io.etcd.jetcd.KeyValue;
+import io.etcd.jetcd.common.exception.ErrorCode;
+import io.etcd.jetcd.common.exception.EtcdException;
 import io.etcd.jetcd.election.LeaderResponse;
 import io.etcd.jetcd.kv.TxnResponse;
 import io.etcd.jetcd.lease.LeaseKeepAliveResponse;
@@ -187,9 +189,24 @@ final class Session {
     private final List<Throwable> errors = new CopyOnWriteArrayList<>();
 
     Watcher(Client client, long revision) {
+      watch(client, revision);
+    }
+
+    /**
+     * jetcd resumes a watch after UNAVAILABLE only. If grpc-java is writing when a member dies, it reports
+     * UNKNOWN, "channel closed", instead; then the application must resume the watch.
+     */
+    private void watch(Client client, long revision) {
       client.getWatchClient().watch(bytes("count"), WatchOption.builder().withRevision(revision).build(),
           answer -> answer.getEvents().forEach(event -> versions.add(event.getKeyValue())),
-          errors::add);
+          error -> {
+            errors.add(error);
+            if (error instanceof EtcdException failure && failure.getErrorCode() == ErrorCode.UNKNOWN
+                && "channel closed".equals(failure.getMessage())) {
+              long next = versions.isEmpty() ? revision : versions.get(versions.size() - 1).getModRevision() + 1;
+              CompletableFuture.runAsync(() -> watch(client, next));
+            }
+          });
     }
 
     /** All versions, once that of the revision is there. */
