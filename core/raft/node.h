@@ -182,10 +182,10 @@ class Node {
   // if it was the last part.
   void PartRejected(const std::string& why);
 
-  // The owner's durable state covers `index`: forgets entries that are no longer needed, keeping
-  // the last entries_retained before it, of at most entries_retained_bytes or what a live follower
-  // lacks, and those that follow a snapshot that is being sent; or, to save space, of all these
-  // only what a live follower of this leader lacks. REQUIRES: index <= appliable_index().
+  // The owner's durable state covers `index`: compacts the log. It keeps the last entries_retained
+  // entries before that index, of at most entries_retained_bytes; those that a live follower lacks;
+  // and those that follow a snapshot in flight. With `save_space` it keeps only those of the first
+  // that a live follower lacks. REQUIRES: index <= appliable_index().
   void CheckpointCovers(Index index, bool save_space = false);
 
   // Why this node has no room for more data. It tells its leader. A leader with a full disk hands
@@ -504,8 +504,9 @@ class Node {
   std::set<NodeId> hearers_;       // who has answered since this node last asked who hears it
 
   SnapshotReceiver receiver_;
-  Index covered_;            // by the owner's durable state
-  bool save_space_ = false;  // of the log
+  Index covered_;                   // by the owner's durable state
+  bool save_space_ = false;         // of the log
+  bool defers_compaction_ = false;  // for a follower; each heartbeat tries again
   SnapshotView view_;
 
   WriteId last_write_;        // handed out

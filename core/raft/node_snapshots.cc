@@ -10,6 +10,9 @@
 namespace lockstep::raft {
 namespace {
 
+// The memory that an entry takes beside its payload.
+constexpr std::uint64_t kEntryOverheadBytes = 128;
+
 Duration TimeFor(std::size_t bytes, std::uint64_t bytes_per_second) {
   constexpr std::uint64_t kSecond = 1'000'000'000;
   constexpr std::uint64_t kBytesMax = std::uint64_t{1} << 32;  // no overflow
@@ -40,6 +43,7 @@ void Node::CheckpointCovers(Index index, bool save_space) {
 void Node::CompactLog() {
   // What live followers of this leader lack is kept for longer, and so is what follows a snapshot.
   Index needed = covered_;
+  Index replicated = covered_;  // by all followers that are receiving entries
   bool sends_snapshot = false;
   if (const auto* leader = std::get_if<Leader>(&role_)) {
     for (const auto& [peer, progress] : leader->peers) {
@@ -50,6 +54,9 @@ void Node::CompactLog() {
         sends_snapshot = true;
       } else {
         needed = std::min(needed, progress.match_index());
+      }
+      if (progress.state() == Progress::State::kReplicate) {
+        replicated = std::min(replicated, progress.match_index());
       }
     }
   }
@@ -65,6 +72,14 @@ void Node::CompactLog() {
     retained = std::min(retained, is_small ? std::max(fit, lacking) : fit);
   }
   Index to{covered_.value - retained};
+  // A busy leader appends entries_retained entries in less time than one slow sync takes.
+  const std::uint64_t entries = log_.last_index().value - log_.base().index.value;
+  defers_compaction_ =
+      replicated < to && !save_space_ &&
+      log_.bytes() + entries * kEntryOverheadBytes <= config_.snapshot_log_bytes_max;
+  if (defers_compaction_) {
+    to = replicated;
+  }
   if (view_.is_open() && view_.keeps_log_after() < to) {
     if (keeps_for_snapshot) {
       to = view_.keeps_log_after();
@@ -116,6 +131,8 @@ void Node::ReadSnapshots() {
   auto* leader = std::get_if<Leader>(&role_);
   if (view_.is_open() && (leader == nullptr || now_ >= view_.used() + config_.snapshot_kept)) {
     CloseView();
+    CompactLog();
+  } else if (defers_compaction_ && leader == nullptr) {
     CompactLog();
   }
   if (leader == nullptr || now_ < leader->next_part) {

@@ -46,6 +46,24 @@ TEST(RetentionTest, WhatALiveFollowerLacksStays) {
   EXPECT_LE(cluster.node(1).log().bytes(), 1000u);
 }
 
+TEST(RetentionTest, AFollowerWithASlowSyncNeedsNoSnapshotAndItsEntriesGoAfterwards) {
+  RaftCluster cluster(3, [](Config& config) {
+    config.entries_retained = 5;
+    config.appends_in_flight_max = 2;
+  });
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(200));
+  cluster.PersistAtOnce(3, false);
+  Write(cluster, 50);
+  cluster.PersistAtOnce(3, true);
+  cluster.Persist(3);
+  cluster.Run(Seconds(1));
+  const Log& log = cluster.node(1).log();
+  EXPECT_EQ(cluster.node(3).log().last(), log.last());
+  EXPECT_TRUE(cluster.snapshots_wanted(1).empty());
+  EXPECT_EQ(log.last_index().value - log.base().index.value, 5U);
+}
+
 TEST(RetentionTest, ButNotBeyondTheLimitOfTheLog) {
   RaftCluster cluster(3, [](Config& config) {
     config.entries_retained_bytes = 1000;

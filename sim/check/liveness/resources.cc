@@ -40,10 +40,10 @@ void CheckUncommitted(const SimNode& node, const raft::Node& raft, std::uint64_t
   }
 }
 
-// What the checkpoint covers is only kept for followers: for those that lag a little, and for those
-// that are sent a snapshot.
+// What the checkpoint covers is only kept for followers: for those that lag, and for those that are sent a
+// snapshot. At rest none lags.
 void CheckCovered(const SimNode& node, const raft::Config& config, const raft::Node& raft,
-                  Index checkpoint) {
+                  Index checkpoint, bool rests) {
   Index base = raft.log().base().index;
   // The no-ops with which a log begins may stay: they show that its cluster is new.
   while (raft.log().base().index == Index() && base < checkpoint &&
@@ -52,7 +52,9 @@ void CheckCovered(const SimNode& node, const raft::Config& config, const raft::N
     base = base.Next();
   }
   const std::uint64_t covered = checkpoint > base ? checkpoint.value - base.value : 0;
-  if (covered <= config.entries_retained || raft.keeps_log_after() != raft.log().base().index) {
+  const bool may_keep_more =
+      raft.keeps_log_after() == raft.log().base().index || (raft.role() == Role::kLeader && !rests);
+  if (covered <= config.entries_retained || !may_keep_more) {
     return Bound(node, "log entries that its checkpoint already covers", covered,
                  config.entries_retained);
   }
@@ -60,11 +62,11 @@ void CheckCovered(const SimNode& node, const raft::Config& config, const raft::N
   for (Index index = base.Next(); index <= checkpoint; index = index.Next()) {
     bytes += raft.log().At(index).payload.size();
   }
-  Bound(node, "bytes of log retained only for snapshot recipients", bytes, raft.log_bytes_max());
+  Bound(node, "bytes of log retained only for lagging followers", bytes, raft.log_bytes_max());
 }
 
 // `checkpoint` is what its state.db durably holds.
-void CheckLimits(const SimNode& node, Index checkpoint) {
+void CheckLimits(const SimNode& node, Index checkpoint, bool rests) {
   const ReplicaConfig& config = node.config();
   const Replica& replica = node.replica();
   const raft::Node& raft = replica.node();
@@ -82,7 +84,7 @@ void CheckLimits(const SimNode& node, Index checkpoint) {
   if (node.driver().storing_state() != nullptr) {
     return;
   }
-  CheckCovered(node, config.raft, raft, checkpoint);
+  CheckCovered(node, config.raft, raft, checkpoint, rests);
   if (replica.machine().is_applying()) {
     return;  // BoundedWorkChecker checks that one begins after this entry
   }
@@ -142,6 +144,7 @@ class SizeChecker : public Checker {
   void Rested(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     const Index applied = node.replica().machine().applied_index();
+    state_.grew = raft.log().last_index() > state_.highest ? node.now() : state_.grew;
     state_.highest = std::max(state_.highest, raft.log().last_index());
     state_.led = raft.role() == Role::kLeader ? raft.now() : state_.led;
     if (node.replica().pending_requests() > 0) {
@@ -150,11 +153,11 @@ class SizeChecker : public Checker {
     if (!IsInCluster(node)) {
       return;
     }
-    CheckLimits(node, judge_.Checkpointed(node.id()));
     const Duration rest = RestTime(context_.settings);
     const bool rests = node.now() >= state_.busy + rest &&
                        context_.quiet.HasLasted(rest, node.now()) && raft.leader() != NodeId() &&
                        applied >= std::max(state_.highest, judge_.canonical().last_index());
+    CheckLimits(node, judge_.Checkpointed(node.id()), rests && node.now() >= state_.grew + rest);
     // Expired requests are dropped once they are half of all.
     const std::uint64_t requests = rests ? 0 : 2 * state_.requests_max + 1;
     const std::uint64_t uncommitted = raft.log().last_index().value - raft.commit_index().value;
@@ -230,7 +233,8 @@ class SizeChecker : public Checker {
 
   struct State {
     SimTime started;
-    SimTime busy;  // with a request, last
+    SimTime busy;       // with a request, last
+    SimTime grew = {};  // its log
     Index checkpoint;
     Instant led = {};              // last
     Index highest = {};            // in its log
