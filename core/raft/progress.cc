@@ -176,9 +176,14 @@ Instant Progress::LossDeadline(const Config& config) const {
   }
   const Window::Append& first = window_.appends().front();
   return told_lost_ ? first.sent + config.heartbeat_interval
-                    : std::max(first.sent, acknowledged_at_) +
-                          Patience(window_.LossTimeout(config), timeouts_,
-                                   window_.LongestFor(first.bytes, config));
+                    : std::max(first.sent, acknowledged_at_) + PatienceFor(first, config);
+}
+
+// To repeat a small append congests no link, so only the timeout of a large one doubles.
+Duration Progress::PatienceFor(const Window::Append& append, const Config& config) const {
+  return Patience(window_.LossTimeout(config),
+                  append.bytes > config.window_bytes_min ? timeouts_ : 0,
+                  window_.LongestFor(append.bytes, config));
 }
 
 void Progress::Lost() { BecomeProbe(); }
@@ -249,8 +254,7 @@ void Progress::TellState(const Config& config, Instant now, StateSink& sink) con
     if (append.again) {
       ago(append.sent_before, config.election_timeout);
     }
-    ago(std::max(append.sent, acknowledged_at_),
-        Patience(window_.LossTimeout(config), timeouts_, window_.LongestFor(append.bytes, config)));
+    ago(std::max(append.sent, acknowledged_at_), PatienceFor(append, config));
   }
   sink.Number(std::min(timeouts_, kDoublingsMax));
   sink.Number(std::min(part_timeouts_, kDoublingsMax));

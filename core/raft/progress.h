@@ -3,6 +3,7 @@
 #ifndef LOCKSTEP_CORE_RAFT_PROGRESS_H_
 #define LOCKSTEP_CORE_RAFT_PROGRESS_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -53,10 +54,11 @@ class Progress {
   [[nodiscard]] bool NoteCommit(Index commit);
 
   // Whether an append may leave now, and how many bytes its entries may have; one is always
-  // allowed.
+  // allowed. After a timeout it is small, so that it can be repeated soon.
   bool MaySend(const Config& config) const;
   std::uint64_t AppendBytesMax(const Config& config) const {
-    return window_.AppendBytesMax(config);
+    const std::uint64_t bytes = window_.AppendBytesMax(config);
+    return timeouts_ == 0 ? bytes : std::min(bytes, config.window_bytes_min);
   }
 
   // An append with entries of `bytes` up to `last` (the one before next_index() if it has none) has
@@ -117,7 +119,7 @@ class Progress {
 
   // When what is under way counts as lost; Never() if nothing is. A busy link does not lose: the
   // time counts from when the follower last acknowledged anything, with what a slow link needs for
-  // the bytes, and is longer after each time that it was not enough.
+  // the bytes, and for a large append it doubles after each timeout.
   Instant LossDeadline(const Config& config) const;
 
   // Counts what is under way as lost: probes again from what the follower surely has.
@@ -134,6 +136,7 @@ class Progress {
   void BecomeProbe();
   // With what `bytes` need on top.
   static Duration Patience(Duration timeout, std::uint64_t timeouts, Duration bytes);
+  Duration PatienceFor(const Window::Append& append, const Config& config) const;
 
   State state_ = State::kProbe;
   Index match_;

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <vector>
 
 #include "core/raft/progress.h"
 
@@ -102,6 +103,25 @@ TEST(WindowTest, AWayThatTakesLongerThanTheTimeoutIsMeasured) {
     follower.Acknowledged(Index{i}, i, config, now);
   }
   EXPECT_EQ(sent_again, 1);
+}
+
+TEST(WindowTest, OnlyALargeAppendBacksOffAndTheNextOneIsSmall) {
+  const Config config;
+  for (const std::uint64_t bytes : {config.window_bytes_min, config.window_bytes_min + 1}) {
+    Instant now;
+    Progress follower(Index{5}, now);
+    std::vector<Duration> waits;
+    for (std::uint64_t round = 1; round <= 3; ++round) {
+      follower.Sent(Index{6}, bytes, now);
+      follower.Heard(round, now + Milliseconds(1));  // a heartbeat's response
+      waits.push_back(follower.LossDeadline(config) - now);
+      now = now + waits.back();
+      follower.TimedOut();
+    }
+    EXPECT_EQ(waits.back() - waits.front(),
+              bytes > config.window_bytes_min ? config.retransmit_timeout * 3 : Duration());
+    EXPECT_EQ(follower.AppendBytesMax(config), config.window_bytes_min);
+  }
 }
 
 TEST(WindowTest, APauseOfTheLeaderIsNotTakenForTheRoundTripTime) {
