@@ -62,7 +62,7 @@ class ReadBudget {
   std::uint64_t CountedBytesOf(std::uint64_t client) const;
   bool HasRoomFor(const Lane& lane, std::uint64_t bytes) const;
   void Reserve(RequestId id, const Lane& lane, std::uint64_t bytes);
-  std::uint64_t half() const { return bytes_max_ / 2 + 1; }
+  std::uint64_t half() const { return (bytes_max_ + 1) / 2; }
 
   std::uint64_t bytes_max_;
   std::uint64_t large_bytes_;

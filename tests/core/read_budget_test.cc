@@ -33,6 +33,12 @@ TEST_F(ReadBudgetTest, OneGetAtATimePassesTheListsOfItsClient) {
   EXPECT_EQ(budget_.Next(requests_), std::nullopt);
 }
 
+TEST_F(ReadBudgetTest, OneClientCannotTakeAllOfTheSmallestBudget) {
+  budget_ = ReadBudget(2, 1);
+  ASSERT_TRUE(Admit(1, {.client = 1}, 100));
+  EXPECT_TRUE(Admit(2, {.client = 2}, 100));
+}
+
 TEST_F(ReadBudgetTest, AListNeedsANewAdmissionForItsValues) {
   for (std::uint64_t id = 1; id <= 8; ++id) {
     ASSERT_TRUE(Admit(id, {.client = id}, 20));  // its keys
