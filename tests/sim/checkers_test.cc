@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_split.h"
+#include "core/kv/codec.h"
 #include "core/kv/requests.h"
 #include "sim/plan/plan.h"
 #include "sim/world/world.h"
@@ -126,6 +127,51 @@ TEST_F(CheckersTest, FindsARefusalWithoutAReason) {
   EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}},
                          Refusal{.kind = RefusalKind::kOverloaded, .text = "busy"}),
                  "refusal-reason: ");
+}
+
+TEST_F(CheckersTest, FindsARefusalThatNoLeaderHasSent) {
+  const Request put{.id = request_,
+                    .deadline = Instant::Never(),
+                    .body = kv::Transact{.transaction = kv::PutTransaction("x", "v")},
+                    .forwards = true};
+  for (const RefusalKind kind :
+       {RefusalKind::kOverloaded, RefusalKind::kNoSpace, RefusalKind::kNotReady,
+        RefusalKind::kDropped, RefusalKind::kUnknown}) {
+    Show(follower_, &Listener::RequestArrives, put);
+    Show(follower_, &Listener::BeforeInput, world_.node(follower_).LocalTime());
+    EXPECT_VERDICT(Show(follower_, &Listener::Answers,
+                        Reply{.id = put.id, .result = Refusal{.kind = kind, .text = "no"}}),
+                   "refusal-reason: ");
+  }
+}
+
+TEST_F(CheckersTest, FindsAForwardedCommandThatIsRefusedWithoutAReason) {
+  const Bytes put = kv::EncodeCommand(kv::Transact{.transaction = kv::PutTransaction("x", "v")});
+  for (const RefusalKind kind :
+       {RefusalKind::kOverloaded, RefusalKind::kNoSpace, RefusalKind::kNotLeader}) {
+    Show(leader_, &Listener::MessageArrives, From(follower_, leader_, raft::Forward{1, put}));
+    const raft::ForwardReply refusal{
+        .number = 1, .refusal = static_cast<std::uint8_t>(kind), .text = "no"};
+    EXPECT_VERDICT(Show(leader_, &Listener::Sends, From(leader_, follower_, refusal), 1U),
+                   "refusal-reason: ");
+  }
+}
+
+TEST_F(CheckersTest, FindsAStepWithMoreThanASliceOfWork) {
+  Effects effects;
+  effects.work.applied = world_.node(follower_).config().slice_units + 1;
+  EXPECT_VERDICT(Show(follower_, &Listener::EffectsTaken, effects), "bounded-work: ");
+}
+
+TEST_F(CheckersTest, FindsAServiceThatSubmitsRequestsWithoutACause) {
+  std::string verdict;
+  for (int i = 0; i < 200 && verdict.empty(); ++i) {
+    request_ = request_.Next();
+    verdict =
+        Show(leader_, &Listener::RequestArrives,
+             Request{.id = request_, .deadline = Instant::Never(), .body = Read{.keys = {"k0"}}});
+  }
+  EXPECT_VERDICT(verdict, "idleness: ");
 }
 
 TEST_F(CheckersTest, FindsACampaignSoonAfterAHeartbeat) {

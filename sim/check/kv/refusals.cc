@@ -6,6 +6,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "core/kv/codec.h"
@@ -172,6 +173,42 @@ class RefusalChecker : public Checker {
                                              now >= request.deadline});
   }
 
+  void MessageArrives(const SimNode& node, const raft::Message& message) override {
+    if (const auto* const reply = std::get_if<raft::ForwardReply>(&message.body)) {
+      state_.relayed[reply->refusal] = state_.step + 1;
+    } else if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
+      state_.forwards.try_emplace(
+          {message.from, forward->number},
+          Forwarded{forward->command, state_.step + 1, node.replica().machine().rules()});
+    }
+  }
+
+  // A leader refuses a forwarded command only for a reason that it could give its own clients.
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
+    if (reply == nullptr) {
+      return;
+    }
+    const auto found = state_.forwards.extract({message.to, reply->number});
+    if (found.empty() || reply->refusal == 0) {
+      return;
+    }
+    const auto& [bytes, step, version] = found.mapped();
+    kv::Credentials credentials;
+    const std::optional<kv::Command> command = kv::DecodeCommand(bytes.view(), &credentials);
+    const auto kind = static_cast<RefusalKind>(reply->refusal);
+    const bool is_true =
+        kind == RefusalKind::kNotLeader ? std::max(state_.followed, state_.transferred) >= step
+        : kind == RefusalKind::kInvalid
+            ? true  // the member that has forwarded it judges that
+            : (kind == RefusalKind::kOverloaded && MayReachBacklog()) ||
+                  LeaderHasReason(node, command.value(), credentials, kind, step, version);
+    if (!is_true) {
+      Fail("refusal-reason", node, "refused a command of node ", message.to.value, " with \"",
+           reply->text, "\", but that reason never held while the command waited");
+    }
+  }
+
   void RequestCanceled(const SimNode&, RequestId id) override {
     if (const auto found = state_.pending.find(id); found != state_.pending.end()) {
       found->second.request.deadline = {};
@@ -249,8 +286,14 @@ class RefusalChecker : public Checker {
     bool is_invalid = false;
     bool finds_no_room = false;  // or no time
   };
+  struct Forwarded {
+    Bytes command;
+    std::uint64_t step = 0;
+    std::uint32_t version = 0;
+  };
   struct State {
     std::map<RequestId, Pending> pending;
+    std::map<std::pair<NodeId, std::uint64_t>, Forwarded> forwards;  // by sender and number
     std::uint64_t step = 0;
     Term term;
     NodeId leader;
@@ -262,6 +305,7 @@ class RefusalChecker : public Checker {
     std::uint64_t transferred = 0;
     std::uint64_t lacked_space = 0;
     std::uint64_t installed = 0;
+    std::map<std::uint8_t, std::uint64_t> relayed;  // by ForwardReply::refusal
   };
 
   void Observe(const raft::Node& raft) {
@@ -278,15 +322,37 @@ class RefusalChecker : public Checker {
     state_.term = raft.current_term();
   }
 
+  // For a command that arrived in `step`, at cluster version `version`.
+  bool LeaderHasReason(const SimNode& node, const kv::Command& command,
+                       const kv::Credentials& credentials, RefusalKind kind, std::uint64_t step,
+                       std::uint32_t version) const {
+    switch (kind) {
+      case RefusalKind::kOverloaded:
+        return HasTooMuchUncommitted(node, command, credentials);
+      case RefusalKind::kNotReady:
+        return VersionNeededBy(command) > version;
+      case RefusalKind::kNoSpace:
+        return AddsData(command) && state_.lacked_space >= step;
+      default:
+        return false;
+    }
+  }
+
   bool HasReason(const SimNode& node, const Pending& pending, RefusalKind kind) const {
     const raft::Node& raft = RaftOf(node);
     const auto held = [&pending](std::uint64_t last) { return last >= pending.step; };
     const bool is_read = std::holds_alternative<Read>(pending.request.body);
     const std::optional<kv::Command> command = CommandOf(pending.request);
     const bool administers = !is_read && !command.has_value();
-    // The leader of a forwarded command decides as for its own, which are judged there.
-    const bool is_forwarded =
-        command.has_value() && pending.request.forwards && held(state_.followed);
+    const bool may_forward = command.has_value() && pending.request.forwards;
+    const auto was_relayed = [&](RefusalKind refusal) {
+      const auto found = state_.relayed.find(static_cast<std::uint8_t>(refusal));
+      return may_forward && found != state_.relayed.end() && held(found->second);
+    };
+    if (command.has_value() && LeaderHasReason(node, *command, pending.request.credentials, kind,
+                                               pending.step, pending.version)) {
+      return true;
+    }
     // Followers forward from cluster version 4 on.
     const bool waits =
         pending.request.waits_for_leader && !administers &&
@@ -302,26 +368,27 @@ class RefusalChecker : public Checker {
                               raft.now() >= pending.arrived + raft.config().election_timeout)
                        : held(state_.followed);
       case RefusalKind::kOverloaded:
-        return pending.finds_no_room ||
-               (command.has_value() &&
-                (held(state_.followed) ||
-                 (held(state_.transferred) && !pending.request.waits_for_leader) ||
-                 HasTooMuchUncommitted(node, *command, pending.request.credentials)));
+        return pending.finds_no_room || was_relayed(kind) ||
+               (command.has_value() && held(state_.transferred) &&
+                !pending.request.waits_for_leader);
       case RefusalKind::kInvalid:
         return pending.is_invalid || administers ||
                MayConflict(pending.request, node.config().state_machine);
       case RefusalKind::kDropped:
-        return !is_read && (is_forwarded || held(state_.leader_changed));
-      case RefusalKind::kUnknown:
-        return raft.now() >= pending.request.deadline ||
-               (is_forwarded && !(waits && std::holds_alternative<kv::RenewLease>(*command))) ||
+        return !is_read && held(state_.leader_changed);
+      case RefusalKind::kUnknown: {
+        // The leader's response may be lost, or be overtaken by the entry.
+        const bool may_lose_response =
+            may_forward && !(waits && std::holds_alternative<kv::RenewLease>(*command)) &&
+            (held(state_.leader_changed) || context_.settings.tells_losses != 0 ||
+             was_relayed(RefusalKind()));
+        return raft.now() >= pending.request.deadline || may_lose_response ||
                (!is_read && held(state_.installed)) || (administers && held(state_.transferred));
+      }
       case RefusalKind::kNotReady:
-        return administers || (command.has_value() &&
-                               (is_forwarded || VersionNeededBy(*command) > pending.version));
+        return administers || was_relayed(kind);
       case RefusalKind::kNoSpace:
-        return command.has_value() && AddsData(*command) &&
-               (is_forwarded || held(state_.lacked_space));
+        return was_relayed(kind);
     }
     return false;
   }
