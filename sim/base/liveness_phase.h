@@ -32,17 +32,21 @@ class LivenessPhase {
   }
   NodeId DrawTarget(Random& random) const { return targets_[random.Below(targets_.size())]; }
 
-  // REQUIRES: the targets are the healthy members.
-  void Begin(SimTime now) { began_ = now; }
+  // Unless `is_strict`, the phase covers no request. REQUIRES: the targets are the healthy members.
+  void Begin(SimTime now, bool is_strict) {
+    began_ = now;
+    is_strict_ = is_strict;
+  }
   void End() { began_ = SimTime::Never(); }
   bool is_active() const { return began_ != SimTime::Never(); }
 
   // Whether the phase has lasted since `time`.
-  bool Covers(SimTime time) const { return began_ <= time; }
+  bool Covers(SimTime time) const { return is_strict_ && began_ <= time; }
 
  private:
   std::vector<NodeId> targets_;
   SimTime began_ = SimTime::Never();
+  bool is_strict_ = false;
 };
 
 }  // namespace lockstep::sim

@@ -209,6 +209,7 @@ namespace lockstep::sim {
   PROBE(kSecondClusterYielded, "second cluster stopped serving") \
   PROBE(kScriptCalled, "call of a script") \
   PROBE(kScriptCalledInLivenessPhase, "call of a script checked for progress") \
+  PROBE(kResponseNotRead, "call of a stalled client") \
   PROBE(kBuggified, "rare path taken at a buggify point") \
   PROBE(kWallClockStepped, "wall clock stepped") \
   PROBE(kLivenessPhaseBegan, "liveness phase") \

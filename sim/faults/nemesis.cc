@@ -179,6 +179,17 @@ void Nemesis::EndLastingFaults() {
   StartAll();
 }
 
+void Nemesis::RepeatLastingFaults() {
+  for (std::size_t i = 0, count = strikes_.size(); i < count; ++i) {
+    if (strikes_[i].fault.lasts != kForever) {
+      continue;
+    }
+    if (const Strike& again = strikes_[Begin(strikes_[i].fault)]; IsLasting(again)) {
+      lasting_.Add(again.fault, again.id, targets_.nodes.size());
+    }
+  }
+}
+
 bool Nemesis::IsKeptDown(NodeId id) const {
   return healed_ && std::any_of(strikes_.begin(), strikes_.end(), [id](const Strike& strike) {
            return IsLasting(strike) && strike.fault.kind == FaultKind::kCrash && strike.id == id;

@@ -107,6 +107,8 @@ class Nemesis {
   // Those that Heal() has left.
   const LastingFaults& lasting() const { return lasting_; }
   void EndLastingFaults();
+  // Begins those again that EndLastingFaults() has ended.
+  void RepeatLastingFaults();
 
   // The faults that struck somebody, in order.
   std::vector<FaultKind> Begun() const;

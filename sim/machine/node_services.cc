@@ -177,6 +177,7 @@ std::string NodeServices::Leftovers() const {
       {"queued requests", counts.requests},
       {"bytes of queued requests", counts.request_bytes},
       {"bytes of responses", counts.answer_bytes},
+      {"requests of the replica", driver_.replica().pending_requests()},
       {"watches", static_cast<std::uint64_t>(watches_)},
       {"watch streams", static_cast<std::uint64_t>(watch_streams_)},
       {"watch streams of the replica", driver_.replica().GetSizes().watch_streams},

@@ -255,7 +255,8 @@ net::CallResult SimTransport::CallUntil(Instant until, const std::string& addres
   while (std::optional<std::string> response = stream.Read(until)) {
     result.response = *std::move(response);
   }
-  result.status = stream.status().value_or(net::CallStatus{.code = absl::StatusCode::kCancelled});
+  result.status = stream.status().value_or(
+      net::CallStatus{.code = absl::StatusCode::kCancelled, .text = "no response"});
   return result;
 }
 

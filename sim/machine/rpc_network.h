@@ -1,7 +1,7 @@
 // gRPC calls in the simulated world, from a SimTransport to the rpc::Methods that a process serves. It takes
 // the place of sockets and HTTP/2, and nothing else.
 //
-// Each call has a connection of its own. Its frames arrive in order. A lost frame is retransmitted; after
+// Each call has a path of its own. Its frames arrive in order. A lost frame is retransmitted; after
 // three losses the connection is broken, which each end notices at a time of its own.
 
 #ifndef LOCKSTEP_SIM_MACHINE_RPC_NETWORK_H_
@@ -42,6 +42,9 @@ enum class CallStage : std::uint8_t { kArrived, kAnswered, kLost };
 struct Caller {
   std::optional<std::size_t> client = {};
   NodeId machine = {};
+  // Servers take its calls with the same number for those of one connection.
+  std::uint64_t connection = 0;
+  bool is_stalled = false;  // it reads nothing, and its flow-control window is empty
   std::function<void(CallStage)> on_stage = nullptr;  // for the trace
 };
 

@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "server/node/rpc/wire.h"
 #include "sim/base/violation.h"
@@ -16,8 +17,9 @@ class RpcPort::ServerCall final : public rpc::Client {
       : port_(port),
         connection_(std::move(connection)),
         headers_(std::move(headers)),
-        // Calls share a few addresses, as if they shared connections.
-        peer_("ipv4:10.0.1.1:" + std::to_string(connection_->id % 3)) {}
+        peer_(caller().client.has_value()
+                  ? absl::StrCat("ipv4:10.0.1.", *caller().client + 1, ":", caller().connection)
+                  : absl::StrCat("ipv4:10.0.0.", caller().machine.value, ":0")) {}
   // The exchange may use the rest.
   ~ServerCall() override {
     finished_ = true;
@@ -78,7 +80,7 @@ class RpcPort::ServerCall final : public rpc::Client {
   }
 
   std::size_t waiting_bytes() const override {
-    return unread_ * kRoomBytes / port_.options_.window_bytes;
+    return unread_ * kRoomBytes / (caller().is_stalled ? 1 : port_.options_.window_bytes);
   }
 
   void Acknowledge(std::size_t bytes) {
@@ -90,10 +92,12 @@ class RpcPort::ServerCall final : public rpc::Client {
   }
 
   bool finished() const { return finished_; }
+  const Caller& caller() const { return connection_->caller; }
 
   const rpc::Methods::value_type* method = nullptr;
   Instant deadline = Instant::Never();
   std::shared_ptr<void> attachment;         // of a unary call's token
+  std::shared_ptr<rpc::Call> unsent;        // a response to a stalled client keeps its memory
   std::unique_ptr<rpc::Exchange> exchange;  // null for a unary method
 
  private:
@@ -194,12 +198,13 @@ void RpcPort::Return(std::unique_ptr<rpc::Call> call) {
   process_.Post({},
                 [this, is_open = is_open_, returned = std::shared_ptr<rpc::Call>(std::move(call))] {
                   if (*is_open) {
-                    Respond(*returned);
+                    Respond(returned);
                   }
                 });
 }
 
-void RpcPort::Respond(rpc::Call& call) {
+void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
+  rpc::Call& call = *returned;
   call.Complete();
   ServerCall* const open = Find(call.origin.connection);
   if (open == nullptr) {
@@ -207,6 +212,10 @@ void RpcPort::Respond(rpc::Call& call) {
   }
   if (call.continuation != nullptr) {
     open->exchange = rpc::Continue(call, open);
+    return;
+  }
+  if (open->caller().is_stalled) {
+    open->unsent = returned;
     return;
   }
   if (call.status.ok()) {

@@ -63,7 +63,7 @@ class RpcPort final : public server::rpc::CallReturn {
 
   // Null if the call has ended.
   ServerCall* Find(std::uint64_t id) const;
-  void Respond(server::rpc::Call& call);
+  void Respond(const std::shared_ptr<server::rpc::Call>& returned);
 
   RpcNetwork& network_;
   Process& process_;

@@ -59,6 +59,7 @@ enum class ClientAction : std::uint8_t {
   kDoctor,
   kRevokeAny,
   kDeleteAny,
+  kStalledClient,
 };
 
 // A client that is busy starts it when it is free.

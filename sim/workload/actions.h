@@ -82,9 +82,10 @@ struct ActionRow {
   StoreRequest (*ask_store)(User& user) = nullptr;
   // Or a user runs this script, which judges its responses itself.
   void (*script)(User& user) = nullptr;
+  bool lasts = false;  // the script runs until the liveness phase has ended
 
   bool is_of_client() const { return ask != nullptr || ask_store != nullptr; }
-  bool is_script() const { return !is_of_client() && action != ClientAction::kWatch; }
+  bool is_script() const { return !is_of_client() && !lasts; }
 };
 
 inline constexpr std::size_t kKeysMax = 16;  // of one operation

@@ -88,6 +88,12 @@ std::vector<ActionRow> ApiActions() {
        .name = "alarm",
        .help = "Script: raises an alarm, writes, and disarms it.",
        .script = RaiseAlarm},
+      {.action = ClientAction::kStalledClient,
+       .name = "stalled-client",
+       .help = "Until the liveness phase has ended, one connection asks for lists, watches and "
+               "snapshots, and reads no response.",
+       .script = ReadNothing,
+       .lasts = true},
       {.action = ClientAction::kApplication,
        .name = "application",
        .help = "The application's `action=NAME`. `variant=N` seeds what it draws.",

@@ -47,11 +47,13 @@ bool IsVoter(const Membership& members, NodeId id) {
 
 MemberClient::MemberClient(const Settings& settings,
                            const std::vector<std::unique_ptr<SimNode>>& nodes, const Judge& judge,
-                           Process& process, RpcNetwork& calls, ProbeCounts& probes,
-                           story::Teller& story, const Random& random, std::function<bool()> go_on)
+                           const LivenessPhase& liveness, Process& process, RpcNetwork& calls,
+                           ProbeCounts& probes, story::Teller& story, const Random& random,
+                           std::function<bool()> go_on)
     : settings_(settings),
       nodes_(nodes),
       judge_(judge),
+      liveness_(liveness),
       process_(process),
       transport_(calls, process, {}, story),
       probes_(probes),
@@ -103,12 +105,12 @@ void MemberClient::Demote(NodeId id) {
   });
 }
 
-void MemberClient::SetPriority(NodeId id) {
+void MemberClient::SetPriority(NodeId id, bool clears) {
   v1::UpdateMemberRequest request;
   request.set_node_id(id.value);
   request.set_priority(static_cast<std::uint32_t>(1 + random_.Below(4)));
   const raft::Member* const listed = judge_.committed_membership().Find(id);
-  if (listed != nullptr && listed->priority != 0 && random_.Chance(1, 4)) {
+  if (clears || (listed != nullptr && listed->priority != 0 && random_.Chance(1, 4))) {
     request.set_priority(0);
   }
   // Only addresses that will not change any more: the request may arrive late.
@@ -252,7 +254,7 @@ void MemberClient::Pause() { process_.Sleep(Microseconds(1 + settings_.election_
 const SimNode* MemberClient::PickMachine() {
   std::vector<const SimNode*> running;
   for (const std::unique_ptr<SimNode>& node : nodes_) {
-    if (node->running() && !node->was_tried_alone()) {
+    if (node->running() && !node->was_tried_alone() && liveness_.IsTarget(node->id())) {
       running.push_back(node.get());
     }
   }

@@ -13,6 +13,7 @@
 
 #include "core/random.h"
 #include "google/protobuf/message_lite.h"
+#include "sim/base/liveness_phase.h"
 #include "sim/base/probes.h"
 #include "sim/base/process.h"
 #include "sim/check/membership/member_responses.h"
@@ -28,8 +29,9 @@ class MemberClient {
  public:
   // REQUIRES: everything named outlives this.
   MemberClient(const Settings& settings, const std::vector<std::unique_ptr<SimNode>>& nodes,
-               const Judge& judge, Process& process, RpcNetwork& calls, ProbeCounts& probes,
-               story::Teller& story, const Random& random, std::function<bool()> go_on);
+               const Judge& judge, const LivenessPhase& liveness, Process& process,
+               RpcNetwork& calls, ProbeCounts& probes, story::Teller& story, const Random& random,
+               std::function<bool()> go_on);
 
   // Whether the next request is to use etcd's API.
   bool DrawEtcd();
@@ -38,7 +40,8 @@ class MemberClient {
   void Promote(NodeId id);
   void Replace(NodeId leaving, NodeId id);
   void Demote(NodeId id);
-  void SetPriority(NodeId id);
+  // Sets a drawn priority, or else 0.
+  void SetPriority(NodeId id, bool clears);
   void TransferLeadership(NodeId id);
   // Sends one MemberAdd for the machine that is to be node `id`. True: it has succeeded.
   bool TryAdd(NodeId id, const std::string& peer_address);
@@ -66,6 +69,7 @@ class MemberClient {
   const Settings& settings_;
   const std::vector<std::unique_ptr<SimNode>>& nodes_;
   const Judge& judge_;
+  const LivenessPhase& liveness_;
   Process& process_;
   TracedTransport transport_;
   ProbeCounts& probes_;

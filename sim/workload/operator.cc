@@ -16,8 +16,8 @@ constexpr NodeId kNobody{1000};
 }  // namespace
 
 Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
-                   Identities& identities, const Random& random, Surroundings world,
-                   story::Teller& story)
+                   const LivenessPhase& liveness, Identities& identities, const Random& random,
+                   Surroundings world, story::Teller& story)
     : settings_(settings),
       nodes_(nodes),
       judge_(judge),
@@ -26,7 +26,7 @@ Operator::Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
       dns_random_(random.Child(kDns)),
       world_(world),
       process_(world.scheduler, nullptr, random.Child(kProcess)),
-      client_(settings, nodes, judge, process_, world.calls, world.probes, story,
+      client_(settings, nodes, judge, liveness, process_, world.calls, world.probes, story,
               random.Child(kRequests),
               [this] { return (is_essential_ || !healed_) && process_.Now() < give_up_; }),
       next_spare_{Founders(settings) + 1} {
@@ -47,6 +47,14 @@ void Operator::GivenUp(const SimNode& node) {
 void Operator::Heal() {
   healed_ = true;
   std::erase_if(queue_, [](const Task& task) { return !task.repairs; });
+}
+
+void Operator::ClearPriority() {
+  for (const auto& [id, member] : judge_.committed_membership().members) {
+    if (member.priority != 0 && idle()) {
+      Queue({.kind = FaultKind::kPrefer, .node = id, .repairs = true});
+    }
+  }
 }
 
 void Operator::Queue(const Task& task) {
@@ -91,7 +99,7 @@ void Operator::Do(const Task& task) {
     case FaultKind::kDemote:
       return client_.Demote(task.node);
     case FaultKind::kPrefer:
-      return client_.SetPriority(task.node);
+      return client_.SetPriority(task.node, /*clears=*/task.repairs);
     case FaultKind::kReshape:
       return client_.Reshape(task.group);
     case FaultKind::kMove:

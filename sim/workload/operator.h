@@ -31,8 +31,9 @@ using Nodes = std::vector<std::unique_ptr<SimNode>>;
 class Operator final : public NodeListener {
  public:
   // REQUIRES: everything named outlives this.
-  Operator(const Settings& settings, Nodes& nodes, const Judge& judge, Identities& identities,
-           const Random& random, Surroundings world, story::Teller& story);
+  Operator(const Settings& settings, Nodes& nodes, const Judge& judge,
+           const LivenessPhase& liveness, Identities& identities, const Random& random,
+           Surroundings world, story::Teller& story);
   ~Operator() override { process_.Kill(); }
   Operator(const Operator&) = delete;
   Operator& operator=(const Operator&) = delete;
@@ -46,6 +47,8 @@ class Operator final : public NodeListener {
 
   // Only repairs, and the addition or move that has begun, are still carried out.
   void Heal();
+  // Sets the priority of one member back to 0, unless a task is in progress. REQUIRES: Heal() was called.
+  void ClearPriority();
   bool idle() const { return !is_busy_; }
 
  private:

@@ -15,7 +15,8 @@ User::User(UserWorld& shared, Process& client, const PlannedOperation& planned,
            const Random& stream)
     : world(shared),
       process(client),
-      transport(shared.calls, client, {.client = planned.client}, shared.story),
+      transport(shared.calls, client, {.client = planned.client, .connection = shared.users + 1},
+                shared.story),
       operation(planned),
       random(stream),
       number(++shared.users),
@@ -84,7 +85,7 @@ CallStart User::Begin(NodeId member) const {
 
 void User::CountCall() const {
   world.probes.Count(Probe::kScriptCalled);
-  if (world.liveness.is_active()) {
+  if (world.liveness.Covers(world.scheduler.now())) {
     world.probes.Count(Probe::kScriptCalledInLivenessPhase);
   }
 }

@@ -78,7 +78,7 @@ void Users::Begin(const PlannedOperation& operation) {
       }
     });
   };
-  if (operation.action == ClientAction::kWatch) {
+  if (RowOf(operation.action).lasts) {
     return watchers_.Start([this, perform] { perform(watchers_); });
   }
   if (!world_.liveness.is_active() &&

@@ -18,6 +18,10 @@ class World;
 // could have come right.
 void CheckLiveness(const World& world, SimTime since);
 
+// Whether the member list has the addresses of all running members. Throws Violation if the address keepers have had
+// all their retries after `since`.
+bool AddressesAreListed(const World& world, SimTime since);
+
 // What hinders each node and each client, and what is the matter with the cluster as a whole, in
 // words.
 std::string PostMortem(const World& world);

@@ -1,5 +1,4 @@
 sim_src += files(
-  'addresses.cc',
   'backups.cc',
   'liveness.cc',
   'recovery.cc',

@@ -13,6 +13,7 @@
 #include "core/raft/node.h"
 #include "sim/base/violation.h"
 #include "sim/check/model/majorities.h"
+#include "sim/faults/faults.h"
 #include "sim/world/liveness.h"
 #include "sim/world/world.h"
 
@@ -35,7 +36,43 @@ std::uint64_t CrashesOf(const Nodes& nodes) {
   return crashes;
 }
 
+// Whether a bootstrap, a join or a move may be in progress when the faults end. Each may need any machine.
+bool MayNeedAllMachines(const Plan& plan) {
+  using enum FaultKind;
+  return plan.settings.bootstrap != kMembersGiven || HasFault(plan, kTriedAlone) ||
+         HasFault(plan, kMove) ||
+         (plan.settings.spares != 0 && (HasFault(plan, kJoin) || HasFault(plan, kReplace)));
+}
+
+// The same for a repair, which begins whenever the corruption is found.
+bool MayRepair(const Plan& plan) {
+  return plan.settings.repair != 0 && plan.settings.spares != 0 &&
+         std::any_of(plan.faults.begin(), plan.faults.end(), [](const Fault& fault) {
+           return RowOf(fault.kind).damages_files || RowOf(fault.kind).is_beyond_model;
+         });
+}
+
+// Whether a leader may compact entries that a healthy follower is about to receive. That follower then
+// needs a snapshot, and loses the results of its writes.
+bool MayCompactTooEarly(const Settings& settings) {
+  return settings.snapshot_log_bytes_max < (1 << 20) &&
+         (settings.entries_retained <= 5 || settings.own_limits != 0);
+}
+
 }  // namespace
+
+void World::SuspendLastingFaultsIfNeeded() {
+  if (nemesis_.lasting().unhealthy.empty() || !(MayNeedAllMachines(plan_) || MayRepair(plan_))) {
+    return;
+  }
+  EndLastingFaults();
+  CatchUp();
+  if (!MayRepair(plan_) && MajorityIsLeft()) {
+    nemesis_.RepeatLastingFaults();
+    Retarget(HealthyNodes(/*only_members=*/false));
+    RunUntil(now() + Microseconds(4 * plan_.settings.election_timeout_us));  // they take effect
+  }
+}
 
 void World::CatchUp() {
   // What the faults have delayed is still in flight.
@@ -45,6 +82,9 @@ void World::CatchUp() {
       since = std::max(since, each->machine().latency.busy_until());
     }
   }
+  // Only a write shows a leader that its disk is stalled.
+  static const PlannedOperation kWrite{.action = ClientAction::kDelete, .keys = {0}};
+  int writes_left = HasFault(plan_, FaultKind::kDiskStall) ? 3 : 0;
   while (MajorityIsLeft()) {
     if (!nemesis_.lasting().empty() && !MayKeepLastingFaults()) {
       EndLastingFaults();
@@ -53,6 +93,11 @@ void World::CatchUp() {
     if (now() >= since && Settled()) {
       return;
     }
+    if (writes_left > 0 && clients_.idle() && nemesis_.lasting().failed.contains(Leader())) {
+      --writes_left;
+      clients_.Begin(kWrite);
+    }
+    operators_.ClearPriority();  // so that nothing is a reason for another leader
     RunUntil(now() + Microseconds(plan_.settings.election_timeout_us / 8 + 1));
     if (operations_begun_ == next_operation_ && users_.idle()) {
       // Counted again for each operation: clients may have a queue of them.
@@ -71,22 +116,7 @@ bool World::MayKeepLastingFaults() const {
     return lasting.unhealthy.empty() &&
            (raft == nullptr || raft->log().TermAt(raft->commit_index()) != raft->current_term());
   }
-  // A bootstrap or a join may need any node, also one that ran alone before.
-  const auto is_joining = [](const auto& each) {
-    return each->is_in_service() && !each->has_started();
-  };
-  // An idle leader cannot notice that its disk is stalled.
-  const bool idles_on_stalled_disk =
-      HasFault(plan_, FaultKind::kDiskStall) && lasting.failed.contains(leader) &&
-      !node(leader).driver().stores_log() && now() >= LivenessLoadBegins(plan_.settings) &&
-      !node(leader).paused();
-  const bool awaits_stranger = (judge_.canonical().last_index() == Index() || leader == NodeId()) &&
-                               HasFault(plan_, FaultKind::kTriedAlone);
-  const bool changes_members = now() >= LivenessLoadBegins(plan_.settings) &&
-                               (!operators_.idle() || awaits_stranger ||
-                                std::any_of(nodes_.begin(), nodes_.end(), is_joining));
-  return !changes_members && !idles_on_stalled_disk && MajorityIsLeftWithout(lasting.outside) &&
-         !HealthyNodes(/*only_members=*/true).empty();
+  return MajorityIsLeftWithout(lasting.outside) && !HealthyNodes(/*only_members=*/true).empty();
 }
 
 void World::EndLastingFaults() {
@@ -116,7 +146,7 @@ void World::Retarget(std::vector<NodeId> targets) {
 
 void World::CheckProgress() {
   Retarget(HealthyNodes(/*only_members=*/true));
-  liveness_.Begin(now());
+  liveness_.Begin(now(), /*is_strict=*/!MayCompactTooEarly(plan_.settings));
   probes_.Count(Probe::kLivenessPhaseBegan);
   if (!nemesis_.lasting().empty()) {
     probes_.Count(Probe::kLivenessPhaseBesideFaults);
@@ -127,38 +157,26 @@ void World::CheckProgress() {
   const NodeId leader = Leader();
   const Term term = node(leader).replica().node().current_term();
   const std::uint64_t crashes = CrashesOf(nodes_);
-  // An operator sets one, or a machine joins with one, also for a repair.
-  bool has_priorities = plan_.settings.spares != 0;
-  bool may_stop_member = false;  // corruption may be found late, and so may a removal
-  for (const Fault& fault : plan_.faults) {
-    const FaultRow& row = RowOf(fault.kind);
-    const bool changes_members = row.in_company && fault.kind != FaultKind::kTransfer;
-    has_priorities |= changes_members;
-    may_stop_member |= row.damages_files || row.is_beyond_model ||
-                       (changes_members && fault.kind != FaultKind::kPrefer);
-  }
-  // A member that is only a few entries behind such a leader needs a snapshot, and loses the results of its writes.
-  const bool retains_little = node(leader).config().raft.entries_retained <= 5;
-  const std::vector<NodeId>& targets = liveness_.targets();
-  const auto needs_snapshot = [&](NodeId id) {
-    const raft::Progress* const progress = node(leader).replica().node().progress(id);
-    return progress != nullptr && progress->state() == raft::Progress::State::kSnapshot;
-  };
+  // Corruption may be found late, and so may a removal.
+  const bool may_stop_member =
+      std::any_of(plan_.faults.begin(), plan_.faults.end(), [](const Fault& fault) {
+        const FaultRow& row = RowOf(fault.kind);
+        return row.damages_files || row.is_beyond_model ||
+               (row.in_company && fault.kind != FaultKind::kTransfer &&
+                fault.kind != FaultKind::kPrefer);
+      });
   const PlainStore& store = judge_.exactly_once().reference().store();
   const Duration timeout = Microseconds(plan_.settings.election_timeout_us);
   SimTime watches_due = now() + timeout;
   Revision committed = store.revision();
   while (operations_begun_ < plan_.operations.size() || !clients_.idle() || !users_.idle()) {
     Step();
-    if (CrashesOf(nodes_) != crashes && !may_stop_member) {
+    if (CrashesOf(nodes_) != crashes || !operators_.idle()) {
+      if (may_stop_member) {
+        break;  // the phase begins again afterwards
+      }
       throw Violation("stable-leader",
                       "a node stopped in the liveness phase:\n" + PostMortem(*this));
-    }
-    // The plan allows each of these. The phase begins again afterwards.
-    if (CrashesOf(nodes_) != crashes || !operators_.idle() ||
-        (has_priorities && node(leader).replica().node().is_transferring()) ||
-        (retains_little && std::any_of(targets.begin(), targets.end(), needs_snapshot))) {
-      break;
     }
     const raft::Node& raft = node(leader).replica().node();
     if (raft.role() != Role::kLeader || raft.current_term() != term) {
@@ -170,7 +188,9 @@ void World::CheckProgress() {
     if (now() < watches_due) {
       continue;
     }
-    if (const std::string late = users_.DescribeLateWatch(committed); !late.empty()) {
+    if (!liveness_.Covers(now())) {
+      CheckLiveness(*this, clients_.idle() ? now() : clients_.waiting_since());
+    } else if (const std::string late = users_.DescribeLateWatch(committed); !late.empty()) {
       throw Violation("progress", "for an election timeout of the liveness phase, " + late);
     }
     watches_due = now() + timeout;
@@ -253,8 +273,11 @@ bool World::Settled() const {
   const auto has_settled = [&](const auto& each) {
     return nemesis_.lasting().unhealthy.contains(each->id()) || HasSettled(*each, leading);
   };
-  return std::all_of(nodes_.begin(), nodes_.end(), has_settled) && HasLatestVersionIfPossible() &&
-         users_.DescribeLateWatch(store.revision()).empty();
+  const auto& members = leading.membership().membership.members;
+  return std::all_of(nodes_.begin(), nodes_.end(), has_settled) && !leading.is_transferring() &&
+         std::all_of(members.begin(), members.end(),
+                     [](const auto& each) { return each.second.priority == 0; }) &&
+         HasLatestVersionIfPossible() && users_.DescribeLateWatch(store.revision()).empty();
 }
 
 bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
@@ -273,10 +296,11 @@ bool World::HasSettled(const SimNode& node, const raft::Node& leader) const {
     return !node.is_in_service() || IsStranded(node);
   }
   const raft::Node& raft = node.replica().node();
+  const Index applied = node.replica().machine().applied_index();
+  const Index checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index;
   return !member->promote && !member->outgoing && raft.current_term() == leader.current_term() &&
-         raft.leader() == leader.config().id &&
-         node.replica().machine().applied_index() == leader.log().last_index() &&
-         HasNothingToDo(node);
+         raft.leader() == leader.config().id && applied == leader.log().last_index() &&
+         applied.value - checkpoint.value < node.config().checkpoint_entries;
 }
 
 // A bootstrap needs all first members, or one that knows how it has ended.
@@ -322,13 +346,6 @@ bool World::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
            const raft::Membership& members = each->replica().node().membership().membership;
            return members.members.empty() || LacksMajority(members, is_left).empty();
          });
-}
-
-// No read waits, and state.db lags by less than what makes a checkpoint.
-bool World::HasNothingToDo(const SimNode& node) const {
-  const Status status = node.replica().GetStatus(Instant{});
-  const std::uint64_t lag = status.summary.applied_index.value - status.checkpoint_index.value;
-  return status.pending_reads == 0 && lag < node.config().checkpoint_entries;
 }
 
 Duration World::SettlingBound() const {

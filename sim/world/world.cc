@@ -12,7 +12,7 @@
 #include "sim/machine/node_services.h"
 #include "sim/trace/describe.h"
 #include "sim/workload/actions.h"
-#include "sim/world/addresses.h"
+#include "sim/world/liveness.h"
 
 namespace lockstep::sim {
 namespace {
@@ -48,7 +48,8 @@ World::World(const Plan& plan, Trace& trace)
       clients_(user_world_, Random(plan.seed).Child(kClients)),
       users_(user_world_, trace_, Random(plan.seed).Child(kUsers)),
       identities_(plan.settings, judge_),
-      operators_(plan.settings, nodes_, judge_, identities_, Random(plan.seed).Child(kOperators),
+      operators_(plan.settings, nodes_, judge_, liveness_, identities_,
+                 Random(plan.seed).Child(kOperators),
                  Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_}, story_),
       nemesis_(Targets{plan, nodes_, network_, clients_, users_, operators_, judge_, scheduler_,
                        probes_},
@@ -105,6 +106,7 @@ void World::Run(std::optional<std::uint64_t> events_max) {
   is_whole_run_ = true;
   RunUntil(SimTime{} + Microseconds(plan_.settings.fault_phase_us));
   Heal();
+  SuspendLastingFaultsIfNeeded();
   CatchUp();
   while (MajorityIsLeft() && operations_begun_ < plan_.operations.size()) {
     CheckProgress();

@@ -107,6 +107,7 @@ class World {
  private:
   // Runs until the world is Settled(), or no majority is left.
   void CatchUp();
+  void SuspendLastingFaultsIfNeeded();
   bool MayKeepLastingFaults() const;
   void EndLastingFaults();
   // Runs the liveness phase until its load has ended, or the plan causes another fault.
@@ -122,7 +123,6 @@ class World {
   void CheckQuietAtRest();
   void CheckHistory();
   bool IsStranded(const SimNode& node) const;
-  bool HasNothingToDo(const SimNode& node) const;
   bool HasSettled(const SimNode& node, const raft::Node& leader) const;
   void ScheduleNextOperation();
   void ScheduleNextFault();

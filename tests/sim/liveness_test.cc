@@ -158,6 +158,47 @@ TEST_F(LivenessPhaseTest, LastingFaultsOfAMajorityEndBeforeThePhase) {
   EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 0U);
 }
 
+TEST_F(LivenessPhaseTest, LastingFaultsReturnAfterAJoin) {
+  plan_.settings.nodes = 4;
+  plan_.settings.spares = 1;
+  plan_.clocks.resize(4);
+  plan_.faults = {
+      {.at = SimTime{} + Seconds(3), .kind = FaultKind::kCrash, .node = 3, .lasts = kForever},
+      {.at = SimTime{} + Milliseconds(3990), .kind = FaultKind::kJoin}};
+  ASSERT_EQ(Run(), "");
+  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U);
+}
+
+TEST_F(LivenessPhaseTest, AnIdleLeaderWithAStalledDiskIsReplacedBeforeThePhase) {
+  plan_.faults = {{.at = SimTime{} + Milliseconds(3900),
+                   .kind = FaultKind::kDiskStall,
+                   .node = kWhoeverLeads,
+                   .lasts = kForever}};
+  ASSERT_EQ(Run(), "");
+  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U);
+}
+
+TEST_F(LivenessPhaseTest, APriorityDoesNotMoveLeadershipInThePhase) {
+  for (std::uint64_t node = 1; node <= 3; ++node) {
+    plan_.faults = {
+        {.at = SimTime{} + Milliseconds(3900), .kind = FaultKind::kPrefer, .node = node}};
+    ASSERT_EQ(Run(), "") << node;
+    EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBegan), 1U) << node;
+  }
+}
+
+TEST_F(LivenessPhaseTest, AClientThatReadsNothingDelaysNoOtherClient) {
+  plan_.settings.large_read_bytes = 1;
+  plan_.settings.large_reads_bytes_max = 400;
+  for (std::size_t i = 1; i < plan_.operations.size(); i += 2) {
+    plan_.operations[i].action = ClientAction::kGet;
+  }
+  plan_.operations.insert(plan_.operations.begin(),
+                          {.client = 1, .action = ClientAction::kStalledClient, .keys = {0}});
+  ASSERT_EQ(Run(), "");
+  EXPECT_GT(probes_.Of(Probe::kResponseNotRead), 20U);
+}
+
 TEST_F(LivenessPhaseTest, FindsAWatchThatFallsBehind) {
   for (std::int64_t i = 0; i < 8; ++i) {  // each draws its keys from its time
     plan_.operations.insert(plan_.operations.begin(), {.at = SimTime{} + Milliseconds(2000 - i),

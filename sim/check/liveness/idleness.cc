@@ -22,7 +22,12 @@ class SpinChecker : public Checker {
         node.now() > since_ + node.config().raft.election_timeout * 10) {
       since_ = node.now();
       requests_ = 0;
-      waiting_ = node.services().driver().admission().requests;
+      // Each call in progress may be a list, which reads each key of three prefixes up to four times.
+      const RpcPort* const port =
+          node.machine().world.calls.PortAt(node.addresses().client.ToString());
+      waiting_ = node.services().driver().admission().requests +
+                 (port == nullptr ? 0 : port->open_calls()) * 12 *
+                     static_cast<std::uint64_t>(context_.settings.keys);
     }
     // Without any frame, a test submits the requests itself.
     if (causes.first > 0 &&

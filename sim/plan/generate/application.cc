@@ -1,17 +1,19 @@
-#include "sim/plan/generate/application.h"
+// Plans that run an application (sim/application.h).
+
+#include "sim/application.h"
 
 #include <algorithm>
 #include <cstdint>
 #include <vector>
 
 #include "sim/base/pick.h"
-#include "sim/faults/faults.h"
+#include "sim/plan/generate/draft.h"
 #include "sim/workload/scripts/counters.h"
 
-namespace lockstep::sim {
+namespace lockstep::sim::generate {
 namespace {
 
-void AddActions(const Application& application, const Random& parent, Plan& plan) {
+void AddActions(const Application& application, const Random& parent, Draft& plan) {
   plan.settings.application = &application;
   for (std::size_t i = 0; i < application.actions.size(); ++i) {
     const ApplicationAction& action = application.actions[i];
@@ -20,18 +22,17 @@ void AddActions(const Application& application, const Random& parent, Plan& plan
         static_cast<std::int64_t>(1e6 / action.per_second) * Pick(random, {1, 2, 2, 8}) / 2;
     for (std::int64_t at_us = random.Between(0, 2 * mean_us); at_us < plan.settings.fault_phase_us;
          at_us += 1 + random.Between(0, 2 * mean_us)) {
-      plan.operations.push_back(
-          {.at = SimTime{} + Microseconds(at_us),
-           .client = random.Below(static_cast<std::uint64_t>(plan.settings.clients)),
-           .action = ClientAction::kApplication,
-           .name = action.name,
-           .variant = random.Below(1'000'000)});
+      plan.operations.push_back({.at = SimTime{} + Microseconds(at_us),
+                                 .client = plan.DrawClient(random),
+                                 .action = ClientAction::kApplication,
+                                 .name = action.name,
+                                 .variant = random.Below(1'000'000)});
     }
   }
 }
 
 // An application's timeouts are seconds, whatever the election timeout is.
-void AddClientFaults(Random random, Plan& plan) {
+void AddClientFaults(Random random, Draft& plan) {
   for (const FaultKind kind :
        {FaultKind::kClientPause, FaultKind::kClientCut, FaultKind::kClientRestart}) {
     if (!random.Chance(1, 2)) {
@@ -41,18 +42,14 @@ void AddClientFaults(Random random, Plan& plan) {
     for (std::int64_t at_us = random.Between(0, 2 * mean_us); at_us < plan.settings.fault_phase_us;
          at_us += 1 + random.Between(0, 2 * mean_us)) {
       const std::int64_t lasts_ms = random.Between(1, Pick(random, {300, 3'000, 8'000, 20'000}));
-      plan.faults.push_back(
-          {.at = SimTime{} + Microseconds(at_us),
-           .kind = kind,
-           .lasts = RowOf(kind).lasts ? Milliseconds(lasts_ms) : Duration(),
-           .client = random.Below(static_cast<std::uint64_t>(plan.settings.clients))});
+      plan.Add(kind, at_us, 1, lasts_ms * 1000).client = plan.DrawClient(random);
     }
   }
 }
 
 }  // namespace
 
-void TurnIntoPlanOf(const Application& application, Random random, Plan& plan) {
+void TurnIntoPlanOf(const Application& application, Random random, Draft& plan) {
   Settings& settings = plan.settings;
   const Settings defaults;
   for (const auto field :
@@ -73,15 +70,13 @@ void TurnIntoPlanOf(const Application& application, Random random, Plan& plan) {
   AddClientFaults(random.Child(1), plan);
 }
 
-void AddCounters(Random random, Plan& plan) {
+void AddCounters(Random random, Draft& plan) {
   const Settings& settings = plan.settings;
-  const bool alters = std::any_of(plan.faults.begin(), plan.faults.end(), [](const Fault& fault) {
-    return fault.kind == FaultKind::kAlterMemory;
-  });
   if (random.Chance(1, 6) && settings.upgrade == 0 && settings.auth == 0 &&
-      settings.own_limits < 3 && !HasOwnBounds(settings) && !alters) {
+      settings.own_limits < 3 && !HasOwnBounds(settings) &&
+      !HasFault(plan, FaultKind::kAlterMemory)) {
     AddActions(CountersApplication(), random.Child(0), plan);
   }
 }
 
-}  // namespace lockstep::sim
+}  // namespace lockstep::sim::generate

@@ -7,58 +7,13 @@
 #include "core/random.h"
 #include "sim/base/pick.h"
 #include "sim/faults/faults.h"
-#include "sim/plan/generate/application.h"
-#include "sim/plan/generate/membership.h"
-#include "sim/plan/generate/operations.h"
-#include "sim/plan/generate/scenarios.h"
+#include "sim/plan/generate/draft.h"
 
 namespace lockstep::sim {
+namespace generate {
 namespace {
 
-// The streams of a seed. Their numbers are part of what a seed means.
-enum Stream : std::uint64_t {
-  kShape = 1,
-  kRaftSettings,
-  kNetworkSettings,
-  kDiskSettings,
-  kClocks,
-  kOperations,
-  kStalledLeaders,
-  kVictims,
-  kLastLoss,
-  kFirstStarts,
-  kAbsence,
-  kOperators,
-  kReads,
-  kLeaseDuels,
-  kSnapshots,
-  kRepair,
-  kLastingFaults,
-  kOwnLimits,
-  kUpgrade,
-  kTrials,
-  kOvertaken,
-  kStore,
-  kServices = 70,
-  kScripts,
-  kValues = 78,
-  kMembership = 80,
-  kTriggers = 85,
-  kCorrelation,
-  kBounds,
-  kInspections,
-  kCutsAfterFailedSyncs = 90,
-  kUsers,
-  kApplication,
-  kDensity,
-  kLivenessLoad,
-  kOutsiders,
-  kBuggify,
-  kInterference,
-  kFaults = 100,  // plus the kind
-};
-
-// A dense plan has a shorter fault phase, with more faults and fewer operations in each second.
+// The factors of a dense plan.
 constexpr std::int64_t kShorter = 4;
 constexpr std::int64_t kDenser = 3;
 constexpr std::int64_t kQuieter = 2;
@@ -218,7 +173,9 @@ Settings DrawSettings(const Random& seed, const std::optional<Measured>& measure
   const std::int64_t in_a_timeout = Pick(snapshots, {20'000, 100'000, 32 << 20});
   settings.snapshot_bytes_per_second = in_a_timeout * 1'000'000 / timeout;
   settings.snapshot_kept_us = settings.snapshot_timeout_us * Pick(snapshots, {1, 3, 20});
-  settings.snapshot_log_bytes_max = Pick(snapshots, {0, 2'000, 512 << 20, 512 << 20});
+  if (snapshots.Chance(1, 4)) {
+    settings.snapshot_log_bytes_max = Pick(snapshots, {0, 2'000});
+  }
   return settings;
 }
 
@@ -426,6 +383,27 @@ void AddTriggeredFaults(const Settings& settings, Random random, std::vector<Fau
   }
 }
 
+// Lets some kinds of faults strike several machines at about the same time, as a common cause does.
+void CorrelateFaults(Random random, Draft& plan) {
+  const Settings& settings = plan.settings;
+  std::vector<Fault> copies;
+  for (const Fault& fault : plan.faults) {
+    const FaultRow& row = RowOf(fault.kind);
+    if (!row.harms_node || row.damages_files || row.is_beyond_model ||
+        !random.Child(static_cast<std::uint64_t>(fault.kind)).Chance(1, 6)) {
+      continue;
+    }
+    for (std::uint64_t node = 1; node <= plan.nodes(); ++node) {
+      if (node != fault.node && random.Chance(1, 2)) {
+        Fault& copy = copies.emplace_back(fault);
+        copy.node = node;
+        copy.at = copy.at + Microseconds(random.Between(0, settings.election_timeout_us));
+      }
+    }
+  }
+  plan.faults.insert(plan.faults.end(), copies.begin(), copies.end());
+}
+
 template <typename Planned>  // faults or operations
 void SortByTime(std::vector<Planned>& planned) {
   std::stable_sort(planned.begin(), planned.end(),
@@ -435,41 +413,21 @@ void SortByTime(std::vector<Planned>& planned) {
 Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& measured,
           const Application* application) {
   const Random parent(seed);
-  Plan plan;
+  Draft plan;
   plan.seed = seed;
+  plan.is_benchmark = measured.has_value();
   // A plan with an application is never dense: its timeouts are seconds.
-  const bool is_dense =
-      !measured.has_value() && application == nullptr && !parent.Child(kDensity).Chance(1, 12);
-  const std::int64_t density = is_dense ? kDenser : 1;
-  plan.settings = DrawSettings(parent, measured, is_dense);
+  plan.is_dense =
+      !plan.is_benchmark && application == nullptr && !parent.Child(kDensity).Chance(1, 12);
+  const std::int64_t density = plan.is_dense ? kDenser : 1;
+  plan.settings = DrawSettings(parent, measured, plan.is_dense);
   plan.clocks = DrawClocks(plan.settings, parent.Child(kClocks));
   Random rate = parent.Child(kOperations).Child(2);
-  std::int64_t operations_per_second = Pick(rate, {5, 20, 20, 50}) / (is_dense ? kQuieter : 1);
-  if (measured.has_value()) {
-    operations_per_second = measured->operations_per_second;
-  }
-  plan.operations = DrawOperations(plan.settings, operations_per_second, parent.Child(kOperations));
-  if (!measured.has_value()) {
-    const std::vector<PlannedOperation> load =
-        DrawLivenessLoad(plan.settings, parent.Child(kLivenessLoad));
-    plan.operations.insert(plan.operations.end(), load.begin(), load.end());
-  }
-  DrawConsistencies(plan.settings, parent.Child(kReads).Child(1), plan.operations);
-  if (!measured.has_value()) {
-    for (const std::vector<PlannedOperation>& more :
-         {DrawStoreOperations(plan.settings, parent.Child(kStore).Child(1)),
-          DrawWatches(plan.settings, parent.Child(kStore).Child(2)),
-          DrawLongHistories(plan.settings, parent.Child(kStore).Child(3)),
-          DrawAdvances(plan.settings, parent.Child(kStore).Child(4)),
-          DrawLargeRevision(plan.settings, parent.Child(kStore).Child(5)),
-          DrawScripts(plan.settings, is_dense, parent.Child(kScripts)),
-          DrawInterference(plan.settings, parent.Child(kInterference)),
-          DrawInspections(plan.settings, parent.Child(kInspections))}) {
-      plan.operations.insert(plan.operations.end(), more.begin(), more.end());
-    }
-  }
-  const std::vector<std::uint64_t> victims =
-      DrawVictims(plan.settings, budget, parent.Child(kVictims));
+  AddOperations(parent,
+                plan.is_benchmark ? measured->operations_per_second
+                                  : Pick(rate, {5, 20, 20, 50}) / (plan.is_dense ? kQuieter : 1),
+                plan);
+  const auto& victims = plan.victims = DrawVictims(plan.settings, budget, parent.Child(kVictims));
   for (const FaultRow& row : FaultRows()) {
     Random random = parent.Child(kFaults + static_cast<std::uint64_t>(row.kind)).Child(2);
     // A node that is lost does nothing more: within the model seldom enough that most runs lose one
@@ -489,53 +447,36 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
                 parent, plan.faults);
     }
   }
-  CorrelateFaults(plan.settings, parent.Child(kCorrelation), plan.faults);
-  if (!measured.has_value()) {
+  CorrelateFaults(parent.Child(kCorrelation), plan);
+  if (!plan.is_benchmark) {
     AddTriggeredFaults(plan.settings, parent.Child(kTriggers), plan.faults);
-  }
-  StallSomeIsolatedLeaders(parent.Child(kStalledLeaders), plan.faults);
-  CutStartsAfterFailedSyncs(parent.Child(kCutsAfterFailedSyncs), plan.faults);
-  LoseOneAtTheEnd(plan.settings, victims, parent.Child(kLastLoss), plan.faults);
-  CutSomeFirstStarts(plan.settings, parent.Child(kFirstStarts), plan.faults);
-  KeepOneAway(plan.settings, parent.Child(kAbsence), plan.faults);
-  KeepOneFromTheFounding(plan.settings, parent.Child(kUpgrade).Child(1), plan.faults);
-  TrySomeAlone(plan.settings, parent.Child(kTrials), plan.faults);
-  if (!measured.has_value()) {
     AddRequests(plan.settings, density, parent.Child(kOperators).Child(1), plan.faults);
-    RemoveOneDuringItsSnapshot(parent.Child(kAbsence).Child(0), plan);
-    DrawMembership(parent.Child(kMembership), victims, plan);
   }
-  DuelForLeases(parent.Child(kLeaseDuels), plan);
-  if (!measured.has_value()) {
-    OvertakeLeaders(parent.Child(kOvertaken), plan);
-    LetFaultsLast(parent.Child(kLastingFaults), plan);
-    SlowDownAllDisks(parent.Child(kLastingFaults).Child(2), plan);
-    AddUsers(parent.Child(kUsers), plan);
-    ShrinkBounds(parent.Child(kBounds), plan);
-    ShortenQueues(parent.Child(kLastingFaults).Child(1), plan);
-  }
+  AddScenarios(parent, plan);
   if (application != nullptr) {
     TurnIntoPlanOf(*application, parent.Child(kApplication), plan);
-  } else if (!measured.has_value()) {
+  } else if (!plan.is_benchmark) {
     AddCounters(parent.Child(kApplication), plan);
     KeepMinorityFaulty(parent.Child(kOutsiders), plan);
   }
   SortByTime(plan.faults);
   SortByTime(plan.operations);
-  return plan;
+  return std::move(static_cast<Plan&>(plan));
 }
 
 }  // namespace
+}  // namespace generate
 
 Plan DrawPlan(std::uint64_t seed, Budget budget, const Application* application) {
-  Plan plan = Draw(seed, budget, std::nullopt, application);
+  Plan plan = generate::Draw(seed, budget, std::nullopt, application);
   plan.origin = {.seed = seed, .is_beyond = budget == Budget::kBeyond};
   return plan;
 }
 
 Plan DrawBenchmarkPlan(std::uint64_t seed, std::int64_t operations_per_second) {
-  return Draw(seed, Budget::kWithin,
-              Measured{.nodes = 5, .operations_per_second = operations_per_second}, nullptr);
+  return generate::Draw(
+      seed, Budget::kWithin,
+      generate::Measured{.nodes = 5, .operations_per_second = operations_per_second}, nullptr);
 }
 
 }  // namespace lockstep::sim

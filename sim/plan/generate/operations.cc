@@ -1,64 +1,55 @@
-#include "sim/plan/generate/operations.h"
+// What the clients of a seed ask for. Each workload draws from a stream of its own, so that a new one leaves the others
+// as they are.
 
 #include <algorithm>
 #include <iterator>
+#include <numeric>
 #include <utility>
 
 #include "sim/base/pick.h"
+#include "sim/plan/generate/draft.h"
 #include "sim/workload/actions.h"
 
-namespace lockstep::sim {
+namespace lockstep::sim::generate {
+namespace {
 
-std::vector<PlannedOperation> DrawOperations(const Settings& settings,
-                                             std::int64_t operations_per_second,
-                                             const Random& parent) {
-  Random random = parent.Child(1);
-  std::vector<PlannedOperation> operations;
-  // Work goes on for a moment after the faults end, so that recovery is seen under load.
-  const std::int64_t end_us = settings.fault_phase_us + 4 * settings.election_timeout_us;
-  const std::int64_t gap_us = 2'000'000 / operations_per_second;  // twice the mean
+// Reads and writes of single keys, and transactions.
+void AddKeyOperations(std::int64_t at_us, std::int64_t end_us, std::int64_t per_second,
+                      Random random, Draft& plan) {
+  using enum ClientAction;
+  const std::int64_t gap_us = 2'000'000 / per_second;  // twice the mean
   const std::uint64_t read_percent = random.Below(70) + 10;
-  std::int64_t at_us = 0;
-  while (true) {
-    at_us += random.Between(0, gap_us);
-    if (at_us >= end_us) {
-      return operations;
+  while ((at_us += random.Between(0, gap_us)) < end_us) {
+    const ClientAction action = random.Below(100) < read_percent
+                                    ? kGet
+                                    : static_cast<ClientAction>(random.Between(
+                                          static_cast<int>(kPut), static_cast<int>(kTransfer)));
+    PlannedOperation& operation = plan.Add(action, at_us, random);
+    if (action != kTransaction && action != kTransfer &&
+        !(action == kGet && random.Chance(1, 10))) {
+      continue;
     }
-    PlannedOperation operation{.at = SimTime{} + Microseconds(at_us)};
-    operation.client = random.Below(static_cast<std::uint64_t>(settings.clients));
-    operation.action =
-        random.Below(100) < read_percent
-            ? ClientAction::kGet
-            : static_cast<ClientAction>(random.Between(static_cast<int>(ClientAction::kPut),
-                                                       static_cast<int>(ClientAction::kTransfer)));
-    std::vector<std::uint64_t> keys;
-    for (std::int64_t key = 0; key < settings.keys; ++key) {
-      keys.push_back(static_cast<std::uint64_t>(key));
-    }
+    std::vector<std::uint64_t> keys(static_cast<std::size_t>(plan.settings.keys));
+    std::iota(keys.begin(), keys.end(), 0);
     for (std::size_t i = keys.size() - 1; i > 0; --i) {
       std::swap(keys[i], keys[random.Below(i + 1)]);
     }
-    const bool several = operation.action == ClientAction::kTransaction ||
-                         operation.action == ClientAction::kTransfer ||
-                         (operation.action == ClientAction::kGet && random.Chance(1, 10));
-    const std::size_t wanted = several ? 2 + random.Below(2) : 1;
-    if (keys.size() < wanted) {
-      operation.action = ClientAction::kPut;
-      keys.resize(1);
+    if (const std::size_t wanted = 2 + random.Below(2); keys.size() < wanted) {
+      operation.action = kPut;
     } else {
       keys.resize(wanted);
+      operation.keys = std::move(keys);
     }
-    operation.keys = keys;
-    operations.push_back(operation);
   }
 }
 
-std::vector<PlannedOperation> DrawStoreOperations(const Settings& settings, Random random) {
-  std::vector<PlannedOperation> operations;
-  if (random.Chance(1, 4)) {
-    return operations;
-  }
+// Ranges, leases and compaction, in most runs.
+void AddStoreOperations(std::int64_t at_us, std::int64_t end_us, std::int64_t count_max,
+                        Random random, Draft& plan) {
   using enum ClientAction;
+  if (random.Chance(1, 4)) {
+    return;
+  }
   static constexpr ClientAction kActions[] = {kRange,
                                               kRange,
                                               kRange,
@@ -72,191 +63,139 @@ std::vector<PlannedOperation> DrawStoreOperations(const Settings& settings, Rand
                                               kRevokeLease,
                                               kCompact};
   const std::int64_t gap_us = Pick(random, {100'000, 200'000, 1'000'000});  // twice the mean
-  const std::int64_t end_us = settings.fault_phase_us + 4 * settings.election_timeout_us;
-  for (std::int64_t at_us = random.Between(0, gap_us); at_us < end_us;
-       at_us += random.Between(0, gap_us)) {
-    PlannedOperation operation{.at = SimTime{} + Microseconds(at_us)};
-    operation.client = random.Below(static_cast<std::uint64_t>(settings.clients));
-    operation.action = kActions[random.Below(std::size(kActions))];
-    operation.keys = {random.Below(static_cast<std::uint64_t>(settings.keys))};
-    const std::uint64_t other = random.Below(static_cast<std::uint64_t>(settings.keys));
-    if (other != operation.keys.front() && RowOf(operation.action).keys_max > 1) {
+  while ((at_us += random.Between(0, gap_us)) < end_us && count_max-- > 0) {
+    const ClientAction action = kActions[random.Below(std::size(kActions))];
+    PlannedOperation& operation = plan.Add(action, at_us, random);
+    if (const std::uint64_t other = plan.DrawKey(random);
+        other != operation.keys.front() && RowOf(action).keys_max > 1) {
       operation.keys.push_back(other);
     }
-    if (operation.action == kRange && random.Chance(1, 3)) {
+    if (action == kRange && random.Chance(1, 3)) {
       operation.consistency = Consistency::kSerializable;
     }
-    operations.push_back(std::move(operation));
   }
-  return operations;
 }
 
-std::vector<PlannedOperation> DrawLivenessLoad(const Settings& settings, const Random& parent) {
-  Settings shorter = settings;
-  shorter.fault_phase_us = 0;
-  std::vector<PlannedOperation> load =
-      DrawOperations(shorter, 1 + 4'000'000 / settings.election_timeout_us, parent);
-  std::vector<PlannedOperation> more = DrawStoreOperations(shorter, parent.Child(2));
-  more.resize(std::min<std::size_t>(more.size(), 8));
-  load.insert(load.end(), more.begin(), more.end());
-  for (PlannedOperation& operation : load) {
-    operation.at = LivenessLoadBegins(settings) + (operation.at - SimTime{});
-  }
-  return load;
-}
-
-std::vector<PlannedOperation> DrawLongHistories(const Settings& settings, Random random) {
-  std::vector<PlannedOperation> operations;
-  if (!random.Chance(1, 4)) {
-    return operations;
-  }
-  for (std::int64_t left = Pick(random, {1, 2, 4}); left > 0; --left) {
-    std::int64_t at_us = random.Between(0, settings.fault_phase_us);
-    const auto add = [&](ClientAction action) {
-      operations.push_back({.at = SimTime{} + Microseconds(at_us),
-                            .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
-                            .action = action,
-                            .keys = {random.Below(static_cast<std::uint64_t>(settings.keys))}});
-      at_us += random.Between(0, 50'000);
-    };
-    for (std::int64_t puts = random.Between(5, 20); puts > 0; --puts) {
-      add(ClientAction::kManyPuts);
-    }
-    add(ClientAction::kCompact);
-  }
-  return operations;
-}
-
-std::vector<PlannedOperation> DrawAdvances(const Settings& settings, Random random) {
-  std::vector<PlannedOperation> advances;
-  for (std::int64_t left = Pick(random, {0, 0, 2, 8}); left > 0; --left) {
-    advances.push_back({.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us)),
-                        .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
-                        .action = ClientAction::kAdvanceRevision,
-                        .keys = {0}});
-  }
-  return advances;
-}
-
-std::vector<PlannedOperation> DrawLargeRevision(const Settings& settings, Random random) {
-  if (!random.Chance(1, 512)) {
-    return {};
-  }
-  return {{.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us)),
-           .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
-           .action = ClientAction::kLargeRevision,
-           .keys = {random.Below(static_cast<std::uint64_t>(settings.keys))}}};
-}
-
-std::vector<PlannedOperation> DrawWatches(const Settings& settings, Random random) {
-  std::vector<PlannedOperation> watches;
-  for (std::int64_t left = Pick(random, {0, 1, 2, 4}); left > 0; --left) {
-    watches.push_back({.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us)),
-                       .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
-                       .action = ClientAction::kWatch,
-                       .keys = {random.Below(static_cast<std::uint64_t>(settings.keys))}});
-  }
-  return watches;
-}
-
-std::vector<PlannedOperation> DrawScripts(const Settings& settings, bool is_dense, Random random) {
-  std::vector<PlannedOperation> scripts;
-  if (random.Chance(1, 2)) {
-    return scripts;
-  }
-  const std::int64_t end_us = settings.fault_phase_us + 4 * settings.election_timeout_us;
-  for (const ActionRow& row : ActionRows()) {
-    Random times = random.Child(static_cast<std::uint64_t>(row.action));
-    // Most other scripts judge what the KV requests have written.
-    const bool is_kv = row.action == ClientAction::kEtcdKv;
-    if (!row.is_script() ||
-        (row.action >= ClientAction::kAuthAdmin && row.action != ClientAction::kDoctor) ||
-        (!is_kv && times.Chance(1, 2))) {
+// Lets gets ask for other consistencies than the default, in most runs.
+void DrawConsistencies(Random random, Draft& plan) {
+  using enum ClientAction;
+  const auto permille = static_cast<std::uint64_t>(Pick(random, {0, 300, 600, 900}));
+  const std::int64_t timeout = plan.settings.election_timeout_us;
+  for (PlannedOperation& operation : plan.operations) {
+    if (operation.action != kGet || !random.Chance(permille, 1000)) {
       continue;
     }
-    const bool queues = row.action == ClientAction::kEtcdLock ||
-                        row.action == ClientAction::kEtcdCampaign ||
-                        row.action == ClientAction::kLibraryLock;
-    const std::int64_t gap_us =
-        (is_kv                                    ? 1
-         : row.action == ClientAction::kEtcdLease ? 2
-         : row.action == ClientAction::kLibraryWrite || row.action == ClientAction::kLibraryPages ||
-                 row.action == ClientAction::kInvalidRequest
-             ? 6
-             : 20) *
-        Pick(times, {150'000, 500'000});
+    const std::uint64_t kind = random.Below(5);
+    operation.consistency = kind == 0  ? Consistency::kSerializable
+                            : kind < 3 ? Consistency::kBoundedStaleness
+                                       : Consistency::kLease;
+    if (operation.consistency == Consistency::kBoundedStaleness) {
+      operation.max_age =
+          Microseconds(Pick(random, {timeout / 10, timeout, 5 * timeout, 20 * timeout}));
+    }
+  }
+}
+
+// Long histories, in some runs: many puts at once, several times in a row, and soon their compaction.
+void AddLongHistories(Random random, Draft& plan) {
+  using enum ClientAction;
+  for (std::int64_t left = random.Chance(1, 4) ? Pick(random, {1, 2, 4}) : 0; left > 0; --left) {
+    std::int64_t at_us = random.Between(0, plan.settings.fault_phase_us);
+    for (std::int64_t puts = random.Between(5, 20); puts >= 0; --puts) {
+      plan.Add(puts > 0 ? kManyPuts : kCompact, at_us, random);
+      at_us += random.Between(0, 50'000);
+    }
+  }
+}
+
+// Scripts of users of the gRPC APIs, in half of the runs. Each run has a mix of its own.
+void AddScripts(std::int64_t end_us, Random random, Draft& plan) {
+  using enum ClientAction;
+  if (random.Chance(1, 2)) {
+    return;
+  }
+  const Settings& settings = plan.settings;
+  for (const ActionRow& row : ActionRows()) {
+    const ClientAction action = row.action;
+    Random times = random.Child(static_cast<std::uint64_t>(action));
+    // Most other scripts judge what the KV requests have written.
+    if (!row.is_script() || (action >= kAuthAdmin && action != kDoctor) ||
+        (action != kEtcdKv && times.Chance(1, 2))) {
+      continue;
+    }
+    const bool queues = action == kEtcdLock || action == kEtcdCampaign || action == kLibraryLock;
+    const bool is_short =
+        action == kLibraryWrite || action == kLibraryPages || action == kInvalidRequest;
+    const std::int64_t gap_us = (action == kEtcdKv      ? 1
+                                 : action == kEtcdLease ? 2
+                                 : is_short             ? 6
+                                                        : 20) *
+                                Pick(times, {150'000, 500'000});
     for (std::int64_t at_us = times.Between(0, gap_us); at_us < end_us;) {
-      PlannedOperation script{
-          .at = SimTime{} + Microseconds(at_us), .action = row.action, .keys = {0}};
-      script.client = times.Below(static_cast<std::uint64_t>(settings.clients));
-      scripts.push_back(std::move(script));
+      plan.Add(action, at_us, times).keys = {0};
       // Bursts make queues, and fill the limits of admission.
       const bool is_burst = times.Chance(queues ? 2 : 1, queues ? 3 : 5);
       at_us += 1 + times.Between(
                        0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
     }
-    const std::int64_t checked = (is_kv ? 40 : queues ? 3 : 1) * (is_dense ? 1 : 3);
-    for (std::int64_t i = 0; i < checked; ++i) {
-      scripts.push_back(
-          {.at = LivenessLoadBegins(settings) +
-                 Microseconds(times.Between(0, (queues ? 1 : 4) * settings.election_timeout_us)),
-           .client = times.Below(static_cast<std::uint64_t>(settings.clients)),
-           .action = row.action,
-           .keys = {0}});
+    const std::int64_t checked = action == kEtcdKv      ? 100
+                                 : action == kEtcdLease ? 10
+                                 : queues || is_short   ? 3
+                                                        : 1;
+    for (std::int64_t left = checked * (plan.is_dense ? 1 : 3); left > 0; --left) {
+      const std::int64_t after_us =
+          times.Between(0, (queues ? 1 : 4) * settings.election_timeout_us);
+      plan.Add(action, LivenessLoadBegins(settings).ns / 1000 + after_us, times).keys = {0};
     }
   }
-  return scripts;
 }
 
-void DrawConsistencies(const Settings& settings, Random random,
-                       std::vector<PlannedOperation>& operations) {
-  const std::uint64_t permille = static_cast<std::uint64_t>(Pick(random, {0, 300, 600, 900}));
-  const std::int64_t timeout = settings.election_timeout_us;
-  for (PlannedOperation& operation : operations) {
-    if (operation.action != ClientAction::kGet || !random.Chance(permille, 1000)) {
-      continue;
-    }
-    switch (random.Below(5)) {
-      case 0:
+}  // namespace
+
+void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
+  using enum ClientAction;
+  const Settings& settings = plan.settings;
+  // Work goes on for a moment after the faults end, so that recovery is seen under load.
+  const std::int64_t moment_us = 4 * settings.election_timeout_us;
+  const std::int64_t end_us = settings.fault_phase_us + moment_us;
+  const std::int64_t phase_us = LivenessLoadBegins(settings).ns / 1000;
+  AddKeyOperations(0, end_us, per_second, seed.Child(kOperations).Child(1), plan);
+  if (!plan.is_benchmark) {
+    const Random load = seed.Child(kLivenessLoad);
+    AddKeyOperations(phase_us, phase_us + moment_us, 1 + 4'000'000 / settings.election_timeout_us,
+                     load.Child(1), plan);
+    AddStoreOperations(phase_us, phase_us + moment_us, 8, load.Child(2), plan);
+  }
+  DrawConsistencies(seed.Child(kReads).Child(1), plan);
+  if (plan.is_benchmark) {
+    return;
+  }
+  const Random store = seed.Child(kStore);
+  AddStoreOperations(0, end_us, kMany, store.Child(1), plan);
+  AddLongHistories(store.Child(3), plan);
+  AddScripts(end_us, seed.Child(kScripts), plan);
+
+  // Adds one of `counts` operations during the faults.
+  const auto scatter = [&](ClientAction action, Random random,
+                           std::initializer_list<std::int64_t> counts) {
+    for (std::int64_t left = Pick(random, counts); left > 0; --left) {
+      const std::int64_t at_us = random.Between(0, settings.fault_phase_us);
+      PlannedOperation& operation = plan.Add(action, at_us, random);
+      if (action == kInspect && random.Chance(1, 3)) {
         operation.consistency = Consistency::kSerializable;
-        break;
-      case 1:
-      case 2:
-        operation.consistency = Consistency::kBoundedStaleness;
-        operation.max_age =
-            Microseconds(Pick(random, {timeout / 10, timeout, 5 * timeout, 20 * timeout}));
-        break;
-      default:
-        operation.consistency = Consistency::kLease;
-        break;
+      } else if (action == kRevokeAny && random.Chance(1, 2)) {
+        operation.action = kDeleteAny;
+      }
     }
+  };
+  scatter(kWatch, store.Child(2), {0, 1, 2, 4});
+  scatter(kAdvanceRevision, store.Child(4), {0, 0, 2, 8});
+  scatter(kRevokeAny, seed.Child(kInterference), {0, 0, 4, 16});
+  scatter(kInspect, seed.Child(kInspections), {0, 10, 50});
+  scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1});
+  if (Random large = store.Child(5); large.Chance(1, 512)) {
+    scatter(kLargeRevision, large, {1});  // it makes a run ten times as slow
   }
 }
 
-std::vector<PlannedOperation> DrawInspections(const Settings& settings, Random random) {
-  std::vector<PlannedOperation> reads;
-  for (std::int64_t left = Pick(random, {0, 10, 50}); left > 0; --left) {
-    PlannedOperation& read = reads.emplace_back();
-    read.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us));
-    read.client = random.Below(static_cast<std::uint64_t>(settings.clients));
-    read.action = ClientAction::kInspect;
-    read.keys = {random.Below(static_cast<std::uint64_t>(settings.keys))};
-    read.consistency =
-        random.Chance(1, 3) ? Consistency::kSerializable : Consistency::kLinearizable;
-  }
-  return reads;
-}
-
-std::vector<PlannedOperation> DrawInterference(const Settings& settings, Random random) {
-  std::vector<PlannedOperation> operations;
-  for (std::int64_t left = Pick(random, {0, 0, 4, 16}); left > 0; --left) {
-    operations.push_back(
-        {.at = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us)),
-         .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
-         .action = random.Chance(1, 2) ? ClientAction::kRevokeAny : ClientAction::kDeleteAny,
-         .keys = {0}});
-  }
-  return operations;
-}
-
-}  // namespace lockstep::sim
+}  // namespace lockstep::sim::generate

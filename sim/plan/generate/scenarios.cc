@@ -1,22 +1,24 @@
-#include "sim/plan/generate/scenarios.h"
+// Faults that matter only together, and runs about one subject. Drawn one by one they would hardly ever meet. Each
+// function decides whether a plan gets what it adds.
 
 #include <algorithm>
 #include <utility>
 
 #include "sim/base/pick.h"
-#include "sim/faults/faults.h"
+#include "sim/plan/generate/draft.h"
 #include "sim/workload/actions.h"
 
-namespace lockstep::sim {
+namespace lockstep::sim::generate {
 namespace {
 
+using enum FaultKind;
+
 bool SetsClocks(FaultKind kind) {
-  return kind == FaultKind::kClockJump || kind == FaultKind::kClockStepBack ||
-         kind == FaultKind::kClockStall || kind == FaultKind::kClockDrift;
+  return kind == kClockJump || kind == kClockStepBack || kind == kClockStall || kind == kClockDrift;
 }
 
 // What clients write in a second, in bytes, if all goes well.
-std::int64_t BytesPerSecond(const Plan& plan) {
+std::int64_t BytesPerSecond(const Draft& plan) {
   const auto writes =
       std::count_if(plan.operations.begin(), plan.operations.end(),
                     [](const PlannedOperation& each) { return each.action != ClientAction::kGet; });
@@ -26,7 +28,7 @@ std::int64_t BytesPerSecond(const Plan& plan) {
 
 // Links like those between sites, and values that fill them. Nothing is lost on the way, as on a
 // stream, but by the sender's own doing.
-void NarrowLinks(Random random, Plan& plan) {
+void NarrowLinks(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   // As the server has them: timeouts that are shorter than what such a link needs for an append
   // make anybody send again.
@@ -59,12 +61,12 @@ void NarrowLinks(Random random, Plan& plan) {
 }
 
 // A drill applies the log with the bounds of a server.
-void RemoveDrills(Plan& plan) {
+void RemoveDrills(Draft& plan) {
   std::erase_if(plan.faults, [](const Fault& fault) { return RowOf(fault.kind).is_drill; });
 }
 
 // A response holds one key of a script, and not many. Only scripts that can read in pages stay.
-void ShrinkResponses(Random random, Plan& plan) {
+void ShrinkResponses(Random random, Draft& plan) {
   if (plan.settings.upgrade != 0 || plan.settings.auth != 0 || !random.Chance(1, 6)) {
     return;
   }
@@ -76,63 +78,64 @@ void ShrinkResponses(Random random, Plan& plan) {
   RemoveDrills(plan);
 }
 
-}  // namespace
-
-void StallSomeIsolatedLeaders(Random random, std::vector<Fault>& faults) {
-  std::vector<Fault> stalls;
-  for (const Fault& fault : faults) {
-    if (fault.kind == FaultKind::kIsolate && fault.node == kWhoeverLeads && random.Chance(1, 3)) {
-      Fault stall = fault;
-      stall.kind = FaultKind::kClockStall;
-      stalls.push_back(stall);
+// Stops the clocks of some isolated leaders. A leader that is cut off deposes itself by its clock
+// (check-quorum, §6.2); one whose clock stands still goes on leading as far as it knows, and only
+// the quorum that each read asks for keeps it from answering with old data.
+void StallSomeIsolatedLeaders(Random random, Draft& plan) {
+  for (Fault fault : std::vector(plan.faults)) {
+    if (fault.kind == kIsolate && fault.node == kWhoeverLeads && random.Chance(1, 3)) {
+      fault.kind = kClockStall;
+      plan.faults.push_back(fault);
     }
   }
-  faults.insert(faults.end(), stalls.begin(), stalls.end());
 }
 
-void CutStartsAfterFailedSyncs(Random random, std::vector<Fault>& faults) {
-  std::vector<Fault> cuts;
-  for (const Fault& fault : faults) {
-    if (fault.kind == FaultKind::kSyncError && random.Chance(2, 3)) {
-      Fault cut = fault;
-      cut.kind = FaultKind::kCrashInStart;
-      cut.at = fault.at + Microseconds(fault.lasts.ns / 1000 * 3 / 4);  // it is down by then
-      cut.amount = random.Between(1, 60);
-      cuts.push_back(cut);
+// Cuts the power in the start that follows a failed sync. Such a start reads what the disk may
+// never have got, and only a power cut in the middle of it tells whether the node knows that.
+void CutStartsAfterFailedSyncs(Random random, Draft& plan) {
+  for (Fault fault : std::vector(plan.faults)) {
+    if (fault.kind == kSyncError && random.Chance(2, 3)) {
+      fault.kind = kCrashInStart;
+      fault.at = fault.at + Microseconds(fault.lasts.ns / 1000 * 3 / 4);  // it is down by then
+      fault.amount = random.Between(1, 60);
+      plan.faults.push_back(fault);
     }
   }
-  faults.insert(faults.end(), cuts.begin(), cuts.end());
 }
 
-void LoseOneAtTheEnd(const Settings& settings, const std::vector<std::uint64_t>& victims,
-                     Random random, std::vector<Fault>& faults) {
-  if (victims.empty() || !random.Chance(1, 5)) {
+// Loses a node for good shortly before the faults end. With all nodes back somebody can always be
+// elected; some clusters have to come right without one.
+void LoseOneAtTheEnd(Random random, Draft& plan) {
+  const Settings& settings = plan.settings;
+  if (plan.victims.empty() || !random.Chance(1, 5)) {
     return;
   }
   const std::int64_t at_us =
       settings.fault_phase_us * 9 / 10 + random.Between(0, settings.fault_phase_us / 10 - 1);
-  faults.push_back({.at = SimTime{} + Microseconds(at_us),
-                    .kind = FaultKind::kWipe,
-                    .node = victims[random.Below(victims.size())],
-                    .lasts = Microseconds(settings.election_timeout_us)});
+  plan.Add(kWipe, at_us, plan.victims[random.Below(plan.victims.size())],
+           settings.election_timeout_us);
 }
 
-void CutSomeFirstStarts(const Settings& settings, Random random, std::vector<Fault>& faults) {
+// Cuts the power in some nodes' first start, when files are made.
+void CutSomeFirstStarts(Random random, Draft& plan) {
+  const Settings& settings = plan.settings;
   if (!random.Chance(1, 4)) {
     return;
   }
-  for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(settings.nodes); ++id) {
+  for (std::uint64_t id = 1; id <= plan.nodes(); ++id) {
     if (random.Chance(1, 2)) {
-      Fault cut{.kind = FaultKind::kCrashInStart, .node = id};
-      cut.amount = random.Between(1, 60);
-      cut.lasts = Microseconds(random.Between(1, 2 * settings.election_timeout_us));
-      faults.push_back(cut);
+      const std::int64_t change = random.Between(1, 60);
+      plan.Add(kCrashInStart, 0, id, random.Between(1, 2 * settings.election_timeout_us)).amount =
+          change;
     }
   }
 }
 
-void TrySomeAlone(const Settings& settings, Random random, std::vector<Fault>& faults) {
-  const auto members = static_cast<std::uint64_t>(settings.nodes - settings.spares);
+// Lets machines be clusters by themselves before they are started with the others. The others wait
+// until such a machine was made anew, so it must not be lost for good before.
+void TrySomeAlone(Random random, Draft& plan) {
+  const Settings& settings = plan.settings;
+  const std::uint64_t members = Founders(settings);
   if (members == 1 || !random.Chance(1, settings.upgrade == 2 ? 2 : members < 5 ? 10 : 5)) {
     return;
   }
@@ -140,38 +143,34 @@ void TrySomeAlone(const Settings& settings, Random random, std::vector<Fault>& f
   const std::uint64_t count = random.Chance(2, 3) ? 1 : 1 + random.Below(members);
   for (std::uint64_t i = 0; i < count; ++i) {
     const std::uint64_t node = 1 + (first + i) % members;
-    std::erase_if(faults, [node](const Fault& fault) {
+    std::erase_if(plan.faults, [node](const Fault& fault) {
       return RowOf(fault.kind).damages_files && fault.node == node;
     });
-    faults.push_back(
-        {.kind = FaultKind::kTriedAlone,
-         .node = node,
-         .lasts = Microseconds(settings.election_timeout_us * Pick(random, {1, 4, 10, 20})),
-         .amount = Pick(random, {0, 1, 5, 50})});
-    if (const Duration trial = faults.back().lasts; random.Chance(1, 2)) {
+    const std::int64_t trial_us = settings.election_timeout_us * Pick(random, {1, 4, 10, 20});
+    plan.Add(kTriedAlone, 0, node, trial_us).amount = Pick(random, {0, 1, 5, 50});
+    if (random.Chance(1, 2)) {
       // The others bootstrap before they meet it.
-      faults.push_back({.kind = FaultKind::kIsolate, .node = node, .lasts = trial * 3 / 4});
+      plan.Add(kIsolate, 0, node, trial_us * 3 / 4);
       if (members >= 5) {
         // And they get no origin before they have heard from all.
-        faults.push_back(
-            {.kind = FaultKind::kIsolate, .node = 1 + node % members, .lasts = trial * 2});
+        plan.Add(kIsolate, 0, 1 + node % members, trial_us * 2);
       }
     }
   }
 }
 
-void KeepOneAway(const Settings& settings, Random random, std::vector<Fault>& faults) {
+// Isolates one node for so long that it has much to catch up on when the faults end.
+void KeepOneAway(Random random, Draft& plan) {
+  const Settings& settings = plan.settings;
   if (settings.nodes < 3 || !random.Chance(1, 5)) {
     return;
   }
   const std::int64_t at_us = random.Between(0, settings.fault_phase_us / 2);
-  faults.push_back({.at = SimTime{} + Microseconds(at_us),
-                    .kind = FaultKind::kIsolate,
-                    .node = 1 + random.Below(static_cast<std::uint64_t>(settings.nodes)),
-                    .lasts = Microseconds(settings.fault_phase_us)});
+  plan.Add(kIsolate, at_us, 1 + random.Below(plan.nodes()), settings.fault_phase_us);
 }
 
-void RemoveOneDuringItsSnapshot(Random random, Plan& plan) {
+// In some runs a member is away until it needs a snapshot, and is removed while it receives one.
+void RemoveOneDuringItsSnapshot(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   if (Founders(settings) < 3 || !random.Chance(1, 15)) {
     return;
@@ -185,29 +184,30 @@ void RemoveOneDuringItsSnapshot(Random random, Plan& plan) {
     plan.faults.clear();  // so that its leader stays
   }
   const std::uint64_t node = 1 + random.Below(Founders(settings));
-  const SimTime leaves = SimTime{} + Microseconds(random.Between(0, settings.fault_phase_us / 3));
-  const Duration away = Microseconds(settings.fault_phase_us / 4);
-  plan.faults.push_back({.at = leaves, .kind = FaultKind::kIsolate, .node = node, .lasts = away});
-  for (const FaultKind kind : {FaultKind::kPause, FaultKind::kLeave}) {
-    Fault fault{.at = leaves + away, .kind = kind, .node = node};
-    fault.lasts = RowOf(kind).lasts ? Microseconds(settings.snapshot_timeout_us) : Duration();
-    fault.trigger = Probe::kSnapshotPartSent;
-    plan.faults.push_back(fault);
+  const std::int64_t leaves_us = random.Between(0, settings.fault_phase_us / 3);
+  const std::int64_t away_us = settings.fault_phase_us / 4;
+  plan.Add(kIsolate, leaves_us, node, away_us);
+  for (const FaultKind kind : {kPause, kLeave}) {
+    plan.Add(kind, leaves_us + away_us, node, settings.snapshot_timeout_us).trigger =
+        Probe::kSnapshotPartSent;
   }
 }
 
-void KeepOneFromTheFounding(const Settings& settings, Random random, std::vector<Fault>& faults) {
-  const auto members = static_cast<std::uint64_t>(settings.nodes - settings.spares);
+// Keeps a node of the first release away while the cluster is founded, so that it can tell nobody
+// which commands it can read.
+void KeepOneFromTheFounding(Random random, Draft& plan) {
+  const Settings& settings = plan.settings;
+  const std::uint64_t members = Founders(settings);
   if (settings.upgrade < 2 || members < 3 || !random.Chance(1, 2)) {
     return;
   }
-  faults.push_back(
-      {.kind = FaultKind::kIsolate,
-       .node = 2 * (1 + random.Below(members / 2)),
-       .lasts = Microseconds(settings.election_timeout_us * Pick(random, {5, 10, 20}))});
+  const std::uint64_t node = 2 * (1 + random.Below(members / 2));
+  plan.Add(kIsolate, 0, node, settings.election_timeout_us * Pick(random, {5, 10, 20}));
 }
 
-void DuelForLeases(Random random, Plan& plan) {
+// Makes some runs about leases: all clocks are as wrong as the bound just allows, and leadership is
+// challenged again and again while a lease may last.
+void DuelForLeases(Random random, Draft& plan) {
   if (!random.Chance(1, 8)) {
     return;
   }
@@ -219,23 +219,15 @@ void DuelForLeases(Random random, Plan& plan) {
     clock.drift_ppm = random.Chance(1, 2) ? 100'000 : -100'000;
   }
   std::erase_if(plan.faults, [](const Fault& fault) { return SetsClocks(fault.kind); });
-  const auto members = static_cast<std::uint64_t>(settings.nodes - settings.spares);
+  const std::uint64_t members = Founders(settings);
   if (members < 3) {
     return;
   }
   const std::int64_t timeout = settings.election_timeout_us;
-  const auto add = [&](FaultKind kind, std::int64_t at_us, std::int64_t lasts_us,
-                       std::uint64_t node, std::uint64_t peer = 0) {
-    plan.faults.push_back({.at = SimTime{} + Microseconds(at_us),
-                           .kind = kind,
-                           .node = node,
-                           .peer = peer,
-                           .lasts = Microseconds(lasts_us)});
-  };
   for (std::int64_t at_us = random.Between(0, 10 * timeout); at_us < settings.fault_phase_us;
        at_us += random.Between(6 * timeout, 15 * timeout)) {
     if (random.Chance(1, 2)) {
-      add(FaultKind::kIsolate, at_us, 2 * timeout, kWhoeverLeads);
+      plan.Add(kIsolate, at_us, kWhoeverLeads, 2 * timeout);
       continue;
     }
     // A minority is cut off from the leader, which is most likely one of those named here, and
@@ -245,21 +237,22 @@ void DuelForLeases(Random random, Plan& plan) {
     const std::int64_t restart_us = at_us + random.Between(timeout, 3 * timeout);
     // Who lacks what was committed meanwhile is not elected: nobody writes.
     for (std::int64_t client = 0; client < settings.clients; ++client) {
-      plan.faults.push_back(
-          {.at = SimTime{} + Microseconds(std::max<std::int64_t>(0, at_us - timeout / 4)),
-           .kind = FaultKind::kClientPause,
-           .lasts = Microseconds(restart_us - at_us + timeout / 4),
-           .client = static_cast<std::uint64_t>(client)});
+      plan.Add(kClientPause, std::max<std::int64_t>(0, at_us - timeout / 4), 1,
+               restart_us - at_us + timeout / 4)
+          .client = static_cast<std::uint64_t>(client);
     }
     for (std::uint64_t i = 1; i <= (members + 1) / 2; ++i) {
-      add(FaultKind::kCutLink, at_us, 4 * timeout, kWhoeverLeads, (last + i) % members + 1);
+      plan.Add(kCutLink, at_us, kWhoeverLeads, 4 * timeout).peer = (last + i) % members + 1;
     }
-    add(FaultKind::kCutLink, restart_us, timeout, kWhoeverLeads, last + 1);
-    add(FaultKind::kCrash, restart_us, timeout / 20, last + 1);
+    plan.Add(kCutLink, restart_us, kWhoeverLeads, timeout).peer = last + 1;
+    plan.Add(kCrash, restart_us, last + 1, timeout / 20);
   }
 }
 
-void OvertakeLeaders(Random random, Plan& plan) {
+// Makes some runs about leaders that take many commands which they cannot commit, while the others
+// go on with few and compact their logs at once. Such a leader then gets a snapshot that ends
+// before its own log does, and the power is cut before the rest of that log is written over.
+void OvertakeLeaders(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   if (settings.nodes - settings.spares < 3 || !random.Chance(1, 10)) {
     return;
@@ -269,31 +262,23 @@ void OvertakeLeaders(Random random, Plan& plan) {
   settings.session_permille = 1000;
   settings.in_flight_max = 16;
   settings.attempt_timeout_us = 20 * timeout;  // nobody brings the others the same commands
-  const auto add = [&](FaultKind kind, std::int64_t at_us, std::int64_t lasts_us) {
-    plan.faults.push_back({.at = SimTime{} + Microseconds(at_us),
-                           .kind = kind,
-                           .node = kWhoeverLeads,
-                           .lasts = Microseconds(lasts_us)});
-  };
   for (std::int64_t at_us = random.Between(2 * timeout, 10 * timeout);
        at_us < settings.fault_phase_us; at_us += random.Between(10 * timeout, 40 * timeout)) {
     const std::int64_t back_us = at_us + random.Between(3 * timeout, 6 * timeout);
-    add(FaultKind::kIsolate, at_us, back_us - at_us);
+    plan.Add(kIsolate, at_us, kWhoeverLeads, back_us - at_us);
     for (std::int64_t i = 0; i < 4 * settings.clients; ++i) {
-      plan.operations.push_back(
-          {.at = SimTime{} + Microseconds(at_us + random.Between(1, timeout / 2)),
-           .client = static_cast<std::uint64_t>(i % settings.clients),
-           .action = ClientAction::kPut,
-           .keys = {random.Below(static_cast<std::uint64_t>(settings.keys))}});
+      const std::int64_t after_us = random.Between(1, timeout / 2);
+      plan.Add(ClientAction::kPut, at_us + after_us, random).client =
+          static_cast<std::uint64_t>(i % settings.clients);
     }
-    add(FaultKind::kCheckpoint, back_us - timeout / 2, 0);
-    plan.faults.push_back({.at = SimTime{} + Microseconds(back_us + random.Between(1, 2 * timeout)),
-                           .kind = FaultKind::kCrashAll,
-                           .lasts = Microseconds(timeout / 10)});
+    plan.Add(kCheckpoint, back_us - timeout / 2, kWhoeverLeads);
+    plan.Add(kCrashAll, back_us + random.Between(1, 2 * timeout), 1, timeout / 10);
   }
 }
 
-void LetFaultsLast(Random random, Plan& plan) {
+// Leaves some runs with few faults that last long: some voters are cut off from some others all the
+// while, and a majority is not concerned. It must get on, and nobody may work in vain.
+void LetFaultsLast(Random random, Draft& plan) {
   if (!random.Chance(1, 6)) {
     return;
   }
@@ -306,10 +291,9 @@ void LetFaultsLast(Random random, Plan& plan) {
     NarrowLinks(random.Child(0), plan);
   }
   std::erase_if(plan.faults, [](const Fault& fault) {
-    return fault.kind != FaultKind::kPrefer && fault.kind != FaultKind::kTransfer &&
-           fault.kind != FaultKind::kCheckpoint;
+    return fault.kind != kPrefer && fault.kind != kTransfer && fault.kind != kCheckpoint;
   });
-  const auto members = static_cast<std::uint64_t>(settings.nodes - settings.spares);
+  const std::uint64_t members = Founders(settings);
   if (members < 3) {
     return;
   }
@@ -322,25 +306,22 @@ void LetFaultsLast(Random random, Plan& plan) {
     const std::uint64_t majority = members / 2 + 1;
     if (random.Chance(1, 2)) {
       // Somebody prefers one of them, who may reach the leader and not much else.
-      plan.faults.push_back({.at = SimTime{} + Microseconds(at_us),
-                             .kind = FaultKind::kPrefer,
-                             .node = 1 + (majority + turn) % members});
+      plan.Add(kPrefer, at_us, 1 + (majority + turn) % members);
     }
     for (std::uint64_t i = majority; i < members; ++i) {
       for (std::uint64_t j = 0; j < i; ++j) {
         if (random.Chance(2, 3)) {
-          plan.faults.push_back({.at = SimTime{} + Microseconds(at_us),
-                                 .kind = FaultKind::kCutLink,
-                                 .node = 1 + (i + turn) % members,
-                                 .peer = 1 + (j + turn) % members,
-                                 .lasts = Microseconds(lasts_us * 9 / 10)});
+          plan.Add(kCutLink, at_us, 1 + (i + turn) % members, lasts_us * 9 / 10).peer =
+              1 + (j + turn) % members;
         }
       }
     }
   }
 }
 
-void SlowDownAllDisks(Random random, Plan& plan) {
+// Leaves some runs with one fault: from the start on, every sync of every node takes longer than an
+// election timeout. A leader must be elected, and commit, all the same.
+void SlowDownAllDisks(Random random, Draft& plan) {
   if (!random.Chance(1, 40) || plan.settings.link_bytes_per_second != 0) {
     return;
   }
@@ -348,20 +329,104 @@ void SlowDownAllDisks(Random random, Plan& plan) {
   const std::int64_t sync_us = settings.election_timeout_us * Pick(random, {11, 21, 30}) / 10;
   settings.disk_stall_timeout_us = std::max(settings.disk_stall_timeout_us, 3 * sync_us);
   plan.faults.clear();
-  for (std::uint64_t node = 1; node <= static_cast<std::uint64_t>(settings.nodes); ++node) {
-    plan.faults.push_back(
-        {.kind = FaultKind::kSlowDisk, .node = node, .lasts = kForever, .amount = sync_us});
+  for (std::uint64_t node = 1; node <= plan.nodes(); ++node) {
+    plan.faults.push_back({.kind = kSlowDisk, .node = node, .lasts = kForever, .amount = sync_us});
   }
 }
 
-void KeepMinorityFaulty(Random random, Plan& plan) {
-  using enum FaultKind;
+// Gives some runs in which faults narrow links a queue with room for a few messages only. Senders
+// then lose appends by their own doing, and must begin again where the hole is.
+void ShortenQueues(Random random, Draft& plan) {
+  if (HasFault(plan, kNarrowLink) && random.Chance(1, 3)) {
+    plan.settings.link_queue_bytes = Pick(random, {500, 5'000});
+  }
+}
+
+// Gives some runs users, roles and an administrator who changes them all the time. A few of these have no other
+// clients, and alarms.
+void AddUsers(Random random, Draft& plan) {
+  Settings& settings = plan.settings;
+  if (settings.upgrade != 0 || !random.Chance(1, 5)) {
+    return;
+  }
+  settings.auth = settings.spares == 0 && settings.repair == 0 ? random.Between(1, 2) : 1;
+  settings.jwt = random.Chance(1, 4) ? 1 : 0;
+  const bool has_alarms = random.Chance(1, 5);
+  if (has_alarms) {
+    plan.operations.clear();
+  }
+  const std::int64_t end_us = settings.fault_phase_us + 16 * settings.election_timeout_us;
+  const auto add = [&](ClientAction action, std::int64_t gap_us) {
+    for (std::int64_t at_us = random.Between(0, gap_us); at_us < end_us;
+         at_us += 1 + random.Between(0, gap_us)) {
+      plan.Add(action, at_us, random).keys = {0};
+    }
+  };
+  add(ClientAction::kAuthAdmin, Pick(random, {300'000, 1'500'000}));
+  add(ClientAction::kAuthUser, Pick(random, {300'000, 1'000'000}));
+  if (has_alarms) {
+    add(ClientAction::kAlarm, 3'000'000);
+  }
+}
+
+// Gives some runs limits of requests, and bounds of sessions and replies, that their clients reach.
+void ShrinkBounds(Random random, Draft& plan) {
+  Settings& settings = plan.settings;
+  if (std::any_of(plan.operations.begin(), plan.operations.end(),
+                  [](const PlannedOperation& each) { return RowOf(each.action).is_script(); })) {
+    ShrinkResponses(random.Child(0), plan);  // scripts expect the other limits of a server
+    return;
+  }
+  if (settings.own_limits == 2) {
+    settings.own_limits = 3;
+  }
+  // The first release applies other bounds.
+  if (settings.upgrade != 0 || !random.Chance(1, 3)) {
+    return;
+  }
+  const std::int64_t value = settings.value_bytes + 10;
+  settings.session_permille = 1000;
+  settings.sessions_max =
+      Pick(random, {settings.clients, settings.clients + 1, settings.sessions_max});
+  settings.unacknowledged_replies_max = Pick(random, {1, 2, 8});
+  settings.unacknowledged_reply_bytes_max = Pick(random, {500, 4 << 20});
+  settings.kept_reply_bytes_max = Pick(random, {1, 300 + value, 17 << 20});
+  settings.kept_replies_bytes_max = Pick(random, {1, 4 * (300 + value), 64 << 20});
+  settings.reply_bytes_max = Pick(random, {value, 3 * value, 256 << 20});
+  RemoveDrills(plan);
+}
+
+}  // namespace
+
+void AddScenarios(const Random& seed, Draft& plan) {
+  StallSomeIsolatedLeaders(seed.Child(kStalledLeaders), plan);
+  CutStartsAfterFailedSyncs(seed.Child(kCutsAfterFailedSyncs), plan);
+  LoseOneAtTheEnd(seed.Child(kLastLoss), plan);
+  CutSomeFirstStarts(seed.Child(kFirstStarts), plan);
+  KeepOneAway(seed.Child(kAbsence), plan);
+  KeepOneFromTheFounding(seed.Child(kUpgrade).Child(1), plan);
+  TrySomeAlone(seed.Child(kTrials), plan);
+  if (plan.is_benchmark) {
+    return DuelForLeases(seed.Child(kLeaseDuels), plan);
+  }
+  RemoveOneDuringItsSnapshot(seed.Child(kAbsence).Child(0), plan);
+  DrawMembership(seed.Child(kMembership), plan);
+  DuelForLeases(seed.Child(kLeaseDuels), plan);
+  OvertakeLeaders(seed.Child(kOvertaken), plan);
+  LetFaultsLast(seed.Child(kLastingFaults), plan);
+  SlowDownAllDisks(seed.Child(kLastingFaults).Child(2), plan);
+  AddUsers(seed.Child(kUsers), plan);
+  ShrinkBounds(seed.Child(kBounds), plan);
+  ShortenQueues(seed.Child(kLastingFaults).Child(1), plan);
+}
+
+void KeepMinorityFaulty(Random random, Draft& plan) {
   static constexpr FaultKind kKinds[] = {kCrash,  kPause,     kIsolate, kOneWay,
                                          kOneWay, kDiskStall, kCutLink, kCutLink};
   const Settings& settings = plan.settings;
   const bool has_lasting = std::any_of(plan.faults.begin(), plan.faults.end(),
                                        [](const Fault& fault) { return fault.lasts == kForever; });
-  if (Minority(settings) == 0 || has_lasting || !random.Chance(2, 3)) {
+  if (Minority(settings) == 0 || has_lasting || !random.Chance(3, 4)) {
     return;
   }
   const std::uint64_t members = Founders(settings);
@@ -393,87 +458,4 @@ void KeepMinorityFaulty(Random random, Plan& plan) {
   }
 }
 
-void ShortenQueues(Random random, Plan& plan) {
-  const bool narrows = std::any_of(plan.faults.begin(), plan.faults.end(), [](const Fault& fault) {
-    return fault.kind == FaultKind::kNarrowLink;
-  });
-  if (narrows && random.Chance(1, 3)) {
-    plan.settings.link_queue_bytes = Pick(random, {500, 5'000});
-  }
-}
-
-void CorrelateFaults(const Settings& settings, Random random, std::vector<Fault>& faults) {
-  std::vector<Fault> copies;
-  for (const Fault& fault : faults) {
-    const FaultRow& row = RowOf(fault.kind);
-    if (!row.harms_node || row.damages_files || row.is_beyond_model ||
-        !random.Child(static_cast<std::uint64_t>(fault.kind)).Chance(1, 6)) {
-      continue;
-    }
-    for (std::uint64_t node = 1; node <= static_cast<std::uint64_t>(settings.nodes); ++node) {
-      if (node != fault.node && random.Chance(1, 2)) {
-        Fault& copy = copies.emplace_back(fault);
-        copy.node = node;
-        copy.at = copy.at + Microseconds(random.Between(0, settings.election_timeout_us));
-      }
-    }
-  }
-  faults.insert(faults.end(), copies.begin(), copies.end());
-}
-
-void AddUsers(Random random, Plan& plan) {
-  Settings& settings = plan.settings;
-  if (settings.upgrade != 0 || !random.Chance(1, 5)) {
-    return;
-  }
-  settings.auth = settings.spares == 0 && settings.repair == 0 ? random.Between(1, 2) : 1;
-  settings.jwt = random.Chance(1, 4) ? 1 : 0;
-  const bool has_alarms = random.Chance(1, 5);
-  if (has_alarms) {
-    plan.operations.clear();
-  }
-  const std::int64_t end_us = settings.fault_phase_us + 16 * settings.election_timeout_us;
-  const auto add = [&](ClientAction action, std::int64_t gap_us) {
-    for (std::int64_t at_us = random.Between(0, gap_us); at_us < end_us;
-         at_us += 1 + random.Between(0, gap_us)) {
-      plan.operations.push_back(
-          {.at = SimTime{} + Microseconds(at_us),
-           .client = random.Below(static_cast<std::uint64_t>(settings.clients)),
-           .action = action,
-           .keys = {0}});
-    }
-  };
-  add(ClientAction::kAuthAdmin, Pick(random, {300'000, 1'500'000}));
-  add(ClientAction::kAuthUser, Pick(random, {300'000, 1'000'000}));
-  if (has_alarms) {
-    add(ClientAction::kAlarm, 3'000'000);
-  }
-}
-
-void ShrinkBounds(Random random, Plan& plan) {
-  Settings& settings = plan.settings;
-  if (std::any_of(plan.operations.begin(), plan.operations.end(),
-                  [](const PlannedOperation& each) { return RowOf(each.action).is_script(); })) {
-    ShrinkResponses(random.Child(0), plan);  // scripts expect the other limits of a server
-    return;
-  }
-  if (settings.own_limits == 2) {
-    settings.own_limits = 3;
-  }
-  // The first release applies other bounds.
-  if (settings.upgrade != 0 || !random.Chance(1, 3)) {
-    return;
-  }
-  const std::int64_t value = settings.value_bytes + 10;
-  settings.session_permille = 1000;
-  settings.sessions_max =
-      Pick(random, {settings.clients, settings.clients + 1, settings.sessions_max});
-  settings.unacknowledged_replies_max = Pick(random, {1, 2, 8});
-  settings.unacknowledged_reply_bytes_max = Pick(random, {500, 4 << 20});
-  settings.kept_reply_bytes_max = Pick(random, {1, 300 + value, 17 << 20});
-  settings.kept_replies_bytes_max = Pick(random, {1, 4 * (300 + value), 64 << 20});
-  settings.reply_bytes_max = Pick(random, {value, 3 * value, 256 << 20});
-  RemoveDrills(plan);
-}
-
-}  // namespace lockstep::sim
+}  // namespace lockstep::sim::generate

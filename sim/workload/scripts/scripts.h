@@ -19,6 +19,8 @@ void ScanKeys(User& user);
 void WatchKeys(User& user);
 // Watches that resume at other members, until their process is killed.
 void WatchUntilTheEnd(User& user);
+// Keeps many calls open on one connection and reads no response, until its process is killed.
+void ReadNothing(User& user);
 // One call of the Lease service.
 void UseLease(User& user);
 // Waits for a lock, holds it and releases it; or gives up.

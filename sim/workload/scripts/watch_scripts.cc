@@ -6,6 +6,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "sim/base/pick.h"
 #include "sim/trace/describe.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -361,6 +362,47 @@ void WatchUntilTheEnd(User& user) {
     left.reset();
     watches = stream->Resumptions();
     user.process.Sleep(user.DrawTime(user.election_timeout() / (user.has_faults() ? 2 : 20)));
+  }
+}
+
+void ReadNothing(User& user) {
+  SimTransport transport(
+      user.world.calls, user.process,
+      {.client = user.operation.client, .connection = user.number, .is_stalled = true});
+  pb::RangeRequest list;
+  list.set_key("k");
+  list.set_range_end("v");
+  pb::WatchRequest watch;
+  watch.mutable_create_request()->set_key("k");
+  watch.mutable_create_request()->set_range_end("v");
+  watch.mutable_create_request()->set_prev_kv(true);
+  const auto open = [&](std::string_view method, const google::protobuf::Message& request) {
+    std::unique_ptr<net::CallStream> call =
+        transport.Open(user.node(user.DrawMember()).addresses().client.ToString(), method, {});
+    call->Write(request.SerializeAsString());
+    return call;
+  };
+  // One watch stream, since two can exhaust a tiny budget for large events (docs/reference/memory.md).
+  std::unique_ptr<net::CallStream> watches;
+  std::deque<std::unique_ptr<net::CallStream>> calls;
+  for (;; user.process.Sleep(user.DrawTime(user.election_timeout() * 4))) {
+    if (watches == nullptr || user.OneIn(4)) {
+      watches.reset();
+      user.process.Sleep(user.election_timeout() / 10);
+      watches = open("/etcdserverpb.Watch/Watch", watch);
+    }
+    for (std::int64_t left = Pick(user.random, {1, 4, 16}); left > 0; --left) {
+      list.set_serializable(user.OneIn(2));
+      calls.push_back(user.OneIn(40)
+                          ? open("/etcdserverpb.Maintenance/Snapshot", pb::SnapshotRequest())
+                      : user.OneIn(4) ? open("/etcdserverpb.KV/RangeStream", list)
+                                      : open("/etcdserverpb.KV/Range", list));
+      calls.back()->CloseWrites();
+      user.world.probes.Count(Probe::kResponseNotRead);
+    }
+    while (calls.size() > 24) {
+      calls.pop_front();
+    }
   }
 }
 

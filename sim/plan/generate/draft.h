@@ -1,0 +1,111 @@
+// A plan while it is being drawn, and the steps that draw.cc applies to it. Each step leaves faults and operations in
+// any order.
+
+#ifndef LOCKSTEP_SIM_PLAN_GENERATE_DRAFT_H_
+#define LOCKSTEP_SIM_PLAN_GENERATE_DRAFT_H_
+
+#include <cstdint>
+#include <vector>
+
+#include "core/random.h"
+#include "sim/faults/faults.h"
+#include "sim/plan/plan.h"
+
+namespace lockstep::sim::generate {
+
+// The streams of a seed. Their numbers are part of what a seed means.
+enum Stream : std::uint64_t {
+  kShape = 1,
+  kRaftSettings,
+  kNetworkSettings,
+  kDiskSettings,
+  kClocks,
+  kOperations,
+  kStalledLeaders,
+  kVictims,
+  kLastLoss,
+  kFirstStarts,
+  kAbsence,
+  kOperators,
+  kReads,
+  kLeaseDuels,
+  kSnapshots,
+  kRepair,
+  kLastingFaults,
+  kOwnLimits,
+  kUpgrade,
+  kTrials,
+  kOvertaken,
+  kStore,
+  kServices = 70,
+  kScripts,
+  kValues = 78,
+  kMembership = 80,
+  kTriggers = 85,
+  kCorrelation,
+  kBounds,
+  kInspections,
+  kCutsAfterFailedSyncs = 90,
+  kUsers,
+  kApplication,
+  kDensity,
+  kLivenessLoad,
+  kOutsiders,
+  kBuggify,
+  kInterference,
+  kStalls,
+  kFaults = 100,  // plus the kind
+};
+
+struct Draft : Plan {
+  // The results of both are valid until the next call.
+  Fault& Add(FaultKind kind, std::int64_t at_us, std::uint64_t node, std::int64_t lasts_us = 0) {
+    return faults.emplace_back(Fault{.at = SimTime{} + Microseconds(at_us),
+                                     .kind = kind,
+                                     .node = node,
+                                     .lasts = Microseconds(RowOf(kind).lasts ? lasts_us : 0)});
+  }
+  // Draws the client and one key.
+  PlannedOperation& Add(ClientAction action, std::int64_t at_us, Random& random) {
+    return operations.emplace_back(PlannedOperation{.at = SimTime{} + Microseconds(at_us),
+                                                    .client = DrawClient(random),
+                                                    .action = action,
+                                                    .keys = {DrawKey(random)}});
+  }
+  std::uint64_t DrawClient(Random& random) const {
+    return random.Below(static_cast<std::uint64_t>(settings.clients));
+  }
+  std::uint64_t DrawKey(Random& random) const {
+    return random.Below(static_cast<std::uint64_t>(settings.keys));
+  }
+  std::uint64_t nodes() const { return static_cast<std::uint64_t>(settings.nodes); }
+
+  // A dense plan has a shorter fault phase, with more faults and fewer operations in each second.
+  bool is_dense = false;
+  bool is_benchmark = false;                // it has only the simplest operations and scenarios
+  std::vector<std::uint64_t> victims = {};  // the first members whose files may be corrupted
+};
+
+// All that clients do. `seed` is the parent of all streams, here and below.
+void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan);
+
+// Faults that matter only together, and runs about one subject.
+void AddScenarios(const Random& seed, Draft& plan);
+
+// Draws how the cluster bootstraps and which API its operators use. Adds faults during the bootstrap, joins
+// and repairs, which are too short for faults at random times.
+void DrawMembership(Random random, Draft& plan);
+
+// In most plans, faults of a minority last through the liveness phase.
+void KeepMinorityFaulty(Random random, Draft& plan);
+
+// Replaces the plan's operations with the application's. The faults stay, and clients get more. Settings that would
+// change what the API promises get their defaults.
+void TurnIntoPlanOf(const Application& application, Random random, Draft& plan);
+
+// Gives some runs a state machine and its clients, beside all else.
+void AddCounters(Random random, Draft& plan);
+
+}  // namespace lockstep::sim::generate
+
+#endif  // LOCKSTEP_SIM_PLAN_GENERATE_DRAFT_H_
