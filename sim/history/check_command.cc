@@ -1,28 +1,13 @@
 #include "sim/history/check_command.h"
 
-#include <algorithm>
 #include <ostream>
+#include <set>
 
 #include "sim/history/file.h"
 #include "sim/history/linearizability.h"
 
 namespace lockstep::sim {
 namespace {
-
-// Worse ones are higher.
-int Severity(CheckExit exit) {
-  switch (exit) {
-    case kCheckLinearizable:
-      return 0;
-    case kCheckGaveUp:
-      return 1;
-    case kCheckIllegal:
-      return 2;
-    case kCheckBadInput:
-      return 3;
-  }
-  return 3;
-}
 
 CheckExit CheckFile(const std::string& file, std::optional<history::Model> model, std::ostream& out,
                     std::ostream& err) {
@@ -40,27 +25,20 @@ CheckExit CheckFile(const std::string& file, std::optional<history::Model> model
       << ", " << read->operations.size() << " operations, " << report->groups << " key groups, "
       << report->steps << " steps)\n";
   for (const history::Violation& violation : report->violations) out << violation.text;
-  switch (report->verdict) {
-    case history::Verdict::kLinearizable:
-      return kCheckLinearizable;
-    case history::Verdict::kIllegal:
-      return kCheckIllegal;
-    case history::Verdict::kGaveUp:
-      return kCheckGaveUp;
-  }
-  return kCheckBadInput;
+  if (report->verdict == history::Verdict::kGaveUp) return kCheckGaveUp;
+  return report->verdict == history::Verdict::kIllegal ? kCheckIllegal : kCheckLinearizable;
 }
 
 }  // namespace
 
 int CheckFiles(const std::vector<std::string>& files, std::optional<history::Model> model,
                std::ostream& out, std::ostream& err) {
-  CheckExit worst = kCheckLinearizable;
-  for (const std::string& file : files) {
-    const CheckExit exit = CheckFile(file, model, out, err);
-    if (Severity(exit) > Severity(worst)) worst = exit;
+  std::set<CheckExit> exits;
+  for (const std::string& file : files) exits.insert(CheckFile(file, model, out, err));
+  for (const CheckExit worst : {kCheckBadInput, kCheckIllegal, kCheckGaveUp}) {
+    if (exits.contains(worst)) return worst;
   }
-  return worst;
+  return kCheckLinearizable;
 }
 
 }  // namespace lockstep::sim

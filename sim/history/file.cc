@@ -56,189 +56,136 @@ std::optional<std::string> Unescape(std::string_view text) {
   return out;
 }
 
-// Calls visit(text) for every key and value of the operation, also of its result.
-template <class Visit>
-void VisitStrings(const Operation& operation, const Visit& visit) {
-  const auto visit_value = [&](const Value& value) {
-    if (value) visit(*value);
-  };
-  const auto visit_steps = [&](const std::vector<Step>& steps) {
-    for (const Step& step : steps) {
-      visit(step.key);
-      visit_value(step.value);
-    }
-  };
-  visit(operation.key);
-  visit_value(operation.value);
-  visit_value(operation.expected);
-  visit_value(operation.seen);
-  for (const Condition& condition : operation.conditions) {
-    visit(condition.key);
-    visit_value(condition.value);
-  }
-  visit_steps(operation.steps);
-  visit_steps(operation.else_steps);
-  for (const StepResult& result : operation.results) {
-    visit_value(result.value);
-    for (const std::string& element : result.list) visit(element);
+// Passes the fields that hold the operation's arguments to a Writer or a Reader.
+template <class Line, class Op>
+void VisitArguments(Line& line, Model model, Op& operation) {
+  switch (operation.action) {
+    case Action::kGet:
+    case Action::kDelete:
+      line.Field("key", operation.key);
+      break;
+    case Action::kWrite:
+      line.Field("value", operation.value);
+      break;
+    case Action::kPut:
+    case Action::kAppend:
+      line.Field("key", operation.key);
+      line.NonNullField("value", operation.value);
+      break;
+    case Action::kCas:
+      if (model != Model::kRegister) line.Field("key", operation.key);
+      line.Field("from", operation.expected);
+      line.Field("to", operation.value);
+      break;
+    case Action::kTxn:
+      line.Field("args", operation.steps);
+      break;
+    case Action::kCondTxn:
+      line.Field("if", operation.conditions);
+      line.Field("then", operation.steps);
+      line.Field("else", operation.else_steps);
+      break;
+    case Action::kRead:
+    case Action::kAcquire:
+    case Action::kRelease:
+      break;
   }
 }
 
-bool NeedsEscape(const History& history) {
-  bool needed = history.initial && !IsUtf8(*history.initial);
-  for (const Operation& operation : history.operations) {
-    VisitStrings(operation, [&](const std::string& text) { needed = needed || !IsUtf8(text); });
-    for (const StepResult& result : operation.results) {
-      needed = needed || result.value == kNoClaim;
-    }
-    if (needed) return true;
+// The same for its result. False if the action has none.
+template <class Line, class Op>
+bool VisitResult(Line& line, Op& operation) {
+  switch (operation.action) {
+    case Action::kRead:
+    case Action::kGet:
+      line.Field("result", operation.seen);
+      return true;
+    case Action::kDelete:
+    case Action::kCas:
+      line.Field("result", operation.succeeded);
+      return true;
+    case Action::kTxn:
+      line.Field("result", operation.results);
+      return true;
+    case Action::kCondTxn:
+      line.BranchField("result", operation.succeeded, operation.results);
+      return true;
+    default:
+      return false;
   }
-  return needed;
 }
 
 class Writer {
  public:
-  Writer(std::ostream& out, bool escape) : out_(out), escape_(escape) {}
+  explicit Writer(bool escape) : escape_(escape) {}
 
-  void Header(const History& history) {
-    OrderedJson line;
-    line["format"] = kFormat;
-    line["name"] = history.name;
-    line["model"] = Name(history.model);
-    line["initial"] = Of(history.initial);
-    line["ops"] = history.operations.size();
-    line["source"] = history.source;
-    if (escape_) line["escape"] = kPercent;
-    out_ << line.dump() << '\n';
+  // Calls emit(line) for the header and for each operation.
+  template <class Emit>
+  void Write(const History& history, const Emit& emit) {
+    line_ = {{"format", kFormat},
+             {"name", history.name},
+             {"model", Name(history.model)},
+             {"initial", Of(history.initial)},
+             {"ops", history.operations.size()},
+             {"source", history.source}};
+    if (escape_) line_["escape"] = kPercent;
+    emit(line_);
+    for (const Operation& operation : history.operations) {
+      line_ = {{"client", operation.client}, {"op", Name(operation.action)}};
+      VisitArguments(*this, history.model, operation);
+      if (!operation.linearizable) line_["linearizable"] = false;
+      line_["status"] = Name(operation.outcome);
+      if (operation.outcome == Outcome::kOk) VisitResult(*this, operation);
+      line_["call"] = operation.called_at;
+      line_["return"] = nullptr;
+      if (operation.returned_at != kNever) line_["return"] = operation.returned_at;
+      emit(line_);
+    }
   }
 
-  void Line(const Operation& operation, Model model) {
-    OrderedJson line;
-    line["client"] = operation.client;
-    line["op"] = Name(operation.action);
-    Arguments(operation, model, line);
-    if (!operation.linearizable) line["linearizable"] = false;
-    line["status"] = Name(operation.outcome);
-    if (operation.outcome == Outcome::kOk) Result(operation, line);
-    line["call"] = operation.called_at;
-    line["return"] = nullptr;
-    if (operation.returned_at != kNever) line["return"] = operation.returned_at;
-    out_ << line.dump() << '\n';
+  // Whether a key or value that was written is valid only with escapes.
+  bool needs_escape() const { return needs_escape_; }
+
+  template <class T>
+  void Field(const char* name, const T& field) {
+    line_[name] = Of(field);
+  }
+  void NonNullField(const char* name, const Value& value) { Field(name, value); }
+  void BranchField(const char* name, bool held, const std::vector<StepResult>& results) {
+    line_[name] = {{"branch", held ? "then" : "else"}, {"results", Of(results)}};
   }
 
  private:
-  OrderedJson Of(const std::string& text) const { return escape_ ? Escape(text) : text; }
-  OrderedJson Of(const Value& value) const { return value ? Of(*value) : OrderedJson(nullptr); }
-
-  OrderedJson Of(const std::vector<Step>& steps) const {
+  OrderedJson Of(bool flag) { return flag; }
+  OrderedJson Of(const std::string& text) {
+    needs_escape_ = needs_escape_ || !IsUtf8(text);
+    return escape_ ? Escape(text) : text;
+  }
+  OrderedJson Of(const Value& value) { return value ? Of(*value) : OrderedJson(nullptr); }
+  OrderedJson Of(const Step& step) {
+    if (step.kind == Step::Kind::kRead) return OrderedJson::array({"r", Of(step.key)});
+    const char* const kind = step.kind == Step::Kind::kWrite ? "w" : "append";
+    return OrderedJson::array({kind, Of(step.key), Of(step.value)});
+  }
+  OrderedJson Of(const Condition& condition) {
+    const char* const kind = condition.kind == Condition::Kind::kEqual ? "=" : "!=";
+    return OrderedJson::array({kind, Of(condition.key), Of(condition.value)});
+  }
+  OrderedJson Of(const StepResult& result) {
+    if (result.kind == StepResult::Kind::kNoClaim) return kNoClaim;
+    needs_escape_ = needs_escape_ || result.value == kNoClaim;
+    return result.kind == StepResult::Kind::kList ? Of(result.list) : Of(result.value);
+  }
+  template <class T>
+  OrderedJson Of(const std::vector<T>& elements) {
     OrderedJson list = OrderedJson::array();
-    for (const Step& step : steps) {
-      const bool read = step.kind == Step::Kind::kRead;
-      const bool write = step.kind == Step::Kind::kWrite;
-      OrderedJson entry = OrderedJson::array();
-      entry.push_back(read ? "r" : write ? "w" : "append");
-      entry.push_back(Of(step.key));
-      if (!read) entry.push_back(Of(step.value));
-      list.push_back(std::move(entry));
-    }
+    for (const T& element : elements) list.push_back(Of(element));
     return list;
   }
 
-  OrderedJson Of(const std::vector<Condition>& conditions) const {
-    OrderedJson list = OrderedJson::array();
-    for (const Condition& condition : conditions) {
-      OrderedJson entry = OrderedJson::array();
-      entry.push_back(condition.kind == Condition::Kind::kEqual ? "=" : "!=");
-      entry.push_back(Of(condition.key));
-      entry.push_back(Of(condition.value));
-      list.push_back(std::move(entry));
-    }
-    return list;
-  }
-
-  OrderedJson Of(const std::vector<StepResult>& results) const {
-    OrderedJson list = OrderedJson::array();
-    for (const StepResult& result : results) {
-      switch (result.kind) {
-        case StepResult::Kind::kValue:
-          list.push_back(Of(result.value));
-          break;
-        case StepResult::Kind::kNoClaim:
-          list.push_back(kNoClaim);
-          break;
-        case StepResult::Kind::kList: {
-          OrderedJson elements = OrderedJson::array();
-          for (const std::string& element : result.list) elements.push_back(Of(element));
-          list.push_back(std::move(elements));
-          break;
-        }
-      }
-    }
-    return list;
-  }
-
-  void Arguments(const Operation& operation, Model model, OrderedJson& line) const {
-    switch (operation.action) {
-      case Action::kGet:
-      case Action::kDelete:
-        line["key"] = Of(operation.key);
-        break;
-      case Action::kWrite:
-        line["value"] = Of(operation.value);
-        break;
-      case Action::kPut:
-      case Action::kAppend:
-        line["key"] = Of(operation.key);
-        line["value"] = Of(operation.value);
-        break;
-      case Action::kCas:
-        if (model != Model::kRegister) line["key"] = Of(operation.key);
-        line["from"] = Of(operation.expected);
-        line["to"] = Of(operation.value);
-        break;
-      case Action::kTxn:
-        line["args"] = Of(operation.steps);
-        break;
-      case Action::kCondTxn:
-        line["if"] = Of(operation.conditions);
-        line["then"] = Of(operation.steps);
-        line["else"] = Of(operation.else_steps);
-        break;
-      case Action::kRead:
-      case Action::kAcquire:
-      case Action::kRelease:
-        break;
-    }
-  }
-
-  void Result(const Operation& operation, OrderedJson& line) const {
-    switch (operation.action) {
-      case Action::kRead:
-      case Action::kGet:
-        line["result"] = Of(operation.seen);
-        break;
-      case Action::kDelete:
-      case Action::kCas:
-        line["result"] = operation.succeeded;
-        break;
-      case Action::kTxn:
-        line["result"] = Of(operation.results);
-        break;
-      case Action::kCondTxn:
-        line["result"]["branch"] = operation.succeeded ? "then" : "else";
-        line["result"]["results"] = Of(operation.results);
-        break;
-      case Action::kWrite:
-      case Action::kPut:
-      case Action::kAppend:
-      case Action::kAcquire:
-      case Action::kRelease:
-        break;
-    }
-  }
-
-  std::ostream& out_;
-  bool escape_;
+  const bool escape_;
+  bool needs_escape_ = false;
+  OrderedJson line_;
 };
 
 // What is wrong with a line. Thrown and caught within this file.
@@ -246,143 +193,133 @@ struct LineError {
   std::string what;
 };
 
+template <class... Args>
+[[noreturn]] void Refuse(const absl::FormatSpec<Args...>& format, const Args&... args) {
+  throw LineError{absl::StrFormat(format, args...)};
+}
+
 // One JSON object, field by field. Fields that nobody asked for are an error.
-class Fields {
+class Reader {
  public:
-  Fields(const Json& line, bool escaped) : line_(line), escaped_(escaped) {
-    if (!line.is_object()) throw LineError{"not a JSON object"};
+  Reader(const Json& line, bool escaped) : line_(line), escaped_(escaped) {
+    if (!line.is_object()) Refuse("not a JSON object");
   }
 
+  bool Has(const char* name) const { return line_.contains(name); }
   const Json& Get(const char* name) {
     const auto found = line_.find(name);
-    if (found == line_.end()) throw LineError{absl::StrFormat("field \"%s\" is missing", name)};
+    if (found == line_.end()) Refuse("field \"%s\" is missing", name);
     ++asked_;
     return *found;
   }
-  bool Has(const char* name) const { return line_.contains(name); }
-
   void CheckAllAsked() const {
-    if (line_.size() != asked_) {
-      throw LineError{
-          absl::StrFormat("%d fields, but this operation has %d", line_.size(), asked_)};
-    }
+    if (line_.size() != asked_)
+      Refuse("%d fields, but this operation has %d", line_.size(), asked_);
   }
 
-  std::string Text(const Json& json, const char* what) const {
-    if (!json.is_string()) throw LineError{absl::StrFormat("%s is not a string", what)};
-    const auto& text = json.get_ref<const std::string&>();
-    if (!escaped_) return text;
-    std::optional<std::string> bytes = Unescape(text);
-    if (!bytes) throw LineError{absl::StrFormat("%s has a bad percent escape", what)};
-    return *std::move(bytes);
-  }
-  Value TextOrNull(const Json& json, const char* what) const {
-    if (json.is_null()) return std::nullopt;
-    if (!json.is_string()) {
-      throw LineError{absl::StrFormat("%s is neither a string nor null", what)};
-    }
-    return Text(json, what);
-  }
-
-  // Of a header: never escaped.
+  // No key or value, and so never escaped.
   std::string PlainText(const char* name) {
     const Json& json = Get(name);
-    if (!json.is_string()) throw LineError{absl::StrFormat("field \"%s\" is not a string", name)};
+    if (!json.is_string()) Refuse("field \"%s\" is not a string", name);
     return json.get<std::string>();
   }
-  std::string Text(const char* name) { return Text(Get(name), name); }
-  Value TextOrNull(const char* name) { return TextOrNull(Get(name), name); }
-  bool Boolean(const char* name) {
-    const Json& json = Get(name);
-    if (!json.is_boolean()) {
-      throw LineError{absl::StrFormat("field \"%s\" is neither true nor false", name)};
-    }
-    return json.get<bool>();
+  template <class Enum>
+  Enum Enumerator(const char* name, std::optional<Enum> (*named)(std::string_view)) {
+    const std::string word = PlainText(name);
+    const std::optional<Enum> found = named(word);
+    if (!found) Refuse("unknown %s %s", name, Quote(word));
+    return *found;
   }
-  std::int64_t Integer(const char* name) { return IntegerOf(Get(name), name); }
-  static std::int64_t IntegerOf(const Json& json, const char* name) {
+
+  template <class T>
+  void Field(const char* name, T& field) {
+    Read(Get(name), name, field);
+  }
+  void NonNullField(const char* name, Value& value) { Field(name, value.emplace()); }
+  void BranchField(const char* name, bool& held, std::vector<StepResult>& results) {
+    Reader object(Get(name), escaped_);
+    const std::string branch = object.PlainText("branch");
+    if (branch != "then" && branch != "else") Refuse("unknown branch %s", Quote(branch));
+    held = branch == "then";
+    object.Field("results", results);
+    object.CheckAllAsked();
+  }
+
+  // `what` names `json` in errors.
+  void Read(const Json& json, const char* what, std::int64_t& integer) const {
     // Some languages write every number with a point.
     constexpr double kExactBelow = 9'007'199'254'740'992;  // 2^53
+    bool fits = json.is_number_integer();
     if (json.is_number_float()) {
       const double number = json.get<double>();
-      if (number > -kExactBelow && number < kExactBelow && number == std::trunc(number)) {
-        return static_cast<std::int64_t>(number);
-      }
+      fits = std::abs(number) < kExactBelow && number == std::trunc(number);
+    } else if (json.is_number_unsigned()) {
+      fits = json.get<std::uint64_t>() < static_cast<std::uint64_t>(kNever);
     }
-    const bool fits = json.is_number_integer() &&
-                      (!json.is_number_unsigned() ||
-                       json.get<std::uint64_t>() < static_cast<std::uint64_t>(kNever));
-    if (!fits) throw LineError{absl::StrFormat("field \"%s\" is not a 64-bit integer", name)};
-    return json.get<std::int64_t>();
-  }
-
-  // An object within this one.
-  Fields Object(const char* name) { return {Get(name), escaped_}; }
-
-  std::vector<Step> Steps(const char* name) {
-    std::vector<Step> steps;
-    for (const Json& json : Array(Get(name), name)) {
-      const Json& entry = Array(json, "a step");
-      const std::string kind = entry.empty() ? "" : PlainWord(entry[0]);
-      Step step;
-      if (kind == "r" && entry.size() == 2) {
-        step.kind = Step::Kind::kRead;
-      } else if (kind == "w" && entry.size() == 3) {
-        step.kind = Step::Kind::kWrite;
-        step.value = TextOrNull(entry[2], "the value of a step");
-      } else if (kind == "append" && entry.size() == 3) {
-        step.kind = Step::Kind::kAppend;
-        step.value = Text(entry[2], "the value of a step");
-      } else {
-        throw LineError{R"(a step is none of ["r",k], ["w",k,v], ["append",k,v])"};
-      }
-      step.key = Text(entry[1], "the key of a step");
-      steps.push_back(std::move(step));
-    }
-    return steps;
-  }
-
-  std::vector<Condition> Conditions(const char* name) {
-    std::vector<Condition> conditions;
-    for (const Json& json : Array(Get(name), name)) {
-      const Json& entry = Array(json, "a condition");
-      const std::string kind = entry.empty() ? "" : PlainWord(entry[0]);
-      if ((kind != "=" && kind != "!=") || entry.size() != 3) {
-        throw LineError{R"(a condition is none of ["=",k,v], ["!=",k,v])"};
-      }
-      Condition condition;
-      condition.kind = kind == "=" ? Condition::Kind::kEqual : Condition::Kind::kNotEqual;
-      condition.key = Text(entry[1], "the key of a condition");
-      condition.value = TextOrNull(entry[2], "the value of a condition");
-      conditions.push_back(std::move(condition));
-    }
-    return conditions;
-  }
-
-  std::vector<StepResult> Results(const char* name) {
-    std::vector<StepResult> results;
-    for (const Json& json : Array(Get(name), name)) {
-      StepResult result;
-      if (json.is_array()) {
-        result.kind = StepResult::Kind::kList;
-        for (const Json& element : json) result.list.push_back(Text(element, "a list element"));
-      } else if (json == kNoClaim) {
-        result.kind = StepResult::Kind::kNoClaim;
-      } else {
-        result.value = TextOrNull(json, "a result");
-      }
-      results.push_back(std::move(result));
-    }
-    return results;
+    if (!fits) Refuse("field \"%s\" is not a 64-bit integer", what);
+    json.get_to(integer);
   }
 
  private:
-  static const Json& Array(const Json& json, const char* what) {
-    if (!json.is_array()) throw LineError{absl::StrFormat("%s is not a list", what)};
-    return json;
+  void Read(const Json& json, const char* what, bool& flag) const {
+    if (!json.is_boolean()) Refuse("field \"%s\" is neither true nor false", what);
+    json.get_to(flag);
   }
-  static std::string PlainWord(const Json& json) {
-    return json.is_string() ? json.get<std::string>() : "";
+  void Read(const Json& json, const char* what, std::string& text) const {
+    if (!json.is_string()) Refuse("%s is not a string", what);
+    json.get_to(text);
+    if (!escaped_) return;
+    std::optional<std::string> bytes = Unescape(text);
+    if (!bytes) Refuse("%s has a bad percent escape", what);
+    text = *std::move(bytes);
+  }
+  void Read(const Json& json, const char* what, Value& value) const {
+    if (json.is_null()) return;
+    if (!json.is_string()) Refuse("%s is neither a string nor null", what);
+    Read(json, what, value.emplace());
+  }
+  template <class T>
+  void Read(const Json& json, const char* what, std::vector<T>& elements) const {
+    for (const Json& element : Array(json, what)) ReadElement(element, elements.emplace_back());
+  }
+
+  void ReadElement(const Json& json, Step& step) const {
+    const std::size_t size = Array(json, "a step").size();
+    if (size == 3 && json[0] == "w") {
+      step.kind = Step::Kind::kWrite;
+      Read(json[2], "the value of a step", step.value);
+    } else if (size == 3 && json[0] == "append") {
+      step.kind = Step::Kind::kAppend;
+      Read(json[2], "the value of a step", step.value.emplace());
+    } else if (size == 2 && json[0] == "r") {
+      step.kind = Step::Kind::kRead;
+    } else {
+      Refuse(R"(a step is none of ["r",k], ["w",k,v], ["append",k,v])");
+    }
+    Read(json[1], "the key of a step", step.key);
+  }
+  void ReadElement(const Json& json, Condition& condition) const {
+    if (Array(json, "a condition").size() != 3 || (json[0] != "=" && json[0] != "!=")) {
+      Refuse(R"(a condition is none of ["=",k,v], ["!=",k,v])");
+    }
+    condition.kind = json[0] == "=" ? Condition::Kind::kEqual : Condition::Kind::kNotEqual;
+    Read(json[1], "the key of a condition", condition.key);
+    Read(json[2], "the value of a condition", condition.value);
+  }
+  void ReadElement(const Json& json, StepResult& result) const {
+    if (json.is_array()) {
+      result.kind = StepResult::Kind::kList;
+      for (const Json& element : json) Read(element, "a list element", result.list.emplace_back());
+    } else if (json == kNoClaim) {
+      result.kind = StepResult::Kind::kNoClaim;
+    } else {
+      Read(json, "a result", result.value);
+    }
+  }
+
+  static const Json& Array(const Json& json, const char* what) {
+    if (!json.is_array()) Refuse("%s is not a list", what);
+    return json;
   }
 
   const Json& line_;
@@ -398,134 +335,45 @@ struct Header {
 
 Header ReadHeader(const Json& line, std::optional<Model> model) {
   Header header;
-  Fields plain(line, false);
+  Reader plain(line, false);
   const std::string format = plain.PlainText("format");
-  if (format != kFormat) {
-    throw LineError{absl::StrFormat("format is %s, not \"%s\"", Quote(format), kFormat)};
-  }
+  if (format != kFormat) Refuse("format is %s, not \"%s\"", Quote(format), kFormat);
   if (plain.Has("escape")) {
     const std::string escape = plain.PlainText("escape");
-    if (escape != kPercent) throw LineError{absl::StrFormat("unknown escape %s", Quote(escape))};
+    if (escape != kPercent) Refuse("unknown escape %s", Quote(escape));
     header.escaped = true;
   }
-  const std::string model_name = plain.PlainText("model");
-  const std::optional<Model> found = model ? model : ModelNamed(model_name);
-  if (!found) throw LineError{absl::StrFormat("unknown model %s", Quote(model_name))};
-  header.history.model = *found;
+  plain.PlainText("model");  // required even if `model` overrides it
+  header.history.model = model ? *model : plain.Enumerator("model", ModelNamed);
   if (plain.Has("name")) header.history.name = plain.PlainText("name");
   if (plain.Has("source")) header.history.source = plain.PlainText("source");
-  header.history.initial = Fields(line, header.escaped).TextOrNull("initial");
-  const std::int64_t operations = plain.Integer("ops");
-  if (operations < 0) throw LineError{"field \"ops\" is negative"};
+  Reader(line, header.escaped).Field("initial", header.history.initial);
+  std::int64_t operations = 0;
+  plain.Field("ops", operations);
+  if (operations < 0) Refuse("field \"ops\" is negative");
   header.operations = static_cast<std::size_t>(operations);
   return header;
 }
 
-Action ActionNamed(const std::string& name) {
-  for (const Action action :
-       {Action::kRead, Action::kWrite, Action::kGet, Action::kPut, Action::kAppend, Action::kDelete,
-        Action::kCas, Action::kTxn, Action::kCondTxn, Action::kAcquire, Action::kRelease}) {
-    if (name == Name(action)) return action;
-  }
-  throw LineError{absl::StrFormat("unknown op %s", Quote(name))};
-}
-
-Outcome OutcomeNamed(const std::string& name) {
-  for (const Outcome outcome : {Outcome::kOk, Outcome::kFail, Outcome::kUnknown}) {
-    if (name == Name(outcome)) return outcome;
-  }
-  throw LineError{absl::StrFormat("unknown status %s", Quote(name))};
-}
-
-void ReadArguments(Fields& fields, Model model, Operation& operation) {
-  switch (operation.action) {
-    case Action::kGet:
-    case Action::kDelete:
-      operation.key = fields.Text("key");
-      break;
-    case Action::kWrite:
-      operation.value = fields.TextOrNull("value");
-      break;
-    case Action::kPut:
-    case Action::kAppend:
-      operation.key = fields.Text("key");
-      operation.value = fields.Text("value");
-      break;
-    case Action::kCas:
-      if (model != Model::kRegister) operation.key = fields.Text("key");
-      operation.expected = fields.TextOrNull("from");
-      operation.value = fields.TextOrNull("to");
-      break;
-    case Action::kTxn:
-      operation.steps = fields.Steps("args");
-      break;
-    case Action::kCondTxn:
-      operation.conditions = fields.Conditions("if");
-      operation.steps = fields.Steps("then");
-      operation.else_steps = fields.Steps("else");
-      break;
-    case Action::kRead:
-    case Action::kAcquire:
-    case Action::kRelease:
-      break;
-  }
-}
-
-void ReadResult(Fields& fields, Operation& operation) {
-  switch (operation.action) {
-    case Action::kRead:
-    case Action::kGet:
-      operation.seen = fields.TextOrNull("result");
-      break;
-    case Action::kDelete:
-    case Action::kCas:
-      operation.succeeded = fields.Boolean("result");
-      break;
-    case Action::kTxn:
-      operation.results = fields.Results("result");
-      break;
-    case Action::kCondTxn: {
-      Fields result = fields.Object("result");
-      const std::string branch = result.PlainText("branch");
-      if (branch != "then" && branch != "else") {
-        throw LineError{absl::StrFormat("unknown branch %s", Quote(branch))};
-      }
-      operation.succeeded = branch == "then";
-      operation.results = result.Results("results");
-      result.CheckAllAsked();
-      break;
-    }
-    case Action::kWrite:
-    case Action::kPut:
-    case Action::kAppend:
-    case Action::kAcquire:
-    case Action::kRelease:
-      if (fields.Has("result") && !fields.Get("result").is_null()) {
-        throw LineError{absl::StrFormat("%s has a result", Name(operation.action))};
-      }
-      break;
-  }
-}
-
 Operation ReadOperation(const Json& line, const Header& header) {
-  Fields fields(line, header.escaped);
+  Reader reader(line, header.escaped);
   Operation operation;
-  operation.client = fields.Integer("client");
-  operation.action = ActionNamed(fields.PlainText("op"));
-  operation.outcome = OutcomeNamed(fields.PlainText("status"));
-  ReadArguments(fields, header.history.model, operation);
-  if (fields.Has("linearizable")) operation.linearizable = fields.Boolean("linearizable");
-  if (operation.outcome == Outcome::kOk) {
-    ReadResult(fields, operation);
-  } else if (fields.Has("result") && !fields.Get("result").is_null()) {
-    throw LineError{absl::StrFormat("a result, but status is %s", Name(operation.outcome))};
+  reader.Field("client", operation.client);
+  operation.action = reader.Enumerator("op", ActionNamed);
+  operation.outcome = reader.Enumerator("status", OutcomeNamed);
+  VisitArguments(reader, header.history.model, operation);
+  if (reader.Has("linearizable")) reader.Field("linearizable", operation.linearizable);
+  const bool ok = operation.outcome == Outcome::kOk;
+  const bool has_result = ok && VisitResult(reader, operation);
+  if (!has_result && reader.Has("result") && !reader.Get("result").is_null()) {
+    if (ok) Refuse("%s has a result", Name(operation.action));
+    Refuse("a result, but status is %s", Name(operation.outcome));
   }
-  operation.called_at = fields.Integer("call");
-  const Json& returned = fields.Get("return");
-  if (!returned.is_null()) {
-    operation.returned_at = fields.IntegerOf(returned, "return");
+  reader.Field("call", operation.called_at);
+  if (const Json& returned = reader.Get("return"); !returned.is_null()) {
+    reader.Read(returned, "return", operation.returned_at);
   }
-  fields.CheckAllAsked();
+  reader.CheckAllAsked();
   return operation;
 }
 
@@ -535,9 +383,7 @@ bool ReadLine(std::istream& in, std::size_t bytes_max, std::string& line) {
   std::streambuf& buffer = *in.rdbuf();
   for (int c = buffer.sbumpc(); c != std::char_traits<char>::eof(); c = buffer.sbumpc()) {
     if (c == '\n') return true;
-    if (line.size() == bytes_max) {
-      throw LineError{absl::StrFormat("the line is longer than %d bytes", bytes_max)};
-    }
+    if (line.size() == bytes_max) Refuse("the line is longer than %d bytes", bytes_max);
     line.push_back(static_cast<char>(c));
   }
   return !line.empty();
@@ -550,7 +396,7 @@ bool IsBlank(const std::string& line) {
 
 Json Parse(const std::string& line) {
   Json json = Json::parse(line, nullptr, false);
-  if (json.is_discarded()) throw LineError{"not JSON"};
+  if (json.is_discarded()) Refuse("not JSON");
   return json;
 }
 
@@ -561,47 +407,41 @@ absl::StatusOr<History> ReadHistory(std::istream& in, const std::string& name,
   std::size_t line_number = 1;
   std::size_t bytes = 0;
   std::string line;
-  const auto error = [&](std::size_t at_line, const std::string& what) {
-    return absl::InvalidArgumentError(absl::StrFormat("%s:%d: %s", name, at_line, what));
-  };
   try {
-    if (!ReadLine(in, limits.line_bytes_max, line)) return error(1, "the file is empty");
-    if (line.rfind("\xFF\xFE", 0) == 0 || line.rfind("\xFE\xFF", 0) == 0) {
-      return error(1, "the file is UTF-16: save it as UTF-8");
+    if (!ReadLine(in, limits.line_bytes_max, line)) Refuse("the file is empty");
+    if (line.starts_with("\xFF\xFE") || line.starts_with("\xFE\xFF")) {
+      Refuse("the file is UTF-16: save it as UTF-8");
     }
     Header header = ReadHeader(Parse(DecodeText(line)), model);
     History& history = header.history;
     if (header.operations > limits.operations_max) {
-      return error(1, absl::StrFormat("%d operations, more than %d", header.operations,
-                                      limits.operations_max));
+      Refuse("%d operations, more than %d", header.operations, limits.operations_max);
     }
     while (true) {
       bytes += line.size() + 1;
       ++line_number;
       if (bytes > limits.file_bytes_max) {
-        return error(line_number,
-                     absl::StrFormat("the file is longer than %d bytes", limits.file_bytes_max));
+        Refuse("the file is longer than %d bytes", limits.file_bytes_max);
       }
       if (!ReadLine(in, limits.line_bytes_max, line)) break;
       if (IsBlank(line)) continue;
       if (history.operations.size() == header.operations) {
-        return error(line_number, absl::StrFormat("more than the %d operations of the header",
-                                                  header.operations));
+        Refuse("more than the %d operations of the header", header.operations);
       }
       history.operations.push_back(ReadOperation(Parse(line), header));
     }
     if (history.operations.size() != header.operations) {
-      return error(line_number,
-                   absl::StrFormat("the file ends after %d of the %d operations of the header",
-                                   history.operations.size(), header.operations));
+      Refuse("the file ends after %d of the %d operations of the header", history.operations.size(),
+             header.operations);
     }
     std::size_t bad = 0;
     if (const absl::Status valid = ValidateHistory(history, &bad); !valid.ok()) {
-      return error(bad + 2, std::string(valid.message()));
+      line_number = bad + 2;
+      Refuse("%s", valid.message());
     }
     return std::move(history);
-  } catch (const LineError& line_error) {
-    return error(line_number, line_error.what);
+  } catch (const LineError& error) {
+    return absl::InvalidArgumentError(absl::StrFormat("%s:%d: %s", name, line_number, error.what));
   }
 }
 
@@ -616,9 +456,11 @@ absl::StatusOr<History> ReadHistoryFile(const std::string& path, std::optional<M
 }
 
 void WriteHistory(const History& history, std::ostream& out) {
-  Writer writer(out, NeedsEscape(history));
-  writer.Header(history);
-  for (const Operation& operation : history.operations) writer.Line(operation, history.model);
+  Writer trial(/*escape=*/false);
+  trial.Write(history, [](const OrderedJson&) {});
+  Writer(trial.needs_escape()).Write(history, [&](const OrderedJson& line) {
+    out << line.dump() << '\n';
+  });
 }
 
 absl::Status WriteHistoryFile(const History& history, const std::string& path) {

@@ -1,15 +1,30 @@
 #include "sim/history/history.h"
 
 #include <algorithm>
+#include <span>
 
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 
 namespace lockstep::sim::history {
 namespace {
 
 constexpr std::size_t kQuotedBytesMax = 48;
 constexpr std::size_t kDescribedStepsMax = 12;
+
+// In the order of the enumerators.
+constexpr const char* kModelNames[] = {"register", "kv", "txn", "mutex", "store"};
+constexpr const char* kActionNames[] = {"read", "write", "get",      "put",     "append", "delete",
+                                        "cas",  "txn",   "cond_txn", "acquire", "release"};
+constexpr const char* kOutcomeNames[] = {"ok", "fail", "unknown"};
+
+template <class Enum>
+std::optional<Enum> Named(std::span<const char* const> names, std::string_view name) {
+  const auto found = std::find(names.begin(), names.end(), name);
+  if (found == names.end()) return std::nullopt;
+  return static_cast<Enum>(found - names.begin());
+}
 
 bool Belongs(Action action, Model model) {
   switch (model) {
@@ -34,18 +49,8 @@ bool NoWrites(const std::vector<Step>& steps) {
                      [](const Step& step) { return step.kind == Step::Kind::kRead; });
 }
 
-// Whether a key holds a list or a value, as far as is known.
-class KeyKinds {
- public:
-  // False if `key` was used as the other kind before.
-  bool Use(const std::string& key, bool as_list) {
-    const auto [found, added] = as_list_.try_emplace(key, as_list);
-    return added || found->second == as_list;
-  }
-
- private:
-  absl::btree_map<std::string, bool> as_list_;
-};
+// By key: whether it holds a list rather than a value, as far as is known.
+using KeyKinds = absl::btree_map<std::string, bool>;
 
 // What is wrong with the steps and their results, or nothing.
 std::string StepsError(const std::vector<Step>& steps, const std::vector<StepResult>* results,
@@ -57,14 +62,14 @@ std::string StepsError(const std::vector<Step>& steps, const std::vector<StepRes
     const Step& step = steps[i];
     const StepResult* result = results != nullptr ? &(*results)[i] : nullptr;
     const bool append = step.kind == Step::Kind::kAppend;
-    const bool reads_list = result != nullptr && result->kind == StepResult::Kind::kList;
+    const bool as_list = append || (result != nullptr && result->kind == StepResult::Kind::kList);
     if (step.kind == Step::Kind::kRead) {
       if (step.value) return absl::StrFormat("step %d reads and has a value", i + 1);
     } else if (result != nullptr && *result != StepResult{}) {
       return absl::StrFormat("step %d writes and has a result", i + 1);
     }
     if (append && !step.value) return absl::StrFormat("step %d appends nothing", i + 1);
-    if (append || reads_list) {
+    if (as_list) {
       if (history.model == Model::kStore) {
         return absl::StrFormat("step %d uses a list, which model store does not have", i + 1);
       }
@@ -76,7 +81,7 @@ std::string StepsError(const std::vector<Step>& steps, const std::vector<StepRes
     const bool as_value =
         (step.kind == Step::Kind::kWrite && step.value) ||
         (result != nullptr && result->kind == StepResult::Kind::kValue && result->value);
-    if ((append || reads_list || as_value) && !kinds.Use(step.key, append || reads_list)) {
+    if ((as_list || as_value) && kinds.try_emplace(step.key, as_list).first->second != as_list) {
       return absl::StrFormat("key %s is used both as a list and as a value", Quote(step.key));
     }
   }
@@ -149,136 +154,51 @@ std::string TimesError(const Operation& operation, std::int64_t last_call,
   return "";
 }
 
-void AppendSteps(const std::vector<Step>& steps, const std::vector<StepResult>* results,
-                 std::string& out) {
-  out += "[";
-  for (std::size_t i = 0; i < steps.size(); ++i) {
-    if (i > 0) out += ", ";
-    if (i == kDescribedStepsMax) {
-      out += absl::StrFormat("and %d more", steps.size() - i);
-      break;
-    }
-    const Step& step = steps[i];
-    switch (step.kind) {
-      case Step::Kind::kWrite:
-        out += absl::StrFormat("write %s %s", step.key, Quote(step.value));
-        break;
-      case Step::Kind::kAppend:
-        out += absl::StrFormat("append %s %s", step.key, Quote(step.value));
-        break;
-      case Step::Kind::kRead:
-        out += absl::StrFormat("read %s", step.key);
-        if (results == nullptr) break;
-        switch ((*results)[i].kind) {
-          case StepResult::Kind::kValue:
-            out += absl::StrFormat(" = %s", Quote((*results)[i].value));
-            break;
-          case StepResult::Kind::kNoClaim:
-            out += " = ?";
-            break;
-          case StepResult::Kind::kList: {
-            std::string list;
-            for (const std::string& element : (*results)[i].list) {
-              if (!list.empty()) list += " ";
-              list += element;
-            }
-            out += absl::StrFormat(" = list %s", Quote(list));
-            break;
-          }
-        }
-        break;
-    }
-  }
-  out += "]";
+// `result` may be null.
+std::string DescribeStep(const Step& step, const StepResult* result) {
+  if (step.kind == Step::Kind::kWrite) return "write " + step.key + " " + Quote(step.value);
+  if (step.kind == Step::Kind::kAppend) return "append " + step.key + " " + Quote(step.value);
+  if (result == nullptr) return "read " + step.key;
+  if (result->kind == StepResult::Kind::kNoClaim) return "read " + step.key + " = ?";
+  const bool is_list = result->kind == StepResult::Kind::kList;
+  return "read " + step.key + " = " + (is_list ? QuoteList(result->list) : Quote(result->value));
 }
 
-void AppendConditions(const std::vector<Condition>& conditions, std::string& out) {
-  for (std::size_t i = 0; i < conditions.size(); ++i) {
-    if (i > 0) out += ", ";
-    const bool equal = conditions[i].kind == Condition::Kind::kEqual;
-    out += absl::StrFormat("%s %s %s", conditions[i].key,
-                           equal ? "==" : "!=", Quote(conditions[i].value));
+std::string DescribeSteps(const std::vector<Step>& steps, const std::vector<StepResult>* results) {
+  std::vector<std::string> shown;
+  for (std::size_t i = 0; i < std::min(steps.size(), kDescribedStepsMax); ++i) {
+    shown.push_back(DescribeStep(steps[i], results != nullptr ? &(*results)[i] : nullptr));
   }
+  if (shown.size() < steps.size()) {
+    shown.push_back(absl::StrFormat("and %d more", steps.size() - shown.size()));
+  }
+  return "[" + absl::StrJoin(shown, ", ") + "]";
+}
+
+void AppendCondition(std::string* out, const Condition& condition) {
+  const bool equal = condition.kind == Condition::Kind::kEqual;
+  *out += condition.key + (equal ? " == " : " != ") + Quote(condition.value);
 }
 
 }  // namespace
 
-const char* Name(Model model) {
-  switch (model) {
-    case Model::kRegister:
-      return "register";
-    case Model::kKv:
-      return "kv";
-    case Model::kTxn:
-      return "txn";
-    case Model::kMutex:
-      return "mutex";
-    case Model::kStore:
-      return "store";
-  }
-  return "?";
-}
+const char* Name(Model model) { return kModelNames[static_cast<std::size_t>(model)]; }
+const char* Name(Action action) { return kActionNames[static_cast<std::size_t>(action)]; }
+const char* Name(Outcome outcome) { return kOutcomeNames[static_cast<std::size_t>(outcome)]; }
 
-const char* Name(Action action) {
-  switch (action) {
-    case Action::kRead:
-      return "read";
-    case Action::kWrite:
-      return "write";
-    case Action::kGet:
-      return "get";
-    case Action::kPut:
-      return "put";
-    case Action::kAppend:
-      return "append";
-    case Action::kDelete:
-      return "delete";
-    case Action::kCas:
-      return "cas";
-    case Action::kTxn:
-      return "txn";
-    case Action::kCondTxn:
-      return "cond_txn";
-    case Action::kAcquire:
-      return "acquire";
-    case Action::kRelease:
-      return "release";
-  }
-  return "?";
+std::optional<Model> ModelNamed(std::string_view name) { return Named<Model>(kModelNames, name); }
+std::optional<Action> ActionNamed(std::string_view name) {
+  return Named<Action>(kActionNames, name);
 }
-
-const char* Name(Outcome outcome) {
-  switch (outcome) {
-    case Outcome::kOk:
-      return "ok";
-    case Outcome::kFail:
-      return "fail";
-    case Outcome::kUnknown:
-      return "unknown";
-  }
-  return "?";
-}
-
-std::optional<Model> ModelNamed(std::string_view name) {
-  for (const Model model :
-       {Model::kRegister, Model::kKv, Model::kTxn, Model::kMutex, Model::kStore}) {
-    if (name == Name(model)) return model;
-  }
-  return std::nullopt;
+std::optional<Outcome> OutcomeNamed(std::string_view name) {
+  return Named<Outcome>(kOutcomeNames, name);
 }
 
 bool OnlyReads(const Operation& operation) {
-  switch (operation.action) {
-    case Action::kRead:
-    case Action::kGet:
-      return true;
-    case Action::kTxn:
-      return NoWrites(operation.steps);
-    case Action::kCondTxn:
-      return NoWrites(operation.steps) && NoWrites(operation.else_steps);
-    default:
-      return false;
-  }
+  if (operation.action == Action::kTxn) return NoWrites(operation.steps);
+  if (operation.action == Action::kCondTxn)
+    return NoWrites(operation.steps) && NoWrites(operation.else_steps);
+  return operation.action == Action::kRead || operation.action == Action::kGet;
 }
 
 bool MakesNoClaim(const Operation& operation) {
@@ -324,6 +244,12 @@ std::string Quote(const Value& value) {
   return out + "\"";
 }
 
+std::string QuoteList(const std::vector<std::string>& list) {
+  std::string text;
+  for (const std::string& element : list) text += (text.empty() ? "" : " ") + element;
+  return "list " + Quote(text);
+}
+
 std::string Describe(const Operation& operation) {
   const bool ok = operation.outcome == Outcome::kOk;
   std::string out = Name(operation.action);
@@ -346,20 +272,18 @@ std::string Describe(const Operation& operation) {
       if (ok) out += operation.succeeded ? " = true" : " = false";
       break;
     case Action::kTxn:
-      out += " ";
-      AppendSteps(operation.steps, ok ? &operation.results : nullptr, out);
+      out += " " + DescribeSteps(operation.steps, ok ? &operation.results : nullptr);
       break;
-    case Action::kCondTxn: {
-      out += " if ";
-      AppendConditions(operation.conditions, out);
-      const bool then = ok && operation.succeeded;
-      const bool otherwise = ok && !operation.succeeded;
-      if (!otherwise) out += then ? " (held) " : " then ";
-      if (!otherwise) AppendSteps(operation.steps, then ? &operation.results : nullptr, out);
-      if (!then) out += otherwise ? " (did not hold) " : " else ";
-      if (!then) AppendSteps(operation.else_steps, otherwise ? &operation.results : nullptr, out);
+    case Action::kCondTxn:
+      out += " if " + absl::StrJoin(operation.conditions, ", ", AppendCondition);
+      if (ok) {
+        out += operation.succeeded ? " (held) " : " (did not hold) ";
+        out += DescribeSteps(ExecutedSteps(operation), &operation.results);
+      } else {
+        out += " then " + DescribeSteps(operation.steps, nullptr);
+        out += " else " + DescribeSteps(operation.else_steps, nullptr);
+      }
       break;
-    }
     case Action::kAcquire:
     case Action::kRelease:
       break;

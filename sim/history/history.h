@@ -133,6 +133,12 @@ const char* Name(Model model);
 const char* Name(Action action);
 const char* Name(Outcome outcome);
 std::optional<Model> ModelNamed(std::string_view name);
+std::optional<Action> ActionNamed(std::string_view name);
+std::optional<Outcome> OutcomeNamed(std::string_view name);
+
+inline bool IsTransaction(const Operation& operation) {
+  return operation.action == Action::kTxn || operation.action == Action::kCondTxn;
+}
 
 // The operation takes effect without changing anything, whatever the state: it only looks.
 bool OnlyReads(const Operation& operation);
@@ -156,6 +162,8 @@ std::string Describe(const Operation& operation);
 
 // `"text"` with unprintable bytes escaped and long text cut, or `absent`.
 std::string Quote(const Value& value);
+// `list "a b"`.
+std::string QuoteList(const std::vector<std::string>& list);
 
 // The steps that were executed: those of the branch that was taken.
 // REQUIRES: the operation is a txn or cond_txn and its outcome is kOk.

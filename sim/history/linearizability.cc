@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <optional>
+#include <span>
 #include <string_view>
 
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "sim/history/linearizability_model.h"
 #include "sim/history/linearizability_problem.h"
 #include "sim/history/linearizability_search.h"
@@ -39,12 +41,6 @@ std::string Lines(const History& history, const std::vector<std::size_t>& positi
   return out;
 }
 
-std::vector<std::size_t> Positions(const Problem& problem, const std::vector<Problem::Op>& order) {
-  std::vector<std::size_t> positions;
-  for (const Problem::Op op : order) positions.push_back(problem.operations()[op].position);
-  return positions;
-}
-
 // What the store holds after these operations, in this order.
 std::string StateAfter(const History& history, const std::vector<std::size_t>& order,
                        const std::vector<std::string>& keys) {
@@ -59,7 +55,7 @@ std::vector<std::string> KeysOf(const Operation& operation) {
   const auto add = [&](const std::string& key) {
     if (std::find(keys.begin(), keys.end(), key) == keys.end()) keys.push_back(key);
   };
-  if (operation.action == Action::kTxn || operation.action == Action::kCondTxn) {
+  if (IsTransaction(operation)) {
     for (const Condition& condition : operation.conditions) add(condition.key);
     for (const Step& step : ExecutedSteps(operation)) add(step.key);
   } else {
@@ -73,14 +69,10 @@ std::string Heading(const Violation& violation, Model model) {
   if (model == Model::kRegister || model == Model::kMutex) {
     return absl::StrFormat("the %s is not linearizable\n", Name(model));
   }
-  std::string keys;
-  for (std::size_t i = 0; i < violation.keys.size(); ++i) {
-    if (i == kKeysShownMax) {
-      keys += absl::StrFormat(" and %d more", violation.keys.size() - i);
-      break;
-    }
-    keys += (i > 0 ? ", " : "") + violation.keys[i];
-  }
+  const std::size_t shown = std::min(violation.keys.size(), kKeysShownMax);
+  std::string keys = absl::StrJoin(std::span(violation.keys).first(shown), ", ");
+  if (shown < violation.keys.size())
+    keys += absl::StrFormat(" and %d more", violation.keys.size() - shown);
   return absl::StrFormat("%s %s: not linearizable\n", violation.keys.size() == 1 ? "key" : "keys",
                          keys);
 }
@@ -136,46 +128,23 @@ std::vector<std::int64_t> Returns(const History& history, const KeyGroup& group)
   return returns;
 }
 
-// What was known of a group just after the time `until`: operations that returned later are of
-// unknown outcome, and those called later are not there. Others keep their positions.
-History Until(const History& history, const KeyGroup& group, std::int64_t until) {
-  History known;
-  known.model = history.model;
-  known.initial = history.initial;
+// Searches what was known of a group just after the time `until`: operations that returned later
+// are of unknown outcome, and those called later are not there. Others keep their positions.
+Verdict SearchUntil(const History& history, const KeyGroup& group, std::int64_t until,
+                    std::uint64_t steps_max, const VisitOrder& visit = nullptr) {
+  History known{.model = history.model, .initial = history.initial};
   known.operations.resize(history.operations.size());
-  for (Operation& operation : known.operations) operation.outcome = Outcome::kFail;
+  KeyGroup claiming{.keys = group.keys};
   for (const std::size_t position : group.operations) {
-    const Operation& operation = history.operations[position];
-    if (operation.called_at > until) break;
-    known.operations[position] = operation;
+    if (history.operations[position].called_at > until) break;
+    Operation& operation = known.operations[position] = history.operations[position];
     if (operation.returned_at > until) {
-      known.operations[position].outcome = Outcome::kUnknown;
-      known.operations[position].returned_at = kNever;
+      operation.outcome = Outcome::kUnknown;
+      operation.returned_at = kNever;
     }
+    if (!MakesNoClaim(operation)) claiming.operations.push_back(position);
   }
-  return known;
-}
-
-KeyGroup WithoutSilent(const History& history, const KeyGroup& group) {
-  KeyGroup claiming;
-  claiming.keys = group.keys;
-  for (const std::size_t position : group.operations) {
-    if (!MakesNoClaim(history.operations[position])) claiming.operations.push_back(position);
-  }
-  return claiming;
-}
-
-// Calls visit(order) for orders of what was known at the time `until`; see Search::VisitOrders().
-template <class Visit>
-Search::Result VisitOrdersUntil(const History& history, const KeyGroup& group, std::int64_t until,
-                                std::uint64_t steps_max, const Visit& visit) {
-  const History known = Until(history, group, until);
-  const KeyGroup claiming = WithoutSilent(known, group);
-  Problem problem(known, claiming, true);
-  Search search(problem);
-  search.VisitOrders(
-      [&](const std::vector<Problem::Op>& order) { return visit(Positions(problem, order)); });
-  return search.Run(steps_max);
+  return FindOrder(Problem(known, claiming, /*narrow=*/true), steps_max, visit).verdict;
 }
 
 // The first return after which no order is left, as far as searches of `steps_max` steps tell; and
@@ -186,11 +155,10 @@ std::int64_t FirstWrong(const History& history, const KeyGroup& group, std::uint
   const std::vector<std::int64_t> returns = Returns(history, group);
   std::size_t right = 0;  // after this many returns there is an order, and after `wrong` none
   std::size_t wrong = returns.size();
-  const auto first_only = [](const std::vector<std::size_t>&) { return false; };
   while (wrong - right > 1) {
     const std::size_t middle = right + (wrong - right) / 2;
-    const bool none = VisitOrdersUntil(history, group, returns[middle - 1], steps_max,
-                                       first_only) == Search::Result::kNone;
+    const bool none =
+        SearchUntil(history, group, returns[middle - 1], steps_max) == Verdict::kIllegal;
     (none ? wrong : right) = middle;
   }
   if (right > 0) *before = returns[right - 1];
@@ -222,9 +190,7 @@ Violation ExplainNone(const History& history, const KeyGroup& group, std::uint64
     if (std::find(states.begin(), states.end(), text) == states.end()) states.push_back(text);
     return states.size() <= kStatesShownMax;
   };
-  if (before) {
-    VisitOrdersUntil(history, group, *before, steps_max, visit);
-  }
+  if (before) SearchUntil(history, group, *before, steps_max, visit);
   if (states.empty()) visit({});
 
   for (const std::size_t position : group.operations) {
@@ -238,35 +204,22 @@ Violation ExplainNone(const History& history, const KeyGroup& group, std::uint64
   return violation;
 }
 
-// Searches for an order of the group; adds what it took to *steps, and puts what it found into
-// *order, if there is one. Most groups are easy, so the first try is a plain and short one.
-Search::Result SearchGroup(const History& history, const KeyGroup& group, std::uint64_t steps_max,
-                           std::uint64_t* steps, std::vector<std::size_t>* order) {
+// Most groups are easy, so the first try is a plain and short one.
+SearchResult SearchGroup(const History& history, const KeyGroup& group, std::uint64_t steps_max) {
   const std::uint64_t easy = 100 + group.operations.size() * 4;
-  Search::Result result = Search::Result::kGaveUp;
-  for (const bool hard : {false, true}) {
-    if (result != Search::Result::kGaveUp) break;
-    Problem problem(history, group, hard);
-    Search search(problem);
-    result = search.Run(hard ? steps_max : std::min(easy, steps_max));
-    *steps += search.steps();
-    if (order != nullptr) *order = Positions(problem, search.order());
-  }
-  return result;
+  SearchResult plain =
+      FindOrder(Problem(history, group, /*narrow=*/false), std::min(easy, steps_max));
+  if (plain.verdict != Verdict::kGaveUp) return plain;
+  SearchResult narrowed = FindOrder(Problem(history, group, /*narrow=*/true), steps_max);
+  narrowed.steps += plain.steps;
+  return narrowed;
 }
 
 }  // namespace
 
 const char* Name(Verdict verdict) {
-  switch (verdict) {
-    case Verdict::kLinearizable:
-      return "linearizable";
-    case Verdict::kIllegal:
-      return "not linearizable";
-    case Verdict::kGaveUp:
-      return "gave up";
-  }
-  return "?";
+  constexpr const char* kNames[] = {"linearizable", "not linearizable", "gave up"};
+  return kNames[static_cast<std::size_t>(verdict)];
 }
 
 absl::StatusOr<CheckReport> CheckLinearizability(const History& history,
@@ -281,15 +234,15 @@ absl::StatusOr<CheckReport> CheckLinearizability(const History& history,
       if (report.verdict == Verdict::kLinearizable) report.verdict = Verdict::kGaveUp;
       break;
     }
-    std::vector<std::size_t>* order = options.witness ? &report.orders.emplace_back() : nullptr;
-    const Search::Result result =
-        SearchGroup(history, group, steps_max - report.steps, &report.steps, order);
-    if (result == Search::Result::kNone) {
+    const SearchResult result = SearchGroup(history, group, steps_max - report.steps);
+    report.steps += result.steps;
+    if (options.witness) report.orders.push_back(result.order);
+    if (result.verdict == Verdict::kIllegal) {
       report.verdict = Verdict::kIllegal;
       if (!options.explain) break;
       report.violations.push_back(
           ExplainNone(history, group, std::min(steps_max, kExplainStepsMax)));
-    } else if (result == Search::Result::kGaveUp && report.verdict != Verdict::kIllegal) {
+    } else if (result.verdict == Verdict::kGaveUp && report.verdict != Verdict::kIllegal) {
       report.verdict = Verdict::kGaveUp;
     }
   }

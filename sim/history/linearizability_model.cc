@@ -98,10 +98,8 @@ std::string PlainModel::Describe(const std::vector<std::string>& keys) const {
   std::string out;
   for (const std::string& key : keys) {
     const Datum datum = Read(data_, key);
-    std::string list;
-    for (const std::string& element : datum.list) list += (list.empty() ? "" : " ") + element;
     if (!out.empty()) out += ", ";
-    out += key + " = " + (datum.list.empty() ? Quote(datum.value) : "list " + Quote(list));
+    out += key + " = " + (datum.list.empty() ? Quote(datum.value) : QuoteList(datum.list));
   }
   return out;
 }

@@ -1,48 +1,127 @@
 #include "sim/history/linearizability_problem.h"
 
 #include <algorithm>
-#include <numeric>
+#include <optional>
+
+#include "absl/container/flat_hash_map.h"
 
 namespace lockstep::sim::history {
+namespace {
+
+// Calls visit(key) for every key that the operation may read or write; for a transaction without
+// keys with the empty one, so that it belongs somewhere: it may still contradict itself.
+template <class Visit>
+void VisitKeys(const Operation& operation, const Visit& visit) {
+  if (!IsTransaction(operation)) {
+    visit(std::string_view(operation.key));
+    return;
+  }
+  for (const Condition& condition : operation.conditions) visit(std::string_view(condition.key));
+  for (const Step& step : operation.steps) visit(std::string_view(step.key));
+  for (const Step& step : operation.else_steps) visit(std::string_view(step.key));
+  if (operation.conditions.empty() && operation.steps.empty() && operation.else_steps.empty()) {
+    visit(std::string_view());
+  }
+}
+
+bool Holds(const Problem::Guard& guard, std::span<const KeyValues::Id> row) {
+  return (row[guard.slot] == guard.value) == guard.equal;
+}
+
+}  // namespace
+
+std::vector<KeyGroup> GroupKeys(const History& history) {
+  absl::flat_hash_map<std::string_view, Key> numbers;
+  std::vector<std::string_view> keys;  // by number
+  std::vector<Key> parents;            // a union-find in which the root of a set is its first key
+  const auto root = [&](Key key) {
+    while (parents[key] != key) {
+      parents[key] = parents[parents[key]];
+      key = parents[key];
+    }
+    return key;
+  };
+  std::vector<std::optional<Key>> first_keys(history.operations.size());
+  for (std::size_t i = 0; i < history.operations.size(); ++i) {
+    if (MakesNoClaim(history.operations[i])) continue;
+    VisitKeys(history.operations[i], [&](std::string_view key) {
+      const auto [found, added] = numbers.try_emplace(key, static_cast<Key>(keys.size()));
+      if (added) {
+        keys.push_back(key);
+        parents.push_back(found->second);
+      }
+      if (!first_keys[i]) first_keys[i] = found->second;
+      const Key a = root(*first_keys[i]);
+      const Key b = root(found->second);
+      parents[std::max(a, b)] = std::min(a, b);
+    });
+  }
+  std::vector<KeyGroup> groups(keys.size());  // by root
+  for (Key key = 0; key < keys.size(); ++key) groups[root(key)].keys.push_back(keys[key]);
+  for (std::size_t i = 0; i < first_keys.size(); ++i) {
+    if (first_keys[i]) groups[root(*first_keys[i])].operations.push_back(i);
+  }
+  std::erase_if(groups, [](const KeyGroup& group) { return group.keys.empty(); });
+  return groups;
+}
 
 Problem::Problem(const History& history, const KeyGroup& group, bool narrow)
-    : rows_(std::max<std::size_t>(group.keys.size(), 1)), next_row_(group.keys.size()) {
-  for (const std::string_view key : group.keys) {
-    slots_.try_emplace(key, static_cast<Slot>(slots_.size()));
-    values_.emplace_back();
-  }
+    : values_(group.keys.size()),
+      rows_(std::max<std::size_t>(group.keys.size(), 1)),
+      next_row_(group.keys.size()) {
   if (history.model != Model::kMutex) initial_ = ViewOf(history.initial);
-  ChooseKinds(history, group);
-  mentioning_ = true;
-  for (const std::size_t position : group.operations) Compile(history.operations[position]);
-  mentioning_ = false;
-  for (KeyValues& values : values_) values.Freeze();
-  for (const std::size_t position : group.operations) {
-    const Operation& operation = history.operations[position];
-    Add(position, operation, Compile(operation));
+  Compile(history, group);
+  for (const KeyValues& values : values_) {
+    fact_begins_.push_back(static_cast<Fact>(facts_));
+    if (values.kind() == KeyValues::Kind::kPlain) facts_ += values.size();
   }
-  NumberFacts();
+  for (Behavior& behavior : sorts_) Summarize(behavior);
   if (narrow) NarrowOperations();
   OrderDemands();
   DropUseless();
-  key_words_ = (values_.size() + 63) / 64;
-  keys_seen_.resize(sorts() * key_words_);
-  keys_changed_.resize(sorts() * key_words_);
-  for (const Entry& entry : operations_) MarkKeys(entry);
+}
+
+// Derives the facts and the sets of keys from the forms.
+void Problem::Summarize(Behavior& behavior) const {
+  behavior.keys_seen.resize((values_.size() + 63) / 64);
+  behavior.keys_changed.resize(behavior.keys_seen.size());
+  const auto mark = [](Few<std::uint64_t>& keys, Slot slot) {
+    keys[slot / 64] |= std::uint64_t{1} << (slot % 64);
+  };
+  const bool one_form = behavior.forms.size() == 1;
+  for (const Form& form : behavior.forms) {
+    for (const Guard& guard : form.any) mark(behavior.keys_seen, guard.slot);
+    for (const Guard& guard : form.guards) {
+      mark(behavior.keys_seen, guard.slot);
+      if (one_form && guard.equal && plain(guard.slot)) {
+        behavior.facts.needed.push_back(fact_begins_[guard.slot] + guard.value);
+      }
+    }
+    for (const Change& change : form.changes) {
+      mark(behavior.keys_changed, change.slot);
+      if (!plain(change.slot)) continue;
+      behavior.facts.brought.push_back(fact_begins_[change.slot] + change.operand);
+      if (one_form) behavior.facts.changed.push_back(change.slot);
+    }
+  }
+}
+
+std::vector<bool> Problem::InitialFacts() {
+  std::vector<bool> holds(facts_);
+  for (Slot slot = 0; slot < values_.size(); ++slot) {
+    if (plain(slot)) holds[fact_begins_[slot] + values_[slot].IdOf(initial_)] = true;
+  }
+  return holds;
 }
 
 void Problem::NarrowOperations() {
-  FactTable facts;
-  facts.key_count = values_.size();
-  facts.holds.resize(facts_);
+  FactTable facts{.keys = {}, .holds = InitialFacts(), .key_count = values_.size()};
   for (Slot slot = 0; slot < values_.size(); ++slot) {
-    if (!plain(slot)) continue;
-    facts.keys.resize(fact_begins_[slot] + values_[slot].size(), slot);
-    facts.holds[fact_begins_[slot] + values_[slot].IdOf(initial_)] = true;
+    if (plain(slot)) facts.keys.resize(fact_begins_[slot] + values_[slot].size(), slot);
   }
   std::vector<Window> windows;
   for (const Entry& entry : operations_) {
-    const Facts& of_sort = sort_facts_[entry.sort];
+    const Facts& of_sort = sorts_[entry.sort].facts;
     windows.push_back({entry.called_at, entry.returned_at, entry.required, of_sort.needed,
                        of_sort.changed, of_sort.brought});
   }
@@ -92,26 +171,23 @@ void Problem::DropUseless() {
   }
   bool changed = false;
   const auto miss = [&](const Guard& guard, Turn until) {
-    const bool exact = guard.equal && values_[guard.slot].kind() == KeyValues::Kind::kPlain;
+    const bool exact = guard.equal && plain(guard.slot);
     Turn& missed = exact ? value_until[guard.slot][guard.value] : change_until[guard.slot];
     changed = changed || missed < until;
     missed = std::max(missed, until);
   };
   const auto miss_all = [&](const Entry& entry, Turn until) {
-    for (std::uint32_t i = entry.forms_begin; i < entry.forms_end; ++i) {
-      for (const Guard& guard : Guards(forms_[i].guards)) miss(guard, until);
-      for (const Guard& guard : Guards(forms_[i].any)) miss(guard, until);
+    for (const Form& form : FormsOf(entry)) {
+      for (const Guard& guard : form.guards) miss(guard, until);
+      for (const Guard& guard : form.any) miss(guard, until);
     }
   };
   const auto useful_until = [&](const Entry& entry) {
     Turn until = 0;
-    for (std::uint32_t i = entry.forms_begin; i < entry.forms_end; ++i) {
-      for (std::uint32_t j = forms_[i].changes.begin; j < forms_[i].changes.end; ++j) {
-        const Change& change = changes_[j];
+    for (const Form& form : FormsOf(entry)) {
+      for (const Change& change : form.changes) {
         until = std::max(until, change_until[change.slot]);
-        if (values_[change.slot].kind() == KeyValues::Kind::kPlain) {
-          until = std::max(until, value_until[change.slot][change.operand]);
-        }
+        if (plain(change.slot)) until = std::max(until, value_until[change.slot][change.operand]);
       }
     }
     return until;
@@ -142,91 +218,25 @@ void Problem::DropUseless() {
   for (Op& demand : demands_) demand = kept[demand];
 }
 
-void Problem::NumberFacts() {
-  for (const KeyValues& values : values_) {
-    fact_begins_.push_back(static_cast<Fact>(facts_));
-    if (values.kind() == KeyValues::Kind::kPlain) facts_ += values.size();
-  }
-  // Reserved, so that spans stay where they are.
-  fact_lists_.reserve(guards_.size() + changes_.size());
-  key_lists_.reserve(changes_.size());
-  sort_facts_.resize(sorts());
-  std::vector<bool> known(sorts());
-  for (const Entry& entry : operations_) {
-    if (known[entry.sort]) continue;
-    known[entry.sort] = true;
-    sort_facts_[entry.sort] = ListFacts(entry);
-  }
-}
-
-Problem::Facts Problem::ListFacts(const Entry& entry) {
-  const std::span<const FlatForm> forms(forms_.data() + entry.forms_begin,
-                                        forms_.data() + entry.forms_end);
-  const bool one_form = forms.size() == 1;
-  const Fact* needed = fact_lists_.data() + fact_lists_.size();
-  for (const FlatForm& form : forms) {
-    for (const Guard& guard : Guards(form.guards)) {
-      if (one_form && guard.equal && plain(guard.slot)) {
-        fact_lists_.push_back(fact_begins_[guard.slot] + guard.value);
-      }
-    }
-  }
-  const Fact* brought = fact_lists_.data() + fact_lists_.size();
-  const Key* changed = key_lists_.data() + key_lists_.size();
-  for (const FlatForm& form : forms) {
-    for (std::uint32_t i = form.changes.begin; i < form.changes.end; ++i) {
-      const Change& change = changes_[i];
-      if (!plain(change.slot)) continue;
-      fact_lists_.push_back(fact_begins_[change.slot] + change.operand);
-      if (one_form) key_lists_.push_back(change.slot);
-    }
-  }
-  return {{needed, brought},
-          {changed, key_lists_.data() + key_lists_.size()},
-          {brought, fact_lists_.data() + fact_lists_.size()}};
-}
-
-void Problem::MarkKeys(const Entry& entry) {
-  const auto mark = [&](std::vector<std::uint64_t>& keys, Slot slot) {
-    keys[entry.sort * key_words_ + slot / 64] |= std::uint64_t{1} << (slot % 64);
-  };
-  for (std::uint32_t i = entry.forms_begin; i < entry.forms_end; ++i) {
-    for (const Guard& guard : Guards(forms_[i].guards)) mark(keys_seen_, guard.slot);
-    for (const Guard& guard : Guards(forms_[i].any)) mark(keys_seen_, guard.slot);
-    for (std::uint32_t j = forms_[i].changes.begin; j < forms_[i].changes.end; ++j) {
-      mark(keys_changed_, changes_[j].slot);
-    }
-  }
-}
-
 bool Problem::Conflict(Op a, Op b) const {
-  const std::size_t a_begin = operations_[a].sort * key_words_;
-  const std::size_t b_begin = operations_[b].sort * key_words_;
-  for (std::size_t i = 0; i < key_words_; ++i) {
-    const std::uint64_t a_changed = keys_changed_[a_begin + i];
-    const std::uint64_t b_changed = keys_changed_[b_begin + i];
-    if ((a_changed & (b_changed | keys_seen_[b_begin + i])) != 0) return true;
-    if ((b_changed & keys_seen_[a_begin + i]) != 0) return true;
+  const Behavior& of_a = sorts_[operations_[a].sort];
+  const Behavior& of_b = sorts_[operations_[b].sort];
+  for (std::size_t i = 0; i < of_a.keys_seen.size(); ++i) {
+    if ((of_a.keys_changed[i] & (of_b.keys_changed[i] | of_b.keys_seen[i])) != 0) return true;
+    if ((of_b.keys_changed[i] & of_a.keys_seen[i]) != 0) return true;
   }
   return false;
 }
 
-std::span<const Problem::Guard> Problem::Guards(const Span& span) const {
-  return {guards_.data() + span.begin, guards_.data() + span.end};
-}
-
-bool Problem::Holds(const Guard& guard, std::span<const KeyValues::Id> row) const {
-  return (row[guard.slot] == guard.value) == guard.equal;
-}
-
-bool Problem::Applies(const FlatForm& form, std::span<const KeyValues::Id> row) const {
-  if (!form.possible) return false;
-  for (const Guard& guard : Guards(form.guards)) {
-    if (!Holds(guard, row)) return false;
+const Problem::Form* Problem::FormIn(Op op, State state) const {
+  const auto holds = [row = Row(state)](const Guard& guard) { return Holds(guard, row); };
+  for (const Form& form : FormsOf(operations_[op])) {
+    if (form.possible && std::ranges::all_of(form.guards, holds) &&
+        (form.any.empty() || std::ranges::any_of(form.any, holds))) {
+      return &form;
+    }
   }
-  const std::span<const Guard> any = Guards(form.any);
-  return any.empty() ||
-         std::any_of(any.begin(), any.end(), [&](const Guard& guard) { return Holds(guard, row); });
+  return nullptr;
 }
 
 std::span<const KeyValues::Id> Problem::Row(const State& state) const {
@@ -240,64 +250,41 @@ Problem::State Problem::InitialState() {
 }
 
 bool Problem::Apply(Op op, State state, State* next) {
-  const Entry& entry = operations_[op];
-  const std::span<const KeyValues::Id> row = Row(state);
-  for (std::uint32_t i = entry.forms_begin; i < entry.forms_end; ++i) {
-    const FlatForm& form = forms_[i];
-    if (!Applies(form, row)) continue;
-    if (form.changes.begin == form.changes.end) {
-      *next = state;
-      return true;
-    }
-    std::copy(row.begin(), row.end(), next_row_.begin());
-    for (std::uint32_t j = form.changes.begin; j < form.changes.end; ++j) {
-      const Change& change = changes_[j];
-      KeyValues::Id& id = next_row_[change.slot];
-      id = change.append ? values_[change.slot].Append(id, change.operand) : change.operand;
-    }
-    *next = values_.size() == 1 ? next_row_[0] : rows_.Intern(next_row_);
-    return true;
+  const Form* const form = FormIn(op, state);
+  if (form == nullptr) return false;
+  *next = state;
+  if (form->changes.empty()) return true;
+  std::ranges::copy(Row(state), next_row_.begin());
+  for (const Change& change : form->changes) {
+    KeyValues::Id& id = next_row_[change.slot];
+    id = change.append ? values_[change.slot].Append(id, change.operand) : change.operand;
   }
-  return false;
+  *next = values_.size() == 1 ? next_row_[0] : rows_.Intern(next_row_);
+  return true;
 }
 
-bool Problem::CanApply(Op op, State state) const {
-  const Entry& entry = operations_[op];
-  const std::span<const KeyValues::Id> row = Row(state);
-  for (std::uint32_t i = entry.forms_begin; i < entry.forms_end; ++i) {
-    if (Applies(forms_[i], row)) return true;
-  }
-  return false;
-}
-
-std::vector<Problem::Guard> Problem::Blockers(Op op, State state) const {
-  const Entry& entry = operations_[op];
-  const std::span<const KeyValues::Id> row = Row(state);
-  std::vector<Guard> blockers;
-  for (std::uint32_t i = entry.forms_begin; i < entry.forms_end; ++i) {
-    const FlatForm& form = forms_[i];
+Problem::Few<Problem::Guard> Problem::Blockers(Op op, State state) const {
+  const auto holds = [row = Row(state)](const Guard& guard) { return Holds(guard, row); };
+  Few<Guard> blockers;
+  for (const Form& form : FormsOf(operations_[op])) {
     if (!form.possible) continue;
-    const std::span<const Guard> guards = Guards(form.guards);
-    const auto broken = std::find_if(guards.begin(), guards.end(),
-                                     [&](const Guard& guard) { return !Holds(guard, row); });
-    if (broken != guards.end()) {
+    const auto broken = std::ranges::find_if_not(form.guards, holds);
+    if (broken != form.guards.end()) {
       blockers.push_back(*broken);
     } else {
-      const std::span<const Guard> any = Guards(form.any);
-      blockers.insert(blockers.end(), any.begin(), any.end());
+      blockers.insert(blockers.end(), form.any.begin(), form.any.end());
     }
   }
   return blockers;
 }
 
-bool Problem::MayBring(Op op, const Guard& guard) const {
-  const Entry& entry = operations_[op];
-  for (std::uint32_t i = entry.forms_begin; i < entry.forms_end; ++i) {
-    for (std::uint32_t j = forms_[i].changes.begin; j < forms_[i].changes.end; ++j) {
-      const Change& change = changes_[j];
-      if (change.slot != guard.slot) continue;
-      const bool plain = values_[guard.slot].kind() == KeyValues::Kind::kPlain;
-      if (!plain || (change.operand == guard.value) == guard.equal) return true;
+bool Problem::MayBring(Op op, const Few<Guard>& guards) const {
+  for (const Form& form : FormsOf(operations_[op])) {
+    for (const Change& change : form.changes) {
+      for (const Guard& guard : guards) {
+        if (change.slot != guard.slot) continue;
+        if (!plain(guard.slot) || (change.operand == guard.value) == guard.equal) return true;
+      }
     }
   }
   return false;

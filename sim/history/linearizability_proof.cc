@@ -11,41 +11,29 @@ struct KeyAndValue {
   Value value;
 };
 
-bool IsTransaction(const Operation& operation) {
-  return operation.action == Action::kTxn || operation.action == Action::kCondTxn;
-}
-
-// What the operation set keys to. A transaction of unknown outcome counts with its first branch.
-std::vector<KeyAndValue> WritesOf(const Operation& operation) {
-  std::vector<KeyAndValue> writes;
-  if (operation.outcome == Outcome::kFail) {
-    return writes;
-  }
+// Whether the operation set `key`, to `value` if that is present. A transaction of unknown outcome
+// counts with its first branch.
+bool Writes(const Operation& operation, const std::string& key, const Value& value = std::nullopt) {
+  if (operation.outcome == Outcome::kFail || OnlyReads(operation)) return false;
+  const bool ok = operation.outcome == Outcome::kOk;
   if (IsTransaction(operation)) {
-    const std::vector<Step>& steps =
-        operation.outcome == Outcome::kOk ? ExecutedSteps(operation) : operation.steps;
-    for (const Step& step : steps) {
-      if (step.kind != Step::Kind::kRead) {
-        writes.push_back({step.key, step.value});
-      }
-    }
-  } else if (operation.action == Action::kDelete) {
-    writes.push_back({operation.key, std::nullopt});
-  } else if (!OnlyReads(operation) && (operation.action != Action::kCas ||
-                                       operation.outcome != Outcome::kOk || operation.succeeded)) {
-    writes.push_back({operation.key, operation.value});
+    const std::vector<Step>& steps = ok ? ExecutedSteps(operation) : operation.steps;
+    return std::any_of(steps.begin(), steps.end(), [&](const Step& step) {
+      return step.kind != Step::Kind::kRead && step.key == key && (!value || step.value == value);
+    });
   }
-  return writes;
+  if (operation.action == Action::kCas && ok && !operation.succeeded) return false;
+  if (operation.action == Action::kDelete && value) return false;
+  return operation.key == key && (!value || operation.value == value);
 }
 
 // What the operation saw in keys, or expected there. REQUIRES: its outcome is kOk.
 std::vector<KeyAndValue> ReadsOf(const Operation& operation) {
-  std::vector<KeyAndValue> reads;
   if (!IsTransaction(operation)) {
-    reads.push_back(
-        {operation.key, operation.action == Action::kCas ? operation.expected : operation.seen});
-    return reads;
+    return {
+        {operation.key, operation.action == Action::kCas ? operation.expected : operation.seen}};
   }
+  std::vector<KeyAndValue> reads;
   for (const Condition& condition : operation.conditions) {
     reads.push_back({condition.key, condition.value});
   }
@@ -67,21 +55,12 @@ std::vector<std::size_t> ProofOf(const History& history, const Violation& violat
   };
   for (const KeyAndValue& read : ReadsOf(history.operations[violation.misplaced])) {
     for (std::size_t i = 0; read.value.has_value() && i < history.operations.size(); ++i) {
-      const std::vector<KeyAndValue> writes = WritesOf(history.operations[i]);
-      if (std::any_of(writes.begin(), writes.end(), [&](const KeyAndValue& write) {
-            return write.key == read.key && write.value == read.value;
-          })) {
-        add(i);
-      }
+      if (Writes(history.operations[i], read.key, read.value)) add(i);
     }
-    for (auto before = violation.prefix.rbegin(); before != violation.prefix.rend(); ++before) {
-      const std::vector<KeyAndValue> writes = WritesOf(history.operations[*before]);
-      if (std::any_of(writes.begin(), writes.end(),
-                      [&](const KeyAndValue& write) { return write.key == read.key; })) {
-        add(*before);
-        break;
-      }
-    }
+    const auto last =
+        std::find_if(violation.prefix.rbegin(), violation.prefix.rend(),
+                     [&](std::size_t i) { return Writes(history.operations[i], read.key); });
+    if (last != violation.prefix.rend()) add(*last);
   }
   return proof;
 }

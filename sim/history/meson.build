@@ -2,7 +2,7 @@
 # of real processes can use it too.
 sim_check_src = files('check_command.cc', 'file.cc', 'history.cc')
 linearizability_src = files('linearizability.cc',
-  'linearizability_compile.cc', 'linearizability_groups.cc', 'linearizability_model.cc',
+  'linearizability_compile.cc', 'linearizability_model.cc',
   'linearizability_problem.cc', 'linearizability_proof.cc', 'linearizability_search.cc',
   'linearizability_values.cc', 'linearizability_windows.cc')
 if grouped

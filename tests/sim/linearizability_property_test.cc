@@ -220,14 +220,9 @@ void CheckOrder(const History& history, const std::vector<std::size_t>& order) {
 // The checker narrows only where a short search has not been enough, which is rare here.
 bool SearchesFind(const History& history, bool narrow) {
   for (const KeyGroup& group : GroupKeys(history)) {
-    Problem problem(history, group, narrow);
-    Search search(problem);
-    if (search.Run(1'000'000) != Search::Result::kFound) return false;
-    std::vector<std::size_t> order;
-    for (const Problem::Op op : search.order()) {
-      order.push_back(problem.operations()[op].position);
-    }
-    CheckOrder(history, order);
+    const SearchResult result = FindOrder(Problem(history, group, narrow), 1'000'000);
+    if (result.verdict != Verdict::kLinearizable) return false;
+    CheckOrder(history, result.order);
   }
   return true;
 }
