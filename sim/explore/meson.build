@@ -1,7 +1,6 @@
 sim_src += files(
   'identity.cc',
   'member.cc',
-  'numbering.cc',
   'scope.cc',
   'search.cc',
   'space.cc',

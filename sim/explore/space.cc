@@ -7,17 +7,6 @@
 #include "sim/base/violation.h"
 
 namespace lockstep::sim::explore {
-namespace {
-
-std::vector<NodeId> WhoWantsSnapshots(const Member& member) {
-  std::vector<NodeId> peers;
-  for (const auto& [peer, view] : member.snapshots_wanted()) {
-    peers.push_back(peer);
-  }
-  return peers;
-}
-
-}  // namespace
 
 Space::Space(const Bounds& bounds) : bounds_(bounds), renamings_(AllRenamings(bounds.nodes)) {
   CORE_ASSERT(bounds.nodes >= 1);
@@ -64,7 +53,7 @@ MemberNumber Space::NumberOf(Member member) {
                        .patient = member.patient(),
                        .may_checkpoint = member.may_checkpoint(),
                        .installing = member.installing(),
-                       .snapshots_wanted = WhoWantsSnapshots(member),
+                       .snapshots_wanted = member.snapshots_wanted(),
                        .hashes = recording.HashUnder(renamings_)});
     members_.push_back(std::move(member));
   }

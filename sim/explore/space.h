@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -63,7 +64,7 @@ struct Brief {
   bool patient = false;
   bool may_checkpoint = false;
   bool installing = false;
-  std::vector<NodeId> snapshots_wanted;
+  std::map<NodeId, std::uint64_t> snapshots_wanted;
   std::vector<Hash128> hashes;  // by renaming
 };
 

@@ -70,20 +70,19 @@ State World::First() {
   return state;
 }
 
-std::uint8_t World::BudgetOf(Budget budget) const {
+bool World::WithinBudget(const State& state, StepKind kind) const {
   const Bounds& bounds = space_.bounds();
   const std::array<std::uint64_t, kBudgetCount> budgets = {
       bounds.timeouts, bounds.silences, bounds.ticks,       bounds.crashes,
       bounds.writes,   bounds.reads,    bounds.checkpoints, bounds.duplicates.value_or(0)};
-  return static_cast<std::uint8_t>(budgets[static_cast<std::size_t>(budget)]);
+  const std::optional<Budget> budget = Spends(kind);
+  return !budget.has_value() || state.spent[static_cast<std::size_t>(*budget)] <
+                                    budgets[static_cast<std::size_t>(*budget)];
 }
 
 void World::ActionsOf(const State& state, std::vector<Action>* actions) {
   actions->clear();
-  const auto left = [&](Budget budget) {
-    return state.spent[static_cast<std::size_t>(budget)] < BudgetOf(budget);
-  };
-  const bool repeats = left(Budget::kDuplicates);
+  const bool repeats = WithinBudget(state, StepKind::kRepeat);
   MessageNumber last = UINT32_MAX;
   for (const MessageNumber message : state.network) {
     if (message == last) {
@@ -98,9 +97,10 @@ void World::ActionsOf(const State& state, std::vector<Action>* actions) {
   }
   for (std::uint8_t node = 0; node < space_.bounds().nodes; ++node) {
     const Brief& brief = space_.brief(state.members[node]);
-    const bool leads = brief.role == raft::Role::kLeader;
     const auto add = [&](StepKind kind, std::uint64_t argument = 0) {
-      actions->push_back({kind, node, static_cast<std::uint32_t>(argument)});
+      if (WithinBudget(state, kind)) {
+        actions->push_back({kind, node, static_cast<std::uint32_t>(argument)});
+      }
     };
     if (brief.writes_waiting > 0) {
       add(StepKind::kPersist);
@@ -108,36 +108,27 @@ void World::ActionsOf(const State& state, std::vector<Action>* actions) {
     if (brief.installing) {
       add(StepKind::kInstall);
     }
-    for (const NodeId peer : brief.snapshots_wanted) {
+    for (const auto& [peer, view] : brief.snapshots_wanted) {
       add(StepKind::kReadSnapshot, peer.value);
     }
-    if (!leads && left(Budget::kTimeouts)) {
+    if (brief.role == raft::Role::kLeader) {
+      add(StepKind::kSilence);
+      add(StepKind::kTick);
+      add(StepKind::kWrite, state.spent[static_cast<std::size_t>(Budget::kWrites)] + 1);
+      add(StepKind::kRead, state.spent[static_cast<std::size_t>(Budget::kReads)] + 1);
+    } else {
       add(StepKind::kTimeout);
     }
-    if (brief.patient && left(Budget::kSilences)) {
+    if (brief.patient) {
       add(StepKind::kPatience);
     }
-    if (leads && left(Budget::kSilences)) {
-      add(StepKind::kSilence);
-    }
-    if (leads && left(Budget::kTicks)) {
-      add(StepKind::kTick);
-    }
-    if (leads && left(Budget::kWrites)) {
-      add(StepKind::kWrite, state.spent[static_cast<std::size_t>(Budget::kWrites)] + 1);
-    }
-    if (leads && left(Budget::kReads)) {
-      add(StepKind::kRead, state.spent[static_cast<std::size_t>(Budget::kReads)] + 1);
-    }
-    if (brief.may_checkpoint && left(Budget::kCheckpoints)) {
+    if (brief.may_checkpoint) {
       add(StepKind::kCheckpoint);
     }
-    if (left(Budget::kCrashes)) {
-      for (std::size_t survived = 0; survived <= brief.writes_waiting; ++survived) {
-        add(StepKind::kCrash, survived);
-        if (brief.installing) {
-          add(StepKind::kCrashInstall, survived);
-        }
+    for (std::size_t survived = 0; survived <= brief.writes_waiting; ++survived) {
+      add(StepKind::kCrash, survived);
+      if (brief.installing) {
+        add(StepKind::kCrashInstall, survived);
       }
     }
   }
@@ -169,9 +160,7 @@ World::Result World::Apply(const State& state, Action action, State* next) {
         std::lower_bound(next->network.begin(), next->network.end(), action.argument));
   }
   const std::size_t sent = next->network.size();
-  for (const MessageNumber message : outcome.messages) {
-    next->network.push_back(message);
-  }
+  next->network.insert(next->network.end(), outcome.messages.begin(), outcome.messages.end());
   const bool disk_term_changed =
       space_.brief(before).disk_term != space_.brief(outcome.member).disk_term;
   try {
@@ -390,14 +379,6 @@ std::string World::Describe(const State& state, Action action) {
   } catch (const Violation&) {
   }
   return text;
-}
-
-std::vector<std::string> World::Describe(const State& state) const {
-  std::vector<std::string> lines;
-  for (std::size_t i = 0; i < space_.bounds().nodes; ++i) {
-    lines.push_back(space_.member(state.members[i]).Describe());
-  }
-  return lines;
 }
 
 }  // namespace lockstep::sim::explore

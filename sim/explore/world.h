@@ -74,14 +74,11 @@ class World {
 
   // For people: what `action` does in `state`, and what the nodes notice.
   std::string Describe(const State& state, Action action);
-  // For people: one line for each node.
-  std::vector<std::string> Describe(const State& state) const;
 
-  Space& space() { return space_; }
   const Space& space() const { return space_; }
 
  private:
-  std::uint8_t BudgetOf(Budget budget) const;
+  bool WithinBudget(const State& state, StepKind kind) const;
   void CheckCluster(const State& state, NodeId acted, const Outcome& outcome, State* next);
   void CheckElected(const State& next, NodeId elected, Term term) const;
   void CheckLogMatching(const State& next, NodeId changed) const;
