@@ -1,18 +1,20 @@
-#include "sim/cli/explore_command.h"
+// `lockstep-sim explore`: every history of a small world.
 
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cinttypes>
 #include <cstdio>
 
-#include "core/assert.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "sim/base/violation.h"
+#include "sim/cli/commands.h"
+#include "sim/explore/scope.h"
 #include "sim/explore/search.h"
 #include "sim/explore/world.h"
 #include "sim/hunt/hunt.h"
-#include "sim/hunt/interrupt.h"
+#include "sim/hunt/stopwatch.h"
 
 namespace lockstep::sim::explore {
 namespace {
@@ -31,8 +33,6 @@ Usage UsageNow() {
   return {time(usage.ru_utime) + time(usage.ru_stime),
           static_cast<std::uint64_t>(usage.ru_maxrss) / 1024};
 }
-
-double InSeconds(Duration duration) { return static_cast<double>(duration.ns) / 1e9; }
 
 std::string Words(const Bounds& bounds) {
   std::string text =
@@ -58,221 +58,171 @@ std::string Words(const Bounds& bounds) {
                                           : ", any number of steps");
 }
 
-class Explorer {
- public:
-  Explorer(const ExploreCommand& command, const std::string& program)
-      : command_(command), program_(program), show_progress_(isatty(STDERR_FILENO) != 0) {}
-
-  int Run();
-
- private:
-  struct Totals {
-    std::uint64_t states = 0;
-    std::uint64_t transitions = 0;
-  };
-
-  std::vector<Scope> Chosen() const;
-  // False if a guarantee was found broken.
-  bool RunScope(const Scope& scope);
-  bool Stop(const Scope& scope, const SearchProgress& progress);
-  void PrintResult(const World& world, const SearchResult& result, const Usage& begin) const;
-  void PrintBroken(const Scope& scope, World& world, const State& first,
-                   const SearchResult& result) const;
-
-  const ExploreCommand& command_;
-  const std::string& program_;
-  const bool show_progress_;
-  Usage scope_begin_;
-  Duration last_progress_;
-  const char* stopped_by_ = nullptr;
-  Totals totals_;
-};
-
-std::vector<Scope> Explorer::Chosen() const {
+// The scopes that the command names, with its bounds.
+std::vector<Scope> Chosen(const ExploreCommand& command) {
+  std::vector<std::string> names;
   std::vector<Scope> chosen;
-  for (const Scope& scope : Scopes()) {
-    const bool named = std::find(command_.scopes.begin(), command_.scopes.end(), scope.name) !=
-                       command_.scopes.end();
-    if (!command_.scopes.empty() && !named) {
-      continue;
+  for (Scope scope : Scopes()) {
+    names.emplace_back(scope.name);
+    for (const auto& override_bound : command.overrides) {
+      override_bound(scope.bounds);
     }
-    Scope changed = scope;
-    Bounds& bounds = changed.bounds;
-    bounds.nodes = command_.nodes.value_or(bounds.nodes);
-    bounds.terms = command_.terms.value_or(bounds.terms);
-    bounds.timeouts = command_.timeouts.value_or(bounds.timeouts);
-    bounds.silences = command_.silences.value_or(bounds.silences);
-    bounds.ticks = command_.ticks.value_or(bounds.ticks);
-    bounds.crashes = command_.crashes.value_or(bounds.crashes);
-    bounds.writes = command_.writes.value_or(bounds.writes);
-    bounds.reads = command_.reads.value_or(bounds.reads);
-    bounds.checkpoints = command_.checkpoints.value_or(bounds.checkpoints);
-    if (command_.depth.has_value()) {
-      bounds.depth = command_.depth;
+    if (command.scopes.empty() || std::ranges::count(command.scopes, names.back()) > 0) {
+      chosen.push_back(std::move(scope));
     }
-    if (command_.duplicates.has_value()) {
-      bounds.duplicates = command_.duplicates;
+  }
+  for (const std::string& name : command.scopes) {
+    if (std::ranges::count(names, name) == 0) {
+      throw UsageError("unknown scope '" + name + "'; the scopes are " +
+                       absl::StrJoin(names, ", "));
     }
-    chosen.push_back(std::move(changed));
   }
   return chosen;
 }
 
-bool Explorer::Stop(const Scope& scope, const SearchProgress& progress) {
-  const Usage now = UsageNow();
-  if (show_progress_ && now.processor - last_progress_ > Seconds(1)) {
-    last_progress_ = now.processor;
-    std::fprintf(stderr,
-                 "\r%s: complete up to %" PRIu64 " steps, %" PRIu64 " states, %" PRIu64
-                 " to expand, %.0f s, %" PRIu64 " MB   ",
-                 scope.name, progress.depth, progress.states, progress.to_expand,
-                 InSeconds(now.processor - scope_begin_.processor), now.megabytes);
+void PrintState(const char* heading, const World& world, const State& state) {
+  absl::PrintF("%s\n", heading);
+  for (std::size_t i = 0; i < world.space().bounds().nodes; ++i) {
+    absl::PrintF("            %s\n", world.space().member(state.members[i]).Describe());
   }
-  if (Interrupted()) {
-    stopped_by_ = "interrupted";
-  } else if (now.megabytes >= command_.memory_megabytes) {
-    stopped_by_ = "--memory";
-  } else if (command_.time.has_value() &&
-             now.processor - scope_begin_.processor >= *command_.time) {
-    stopped_by_ = "--time";
-  }
-  return stopped_by_ != nullptr;
 }
 
-bool Explorer::RunScope(const Scope& scope) {
-  std::printf("%-11s %s\n", scope.name, scope.what);
-  std::printf("  bounds    %s\n", Words(scope.bounds).c_str());
-  std::fflush(stdout);
-  scope_begin_ = UsageNow();
-  last_progress_ = scope_begin_.processor;
-  stopped_by_ = nullptr;
-  World world(scope.bounds);
-  State first;
-  try {
-    first = Begin(world, scope.beginning);
-  } catch (const Violation& violation) {
-    std::printf("FAILED      %s: %s\n", violation.property().c_str(), violation.what());
-    return false;
-  }
-  SearchLimits limits{
-      .depth = scope.bounds.depth.value_or(UINT64_MAX),
-      .states = command_.states,
-      .stop = [&](const SearchProgress& progress) { return Stop(scope, progress); }};
-  const SearchResult result = Search(world, first, limits);
-  if (show_progress_) {
-    std::fprintf(stderr, "\r\033[K");
-  }
-  PrintResult(world, result, scope_begin_);
-  totals_.states += result.progress.states;
-  totals_.transitions += result.progress.transitions;
-  if (result.broken.has_value()) {
-    PrintBroken(scope, world, first, result);
-    return false;
-  }
-  return true;
-}
-
-void Explorer::PrintResult(const World& world, const SearchResult& result,
-                           const Usage& begin) const {
-  const SearchProgress& progress = result.progress;
-  const Usage now = UsageNow();
-  const double seconds = std::max(1e-3, InSeconds(now.processor - begin.processor));
-  std::printf("  states    %" PRIu64 " distinct, %" PRIu64
-              " transitions; %zu of one node, %zu messages, "
-              "%zu steps of the core\n",
-              progress.states, progress.transitions, world.space().member_count(),
-              world.space().message_count(), world.space().outcome_count());
-  std::printf("  time      %.2f s of one processor, %.0f states a second, %" PRIu64
-              " MB at the most\n",
-              seconds, static_cast<double>(progress.states) / seconds, now.megabytes);
-  std::string ending;
-  const std::string complete = "complete up to " + std::to_string(progress.depth) + " steps";
-  if (result.exhausted) {
-    ending = "complete: every history within the bounds, the longest new one of " +
-             std::to_string(progress.depth - 1) + " steps";
-  } else if (result.broken.has_value()) {
-    ending = complete + " without a fault";
-  } else if (stopped_by_ != nullptr) {
-    ending = complete + ", then ended by " + stopped_by_;
-  } else if (progress.states >= command_.states) {
-    ending = complete + ", then ended by --states";
-  } else {
-    ending = complete + ", " + std::to_string(progress.to_expand) + " states not expanded";
-  }
-  std::printf("  depth     %s\n", ending.c_str());
-}
-
-void Explorer::PrintBroken(const Scope& scope, World& world, const State& first,
-                           const SearchResult& result) const {
-  std::printf("FAILED      %s: %s\n", result.broken->property.c_str(), result.broken->text.c_str());
-  std::printf("at first\n");
-  for (const std::string& line : world.Describe(first)) {
-    std::printf("            %s\n", line.c_str());
-  }
-  std::printf("steps       %zu, and no fewer break it\n", result.steps.size());
-  State state = first;
+void PrintBroken(World& world, State state, const SearchResult& result) {
+  absl::PrintF("FAILED      %s: %s\n", result.broken->property, result.broken->text);
+  PrintState("at first", world, state);
+  absl::PrintF("steps       %d, and no fewer break it\n", result.steps.size());
   for (std::size_t i = 0; i < result.steps.size(); ++i) {
-    std::printf("%7zu     %s\n", i + 1, world.Describe(state, result.steps[i]).c_str());
+    absl::PrintF("%7d     %s\n", i + 1, world.Describe(state, result.steps[i]));
     State next;
     if (world.Apply(state, result.steps[i], &next) == World::Result::kChanged) {
       state = next;
     }
   }
-  std::printf("in the end\n");
-  for (const std::string& line : world.Describe(state)) {
-    std::printf("            %s\n", line.c_str());
-  }
-  std::printf("to repeat   %s explore --scope %s\n", program_.c_str(), scope.name);
+  PrintState("in the end", world, state);
 }
 
-int Explorer::Run() {
-  CatchInterrupts();
-  const Usage begin = UsageNow();
-  for (const Scope& scope : Chosen()) {
-    if (command_.list) {
-      std::printf("%-11s %s\n            %s\n", scope.name, scope.what,
-                  Words(scope.bounds).c_str());
-      continue;
+// Explores one scope.
+class Explorer {
+ public:
+  Explorer(const ExploreCommand& command, const Scope& scope) : command_(command), scope_(scope) {}
+
+  // Nullopt if a guarantee was found broken.
+  std::optional<SearchProgress> Run(const std::string& program) {
+    absl::PrintF("%-11s %s\n  bounds    %s\n", scope_.name, scope_.what, Words(scope_.bounds));
+    std::fflush(stdout);
+    World world(scope_.bounds);
+    State first;
+    try {
+      first = Begin(world, scope_.beginning);
+    } catch (const Violation& violation) {
+      absl::PrintF("FAILED      %s: %s\n", violation.property(), violation.what());
+      return std::nullopt;
     }
-    if (!RunScope(scope)) {
-      return kExitFailure;
+    const SearchLimits limits{
+        .depth = scope_.bounds.depth.value_or(UINT64_MAX),
+        .states = command_.states,
+        .stop = [this](const SearchProgress& progress) { return Stop(progress); }};
+    const SearchResult result = Search(world, first, limits);
+    if (show_progress_) {
+      absl::FPrintF(stderr, "\r\033[K");
+    }
+    PrintResult(world, result);
+    if (!result.broken.has_value()) {
+      return result.progress;
+    }
+    PrintBroken(world, first, result);
+    absl::PrintF("to repeat   %s explore --scope %s\n", program, scope_.name);
+    return std::nullopt;
+  }
+
+ private:
+  bool Stop(const SearchProgress& progress) {
+    const Usage now = UsageNow();
+    if (show_progress_ && now.processor - last_progress_ > Seconds(1)) {
+      last_progress_ = now.processor;
+      absl::FPrintF(stderr,
+                    "\r%s: complete up to %d steps, %d states, %d to expand, %.0f s, %d MB   ",
+                    scope_.name, progress.depth, progress.states, progress.to_expand,
+                    InSeconds(now.processor - begin_), now.megabytes);
     }
     if (Interrupted()) {
-      break;
+      stopped_by_ = "interrupted";
+    } else if (now.megabytes >= command_.memory_megabytes) {
+      stopped_by_ = "--memory";
+    } else if (command_.time.has_value() && now.processor - begin_ >= *command_.time) {
+      stopped_by_ = "--time";
     }
+    return stopped_by_ != nullptr;
   }
-  if (command_.list) {
-    return kExitClean;
+
+  void PrintResult(const World& world, const SearchResult& result) const {
+    const SearchProgress& progress = result.progress;
+    const Usage now = UsageNow();
+    const double seconds = std::max(1e-3, InSeconds(now.processor - begin_));
+    absl::PrintF(
+        "  states    %d distinct, %d transitions; %d of one node, %d messages, "
+        "%d steps of the core\n",
+        progress.states, progress.transitions, world.space().member_count(),
+        world.space().message_count(), world.space().outcome_count());
+    absl::PrintF("  time      %.2f s of one processor, %.0f states a second, %d MB at the most\n",
+                 seconds, static_cast<double>(progress.states) / seconds, now.megabytes);
+    std::string ending;
+    const std::string complete = "complete up to " + std::to_string(progress.depth) + " steps";
+    if (result.exhausted) {
+      ending = "complete: every history within the bounds, the longest new one of " +
+               std::to_string(progress.depth - 1) + " steps";
+    } else if (result.broken.has_value()) {
+      ending = complete + " without a fault";
+    } else if (stopped_by_ != nullptr) {
+      ending = complete + ", then ended by " + stopped_by_;
+    } else if (progress.states >= command_.states) {
+      ending = complete + ", then ended by --states";
+    } else {
+      ending = complete + ", " + std::to_string(progress.to_expand) + " states not expanded";
+    }
+    absl::PrintF("  depth     %s\n", ending);
   }
-  std::printf("all         %" PRIu64 " distinct states, %" PRIu64
-              " transitions in %.2f s of one processor\n",
-              totals_.states, totals_.transitions,
-              InSeconds(UsageNow().processor - begin.processor));
-  if (Interrupted()) {
-    std::printf("verdict     clean as far as it went; interrupted\n");
-    return kExitInterrupted;
-  }
-  std::printf("verdict     clean\n");
-  return kExitClean;
-}
+
+  const ExploreCommand& command_;
+  const Scope& scope_;
+  const bool show_progress_ = isatty(STDERR_FILENO) != 0;
+  const Duration begin_ = UsageNow().processor;
+  Duration last_progress_ = begin_;
+  const char* stopped_by_ = nullptr;
+};
 
 }  // namespace
 
 int Explore(const ExploreCommand& command, const std::string& program) {
-  for (const std::string& name : command.scopes) {
-    const bool known = std::any_of(Scopes().begin(), Scopes().end(),
-                                   [&](const Scope& scope) { return name == scope.name; });
-    if (!known) {
-      std::string names;
-      for (const Scope& scope : Scopes()) {
-        names += std::string(names.empty() ? "" : ", ") + scope.name;
-      }
-      std::fprintf(stderr, "lockstep-sim: unknown scope '%s'; the scopes are %s\n", name.c_str(),
-                   names.c_str());
-      return kExitUsage;
+  const std::vector<Scope> scopes = Chosen(command);
+  CatchInterrupts();
+  if (command.list) {
+    for (const Scope& scope : scopes) {
+      absl::PrintF("%-11s %s\n            %s\n", scope.name, scope.what, Words(scope.bounds));
+    }
+    return kExitClean;
+  }
+  const Usage begin = UsageNow();
+  SearchProgress total;
+  for (const Scope& scope : scopes) {
+    const std::optional<SearchProgress> progress = Explorer(command, scope).Run(program);
+    if (!progress.has_value()) {
+      return kExitFailure;
+    }
+    total.states += progress->states;
+    total.transitions += progress->transitions;
+    if (Interrupted()) {
+      break;
     }
   }
-  return Explorer(command, program).Run();
+  absl::PrintF("all         %d distinct states, %d transitions in %.2f s of one processor\n",
+               total.states, total.transitions, InSeconds(UsageNow().processor - begin.processor));
+  if (Interrupted()) {
+    absl::PrintF("verdict     clean as far as it went; interrupted\n");
+    return kExitInterrupted;
+  }
+  absl::PrintF("verdict     clean\n");
+  return kExitClean;
 }
 
 }  // namespace lockstep::sim::explore

@@ -1,5 +1,3 @@
-#include "sim/cli/program.h"
-
 #include <google/protobuf/stubs/logging.h>
 #include <malloc.h>
 
@@ -13,9 +11,7 @@
 #include <vector>
 
 #include "core/tools/spelling.h"
-#include "sim/cli/explore_command.h"
-#include "sim/cli/run_command.h"
-#include "sim/cli/shrink_command.h"
+#include "sim/cli/commands.h"
 #include "sim/disk/vfs.h"
 #include "sim/history/check_command.h"
 #include "sim/hunt/hunt.h"
@@ -38,10 +34,13 @@ constexpr char kFooter[] =
     "  130  interrupted\n"
     "docs/simulator.md explains the output.";
 
-// "90", "90s", "10m" or "1h30m".
-std::optional<Duration> ParseTime(const std::string& text) {
+// "90", "90s", "10m" or "1h30m"; nullopt if `text` is empty. An error begins with `prefix`.
+std::optional<Duration> ParseTime(const std::string& text, const std::string& prefix = "") {
   const std::optional<Duration> time = ParseDuration(text, Seconds(1));
-  return time && time->ns > 0 ? time : std::nullopt;
+  if (!text.empty() && (!time || time->ns <= 0)) {
+    throw UsageError(prefix + "expected a duration such as 90s, 10m or 2h, not '" + text + "'");
+  }
+  return time;
 }
 
 // CLI::PositiveNumber's own error spells out the largest double.
@@ -62,7 +61,17 @@ void KeepFreedMemory() {
   mallopt(M_TOP_PAD, 1 << 24);
 }
 
-unsigned ProcessorCount() { return std::max(1U, std::thread::hardware_concurrency()); }
+void AddJobs(CLI::App* command, unsigned& jobs) {
+  jobs = std::max(1U, std::thread::hardware_concurrency());
+  command->add_option("--jobs", jobs, "Number of parallel processes; default: one per processor")
+      ->check(CLI::Range(1, 256));
+}
+
+void RequirePlan(const std::string& command, const PlanSource& source) {
+  if (!source.seed.has_value() && !source.file.has_value()) {
+    throw UsageError(command + " needs --seed N or --plan FILE");
+  }
+}
 
 int Main(int argc, char** argv, const Application* application) {
   const std::string program = ShellWord(argv[0]);
@@ -83,8 +92,9 @@ int Main(int argc, char** argv, const Application* application) {
 
   RunCommand run;
   CLI::App* run_app = app.add_subcommand("run", "Run one seed or plan, and report in detail");
-  auto* seed = run_app->add_option("--seed", run.seed, "Seed from which the plan is generated");
-  auto* plan = run_app->add_option("--plan", run.plan_file, "Path to a plan to run");
+  auto* seed =
+      run_app->add_option("--seed", run.plan.seed, "Seed from which the plan is generated");
+  auto* plan = run_app->add_option("--plan", run.plan.file, "Path to a plan to run");
   seed->excludes(plan);
   run_app->add_flag("--trace", run.trace, "Print every event, one per line");
   run_app->add_option("--trace-json", run.trace_json,
@@ -105,20 +115,17 @@ int Main(int argc, char** argv, const Application* application) {
         "--beyond", [budget] { *budget = Budget::kBeyond; },
         "Generate plans beyond the fault model: only safety must hold (docs/fault-model.md)");
   };
-  add_beyond(run_app, &run.budget);
+  add_beyond(run_app, &run.plan.budget);
 
   HuntOptions hunt;
   std::string hunt_time;
   std::string hunt_shrink_time;
   bool hunt_dry_run = false;
-  hunt.jobs = ProcessorCount();
   CLI::App* hunt_app = app.add_subcommand("hunt", "Run many seeds, until one fails");
   hunt_app->add_option("--seeds", hunt.seeds, "Number of seeds")->check(Positive());
   hunt_app->add_option("--time", hunt_time, "Time limit, such as 90s, 10m or 2h");
   hunt_app->add_option("--start-seed", hunt.first_seed, "First seed")->capture_default_str();
-  hunt_app
-      ->add_option("--jobs", hunt.jobs, "Number of parallel processes; default: one per processor")
-      ->check(CLI::Range(1, 256));
+  AddJobs(hunt_app, hunt.jobs);
   hunt_app->add_flag("--double-check", hunt.double_check,
                      "Run each seed twice and compare the traces");
   add_beyond(hunt_app, &hunt.budget);
@@ -141,23 +148,19 @@ int Main(int argc, char** argv, const Application* application) {
 
   ShrinkCommand shrink;
   std::string shrink_time;
-  shrink.jobs = ProcessorCount();
   CLI::App* shrink_app = app.add_subcommand(
       "shrink", "Reduce a failing plan to the smallest one that fails the same way");
-  auto* shrink_seed = shrink_app->add_option("--seed", shrink.seed, "Seed that fails");
+  auto* shrink_seed = shrink_app->add_option("--seed", shrink.plan.seed, "Seed that fails");
   auto* shrink_plan =
-      shrink_app->add_option("--plan", shrink.plan_file, "Path to a plan that fails");
+      shrink_app->add_option("--plan", shrink.plan.file, "Path to a plan that fails");
   shrink_seed->excludes(shrink_plan);
   shrink_app->add_option("--out", shrink.out_file,
                          "Path to write the shrunk plan to; default: standard output");
   shrink_app->add_option("--time", shrink_time, "Time limit; default: 2m");
-  shrink_app
-      ->add_option("--jobs", shrink.jobs,
-                   "Number of parallel processes; default: one per processor")
-      ->check(CLI::Range(1, 256));
+  AddJobs(shrink_app, shrink.jobs);
   shrink_app->add_flag("--double-check", shrink.double_check,
                        "Shrink a difference between two runs of the same plan");
-  add_beyond(shrink_app, &shrink.budget);
+  add_beyond(shrink_app, &shrink.plan.budget);
   shrink_app->add_flag("--json", shrink.json, "Print sizes, time and plan as JSON");
 
   std::vector<std::string> check_files;
@@ -186,6 +189,7 @@ int Main(int argc, char** argv, const Application* application) {
       ->check(CLI::Range(1, 1'000'000))
       ->capture_default_str();
 
+  using explore::Bounds;
   explore::ExploreCommand explore;
   std::string explore_time;
   CLI::App* explore_app = app.add_subcommand(
@@ -193,25 +197,30 @@ int Main(int argc, char** argv, const Application* application) {
   explore_app->add_option("--scope", explore.scopes, "Scopes to explore (see --list); default: all")
       ->delimiter(',');
   explore_app->add_flag("--list", explore.list, "Print the scopes and their bounds");
-  explore_app->add_option("--nodes", explore.nodes, "Nodes")->check(CLI::Range(1, 5));
-  const auto budget = [&](const char* name, std::optional<std::uint64_t>& value, const char* what) {
-    explore_app->add_option(name, value, what)->check(CLI::Range(0, 200));
+  const auto bound = [&](const char* name, auto field, const char* what) {
+    const auto set = [&explore, field](const std::uint64_t& value) {
+      explore.overrides.push_back([=](Bounds& bounds) { bounds.*field = value; });
+    };
+    return explore_app->add_option_function<std::uint64_t>(name, set, what);
   };
-  budget("--terms", explore.terms, "Maximum term");
-  budget("--timeouts", explore.timeouts, "Maximum number of election timeouts");
-  budget("--silences", explore.silences,
+  const auto budget = [&](const char* name, auto field, const char* what) {
+    bound(name, field, what)->check(CLI::Range(0, 200));
+  };
+  bound("--nodes", &Bounds::nodes, "Nodes")->check(CLI::Range(1, 5));
+  budget("--terms", &Bounds::terms, "Maximum term");
+  budget("--timeouts", &Bounds::timeouts, "Maximum number of election timeouts");
+  budget("--silences", &Bounds::silences,
          "Maximum number of times that a node loses contact with the leader, or a leader with all "
          "others");
-  budget("--ticks", explore.ticks, "Maximum number of leader heartbeats and retransmissions");
-  budget("--crashes", explore.crashes, "Maximum number of crashes, each with a restart");
-  budget("--writes", explore.writes, "Maximum number of writes");
-  budget("--reads", explore.reads, "Maximum number of linearizable reads");
-  budget("--checkpoints", explore.checkpoints,
+  budget("--ticks", &Bounds::ticks, "Maximum number of leader heartbeats and retransmissions");
+  budget("--crashes", &Bounds::crashes, "Maximum number of crashes, each with a restart");
+  budget("--writes", &Bounds::writes, "Maximum number of writes");
+  budget("--reads", &Bounds::reads, "Maximum number of linearizable reads");
+  budget("--checkpoints", &Bounds::checkpoints,
          "Maximum number of checkpoints, each with a log compaction");
-  budget("--duplicates", explore.duplicates,
+  budget("--duplicates", &Bounds::duplicates,
          "Maximum number of duplicated messages; default: unlimited");
-  explore_app->add_option("--depth", explore.depth, "Maximum number of steps in a history")
-      ->check(Positive());
+  bound("--depth", &Bounds::depth, "Maximum number of steps in a history")->check(Positive());
   explore_app->add_option("--states", explore.states, "Maximum number of distinct states per scope")
       ->check(Positive())
       ->capture_default_str();
@@ -227,7 +236,7 @@ int Main(int argc, char** argv, const Application* application) {
   CLI::App* format_app =
       app.add_subcommand("plan-format", "Print the reference of the plan format, as Markdown");
 
-  run.application = hunt.application = shrink.application = application;
+  run.plan.application = hunt.application = shrink.plan.application = application;
   if (application != nullptr) {  // these are about the store itself
     for (CLI::App* command : {check_app, benchmark_app, explore_app}) {
       command->disabled()->group("");
@@ -241,13 +250,6 @@ int Main(int argc, char** argv, const Application* application) {
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? kExitClean : kExitUsage;
   }
-  const auto usage_error = [](const std::string& what) {
-    std::fprintf(stderr, "lockstep-sim: %s\n", what.c_str());
-    return kExitUsage;
-  };
-  const auto time_error = [&](const std::string& text) {
-    return usage_error("expected a duration such as 90s, 10m or 2h, not '" + text + "'");
-  };
 
   if (format_app->parsed()) {
     std::fputs(PlanReferencePage().c_str(), stdout);
@@ -256,30 +258,17 @@ int Main(int argc, char** argv, const Application* application) {
   KeepFreedMemory();
   UseSqliteInOneThread();
   if (run_app->parsed()) {
-    if (!run.seed.has_value() && !run.plan_file.has_value()) {
-      return usage_error("run needs --seed N or --plan FILE");
-    }
+    RequirePlan("run", run.plan);
     return Run(run, program);
   }
   if (benchmark_app->parsed()) {
     return Benchmark(benchmark);
   }
   if (hunt_app->parsed()) {
-    if (!hunt_time.empty()) {
-      hunt.time = ParseTime(hunt_time);
-      if (!hunt.time.has_value()) {
-        return time_error(hunt_time);
-      }
-    }
-    if (!hunt_shrink_time.empty()) {
-      const std::optional<Duration> time = ParseTime(hunt_shrink_time);
-      if (!time.has_value()) {
-        return time_error(hunt_shrink_time);
-      }
-      hunt.shrink_time = *time;
-    }
+    hunt.time = ParseTime(hunt_time);
+    hunt.shrink_time = ParseTime(hunt_shrink_time).value_or(hunt.shrink_time);
     if (!hunt.seeds.has_value() && !hunt.time.has_value()) {
-      return usage_error("hunt needs --seeds N, --time T or both");
+      throw UsageError("hunt needs --seeds N, --time T or both");
     }
     if (hunt_dry_run) {
       std::printf("the options are valid\n");
@@ -291,35 +280,18 @@ int Main(int argc, char** argv, const Application* application) {
     return Hunt(hunt, program);
   }
   if (shrink_app->parsed()) {
-    if (!shrink.seed.has_value() && !shrink.plan_file.has_value()) {
-      return usage_error("shrink needs --seed N or --plan FILE");
-    }
-    if (!shrink_time.empty()) {
-      const std::optional<Duration> time = ParseTime(shrink_time);
-      if (!time.has_value()) {
-        return time_error(shrink_time);
-      }
-      shrink.time = *time;
-    }
+    RequirePlan("shrink", shrink.plan);
+    shrink.time = ParseTime(shrink_time).value_or(shrink.time);
     return ShrinkAndTell(shrink, program);
   }
   if (explore_app->parsed()) {
-    if (!explore_time.empty()) {
-      explore.time = ParseTime(explore_time);
-      if (!explore.time.has_value()) {
-        return usage_error("--time: expected a duration such as 90s, 10m or 2h, not '" +
-                           explore_time + "'");
-      }
-    }
+    explore.time = ParseTime(explore_time, "--time: ");
     return explore::Explore(explore, program);
   }
-  std::optional<history::Model> model;
-  if (!check_model.empty()) {
-    model = history::ModelNamed(check_model);
-    if (!model.has_value()) {
-      return usage_error("--model: expected register, kv, txn, mutex or store, not '" +
-                         check_model + "'");
-    }
+  const std::optional<history::Model> model = history::ModelNamed(check_model);
+  if (!check_model.empty() && !model.has_value()) {
+    throw UsageError("--model: expected register, kv, txn, mutex or store, not '" + check_model +
+                     "'");
   }
   return CheckFiles(check_files, model, std::cout, std::cerr);
 }
@@ -327,7 +299,12 @@ int Main(int argc, char** argv, const Application* application) {
 }  // namespace
 
 int RunProgram(int argc, char** argv, const Application* application) {
-  const int code = Main(argc, argv, application);
+  int code = kExitUsage;
+  try {
+    code = Main(argc, argv, application);
+  } catch (const UsageError& error) {
+    std::fprintf(stderr, "lockstep-sim: %s\n", error.what());
+  }
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0 && std::cout) {
     return code;
   }

@@ -1,17 +1,20 @@
-#include "sim/cli/run_command.h"
+// `lockstep-sim run` and `benchmark`.
 
 #include <algorithm>
 #include <cerrno>
-#include <cinttypes>
 #include <cstdio>
 #include <cstring>
 #include <map>
 #include <utility>
 
+#include "absl/strings/str_format.h"
+#include "sim/cli/commands.h"
 #include "sim/cli/stop_at.h"
 #include "sim/faults/faults.h"
 #include "sim/history/file.h"
 #include "sim/hunt/hunt.h"
+#include "sim/hunt/hunt_record.h"
+#include "sim/hunt/stopwatch.h"
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/plan/generate/draw.h"
@@ -21,18 +24,14 @@
 namespace lockstep::sim {
 namespace {
 
-double InSeconds(Duration duration) { return static_cast<double>(duration.ns) / 1e9; }
-
 void PrintPlanInBrief(const Plan& plan) {
   const Settings& settings = plan.settings;
-  std::printf("cluster     %" PRId64 " nodes, election timeout %" PRId64
-              " ms, heartbeats every %" PRId64 " ms\n",
-              settings.nodes, settings.election_timeout_us / 1000,
-              settings.heartbeat_interval_us / 1000);
+  absl::PrintF("cluster     %d nodes, election timeout %d ms, heartbeats every %d ms\n",
+               settings.nodes, settings.election_timeout_us / 1000,
+               settings.heartbeat_interval_us / 1000);
   const std::string keys =
       OwnApplicationOf(plan) != nullptr ? "" : " on " + std::to_string(settings.keys) + " keys";
-  std::printf("clients     %" PRId64 ", %zu operations%s\n", settings.clients,
-              plan.operations.size(), keys.c_str());
+  absl::PrintF("clients     %d, %d operations%s\n", settings.clients, plan.operations.size(), keys);
   std::map<FaultKind, std::size_t> counts;
   for (const Fault& fault : plan.faults) {
     ++counts[fault.kind];
@@ -41,25 +40,26 @@ void PrintPlanInBrief(const Plan& plan) {
   for (const auto& [kind, count] : counts) {
     faults += (faults.empty() ? "" : ", ") + std::to_string(count) + " " + RowOf(kind).name;
   }
-  std::printf("faults      for %.1f s: %s\n", static_cast<double>(settings.fault_phase_us) / 1e6,
-              faults.empty() ? "none" : faults.c_str());
+  absl::PrintF("faults      for %.1f s: %s\n", static_cast<double>(settings.fault_phase_us) / 1e6,
+               faults.empty() ? "none" : faults);
 }
 
 void PrintOperations(const ClientCounts& operations) {
-  std::printf("operations  %" PRIu64 " ok, %" PRIu64 " certainly not done, %" PRIu64 " unknown\n",
-              operations.ok, operations.failed, operations.unknown);
+  absl::PrintF("operations  %d ok, %d certainly not done, %d unknown\n", operations.ok,
+               operations.failed, operations.unknown);
 }
 
 void PrintResult(const RunResult& result) {
-  std::printf("consensus   %" PRIu64 " elections, %" PRIu64 " terms with a leader, %" PRIu64
-              " entries committed, %" PRIu64 " messages\n",
-              result.probes.Of(Probe::kElectionStarted), result.terms_led, result.committed,
-              result.messages);
+  absl::PrintF(
+      "consensus   %d elections, %d terms with a leader, %d entries committed, %d messages\n",
+      result.probes.Of(Probe::kElectionStarted), result.terms_led, result.committed,
+      result.messages);
   const double work = std::max(1e-9, InSeconds(result.work));
-  std::printf("time        %.3f s simulated in %.3f s of one processor: %.0f x real time, %" PRIu64
-              " events, %.0f a second\n",
-              InSeconds(result.simulated), work, InSeconds(result.simulated) / work, result.events,
-              static_cast<double>(result.events) / work);
+  absl::PrintF(
+      "time        %.3f s simulated in %.3f s of one processor: %.0f x real time, %d events, %.0f "
+      "a second\n",
+      InSeconds(result.simulated), work, InSeconds(result.simulated) / work, result.events,
+      static_cast<double>(result.events) / work);
 }
 
 void PrintProbes(const ProbeCounts& probes) {
@@ -70,7 +70,7 @@ void PrintProbes(const ProbeCounts& probes) {
                  Name(static_cast<Probe>(i));
     }
   }
-  std::printf("reached     %s\n", reached.empty() ? "no rare state" : reached.c_str());
+  absl::PrintF("reached     %s\n", reached.empty() ? "no rare state" : reached);
 }
 
 // A file to write to, or standard output; says so if it cannot be opened or was not written.
@@ -101,8 +101,7 @@ class OutputFile {
 
  private:
   bool Complain() const {
-    std::fprintf(stderr, "lockstep-sim: cannot write %s: %s\n", path_.c_str(),
-                 std::strerror(errno));
+    absl::FPrintF(stderr, "lockstep-sim: cannot write %s: %s\n", path_, std::strerror(errno));
     return false;
   }
 
@@ -112,40 +111,36 @@ class OutputFile {
 
 }  // namespace
 
-std::optional<Plan> LoadPlan(const std::string& path, const Application* application) {
-  std::string error;
-  std::optional<Plan> plan = ReadPlanFile(path, application, &error);
-  if (!plan.has_value()) {
-    std::fprintf(stderr, "lockstep-sim: %s\n", error.c_str());
+Plan LoadPlan(const PlanSource& source) {
+  if (!source.file.has_value()) {
+    return DrawPlan(*source.seed, source.budget, source.application);
   }
-  return plan;
+  std::string error;
+  std::optional<Plan> plan = ReadPlanFile(*source.file, source.application, &error);
+  if (!plan.has_value()) {
+    throw UsageError(error);
+  }
+  return *std::move(plan);
 }
 
 int Run(const RunCommand& command, const std::string& program) {
-  if (command.application != nullptr) {
+  const bool has_application = command.plan.application != nullptr;
+  if (has_application) {
     std::setvbuf(stdout, nullptr, _IOLBF, BUFSIZ);  // its code may crash
   }
-  std::optional<Plan> plan;
-  if (command.plan_file.has_value()) {
-    plan = LoadPlan(*command.plan_file, command.application);
-    if (!plan.has_value()) {
-      return kExitUsage;
-    }
-  } else {
-    plan = DrawPlan(*command.seed, command.budget, command.application);
-  }
+  const Plan plan = LoadPlan(command.plan);
   if (command.show_plan) {
-    std::fputs(WritePlan(*plan).c_str(), stdout);
+    std::fputs(WritePlan(plan).c_str(), stdout);
     return kExitClean;
   }
-  const std::string what = command.plan_file.has_value() ? "--plan " + ShellWord(*command.plan_file)
-                                                         : "--" + NameOf(*plan->origin);
-  const Provenance provenance = ProvenanceOf(*plan, program + " run " + what);
-  std::printf("%s\nversion     %s\n", provenance.command.c_str(), provenance.version.c_str());
-  if (command.plan_file.has_value() && plan->origin.has_value()) {
-    std::printf("origin      %s\n", NameOf(*plan->origin).c_str());
+  const std::string what = command.plan.file.has_value() ? "--plan " + ShellWord(*command.plan.file)
+                                                         : "--" + NameOf(*plan.origin);
+  const Provenance provenance = ProvenanceOf(plan, program + " run " + what);
+  absl::PrintF("%s\nversion     %s\n", provenance.command, provenance.version);
+  if (command.plan.file.has_value() && plan.origin.has_value()) {
+    absl::PrintF("origin      %s\n", NameOf(*plan.origin));
   }
-  PrintPlanInBrief(*plan);
+  PrintPlanInBrief(plan);
 
   OutputFile trace_json;
   OutputFile page;
@@ -155,88 +150,75 @@ int Run(const RunCommand& command, const std::string& program) {
   history::History history;
   StopAt stop(command.stop_at.value_or(0));
   // An application's code may not be deterministic.
-  const bool runs_twice =
-      command.double_check || (command.application != nullptr && !command.stop_at.has_value());
+  const bool runs_twice = command.double_check || (has_application && !command.stop_at.has_value());
   const RunResult result = (runs_twice ? RunPlanTwice : RunPlan)(
-      *plan, {.trace = command.trace ? stdout : nullptr,
-              .trace_json = trace_json.get(),
-              .page = page.get(),
-              .history = &history,
-              .listener = command.stop_at.has_value() ? &stop : nullptr,
-              .provenance = provenance});
+      plan, {.trace = command.trace ? stdout : nullptr,
+             .trace_json = trace_json.get(),
+             .page = page.get(),
+             .history = &history,
+             .listener = command.stop_at.has_value() ? &stop : nullptr,
+             .provenance = provenance});
   if (!trace_json.Close() || !page.Close()) {
     return kExitUsage;
   }
   if (command.stop_at.has_value() && stop.events() < *command.stop_at) {
-    std::fprintf(stderr, "lockstep-sim: --stop-at: the last event of this run is %" PRIu64 "\n",
-                 stop.events());
-    return kExitUsage;
+    throw UsageError("--stop-at: the last event of this run is " + std::to_string(stop.events()));
   }
-  if (command.application == nullptr) {
+  if (!has_application) {
     PrintOperations(result.operations);
   }
   PrintResult(result);
   PrintProbes(result.probes);
-  std::printf("trace hash  %s%s\n", result.fingerprint.ToString().c_str(),
-              runs_twice && !result.failure.has_value() ? ", twice" : "");
+  absl::PrintF("trace hash  %s%s\n", result.fingerprint.ToString(),
+               runs_twice && !result.failure.has_value() ? ", twice" : "");
   if (command.history_file.has_value()) {
     if (const absl::Status status = history::WriteHistoryFile(history, *command.history_file);
         !status.ok()) {
-      std::fprintf(stderr, "lockstep-sim: %s\n", status.ToString().c_str());
-      return kExitUsage;
+      throw UsageError(status.ToString());
     }
-    std::printf("history     %zu operations in %s\n", history.operations.size(),
-                command.history_file->c_str());
+    absl::PrintF("history     %d operations in %s\n", history.operations.size(),
+                 *command.history_file);
   }
   if (command.html.has_value()) {
-    std::printf("story       %s\n", command.html->c_str());
+    absl::PrintF("story       %s\n", *command.html);
   }
   if (result.failure.has_value()) {
-    std::printf("FAILED      %s: %s\nto repeat   %s %s\n", result.failure->property.c_str(),
-                result.failure->text.c_str(), provenance.command.c_str(),
-                result.failure->property == kDeterminism ? "--double-check" : "--trace");
+    absl::PrintF("FAILED      %s: %s\nto repeat   %s %s\n", result.failure->property,
+                 result.failure->text, provenance.command,
+                 result.failure->property == kDeterminism ? "--double-check" : "--trace");
     return kExitFailure;
   }
   if (result.excused.has_value()) {
-    std::printf("excused     a disk had lost what its syncs had promised; then: %s: %s\n",
-                result.excused->property.c_str(), result.excused->text.c_str());
+    absl::PrintF("excused     a disk had lost what its syncs had promised; then: %s: %s\n",
+                 result.excused->property, result.excused->text);
   }
-  std::printf("verdict     clean\n");
+  absl::PrintF("verdict     clean\n");
   return kExitClean;
 }
 
 int Benchmark(const BenchmarkCommand& command) {
-  std::uint64_t seed = command.seed;
-  Duration simulated;
-  Duration work;
-  std::uint64_t events = 0;
-  ClientCounts operations;
-  for (; simulated < Seconds(command.seconds); ++seed) {
+  HuntRecord total;
+  for (std::uint64_t seed = command.seed; total.simulated < Seconds(command.seconds); ++seed) {
     const RunResult result = RunPlan(DrawBenchmarkPlan(seed, command.operations_per_second));
     if (result.failure.has_value()) {
-      std::printf("FAILED      seed %" PRIu64 ": %s: %s\n", seed, result.failure->property.c_str(),
-                  result.failure->text.c_str());
+      absl::PrintF("FAILED      seed %d: %s: %s\n", seed, result.failure->property,
+                   result.failure->text);
       return kExitFailure;
     }
-    simulated = simulated + result.simulated;
-    work = work + result.work;
-    events += result.events;
-    operations.ok += result.operations.ok;
-    operations.failed += result.operations.failed;
-    operations.unknown += result.operations.unknown;
+    total.Count(seed, result);
   }
-  const auto seeds = static_cast<double>(seed - command.seed);
-  const double seconds = std::max(1e-9, InSeconds(work));
-  std::printf("plans       %.0f, from seed %" PRIu64
-              ": five nodes, settings and faults as hunts draw them, %" PRId64
-              " client operations a second\n",
-              seeds, command.seed, command.operations_per_second);
-  PrintOperations(operations);
-  std::printf("time        %.0f s simulated in %.3f s of one processor: %.0f x real time\n",
-              InSeconds(simulated), seconds, InSeconds(simulated) / seconds);
-  std::printf("events      %" PRIu64 ", %.0f a second\n", events,
-              static_cast<double>(events) / seconds);
-  std::printf("seeds       %.0f a minute on one processor\n", seeds * 60 / seconds);
+  const auto seeds = static_cast<double>(total.seeds);
+  const double seconds = std::max(1e-9, InSeconds(total.work));
+  absl::PrintF(
+      "plans       %.0f, from seed %d: five nodes, settings and faults as hunts draw them, %d "
+      "client operations a second\n",
+      seeds, command.seed, command.operations_per_second);
+  PrintOperations(total.operations);
+  absl::PrintF("time        %.0f s simulated in %.3f s of one processor: %.0f x real time\n",
+               InSeconds(total.simulated), seconds, InSeconds(total.simulated) / seconds);
+  absl::PrintF("events      %d, %.0f a second\n", total.events,
+               static_cast<double>(total.events) / seconds);
+  absl::PrintF("seeds       %.0f a minute on one processor\n", seeds * 60 / seconds);
   return kExitClean;
 }
 

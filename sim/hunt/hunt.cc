@@ -1,8 +1,8 @@
 #include "sim/hunt/hunt.h"
 
+#include <signal.h>
 #include <unistd.h>
 
-#include <cinttypes>
 #include <cstdio>
 #include <exception>
 #include <filesystem>
@@ -12,9 +12,10 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_format.h"
 #include "sim/hunt/hunt_record.h"
 #include "sim/hunt/hunt_report.h"
-#include "sim/hunt/interrupt.h"
 #include "sim/hunt/shrink.h"
 #include "sim/hunt/shrink_report.h"
 #include "sim/hunt/stopwatch.h"
@@ -26,6 +27,9 @@ namespace lockstep::sim {
 namespace {
 
 constexpr Duration kSaveEvery = Seconds(2);
+
+// Set by signal handlers, which may do nothing else.
+volatile sig_atomic_t has_interrupt = 0;
 
 std::string ReadFile(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
@@ -54,10 +58,9 @@ std::string Indented(const std::string& text) {
 
 // "01-election-safety": what is broken, as the name of a folder.
 std::string FolderName(std::size_t number, const std::string& property) {
-  std::string name = (number < 10 ? "0" : "") + std::to_string(number) + "-";
+  std::string name = absl::StrFormat("%02d-", number);
   for (const char c : property) {
-    const bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-    name += plain ? c : '-';
+    name += absl::ascii_isalnum(static_cast<unsigned char>(c)) ? c : '-';
   }
   return name;
 }
@@ -65,24 +68,17 @@ std::string FolderName(std::size_t number, const std::string& property) {
 class Hunter {
  public:
   Hunter(const HuntOptions& options, const std::string& program)
-      : options_(options), program_(program), people_(options.json ? stderr : stdout) {
-    show_progress_ = isatty(STDERR_FILENO) != 0;
-  }
+      : options_(options), program_(program), people_(options.json ? stderr : stdout) {}
 
   int Run() {
     CatchInterrupts();
     Begin();
     Search();
     const bool interrupted = Interrupted();
-    const std::vector<Finding> findings = LookInto(GroupByCause(record_.failures));
-    Tell(findings, interrupted);
-    if (!record_.failures.empty()) {
-      return kExitFailure;
-    }
-    if (interrupted) {
-      return kExitInterrupted;
-    }
-    return options_.require_probes && !record_.NeverReached().empty() ? kExitFailure : kExitClean;
+    const HuntSummary summary{record_, LookInto(GroupByCause(record_.failures)), options_, program_,
+                              interrupted};
+    Tell(summary);
+    return summary.Verdict().code;
   }
 
  private:
@@ -225,12 +221,12 @@ class Hunter {
                          .run = RunThatRepeats(finding.quickest().failure, options_.run)};
     shrink.progress = [&](const std::string& line) {
       if (show_progress_) {
-        std::fprintf(stderr, "\r\033[Kshrinking seed %" PRIu64 ": %s", seed, line.c_str());
+        absl::FPrintF(stderr, "\r\033[Kshrinking seed %d: %s", seed, line);
       }
     };
     shrink.stop = Interrupted;
     if (!show_progress_) {
-      std::fprintf(stderr, "shrinking seed %" PRIu64 "\n", seed);
+      absl::FPrintF(stderr, "shrinking seed %d\n", seed);
     }
     finding.shrunk = sim::Shrink(DrawPlan(seed, options_.budget, options_.application), shrink);
     ClearProgress();
@@ -244,9 +240,9 @@ class Hunter {
     }
   }
 
-  void Tell(const std::vector<Finding>& findings, bool interrupted) {
-    const std::string text = SummaryText(record_, findings, options_, program_, interrupted);
-    const std::string json = SummaryJson(record_, findings, options_, program_, interrupted) + "\n";
+  void Tell(const HuntSummary& summary) {
+    const std::string text = summary.Text();
+    const std::string json = summary.JsonLine() + "\n";
     if (options_.folder.has_value()) {
       ReplaceFile(*options_.folder + "/summary.txt", text);
       ReplaceFile(*options_.folder + "/summary.json", json);
@@ -267,7 +263,7 @@ class Hunter {
 
   void ClearProgress() const {
     if (show_progress_) {
-      std::fprintf(stderr, "\r\033[K");
+      absl::FPrintF(stderr, "\r\033[K");
     }
   }
 
@@ -279,17 +275,13 @@ class Hunter {
       return;
     }
     last_progress_ = elapsed;
-    const double seconds = static_cast<double>(record_.took.ns) / 1e9;
-    std::fprintf(
-        stderr,
-        "%s%" PRIu64
-        "%s seeds in %.0f s (%.0f a minute), %.0f simulated seconds, "
-        "%zu failures%s",
-        show_progress_ ? "\r\033[K" : "", record_.seeds,
-        options_.seeds.has_value() ? (" of " + std::to_string(*options_.seeds)).c_str() : "",
-        seconds, static_cast<double>(record_.seeds) * 60 / seconds,
-        static_cast<double>(record_.simulated.ns) / 1e9, record_.failures.size(),
-        show_progress_ ? "" : "\n");
+    const double seconds = InSeconds(record_.took);
+    ClearProgress();
+    absl::FPrintF(
+        stderr, "%d%s seeds in %.0f s (%.0f a minute), %.0f simulated seconds, %d failures%s",
+        record_.seeds, options_.seeds.has_value() ? " of " + std::to_string(*options_.seeds) : "",
+        seconds, static_cast<double>(record_.seeds) * 60 / seconds, InSeconds(record_.simulated),
+        record_.failures.size(), show_progress_ ? "" : "\n");
     std::fflush(stderr);
   }
 
@@ -301,17 +293,26 @@ class Hunter {
   Stopwatch watch_;                       // since this process began
   Duration earlier_;                      // what earlier ones took
   Duration saved_;
-  bool show_progress_ = false;
+  const bool show_progress_ = isatty(STDERR_FILENO) != 0;
   Duration last_progress_;
 };
 
 }  // namespace
 
+void CatchInterrupts() {
+  struct sigaction action = {};
+  action.sa_handler = [](int) { has_interrupt = 1; };
+  sigaction(SIGINT, &action, nullptr);
+  sigaction(SIGTERM, &action, nullptr);
+}
+
+bool Interrupted() { return has_interrupt != 0; }
+
 int Hunt(const HuntOptions& options, const std::string& program) {
   try {
     return Hunter(options, program).Run();
   } catch (const std::exception& exception) {
-    std::fprintf(stderr, "lockstep-sim: %s\n", exception.what());
+    absl::FPrintF(stderr, "lockstep-sim: %s\n", exception.what());
     return kExitUsage;
   }
 }

@@ -48,6 +48,10 @@ enum ExitCode : int {
   kExitInterrupted = 130,
 };
 
+// From now on SIGINT and SIGTERM only set Interrupted(), so that a search can end with a summary.
+void CatchInterrupts();
+bool Interrupted();
+
 // Prints progress, each failure with the line that repeats it, and a summary. Ends early, with a
 // summary of what was done, on SIGINT and SIGTERM. `program` is how the user calls this one. The
 // workers are forked, since SQLite's generator is one for each process; REQUIRES: no thread runs.

@@ -1,9 +1,7 @@
 #include "sim/hunt/hunt_report.h"
 
 #include <algorithm>
-#include <cinttypes>
 #include <cmath>
-#include <cstdarg>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
@@ -11,13 +9,13 @@
 #include <nlohmann/json.hpp>
 #include <stdexcept>
 
+#include "absl/strings/str_format.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/shrink_report.h"
+#include "sim/hunt/stopwatch.h"
 #include "sim/hunt/subject.h"
 #include "sim/hunt/worker_pool.h"
-#include "sim/plan/format/text.h"
 #include "sim/plan/generate/draw.h"
-#include "sim/trace/user_text.h"
 #include "sim/workload/actions.h"
 
 namespace lockstep::sim {
@@ -25,34 +23,30 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-double InSeconds(Duration duration) { return static_cast<double>(duration.ns) / 1e9; }
+// These two are objects from names to counts.
+Json FaultsOf(const HuntRecord& record) {
+  Json faults = Json::object();
+  for (const FaultRow& row : FaultRows()) {
+    faults[row.name] = record.faults.at(static_cast<std::size_t>(row.kind));
+  }
+  return faults;
+}
 
-[[gnu::format(printf, 2, 3)]] void Print(std::string& text, const char* format, ...) {
-  char line[512];
-  va_list arguments;
-  va_start(arguments, format);
-  const int length = std::vsnprintf(line, sizeof(line), format, arguments);
-  va_end(arguments);
-  text.append(line, static_cast<std::size_t>(std::clamp<int>(length, 0, sizeof(line) - 1)));
+Json ActionsOf(const HuntRecord& record) {
+  Json actions = Json::object();
+  for (std::size_t i = 0; i < record.actions.size(); ++i) {
+    if (record.actions[i] > 0) {
+      actions[RowOf(static_cast<ClientAction>(i)).name] = record.actions[i];
+    }
+  }
+  return actions;
 }
 
 // "12 crash, 3 pause".
-std::string Counts(const FaultCounts& counts) {
+std::string Counts(const Json& counts) {
   std::string text;
-  for (const FaultRow& row : FaultRows()) {
-    text += (text.empty() ? "" : ", ") +
-            std::to_string(counts.at(static_cast<std::size_t>(row.kind))) + " " + row.name;
-  }
-  return text;
-}
-
-std::string Counts(const ActionCounts& counts) {
-  std::string text;
-  for (std::size_t i = 0; i < counts.size(); ++i) {
-    if (counts[i] > 0) {
-      text += (text.empty() ? "" : ", ") + std::to_string(counts[i]) + " " +
-              RowOf(static_cast<ClientAction>(i)).name;
-    }
+  for (const auto& [name, count] : counts.items()) {
+    text += (text.empty() ? "" : ", ") + count.dump() + " " + name;
   }
   return text;
 }
@@ -64,41 +58,38 @@ std::uint64_t MissedOneIn(std::uint64_t seeds, int permille) {
                                     -std::log(static_cast<double>(permille) / 1000.0));
 }
 
-void PrintProbes(const HuntRecord& record, std::string& text) {
-  text += "rare states reached:\n";
-  for (std::size_t i = 0; i < kProbeCount; ++i) {
-    Print(text, "  %12" PRIu64 "  %s\n", record.probes.counts[i], Name(static_cast<Probe>(i)));
-  }
-  for (const Probe probe : record.NeverReached()) {
-    Print(text, "never reached: %s\n", Name(probe));
-  }
-}
-
 // What the hunt has tested of the store.
 void PrintCoverage(const HuntRecord& record, bool with_probes, std::string& text) {
-  text += "faults struck: " + Counts(record.faults) + "\n";
-  text += "operations: " + Counts(record.actions) + "\n";
-  Print(text,
-        "answers: %" PRIu64 " ok, %" PRIu64 " certainly not done, %" PRIu64 " unknown; %" PRIu64
-        " entries committed, %" PRIu64 " terms with a leader\n",
-        record.operations.ok, record.operations.failed, record.operations.unknown, record.committed,
-        record.terms_led);
+  text += "faults struck: " + Counts(FaultsOf(record)) + "\n";
+  text += "operations: " + Counts(ActionsOf(record)) + "\n";
+  absl::StrAppendFormat(&text,
+                        "answers: %d ok, %d certainly not done, %d unknown; %d entries committed, "
+                        "%d terms with a leader\n",
+                        record.operations.ok, record.operations.failed, record.operations.unknown,
+                        record.committed, record.terms_led);
   if (with_probes) {
-    PrintProbes(record, text);
+    text += "rare states reached:\n";
+    for (std::size_t i = 0; i < kProbeCount; ++i) {
+      absl::StrAppendFormat(&text, "  %12d  %s\n", record.probes.counts[i],
+                            Name(static_cast<Probe>(i)));
+    }
+    for (const Probe probe : record.NeverReached()) {
+      absl::StrAppendFormat(&text, "never reached: %s\n", Name(probe));
+    }
   }
 }
 
 void PrintFinding(const Finding& finding, const std::string& to_repeat, std::string& text) {
   const HuntFailure& quickest = finding.quickest();
   const std::size_t times = finding.cause.failures.size();
-  Print(text, "broken: %s, %zu time%s\n", quickest.failure.property.c_str(), times,
-        times == 1 ? "" : "s");
+  absl::StrAppendFormat(&text, "broken: %s, %d time%s\n", quickest.failure.property, times,
+                        times == 1 ? "" : "s");
   const auto verdict = [](const Failure& failure) {
     return failure.text.substr(0, failure.text.find('\n')) + "\n";
   };
   text += "  " + verdict(quickest.failure);
-  Print(text, "  quickest with seed %" PRIu64 ", after %" PRIu64 " events\n", quickest.seed,
-        quickest.events);
+  absl::StrAppendFormat(&text, "  quickest with seed %d, after %d events\n", quickest.seed,
+                        quickest.events);
   text += "  to repeat: " + to_repeat + "\n";
   if (quickest.failure.property == kCrash) {
     text += "  to see where: gdb -ex run --args " + to_repeat + "\n";
@@ -112,16 +103,6 @@ void PrintFinding(const Finding& finding, const std::string& to_repeat, std::str
   if (!finding.folder.empty()) {
     text += "  artifacts: " + finding.folder + "\n";
   }
-}
-
-const char* Verdict(const HuntRecord& record, const HuntOptions& options, bool interrupted) {
-  if (!record.failures.empty()) {
-    return "failed";
-  }
-  if (interrupted) {
-    return "interrupted";
-  }
-  return options.require_probes && !record.NeverReached().empty() ? "never reached" : "clean";
 }
 
 struct CloseFile {
@@ -155,46 +136,58 @@ std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,
          (failure.failure.property == kDeterminism ? " --double-check" : "");
 }
 
-std::string SummaryText(const HuntRecord& record, const std::vector<Finding>& findings,
-                        const HuntOptions& options, const std::string& program, bool interrupted) {
+HuntSummary::Ending HuntSummary::Verdict() const {
+  if (!record.failures.empty()) {
+    return {"failed", kExitFailure};
+  }
+  if (interrupted) {
+    return {"interrupted", kExitInterrupted};
+  }
+  if (options.require_probes && !record.NeverReached().empty()) {
+    return {"never reached", kExitFailure};
+  }
+  return {"clean", kExitClean};
+}
+
+std::string HuntSummary::Text() const {
   std::string text = VersionOf(options.application) + "\n";
   for (const Finding& finding : findings) {
     PrintFinding(finding, ToRepeat(finding.quickest(), options, program), text);
   }
   const double took = std::max(1e-9, InSeconds(record.took));
   const double work = std::max(1e-9, InSeconds(record.work));
-  Print(text, "%" PRIu64 " seeds from %" PRIu64 "%s in %.1f s: %.0f a minute with %u %s\n",
-        record.seeds, record.first_seed, record.double_check ? ", each run twice," : "", took,
-        static_cast<double>(record.seeds) * 60 / took, options.jobs,
-        options.jobs == 1 ? "job" : "jobs");
-  Print(text,
-        "simulated time %.0f s, %.0f x real time and %.0f events a second per job; %" PRIu64
-        " events, %" PRIu64 " messages\n",
-        InSeconds(record.simulated), InSeconds(record.simulated) / work,
-        static_cast<double>(record.events) / work, record.events, record.messages);
+  absl::StrAppendFormat(&text, "%d seeds from %d%s in %.1f s: %.0f a minute with %u %s\n",
+                        record.seeds, record.first_seed,
+                        record.double_check ? ", each run twice," : "", took,
+                        static_cast<double>(record.seeds) * 60 / took, options.jobs,
+                        options.jobs == 1 ? "job" : "jobs");
+  absl::StrAppendFormat(&text,
+                        "simulated time %.0f s, %.0f x real time and %.0f events a second per job; "
+                        "%d events, %d messages\n",
+                        InSeconds(record.simulated), InSeconds(record.simulated) / work,
+                        static_cast<double>(record.events) / work, record.events, record.messages);
   if (options.application == nullptr) {
     PrintCoverage(record, /*with_probes=*/record.failures.empty() || options.keep_going, text);
   }
   if (record.excused > 0) {
-    Print(text, "ended by what a lying disk had lost, which is excused: %" PRIu64 "\n",
-          record.excused);
+    absl::StrAppendFormat(&text, "ended by what a lying disk had lost, which is excused: %d\n",
+                          record.excused);
   }
   if (interrupted) {
     text += "interrupted\n";
   }
   if (record.failures.empty() && record.seeds >= 3) {
-    Print(text,
-          "a bug that breaks one seed in %" PRIu64
-          " would have been missed with a probability of 5 %%, one in %" PRIu64 " with 50 %%\n",
-          MissedOneIn(record.seeds, 50), MissedOneIn(record.seeds, 500));
+    absl::StrAppendFormat(&text,
+                          "a bug that breaks one seed in %d would have been missed with a "
+                          "probability of 5 %%, one in %d with 50 %%\n",
+                          MissedOneIn(record.seeds, 50), MissedOneIn(record.seeds, 500));
   }
   const std::size_t failed = record.failures.size();
-  Print(text, "%zu passed, %zu failed\n", static_cast<std::size_t>(record.seeds) - failed, failed);
+  absl::StrAppendFormat(&text, "%d passed, %d failed\n", record.seeds - failed, failed);
   return text;
 }
 
-std::string SummaryJson(const HuntRecord& record, const std::vector<Finding>& findings,
-                        const HuntOptions& options, const std::string& program, bool interrupted) {
+std::string HuntSummary::JsonLine() const {
   Json causes = Json::array();
   for (const Finding& finding : findings) {
     const HuntFailure& quickest = finding.quickest();
@@ -217,16 +210,6 @@ std::string SummaryJson(const HuntRecord& record, const std::vector<Finding>& fi
     }
     causes.push_back(cause);
   }
-  Json faults = Json::object();
-  for (const FaultRow& row : FaultRows()) {
-    faults[row.name] = record.faults.at(static_cast<std::size_t>(row.kind));
-  }
-  Json actions = Json::object();
-  for (std::size_t i = 0; i < record.actions.size(); ++i) {
-    if (record.actions[i] > 0) {
-      actions[RowOf(static_cast<ClientAction>(i)).name] = record.actions[i];
-    }
-  }
   Json probes = Json::object();
   for (std::size_t i = 0; i < kProbeCount; ++i) {
     probes[Name(static_cast<Probe>(i))] = record.probes.counts[i];
@@ -235,7 +218,7 @@ std::string SummaryJson(const HuntRecord& record, const std::vector<Finding>& fi
   for (const Probe probe : record.NeverReached()) {
     never.push_back(Name(probe));
   }
-  Json json = {{"verdict", Verdict(record, options, interrupted)},
+  Json json = {{"verdict", Verdict().word},
                {"first_seed", record.first_seed},
                {"seeds", record.seeds},
                {"seconds", static_cast<double>(record.took.ns / 1'000'000) / 1e3},
@@ -249,8 +232,8 @@ std::string SummaryJson(const HuntRecord& record, const std::vector<Finding>& fi
                {"property", nullptr},
                {"seed", nullptr},
                {"causes", causes},
-               {"faults", faults},
-               {"operations", actions},
+               {"faults", FaultsOf(record)},
+               {"operations", ActionsOf(record)},
                {"probes", probes},
                {"never_reached", never},
                {"version", VersionOf(options.application)}};

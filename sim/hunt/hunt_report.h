@@ -27,13 +27,23 @@ std::string NameOf(const HuntFailure& failure, const HuntOptions& options);
 std::string ToRepeat(const HuntFailure& failure, const HuntOptions& options,
                      const std::string& program);
 
-// What was found and the figures, ending with the verdict.
-std::string SummaryText(const HuntRecord& record, const std::vector<Finding>& findings,
-                        const HuntOptions& options, const std::string& program, bool interrupted);
+struct HuntSummary {
+  const HuntRecord& record;
+  std::vector<Finding> findings;
+  const HuntOptions& options;
+  const std::string& program;
+  bool interrupted = false;
 
-// The same as one JSON object on one line.
-std::string SummaryJson(const HuntRecord& record, const std::vector<Finding>& findings,
-                        const HuntOptions& options, const std::string& program, bool interrupted);
+  struct Ending {
+    const char* word;
+    ExitCode code;
+  };
+  Ending Verdict() const;
+  // What was found and the figures, ending with the verdict.
+  std::string Text() const;
+  // The same as one JSON object.
+  std::string JsonLine() const;
+};
 
 // Writes the artifacts of a finding to its folder, which is made if need be:
 //   plan.txt     the plan of the quickest seed

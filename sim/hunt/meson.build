@@ -1,5 +1,5 @@
 # What searches among runs: real time and processes are around the simulation, not in it.
-sim_hunt_src = files('hunt.cc', 'hunt_record.cc', 'hunt_report.cc', 'interrupt.cc', 'run_report.cc',
+sim_hunt_src = files('hunt.cc', 'hunt_record.cc', 'hunt_report.cc', 'run_report.cc',
   'shrink.cc', 'shrink_report.cc', 'simulator.cc', 'subject.cc', 'worker_pool.cc')
 if grouped
   sim_hunt_src = custom_target('sim_hunt_groups', input : sim_hunt_src, kwargs : in_groups)

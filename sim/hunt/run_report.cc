@@ -10,25 +10,19 @@
 namespace lockstep::sim {
 namespace {
 
-// All of a RunResult that has a fixed size. A report is this, then the property, a zero byte and
-// the text if the run failed. Both ends are the same program.
-struct Figures {
-  Fingerprint fingerprint;
-  Duration simulated;
-  Duration work;
-  std::uint64_t events = 0;
-  std::uint64_t messages = 0;
-  std::uint64_t committed = 0;
-  std::uint64_t terms_led = 0;
-  ClientCounts operations;
-  ProbeCounts probes;
-  FaultCounts faults{};
-  ActionCounts actions{};
-  bool cut_off = false;
-  bool failed = false;
-  bool excused = false;  // what failed
-};
-static_assert(std::is_trivially_copyable_v<Figures>);
+// Calls visit(field) for all of a RunResult that has a fixed size. A report is the bytes of these,
+// then, if the run failed, whether that is excused, the property, a zero byte and the text. Both
+// ends are the same program.
+template <class Result, class Visit>
+void VisitFigures(Result& result, const Visit& visit) {
+  const auto visit_all = [&]<class... Fields>(Fields&... fields) {
+    static_assert((std::is_trivially_copyable_v<Fields> && ...));
+    (visit(fields), ...);
+  };
+  visit_all(result.fingerprint, result.simulated, result.work, result.events, result.messages,
+            result.committed, result.terms_led, result.operations, result.probes, result.faults,
+            result.actions, result.cut_off);
+}
 
 }  // namespace
 
@@ -41,54 +35,29 @@ RunFunction RunThatRepeats(const Failure& failure, const RunFunction& run) {
 }
 
 std::string WriteReport(const RunResult& result) {
-  const Figures figures{.fingerprint = result.fingerprint,
-                        .simulated = result.simulated,
-                        .work = result.work,
-                        .events = result.events,
-                        .messages = result.messages,
-                        .committed = result.committed,
-                        .terms_led = result.terms_led,
-                        .operations = result.operations,
-                        .probes = result.probes,
-                        .faults = result.faults,
-                        .actions = result.actions,
-                        .cut_off = result.cut_off,
-                        .failed = result.failure.has_value() || result.excused.has_value(),
-                        .excused = result.excused.has_value()};
-  std::string report(sizeof(figures), '\0');
-  std::memcpy(report.data(), &figures, sizeof(figures));
-  if (figures.failed) {
-    const Failure& failure = figures.excused ? *result.excused : *result.failure;
-    report += failure.property;
-    report += '\0';
-    report += failure.text;
+  std::string report;
+  VisitFigures(result, [&](const auto& field) {
+    report.append(reinterpret_cast<const char*>(&field), sizeof(field));
+  });
+  const bool excused = result.excused.has_value();
+  if (const std::optional<Failure>& failure = excused ? result.excused : result.failure) {
+    report += (excused ? 'E' : 'F') + failure->property + '\0' + failure->text;
   }
   return report;
 }
 
 RunResult ReadReport(std::string_view report) {
-  CORE_ASSERT(report.size() >= sizeof(Figures));
-  Figures figures;
-  std::memcpy(&figures, report.data(), sizeof(figures));
   RunResult result;
-  result.fingerprint = figures.fingerprint;
-  result.simulated = figures.simulated;
-  result.work = figures.work;
-  result.events = figures.events;
-  result.messages = figures.messages;
-  result.committed = figures.committed;
-  result.terms_led = figures.terms_led;
-  result.operations = figures.operations;
-  result.probes = figures.probes;
-  result.faults = figures.faults;
-  result.actions = figures.actions;
-  result.cut_off = figures.cut_off;
-  if (figures.failed) {
-    report.remove_prefix(sizeof(figures));
+  VisitFigures(result, [&](auto& field) {
+    CORE_ASSERT(report.size() >= sizeof(field));
+    std::memcpy(&field, report.data(), sizeof(field));
+    report.remove_prefix(sizeof(field));
+  });
+  if (!report.empty()) {
     const std::size_t end = report.find('\0');
     CORE_ASSERT(end != std::string_view::npos);
-    (figures.excused ? result.excused : result.failure) =
-        Failure{std::string(report.substr(0, end)), std::string(report.substr(end + 1))};
+    (report.front() == 'E' ? result.excused : result.failure) =
+        Failure{std::string(report.substr(1, end - 1)), std::string(report.substr(end + 1))};
   }
   return result;
 }
@@ -97,9 +66,7 @@ RunResult RunGuarded(const RunFunction& run, const Plan& plan, const RunOptions&
   try {
     return run(plan, options);
   } catch (const std::exception& exception) {
-    RunResult result;
-    result.failure = Failure{"crash", exception.what()};
-    return result;
+    return {.failure = Failure{kCrash, exception.what()}};
   }
 }
 
@@ -107,10 +74,8 @@ RunResult ResultOf(const WorkerPool::Outcome& outcome) {
   if (outcome.fate == WorkerPool::Fate::kAnswered) {
     return ReadReport(outcome.answer);
   }
-  RunResult result;
-  result.failure =
-      Failure{outcome.fate == WorkerPool::Fate::kCrashed ? kCrash : kHang, outcome.death};
-  return result;
+  const bool crashed = outcome.fate == WorkerPool::Fate::kCrashed;
+  return {.failure = Failure{crashed ? kCrash : kHang, outcome.death}};
 }
 
 std::string CauseOf(const Failure& failure) {

@@ -2,13 +2,12 @@
 
 #include <algorithm>
 #include <bit>
-#include <cinttypes>
-#include <cstdio>
 #include <map>
 #include <set>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_format.h"
 #include "sim/faults/faults.h"
 #include "sim/hunt/stopwatch.h"
 #include "sim/hunt/subject.h"
@@ -128,11 +127,7 @@ class Shrinker {
     std::string error;
     const std::optional<Plan> plan =
         ReadPlan(order.substr(end + 1), &error, original_.settings.application);
-    RunResult result;
-    if (plan.has_value()) {
-      result = RunGuarded(options_.run, *plan, options);
-    }
-    return WriteReport(result);
+    return WriteReport(plan.has_value() ? RunGuarded(options_.run, *plan, options) : RunResult());
   }
 
   bool Over() const { return watch_.Elapsed() >= options_.time || options_.stop(); }
@@ -196,16 +191,24 @@ class Shrinker {
     return TryFirst(1, [&](std::size_t) { return candidate; }).has_value();
   }
 
-  // Takes away ever smaller pieces of a list of size(), as delta debugging does.
-  void TakeAway(const std::function<std::size_t()>& size,
-                const std::function<Plan(std::size_t first, std::size_t count)>& without) {
+  // Whether there is time left and one of the candidates helps.
+  bool Helps(std::size_t count, const std::function<Plan(std::size_t)>& make) {
+    return !Over() && TryFirst(count, make).has_value();
+  }
+
+  SimTime FaultsEnd() const { return SimTime{} + Microseconds(best_.settings.fault_phase_us); }
+
+  // Takes away ever smaller pieces of a list, as delta debugging does.
+  void TakeAway(std::size_t PlanSize::*list,
+                Plan (*without)(const Plan&, std::size_t first, std::size_t count)) {
+    const auto size = [&] { return SizeOf(best_).*list; };
     const std::size_t all = size();
     for (std::size_t piece = all; piece > 0 && all / piece <= pieces_max_ && !Over(); piece /= 2) {
       std::size_t first = 0;
       while (first < size()) {
         const std::size_t pieces = (size() - first + piece - 1) / piece;
-        const std::optional<std::size_t> hit =
-            TryFirst(pieces, [&](std::size_t i) { return without(first + i * piece, piece); });
+        const std::optional<std::size_t> hit = TryFirst(
+            pieces, [&](std::size_t i) { return without(best_, first + i * piece, piece); });
         if (!hit.has_value()) {
           break;
         }
@@ -222,39 +225,37 @@ class Shrinker {
     const std::uint64_t few = std::min(seeds, kSeedsForLooks);
     pieces_max_ = round.pieces_max;
     changed_ = false;
-    Pass("the end", seeds, [this] { EndSooner(); });
-    Pass("faults", seeds, [this] { DropFaults(); });
-    Pass("operations", seeds, [this] { DropOperations(); });
-    Pass("stretches of time", seeds, [this] { DropTime(); });
-    Pass("pairs", seeds, [this] { DropPairs(); });
-    Pass("nodes", seeds, [this] { DropNodes(); });
-    Pass("settings", few, [this] { ResetSettings(); });
-    Pass("limits", few, [this] { TightenLimits(); });
+    Pass("the end", seeds, &Shrinker::EndSooner);
+    Pass("faults", seeds, &Shrinker::DropFaults);
+    Pass("operations", seeds, &Shrinker::DropOperations);
+    Pass("stretches of time", seeds, &Shrinker::DropTime);
+    Pass("pairs", seeds, &Shrinker::DropPairs);
+    Pass("nodes", seeds, &Shrinker::DropNodes);
+    Pass("settings", few, &Shrinker::ResetSettings);
+    Pass("limits", few, &Shrinker::TightenLimits);
     if (round.pieces_max != kToTheLast) {
       return changed_;  // how it looks matters once it is small
     }
-    Pass("clients", few, [this] { MergeClients(); });
-    Pass("actions", few, [this] { SimplifyActions(); });
-    Pass("keys", few, [this] { MergeKeys(); });
-    Pass("settings", few, [this] { RoundSettings(); });
-    Pass("kinds of faults", few, [this] { SimplifyFaults(); });
-    Pass("times", few, [this] { SimplifyTimes(); });
+    Pass("clients", few, &Shrinker::MergeClients);
+    Pass("actions", few, &Shrinker::SimplifyActions);
+    Pass("keys", few, &Shrinker::MergeKeys);
+    Pass("settings", few, &Shrinker::RoundSettings);
+    Pass("kinds of faults", few, &Shrinker::SimplifyFaults);
+    Pass("times", few, &Shrinker::SimplifyTimes);
     return changed_;
   }
 
-  void Pass(const char* name, std::uint64_t seeds, const std::function<void()>& pass) {
+  void Pass(const char* name, std::uint64_t seeds, void (Shrinker::*pass)()) {
     if (Over()) {
       return;
     }
     seeds_tried_ = seeds;
     const Plan before = best_;
-    pass();
+    (this->*pass)();
     if (best_ != before) {
-      char time[64];
-      std::snprintf(time, sizeof(time), "%.1f s, %" PRIu64 " runs, ",
-                    static_cast<double>(watch_.Elapsed().ns) / 1e9, runs_);
-      options_.progress(time + std::string(name) + ": " + Describe(SizeOf(best_)) + ", " +
-                        std::to_string(best_result_.events) + " events");
+      options_.progress(absl::StrFormat("%.1f s, %d runs, %s: %s, %d events",
+                                        InSeconds(watch_.Elapsed()), runs_, name,
+                                        Describe(SizeOf(best_)), best_result_.events));
     }
   }
 
@@ -263,13 +264,11 @@ class Shrinker {
     const SimTime failed = SimTime{} + best_result_.simulated;
     Try(EndedAt(best_, {(failed.ns / 1000 + 1) * 1000}));
     // The first of some ends, as long as that helps.
-    bool helped = true;
-    while (helped && !Over()) {
-      const SimTime end = SimTime{} + Microseconds(best_.settings.fault_phase_us);
-      helped = TryFirst(7, [&](std::size_t i) {
-                 const auto eighths = static_cast<std::int64_t>(i + 1);
-                 return EndedAt(best_, RoundedDown(SimTime{end.ns / 8 * eighths}, Microseconds(1)));
-               }).has_value();
+    const auto sooner = [this](std::size_t i) {
+      const auto eighths = static_cast<std::int64_t>(i + 1);
+      return EndedAt(best_, RoundedDown(SimTime{FaultsEnd().ns / 8 * eighths}, Microseconds(1)));
+    };
+    while (Helps(7, sooner)) {
     }
   }
 
@@ -279,10 +278,7 @@ class Shrinker {
       std::erase_if(less.faults, [&](const Fault& fault) { return fault.kind == row.kind; });
       Try(less);
     }
-    TakeAway([this] { return best_.faults.size(); },
-             [this](std::size_t first, std::size_t count) {
-               return WithoutFaults(best_, first, count);
-             });
+    TakeAway(&PlanSize::faults, WithoutFaults);
   }
 
   void DropOperations() {
@@ -293,26 +289,19 @@ class Shrinker {
       });
       Try(less);
     }
-    TakeAway([this] { return best_.operations.size(); },
-             [this](std::size_t first, std::size_t count) {
-               return WithoutOperations(best_, first, count);
-             });
+    TakeAway(&PlanSize::operations, WithoutOperations);
   }
 
   // Cuts out stretches of time, with what begins in them and without.
   void DropTime() {
     const auto parts_max = static_cast<std::int64_t>(std::min<std::uint64_t>(pieces_max_, 64));
-    for (std::int64_t parts = 2; parts <= parts_max && !Over(); parts *= 2) {
-      bool helped = true;
-      while (helped && !Over()) {
-        const std::int64_t part_us = best_.settings.fault_phase_us / parts;
-        if (part_us < 1000) {
-          return;
-        }
-        helped = TryFirst(static_cast<std::size_t>(2 * parts), [&](std::size_t i) {
-                   const SimTime from{static_cast<std::int64_t>(i / 2) * part_us * 1000};
-                   return WithoutTime(best_, from, from + Microseconds(part_us), i % 2 == 0);
-                 }).has_value();
+    for (std::int64_t parts = 2; parts <= parts_max; parts *= 2) {
+      const auto part = [&] { return Microseconds(best_.settings.fault_phase_us / parts); };
+      const auto shorter = [&](std::size_t i) {
+        const SimTime from = SimTime{} + part() * static_cast<std::int64_t>(i / 2);
+        return WithoutTime(best_, from, from + part(), i % 2 == 0);
+      };
+      while (part() >= Milliseconds(1) && Helps(static_cast<std::size_t>(2 * parts), shorter)) {
       }
     }
   }
@@ -325,22 +314,22 @@ class Shrinker {
                                     : WithoutOperations(plan, i - plan.faults.size(), 1);
     };
     bool helped = seeds_tried_ > 1 && pieces_max_ == kToTheLast;
-    while (helped && count() <= kPairsBelow && count() >= 2 && !Over()) {
+    while (helped && count() <= kPairsBelow && count() >= 2) {
       std::vector<std::pair<std::size_t, std::size_t>> pairs;
       for (std::size_t i = 1; i < count(); ++i) {
         for (std::size_t j = 0; j < i; ++j) {
           pairs.emplace_back(i, j);
         }
       }
-      helped = TryFirst(pairs.size(), [&](std::size_t i) {
-                 return without_one(without_one(best_, pairs[i].first), pairs[i].second);
-               }).has_value();
+      helped = Helps(pairs.size(), [&](std::size_t i) {
+        return without_one(without_one(best_, pairs[i].first), pairs[i].second);
+      });
     }
   }
 
   void DropNodes() {
     bool helped = true;
-    while (helped && !Over()) {
+    while (helped) {
       // One node or two: with an even number more the same majority is the same number of nodes.
       std::vector<std::uint64_t> sets;
       for (std::uint64_t set = 1; set < std::uint64_t{1} << best_.settings.nodes; ++set) {
@@ -351,9 +340,22 @@ class Shrinker {
       std::stable_sort(sets.begin(), sets.end(), [](std::uint64_t a, std::uint64_t b) {
         return std::popcount(a) > std::popcount(b);
       });
-      helped = TryFirst(sets.size(), [&](std::size_t i) {
-                 return WithoutNodes(best_, sets[i]);
-               }).has_value();
+      helped = Helps(sets.size(), [&](std::size_t i) { return WithoutNodes(best_, sets[i]); });
+    }
+  }
+
+  // Merges a client or key into one with a lower number, as long as that helps.
+  void MergePairs(std::int64_t Settings::*number,
+                  Plan (*merged)(const Plan&, std::uint64_t from, std::uint64_t to),
+                  Plan (*packed)(const Plan&)) {
+    const auto count = [&] { return static_cast<std::size_t>(best_.settings.*number); };
+    const auto merge = [&](std::size_t i) {
+      const std::size_t from = i / count();
+      const std::size_t to = i % count();
+      return to < from ? packed(merged(best_, from, to)) : best_;
+    };
+    Try(packed(best_));
+    while (Helps(count() * count(), merge)) {
     }
   }
 
@@ -370,29 +372,11 @@ class Shrinker {
       fault.client = 0;
     }
     Try(WithClientsPacked(merged));
-    Try(WithClientsPacked(best_));
-    bool helped = true;
-    while (helped && !Over()) {
-      const auto clients = static_cast<std::size_t>(best_.settings.clients);
-      helped = TryFirst(clients * clients, [&](std::size_t i) {
-                 const std::size_t from = i / clients;
-                 const std::size_t to = i % clients;
-                 return to < from ? WithClientsPacked(WithClientMerged(best_, from, to)) : best_;
-               }).has_value();
-    }
+    MergePairs(&Settings::clients, WithClientMerged, WithClientsPacked);
   }
 
   void MergeKeys() {
-    Try(WithKeysPacked(best_));
-    bool helped = true;
-    while (helped && !Over()) {
-      const auto keys = static_cast<std::size_t>(best_.settings.keys);
-      helped = TryFirst(keys * keys, [&](std::size_t i) {
-                 const std::size_t from = i / keys;
-                 const std::size_t to = i % keys;
-                 return to < from ? WithKeysPacked(WithKeyMerged(best_, from, to)) : best_;
-               }).has_value();
-    }
+    MergePairs(&Settings::keys, WithKeyMerged, WithKeysPacked);
     // Operations on several keys: leave out one.
     for (std::size_t i = 0; i < best_.operations.size(); ++i) {
       for (std::size_t key = best_.operations[i].keys.size(); key-- > 0;) {
@@ -440,11 +424,7 @@ class Shrinker {
     }
   }
 
-  void ResetSettings() {
-    TakeAway(
-        [this] { return SizeOf(best_).settings; },
-        [this](std::size_t first, std::size_t count) { return WithDefaults(best_, first, count); });
-  }
+  void ResetSettings() { TakeAway(&PlanSize::settings, WithDefaults); }
 
   void TightenLimits() {
     const Settings defaults;
@@ -486,13 +466,12 @@ class Shrinker {
   void SimplifyFaults() {
     for (std::size_t i = 0; i < best_.faults.size() && !Over(); ++i) {
       const Fault fault = best_.faults[i];
+      const FaultRow& row = RowOf(fault.kind);
       std::vector<Fault> simpler;
       if (Simpler(fault.kind) != fault.kind) {
         // crash-all names no node.
-        for (std::uint64_t node = RowOf(fault.kind).node ? fault.node : 1;
-             node <= (RowOf(fault.kind).node ? fault.node
-                                             : static_cast<std::uint64_t>(best_.settings.nodes));
-             ++node) {
+        const auto last = row.node ? fault.node : static_cast<std::uint64_t>(best_.settings.nodes);
+        for (std::uint64_t node = row.node ? fault.node : 1; node <= last; ++node) {
           Fault plain = fault;
           plain.kind = Simpler(fault.kind);
           plain.node = node;
@@ -500,7 +479,7 @@ class Shrinker {
           simpler.push_back(plain);
         }
       }
-      if (const FaultRow& row = RowOf(fault.kind); row.amount != nullptr) {
+      if (row.amount != nullptr) {
         for (const std::int64_t divisor : {100, 10, 2}) {
           Fault weaker = fault;
           weaker.amount = fault.amount / divisor;
@@ -526,7 +505,7 @@ class Shrinker {
       for (const PlannedOperation& operation : best_.operations) {
         moments.insert(operation.at);
       }
-      moments.insert(SimTime{} + Microseconds(best_.settings.fault_phase_us));
+      moments.insert(FaultsEnd());
       const std::vector<SimTime> times(moments.begin(), moments.end());
       if (gap + 1 >= times.size()) {
         break;
@@ -542,15 +521,16 @@ class Shrinker {
       ++gap;
     }
     for (std::size_t i = 0; i < best_.faults.size() && !Over(); ++i) {
-      bool helped = best_.faults[i].lasts > Milliseconds(1);
-      while (helped && !Over()) {
-        helped = TryFirst(3, [&](std::size_t j) {
-                   Plan shorter = best_;
-                   const Duration lasts = shorter.faults[i].lasts;
-                   shorter.faults[i].lasts = RoundedDown(
-                       Duration{lasts.ns / 4 * static_cast<std::int64_t>(j)}, Microseconds(1));
-                   return shorter;
-                 }).has_value();
+      if (best_.faults[i].lasts <= Milliseconds(1)) {
+        continue;
+      }
+      const auto shorter = [&](std::size_t quarters) {
+        Plan plan = best_;
+        Duration& lasts = plan.faults[i].lasts;
+        lasts = RoundedDown(lasts / 4 * static_cast<std::int64_t>(quarters), Microseconds(1));
+        return plan;
+      };
+      while (Helps(3, shorter)) {
       }
     }
     RoundTimes();
@@ -572,10 +552,8 @@ class Shrinker {
     for (std::size_t time = 0; time < times && !Over(); ++time) {
       TryFirst(std::size(kGrains), [&](std::size_t i) { return rounded(time, 1, kGrains[i]); });
     }
-    TryFirst(std::size(kGrains), [&](std::size_t i) {
-      return EndedAt(
-          best_, RoundedDown(SimTime{} + Microseconds(best_.settings.fault_phase_us), kGrains[i]));
-    });
+    TryFirst(std::size(kGrains),
+             [&](std::size_t i) { return EndedAt(best_, RoundedDown(FaultsEnd(), kGrains[i])); });
   }
 
   // The i-th time of a plan, in nanoseconds: when each fault begins, how long it lasts, and when

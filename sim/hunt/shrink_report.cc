@@ -1,10 +1,10 @@
 #include "sim/hunt/shrink_report.h"
 
-#include <cinttypes>
-#include <cstdio>
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "absl/strings/str_format.h"
+#include "sim/hunt/stopwatch.h"
 #include "sim/hunt/subject.h"
 #include "sim/plan/format/text.h"
 #include "sim/trace/describe.h"
@@ -38,12 +38,10 @@ std::string AsRemark(const std::string& text) {
 }  // namespace
 
 std::string Describe(const ShrinkResult& result) {
-  char took[96];
-  std::snprintf(took, sizeof(took), "; %.1f s, %" PRIu64 " runs",
-                static_cast<double>(result.took.ns) / 1e9, result.runs);
-  return SizeInBrief(result.before, result.events_before) + " -> " +
-         SizeInBrief(result.after, result.events_after) + took +
-         (result.finished ? "" : ", stopped early");
+  return absl::StrFormat("%s -> %s; %.1f s, %d runs%s",
+                         SizeInBrief(result.before, result.events_before),
+                         SizeInBrief(result.after, result.events_after), InSeconds(result.took),
+                         result.runs, result.finished ? "" : ", stopped early");
 }
 
 std::string ToJson(const ShrinkResult& result) {

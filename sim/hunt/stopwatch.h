@@ -10,6 +10,8 @@
 
 namespace lockstep::sim {
 
+inline double InSeconds(Duration duration) { return static_cast<double>(duration.ns) / 1e9; }
+
 class Stopwatch {
  public:
   // Since it was made.

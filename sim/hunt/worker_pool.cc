@@ -20,27 +20,12 @@
 namespace lockstep::sim {
 namespace {
 
-bool ReadAll(int socket, void* to, std::size_t size) {
-  auto* at = static_cast<char*>(to);
+// Calls `transfer`, which is recv() or send(), until all bytes are through. A peer that is gone is
+// no signal, but false.
+template <class Transfer, class Byte>
+bool TransferAll(Transfer transfer, int socket, Byte* at, std::size_t size, int flags = 0) {
   while (size > 0) {
-    const ssize_t count = recv(socket, at, size, 0);
-    if (count < 0 && errno == EINTR) {
-      continue;
-    }
-    if (count <= 0) {
-      return false;
-    }
-    at += count;
-    size -= static_cast<std::size_t>(count);
-  }
-  return true;
-}
-
-// A peer that is gone is no signal, but false.
-bool WriteAll(int socket, const void* from, std::size_t size) {
-  const auto* at = static_cast<const char*>(from);
-  while (size > 0) {
-    const ssize_t count = send(socket, at, size, MSG_NOSIGNAL);
+    const ssize_t count = transfer(socket, at, size, flags);
     if (count < 0 && errno == EINTR) {
       continue;
     }
@@ -56,16 +41,18 @@ bool WriteAll(int socket, const void* from, std::size_t size) {
 // A message is its length and its bytes.
 bool WriteMessage(int socket, std::string_view message) {
   const std::uint64_t size = message.size();
-  return WriteAll(socket, &size, sizeof(size)) && WriteAll(socket, message.data(), message.size());
+  return TransferAll(send, socket, reinterpret_cast<const char*>(&size), sizeof(size),
+                     MSG_NOSIGNAL) &&
+         TransferAll(send, socket, message.data(), message.size(), MSG_NOSIGNAL);
 }
 
 std::optional<std::string> ReadMessage(int socket) {
   std::uint64_t size = 0;
-  if (!ReadAll(socket, &size, sizeof(size))) {
+  if (!TransferAll(recv, socket, reinterpret_cast<char*>(&size), sizeof(size))) {
     return std::nullopt;
   }
   std::string message(size, '\0');
-  if (!ReadAll(socket, message.data(), message.size())) {
+  if (!TransferAll(recv, socket, message.data(), message.size())) {
     return std::nullopt;
   }
   return message;
