@@ -7,9 +7,6 @@
 #include "core/assert.h"
 
 namespace lockstep::sim {
-
-using Verdict = FaultSwitches::Verdict;
-
 namespace {
 
 server::FileInfo InfoOf(const Inode& inode) {
@@ -20,9 +17,19 @@ server::FileInfo InfoOf(const Inode& inode) {
           .mode = inode.mode};
 }
 
-}  // namespace
+// Bytes of the file that Disk::FlipBitAt() spares.
+ByteSpan Spared(std::string_view name, const Inode& file) {
+  const std::uint64_t size = file.image.bytes().size();
+  ByteSpan spared;
+  if (name.ends_with("-wal")) {
+    spared = file.unsynced | file.last_synced | file.earlier_synced;
+    spared.end = size;
+  }
+  return {std::min(spared.begin, size),
+          std::max(std::min(spared.begin, size), std::min(spared.end, size))};
+}
 
-Disk::Disk() = default;
+}  // namespace
 
 Disk::~Disk() { CORE_ASSERT(open_handles_ == 0); }
 
@@ -34,7 +41,7 @@ IoResult Disk::Open(std::string_view name, OpenMode mode, std::unique_ptr<FileHa
   std::shared_ptr<Inode> file = name.empty() ? nullptr : tree_.Find(name);
   const bool creates = file == nullptr && (mode.create || name.empty());
   const OperationKind kind = creates ? OperationKind::kCreate : OperationKind::kOpen;
-  const FaultSwitches::Decision decision = Admit(kind);
+  const Decision decision = Admit(kind);
   IoResult result = IoResult::kOk;
   if (decision.verdict == Verdict::kFail) {
     result = decision.error;
@@ -48,7 +55,7 @@ IoResult Disk::Open(std::string_view name, OpenMode mode, std::unique_ptr<FileHa
   } else if (mode.create && file->is_directory) {
     result = IoResult::kInvalid;
   }
-  result = Report(kind, decision, result, name, 0, 0, {});
+  result = Report(kind, decision, result, name);
   if (result == IoResult::kOk) {
     handle.reset(new FileHandle(*this, std::string(name), std::move(file)));
   }
@@ -68,12 +75,12 @@ IoResult Disk::Perform(OperationKind kind, std::string_view name, const Action& 
   if (!alive()) {
     return IoResult::kIoError;
   }
-  const FaultSwitches::Decision decision = Admit(kind);
+  const Decision decision = Admit(kind);
   // A sync that is cut does nothing.
   const bool acts =
       decision.verdict == Verdict::kProceed ||
       (decision.verdict == Verdict::kPowerCut && kind != OperationKind::kSyncDirectory);
-  return Report(kind, decision, acts ? action() : decision.error, name, 0, 0, {});
+  return Report(kind, decision, acts ? action() : decision.error, name);
 }
 
 IoResult Disk::Delete(std::string_view name) {
@@ -152,7 +159,7 @@ IoResult Disk::SetAttributes(std::string_view name, std::optional<server::FileOw
 void Disk::Crash(Random& random, CrashMode mode) {
   process_runs_ = false;
   power_cut_ = false;
-  switches_.Disarm();
+  DisarmFaults();
   forgot_ = forgot_ || has_lied_;
   has_lied_ = false;
   tree_.Settle(random, mode);
@@ -225,17 +232,6 @@ bool Disk::FlipBitAt(std::uint64_t millionth) {
   return false;
 }
 
-ByteSpan Disk::Spared(std::string_view name, const Inode& file) {
-  const std::uint64_t size = file.image.bytes().size();
-  ByteSpan spared;
-  if (name.ends_with("-wal")) {
-    spared = file.unsynced | file.last_synced | file.earlier_synced;
-    spared.end = size;
-  }
-  return {std::min(spared.begin, size),
-          std::max(std::min(spared.begin, size), std::min(spared.end, size))};
-}
-
 void Disk::Corrupt(std::string_view name, std::uint64_t offset, Corruption how) {
   std::string bytes = Content(name);
   CORE_ASSERT(offset < bytes.size());
@@ -247,7 +243,7 @@ void Disk::Corrupt(std::string_view name, std::uint64_t offset, Corruption how) 
   for (std::uint64_t at = begin; at < begin + sector_bytes_ && at < bytes.size(); ++at) {
     bytes[at] = how == Corruption::kZeros ? '\0' : static_cast<char>(random.Next());
   }
-  tree_.Find(name)->image.Replace(std::move(bytes));
+  InodeAt(name).image.Replace(std::move(bytes));
   MarkRotten(name);
   wal_corrupted_ = wal_corrupted_ || name.ends_with("-wal");
 }
@@ -284,27 +280,10 @@ std::vector<std::string> Disk::List() const {
   return names;
 }
 
-bool Disk::Exists(std::string_view name) const { return tree_.Find(name) != nullptr; }
-
-void Disk::MakeMountPoint(std::string_view name) {
-  CORE_ASSERT(Exists(name));
-  tree_.Find(name)->is_mount_point = true;
-}
-
-bool Disk::IsMountPoint(std::string_view name) const {
-  return Exists(name) && tree_.Find(name)->is_mount_point;
-}
-
-const std::string& Disk::Content(std::string_view name) const {
-  const std::shared_ptr<Inode> file = tree_.Find(name);
-  CORE_ASSERT(file != nullptr);
-  return file->image.bytes();
-}
-
-std::string Disk::DurableContent(std::string_view name) const {
-  const std::shared_ptr<Inode> file = tree_.Find(name);
-  CORE_ASSERT(file != nullptr);
-  return file->image.Durable();
+Inode& Disk::InodeAt(std::string_view name) const {
+  const std::shared_ptr<Inode> inode = tree_.Find(name);
+  CORE_ASSERT(inode != nullptr);
+  return *inode;
 }
 
 void Disk::Replace(std::string_view name, std::string content) {
@@ -321,9 +300,7 @@ void Disk::Replace(std::string_view name, std::string content) {
 }
 
 void Disk::FlipBit(std::string_view name, std::uint64_t bit) {
-  const std::shared_ptr<Inode> file = tree_.Find(name);
-  CORE_ASSERT(file != nullptr);
-  file->image.FlipBit(bit);
+  InodeAt(name).image.FlipBit(bit);
   MarkRotten(name);
 }
 
@@ -355,14 +332,45 @@ void Disk::RevertTo(const Disk& earlier) {
   ++reverts_;
 }
 
-FaultSwitches::Decision Disk::Admit(OperationKind kind, std::uint64_t bytes) {
+void Disk::Arm(DiskFault fault) {
+  CORE_ASSERT(fault.nth > 0);
+  CORE_ASSERT(fault.error == IoResult::kIoError || fault.error == IoResult::kFull);
+  faults_.push_back(fault);
+}
+
+void Disk::CutPowerAt(std::uint64_t nth, OperationKinds kinds) {
+  CORE_ASSERT(nth > 0);
+  cut_in_ = nth;
+  cut_kinds_ = kinds;
+}
+
+void Disk::DisarmFaults() {
+  faults_.clear();
+  cut_in_ = 0;
+}
+
+Disk::Decision Disk::Admit(OperationKind kind, std::uint64_t bytes) {
   CORE_ASSERT(std::this_thread::get_id() == owner_);
   ++counters_.operations;
   ++counters_.by_kind[static_cast<std::size_t>(kind)];
-  if (!switches_.armed()) [[likely]] {
-    return {};
+  Decision decision;
+  for (DiskFault& fault : faults_) {
+    if (!fault.kinds.Contains(kind) || fault.nth == 0 || fault.bytes.value_or(bytes) != bytes) {
+      continue;  // not of its kind, or spent
+    }
+    if (--fault.nth > 0) {
+      continue;
+    }
+    fault.nth = fault.for_ever ? 1 : 0;
+    if (fault.wrong_bit.has_value()) {
+      decision.wrong_bit = fault.wrong_bit;
+    } else {
+      decision = {.verdict = Verdict::kFail, .error = fault.error, .evicts = fault.evicts};
+    }
   }
-  const FaultSwitches::Decision decision = switches_.Next(kind, bytes);
+  if (cut_in_ > 0 && cut_kinds_.Contains(kind) && --cut_in_ == 0) {
+    return {Verdict::kPowerCut, IoResult::kIoError};
+  }
   if (decision.verdict == Verdict::kFail) {
     ++counters_.injected_errors;
     counters_.failed_syncs += kind == OperationKind::kSync ? 1 : 0;
@@ -372,7 +380,7 @@ FaultSwitches::Decision Disk::Admit(OperationKind kind, std::uint64_t bytes) {
   return decision;
 }
 
-IoResult Disk::Report(OperationKind kind, const FaultSwitches::Decision& decision, IoResult result,
+IoResult Disk::Report(OperationKind kind, const Decision& decision, IoResult result,
                       std::string_view file, std::uint64_t offset, std::uint64_t size,
                       std::string_view data) {
   const bool cut = decision.verdict == Verdict::kPowerCut;
@@ -423,7 +431,7 @@ FileHandle::FileHandle(Disk& disk, std::string name, std::shared_ptr<Inode> file
 }
 
 FileHandle::~FileHandle() {
-  sharing_->wal_index.UnlockAll(wal_index_held_);
+  sharing_->wal_index.Unlock(wal_index_held_);
   sharing_->lock.Lower(lock_held_, LockLevel::kNone);
   if (holds_flock_) {
     file_->is_locked = false;
@@ -439,7 +447,7 @@ IoResult FileHandle::Read(std::uint64_t offset, std::size_t size, char* to, std:
   if (file_->is_directory) {
     return IoResult::kInvalid;
   }
-  const FaultSwitches::Decision decision = disk_.Admit(OperationKind::kRead, size);
+  const Decision decision = disk_.Admit(OperationKind::kRead, size);
   if (decision.verdict == Verdict::kProceed) {
     const std::string_view bytes = file_->image.bytes();
     if (offset < bytes.size()) {
@@ -460,11 +468,11 @@ IoResult FileHandle::Write(std::uint64_t offset, std::string_view data) {
   if (!disk_.alive()) {
     return IoResult::kIoError;
   }
-  FaultSwitches::Decision decision = disk_.Admit(OperationKind::kWrite, data.size());
+  Decision decision = disk_.Admit(OperationKind::kWrite, data.size());
   const std::uint64_t size = file_->image.bytes().size();
   if (disk_.capacity_ != Disk::kPlenty && offset + data.size() > size + disk_.room() &&
       decision.verdict == Verdict::kProceed) [[unlikely]] {
-    decision = {Verdict::kFail, IoResult::kFull, std::nullopt};
+    decision = {Verdict::kFail, IoResult::kFull};
     ++disk_.counters_.injected_errors;
   }
   if (decision.verdict != Verdict::kFail) {
@@ -487,21 +495,22 @@ IoResult FileHandle::Truncate(std::uint64_t size) {
   if (!disk_.alive()) {
     return IoResult::kIoError;
   }
-  const FaultSwitches::Decision decision = disk_.Admit(OperationKind::kTruncate);
+  const Decision decision = disk_.Admit(OperationKind::kTruncate);
   if (decision.verdict != Verdict::kFail) {
     file_->image.Truncate(size);
   }
-  return disk_.Report(OperationKind::kTruncate, decision, decision.error, name_, size, 0, {});
+  return disk_.Report(OperationKind::kTruncate, decision, decision.error, name_, size);
 }
 
-IoResult FileHandle::Sync() {
+IoResult FileHandle::Flush(bool is_sync) {
   if (!disk_.alive()) {
     return IoResult::kIoError;
   }
-  const FaultSwitches::Decision decision = disk_.Admit(OperationKind::kSync);
-  if (decision.verdict == Verdict::kProceed && disk_.syncs_lie_) {
+  const Decision decision = disk_.Admit(OperationKind::kSync);
+  const bool syncs = is_sync && decision.verdict == Verdict::kProceed;
+  if (syncs && disk_.syncs_lie_) {
     disk_.has_lied_ = true;
-  } else if (decision.verdict == Verdict::kProceed) {
+  } else if (syncs) {
     file_->image.Sync();
     if (!file_->unsynced.empty()) {
       file_->earlier_synced = std::exchange(file_->last_synced, file_->unsynced);
@@ -512,20 +521,7 @@ IoResult FileHandle::Sync() {
   } else if (decision.verdict == Verdict::kFail) {
     file_->image.FailSync();
   }
-  return disk_.Report(OperationKind::kSync, decision, decision.error, name_, 0, 0, {});
-}
-
-IoResult FileHandle::WriteBack() {
-  if (!disk_.alive()) {
-    return IoResult::kIoError;
-  }
-  const FaultSwitches::Decision decision = disk_.Admit(OperationKind::kSync);
-  if (decision.evicts) {
-    disk_.Evict(*file_);
-  } else if (decision.verdict == Verdict::kFail) {
-    file_->image.FailSync();
-  }
-  return disk_.Report(OperationKind::kSync, decision, decision.error, name_, 0, 0, {});
+  return disk_.Report(OperationKind::kSync, decision, decision.error, name_);
 }
 
 IoResult FileHandle::Stat(server::FileInfo& info) const {
@@ -537,14 +533,6 @@ bool FileHandle::TryLock() {
   holds_flock_ = holds_flock_ || !file_->is_locked;
   file_->is_locked = true;
   return holds_flock_;
-}
-
-IoResult FileHandle::Size(std::uint64_t& size) const {
-  if (!disk_.alive()) {
-    return IoResult::kIoError;
-  }
-  size = file_->image.bytes().size();
-  return IoResult::kOk;
 }
 
 }  // namespace lockstep::sim

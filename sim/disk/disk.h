@@ -21,7 +21,7 @@
 //   (6) A write-back error (DiskFault::evicts) is reported once, by a write or a sync. What was not
 //       durable in that file is gone, and the next sync succeeds.
 // LIMITS
-//   A write that fails by a switch has no effect, not a part of it. A power cut leaves sectors
+//   A write that fails by a DiskFault has no effect, not a part of it. A power cut leaves sectors
 //   old or new: only Corrupt() makes garbage.
 //   A database and its WAL are torn independently of each other. SQLite itself loses an
 //   acknowledged transaction under (3) in rollback mode with synchronous=FULL (its manual asks
@@ -47,7 +47,6 @@
 #include "core/random.h"
 #include "server/node/base/file_system.h"
 #include "sim/disk/directory_tree.h"
-#include "sim/disk/fault_switches.h"
 #include "sim/disk/file_image.h"
 #include "sim/disk/operation.h"
 #include "sim/disk/sharing.h"
@@ -69,7 +68,7 @@ enum class Corruption : std::uint8_t {
 
 class Disk {
  public:
-  Disk();
+  Disk() = default;
   ~Disk();  // REQUIRES: no handle is open.
   Disk(const Disk&) = delete;
   Disk& operator=(const Disk&) = delete;
@@ -124,17 +123,18 @@ class Disk {
 
   // ---- Faults to come ----
 
-  void Arm(DiskFault fault) { switches_.Arm(fault); }
+  // REQUIRES: fault.nth > 0, and fault.error is kIoError or kFull; only reads have a wrong bit.
+  void Arm(DiskFault fault);
 
   // Cuts the power during the n-th operation of `kinds` from now (1 is the next). That operation
   // fails with kIoError. Its change may reach the platter all the same, like any unsynced one:
   // Crash() decides. A sync or open that is cut does nothing. Then crashed() is true, and every
   // later operation fails until Crash() and StartProcess().
-  void CutPowerAt(std::uint64_t nth, OperationKinds kinds = OperationKinds::Changes()) {
-    switches_.CutPowerAt(nth, kinds);
-  }
+  // Replaces an earlier power cut that has not come yet. REQUIRES: nth > 0.
+  void CutPowerAt(std::uint64_t nth, OperationKinds kinds = OperationKinds::Changes());
 
-  void DisarmFaults() { switches_.Disarm(); }
+  // Takes back everything that has not struck, and ends what strikes for ever.
+  void DisarmFaults();
 
   // From now on Sync() and SyncDirectory() report success and make nothing durable, or are honest
   // again.
@@ -197,17 +197,19 @@ class Disk {
 
   // The paths of all files, without a leading '/'. Sorted within each directory.
   std::vector<std::string> List() const;
-  bool Exists(std::string_view name) const;
+  bool Exists(std::string_view name) const { return tree_.Find(name) != nullptr; }
 
   // A mount point cannot be renamed or removed. REQUIRES: Exists(name).
-  void MakeMountPoint(std::string_view name);
-  bool IsMountPoint(std::string_view name) const;
+  void MakeMountPoint(std::string_view name) { InodeAt(name).is_mount_point = true; }
+  bool IsMountPoint(std::string_view name) const {
+    return Exists(name) && InodeAt(name).is_mount_point;
+  }
 
   // What a process would read. REQUIRES: Exists(name).
-  const std::string& Content(std::string_view name) const;
+  const std::string& Content(std::string_view name) const { return InodeAt(name).image.bytes(); }
 
   // What CrashMode::kDropAll would leave, if the name itself is left. REQUIRES: Exists(name).
-  std::string DurableContent(std::string_view name) const;
+  std::string DurableContent(std::string_view name) const { return InodeAt(name).image.Durable(); }
 
   // Gives `name` these contents durably, making the file if need be. REQUIRES: its directory exists.
   void Replace(std::string_view name, std::string content);
@@ -236,12 +238,21 @@ class Disk {
     std::uint64_t last_byte;
   };
 
-  // Counts the operation and says what becomes of it.
-  FaultSwitches::Decision Admit(OperationKind kind, std::uint64_t bytes = 0);
+  // What becomes of an operation.
+  enum class Verdict { kProceed, kFail, kPowerCut };
+  struct Decision {
+    Verdict verdict = Verdict::kProceed;
+    IoResult error = IoResult::kOk;  // what the process gets if the verdict is not kProceed
+    std::optional<std::uint64_t> wrong_bit = std::nullopt;  // of a read that proceeds
+    bool evicts = false;                                    // of an operation that fails
+  };
+
+  // Counts an operation, which asks for so many bytes. A power cut goes before an error.
+  Decision Admit(OperationKind kind, std::uint64_t bytes = 0);
   // Tells the observer of an operation that Admit() has counted.
-  IoResult Report(OperationKind kind, const FaultSwitches::Decision& decision, IoResult result,
-                  std::string_view file, std::uint64_t offset, std::uint64_t size,
-                  std::string_view data);
+  IoResult Report(OperationKind kind, const Decision& decision, IoResult result,
+                  std::string_view file, std::uint64_t offset = 0, std::uint64_t size = 0,
+                  std::string_view data = {});
 
   // One operation on names, which `action` carries out unless it is to fail.
   template <class Action>
@@ -249,12 +260,12 @@ class Disk {
   // Creates the name of a new inode, if there is room.
   IoResult Link(std::string_view name, std::shared_ptr<Inode> inode);
 
+  // REQUIRES: Exists(name).
+  Inode& InodeAt(std::string_view name) const;
   std::uint64_t BytesInFiles() const;
   std::shared_ptr<Inode> MakeInode();
   void Evict(Inode& file);
   void MarkRotten(std::string_view file);
-  // Bytes of the file that FlipBitAt() spares.
-  static ByteSpan Spared(std::string_view name, const Inode& file);
 
   DirectoryTree tree_;
   server::FileOwner user_;
@@ -276,7 +287,9 @@ class Disk {
   std::set<std::string, std::less<>> rotten_;  // databases with wrong bits, perhaps repaired since
   std::size_t open_handles_ = 0;
 
-  FaultSwitches switches_;
+  std::vector<DiskFault> faults_;
+  OperationKinds cut_kinds_ = {};
+  std::uint64_t cut_in_ = 0;  // operations until the power cut, it included; 0 is "none"
   Counters counters_;
   std::function<void(const Operation&)> observer_;
   const std::thread::id owner_ = std::this_thread::get_id();
@@ -294,10 +307,9 @@ class FileHandle {
   IoResult Read(std::uint64_t offset, std::size_t size, char* to, std::size_t& read);
   IoResult Write(std::uint64_t offset, std::string_view data);
   IoResult Truncate(std::uint64_t size);
-  IoResult Sync();
+  IoResult Sync() { return Flush(/*is_sync=*/true); }
   // Makes nothing durable, but fails as Sync() does.
-  IoResult WriteBack();
-  IoResult Size(std::uint64_t& size) const;
+  IoResult WriteBack() { return Flush(/*is_sync=*/false); }
   IoResult Stat(server::FileInfo& info) const;
 
   // An exclusive flock() until the handle is closed. It is independent of SQLite's locks.
@@ -314,8 +326,11 @@ class FileHandle {
 
  private:
   friend class Disk;
+  using Decision = Disk::Decision;
+  using Verdict = Disk::Verdict;
 
   FileHandle(Disk& disk, std::string name, std::shared_ptr<Inode> file);
+  IoResult Flush(bool is_sync);
 
   Disk& disk_;
   const std::string name_;

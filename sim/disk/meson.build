@@ -1,5 +1,4 @@
-sim_disk_src = files('directory_tree.cc', 'disk.cc', 'fault_switches.cc', 'file_image.cc', 'file_system.cc',
-  'operation.cc', 'sharing.cc', 'vfs.cc', 'vfs_file.cc')
+sim_disk_src = files('directory_tree.cc', 'disk.cc', 'file_image.cc', 'sharing.cc', 'vfs.cc')
 if grouped
   sim_disk_src = custom_target('sim_disk_groups', input : sim_disk_src, kwargs : few_in_groups)
 endif

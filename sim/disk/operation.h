@@ -1,5 +1,5 @@
-// What a process asks of its simulated disk: the kinds of operation, how one ends, and what an
-// observer learns of it.
+// What a process asks of its simulated disk: the kinds of operation, how one ends or is made to
+// fail, and what an observer learns of it.
 
 #ifndef LOCKSTEP_SIM_DISK_OPERATION_H_
 #define LOCKSTEP_SIM_DISK_OPERATION_H_
@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
+#include <optional>
 #include <string_view>
 
 namespace lockstep::sim {
@@ -25,9 +26,6 @@ enum class OperationKind : std::uint8_t {
   kStat,  // of a path, or lists a directory
 };
 inline constexpr std::size_t kOperationKindCount = 10;
-
-// The kind's name in lower case, for traces.
-const char* OperationKindName(OperationKind kind);
 
 // A set of kinds.
 class OperationKinds {
@@ -72,6 +70,20 @@ enum class IoResult : std::uint8_t {
   kInvalid,   // the wrong type of file, a directory that is not empty, or a mount point
 };
 
+// One error to come.
+struct DiskFault {
+  OperationKinds kinds = OperationKinds::All();  // which operations it counts and strikes
+  std::uint64_t nth = 1;                         // the n-th of them from now; 1 is the next
+  IoResult error = IoResult::kIoError;           // kIoError or kFull
+  bool for_ever = false;                         // strikes every later one of `kinds` too
+  // If set, a read succeeds with one wrong bit instead: this one, counted around its bytes.
+  std::optional<std::uint64_t> wrong_bit = std::nullopt;
+  // If set, it counts and strikes only those that ask for so many bytes.
+  std::optional<std::uint64_t> bytes = std::nullopt;
+  // A write or sync that it fails reports a write-back error: FileImage::Evict() happens to the file.
+  bool evicts = false;
+};
+
 // One operation that has just ended. The views live only while the observer runs.
 struct Operation {
   OperationKind kind;
@@ -90,15 +102,13 @@ struct Counters {
   std::uint64_t operations = 0;
   std::uint64_t bytes_read = 0;
   std::uint64_t bytes_written = 0;
-  std::uint64_t injected_errors = 0;  // operations that failed because a switch said so
-  std::uint64_t failed_syncs = 0;     // of these, syncs
-  std::uint64_t write_errors = 0;     // of these, writes and syncs that failed with kIoError
+  std::uint64_t injected_errors =
+      0;                           // operations that failed because of a DiskFault or a full disk
+  std::uint64_t failed_syncs = 0;  // of these, syncs
+  std::uint64_t write_errors = 0;  // of these, writes and syncs that failed with kIoError
 
   std::uint64_t Of(OperationKind kind) const { return by_kind[static_cast<std::size_t>(kind)]; }
 };
-
-// A 64-bit hash of `bytes`, equal in every build, for traces. Not for adversaries.
-std::uint64_t HashBytes(std::string_view bytes);
 
 }  // namespace lockstep::sim
 

@@ -91,29 +91,17 @@ bool WalIndex::LockExclusive(Holder& holder, int first, int count) {
   return true;
 }
 
-void WalIndex::UnlockShared(Holder& holder, int first) {
-  const std::uint8_t mask = SlotMask(first, 1);
-  if ((holder.shared & mask) != 0) {
-    --slots_[static_cast<std::size_t>(first)];
-    holder.shared = static_cast<std::uint8_t>(holder.shared & ~mask);
-  }
-}
-
-void WalIndex::UnlockExclusive(Holder& holder, int first, int count) {
+void WalIndex::Unlock(Holder& holder, int first, int count) {
+  const std::uint8_t mask = SlotMask(first, count);
   for (int i = first; i < first + count; ++i) {
-    const std::uint8_t mask = SlotMask(i, 1);
-    if ((holder.exclusive & mask) != 0) {
+    if ((holder.exclusive >> i & 1) != 0) {
       slots_[static_cast<std::size_t>(i)] = 0;
-      holder.exclusive = static_cast<std::uint8_t>(holder.exclusive & ~mask);
+    } else if ((holder.shared >> i & 1) != 0) {
+      --slots_[static_cast<std::size_t>(i)];
     }
   }
-}
-
-void WalIndex::UnlockAll(Holder& holder) {
-  for (int i = 0; i < kSlots; ++i) {
-    UnlockShared(holder, i);
-  }
-  UnlockExclusive(holder, 0, kSlots);
+  holder.shared = static_cast<std::uint8_t>(holder.shared & ~mask);
+  holder.exclusive = static_cast<std::uint8_t>(holder.exclusive & ~mask);
 }
 
 }  // namespace lockstep::sim

@@ -54,9 +54,8 @@ class WalIndex {
   // forbids it; all or none. REQUIRES: count is 1 for a shared lock.
   [[nodiscard]] bool LockShared(Holder& holder, int first);
   [[nodiscard]] bool LockExclusive(Holder& holder, int first, int count);
-  void UnlockShared(Holder& holder, int first);
-  void UnlockExclusive(Holder& holder, int first, int count);
-  void UnlockAll(Holder& holder);
+  // Releases those of the slots that `holder` has, shared or exclusive.
+  void Unlock(Holder& holder, int first = 0, int count = kSlots);
 
  private:
   static constexpr int kHeldExclusively = -1;

@@ -7,7 +7,8 @@
 // device characteristics (powersafe overwrite, sectors of 4096 bytes), except that
 //   - nothing is memory-mapped;
 //   - a failed directory sync fails the sync that needed it, which the Unix VFS does not report;
-//   - time, sleep and randomness are simulated.
+//   - it has no file controls, and no methods to load extensions;
+//   - sleep and randomness are simulated, and its clock stands still at 2000-01-01 00:00.
 //
 // SQLite's own pseudo-random numbers (WAL salts, journal nonces) do not come from here: they are
 // one generator per operating-system process, seeded from the default VFS. See SeedSqlite().
@@ -41,18 +42,12 @@ class Vfs {
   const std::string& name() const { return name_; }
   Disk& disk() const { return disk_; }
 
-  // The wall clock for date functions, in milliseconds since 1970. It stands still at
-  // 2000-01-01 00:00 until set.
-  void set_unix_time_ms(std::int64_t ms) { unix_time_ms_ = ms; }
-  std::int64_t unix_time_ms() const { return unix_time_ms_; }
-
   Random& random() { return random_; }
 
  private:
   Disk& disk_;
   const std::string name_;
   Random random_;
-  std::int64_t unix_time_ms_ = 946'684'800'000;
   sqlite3_vfs registration_{};
 };
 

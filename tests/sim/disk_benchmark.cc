@@ -10,6 +10,7 @@
 #include <ctime>
 #include <string>
 
+#include "core/kv/digest.h"
 #include "sim/disk/disk.h"
 #include "sim/disk/vfs.h"
 #include "tests/sim/disk_db.h"
@@ -39,7 +40,7 @@ void Measure(const char* label, const DbMode& mode, int transactions, bool obser
   std::uint64_t hash = 0;
   if (observed) {
     disk.Observe([&hash](const Operation& operation) {
-      hash = hash * 31 + HashBytes(operation.data) + operation.offset;
+      hash = hash * 31 + kv::ChecksumOf(operation.data) + operation.offset;
     });
   }
   Vfs vfs(disk, "benchmark", Random(1));

@@ -86,7 +86,7 @@ TEST(WalIndexTest, AnExclusiveSlotIsNobodyElses) {
   EXPECT_FALSE(index.LockExclusive(other, 4, 2));
   EXPECT_TRUE(index.LockExclusive(other, 5, 1));
   EXPECT_TRUE(index.LockShared(other, 1));
-  index.UnlockExclusive(one, 2, 3);
+  index.Unlock(one, 2, 3);
   EXPECT_TRUE(index.LockShared(other, 3));
 }
 
@@ -98,9 +98,9 @@ TEST(WalIndexTest, ASharedSlotIsExclusiveOnlyAfterItsLastHolder) {
   EXPECT_TRUE(index.LockShared(one, 0));
   EXPECT_TRUE(index.LockShared(one, 0));  // again: still one
   EXPECT_TRUE(index.LockShared(other, 0));
-  index.UnlockShared(one, 0);
+  index.Unlock(one, 0, 1);
   EXPECT_FALSE(index.LockExclusive(writer, 0, 1));
-  index.UnlockShared(other, 0);
+  index.Unlock(other, 0, 1);
   EXPECT_TRUE(index.LockExclusive(writer, 0, 1));
 }
 

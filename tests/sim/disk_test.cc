@@ -29,12 +29,12 @@ void Crash(Disk& disk, CrashMode mode, std::uint64_t seed = 1) {
 }
 
 std::string ReadAll(FileHandle& handle) {
-  std::uint64_t size = 0;
-  EXPECT_EQ(handle.Size(size), IoResult::kOk);
-  std::string bytes(size, '\0');
+  server::FileInfo info;
+  EXPECT_EQ(handle.Stat(info), IoResult::kOk);
+  std::string bytes(info.size, '\0');
   std::size_t read = 0;
   EXPECT_EQ(handle.Read(0, bytes.size(), bytes.data(), read), IoResult::kOk);
-  EXPECT_EQ(read, size);
+  EXPECT_EQ(read, info.size);
   return bytes;
 }
 
@@ -468,11 +468,13 @@ TEST_F(DiskTest, AWipedDiskIsEmpty) {
 }
 
 TEST_F(DiskTest, EveryOperationIsCountedAndObserved) {
+  std::vector<OperationKind> kinds;
   std::vector<std::string> seen;
-  disk_.Observe([&seen](const Operation& o) {
-    seen.push_back(std::string(OperationKindName(o.kind)) + " " + std::string(o.file) + " " +
-                   std::to_string(o.offset) + "+" + std::to_string(o.size) + " \"" +
-                   std::string(o.data) + "\" " + (o.result == IoResult::kOk ? "ok" : "failed"));
+  disk_.Observe([&](const Operation& o) {
+    kinds.push_back(o.kind);
+    seen.push_back(std::string(o.file) + " " + std::to_string(o.offset) + "+" +
+                   std::to_string(o.size) + " \"" + std::string(o.data) + "\" " +
+                   (o.result == IoResult::kOk ? "ok" : "failed"));
   });
   {
     const auto file = OpenOrMake(disk_, "b");
@@ -488,27 +490,16 @@ TEST_F(DiskTest, EveryOperationIsCountedAndObserved) {
   EXPECT_EQ(disk_.Delete("b"), IoResult::kOk);
   disk_.KillProcess();
   EXPECT_EQ(disk_.Delete("a"), IoResult::kIoError);
-  EXPECT_EQ(seen,
-            (std::vector<std::string>{"create b 0+0 \"\" ok", "write b 2+2 \"xy\" ok",
-                                      std::string("read b 1+9 \"\0xy\" ok", 19),
-                                      "truncate b 1+0 \"\" ok", "sync b 0+0 \"\" failed",
-                                      "sync-directory  0+0 \"\" ok", "delete b 0+0 \"\" ok"}));
+  using enum OperationKind;
+  EXPECT_EQ(kinds,
+            (std::vector{kCreate, kWrite, kRead, kTruncate, kSync, kSyncDirectory, kDelete}));
+  EXPECT_EQ(seen, (std::vector<std::string>{"b 0+0 \"\" ok", "b 2+2 \"xy\" ok",
+                                            std::string("b 1+9 \"\0xy\" ok", 14), "b 1+0 \"\" ok",
+                                            "b 0+0 \"\" failed", " 0+0 \"\" ok", "b 0+0 \"\" ok"}));
   EXPECT_EQ(disk_.counters().operations, 7U);
   EXPECT_EQ(disk_.counters().Of(OperationKind::kWrite), 1U);
   EXPECT_EQ(disk_.counters().bytes_written, 2U);
   EXPECT_EQ(disk_.counters().bytes_read, 3U);
-}
-
-TEST(HashBytesTest, DependsOnEveryByteAndOnTheSize) {
-  const std::string bytes(100, 'x');
-  for (std::size_t i = 0; i < bytes.size(); ++i) {
-    std::string changed = bytes;
-    changed[i] = 'y';
-    EXPECT_NE(HashBytes(changed), HashBytes(bytes)) << i;
-    EXPECT_NE(HashBytes(bytes.substr(0, i)), HashBytes(bytes)) << i;
-  }
-  EXPECT_NE(HashBytes(std::string(8, '\0')), HashBytes(std::string(9, '\0')));
-  EXPECT_EQ(HashBytes("lockstep"), HashBytes(std::string("lockstep")));
 }
 
 }  // namespace

@@ -6,9 +6,11 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/assert.h"
+#include "core/kv/digest.h"
 #include "core/random.h"
 #include "sim/disk/disk.h"
 #include "sim/disk/vfs.h"
@@ -140,24 +142,16 @@ TEST_F(DiskVfsTest, AClosedDatabaseLeavesOneFile) {
 TEST_F(DiskVfsTest, ASmallCommitIsOneFrameAndOneSync) {
   const auto db = Open(true);
   EXPECT_EQ(db->Run("CREATE TABLE t (n INT); INSERT INTO t VALUES (1)"), SQLITE_OK);
-  std::vector<std::string> operations;
+  using Operations = std::vector<std::pair<OperationKind, std::uint64_t>>;
+  Operations operations;
   disk_.Observe([&operations](const Operation& operation) {
-    operations.push_back(std::string(OperationKindName(operation.kind)) + " " +
-                         std::to_string(operation.size));
+    operations.emplace_back(operation.kind, operation.size);
   });
   EXPECT_EQ(db->Run("INSERT INTO t VALUES (2)"), SQLITE_OK);
   disk_.Observe(nullptr);
-  EXPECT_EQ(operations, (std::vector<std::string>{"write 24", "write 4096", "sync 0"}));
-}
-
-TEST_F(DiskVfsTest, TheWalStaysIfAskedTo) {
-  {
-    const auto db = Open(false);
-    int keep = 1;
-    EXPECT_EQ(sqlite3_file_control(db->raw(), nullptr, SQLITE_FCNTL_PERSIST_WAL, &keep), SQLITE_OK);
-    EXPECT_EQ(db->Run("CREATE TABLE t (n INT)"), SQLITE_OK);
-  }
-  EXPECT_TRUE(disk_.Exists("data.db-wal"));
+  EXPECT_EQ(operations, (Operations{{OperationKind::kWrite, 24},
+                                    {OperationKind::kWrite, 4096},
+                                    {OperationKind::kSync, 0}}));
 }
 
 TEST_F(DiskVfsTest, AReadOnlyConnectionReadsAndDoesNotWrite) {
@@ -213,11 +207,9 @@ TEST_F(DiskVfsTest, TemporaryFilesServeLargeSortsAndStatements) {
   EXPECT_EQ(disk_.List(), (std::vector<std::string>{kFile, "data.db-wal"}));
 }
 
-TEST_F(DiskVfsTest, TimeIsWhatTheCallerSays) {
+TEST_F(DiskVfsTest, TimeStandsStill) {
   const auto db = Open(true);
   EXPECT_EQ(db->Value("SELECT datetime('now')"), "2000-01-01 00:00:00");
-  vfs_.set_unix_time_ms(1'700'000'000'000);
-  EXPECT_EQ(db->Value("SELECT datetime('now')"), "2023-11-14 22:13:20");
 }
 
 TEST_F(DiskVfsTest, RandomBytesComeFromTheSeed) {
@@ -242,10 +234,10 @@ std::uint64_t TraceOf(std::uint64_t seed, const DbMode& mode) {
   const auto mix = [&hash](std::uint64_t value) { hash = (hash ^ value) * 0x9e3779b97f4a7c15; };
   disk.Observe([&mix](const Operation& operation) {
     mix(static_cast<std::uint64_t>(operation.kind));
-    mix(HashBytes(operation.file));
+    mix(kv::ChecksumOf(operation.file));
     mix(operation.offset);
     mix(operation.size);
-    mix(HashBytes(operation.data));
+    mix(kv::ChecksumOf(operation.data));
     mix(static_cast<std::uint64_t>(operation.result));
   });
   Vfs vfs(disk, "trace", Random(seed));
