@@ -36,29 +36,26 @@ constexpr const char* kForeignFiles[] = {
     "backups/lockstep-000000000000000b-9.part", "backups/lockstep-000000000000000a-3.part",
     "backups/lockstep-19700101T000000.000Z-r1-000000000000000a.snapshot.copy"};
 
-Violation RotationFailure(const std::string& why) { return {"backup", why}; }
-
-class BackupDrill {
+class BackupDrill : public DrillMachine {
  public:
   explicit BackupDrill(Random random)
-      : machine_(std::make_unique<Disk>(), random, RotationFailure),
-        random_(machine_.random()),
-        keep_(1 + random_.Below(3)) {}
+      : DrillMachine(std::make_unique<Disk>(), random, FailureOf("backup")) {}
 
   void Run() {
-    machine_.Check(server::MakeDirectories(machine_.files(), "backups"));
-    machine_.disk().Replace(kPartOfRemovedNode, "");
+    Check(server::MakeDirectories(files(), "backups"));
+    disk().Replace(kPartOfRemovedNode, "");
     for (const char* name : kForeignFiles) {
-      machine_.disk().Replace(name, "foreign");
+      disk().Replace(name, "foreign");
     }
     std::int64_t seconds = 10 * kBackupSeconds + 100;
     for (int attempt = 0; attempt < kBackupAttempts; ++attempt) {
-      seconds += kBackupSeconds * Pick(random_, {0, 1, 1, 1, 3});
-      now_ = Seconds(seconds + 30 * attempt + kBackupSeconds * Pick(random_, {0, 0, 0, 0, -2, 99}));
-      if (random_.Chance(1, 8)) {
+      seconds += kBackupSeconds * Pick(random(), {0, 1, 1, 1, 3});
+      now_ =
+          Seconds(seconds + 30 * attempt + kBackupSeconds * Pick(random(), {0, 0, 0, 0, -2, 99}));
+      if (random().Chance(1, 8)) {
         RotNewest();
       }
-      Attempt(random_.Below(2));
+      Attempt(random().Below(2));
     }
     now_ = Seconds(seconds + 200 * kBackupSeconds);
     LowerRetentionOnFullDisk();
@@ -76,13 +73,12 @@ class BackupDrill {
     }
     keep_ = 1;
     members_[0].reset();
-    machine_.SetUnixTime(now_);
-    machine_.disk().SetRoom(0);
-    if (const absl::Status status = machine_.Run([&] { return BackUp(0, false, false); });
+    SetUnixTime(now_);
+    disk().SetRoom(0);
+    if (const absl::Status status = RunCommand([&] { return BackUp(0, false, false); });
         !status.ok()) {
-      machine_.Fail(absl::StrCat("a backup must make space by deleting expired ones of (",
-                                 absl::StrJoin(before, ", "), "), but returned ",
-                                 status.ToString()));
+      Fail("a backup must make space by deleting expired ones of (", absl::StrJoin(before, ", "),
+           "), but returned ", status.ToString());
     }
     CheckNothingLost(before);
   }
@@ -90,30 +86,27 @@ class BackupDrill {
   void Attempt(std::uint64_t member) {
     const Names before = Backups();
     const bool was_due = !HasCurrent(before);
-    const bool corrupts = random_.Chance(1, 6);
-    const bool is_overtaken = !corrupts && random_.Chance(1, 6);
-    if (random_.Chance(1, 3)) {
-      machine_.Interrupt(7);
+    const bool corrupts = random().Chance(1, 6);
+    const bool is_overtaken = !corrupts && random().Chance(1, 6);
+    if (random().Chance(1, 3)) {
+      Interrupt(7);
     }
-    machine_.SetUnixTime(now_);
-    const absl::Status status =
-        machine_.Run([&] { return BackUp(member, corrupts, is_overtaken); });
-    const bool was_interrupted = machine_.was_interrupted();
-    if (!was_interrupted) {
+    SetUnixTime(now_);
+    const absl::Status status = RunCommand([&] { return BackUp(member, corrupts, is_overtaken); });
+    if (!was_interrupted()) {
       if (status.ok() == (was_due && corrupts)) {
-        machine_.Fail(absl::StrCat("a backup that was ", was_due ? "due" : "not due", " and ",
-                                   corrupts ? "corrupted" : "intact", " returned ",
-                                   status.ToString()));
+        Fail("a backup that was ", was_due ? "due" : "not due", " and ",
+             corrupts ? "corrupted" : "intact", " returned ", status.ToString());
       }
       CheckOutcome(member, before, was_due && status.ok());
     }
-    if (was_interrupted || random_.Chance(1, 3)) {
+    if (was_interrupted() || random().Chance(1, 3)) {
       const Names listed = Backups();
-      machine_.CutPower(random_.Chance(1, 2) ? CrashMode::kDropAll : CrashMode::kRandom);
+      CutPower(random().Chance(1, 2) ? CrashMode::kDropAll : CrashMode::kRandom);
       members_[0].reset();
       members_[1].reset();
-      if (!was_interrupted && was_due && status.ok() && !HasCurrent(Backups())) {
-        machine_.Fail("a power cut took a finished backup, of " + absl::StrJoin(listed, ", "));
+      if (!was_interrupted() && was_due && status.ok() && !HasCurrent(Backups())) {
+        Fail("a power cut took a finished backup, of " + absl::StrJoin(listed, ", "));
       }
     }
     CheckNothingLost(before);
@@ -123,7 +116,7 @@ class BackupDrill {
     std::optional<server::BackupDirectory>& directory = members_[member];
     if (!directory) {
       directory.emplace(
-          machine_.host(),
+          host(),
           server::BackupDirectory::Options{.path = "backups",
                                            .interval = Seconds(kBackupSeconds),
                                            .keep = keep_,
@@ -155,9 +148,9 @@ class BackupDrill {
   // Members verify a file once, so they restart.
   void RotNewest() {
     if (const Names names = Backups(); !names.empty() && rotten_.insert(*names.rbegin()).second) {
-      std::string bytes = machine_.disk().Content("backups/" + *names.rbegin());
-      bytes[random_.Below(bytes.size())] ^= 1;
-      machine_.disk().Replace("backups/" + *names.rbegin(), bytes);
+      std::string bytes = disk().Content("backups/" + *names.rbegin());
+      bytes[random().Below(bytes.size())] ^= 1;
+      disk().Replace("backups/" + *names.rbegin(), bytes);
       members_[0].reset();
       members_[1].reset();
     }
@@ -165,7 +158,7 @@ class BackupDrill {
 
   Names Backups() {
     Names names;
-    for (const std::string& path : machine_.disk().List()) {
+    for (const std::string& path : disk().List()) {
       if (path.ends_with(kOwnBackupSuffix)) {
         names.insert(path.substr(path.find('/') + 1));
       }
@@ -194,35 +187,32 @@ class BackupDrill {
       return !rotten_.contains(name) && name < NameAt(now_ + Seconds(1));
     });
     if (added != (must_add ? 1 : 0) || (must_add && static_cast<std::uint64_t>(retained) > keep_)) {
-      machine_.Fail(absl::StrCat("an attempt at ", NameAt(now_), " should add ", must_add ? 1 : 0,
-                                 " backups and keep at most ", keep_, ", but turned (",
-                                 absl::StrJoin(before, ", "), ") into (",
-                                 absl::StrJoin(after, ", "), ")"));
+      Fail("an attempt at ", NameAt(now_), " should add ", must_add ? 1 : 0,
+           " backups and keep at most ", keep_, ", but turned (", absl::StrJoin(before, ", "),
+           ") into (", absl::StrJoin(after, ", "), ")");
     }
     const std::optional<server::BackupFile>& newest = members_[member]->newest();
     if (HasCurrent(after) != (newest && after.contains(newest->name) && IsCurrent(newest->name))) {
-      machine_.Fail(absl::StrCat("a member reports ", newest ? newest->name : "no backup",
-                                 " as the newest good one of (", absl::StrJoin(after, ", "), ")"));
+      Fail("a member reports ", newest ? newest->name : "no backup", " as the newest good one of (",
+           absl::StrJoin(after, ", "), ")");
     }
     const std::string own_part =
         absl::StrCat("backups/lockstep-000000000000000a-", member + 1, ".part");
-    if (must_add &&
-        (machine_.disk().Exists(kPartOfRemovedNode) || machine_.disk().Exists(own_part))) {
-      machine_.Fail(
-          "a finished backup must leave no partial file of its own or of a removed member");
+    if (must_add && (disk().Exists(kPartOfRemovedNode) || disk().Exists(own_part))) {
+      Fail("a finished backup must leave no partial file of its own or of a removed member");
     }
   }
 
   void CheckNothingLost(const Names& before) {
     const Names after = Backups();
     for (const std::string& name : after) {
-      const std::string& bytes = machine_.disk().Content("backups/" + name);
+      const std::string& bytes = disk().Content("backups/" + name);
       const std::size_t size = bytes.size() - std::min(bytes.size(), server::Sha256::kBytes);
       server::Sha256 hash;
       hash.Add(bytes.substr(0, size));
       if (!rotten_.contains(name) && (hash.Finish() != bytes.substr(size) ||
                                       bytes.find(kBackedUpValue) == std::string::npos)) {
-        machine_.Fail(name + " has the name of a verified backup, but is corrupt or incomplete");
+        Fail(name + " has the name of a verified backup, but is corrupt or incomplete");
       }
     }
     for (const std::string& name : before) {
@@ -231,21 +221,18 @@ class BackupDrill {
       const bool has_good = std::any_of(
           newer.begin(), newer.end(), [this](const auto& each) { return !rotten_.contains(each); });
       if (!after.contains(name) && (newer.size() < keep_ || !has_good)) {
-        machine_.Fail(absl::StrCat(name, " may be deleted only when ", keep_,
-                                   " are newer and one of them is good, but (",
-                                   absl::StrJoin(after, ", "), ") remain"));
+        Fail(name, " may be deleted only when ", keep_, " are newer and one of them is good, but (",
+             absl::StrJoin(after, ", "), ") remain");
       }
     }
     for (const char* name : kForeignFiles) {
-      if (!machine_.disk().Exists(name)) {
-        machine_.Fail(absl::StrCat(name, " was deleted, but is not this member's to delete"));
+      if (!disk().Exists(name)) {
+        Fail(name, " was deleted, but is not this member's to delete");
       }
     }
   }
 
-  DrillMachine machine_;
-  Random& random_;
-  std::uint64_t keep_;
+  std::uint64_t keep_ = 1 + random().Below(3);
   NullLog log_;
   std::array<std::optional<server::BackupDirectory>, 2> members_;
   Duration now_;

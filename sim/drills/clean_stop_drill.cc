@@ -16,36 +16,31 @@
 #include "server/node/datadir/node_files.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
-#include "sim/machine/node_services.h"
 
 namespace lockstep::sim {
 namespace {
 
 constexpr char kRecord[] = "/clean-stop";
 
-class CleanStopDrill {
+class CleanStopDrill : public DrillMachine {
  public:
   CleanStopDrill(const SimNode& node, Random random)
-      : node_(node),
-        before_(node.replica().GetStatus(node.replica().node().now())),
-        machine_(node.disk().Clone(), random, [id = node.id()](const std::string& why) {
-          return Violation("clean-shutdown",
-                           absl::StrCat("after a clean stop of node ", id.value, ", ", why),
-                           {{.kind = Evidence::Kind::kStored, .node = id}});
-        }) {}
+      : DrillMachine(node.disk().Clone(), random,
+                     FailureOf("clean-shutdown", "after a clean stop", node.id())),
+        node_(node),
+        before_(node.replica().GetStatus(node.replica().node().now())) {}
 
   bool Run() {
-    if (machine_.random().Chance(1, 2)) {
-      machine_.Interrupt(3);
+    if (random().Chance(1, 2)) {
+      Interrupt(3);
     }
-    const absl::Status recorded = machine_.Run(
-        [this] { return server::RecordCleanStop(machine_.files(), "/", node_.replica()); });
-    if (!machine_.was_interrupted()) {
-      machine_.Check(recorded);
+    const absl::Status recorded =
+        RunCommand([this] { return server::RecordCleanStop(files(), "/", node_.replica()); });
+    if (!was_interrupted()) {
+      Check(recorded);
     }
-    machine_.CutPower(CrashMode::kDropAll);
-    const std::string record =
-        machine_.disk().Exists(kRecord) ? machine_.disk().Content(kRecord) : "";
+    CutPower(CrashMode::kDropAll);
+    const std::string record = disk().Exists(kRecord) ? disk().Content(kRecord) : "";
     bool was_used = false;
     {
       std::optional<server::OpenedFiles> files = Open();
@@ -54,15 +49,15 @@ class CleanStopDrill {
       }
       was_used = files->stored.applied_at_stop.has_value();
       CheckReplica(*files, recorded.ok());
-      machine_.disk().KillProcess();
+      disk().KillProcess();
     }
-    machine_.CutPower(CrashMode::kDropAll);
-    if (machine_.disk().Exists(kRecord)) {
-      machine_.Fail(
+    CutPower(CrashMode::kDropAll);
+    if (disk().Exists(kRecord)) {
+      Fail(
           "the clean-stop record exists after a start and a power cut, but the start must delete "
           "it durably");
     }
-    if (was_used && machine_.random().Chance(1, 2)) {
+    if (was_used && random().Chance(1, 2)) {
       CheckStaleRecord(record);
     }
     return was_used;
@@ -71,14 +66,10 @@ class CleanStopDrill {
  private:
   // Nullopt if the files are corrupt.
   std::optional<server::OpenedFiles> Open() {
-    server::Settings flags = FlagsOf("/", "", before_.id);
-    flags.etcd.emplace().cluster = before_.cluster;
-    NullLog log;
-    auto opened = server::OpenNodeFiles(machine_.host(), flags, &log);
+    auto opened = OpenFiles({before_.cluster, before_.id});
     if (const auto* failure = std::get_if<server::StartFailure>(&opened)) {
       if (!node_.disk().Explains(failure->text)) {
-        machine_.Fail("its files could not be opened, but no disk fault explains it: " +
-                      failure->text);
+        Fail("its files could not be opened, but no disk fault explains it: " + failure->text);
       }
       return std::nullopt;
     }
@@ -97,7 +88,7 @@ class CleanStopDrill {
     std::optional<Replica> replica =
         Replica::Start(node_.config(), std::move(files.stored), Random(1), Instant(), &error);
     if (!replica) {
-      machine_.Fail("its replica failed to start on intact files: " + error);
+      Fail("its replica failed to start on intact files: " + error);
     }
     while (replica->is_applying()) {
       replica->Advance(Instant());
@@ -106,30 +97,26 @@ class CleanStopDrill {
         if (!values.ok() && node_.disk().Explains(std::string(values.status().message()))) {
           return;
         }
-        machine_.Check(values.status());
-        replica->ValuesRead({std::move(wanted), *std::move(values)}, Instant());
+        replica->ValuesRead({std::move(wanted), Check(std::move(values))}, Instant());
       }
     }
     const Status after = replica->GetStatus(Instant());
     if (after.summary.applied_index > applied) {
       if (after.checkpoint_index < after.summary.applied_index) {
-        machine_.Fail(absl::StrCat("it applied index ", after.summary.applied_index.value,
-                                   " on restart, but had applied only index ", applied.value,
-                                   " before the stop"));
+        Fail("it applied index ", after.summary.applied_index.value,
+             " on restart, but had applied only index ", applied.value, " before the stop");
       }
     } else if (!is_stored) {
       return;
     } else if (!after.is_replaying && (before_.is_replaying || after.summary != before_.summary)) {
-      machine_.Fail(absl::StrCat(
-          "it serves the state of index ", after.summary.applied_index.value, ", but ",
-          before_.is_replaying ? "had not finished its replay"
-                               : absl::StrCat("had a different state, of index ", applied.value),
-          " before the stop"));
+      Fail("it serves the state of index ", after.summary.applied_index.value, ", but ",
+           before_.is_replaying ? "had not finished its replay"
+                                : absl::StrCat("had a different state, of index ", applied.value),
+           " before the stop");
     } else if (after.is_replaying && is_recorded && !before_.is_replaying && applied != Index() &&
                replica->machine().membership().membership.Find(after.id) != nullptr) {
-      machine_.Fail(absl::StrCat(
-          "it is still replaying at index ", after.summary.applied_index.value,
-          ", but must serve at once because it recorded the stop at index ", applied.value));
+      Fail("it is still replaying at index ", after.summary.applied_index.value,
+           ", but must serve at once because it recorded the stop at index ", applied.value);
     }
   }
 
@@ -139,20 +126,18 @@ class CleanStopDrill {
       raft::Write write;
       write.id = {1};
       write.hard_state = raft::HardState{before_.term.Next(), {}};
-      machine_.Check(files->store.log().Save({&write, 1}));
+      Check(files->store.log().Save({&write, 1}));
     }
-    machine_.disk().Replace(kRecord, record);
+    disk().Replace(kRecord, record);
     if (const std::optional<server::OpenedFiles> files = Open();
         files && files->stored.applied_at_stop) {
-      machine_.Fail(absl::StrCat("it accepted the clean-stop record of term ", before_.term.value,
-                                 ", but its log has since reached term ",
-                                 before_.term.Next().value));
+      Fail("it accepted the clean-stop record of term ", before_.term.value,
+           ", but its log has since reached term ", before_.term.Next().value);
     }
   }
 
   const SimNode& node_;
   const Status before_;
-  DrillMachine machine_;
 };
 
 }  // namespace

@@ -5,6 +5,7 @@
 #define LOCKSTEP_SIM_DRILLS_DEPLOYMENT_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
@@ -16,6 +17,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
 #include "core/random.h"
 #include "server/node/base/settings.h"
 #include "server/node/rpc/invoke.h"
@@ -23,7 +25,8 @@
 #include "sim/base/process.h"
 #include "sim/base/quiet.h"
 #include "sim/base/scheduler.h"
-#include "sim/drills/deployed_node.h"
+#include "sim/base/violation.h"
+#include "sim/machine/machine.h"
 #include "sim/machine/network.h"
 #include "sim/machine/node_services.h"
 #include "sim/machine/rpc_network.h"
@@ -31,10 +34,66 @@
 
 namespace lockstep::sim {
 
+class Deployment;
+
+// A machine of a Deployment: a volume, two addresses, and a supervisor that keeps lockstepd running. Unlike a SimNode
+// it has no fixed node ID, and reaches its peers by address, as server/shell/peers/link.h does.
+class DeployedNode final : private Machine::Owner {
+ public:
+  // `deployment` must outlive this.
+  DeployedNode(Deployment* deployment, const MachineAddresses& addresses, const Random& random);
+  ~DeployedNode() override { Kill(); }
+
+  // Starts a process with `flags`, and another one whenever it has exited. Restart() uses the same flags.
+  void Start(server::Settings flags);
+  void Restart() { Start(flags()); }
+  // kill -9, without a restart.
+  void Kill();
+
+  const MachineAddresses& addresses() const { return machine_.addresses; }
+  const server::Settings& flags() const { return machine_.flags; }
+  Disk& disk() { return machine_.disk; }
+  server::FileSystem& files() { return machine_.files; }
+  bool has_replica() const { return machine_.serves(); }
+  bool is_claimed() const { return has_replica() && directory().is_claimed(); }
+  // Why a process has last exited by itself since Start().
+  const std::optional<server::StartFailure>& last_exit() const { return last_exit_; }
+  // REQUIRES, for both: has_replica().
+  const Replica& replica() const { return machine_.services().driver().replica(); }
+  const ReplicaConfig& config() const { return machine_.services().settings().core; }
+
+ private:
+  struct Link {
+    DeployedNode* to = nullptr;
+    std::uint64_t process = 0;  // its machine's life() when the link was opened
+    bool is_member = false;     // it has the expected incarnation
+
+    bool is_open() const { return to->machine_.life() == process; }
+  };
+
+  void Launch();
+  std::optional<server::StartFailure> StartNode(const server::Settings& settings) override;
+  void OnEffects(const Effects& effects) override;
+  void OnDiskFailure(const absl::Status& status, const char* what) override;
+  void Exit(server::StartFailure why);
+
+  server::PeerDirectory& directory() const { return *machine_.services().context().directory; }
+  bool IsConnected(NodeId peer, const std::string& address) const override;
+  void Reconnect();
+  void ReconnectPeriodically();
+  std::optional<Link> Dial(const server::PeerTarget& peer, const std::string& address);
+  void Announce(DeployedNode& to, bool is_present);
+  void Send(raft::Message message) override;
+
+  Deployment& deployment_;
+  Random random_;
+  std::optional<server::StartFailure> last_exit_;
+  std::map<NodeId, Link> links_;
+  Machine machine_;
+};
+
 class Deployment {
  public:
-  enum class Client { kRoot, kAnonymous };
-
   static constexpr char kDataDirectory[] = "/data";
   static constexpr char kRootPassword[] = "usual";
 
@@ -45,8 +104,6 @@ class Deployment {
 
   // Machine `number` of a site, such as a Kubernetes namespace. It is created with an empty volume.
   DeployedNode& Node(std::size_t number, std::size_t site = 0);
-  // Null if there is no machine with this peer address.
-  DeployedNode* NodeAt(const std::string& address);
 
   // The flags of the Helm chart with this number of replicas.
   server::Settings ChartFlags(std::size_t number, std::size_t replicas, std::size_t site = 0);
@@ -57,17 +114,14 @@ class Deployment {
   // Evaluates `condition` twice a second. False if it does not hold within `timeout`.
   bool Await(Duration timeout, absl::FunctionRef<bool()> condition);
 
+  // Calls as root, and with a short deadline unless `call` has one.
   template <class Response>
   absl::StatusOr<Response> Call(const server::Address& address, std::string_view method,
                                 const google::protobuf::MessageLite& request,
-                                Client client = Client::kRoot) {
-    return Call<Response>(address, method, request, NewCall(client));
-  }
-
-  template <class Response>
-  absl::StatusOr<Response> Call(const server::Address& address, std::string_view method,
-                                const google::protobuf::MessageLite& request,
-                                const net::CallParameters& call) {
+                                net::CallParameters call = {}) {
+    if (call.deadline == Instant::Never()) {
+      call.deadline = client_.Now() + kCallTimeout;
+    }
     std::optional<absl::StatusOr<Response>> response;
     client_.Start([&] {
       response =
@@ -79,6 +133,14 @@ class Deployment {
     return *std::move(response);
   }
 
+  template <class Response>
+  Response CallOrFail(const server::Address& address, std::string_view method,
+                      const google::protobuf::MessageLite& request) {
+    absl::StatusOr<Response> response = Call<Response>(address, method, request);
+    Check(response.status());
+    return *std::move(response);
+  }
+
   // These use one key. Get() is linearizable, and returns an empty value if the key is missing.
   bool Put(const DeployedNode& node, const std::string& value);
   std::optional<std::string> Get(const DeployedNode& node);
@@ -86,31 +148,35 @@ class Deployment {
   void EnableAuth(const DeployedNode& node);
 
   // Adds a step to the list that violations quote.
-  void Note(const std::string& step);
-  [[noreturn]] void Fail(Property property, const std::string& what) const;
+  template <class... Pieces>
+  void Note(const Pieces&... step) {
+    absl::StrAppend(&steps_, steps_.empty() ? "" : "; ", step...);
+  }
+  template <class... Pieces>
+  [[noreturn]] void Fail(Property property, const Pieces&... what) const {
+    throw Violation(property, absl::StrCat("in a drill (", steps_, "), ", what...));
+  }
   // For what must succeed.
   void Check(const absl::Status& status) const;
 
-  // ---- For its nodes
-
-  Scheduler& scheduler() { return scheduler_; }
-  RpcNetwork& calls() { return calls_; }
-  Surroundings surroundings() { return {scheduler_, network_, trace_, probes_, quiet_, calls_}; }
-  const ServiceLimits& limits() const { return limits_; }
   net::Environment& environment() { return client_; }
 
  private:
+  friend class DeployedNode;
+
+  static constexpr Duration kCallTimeout = Milliseconds(300);
+
   server::Settings CommonFlags(std::size_t number, std::size_t site);
-  net::CallParameters NewCall(Client client);
   void RunNext() { scheduler_.RunCallback(scheduler_.Pop()); }
 
-  const Random random_;
+  const Random parent_random_;
   Scheduler scheduler_;
-  ProbeCounts probes_;
+  ProbeCounts ignored_probes_;
   Quiet quiet_;
   Trace trace_;
   Network network_;
   RpcNetwork calls_;
+  const Surroundings world_{scheduler_, network_, trace_, ignored_probes_, quiet_, calls_};
   ServiceLimits limits_;
   Process client_;
   SimTransport transport_;

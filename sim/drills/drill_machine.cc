@@ -3,7 +3,7 @@
 #include <utility>
 #include <variant>
 
-#include "absl/strings/str_cat.h"
+#include "core/kv/machine.h"
 #include "core/replica.h"
 #include "server/node/base/exit_codes.h"
 #include "server/node/base/start_failure.h"
@@ -58,6 +58,17 @@ server::Settings FlagsOf(const std::string& data_dir, const std::string& cluster
   return flags;
 }
 
+DrillFailure FailureOf(Property property) {
+  return [property](const std::string& why) { return Violation(property, why); };
+}
+
+DrillFailure FailureOf(Property property, const char* situation, NodeId node) {
+  return [=](const std::string& why) {
+    return Violation(property, absl::StrCat(situation, " of node ", node.value, ", ", why),
+                     {{.kind = Evidence::Kind::kStored, .node = node}});
+  };
+}
+
 class DrillMachine::Launcher final : public server::Launcher {
  public:
   explicit Launcher(DrillMachine* machine) : machine_(*machine) {}
@@ -97,7 +108,7 @@ class DrillMachine::Launcher final : public server::Launcher {
   std::optional<Started> started_;
 };
 
-DrillMachine::DrillMachine(std::unique_ptr<Disk> disk, Random random, Failure failure,
+DrillMachine::DrillMachine(std::unique_ptr<Disk> disk, Random random, DrillFailure failure,
                            std::string name)
     : disk_(std::move(disk)),
       random_(random.Child(1)),
@@ -106,6 +117,10 @@ DrillMachine::DrillMachine(std::unique_ptr<Disk> disk, Random random, Failure fa
       files_(vfs_) {
   disk_->LieAboutSyncs(false);
   disk_->SetRoom(Disk::kPlenty);
+}
+
+std::vector<std::string> DrillMachine::NamesIn(const std::filesystem::path& directory) {
+  return files_.ListDirectory(directory).value_or(std::vector<std::string>());
 }
 
 std::unique_ptr<DrillMachine> DrillMachine::Fork() {
@@ -159,7 +174,7 @@ void DrillMachine::EndProcess() {
   }
 }
 
-absl::Status DrillMachine::Run(absl::FunctionRef<absl::Status()> command) {
+absl::Status DrillMachine::RunCommand(absl::FunctionRef<absl::Status()> command) {
   absl::Status status = command();
   if (!disk_->alive()) {
     status = absl::AbortedError("killed");
@@ -167,6 +182,47 @@ absl::Status DrillMachine::Run(absl::FunctionRef<absl::Status()> command) {
   Disarm();
   EndProcess();
   return status;
+}
+
+bool DrillMachine::RunUntilDone(const char* name, std::uint64_t steps,
+                                const server::Settings& flags,
+                                absl::FunctionRef<absl::Status()> command,
+                                absl::FunctionRef<void()> after_interruption) {
+  for (std::uint64_t interruptions = random_.Below(3);; --interruptions) {
+    if (interruptions > 0) {
+      Interrupt(steps);
+    }
+    const absl::Status status = RunCommand(command);
+    if (status.ok()) {
+      return true;
+    }
+    if (!was_interrupted_) {
+      // An earlier attempt was complete but for its report. The start makes it durable.
+      if (!absl::IsFailedPrecondition(status) || !Start(flags)) {
+        Fail(name, " failed without an interruption: ", status.ToString());
+      }
+      return false;
+    }
+    after_interruption();
+  }
+}
+
+absl::StatusOr<storage::NodeStore> DrillMachine::OpenStore(const std::string& directory,
+                                                           const storage::Identity& identity) {
+  return storage::NodeStore::Open(directory, vfs_.name(), identity, {}, storage::Expect::kFiles);
+}
+
+absl::StatusOr<storage::NodeFiles> DrillMachine::LockFiles(const std::string& directory,
+                                                           const storage::Identity& identity) {
+  return storage::LockNodeFiles(directory, vfs_.name(), identity);
+}
+
+std::variant<server::OpenedFiles, server::StartFailure> DrillMachine::OpenFiles(
+    const storage::Identity& identity) {
+  server::Settings flags = FlagsOf("/", "", identity.node);
+  flags.etcd.emplace().cluster = identity.cluster;
+  NullLog log;
+  return server::OpenNodeFiles(host(), flags, &log);
 }
 
 std::optional<DrillMachine::Started> DrillMachine::Start(server::Settings settings) {
@@ -186,6 +242,14 @@ std::optional<DrillMachine::Started> DrillMachine::Start(server::Settings settin
   return std::nullopt;
 }
 
+DrillMachine::Started DrillMachine::StartOrFail(const char* who, const server::Settings& settings) {
+  std::optional<Started> started = Start(settings);
+  if (!started) {
+    Fail(who, " should have started, but failed: ", refusal_);
+  }
+  return *std::move(started);
+}
+
 std::optional<DrillMachine::Started> DrillMachine::StartWithEachStatFailing(
     const server::Settings& settings) {
   for (std::uint64_t nth = 1;; ++nth) {
@@ -195,6 +259,12 @@ std::optional<DrillMachine::Started> DrillMachine::StartWithEachStatFailing(
     if (reached_databases_ || !was_interrupted_) {
       return started;
     }
+  }
+}
+
+void DrillMachine::LoadValues(Started& node) const {
+  if (node.data() != nullptr) {
+    Check(LoadAllValues(*node.data(), node.files.store.state()));
   }
 }
 
@@ -213,13 +283,23 @@ void DrillMachine::Check(const absl::Status& status) const {
   }
 }
 
+void DrillMachine::CheckLease(const char* name, const kv::Machine& data,
+                              kv::LeaseInfo expected) const {
+  const Duration ttl = expected.time_to_live;
+  expected.ends = {data.time().value + static_cast<std::uint64_t>(ttl.ns)};
+  if (data.FindLease(expected.lease) != expected) {
+    Fail(name, " ", expected.lease.value, " is missing or changed, but must keep its ",
+         expected.keys.size(), " keys and get its full TTL of ", ttl.ns / 1'000'000, " ms");
+  }
+}
+
 std::unique_ptr<net::Monitor> DrillMachine::NewMonitor() {
   Fail("an offline command created a monitor, but must not wait");
 }
 
 std::unique_ptr<net::Task> DrillMachine::Spawn(const char* name,
                                                std::function<void()> /*function*/) {
-  Fail(absl::StrCat("an offline command started the task ", name, ", but must not start any"));
+  Fail("an offline command started the task ", name, ", but must not start any");
 }
 
 }  // namespace lockstep::sim

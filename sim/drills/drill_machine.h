@@ -1,17 +1,23 @@
 // The machine on which an operator runs offline commands and starts a node: a private disk, no network, and no
-// effect on the simulated cluster.
+// effect on the simulated cluster. The drills that need one derive from it.
 
 #ifndef LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
 #define LOCKSTEP_SIM_DRILLS_DRILL_MACHINE_H_
 
 #include <cstdint>
+#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
+#include <variant>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
 #include "core/random.h"
 #include "core/types.h"
 #include "net/environment.h"
@@ -25,6 +31,7 @@
 #include "sim/disk/vfs.h"
 #include "sim/machine/lone_node.h"
 #include "sim/plan/plan.h"
+#include "storage/node_store.h"
 
 namespace lockstep::sim {
 
@@ -34,18 +41,22 @@ inline constexpr server::FileOwner kServiceUser{.user = 1000, .group = 1000};
 // The flags of node `id` of a cluster whose members are given.
 server::Settings FlagsOf(const std::string& data_dir, const std::string& cluster_name, NodeId id);
 
-class DrillMachine final : private net::Environment {
- public:
-  using Failure = std::function<Violation(const std::string&)>;
+DrillFailure FailureOf(Property property);
+// For a drill on a copy of the disk of `node`. The text begins with "`situation` of node N, ".
+DrillFailure FailureOf(Property property, const char* situation, NodeId node);
 
+class DrillMachine : private net::Environment {
+ public:
   // A node that has opened its files.
   struct Started {
     server::Settings settings;  // with the identity that it has found
     server::OpenedFiles files;
+
+    kv::Machine* data() const { return files.stored.machine.get(); }  // null if it is empty
   };
 
   // The disk becomes honest and gets unlimited space. Machines that exist at the same time need different names.
-  DrillMachine(std::unique_ptr<Disk> disk, Random random, Failure failure,
+  DrillMachine(std::unique_ptr<Disk> disk, Random random, DrillFailure failure,
                std::string name = "drill");
 
   Disk& disk() { return *disk_; }
@@ -54,22 +65,41 @@ class DrillMachine final : private net::Environment {
   Random& random() { return random_; }
   void SetUnixTime(Duration time) { seconds_ = time.ns / Seconds(1).ns; }
 
+  // Empty if `directory` cannot be listed.
+  std::vector<std::string> NamesIn(const std::filesystem::path& directory);
+  void FlipRandomBit(char& byte) { byte = static_cast<char>(byte ^ 1 << random_.Below(8)); }
+
   // A copy, for a look that must leave no trace.
   std::unique_ptr<DrillMachine> Fork();
   // REQUIRES: no file is open.
   void CutPower(CrashMode mode);
 
-  // Lets a power cut, a kill, an I/O error or a full disk strike the next Run() or Start(): shortly after one of its
+  // Lets a power cut, a kill, an I/O error or a full disk strike the next RunCommand() or Start(): shortly after one of its
   // first `steps` changes of names, drawn uniformly. `steps` should exceed the number that it makes.
   void Interrupt(std::uint64_t steps);
-  // Whether the last Run() or Start() was struck.
+  // Whether the last RunCommand() or Start() was struck.
   bool was_interrupted() const { return was_interrupted_; }
 
   // Runs a command as a process of its own. Aborted if the process was killed.
-  absl::Status Run(absl::FunctionRef<absl::Status()> command);
+  absl::Status RunCommand(absl::FunctionRef<absl::Status()> command);
+  // Repeats a command that writes the files of the node with `flags`, and interrupts up to two attempts. Returns
+  // whether it has reported its success: an interrupted attempt may have done all the work.
+  bool RunUntilDone(const char* name, std::uint64_t steps, const server::Settings& flags,
+                    absl::FunctionRef<absl::Status()> command,
+                    absl::FunctionRef<void()> after_interruption);
+
+  // Closing the databases empties their write-ahead logs.
+  absl::StatusOr<storage::NodeStore> OpenStore(const std::string& directory,
+                                               const storage::Identity& identity);
+  absl::StatusOr<storage::NodeFiles> LockFiles(const std::string& directory,
+                                               const storage::Identity& identity);
+  // The last step of a start, on the root directory.
+  std::variant<server::OpenedFiles, server::StartFailure> OpenFiles(
+      const storage::Identity& identity);
 
   // Starts a node as lockstepd does, up to its open files. It does not repair itself.
   std::optional<Started> Start(server::Settings settings);
+  Started StartOrFail(const char* who, const server::Settings& settings);
   // For a start that may have to be refused: tries it with the first stat() failing, then with the second, and so on,
   // until one reaches the databases or has no error.
   std::optional<Started> StartWithEachStatFailing(const server::Settings& settings);
@@ -77,12 +107,25 @@ class DrillMachine final : private net::Environment {
   const std::string& refusal() const { return refusal_; }
   bool reached_databases() const { return reached_databases_; }
 
+  // So that a drill can read them. Does nothing for an empty node.
+  void LoadValues(Started& node) const;
   // Runs the replica of a cluster's only voter. It compacts only on request.
   LoneNode Lead(Started node, const Settings& settings);
 
-  [[noreturn]] void Fail(const std::string& why) const { throw failure_(why); }
+  // Throws a violation whose text is the concatenation of `why`.
+  template <class... Pieces>
+  [[noreturn]] void Fail(const Pieces&... why) const {
+    throw failure_(absl::StrCat(why...));
+  }
   // For what must succeed.
   void Check(const absl::Status& status) const;
+  template <class T>
+  T Check(absl::StatusOr<T> result) const {
+    Check(result.status());
+    return *std::move(result);
+  }
+  // The lease must be as `expected` says, with its full TTL ahead of it.
+  void CheckLease(const char* name, const kv::Machine& data, kv::LeaseInfo expected) const;
 
  private:
   class Launcher;
@@ -99,7 +142,7 @@ class DrillMachine final : private net::Environment {
 
   const std::unique_ptr<Disk> disk_;
   Random random_;
-  const Failure failure_;
+  const DrillFailure failure_;
   Vfs vfs_;
   SimFileSystem files_;
   std::int64_t seconds_ = 0;

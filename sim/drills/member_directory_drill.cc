@@ -17,15 +17,19 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
+#include "core/kv/canonical_writer.h"
 #include "core/kv/machine.h"
 #include "core/raft/message.h"
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/sealed_text.h"
+#include "server/node/etcd_files/crc32c.h"
+#include "server/node/etcd_files/records.h"
+#include "sim/drills/bolt_files.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
-#include "sim/drills/etcd_restore.h"
+#include "storage/little_endian.h"
 #include "storage/node_store.h"
 
 namespace lockstep::sim {
@@ -43,6 +47,84 @@ constexpr std::uint64_t kMoveLogSteps = 30;
 constexpr std::uint64_t kNewDataSteps = 85;
 constexpr std::uint64_t kImportSteps = 100;
 
+// The format is described in server/node/etcd_files/restored_wal.h. Field numbers are those of etcd's messages.
+class WalWriter {
+ public:
+  enum Type : std::uint8_t { kMetadata = 1, kEntry, kHardState, kSeed, kSnapshot };
+
+  void Add(Type type, const std::string& data) {
+    checksum_.Add(data);
+    std::string record;
+    kv::CanonicalWriter(&record).Number(1, type).Number(2, checksum_.value()).Bytes(3, data);
+    const std::uint64_t padding = (8 - record.size() % 8) % 8;
+    char header[8];
+    storage::PutNumber<8>(record.size() | (padding == 0 ? 0 : (0x80 | padding) << 56), header);
+    bytes_.append(header, sizeof header).append(record).append(padding, '\0');
+  }
+
+  void AddNumbers(Type type, std::uint64_t first, std::uint64_t second) {
+    std::string data;
+    kv::CanonicalWriter(&data).Number(1, first).Number(2, second);
+    Add(type, data);
+  }
+
+  // With preallocated space.
+  std::string Finish() const { return bytes_ + std::string(100, '\0'); }
+
+ private:
+  server::Crc32c checksum_;
+  std::string bytes_;
+};
+
+// The member/ directory that `etcdutl snapshot restore` writes, as far as a node reads it.
+struct EtcdRestore {
+  static constexpr char kDatabase[] = "snap/db";
+  static constexpr char kWal[] = "wal/0000000000000000-0000000000000000.wal";
+  static constexpr char kKey[] = "snapshot";
+
+  std::uint64_t cluster = 0;
+  std::vector<std::string>
+      hosts;  // the members' names, the local one last; their peer URLs are http://HOST:2380
+  std::string value;  // of kKey, the only key
+
+  std::string Database() const {
+    namespace records = server::etcd_files;
+    const kv::KeyRowView row{.id = {{2}, 0},
+                             .key = kKey,
+                             .create_revision = {2},
+                             .version = 1,
+                             .lease = {},
+                             .value = value};
+    server::bolt::Buckets buckets;
+    buckets[records::kKeyBucket][records::ToBytes({.revision = 2})] = records::ValueOf(row);
+    buckets[records::kMetaBucket][records::kConsistentIndex] = records::BigEndian(hosts.size());
+    return server::bolt::BytesOf(buckets);
+  }
+
+  std::string Wal(bool etcd_has_run) const {
+    const std::uint64_t local_id = hosts.size();
+    WalWriter wal;
+    wal.Add(WalWriter::kSeed, "");
+    wal.AddNumbers(WalWriter::kMetadata, local_id, cluster);
+    wal.Add(WalWriter::kSnapshot, "");
+    for (std::size_t i = 0; i < hosts.size(); ++i) {
+      const std::string json = absl::StrCat(R"({"peerURLs":["http://)", hosts[i],
+                                            R"(:2380"],"name":")", hosts[i], "\"}");
+      std::string change;
+      kv::CanonicalWriter(&change).Number(3, i + 1).Bytes(4, json);
+      std::string entry;
+      kv::CanonicalWriter(&entry).Number(1, 1).Number(2, 1).Number(3, i + 1).Bytes(4, change);
+      wal.Add(WalWriter::kEntry, entry);
+    }
+    wal.AddNumbers(WalWriter::kHardState, 1, 0);
+    wal.AddNumbers(WalWriter::kSnapshot, hosts.size(), 1);
+    if (etcd_has_run) {
+      wal.AddNumbers(WalWriter::kHardState, 2, local_id);
+    }
+    return wal.Finish();
+  }
+};
+
 // One set of a node's files. Each start raises both the term in its log and the applied index in its state.
 struct Dataset {
   storage::Identity identity;
@@ -50,6 +132,10 @@ struct Dataset {
   Term term;
   Index applied;
 
+  std::string ToString() const {
+    return absl::StrCat("incarnation ", incarnation.value, " at term ", term.value, " and index ",
+                        applied.value);
+  }
   friend bool operator==(const Dataset&, const Dataset&) = default;
 };
 
@@ -63,16 +149,14 @@ struct ExpectEmpty {};
 // With which data the node is to start: none, a dataset by its number, or a restore's.
 using Expected = std::variant<ExpectEmpty, std::size_t, EtcdRestore>;
 
-class MemberDirectoryDrill {
+class MemberDirectoryDrill : public DrillMachine {
  public:
   MemberDirectoryDrill(Random random, bool changes_wal_dir)
-      : machine_(std::make_unique<Disk>(), random,
-                 [this](const std::string& why) {
-                   return Violation("member-directory",
-                                    absl::StrCat(why, " (steps: ", story_, ")"));
-                 }),
-        random_(machine_.random()),
-        files_(machine_.files()),
+      : DrillMachine(std::make_unique<Disk>(), random,
+                     [this](const std::string& why) {
+                       return Violation("member-directory",
+                                        absl::StrCat(why, " (steps: ", story_, ")"));
+                     }),
         changes_wal_dir_(changes_wal_dir) {
     flags_.data_dir = kDataDir;
     flags_.advertise_peer = flags_.listen_peer = server::Address{"m", 2380};
@@ -84,18 +168,18 @@ class MemberDirectoryDrill {
 
   void Run() {
     WriteRestore(kOldRestore);
-    if (random_.Chance(1, 2)) {
+    if (random().Chance(1, 2)) {
       Tell("first start");
-      Start(ExpectEmpty(), kNewDataSteps);
+      StartUntilDone(ExpectEmpty(), kNewDataSteps);
     } else {
       Tell("first start, on a restore");
-      Start(WriteRestore(kMember), kImportSteps);
+      StartUntilDone(WriteRestore(kMember), kImportSteps);
     }
-    for (std::uint64_t moves = changes_wal_dir_ ? 1 + random_.Below(3) : 0; moves > 0; --moves) {
+    for (std::uint64_t moves = changes_wal_dir_ ? 1 + random().Below(3) : 0; moves > 0; --moves) {
       ChangeWalDirectory();
     }
     bool goes_on = true;
-    for (std::uint64_t changes = 1 + random_.Below(2); goes_on && changes > 0; --changes) {
+    for (std::uint64_t changes = 1 + random().Below(2); goes_on && changes > 0; --changes) {
       goes_on = ChangeMember();
     }
     if (goes_on) {
@@ -105,104 +189,102 @@ class MemberDirectoryDrill {
   }
 
  private:
-  void Tell(const char* action) { absl::StrAppend(&story_, story_.empty() ? "" : "; ", action); }
+  void Tell(const std::string& action) {
+    absl::StrAppend(&story_, story_.empty() ? "" : "; ", action);
+  }
 
   // ---- The operator
 
   static std::string Saved(std::size_t dataset) { return absl::StrCat("/member-of-", dataset); }
 
   void Move(const std::string& from, const std::string& to) {
-    machine_.Check(server::MoveFile(files_, from, to));
+    Check(server::MoveFile(files(), from, to));
   }
-  void Remove(const std::string& path) { machine_.Check(server::RemoveAll(files_, path)); }
+  void Remove(const std::string& path) { Check(server::RemoveAll(files(), path)); }
 
   EtcdRestore WriteRestore(const std::string& directory, bool etcd_has_run = false) {
-    EtcdRestore restore{.cluster = random_.Next(), .hosts = {"m"}, .local = "m", .value = {}};
-    restore.value = absl::StrCat(random_.Next());
-    if (random_.Chance(1, 2)) {
+    EtcdRestore restore{.cluster = random().Next(), .hosts = {"m"}, .value = {}};
+    restore.value = absl::StrCat(random().Next());
+    if (random().Chance(1, 2)) {
       restore.hosts = {"z", "a", "m"};
     }
     for (const char* name : {"/snap", "/wal"}) {
-      machine_.Check(server::MakeDirectories(files_, directory + name));
+      Check(server::MakeDirectories(files(), directory + name));
     }
-    machine_.disk().Replace(absl::StrCat(directory, "/", EtcdRestore::kDatabase),
-                            restore.Database());
-    machine_.disk().Replace(absl::StrCat(directory, "/", EtcdRestore::kWal),
-                            restore.Wal(etcd_has_run));
+    disk().Replace(absl::StrCat(directory, "/", EtcdRestore::kDatabase), restore.Database());
+    disk().Replace(absl::StrCat(directory, "/", EtcdRestore::kWal), restore.Wal(etcd_has_run));
     return restore;
   }
 
   void DrawWalDirectory() {
     constexpr const char* kDirectories[] = {"", "/fast/a", "/fast/b"};
-    flags_.wal_dir = kDirectories[random_.Below(std::size(kDirectories))];
-    Tell(absl::StrCat("wal-dir '", flags_.wal_dir, "'").c_str());
+    flags_.wal_dir = kDirectories[random().Below(std::size(kDirectories))];
+    Tell("wal-dir '" + flags_.wal_dir + "'");
   }
 
   std::string CopyWalDirectory() {
-    std::string copy = absl::StrCat("/copy-", random_.Next());
-    machine_.Check(server::MakeDirectories(files_, copy));
-    for (const std::string& name :
-         files_.ListDirectory(flags_.wal_dir).value_or(std::vector<std::string>())) {
-      machine_.disk().Replace(absl::StrCat(copy, "/", name),
-                              machine_.disk().Content(absl::StrCat(flags_.wal_dir, "/", name)));
+    std::string copy = absl::StrCat("/copy-", random().Next());
+    Check(server::MakeDirectories(files(), copy));
+    for (const std::string& name : NamesIn(flags_.wal_dir)) {
+      disk().Replace(absl::StrCat(copy, "/", name),
+                     disk().Content(absl::StrCat(flags_.wal_dir, "/", name)));
     }
     return copy;
   }
 
   void ChangeWalDirectory() {
-    if (!flags_.wal_dir.empty() && random_.Chance(1, 3)) {
+    if (!flags_.wal_dir.empty() && random().Chance(1, 3)) {
       const std::string elsewhere = flags_.wal_dir + "-moved";
       const std::string outdated = CopyWalDirectory();
-      Start(current_, kMoveLogSteps);
+      StartUntilDone(current_, kMoveLogSteps);
       Move(flags_.wal_dir, elsewhere);
       Tell("wal-dir lost");
       DrawWalDirectory();
-      flags_.wal_dir = random_.Chance(1, 2) ? outdated : flags_.wal_dir;
-      if (machine_.Start(flags_)) {
-        machine_.Fail(absl::StrCat("the node started with wal-dir '", flags_.wal_dir,
-                                   "', but must refuse to because its current log is in '",
-                                   elsewhere, "'"));
+      flags_.wal_dir = random().Chance(1, 2) ? outdated : flags_.wal_dir;
+      if (Start(flags_)) {
+        Fail("the node started with wal-dir '", flags_.wal_dir,
+             "', but must refuse to because its current log is in '", elsewhere, "'");
       }
       Tell("wal-dir found elsewhere");
       flags_.wal_dir = elsewhere;
     } else {
       DrawWalDirectory();
-      if (random_.Chance(1, 3)) {
-        machine_.Interrupt(kMoveLogSteps);
+      if (random().Chance(1, 3)) {
+        Interrupt(kMoveLogSteps);
         TryStart(current_);
         DrawWalDirectory();
       }
     }
-    Start(current_, kMoveLogSteps);
+    StartUntilDone(current_, kMoveLogSteps);
   }
 
   // False if the node has refused to start, with a good reason.
   bool ChangeMember() {
-    if (changes_wal_dir_ && random_.Chance(1, 4)) {
+    if (changes_wal_dir_ && random().Chance(1, 4)) {
       DrawWalDirectory();
     }
     const std::size_t before = current_;
     Move(kMember, Saved(before));
     Expected expected;
     std::uint64_t steps = kNewDataSteps;
-    if (datasets_.size() > 1 && random_.Chance(1, 2)) {
+    if (datasets_.size() > 1 && random().Chance(1, 2)) {
       Tell("put back");
       const std::size_t other =
-          (before + 1 + random_.Below(datasets_.size() - 1)) % datasets_.size();
+          (before + 1 + random().Below(datasets_.size() - 1)) % datasets_.size();
       Move(Saved(other), kMember);
       expected = other;
-    } else if (random_.Chance(1, 2)) {
+    } else if (random().Chance(1, 2)) {
       Tell("deleted");
     } else {
       Tell("restored");
       expected = WriteRestore(kMember);
       steps = kImportSteps;
     }
-    if (random_.Chance(2, 3)) {
-      Start(expected, steps);
+    if (random().Chance(2, 3)) {
+      StartUntilDone(expected, steps);
       return true;
     }
-    machine_.Interrupt(steps);
+    Interrupt(steps);
     return TryStart(expected) || Undo(expected, before);
   }
 
@@ -214,19 +296,18 @@ class MemberDirectoryDrill {
     Remove(kMember);
     Move(Saved(before), kMember);
     // Data without a link is never set aside.
-    const Disk& disk = machine_.disk();
-    const bool has_state = disk.Exists("/data/state.db") && !disk.Exists("/data/restored.new");
-    if (!disk.Exists(kLink) && (disk.Exists("/data/log.db") || has_state)) {
+    const bool has_state = disk().Exists("/data/state.db") && !disk().Exists("/data/restored.new");
+    if (!disk().Exists(kLink) && (disk().Exists("/data/log.db") || has_state)) {
       ExpectRefusal();
       return false;
     }
-    Start(before, kNewDataSteps);
+    StartUntilDone(before, kNewDataSteps);
     return true;
   }
 
   void TryUnusualState() {
     Remove(kMember);
-    switch (random_.Below(8)) {
+    switch (random().Below(8)) {
       case 0:
         Tell("replaced by what etcd has run on");
         WriteRestore(kMember, /*etcd_has_run=*/true);
@@ -234,17 +315,17 @@ class MemberDirectoryDrill {
       case 1:
         Tell("replaced by half a restore");
         WriteRestore(kMember);
-        Remove(absl::StrCat(kMember, random_.Chance(1, 2) ? "/wal" : "/snap"));
+        Remove(absl::StrCat(kMember, random().Chance(1, 2) ? "/wal" : "/snap"));
         break;
       case 2:
         Tell("restored on another volume");
         WriteRestore(kMember);
-        machine_.disk().MakeMountPoint(absl::StrCat(kMember, random_.Chance(1, 2) ? "" : "/snap"));
+        disk().MakeMountPoint(absl::StrCat(kMember, random().Chance(1, 2) ? "" : "/snap"));
         break;
       case 3:
         Tell("replaced by another node's");
-        machine_.Check(server::MakeDirectories(files_, "/other"));
-        machine_.Check(server::LinkMemberDirectory(machine_.host(), "/other"));
+        Check(server::MakeDirectories(files(), "/other"));
+        Check(server::LinkMemberDirectory(host(), "/other"));
         Move("/other/member", kMember);
         break;
       case 4:
@@ -260,28 +341,28 @@ class MemberDirectoryDrill {
         Tell("unlinked, with an older restore");
         Remove(kLink);
         Move(kOldRestore, kMember);
-        return Start(current_, kRelinkSteps);
+        return StartUntilDone(current_, kRelinkSteps);
       default:
         Tell("deleted under release 0.2");
         WriteMembersAsOlderRelease();
-        return Start(current_, kRelinkSteps);
+        return StartUntilDone(current_, kRelinkSteps);
     }
     ExpectRefusal();
   }
 
   // It leaves out the first comment.
   void WriteMembersAsOlderRelease() {
-    std::string body(server::Unseal(machine_.disk().Content(kMembers)).value_or(""));
+    std::string body(server::Unseal(disk().Content(kMembers)).value_or(""));
     const std::size_t comment = body.find('#');
     body.erase(comment, body.find('\n', comment) + 1 - comment);
-    machine_.disk().Replace(kMembers, server::Seal(body));
+    disk().Replace(kMembers, server::Seal(body));
   }
 
   // ---- The node
 
-  void Start(const Expected& expected, std::uint64_t steps) {
-    for (std::uint64_t interruptions = random_.Below(3); interruptions > 0; --interruptions) {
-      machine_.Interrupt(steps);
+  void StartUntilDone(const Expected& expected, std::uint64_t steps) {
+    for (std::uint64_t interruptions = random().Below(3); interruptions > 0; --interruptions) {
+      Interrupt(steps);
       if (TryStart(expected)) {
         return;
       }
@@ -290,55 +371,46 @@ class MemberDirectoryDrill {
   }
 
   void ExpectRefusal() {
-    machine_.CutPower(CrashMode::kKeepAll);  // so that no later one changes the list
-    const std::vector<std::string> before = machine_.disk().List();
-    machine_.StartWithEachStatFailing(flags_);
-    if (machine_.reached_databases() || machine_.disk().List() != before) {
-      machine_.Fail(absl::StrCat(
-          "the start ",
-          machine_.reached_databases() ? "opened the databases" : "created or deleted files",
-          ", but must be refused before it changes anything"));
+    CutPower(CrashMode::kKeepAll);  // so that no later one changes the list
+    const std::vector<std::string> before = disk().List();
+    StartWithEachStatFailing(flags_);
+    if (reached_databases() || disk().List() != before) {
+      Fail("the start ", reached_databases() ? "opened the databases" : "created or deleted files",
+           ", but must be refused before it changes anything");
     }
   }
 
   // False if it was interrupted.
   bool TryStart(const Expected& expected) {
     {
-      std::optional<DrillMachine::Started> node = machine_.Start(flags_);
-      if (!node && machine_.was_interrupted()) {
+      std::optional<Started> node = Start(flags_);
+      if (!node && was_interrupted()) {
         Tell("interrupted");
         return false;
       }
       if (!node) {
-        machine_.Fail(
-            absl::StrCat("the node should have started, but failed: ", machine_.refusal()));
+        Fail("the node should have started, but failed: ", refusal());
       }
-      if (node->files.stored.machine != nullptr) {
-        machine_.Check(LoadAllValues(*node->files.stored.machine, node->files.store.state()));
-      }
+      LoadValues(*node);
       Recognize(*node, expected);
       CheckWalDirectory(*node);
       Write(*node);
-      machine_.disk().KillProcess();  // leaves write-ahead logs behind
+      disk().KillProcess();  // leaves write-ahead logs behind
     }
-    machine_.CutPower(CrashMode::kDropAll);
+    CutPower(CrashMode::kDropAll);
     LeaveNotes();
     return true;
   }
 
   // Sets current_.
-  void Recognize(const DrillMachine::Started& node, const Expected& expected) {
+  void Recognize(const Started& node, const Expected& expected) {
     const StoredState& stored = node.files.stored;
     const Dataset found = DatasetOf({node.settings.cluster_id(), node.settings.node_id},
                                     node.files.store.incarnation(), stored);
     if (const auto* known = std::get_if<std::size_t>(&expected)) {
       if (found != datasets_[*known]) {
-        machine_.Fail(absl::StrCat("the node started with incarnation ", found.incarnation.value,
-                                   " at term ", found.term.value, " and index ",
-                                   found.applied.value, ", but member/ belongs to incarnation ",
-                                   datasets_[*known].incarnation.value, " at term ",
-                                   datasets_[*known].term.value, " and index ",
-                                   datasets_[*known].applied.value));
+        Fail("the node started with ", found.ToString(), ", but member/ belongs to ",
+             datasets_[*known].ToString());
       }
       current_ = *known;
       return;
@@ -349,75 +421,70 @@ class MemberDirectoryDrill {
       const raft::Membership& members = stored.image.membership.membership;
       const raft::Member* const self = members.Find(found.identity.node);
       if (!key || key->value.view() != restore->value) {
-        machine_.Fail(absl::StrCat("the node started with ", key ? "a different value of" : "no",
-                                   " key ", std::string(EtcdRestore::kKey),
-                                   ", but member/ holds a restore with the value ",
-                                   restore->value));
+        Fail("the node started with ", key ? "a different value of" : "no", " key ",
+             std::string(EtcdRestore::kKey), ", but member/ holds a restore with the value ",
+             restore->value);
       }
       if (found.identity.cluster.value != (restore->cluster & INT64_MAX) || self == nullptr ||
           self->peer_address != "m:2380" || members.members.size() != restore->hosts.size() ||
           found.identity.node.value != (restore->hosts.size() + 1) / 2) {
-        machine_.Fail(absl::StrCat("the node started as node ", found.identity.node.value, " of ",
-                                   members.members.size(), " at '",
-                                   self == nullptr ? "" : self->peer_address, "' in cluster ",
-                                   found.identity.cluster.value, ", but the restore makes it node ",
-                                   (restore->hosts.size() + 1) / 2, " of ", restore->hosts.size(),
-                                   " at 'm:2380' in cluster ", restore->cluster & INT64_MAX));
+        Fail("the node started as node ", found.identity.node.value, " of ", members.members.size(),
+             " at '", self == nullptr ? "" : self->peer_address, "' in cluster ",
+             found.identity.cluster.value, ", but the restore makes it node ",
+             (restore->hosts.size() + 1) / 2, " of ", restore->hosts.size(),
+             " at 'm:2380' in cluster ", restore->cluster & INT64_MAX);
       }
     } else if (found.term != Term() || found.applied != Index()) {
-      machine_.Fail(absl::StrCat("the node started at term ", found.term.value, " and index ",
-                                 found.applied.value, ", but must start empty"));
+      Fail("the node started at term ", found.term.value, " and index ", found.applied.value,
+           ", but must start empty");
     }
     current_ = datasets_.size();
     datasets_.push_back(found);
   }
 
-  void CheckWalDirectory(DrillMachine::Started& node) {
+  void CheckWalDirectory(Started& node) {
     const std::filesystem::path entries = node.files.store.log().link_target().value_or("");
     if (entries.parent_path() != flags_.wal_dir) {
-      machine_.Fail(absl::StrCat("the log is in '", entries.parent_path().string(),
-                                 "', but wal-dir is '", flags_.wal_dir, "'"));
+      Fail("the log is in '", entries.parent_path().string(), "', but wal-dir is '", flags_.wal_dir,
+           "'");
     }
     if (entries.empty()) {
       return;
     }
     const std::string incarnation = entries.stem().stem();
-    for (const std::string& name :
-         files_.ListDirectory(flags_.wal_dir).value_or(std::vector<std::string>())) {
+    for (const std::string& name : NamesIn(flags_.wal_dir)) {
       if (name.starts_with(incarnation) && name != entries.filename()) {
-        machine_.Fail(absl::StrCat("wal-dir still holds the outdated log ", name,
-                                   ", but must hold only ", entries.filename().string()));
+        Fail("wal-dir still holds the outdated log ", name, ", but must hold only ",
+             entries.filename().string());
       }
     }
-    if (files_.TryLockDirectory(flags_.wal_dir) != nullptr) {
-      machine_.Fail(absl::StrCat("wal-dir '", flags_.wal_dir,
-                                 "' is not locked, but the running node must lock it"));
+    if (files().TryLockDirectory(flags_.wal_dir) != nullptr) {
+      Fail("wal-dir '", flags_.wal_dir, "' is not locked, but the running node must lock it");
     }
   }
 
   // What a running node does to its files.
-  void Write(DrillMachine::Started& node) {
+  void Write(Started& node) {
     Dataset& dataset = datasets_[current_];
     dataset.term = dataset.term.Next();
     dataset.applied = dataset.applied.Next();
     raft::Write write;
     write.id = {1};
     write.hard_state = raft::HardState{dataset.term, {}};
-    machine_.Check(node.files.store.log().Save({&write, 1}));
-    kv::Machine& data = *node.files.stored.machine;
+    Check(node.files.store.log().Save({&write, 1}));
+    kv::Machine& data = *node.data();
     data.Apply({dataset.applied, dataset.term, data.time(), raft::EntryKind::kNoOp, {}});
-    machine_.Check(node.files.store.state().Apply(data.TakeDelta()));
+    Check(node.files.store.state().Apply(data.TakeDelta()));
     const server::MemberFile members{dataset.identity.cluster, dataset.identity.node,
                                      data.membership().membership};
-    machine_.Check(server::ReplaceFile(files_, kMembers, server::ToText(members)));
+    Check(server::ReplaceFile(files(), kMembers, server::ToText(members)));
   }
 
   // ---- INVARIANT 1
 
   std::vector<std::string> SetAsideDirectories() {
     std::vector<std::string> directories;
-    for (const std::string& name :
-         files_.ListDirectory(kDataDir).value_or(std::vector<std::string>())) {
+    for (const std::string& name : NamesIn(kDataDir)) {
       if (name.starts_with("replaced-")) {
         directories.push_back(absl::StrCat(kDataDir, "/", name));
       }
@@ -427,19 +494,18 @@ class MemberDirectoryDrill {
 
   void LeaveNotes() {
     for (const std::string& directory : SetAsideDirectories()) {
-      if (random_.Chance(1, 2)) {
+      if (random().Chance(1, 2)) {
         notes_.push_back(directory + "/notes");
-        machine_.disk().Replace(notes_.back(), "the operator's");
+        disk().Replace(notes_.back(), "the operator's");
       }
     }
   }
 
   void CheckNothingIsDeleted() {
-    machine_.CutPower(CrashMode::kRandom);
+    CutPower(CrashMode::kRandom);
     for (const std::string& path : notes_) {
-      if (!machine_.disk().Exists(path)) {
-        machine_.Fail(
-            absl::StrCat("the node deleted ", path, ", but must keep the operator's files"));
+      if (!disk().Exists(path)) {
+        Fail("the node deleted ", path, ", but must keep the operator's files");
       }
     }
     std::vector<std::string> directories = SetAsideDirectories();
@@ -447,27 +513,23 @@ class MemberDirectoryDrill {
     std::vector<Dataset> missing = datasets_;
     for (const std::string& directory : directories) {
       const absl::StatusOr<storage::Identity> identity =
-          server::IdentityOfDirectory(files_, directory, "", NodeId());
+          server::IdentityOfDirectory(files(), directory, "", NodeId());
       if (!identity.ok()) {
         continue;
       }
-      const absl::StatusOr<storage::NodeFiles> found =
-          storage::LockNodeFiles(directory, files_.vfs(), *identity);
+      const absl::StatusOr<storage::NodeFiles> found = LockFiles(directory, *identity);
       if (found.ok()) {
         std::erase(missing, DatasetOf(*identity, found->log.incarnation(), found->stored));
       }
     }
     if (!missing.empty()) {
-      machine_.Fail(absl::StrCat("the data of incarnation ", missing.front().incarnation.value,
-                                 " at index ", missing.front().applied.value,
-                                 " is gone, but must be in use or in a replaced-* directory"));
+      Fail("the data of incarnation ", missing.front().incarnation.value, " at index ",
+           missing.front().applied.value,
+           " is gone, but must be in use or in a replaced-* directory");
     }
   }
 
   std::string story_;
-  DrillMachine machine_;
-  Random& random_;
-  server::FileSystem& files_;
   const bool changes_wal_dir_;
   server::Settings flags_;
   std::vector<Dataset> datasets_;

@@ -30,7 +30,6 @@
 #include "server/node/datadir/member_directory.h"
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/recover.h"
-#include "sim/base/violation.h"
 #include "sim/check/model/key_value_text.h"
 #include "sim/drills/drill_machine.h"
 #include "sim/drills/drills.h"
@@ -46,96 +45,83 @@ constexpr char kNewCluster[] = "recovered";
 constexpr std::uint64_t kRecoverySteps = 90;
 constexpr std::uint32_t kFileMode = 0640;
 
-class RecoveryDrill {
+class RecoveryDrill : public DrillMachine {
  public:
   RecoveryDrill(const storage::Identity& identity, const Disk& disk, const Settings& settings,
                 const Judge& judge, Random random)
-      : identity_(identity),
+      : DrillMachine(disk.Clone(), random,
+                     FailureOf("recovery", "in a recovery from the files", identity.node)),
+        identity_(identity),
         node_(identity.node),
         settings_(settings),
         judge_(judge),
         salvage_random_(random.Child(2)),
-        machine_(disk.Clone(), random,
-                 [node = identity.node](const std::string& why) {
-                   return Violation(
-                       "recovery",
-                       absl::StrCat("in a recovery from the files of node ", node.value, ", ", why),
-                       {{.kind = Evidence::Kind::kStored, .node = node}});
-                 }),
-        disk_(machine_.disk()),
         flags_(FlagsOf(kDirectory, kNewCluster, node_)) {
-    machine_.CutPower(CrashMode::kRandom);  // the files are those of a machine that is gone
+    CutPower(CrashMode::kRandom);  // the files are those of a machine that is gone
   }
 
   bool Run() {
     // A repair has begun to move the files aside.
-    if (server::RecordDecides(machine_.files(), "/").value_or(false) &&
-        !server::ReadJoinRecord(machine_.files(), "/").value_or(server::JoinRecord()).files_made) {
+    if (server::RecordDecides(files(), "/").value_or(false) &&
+        !server::ReadJoinRecord(files(), "/").value_or(server::JoinRecord()).files_made) {
       return false;
     }
     MoveDatabases();
-    const absl::StatusOr<storage::LastState> old = ReadOld();
-    if (has_gap_ && disk_.may_have_lost_transactions()) {
+    absl::StatusOr<storage::LastState> old = ReadOld();
+    if (has_gap_ && disk().may_have_lost_transactions()) {
       if (!absl::IsDataLoss(old.status())) {
         Fail(
-            absl::StrCat("a gap between the checkpoint and the log must be reported as data loss, "
-                         "but the status was ",
-                         old.status().ToString()));
+            "a gap between the checkpoint and the log must be reported as data loss, "
+            "but the status was ",
+            old.status().ToString());
       }
       return false;
     }
     if (!old.ok()) {
       const std::string why = old.status().ToString();
       // There are none yet; or they are damaged, and that has a cause.
-      if (absl::IsFailedPrecondition(old.status()) || disk_.Explains(why) ||
+      if (absl::IsFailedPrecondition(old.status()) || disk().Explains(why) ||
           judge_.HasSeenAlteredData()) {
         return false;
       }
       Fail("the files could not be read, but no disk fault explains it: " + why);
     }
-    WriteNotes(*old);
+    Remember(*std::move(old));
+    WriteNotes();
     if (salvage_random_.Chance(1, 2)) {
-      RehearseSalvage(identity_, disk_, Options(), old->image, salvage_random_);
+      RehearseSalvage(identity_, disk(), Options(), old_.image, salvage_random_);
     }
-    RecoverUntilDone(*old);
-    machine_.CutPower(CrashMode::kDropAll);
+    RecoverUntilDone();
+    CutPower(CrashMode::kDropAll);
     CheckDirectory();
-    std::optional<DrillMachine::Started> started = machine_.Start(flags_);
-    if (!started) {
-      Fail(
-          absl::StrCat("the recovered node should have started, but failed: ", machine_.refusal()));
-    }
-    Lead(*old, *std::move(started));
+    CheckNewCluster(StartOrFail("the recovered node", flags_));
     return true;
   }
 
  private:
-  [[noreturn]] void Fail(const std::string& why) const { machine_.Fail(why); }
-
   static std::string PathOf(const std::string& name) { return absl::StrCat(kDirectory, "/", name); }
 
   // Into a directory that holds nothing else.
   void MoveDatabases() {
-    disk_.SetUser(kServiceUser);
-    machine_.Check(server::MakeDirectories(machine_.files(), kDirectory));
-    for (const std::string& name : disk_.List()) {
+    disk().SetUser(kServiceUser);
+    Check(server::MakeDirectories(files(), kDirectory));
+    for (const std::string& name : disk().List()) {
       if (name.starts_with("log.db") || name.starts_with("state.db")) {
-        machine_.Check(server::MoveFile(machine_.files(), name, PathOf(name)));
-        disk_.SetAttributes(PathOf(name), kServiceUser, kFileMode);
+        Check(server::MoveFile(files(), name, PathOf(name)));
+        disk().SetAttributes(PathOf(name), kServiceUser, kFileMode);
       }
     }
   }
 
   // The other files that a node may have. Draws how it is started, and who recovers it.
-  void WriteNotes(const storage::LastState& old) {
-    Random& random = machine_.random();
+  void WriteNotes() {
     const auto write = [this](const char* name, const std::string& text) {
-      disk_.Replace(PathOf(name), text);
-      disk_.SetAttributes(PathOf(name), kServiceUser, kFileMode);
+      disk().Replace(PathOf(name), text);
+      disk().SetAttributes(PathOf(name), kServiceUser, kFileMode);
     };
     write(server::kMemberFileName,
-          server::ToText(server::MemberFile{identity_.cluster, node_, old.members}));
-    if (random.Chance(1, 2)) {
+          server::ToText(server::MemberFile{identity_.cluster, node_, old_.members}));
+    if (random().Chance(1, 2)) {
       server::JoinRecord record;
       record.cluster = identity_.cluster;
       record.incarnation = {1};
@@ -149,20 +135,19 @@ class RecoveryDrill {
       flags_.node_id = {};
       flags_.members.clear();
     }
-    if (random.Chance(1, 4)) {
+    if (random().Chance(1, 4)) {
       write(server::kDivergedName, "diverged");
     }
-    if (random.Chance(1, 4)) {
-      machine_.Check(server::LinkMemberDirectory(machine_.host(), kDirectory));
+    if (random().Chance(1, 4)) {
+      Check(server::LinkMemberDirectory(host(), kDirectory));
     }
-    machine_.CutPower(CrashMode::kKeepAll);
-    for (const std::string& name :
-         machine_.files().ListDirectory(kDirectory).value_or(std::vector<std::string>())) {
-      if (!disk_.Content(PathOf(name)).empty()) {
-        old_files_[name] = disk_.Content(PathOf(name));
+    CutPower(CrashMode::kKeepAll);
+    for (const std::string& name : NamesIn(kDirectory)) {
+      if (!disk().Content(PathOf(name)).empty()) {
+        old_files_[name] = disk().Content(PathOf(name));
       }
     }
-    disk_.SetUser(random.Chance(1, 2) ? kServiceUser : server::FileOwner());
+    disk().SetUser(random().Chance(1, 2) ? kServiceUser : server::FileOwner());
   }
 
   server::RecoverOptions Options() const {
@@ -175,60 +160,40 @@ class RecoveryDrill {
     return options;
   }
 
-  void RecoverUntilDone(const storage::LastState& old) {
+  void RecoverUntilDone() {
     server::RecoverOptions options = Options();
-    options.node = machine_.random().Chance(1, 2) ? node_ : NodeId();
+    options.node = random().Chance(1, 2) ? node_ : NodeId();
     const auto command = [&]() -> absl::Status {
-      const absl::StatusOr<server::RecoverPlan> plan =
-          server::PlanRecovery(machine_.files(), options);
+      const absl::StatusOr<server::RecoverPlan> plan = server::PlanRecovery(files(), options);
       if (!plan.ok()) {
         return plan.status();
       }
       if (plan->node != node_ ||
-          (plan->unfinished.empty() && (plan->last != old.last || plan->keys != old.keys))) {
-        Fail(absl::StrCat("the recovery plan names node ", plan->node.value, " with last index ",
-                          plan->last.index.value, " and ", plan->keys,
-                          " keys, but the files have last index ", old.last.index.value, " and ",
-                          old.keys, " keys"));
+          (plan->unfinished.empty() && (plan->last != old_.last || plan->keys != old_.keys))) {
+        Fail("the recovery plan names node ", plan->node.value, " with last index ",
+             plan->last.index.value, " and ", plan->keys, " keys, but the files have last index ",
+             old_.last.index.value, " and ", old_.keys, " keys");
       }
-      return server::Recover(machine_.host(), options).status();
+      return server::Recover(host(), options).status();
     };
-    for (std::uint64_t interruptions = machine_.random().Below(3);; --interruptions) {
-      if (interruptions > 0) {
-        machine_.Interrupt(kRecoverySteps);
-      }
-      const absl::Status status = machine_.Run(command);
-      if (status.ok()) {
-        return;
-      }
-      if (machine_.was_interrupted()) {
-        CheckEarlyStart(old);
-        continue;
-      }
-      // An earlier attempt was complete but for its report. The start makes it durable.
-      if (!absl::IsFailedPrecondition(status) || !machine_.Start(flags_)) {
-        Fail(absl::StrCat("the recovery failed without an interruption: ", status.ToString()));
-      }
-      return;
-    }
+    RunUntilDone("the recovery", kRecoverySteps, flags_, command, [this] { CheckEarlyStart(); });
   }
 
-  bool HoldsOldFiles(const std::string& directory) const {
+  bool HoldsOldFiles(const std::string& directory) {
     return std::all_of(old_files_.begin(), old_files_.end(), [&](const auto& file) {
       const std::string path = absl::StrCat(directory, "/", file.first);
-      return disk_.Exists(path) && disk_.Content(path) == file.second;
+      return disk().Exists(path) && disk().Content(path) == file.second;
     });
   }
 
   bool HasCopyOfOldFiles() {
-    const std::vector<std::string> names =
-        machine_.files().ListDirectory(kDirectory).value_or(std::vector<std::string>());
+    const std::vector<std::string> names = NamesIn(kDirectory);
     return std::any_of(names.begin(), names.end(),
                        [this](const std::string& name) { return HoldsOldFiles(PathOf(name)); });
   }
 
   // A supervisor starts the node after an interrupted recovery.
-  void CheckEarlyStart(const storage::LastState& old) {
+  void CheckEarlyStart() {
     if (HoldsOldFiles(kDirectory)) {
       return;
     }
@@ -237,16 +202,15 @@ class RecoveryDrill {
           "an interrupted recovery changed the old files, but had not made a complete copy of "
           "them");
     }
-    const std::unique_ptr<DrillMachine> fork = machine_.Fork();
-    std::optional<DrillMachine::Started> started = fork->StartWithEachStatFailing(flags_);
-    if (started && started->files.stored.machine != nullptr) {
+    const std::unique_ptr<DrillMachine> fork = Fork();
+    std::optional<Started> started = fork->StartWithEachStatFailing(flags_);
+    if (started && started->data() != nullptr) {
       fork->disk().DisarmFaults();
-      fork->Check(LoadAllValues(*started->files.stored.machine, started->files.store.state()));
-      CheckKeys(old, *started->files.stored.machine);
+      fork->LoadValues(*started);
+      CheckKeys(*started->data());
     } else if (fork->reached_databases() && (started || !fork->was_interrupted())) {
-      Fail(absl::StrCat(
-          "a start opened half-replaced files, but must be refused before it opens them: ",
-          fork->refusal()));
+      Fail("a start opened half-replaced files, but must be refused before it opens them: ",
+           fork->refusal());
     }
   }
 
@@ -254,8 +218,7 @@ class RecoveryDrill {
     if (!HasCopyOfOldFiles()) {
       Fail("the recovery completed, but left no copy of the old files");
     }
-    const std::vector<std::string> names =
-        machine_.files().ListDirectory(kDirectory).value_or(std::vector<std::string>());
+    const std::vector<std::string> names = NamesIn(kDirectory);
     if (std::count_if(names.begin(), names.end(), [](const std::string& name) {
           return name.starts_with("before-recovery");
         }) > 1) {
@@ -264,17 +227,15 @@ class RecoveryDrill {
           "leave only one");
     }
     for (const char* name : {"log.db", "log.db-entries", "state.db", server::kJoinRecordName}) {
-      const absl::StatusOr<server::FileInfo> info = machine_.files().Stat(PathOf(name));
+      const absl::StatusOr<server::FileInfo> info = files().Stat(PathOf(name));
       if (info.ok() && (info->owner != kServiceUser || info->mode != kFileMode)) {
-        Fail(absl::StrCat(PathOf(name),
-                          " has a different owner or mode after the recovery, but must keep both"));
+        Fail(PathOf(name), " has a different owner or mode after the recovery, but must keep both");
       }
     }
   }
 
   absl::StatusOr<storage::LastState> ReadOld() {
-    absl::StatusOr<storage::NodeFiles> files =
-        storage::LockNodeFiles(kDirectory, machine_.files().vfs(), identity_);
+    absl::StatusOr<storage::NodeFiles> files = LockFiles(kDirectory, identity_);
     if (!files.ok()) {
       return files.status();
     }
@@ -293,65 +254,71 @@ class RecoveryDrill {
     return storage::ReadLastState(&*files, kDirectory, StateMachineOf(settings_));
   }
 
-  // The new cluster of one holds what `old` amounts to, elects its only voter, and commits. Clients
+  void Remember(storage::LastState old) {
+    old_ = std::move(old);
+    std::string error;
+    std::optional<kv::Contents> contents = kv::ReadRows(old_.image.rows, &error);
+    if (!contents.has_value()) {
+      Fail("the rows of the old state should be readable, but are not: ", error);
+    }
+    old_contents_ = *std::move(contents);
+    for (const kv::KeyRow& row : old_contents_.keys) {
+      old_keys_.erase(row.key_value.key);
+      if (row.key_value.version != 0) {  // not a delete
+        old_keys_.emplace(row.key_value.key, row.key_value);
+      }
+    }
+  }
+
+  // The new cluster of one holds what the old files amount to, elects its only voter, and commits. Clients
   // of the old one go on with it.
-  void Lead(const storage::LastState& old, DrillMachine::Started started) {
-    LoneNode node = machine_.Lead(std::move(started), settings_);
+  void CheckNewCluster(Started started) {
+    LoneNode node = Lead(std::move(started), settings_);
     const Replica& replica = node.replica();
-    CheckData(old, replica.machine());
-    CheckLeases(old, replica.machine());
+    CheckData(replica.machine());
+    CheckLeases(replica.machine());
     const raft::Membership& members = replica.machine().membership().membership;
     if (members.members.size() != 1 || members.Find(node_) == nullptr ||
-        members.next_id < old.members.next_id || members.next_id <= node_) {
-      Fail(absl::StrCat("the new cluster has the configuration (", raft::ToText(members),
-                        ") and next node ID ", members.next_id.value, ", but must have only node ",
-                        node_.value, " and a next ID of at least ",
-                        std::max(old.members.next_id, node_.Next()).value));
+        members.next_id < old_.members.next_id || members.next_id <= node_) {
+      Fail("the new cluster has the configuration (", raft::ToText(members), ") and next node ID ",
+           members.next_id.value, ", but must have only node ", node_.value,
+           " and a next ID of at least ", std::max(old_.members.next_id, node_.Next()).value);
     }
-    if (members.origin == Origin() || members.origin == old.members.origin) {
-      Fail(absl::StrCat("the new cluster has origin ", members.origin.value,
-                        ", but needs one that is neither 0 nor the old cluster's ",
-                        old.members.origin.value));
+    if (members.origin == Origin() || members.origin == old_.members.origin) {
+      Fail("the new cluster has origin ", members.origin.value,
+           ", but needs one that is neither 0 nor the old cluster's ", old_.members.origin.value);
     }
     const Index begin = replica.machine().applied_index();
     node.GoOn([&] { return replica.node().commit_index() > begin; });
-    LiveOn(old, &node);
-    CheckOldHistory(old, &node);
+    LiveOn(&node);
+    CheckOldHistory(&node);
     CheckNewHistory(&node);
   }
 
   // Each lease keeps its keys. Its holder may have renewed it at members that are lost.
-  void CheckLeases(const storage::LastState& old, const kv::Machine& machine) const {
-    const std::map<std::string, kv::KeyValue> keys = KeysOf(old);
-    for (const kv::LeaseRow& row : ContentsOf(old).leases) {
-      kv::LeaseInfo expected{
-          .lease = row.lease,
-          .time_to_live = row.time_to_live,
-          .ends = {machine.time().value + static_cast<std::uint64_t>(row.time_to_live.ns)}};
-      for (const auto& [key, key_value] : keys) {
+  void CheckLeases(const kv::Machine& machine) const {
+    for (const kv::LeaseRow& row : old_contents_.leases) {
+      kv::LeaseInfo expected{.lease = row.lease, .time_to_live = row.time_to_live};
+      for (const auto& [key, key_value] : old_keys_) {
         if (key_value.lease == row.lease) {
           expected.keys.push_back(key);
         }
       }
-      if (machine.FindLease(row.lease) != expected) {
-        Fail(absl::StrCat("lease ", row.lease.value, " is missing or changed, but must keep its ",
-                          expected.keys.size(), " keys and get its full TTL of ",
-                          row.time_to_live.ns / 1'000'000, " ms"));
-      }
+      CheckLease("lease", machine, expected);
     }
   }
 
   // Nobody reads or resumes a watch at a revision that the old cluster may have used differently.
-  void CheckOldHistory(const storage::LastState& old, LoneNode* node) const {
-    const Revision newest = std::max(old.revision, judge_.exactly_once().reference().revision());
-    for (const Revision lost : {old.revision.Next(), newest.Next()}) {
+  void CheckOldHistory(LoneNode* node) const {
+    const Revision newest = std::max(old_.revision, judge_.exactly_once().reference().revision());
+    for (const Revision lost : {old_.revision.Next(), newest.Next()}) {
       const auto read = node->replica().machine().Read(kv::Range{.keys = {"k"}, .revision = lost});
       const std::vector<WatchAnswer> answers = node->Watch({.keys = {"k"}, .start = lost});
       if (!std::holds_alternative<kv::CommandError>(read) ||
           !std::holds_alternative<WatchCanceled>(answers.back().said)) {
-        Fail(absl::StrCat("revision ", lost.value,
-                          " can be read or watched, but must be compacted because the old cluster "
-                          "may have used it"));
+        Fail("revision ", lost.value,
+             " can be read or watched, but must be compacted because the old cluster "
+             "may have used it");
       }
     }
   }
@@ -375,134 +342,103 @@ class RecoveryDrill {
     const std::vector<WatchAnswer> answers = node->Watch({.keys = {"k"}, .start = first});
     const auto* events = std::get_if<WatchEvents>(&answers.back().said);
     if (events == nullptr || events->events.size() != 2 || read_first() != "first") {
-      Fail(absl::StrCat("the new cluster wrote key k at revisions ", first.value, " and ",
-                        second.value, ", but a watch or a read from revision ", first.value,
-                        " does not return those writes"));
+      Fail("the new cluster wrote key k at revisions ", first.value, " and ", second.value,
+           ", but a watch or a read from revision ", first.value, " does not return those writes");
     }
     if (!std::holds_alternative<kv::Compacted>(node->Ask(kv::Compact{second})) ||
         !read_first().empty()) {
-      Fail(absl::StrCat("a compaction at revision ", second.value, " must make revision ",
-                        first.value, " unreadable, but failed or had no effect"));
+      Fail("a compaction at revision ", second.value, " must make revision ", first.value,
+           " unreadable, but failed or had no effect");
     }
   }
 
-  kv::Contents ContentsOf(const storage::LastState& old) const {
-    std::string error;
-    std::optional<kv::Contents> contents = kv::ReadRows(old.image.rows, &error);
-    if (!contents.has_value()) {
-      Fail(absl::StrCat("the rows of the old state should be readable, but are not: ", error));
-    }
-    return *std::move(contents);
-  }
-
-  // The keys that are there, as they are.
-  std::map<std::string, kv::KeyValue> KeysOf(const storage::LastState& old) const {
-    std::map<std::string, kv::KeyValue> keys;
-    for (kv::KeyRow& row : ContentsOf(old).keys) {
-      const bool is_delete = row.key_value.version == 0;
-      const std::string key = row.key_value.key;
-      keys.erase(key);
-      if (!is_delete) {
-        keys.emplace(key, std::move(row.key_value));
-      }
-    }
-    return keys;
-  }
-
-  void CheckKeys(const storage::LastState& old, const kv::Machine& machine) const {
-    const std::map<std::string, kv::KeyValue> keys = KeysOf(old);
-    for (const auto& [key, key_value] : keys) {
+  void CheckKeys(const kv::Machine& machine) const {
+    for (const auto& [key, key_value] : old_keys_) {
       const std::optional<kv::KeyValue> found = machine.Find(key);
       if (!found.has_value() || found->value != key_value.value ||
           found->version != key_value.version) {
-        Fail(absl::StrCat("the new cluster has ", KeyValueText(key, found),
-                          ", but the old files have ", KeyValueText(key, key_value)));
+        Fail("the new cluster has ", KeyValueText(key, found), ", but the old files have ",
+             KeyValueText(key, key_value));
       }
     }
-    if (machine.key_count() != keys.size()) {
-      Fail(absl::StrCat("the new cluster has ", machine.key_count(),
-                        " keys, but the old files have ", keys.size()));
+    if (machine.key_count() != old_keys_.size()) {
+      Fail("the new cluster has ", machine.key_count(), " keys, but the old files have ",
+           old_keys_.size());
     }
   }
 
-  void CheckData(const storage::LastState& old, const kv::Machine& machine) const {
-    if (old.image.summary.applied_index != ends_at_) {
-      Fail(absl::StrCat("the recovered data is that of index ",
-                        old.image.summary.applied_index.value, ", but the old files end at index ",
-                        ends_at_.value));
+  void CheckData(const kv::Machine& machine) {
+    if (old_.image.summary.applied_index != ends_at_) {
+      Fail("the recovered data is that of index ", old_.image.summary.applied_index.value,
+           ", but the old files end at index ", ends_at_.value);
     }
-    CheckKeys(old, machine);
+    CheckKeys(machine);
     const CanonicalLog& committed = judge_.canonical();
-    if (old.last.index <= committed.last_index() &&
-        old.last.term == committed.TermAt(old.last.index)) {
-      const std::optional<kv::Machine> before = kv::Machine::FromImage(old.image);
+    if (old_.last.index <= committed.last_index() &&
+        old_.last.term == committed.TermAt(old_.last.index)) {
+      const std::optional<kv::Machine> before = kv::Machine::FromImage(old_.image);
       judge_.exactly_once().Applied(node_, Index(), *before);
     }
     // A revision that clients were told of stands for what they saw at it.
     const Reference& reference = judge_.exactly_once().reference();
-    for (const auto& [key, key_value] : KeysOf(old)) {
+    for (const auto& [key, key_value] : old_keys_) {
       const kv::KeyValue found = *machine.Find(key);
       if (found.mod_revision > reference.revision() &&
-          found.mod_revision <= old.image.summary.revision && !IsBeyondBelief()) {
-        Fail(absl::StrCat("key ", key, " kept mod revision ", found.mod_revision.value,
-                          ", but the old cluster committed only up to revision ",
-                          reference.revision().value));
+          found.mod_revision <= old_.image.summary.revision && !IsBeyondBelief()) {
+        Fail("key ", key, " kept mod revision ", found.mod_revision.value,
+             ", but the old cluster committed only up to revision ", reference.revision().value);
       }
       if (found.mod_revision <= reference.revision() && !IsBeyondBelief() &&
           reference.store().Find(found.key, found.mod_revision) != found) {
-        Fail(
-            absl::StrCat("the new cluster has ", KeyValueText(key, found),
-                         ", but at that revision the old cluster had ",
-                         KeyValueText(key, reference.store().Find(found.key, found.mod_revision))));
+        Fail("the new cluster has ", KeyValueText(key, found),
+             ", but at that revision the old cluster had ",
+             KeyValueText(key, reference.store().Find(found.key, found.mod_revision)));
       }
     }
   }
 
   // What the node holds need not be what was committed.
-  bool IsBeyondBelief() const {
-    return judge_.HasSeenAlteredData() || judge_.promises_are_void() || disk_.may_have_forgotten();
+  bool IsBeyondBelief() {
+    return judge_.HasSeenAlteredData() || judge_.promises_are_void() || disk().may_have_forgotten();
   }
 
   // Clients that were told of all that the old cluster has ever committed, whichever node had it.
-  void LiveOn(const storage::LastState& old, LoneNode* node) {
+  void LiveOn(LoneNode* node) {
     const kv::CommandResult opened = node->Ask(kv::OpenSession{Seconds(60)});
     const auto* session = std::get_if<kv::SessionOpened>(&opened);
     if (session == nullptr || session->session.value <= judge_.canonical().last_index().value) {
-      Fail(absl::StrCat(
-          "opening a session ",
-          session == nullptr ? "failed" : absl::StrCat("returned ID ", session->session.value),
-          ", but must return an ID above ", judge_.canonical().last_index().value,
-          ", the highest that the old cluster can have used"));
+      Fail("opening a session ",
+           session == nullptr ? "failed" : absl::StrCat("returned ID ", session->session.value),
+           ", but must return an ID above ", judge_.canonical().last_index().value,
+           ", the highest that the old cluster can have used");
     }
-    const std::vector<kv::Command> under_way = UnderWay(old);
+    const std::vector<kv::Command> under_way = UnderWay();
     const std::vector<kv::CommandResult> answers = node->Ask(under_way);
     for (std::size_t i = 0; i < answers.size(); ++i) {
       if (answers[i] != kv::CommandResult(kv::CommandError::kUnknownSession)) {
-        Fail(absl::StrCat("the new cluster knows session ",
-                          std::get<kv::Transact>(under_way[i]).session.value,
-                          " of the old cluster, but must reject it as unknown"));
+        Fail("the new cluster knows session ", std::get<kv::Transact>(under_way[i]).session.value,
+             " of the old cluster, but must reject it as unknown");
       }
     }
-    CheckKeys(old, node->replica().machine());
+    CheckKeys(node->replica().machine());
 
     const kv::CommandResult done = node->Ask(kv::Transact{
         .session = session->session, .sequence = 1, .transaction = kv::PutTransaction("k", "v")});
     const auto* result = std::get_if<kv::TransactionResult>(&done);
     if (result == nullptr || result->revision <= judge_.exactly_once().reference().revision()) {
-      Fail(absl::StrCat(
-          "the first write ",
-          result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
-          ", but must get a revision above the old cluster's ",
-          judge_.exactly_once().reference().revision().value));
+      Fail("the first write ",
+           result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
+           ", but must get a revision above the old cluster's ",
+           judge_.exactly_once().reference().revision().value);
     }
   }
 
   // What clients may still be trying to get done in sessions of the old cluster: what it has done
   // lately, which this node need not know of, and in each session a command that it never got.
-  std::vector<kv::Command> UnderWay(const storage::LastState& old) const {
+  std::vector<kv::Command> UnderWay() const {
     std::vector<kv::Command> commands;
     std::set<SessionId> sessions;
-    for (const kv::SessionRow& session : ContentsOf(old).sessions) {
+    for (const kv::SessionRow& session : old_contents_.sessions) {
       sessions.insert(session.id);
     }
     constexpr std::uint64_t kLookedAt = 200;
@@ -537,10 +473,11 @@ class RecoveryDrill {
   const Settings& settings_;
   const Judge& judge_;
   Random salvage_random_;
-  DrillMachine machine_;
-  Disk& disk_;
   server::Settings flags_;                        // of the recovered node
   std::map<std::string, std::string> old_files_;  // their contents, by name
+  storage::LastState old_;
+  kv::Contents old_contents_;
+  std::map<std::string, kv::KeyValue> old_keys_;  // that are not deleted
   Index ends_at_;                                 // what the old files hold
   bool has_gap_ = false;                          // their log begins after their state ends
 };

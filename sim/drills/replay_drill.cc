@@ -18,13 +18,11 @@ namespace {
 
 void RequireDenial(Deployment& deployment, const server::Address& address, const char* method,
                    const google::protobuf::MessageLite& request) {
-  if (deployment
-          .Call<v1::MembersResponse>(address, absl::StrCat("/lockstep.v1.Cluster/", method),
-                                     request, Deployment::Client::kAnonymous)
-          .ok()) {
-    deployment.Fail("permissions",
-                    absl::StrCat(address.ToString(), " served ", method,
-                                 " without credentials, but authentication is enabled"));
+  const net::CallParameters anonymous{.headers = {{kCommonNameHeader, kNoCertificate}}};
+  const std::string path = absl::StrCat("/lockstep.v1.Cluster/", method);
+  if (deployment.Call<v1::MembersResponse>(address, path, request, anonymous).ok()) {
+    deployment.Fail("permissions", address.ToString(), " served ", method,
+                    " without credentials, but authentication is enabled");
   }
 }
 
@@ -33,22 +31,19 @@ void RequireWaiterOutlivesToken(Deployment& deployment, const server::Address& a
   etcdserverpb::AuthenticateRequest login;
   login.set_name(kv::kRoot);
   login.set_password(Deployment::kRootPassword);
-  const auto token = deployment.Call<etcdserverpb::AuthenticateResponse>(
+  const auto token = deployment.CallOrFail<etcdserverpb::AuthenticateResponse>(
       address, "/etcdserverpb.Auth/Authenticate", login);
-  deployment.Check(token.status());
   for (const std::int64_t seconds : {4, 60}) {
     etcdserverpb::LeaseGrantRequest grant;
     grant.set_id(seconds);
     grant.set_ttl(seconds);
-    deployment.Check(deployment
-                         .Call<etcdserverpb::LeaseGrantResponse>(
-                             address, "/etcdserverpb.Lease/LeaseGrant", grant)
-                         .status());
+    deployment.CallOrFail<etcdserverpb::LeaseGrantResponse>(
+        address, "/etcdserverpb.Lease/LeaseGrant", grant);
     v3lockpb::LockRequest lock;
     lock.set_name("lock");
     lock.set_lease(seconds);
     const net::CallParameters call{.deadline = deployment.environment().Now() + Seconds(20),
-                                   .headers = {{"token", token->token()}}};
+                                   .headers = {{"token", token.token()}}};
     if (const auto response =
             deployment.Call<v3lockpb::LockResponse>(address, "/v3lockpb.Lock/Lock", lock, call);
         !response.ok()) {
@@ -62,7 +57,7 @@ void RequireWaiterOutlivesToken(Deployment& deployment, const server::Address& a
 void RehearseAnonymousReplay(Random random) {
   Deployment deployment(random.Child(0), /*verifies_peers=*/false);
   const std::size_t members = random.Chance(1, 3) ? 1 : 3;
-  deployment.Note(absl::StrCat("enable authentication on ", members, " members; kill all"));
+  deployment.Note("enable authentication on ", members, " members; kill all");
   for (std::size_t i = 0; i < members; ++i) {
     server::Settings flags = deployment.EtcdFlags(i, members);
     flags.core.slice_units = 1;  // for a long replay

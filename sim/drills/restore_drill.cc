@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <map>
 #include <memory>
+#include <set>
 #include <span>
 #include <utility>
 #include <variant>
@@ -41,8 +42,6 @@ constexpr char kSnapshotFile[] = "/snapshot.db";
 constexpr char kRestoredCluster[] = "restored";
 constexpr std::uint64_t kRestoreSteps = 58;
 
-Violation RestoreFailure(const std::string& why) { return {"backup", why}; }
-
 std::string WithHash(std::string database) {
   server::Sha256 hash;
   hash.Add(database);
@@ -62,46 +61,42 @@ absl::StatusOr<std::string> Export(server::FileSystem& files, std::size_t step_b
   return database;
 }
 
-class RestoreDrill {
+class RestoreDrill : public DrillMachine {
  public:
   RestoreDrill(const std::string& snapshot, const Settings& settings, const Judge& judge,
                Random random)
-      : snapshot_(snapshot),
+      : DrillMachine(std::make_unique<Disk>(), random, FailureOf("backup")),
+        snapshot_(snapshot),
         settings_(settings),
-        judge_(judge),
-        machine_(std::make_unique<Disk>(), random, RestoreFailure),
-        random_(machine_.random()) {}
+        judge_(judge) {}
 
   void Run(Revision at_least) {
-    absl::StatusOr<server::bolt::Buckets> buckets = server::bolt::Read(snapshot_);
-    machine_.Check(buckets.status());
-    BuildModel((*buckets)[etcd_files::kMetaBucket][etcd_files::kConsistentIndex]);
+    server::bolt::Buckets buckets = Check(server::bolt::Read(snapshot_));
+    BuildModel(buckets[etcd_files::kMetaBucket][etcd_files::kConsistentIndex]);
     if (model_.revision() < at_least) {
-      machine_.Fail(absl::StrCat("the snapshot is at revision ", model_.revision().value,
-                                 ", but its member had applied revision ", at_least.value,
-                                 " before the request"));
+      Fail("the snapshot is at revision ", model_.revision().value,
+           ", but its member had applied revision ", at_least.value, " before the request");
     }
     DrawOptions();
     OfferCorruptFile();
     OfferUncheckedFile();
     OfferWrongOptions();
-    const bool has_hash = options_.checks_hash || random_.Chance(1, 2);
-    machine_.disk().Replace(
-        kSnapshotFile,
-        snapshot_.substr(0, snapshot_.size() - (has_hash ? 0 : server::Sha256::kBytes)));
-    RestoreUntilDone();
-    machine_.CutPower(CrashMode::kDropAll);
-    CheckDirectory();
-    std::optional<DrillMachine::Started> node = machine_.Start(flags_);
-    if (!node) {
-      machine_.Fail(
-          absl::StrCat("the restored node should have started, but failed: ", machine_.refusal()));
+    const bool has_hash = options_.checks_hash || random().Chance(1, 2);
+    disk().Replace(kSnapshotFile,
+                   snapshot_.substr(0, snapshot_.size() - (has_hash ? 0 : server::Sha256::kBytes)));
+    if (RunUntilDone(
+            "the restore", kRestoreSteps, flags_, [this] { return Restore(*this, options_); },
+            [this] { CheckEarlyStart(); })) {
+      CheckReport();
     }
-    CheckData(*node);
-    if (random_.Chance(1, 3)) {
-      CompareOrigins(*std::move(buckets), node->files.stored.image.membership.membership.origin);
+    CutPower(CrashMode::kDropAll);
+    CheckDirectory();
+    Started node = StartOrFail("the restored node", flags_);
+    CheckData(node);
+    if (random().Chance(1, 3)) {
+      CompareOrigins(std::move(buckets), node.files.stored.image.membership.membership.origin);
     } else if (options_.members.members.size() == 1) {
-      Serve(*std::move(node));
+      Serve(std::move(node));
     }
   }
 
@@ -109,9 +104,8 @@ class RestoreDrill {
   void BuildModel(const std::string& consistent_index) {
     const Index index{etcd_files::ReadBigEndian(consistent_index).value_or(~std::uint64_t{0})};
     if (index > judge_.canonical().last_index()) {
-      machine_.Fail(absl::StrCat("the snapshot is at index ", index.value,
-                                 ", but the highest committed index is ",
-                                 judge_.canonical().last_index().value));
+      Fail("the snapshot is at index ", index.value, ", but the highest committed index is ",
+           judge_.canonical().last_index().value);
     }
     model_.SetBounds(ReplicaConfigOf(settings_, NodeId{1}).bounds);
     model_.Host(StateMachineOf(settings_));
@@ -122,9 +116,9 @@ class RestoreDrill {
 
   void DrawOptions() {
     constexpr const char* kDirectories[] = {"data", "/data/", "/var/lib/node"};
-    const std::string directory = kDirectories[random_.Below(std::size(kDirectories))];
-    const auto members = static_cast<std::uint64_t>(Pick(random_, {1, 1, 3}));
-    flags_ = FlagsOf(directory, kRestoredCluster, NodeId{1 + random_.Below(members)});
+    const std::string directory = kDirectories[random().Below(std::size(kDirectories))];
+    const auto members = static_cast<std::uint64_t>(Pick(random(), {1, 1, 3}));
+    flags_ = FlagsOf(directory, kRestoredCluster, NodeId{1 + random().Below(members)});
     for (NodeId id{1}; id.value <= members; id = id.Next()) {
       const std::string host = absl::StrCat("restored-", id.value);
       flags_.members[id] = {.peer = {host, 2380}, .client = server::Address{host, 2379}};
@@ -132,155 +126,124 @@ class RestoreDrill {
     options_.data_dir = directory;
     options_.identity = {flags_.cluster_id(), flags_.node_id};
     options_.members = flags_.beginning();
-    options_.checks_hash = random_.Chance(2, 3);
-    options_.mark_compacted = random_.Chance(1, 3);
+    options_.checks_hash = random().Chance(2, 3);
+    options_.mark_compacted = random().Chance(1, 3);
     if (options_.mark_compacted) {
-      options_.bump_revision = static_cast<std::uint64_t>(Pick(random_, {0, 1, 1'000'000'000}));
+      options_.bump_revision = static_cast<std::uint64_t>(Pick(random(), {0, 1, 1'000'000'000}));
     }
-    if (random_.Chance(1, 3)) {
+    if (random().Chance(1, 3)) {
       options_.revision = {OldestRevision().value +
-                           random_.Below(model_.revision().value - OldestRevision().value + 1)};
+                           random().Below(model_.revision().value - OldestRevision().value + 1)};
     }
-    options_.inherits_owner = random_.Chance(1, 2);
+    options_.inherits_owner = random().Chance(1, 2);
     options_.batch_bytes =
-        1 + snapshot_.size() / static_cast<std::size_t>(Pick(random_, {1, 4, 16}));
+        1 + snapshot_.size() / static_cast<std::size_t>(Pick(random(), {1, 4, 16}));
 
-    Disk& disk = machine_.disk();
-    machine_.Check(machine_.files().SetOwner("/", kServiceUser));
-    disk.SetUser(kServiceUser);
-    if (random_.Chance(1, 3)) {
-      machine_.Check(server::MakeDirectories(machine_.files(), directory));
+    Check(files().SetOwner("/", kServiceUser));
+    disk().SetUser(kServiceUser);
+    if (random().Chance(1, 3)) {
+      Check(server::MakeDirectories(files(), directory));
       has_other_file_ = true;
-      disk.Replace(directory + "/notes", "the operator's");
-      options_.caller_holds_lock = random_.Chance(1, 2);
+      disk().Replace(directory + "/notes", "the operator's");
+      options_.caller_holds_lock = random().Chance(1, 2);
     }
-    disk.SetUser(options_.inherits_owner ? server::FileOwner() : kServiceUser);
+    disk().SetUser(options_.inherits_owner ? server::FileOwner() : kServiceUser);
   }
 
   absl::Status Restore(DrillMachine& machine, const server::RestoreOptions& options) {
-    return machine.Run([&] {
-      const std::unique_ptr<server::DirectoryLock> lock =
-          options.caller_holds_lock ? machine.files().TryLockDirectory(options.data_dir) : nullptr;
-      const absl::StatusOr<server::Restored> restored =
-          server::RestoreFromEtcd(machine.host(), kSnapshotFile, options);
-      reported_ = restored.ok() ? std::optional(*restored) : std::nullopt;
-      return restored.status();
-    });
+    const std::unique_ptr<server::DirectoryLock> lock =
+        options.caller_holds_lock ? machine.files().TryLockDirectory(options.data_dir) : nullptr;
+    LOCKSTEP_ASSIGN_OR_RETURN(reported_,
+                              server::RestoreFromEtcd(machine.host(), kSnapshotFile, options));
+    return absl::OkStatus();
+  }
+
+  absl::Status RunRestore(DrillMachine& machine, std::string file,
+                          const server::RestoreOptions& options) {
+    machine.disk().Replace(kSnapshotFile, std::move(file));
+    return machine.RunCommand([&] { return Restore(machine, options); });
+  }
+
+  void ExpectRefusal(const char* rule, std::string file, const server::RestoreOptions& options,
+                     const std::set<absl::StatusCode>& codes) {
+    disk().Replace(kSnapshotFile, std::move(file));
+    const std::vector<std::string> before = disk().List();
+    const absl::Status status = RunCommand([&] { return Restore(*this, options); });
+    if (!codes.contains(status.code()) || disk().List() != before) {
+      Fail(rule, " before anything is written, but the restore ",
+           disk().List() != before ? "wrote files and " : "", "returned ", status.ToString());
+    }
   }
 
   void OfferCorruptFile() {
     std::string file = snapshot_;
-    if (options_.checks_hash && random_.Chance(1, 2)) {
-      char& byte = file[random_.Below(file.size())];
-      byte = static_cast<char>(byte ^ 1 << random_.Below(8));
-    } else if (options_.checks_hash && random_.Chance(1, 2)) {
+    if (options_.checks_hash && random().Chance(1, 2)) {
+      FlipRandomBit(file[random().Below(file.size())]);
+    } else if (options_.checks_hash && random().Chance(1, 2)) {
       file.resize(file.size() - server::Sha256::kBytes);
     } else {
-      file.resize(random_.Below(file.size() - server::Sha256::kBytes));
+      file.resize(random().Below(file.size() - server::Sha256::kBytes));
     }
-    Disk& disk = machine_.disk();
-    disk.Replace(kSnapshotFile, std::move(file));
-    const std::vector<std::string> before = disk.List();
-    const absl::Status status = Restore(machine_, options_);
-    if ((!absl::IsDataLoss(status) && !absl::IsFailedPrecondition(status)) ||
-        disk.List() != before) {
-      machine_.Fail(absl::StrCat(
-          "a corrupt or truncated snapshot must be refused before anything is written, but the "
-          "restore ",
-          disk.List() != before ? "wrote files and " : "", "returned ", status.ToString()));
-    }
+    ExpectRefusal("a corrupt or truncated snapshot must be refused", std::move(file), options_,
+                  {absl::StatusCode::kDataLoss, absl::StatusCode::kFailedPrecondition});
   }
 
   // Without the hash, not all corruption can be found. What is restored must start.
   void OfferUncheckedFile() {
     constexpr std::size_t kPageBytes = server::bolt::Writer::kPageBytes;
     std::string file = snapshot_.substr(0, snapshot_.size() - server::Sha256::kBytes);
-    for (std::int64_t flips = Pick(random_, {1, 1, 4}); flips > 0; --flips) {
+    for (std::int64_t flips = Pick(random(), {1, 1, 4}); flips > 0; --flips) {
       // The structure of a page is at its beginning.
-      const std::size_t page = random_.Below(file.size() / kPageBytes);
-      char& byte = file[page * kPageBytes +
-                        random_.Below(static_cast<std::uint64_t>(Pick(random_, {16, 48, 400})))];
-      byte = static_cast<char>(byte ^ 1 << random_.Below(8));
+      const std::size_t page = random().Below(file.size() / kPageBytes);
+      const auto within = static_cast<std::uint64_t>(Pick(random(), {16, 48, 400}));
+      FlipRandomBit(file[page * kPageBytes + random().Below(within)]);
     }
-    const std::unique_ptr<DrillMachine> fork = machine_.Fork();
-    fork->disk().Replace(kSnapshotFile, std::move(file));
+    const std::unique_ptr<DrillMachine> fork = Fork();
     server::RestoreOptions options = options_;
     options.checks_hash = false;
-    const absl::Status status = Restore(*fork, options);
+    const absl::Status status = RunRestore(*fork, std::move(file), options);
     if (status.ok() != server::MayExist(fork->files(), options.data_dir / "log.db") ||
         (status.ok() && !fork->Start(flags_))) {
-      machine_.Fail(
-          absl::StrCat("the restore of a corrupt snapshot returned ", status.ToString(), ", but ",
-                       status.ok() ? "left a data directory that does not start: " + fork->refusal()
-                                   : "left a log.db behind"));
+      Fail("the restore of a corrupt snapshot returned ", status.ToString(), ", but ",
+           status.ok() ? "left a data directory that does not start: " + fork->refusal()
+                       : "left a log.db behind");
     }
   }
 
   void OfferWrongOptions() {
     server::RestoreOptions options = options_;
-    if (const std::uint64_t kind = random_.Below(4); kind == 0) {
+    if (const std::uint64_t kind = random().Below(4); kind == 0) {
       options.identity.node = NodeId{9};
     } else if (kind == 3) {
-      const bool is_compacted = OldestRevision() > Revision{1} && random_.Chance(1, 2);
+      const bool is_compacted = OldestRevision() > Revision{1} && random().Chance(1, 2);
       options.revision = {is_compacted ? OldestRevision().value - 1 : model_.revision().value + 1};
     } else {
       options.bump_revision = kind == 1 ? 1 : kv::kRevisionMax;
       options.mark_compacted = kind != 1;
     }
-    Disk& disk = machine_.disk();
-    disk.Replace(kSnapshotFile, snapshot_);
-    const std::vector<std::string> before = disk.List();
-    if (const absl::Status status = Restore(machine_, options);
-        !absl::IsInvalidArgument(status) || disk.List() != before) {
-      machine_.Fail(absl::StrCat(
-          "invalid options must be refused as such before anything is written, but the restore ",
-          disk.List() != before ? "wrote files and " : "", "returned ", status.ToString()));
-    }
-  }
-
-  void RestoreUntilDone() {
-    for (std::uint64_t interruptions = random_.Below(3);; --interruptions) {
-      if (interruptions > 0) {
-        machine_.Interrupt(kRestoreSteps);
-      }
-      const absl::Status status = Restore(machine_, options_);
-      if (status.ok()) {
-        CheckReport();
-        return;
-      }
-      if (machine_.was_interrupted()) {
-        CheckEarlyStart();
-        continue;
-      }
-      // An earlier attempt was complete but for its report. The start makes it durable.
-      if (!absl::IsFailedPrecondition(status) || !machine_.Start(flags_)) {
-        machine_.Fail(
-            absl::StrCat("the restore failed without an interruption: ", status.ToString()));
-      }
-      return;
-    }
+    ExpectRefusal("invalid options must be refused as such", snapshot_, options,
+                  {absl::StatusCode::kInvalidArgument});
   }
 
   // A supervisor starts the node after an interrupted restore.
   void CheckEarlyStart() {
-    const std::unique_ptr<DrillMachine> fork = machine_.Fork();
-    const std::vector<std::string> entries =
-        fork->files().ListDirectory(options_.data_dir).value_or(std::vector<std::string>());
+    const std::unique_ptr<DrillMachine> fork = Fork();
+    const std::vector<std::string> entries = fork->NamesIn(options_.data_dir);
     if (entries.size() == (has_other_file_ ? 1 : 0)) {
       return;  // the restore has left no trace: this would be an ordinary first start
     }
     const std::filesystem::path marker = options_.data_dir / "restored.new";
     const absl::StatusOr<std::vector<std::string>> written = fork->files().ListDirectory(marker);
-    std::optional<DrillMachine::Started> node = fork->StartWithEachStatFailing(flags_);
+    std::optional<Started> node = fork->StartWithEachStatFailing(flags_);
     // A power cut between two starts may take a marker that was not synced yet, and so the only trace.
     const bool has_lost_trace = entries.size() == (has_other_file_ ? 2 : 1) && written.ok() &&
                                 written->empty() && !server::MayExist(fork->files(), marker);
-    if (!node || (has_lost_trace && node->files.stored.machine == nullptr)) {
+    if (!node || (has_lost_trace && node->data() == nullptr)) {
       return;
     }
-    if (node->files.stored.machine == nullptr) {
-      machine_.Fail(absl::StrCat("a node started empty beside ", absl::StrJoin(entries, ", "),
-                                 ", but must refuse to start on an unfinished restore"));
+    if (node->data() == nullptr) {
+      Fail("a node started empty beside ", absl::StrJoin(entries, ", "),
+           ", but must refuse to start on an unfinished restore");
     }
     CheckData(*node);
   }
@@ -325,65 +288,60 @@ class RestoreDrill {
     const std::size_t leases = ExpectedLeases().size();
     if (reported_->revision != ExpectedRevision() || reported_->compacted != ExpectedCompaction() ||
         reported_->keys != keys || reported_->leases != leases) {
-      machine_.Fail(absl::StrCat(
-          "the restore reported revisions ", reported_->compacted.value, " to ",
-          reported_->revision.value, " with ", reported_->keys, " keys and ", reported_->leases,
-          " leases, but the snapshot gives revisions ", ExpectedCompaction().value, " to ",
-          ExpectedRevision().value, " with ", keys, " keys and ", leases, " leases"));
+      Fail("the restore reported revisions ", reported_->compacted.value, " to ",
+           reported_->revision.value, " with ", reported_->keys, " keys and ", reported_->leases,
+           " leases, but the snapshot gives revisions ", ExpectedCompaction().value, " to ",
+           ExpectedRevision().value, " with ", keys, " keys and ", leases, " leases");
     }
   }
 
   void CheckDirectory() {
-    server::FileSystem& files = machine_.files();
-    if (has_other_file_ && !server::MayExist(files, options_.data_dir / "notes")) {
-      machine_.Fail(absl::StrCat("the restore deleted ", (options_.data_dir / "notes").string(),
-                                 ", but must keep the operator's files"));
+    if (has_other_file_ && !server::MayExist(files(), options_.data_dir / "notes")) {
+      Fail("the restore deleted ", (options_.data_dir / "notes").string(),
+           ", but must keep the operator's files");
     }
-    if (!server::MayExist(files, options_.data_dir / "log.db")) {
-      machine_.Fail("the restore completed, but its log.db is missing after a power cut");
+    if (!server::MayExist(files(), options_.data_dir / "log.db")) {
+      Fail("the restore completed, but its log.db is missing after a power cut");
     }
     const absl::StatusOr<storage::Identity> identity =
-        server::IdentityOfDirectory(files, options_.data_dir, "", NodeId());
+        server::IdentityOfDirectory(files(), options_.data_dir, "", NodeId());
     if (identity.value_or(storage::Identity()) != options_.identity) {
-      machine_.Fail(absl::StrCat("the file 'members' must name node ", options_.identity.node.value,
-                                 " of cluster ", options_.identity.cluster.value, ", but ",
-                                 identity.ok()
-                                     ? absl::StrCat("names node ", identity->node.value,
-                                                    " of cluster ", identity->cluster.value)
-                                     : "cannot be read: " + identity.status().ToString()));
+      Fail("the file 'members' must name node ", options_.identity.node.value, " of cluster ",
+           options_.identity.cluster.value, ", but ",
+           identity.ok() ? absl::StrCat("names node ", identity->node.value, " of cluster ",
+                                        identity->cluster.value)
+                         : "cannot be read: " + identity.status().ToString());
     }
     for (const char* name : {".", "log.db", "log.db-entries", "state.db", "members"}) {
-      if (files.Stat(options_.data_dir / name).value_or(server::FileInfo()).owner != kServiceUser) {
-        machine_.Fail(absl::StrCat((options_.data_dir / name).string(),
-                                   " is missing or has another owner after the restore, but must "
-                                   "belong to the node's user"));
+      if (files().Stat(options_.data_dir / name).value_or(server::FileInfo()).owner !=
+          kServiceUser) {
+        Fail((options_.data_dir / name).string(),
+             " is missing or has another owner after the restore, but must "
+             "belong to the node's user");
       }
     }
   }
 
-  void CheckData(DrillMachine::Started& node) {
-    const kv::Machine* const data = node.files.stored.machine.get();
+  void CheckData(Started& node) {
+    const kv::Machine* const data = node.data();
     if (data == nullptr || data->applied_index() <= judge_.canonical().last_index()) {
-      machine_.Fail(absl::StrCat(
-          "the restored node started ",
-          data == nullptr ? "empty" : absl::StrCat("at index ", data->applied_index().value),
-          ", but must start above the old cluster's last index ",
-          judge_.canonical().last_index().value));
+      Fail("the restored node started ",
+           data == nullptr ? "empty" : absl::StrCat("at index ", data->applied_index().value),
+           ", but must start above the old cluster's last index ",
+           judge_.canonical().last_index().value);
     }
-    machine_.Check(LoadAllValues(*data, node.files.store.state()));
+    LoadValues(node);
     const raft::Membership& members = data->membership().membership;
     if (members.members != options_.members.members || members.origin == Origin()) {
-      machine_.Fail(absl::StrCat("the restored cluster has the configuration (",
-                                 raft::ToText(members), ") and origin ", members.origin.value,
-                                 ", but must have exactly the requested members (",
-                                 raft::ToText(options_.members), ") and an origin other than 0"));
+      Fail("the restored cluster has the configuration (", raft::ToText(members), ") and origin ",
+           members.origin.value, ", but must have exactly the requested members (",
+           raft::ToText(options_.members), ") and an origin other than 0");
     }
     if (data->revision() != ExpectedRevision() ||
         data->store().history().compacted() != ExpectedCompaction()) {
-      machine_.Fail(absl::StrCat("the restored node has revisions ",
-                                 data->store().history().compacted().value, " to ",
-                                 data->revision().value, ", but the snapshot and the options give ",
-                                 ExpectedCompaction().value, " to ", ExpectedRevision().value));
+      Fail("the restored node has revisions ", data->store().history().compacted().value, " to ",
+           data->revision().value, ", but the snapshot and the options give ",
+           ExpectedCompaction().value, " to ", ExpectedRevision().value);
     }
     const Revision oldest = std::max(ExpectedCompaction(), Revision{1});
     for (const Revision revision : {oldest, ExpectedRevision()}) {
@@ -400,9 +358,9 @@ class RestoreDrill {
       expected.revision = auth.state().revision;
     }
     if (const std::string held = expected.DifferenceFrom(auth, false); !held.empty()) {
-      machine_.Fail(absl::StrCat("the restored node has ", held,
-                                 ", but must have the auth state that was committed at index ",
-                                 model_.last_index().value));
+      Fail("the restored node has ", held,
+           ", but must have the auth state that was committed at index ",
+           model_.last_index().value);
     }
     // The old cluster went on after the snapshot, and may have changed users since this drill began.
     constexpr std::uint64_t kLaterChanges = 1000;
@@ -410,8 +368,8 @@ class RestoreDrill {
     for (const auto& [name, user] : expected.users) {
       if (expected.is_enabled && auth.Resolve({kv::Credentials::Proof::kJwt, name, issued}).error !=
                                      kv::CommandError::kOldAuthRevision) {
-        machine_.Fail(absl::StrCat("the restored node accepts a JWT of auth revision ", issued,
-                                   ", but must refuse every JWT of the old cluster"));
+        Fail("the restored node accepts a JWT of auth revision ", issued,
+             ", but must refuse every JWT of the old cluster");
       }
     }
   }
@@ -422,11 +380,10 @@ class RestoreDrill {
     all.revision = std::min(revision, DataRevision());
     const auto* result = std::get_if<kv::RangeResult>(&read);
     if (result == nullptr || *result != model_.store().Select(all, all.revision)) {
-      machine_.Fail(absl::StrCat(
-          "a read of all restored keys at revision ", revision.value, " ",
-          result == nullptr ? "failed" : absl::StrCat("returned ", result->found.size(), " keys"),
-          ", but must return exactly the ", model_.store().Select(all, all.revision).found.size(),
-          " keys committed at revision ", all.revision.value));
+      Fail("a read of all restored keys at revision ", revision.value, " ",
+           result == nullptr ? "failed" : absl::StrCat("returned ", result->found.size(), " keys"),
+           ", but must return exactly the ", model_.store().Select(all, all.revision).found.size(),
+           " keys committed at revision ", all.revision.value);
     }
   }
 
@@ -445,80 +402,68 @@ class RestoreDrill {
              (change.made ? row.key_value == *change.made : row.key_value.version == 0);
     };
     if (!std::equal(rows.begin(), rows.end(), changes.begin(), changes.end(), is_same)) {
-      machine_.Fail(absl::StrCat("the restored history has ", rows.size(),
-                                 " changes after revision ", compacted.value,
-                                 ", but they differ from the ", changes.size(), " committed ones"));
+      Fail("the restored history has ", rows.size(), " changes after revision ", compacted.value,
+           ", but they differ from the ", changes.size(), " committed ones");
     }
   }
 
   void CheckLeases(const kv::Machine& data) const {
-    std::map<LeaseId, kv::LeaseInfo> leases = ExpectedLeases();
+    const std::map<LeaseId, kv::LeaseInfo> leases = ExpectedLeases();
     if (data.store().leases().size() != leases.size()) {
-      machine_.Fail(absl::StrCat("the restored node has ", data.store().leases().size(),
-                                 " leases, but the snapshot and the options give ", leases.size()));
+      Fail("the restored node has ", data.store().leases().size(),
+           " leases, but the snapshot and the options give ", leases.size());
     }
-    for (auto& [id, expected] : leases) {
-      const Duration ttl = expected.time_to_live;
-      expected.ends = {data.time().value + static_cast<std::uint64_t>(ttl.ns)};
-      if (data.FindLease(id) != expected) {
-        machine_.Fail(absl::StrCat(
-            "restored lease ", id.value, " is missing or changed, but must keep its ",
-            expected.keys.size(), " keys and get its full TTL of ", ttl.ns / 1'000'000, " ms"));
-      }
+    for (const auto& [id, expected] : leases) {
+      CheckLease("restored lease", data, expected);
     }
   }
 
   // Members refuse each other unless their origins are equal. That must depend on the data, and not on the member
   // or on the file's other bytes.
   void CompareOrigins(server::bolt::Buckets buckets, Origin origin) {
-    const bool differs = random_.Chance(1, 2);
+    const bool differs = random().Chance(1, 2);
     buckets[etcd_files::kMembersBucket]["a member"] = "of the old cluster";
     if (differs) {
-      const LeaseId lease{random_.Next() >> 1 | 1};
+      const LeaseId lease{random().Next() >> 1 | 1};
       buckets[etcd_files::kLeaseBucket][etcd_files::BigEndian(lease.value)] =
           etcd_files::LeaseRecord(lease, Seconds(5));
     }
-    DrillMachine other(std::make_unique<Disk>(), Random(random_.Next()), RestoreFailure,
+    DrillMachine other(std::make_unique<Disk>(), Random(random().Next()), FailureOf("backup"),
                        "drill-other");
-    other.disk().Replace(kSnapshotFile, WithHash(server::bolt::BytesOf(buckets)));
     server::RestoreOptions options = options_;
     options.identity.node = options.members.members.rbegin()->first;
     options.caller_holds_lock = false;
-    other.Check(Restore(other, options));
+    other.Check(RunRestore(other, WithHash(server::bolt::BytesOf(buckets)), options));
     const std::optional<server::MemberFile> known = server::ParseMemberFile(
         other.disk().Content((options.data_dir / server::kMemberFileName).string()));
-    if (!known || (known->membership.origin != origin) != differs) {
-      machine_.Fail(!known ? "the restore of a second member must write the file 'members', but "
-                             "left no valid one"
-                    : differs
-                        ? absl::StrCat("two members restored from different data both have origin ",
-                                       origin.value, ", but must have different ones")
-                        : absl::StrCat("two members restored from the same data have origins ",
-                                       origin.value, " and ", known->membership.origin.value,
-                                       ", but must have the same one"));
+    if (!known) {
+      Fail("the restore of a second member must write the file 'members', but left no valid one");
+    } else if (differs && known->membership.origin == origin) {
+      Fail("two members restored from different data both have origin ", origin.value,
+           ", but must have different ones");
+    } else if (!differs && known->membership.origin != origin) {
+      Fail("two members restored from the same data have origins ", origin.value, " and ",
+           known->membership.origin.value, ", but must have the same one");
     }
   }
 
-  void Serve(DrillMachine::Started started) {
-    LoneNode node = machine_.Lead(std::move(started), settings_);
+  void Serve(Started started) {
+    LoneNode node = Lead(std::move(started), settings_);
     const Index begin = node.replica().machine().applied_index();
     node.GoOn([&] { return node.replica().machine().applied_index() > begin; });
     const kv::CommandResult done =
         node.Ask(kv::Transact{.transaction = kv::PutTransaction("k", "v")});
     const auto* result = std::get_if<kv::TransactionResult>(&done);
     if (result == nullptr || result->revision != ExpectedRevision().Next()) {
-      machine_.Fail(absl::StrCat(
-          "the first write after the restore ",
-          result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
-          ", but must get revision ", ExpectedRevision().Next().value));
+      Fail("the first write after the restore ",
+           result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
+           ", but must get revision ", ExpectedRevision().Next().value);
     }
   }
 
   const std::string& snapshot_;
   const Settings& settings_;
   const Judge& judge_;
-  DrillMachine machine_;
-  Random& random_;
   Reference model_;  // at the snapshot's index
   server::Settings flags_;
   server::RestoreOptions options_;
@@ -530,9 +475,8 @@ class RestoreDrill {
 
 std::optional<std::string> RehearseBackup(const storage::Identity& identity, const Disk& disk,
                                           const Judge& judge, Random random) {
-  DrillMachine machine(disk.Clone(), random, RestoreFailure);
-  const absl::StatusOr<storage::NodeStore> store =
-      storage::NodeStore::Open("", machine.files().vfs(), identity, {}, storage::Expect::kFiles);
+  DrillMachine machine(disk.Clone(), random, FailureOf("backup"));
+  const absl::StatusOr<storage::NodeStore> store = machine.OpenStore("", identity);
   if (!store.ok() || disk.may_have_forgotten()) {
     return std::nullopt;  // the node's own starts are judged
   }
@@ -549,8 +493,7 @@ std::optional<std::string> RehearseBackup(const storage::Identity& identity, con
       (disk.Explains(database.status().ToString()) || judge.HasSeenAlteredData())) {
     return std::nullopt;
   }
-  machine.Check(database.status());
-  return WithHash(*std::move(database));
+  return WithHash(machine.Check(std::move(database)));
 }
 
 bool RehearseRestore(const std::string& snapshot, Revision at_least, const Settings& settings,

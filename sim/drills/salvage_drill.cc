@@ -12,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "core/kv/successor.h"
 #include "core/kv/tables.h"
@@ -26,86 +25,68 @@
 namespace lockstep::sim {
 namespace {
 
-class SalvageDrill {
+class SalvageDrill : public DrillMachine {
  public:
   SalvageDrill(const storage::Identity& identity, const Disk& disk, server::RecoverOptions options,
                Random random)
-      : identity_(identity),
+      : DrillMachine(disk.Clone(), random,
+                     FailureOf("recovery", "with a flipped bit in the state.db", identity.node),
+                     "salvage"),
+        identity_(identity),
         options_(std::move(options)),
-        state_path_((options_.data_dir / "state.db").string()),
-        machine_(
-            disk.Clone(), random,
-            [node = identity.node](const std::string& why) {
-              return Violation("recovery",
-                               absl::StrCat("with a flipped bit in the state.db of node ",
-                                            node.value, ", ", why),
-                               {{.kind = Evidence::Kind::kStored, .node = node}});
-            },
-            "salvage"),
-        random_(machine_.random()) {}
+        state_path_((options_.data_dir / "state.db").string()) {}
 
   void Run(const kv::Image& intact) {
-    // Closing the databases empties their write-ahead logs.
-    if (!storage::NodeStore::Open(options_.data_dir.string(), machine_.files().vfs(), identity_, {},
-                                  storage::Expect::kFiles)
-             .ok()) {
+    if (!OpenStore(options_.data_dir, identity_).ok()) {
       return;
     }
     const bool is_in_value = FlipBit();
-    const std::string corrupt = machine_.disk().Content(state_path_);
-    const absl::Status without_flag = server::PlanRecovery(machine_.files(), options_).status();
+    const std::string corrupt = disk().Content(state_path_);
+    const absl::Status without_flag = server::PlanRecovery(files(), options_).status();
     options_.salvage = true;
     if (const absl::Status status = Recover(); !status.ok()) {
       if ((is_in_value && options_.state_machine == nullptr) || without_flag.ok() ||
-          machine_.disk().Content(state_path_) != corrupt) {
-        machine_.Fail(absl::StrCat(
+          disk().Content(state_path_) != corrupt) {
+        Fail(
             "the salvage may fail only for more than values, and must then change nothing, but "
             "returned ",
-            status.ToString()));
+            status.ToString());
       }
       return;
     }
-    machine_.CutPower(CrashMode::kKeepAll);
+    CutPower(CrashMode::kKeepAll);
     const std::filesystem::path copy = FindCopy();
-    if (machine_.disk().Content((copy / "state.db").string()) != corrupt) {
-      machine_.Fail("the salvage must keep a copy of the corrupt file, but has not");
+    if (disk().Content((copy / "state.db").string()) != corrupt) {
+      Fail("the salvage must keep a copy of the corrupt file, but has not");
     }
-    const absl::StatusOr<storage::Losses> losses = server::ReadLosses(machine_.files(), copy);
-    machine_.Check(losses.status());
-    if (losses->empty() != without_flag.ok()) {
-      machine_.Fail(absl::StrCat(
-          losses->lost.size() + losses->uncertain.size(),
-          " keys are listed, and a recovery without --salvage must fail if and only if there are "
-          "any, but it returned ",
-          without_flag.ToString()));
+    const storage::Losses losses = Check(server::ReadLosses(files(), copy));
+    if (losses.empty() != without_flag.ok()) {
+      Fail(losses.lost.size() + losses.uncertain.size(),
+           " keys are listed, and a recovery without --salvage must fail if and only if there are "
+           "any, but it returned ",
+           without_flag.ToString());
     }
-    const absl::StatusOr<storage::NodeFiles> salvaged = storage::LockNodeFiles(
-        options_.data_dir.string(), machine_.files().vfs(),
-        {server::ClusterIdFromName(options_.new_cluster_name), identity_.node});
-    machine_.Check(salvaged.status());
-    if (std::string error; !kv::Machine::FromImage(salvaged->stored.image, &error).has_value()) {
-      machine_.Fail("the salvaged data must be consistent, but " + error);
+    const storage::NodeFiles salvaged = Check(LockFiles(
+        options_.data_dir, {server::ClusterIdFromName(options_.new_cluster_name), identity_.node}));
+    if (std::string error; !kv::Machine::FromImage(salvaged.stored.image, &error).has_value()) {
+      Fail("the salvaged data must be consistent, but " + error);
     }
     kv::Contents expected = ContentsOf(intact);
     kv::RevokeJwts(expected.auth);
-    Compare(expected, ContentsOf(salvaged->stored.image), *losses);
+    Compare(expected, ContentsOf(salvaged.stored.image), losses);
   }
 
  private:
   // The beginnings of the compressed values: the rest may be on other pages.
   std::vector<std::string> ValueBlocks() {
-    const auto connection = storage::Connection::Open(state_path_, machine_.files().vfs(),
-                                                      storage::Connection::Mode::kExisting);
-    machine_.Check(connection.status());
-    absl::StatusOr<storage::Statement> select =
-        (*connection)
-            ->Prepare(
-                "SELECT substr(content, 1, 24) FROM values_a UNION ALL SELECT substr(content, 1, "
-                "24) FROM values_b");
-    machine_.Check(select.status());
+    const auto connection = Check(storage::Connection::Open(state_path_, files().vfs(),
+                                                            storage::Connection::Mode::kExisting));
+    storage::Statement select =
+        Check(connection->Prepare("SELECT substr(content, 1, 24) FROM values_a UNION ALL "
+                                  "SELECT substr(content, 1, 24) FROM values_b"));
     std::vector<std::string> blocks;
-    while (select->Step().value_or(false)) {
-      blocks.push_back(select->Text(0));
+    while (select.Step().value_or(false)) {
+      blocks.push_back(select.Text(0));
     }
     return blocks;
   }
@@ -113,41 +94,39 @@ class SalvageDrill {
   // In a block of values, near the header of a page that has one, or anywhere. Returns whether it is the first.
   bool FlipBit() {
     const std::vector<std::string> blocks = ValueBlocks();
-    std::string bytes = machine_.disk().Content(state_path_);
-    const std::string block = blocks.empty() ? "" : blocks[random_.Below(blocks.size())];
+    std::string bytes = disk().Content(state_path_);
+    const std::string block = blocks.empty() ? "" : blocks[random().Below(blocks.size())];
     const std::size_t found = block.empty() ? std::string::npos : bytes.find(block);
-    const bool is_in_value = found != std::string::npos && random_.Chance(1, 2);
-    std::size_t at = random_.Below(bytes.size());
+    const bool is_in_value = found != std::string::npos && random().Chance(1, 2);
+    std::size_t at = random().Below(bytes.size());
     if (is_in_value) {
-      at = found + random_.Below(block.size());
-    } else if (found != std::string::npos && random_.Chance(2, 3)) {
-      const std::size_t page_bytes = std::size_t{512} << random_.Below(4);
-      at = found / page_bytes * page_bytes + random_.Below(16);
+      at = found + random().Below(block.size());
+    } else if (found != std::string::npos && random().Chance(2, 3)) {
+      const std::size_t page_bytes = std::size_t{512} << random().Below(4);
+      at = found / page_bytes * page_bytes + random().Below(16);
     }
-    bytes[at] = static_cast<char>(bytes[at] ^ 1 << random_.Below(8));
-    machine_.disk().Replace(state_path_, std::move(bytes));
+    FlipRandomBit(bytes[at]);
+    disk().Replace(state_path_, std::move(bytes));
     return is_in_value;
   }
 
   absl::Status Recover() {
-    const auto command = [this] { return server::Recover(machine_.host(), options_).status(); };
-    if (random_.Chance(1, 2)) {
+    const auto command = [this] { return server::Recover(host(), options_).status(); };
+    if (random().Chance(1, 2)) {
       constexpr std::uint64_t kSteps = 90;
-      machine_.Interrupt(kSteps);
-      absl::Status status = machine_.Run(command);
-      const bool is_complete =
-          !FindCopy().empty() &&
-          !machine_.disk().Exists((options_.data_dir / server::kRecoveryName).string());
-      if (is_complete || !machine_.was_interrupted()) {
+      Interrupt(kSteps);
+      absl::Status status = RunCommand(command);
+      const bool is_complete = !FindCopy().empty() &&
+                               !disk().Exists((options_.data_dir / server::kRecoveryName).string());
+      if (is_complete || !was_interrupted()) {
         return is_complete ? absl::OkStatus() : status;
       }
     }
-    return machine_.Run(command);
+    return RunCommand(command);
   }
 
   std::filesystem::path FindCopy() {
-    for (const std::string& name :
-         machine_.files().ListDirectory(options_.data_dir).value_or(std::vector<std::string>())) {
+    for (const std::string& name : NamesIn(options_.data_dir)) {
       if (name.starts_with("before-recovery-")) {
         return options_.data_dir / name;
       }
@@ -159,7 +138,7 @@ class SalvageDrill {
     std::string error;
     std::optional<kv::Contents> contents = kv::ReadRows(image.rows, &error);
     if (!contents.has_value()) {
-      machine_.Fail("all rows must be readable, but " + error);
+      Fail("all rows must be readable, but " + error);
     }
     return *std::move(contents);
   }
@@ -188,22 +167,20 @@ class SalvageDrill {
       const std::optional<kv::KeyValue> wanted =
           losses.lost.contains(key) ? std::nullopt : key_value;
       if (found[key] != wanted && !losses.uncertain.contains(key)) {
-        machine_.Fail(absl::StrCat("the salvage has left ", KeyValueText(key, found[key]),
-                                   ", but by its list there must be ", KeyValueText(key, wanted)));
+        Fail("the salvage has left ", KeyValueText(key, found[key]),
+             ", but by its list there must be ", KeyValueText(key, wanted));
       }
     }
     if (salvaged.auth.state != intact.auth.state || salvaged.auth.users != intact.auth.users ||
         salvaged.auth.roles != intact.auth.roles ||
         salvaged.leases.size() != intact.leases.size()) {
-      machine_.Fail("the salvage has changed users, roles or leases, but must keep them or fail");
+      Fail("the salvage has changed users, roles or leases, but must keep them or fail");
     }
   }
 
   const storage::Identity identity_;
   server::RecoverOptions options_;
   const std::string state_path_;
-  DrillMachine machine_;
-  Random& random_;
 };
 
 }  // namespace

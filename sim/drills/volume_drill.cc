@@ -40,12 +40,12 @@ constexpr std::size_t kReplicasMax = 5;
 constexpr Duration kSettlesWithin = Seconds(40);
 constexpr Duration kObservation = Seconds(8);
 
-class VolumeDrill {
+class VolumeDrill : public Deployment {
  public:
   VolumeDrill(const Random& random, ProbeCounts& probes)
-      : random_(random.Child(0)),
+      : Deployment(random.Child(1), /*verifies_peers=*/true),
+        random_(random.Child(0)),
         probes_(probes),
-        deployment_(random.Child(1), /*verifies_peers=*/true),
         uses_chart_(random_.Chance(2, 3)),
         is_chart_of_release_03_(uses_chart_ && random_.Chance(1, 2)),
         has_backups_(random_.Chance(1, 2)),
@@ -53,11 +53,11 @@ class VolumeDrill {
         listed_(size_) {}
 
   void Run() {
-    deployment_.Note(absl::StrCat("bootstrap ", size_, " with ",
-                                  is_chart_of_release_03_ ? "the chart of release 0.3"
-                                  : uses_chart_           ? "the chart"
-                                                          : "etcd's flags",
-                                  has_backups_ ? " and backups" : ""));
+    Note("bootstrap ", size_, " with ",
+         is_chart_of_release_03_ ? "the chart of release 0.3"
+         : uses_chart_           ? "the chart"
+                                 : "etcd's flags",
+         has_backups_ ? " and backups" : "");
     for (std::size_t i = 0; i < size_; ++i) {
       Node(i).Start(Flags(i));
     }
@@ -79,11 +79,9 @@ class VolumeDrill {
   }
 
  private:
-  DeployedNode& Node(std::size_t number) { return deployment_.Node(number); }
-
   server::Settings Flags(std::size_t number, std::size_t site = 0) {
-    server::Settings flags = uses_chart_ ? deployment_.ChartFlags(number, listed_, site)
-                                         : deployment_.EtcdFlags(number, listed_, site);
+    server::Settings flags =
+        uses_chart_ ? ChartFlags(number, listed_, site) : EtcdFlags(number, listed_, site);
     if (is_chart_of_release_03_) {
       flags.auto_move = true;
       flags.join.clear();
@@ -101,12 +99,40 @@ class VolumeDrill {
     return subset;
   }
 
+  Subset DrawSavedSubset() {
+    Subset subset = DrawSubset();
+    subset.erase(subset.lower_bound(saved_.size()), subset.end());
+    return subset;
+  }
+
+  Subset AllBut(const Subset& excluded) const {
+    Subset others;
+    for (std::size_t i = 0; i < size_; ++i) {
+      if (!excluded.contains(i)) {
+        others.insert(i);
+      }
+    }
+    return others;
+  }
+
+  void Kill(const Subset& machines) {
+    for (const std::size_t i : machines) {
+      Node(i).Kill();
+    }
+  }
+
+  void Restart(const Subset& machines) {
+    for (const std::size_t i : machines) {
+      Node(i).Restart();
+    }
+  }
+
   bool LeavesQuorum(const Subset& harmed) const { return 2 * harmed.size() < size_; }
 
   // ---- Steps. Each returns whether the cluster is healthy again.
 
   void SaveVolumes() {
-    deployment_.Note("snapshot the volumes");
+    Note("snapshot the volumes");
     saved_.clear();
     for (std::size_t i = 0; i < size_; ++i) {
       saved_.push_back(Node(i).disk().Clone());
@@ -117,7 +143,7 @@ class VolumeDrill {
   bool Grow() {
     const std::size_t size = std::min(size_ + 2, kReplicasMax);
     const bool updates_flags = uses_chart_ && random_.Chance(1, 3);  // kubectl scale does not
-    deployment_.Note(absl::StrCat("grow to ", size, updates_flags ? " with new flags" : ""));
+    Note("grow to ", size, updates_flags ? " with new flags" : "");
     listed_ = updates_flags ? size : listed_;
     while (size_ < size) {
       Add(size_++);
@@ -137,12 +163,9 @@ class VolumeDrill {
     if (!uses_chart_) {
       etcdserverpb::MemberAddRequest request;
       request.add_peerurls("http://" + Node(number).addresses().peer.ToString());
-      deployment_.Check(
-          deployment_
-              .Call<etcdserverpb::MemberAddResponse>(Node(0).addresses().client,
-                                                     "/etcdserverpb.Cluster/MemberAdd", request)
-              .status());
-      flags.etcd = deployment_.EtcdFlags(number, number + 1).etcd;
+      CallOrFail<etcdserverpb::MemberAddResponse>(Node(0).addresses().client,
+                                                  "/etcdserverpb.Cluster/MemberAdd", request);
+      flags.etcd = EtcdFlags(number, number + 1).etcd;
       flags.etcd->joins = true;
     }
     Node(number).Start(flags);
@@ -152,24 +175,23 @@ class VolumeDrill {
     if (size_ == 1) {
       return true;
     }
-    deployment_.Note(absl::StrCat("shrink to ", size_ - 1));
+    Note("shrink to ", size_ - 1);
     DeployedNode& last = Node(size_ - 1);
     v1::LeaveClusterRequest request;
     request.set_node_id(last.config().raft.id.value);
     const auto has_left = [&] {
       for (std::size_t i = 0; i < size_; ++i) {
-        deployment_
-            .Call<v1::MembersResponse>(Node(i).addresses().client,
-                                       "/lockstep.v1.Cluster/LeaveCluster", request)
+        Call<v1::MembersResponse>(Node(i).addresses().client, "/lockstep.v1.Cluster/LeaveCluster",
+                                  request)
             .IgnoreError();  // only the leader accepts it
       }
       return last.last_exit() && last.last_exit()->code == server::ExitCode::kExpelled;
     };
-    if (!deployment_.Await(kSettlesWithin, has_left)) {
-      deployment_.Fail(kOneClusterServes, "the removed member should have exited, but has not");
+    if (!Await(kSettlesWithin, has_left)) {
+      Fail(kOneClusterServes, "the removed member should have exited, but has not");
     }
     --size_;
-    deployment_.RunFor(Seconds(5));  // its supervisor restarts it, and it must not rejoin
+    RunFor(Seconds(5));  // its supervisor restarts it, and it must not rejoin
     AwaitHealthy();
     last.Kill();
     last.disk().Wipe();
@@ -184,7 +206,7 @@ class VolumeDrill {
     for (std::size_t i = 0; i < size_; ++i) {
       server::Settings flags = uses_chart_ ? Flags(i) : Node(i).flags();
       Node(i).Kill();
-      deployment_.RunFor(downtime);
+      RunFor(downtime);
       Node(i).Start(flags);
       AwaitHealthy();
     }
@@ -192,31 +214,26 @@ class VolumeDrill {
 
   // As a restore of volume snapshots into another namespace does.
   bool StartCopies() {
-    Subset copies = DrawSubset();
-    std::erase_if(copies, [this](std::size_t i) { return i >= saved_.size(); });
+    const Subset copies = DrawSavedSubset();
     // With auto-move, an intact copy of a member that is down cannot be told from a move.
     const bool stops_all = random_.Chance(1, 2);
     const bool are_corrupt = stops_all && Flags(0).auto_move;
-    deployment_.Note(absl::StrCat("start ", are_corrupt ? "corrupt " : "", "copies of {",
-                                  absl::StrJoin(copies, " "), "}",
-                                  stops_all ? " while all are down" : "", " and restart each"));
-    for (std::size_t i = 0; stops_all && i < size_; ++i) {
-      Node(i).Kill();
-    }
+    Note("start ", are_corrupt ? "corrupt " : "", "copies of {", absl::StrJoin(copies, " "), "}",
+         stops_all ? " while all are down" : "", " and restart each");
+    const Subset stopped = stops_all ? AllBut({}) : Subset();
+    Kill(stopped);
     for (const std::size_t i : copies) {
-      DeployedNode& copy = *copies_.emplace_back(&deployment_.Node(i, 1));
+      DeployedNode& copy = *copies_.emplace_back(&Node(i, 1));
       copy.disk().CopyFilesOf(*saved_[i]);
       if (are_corrupt) {
         CorruptLog(copy);
       }
       server::Settings flags = Flags(i, 1);
-      flags.etcd = uses_chart_ ? flags.etcd : deployment_.EtcdFlags(i, size_, 1).etcd;
+      flags.etcd = uses_chart_ ? flags.etcd : EtcdFlags(i, size_, 1).etcd;
       copy.Start(flags);
     }
-    deployment_.RunFor(Seconds(2));
-    for (std::size_t i = 0; stops_all && i < size_; ++i) {
-      Node(i).Restart();
-    }
+    RunFor(Seconds(2));
+    Restart(stopped);
     RestartEach(Seconds(6));
     for (DeployedNode* const copy : std::exchange(copies_, {})) {
       copy->Kill();
@@ -230,14 +247,10 @@ class VolumeDrill {
   bool LoseVolumes() {
     const Subset lost = DrawSubset();
     const bool others_are_down = random_.Chance(1, 3);
-    deployment_.Note(absl::StrCat("lose {", absl::StrJoin(lost, " "), "}",
-                                  others_are_down ? " while the others are down" : ""));
+    Note("lose {", absl::StrJoin(lost, " "), "}",
+         others_are_down ? " while the others are down" : "");
     AwaitBackups();
-    for (std::size_t i = 0; i < size_; ++i) {
-      if (others_are_down || lost.contains(i)) {
-        Node(i).Kill();
-      }
-    }
+    Kill(others_are_down ? AllBut({}) : lost);
     for (const std::size_t i : lost) {
       EmptyDataDirectory(i);
       Node(i).Restart();
@@ -252,15 +265,11 @@ class VolumeDrill {
     if (others_are_down) {
       if (may_bootstrap && random_.Chance(1, 2)) {
         // They return during the bootstrap.
-        deployment_.RunFor(Milliseconds(random_.Between(0, 3000)));
+        RunFor(Milliseconds(random_.Between(0, 3000)));
       } else {
         Observe(lost, may_bootstrap);
       }
-      for (std::size_t i = 0; i < size_; ++i) {
-        if (!lost.contains(i)) {
-          Node(i).Restart();
-        }
-      }
+      Restart(AllBut(lost));
     }
     if (!has_survivor && !has_backups_) {
       return false;
@@ -271,9 +280,8 @@ class VolumeDrill {
     Observe(lost, may_bootstrap);
     for (const std::size_t i : lost) {
       if (!uses_chart_ && !may_bootstrap && Node(i).disk().Exists(kVolumeState)) {
-        deployment_.Fail(
-            kOneClusterServes,
-            absl::StrCat("machine ", i, " has bootstrapped, but can find a member or a backup"));
+        Fail(kOneClusterServes, "machine ", i,
+             " has bootstrapped, but can find a member or a backup");
       }
     }
     CheckOneCluster(lost);
@@ -291,29 +299,22 @@ class VolumeDrill {
     if (!Node(first).is_claimed()) {
       return;
     }
-    deployment_.Note("stop the others");
-    for (std::size_t i = 0; i < size_; ++i) {
-      if (!lost.contains(i)) {
-        Node(i).Kill();
-      }
-    }
-    if (!deployment_.Await(Seconds(70), [&] { return !Node(first).is_claimed(); })) {
-      deployment_.Fail(kOneClusterServes, "the claim should have expired, but " + Describe(first));
+    Note("stop the others");
+    Kill(AllBut(lost));
+    if (!Await(Seconds(70), [&] { return !Node(first).is_claimed(); })) {
+      Fail(kOneClusterServes, "the claim should have expired, but " + Describe(first));
     }
   }
 
   bool RevertVolumes() {
-    Subset reverted = DrawSubset();
-    std::erase_if(reverted, [this](std::size_t i) { return i >= saved_.size(); });
-    deployment_.Note(absl::StrCat("revert {", absl::StrJoin(reverted, " "), "}"));
+    const Subset reverted = DrawSavedSubset();
+    Note("revert {", absl::StrJoin(reverted, " "), "}");
     for (const std::size_t i : reverted) {
       Node(i).Kill();
       Node(i).disk().CopyFilesOf(*saved_[i]);
     }
-    deployment_.RunFor(Seconds(3));  // the others elect a leader first, if they can
-    for (const std::size_t i : reverted) {
-      Node(i).Restart();
-    }
+    RunFor(Seconds(3));  // the others elect a leader first, if they can
+    Restart(reverted);
     Observe(reverted, /*may_bootstrap=*/false);
     // A majority that has forgotten its votes may repeat a term. Only digests reveal that.
     CheckOneCluster(reverted, /*grace=*/LeavesQuorum(reverted) ? Duration() : Seconds(10));
@@ -324,14 +325,12 @@ class VolumeDrill {
 
   bool CorruptVolumes() {
     const Subset corrupt = DrawSubset();
-    deployment_.Note(absl::StrCat("corrupt {", absl::StrJoin(corrupt, " "), "}"));
+    Note("corrupt {", absl::StrJoin(corrupt, " "), "}");
     for (const std::size_t i : corrupt) {
       Node(i).Kill();
       CorruptLog(Node(i));
     }
-    for (const std::size_t i : corrupt) {
-      Node(i).Restart();
-    }
+    Restart(corrupt);
     if (LeavesQuorum(corrupt)) {
       CheckRecoveryDuringRepair(*corrupt.begin());
       return AwaitRebuilt(corrupt);
@@ -339,9 +338,7 @@ class VolumeDrill {
     Observe(corrupt, /*may_bootstrap=*/false);
     for (const std::size_t i : corrupt) {
       if (!Node(i).disk().Exists(kVolumeState)) {
-        deployment_.Fail(
-            "join", absl::StrCat("machine ", i,
-                                 " moved its files aside, but no leader can have accepted it"));
+        Fail("join", "machine ", i, " moved its files aside, but no leader can have accepted it");
       }
     }
     return false;
@@ -352,7 +349,7 @@ class VolumeDrill {
     if (!has_backups_ || !uses_chart_ || size_ < 3) {
       return true;
     }
-    deployment_.Note("restore a backup on machine 0");
+    Note("restore a backup on machine 0");
     AwaitBackups();
     DeployedNode& node = Node(0);
     node.Kill();
@@ -360,12 +357,11 @@ class VolumeDrill {
     raft::Membership members = raft::MembershipOf({NodeId{1}});
     members.members.at({1}).peer_address = node.addresses().peer.ToString();
     members.members.at({1}).client_address = node.addresses().client.ToString();
-    deployment_.Check(server::RestoreFromEtcd({deployment_.environment(), node.files()},
-                                              *BackupOf(0),
-                                              {.data_dir = Deployment::kDataDirectory,
-                                               .identity = {node.flags().cluster_id(), NodeId{1}},
-                                               .members = members})
-                          .status());
+    Check(server::RestoreFromEtcd({environment(), node.files()}, *BackupOf(0),
+                                  {.data_dir = kDataDirectory,
+                                   .identity = {node.flags().cluster_id(), NodeId{1}},
+                                   .members = members})
+              .status());
     node.Restart();
     Observe({0}, /*may_bootstrap=*/true);
     CheckOneCluster({0});
@@ -377,7 +373,7 @@ class VolumeDrill {
   }
 
   void EmptyDataDirectory(std::size_t number) {
-    deployment_.Check(server::RemoveAll(Node(number).files(), Deployment::kDataDirectory));
+    Check(server::RemoveAll(Node(number).files(), kDataDirectory));
   }
 
   std::optional<std::filesystem::path> BackupOf(std::size_t number) {
@@ -391,9 +387,8 @@ class VolumeDrill {
 
   void AwaitBackups() {
     for (std::size_t i = 0; has_backups_ && i < size_; ++i) {
-      if (!deployment_.Await(Seconds(120), [&] { return BackupOf(i).has_value(); })) {
-        deployment_.Fail(kOneClusterServes,
-                         absl::StrCat("machine ", i, " should have a backup, but has none"));
+      if (!Await(Seconds(120), [&] { return BackupOf(i).has_value(); })) {
+        Fail(kOneClusterServes, "machine ", i, " should have a backup, but has none");
       }
     }
   }
@@ -402,13 +397,13 @@ class VolumeDrill {
 
   void Write() {
     value_ = absl::StrCat("v", ++writes_);
-    if (!deployment_.Await(kSettlesWithin, [this] { return deployment_.Put(Node(0), value_); })) {
-      deployment_.Fail(kOneClusterServes, "a put should succeed, but " + Describe(0));
+    if (!Await(kSettlesWithin, [this] { return Put(Node(0), value_); })) {
+      Fail(kOneClusterServes, "a put should succeed, but " + Describe(0));
     }
   }
 
   std::string Describe(std::size_t number) {
-    const std::optional<std::string> value = deployment_.Get(Node(number));
+    const std::optional<std::string> value = Get(Node(number));
     const std::optional<server::StartFailure>& exit = Node(number).last_exit();
     return absl::StrCat("machine ", number, value ? " returns '" + *value + "'" : " does not serve",
                         exit ? ", and has exited with: " + exit->text : "");
@@ -418,7 +413,7 @@ class VolumeDrill {
   void CheckRecoveryDuringRepair(std::size_t number) {
     constexpr int kCopies = 5;
     server::RecoverOptions options;
-    options.data_dir = Deployment::kDataDirectory;
+    options.data_dir = kDataDirectory;
     options.new_cluster_name = "recovered";
     const auto record = [&] {
       return server::ReadJoinRecord(Node(number).files(), options.data_dir)
@@ -427,17 +422,16 @@ class VolumeDrill {
     const server::JoinRecord earlier = record();
     for (Duration waited; waited < kObservation && (record() == earlier || !record().files_made);
          waited = waited + Milliseconds(1)) {
-      deployment_.RunFor(Milliseconds(1));
+      RunFor(Milliseconds(1));
     }
     for (int i = 0; i < kCopies; ++i) {
-      DrillMachine copy(Node(number).disk().Clone(), random_.Child(1),
-                        [](const std::string& why) { return Violation("join", why, {}); });
+      DrillMachine copy(Node(number).disk().Clone(), random_.Child(1), FailureOf("join"));
       if (const auto plan = server::PlanRecovery(copy.files(), options);
           plan.ok() && plan->keys == 0) {
-        deployment_.Fail("join", absl::StrCat("a recovery from machine ", number,
-                                              " during its repair would yield an empty cluster"));
+        Fail("join", "a recovery from machine ", number,
+             " during its repair would yield an empty cluster");
       }
-      deployment_.RunFor(Milliseconds(1 << 2 * i));
+      RunFor(Milliseconds(1 << 2 * i));
     }
   }
 
@@ -446,38 +440,37 @@ class VolumeDrill {
     for (std::size_t i = 0; i < size_; ++i) {
       const std::optional<server::StartFailure>& exit = Node(i).last_exit();
       if (!harmed.contains(i) && exit && exit->code == server::ExitCode::kExpelled) {
-        deployment_.Fail("cluster-identity", Describe(i) + ", but its volume is intact");
+        Fail("cluster-identity", Describe(i) + ", but its volume is intact");
       }
     }
     for (const DeployedNode* const copy : copies_) {
-      if (deployment_.Get(*copy)) {
-        deployment_.Fail(kOneClusterServes,
-                         absl::StrCat("the node at ", copy->addresses().peer.ToString(),
-                                      " serves, but its volume is a copy"));
+      if (Get(*copy)) {
+        Fail(kOneClusterServes, "the node at ", copy->addresses().peer.ToString(),
+             " serves, but its volume is a copy");
       }
     }
   }
 
   // Whether machine `number` is one voter of exactly size_ members, and has the last write.
   bool IsHealthy(std::size_t number) {
-    const auto list = deployment_.Call<v1::MembersResponse>(
+    const auto list = Call<v1::MembersResponse>(
         Node(number).addresses().client, "/lockstep.v1.Cluster/Members", v1::MembersRequest());
     const auto is_voter = [](const v1::Member& member) {
       return member.standing() == v1::Member::VOTER && member.incarnation() != 0;
     };
     return list.ok() && static_cast<std::size_t>(list->members_size()) == size_ &&
            std::all_of(list->members().begin(), list->members().end(), is_voter) &&
-           deployment_.Get(Node(number)) == value_;
+           Get(Node(number)) == value_;
   }
 
   void AwaitHealthy(const Subset& harmed = {}) {
     for (std::size_t i = 0; i < size_; ++i) {
-      if (!deployment_.Await(kSettlesWithin, [&] {
+      if (!Await(kSettlesWithin, [&] {
             CheckIntact(harmed);
             return IsHealthy(i);
           })) {
-        deployment_.Fail(kOneClusterServes, absl::StrCat("all ", size_, " should be voters with '",
-                                                         value_, "', but ", Describe(i)));
+        Fail(kOneClusterServes, "all ", size_, " should be voters with '", value_, "', but ",
+             Describe(i));
       }
     }
   }
@@ -495,13 +488,13 @@ class VolumeDrill {
 
   // Lets the nodes find each other.
   void Observe(const Subset& harmed, bool may_bootstrap) {
-    deployment_.Await(kObservation, [&] {
+    Await(kObservation, [&] {
       CheckIntact(harmed);
       for (const std::size_t i : harmed) {
-        if (!may_bootstrap && deployment_.Get(Node(i)) == "") {
-          deployment_.Fail(kOneClusterServes, absl::StrCat("machine ", i,
-                                                           " serves an empty cluster, but can find "
-                                                           "a member or a backup"));
+        if (!may_bootstrap && Get(Node(i)) == "") {
+          Fail(kOneClusterServes, "machine ", i,
+               " serves an empty cluster, but can find "
+               "a member or a backup");
         }
       }
       return false;
@@ -511,11 +504,10 @@ class VolumeDrill {
   void CheckOneCluster(const Subset& harmed, Duration grace = Duration()) {
     std::optional<std::size_t> first;
     for (std::size_t i = 0; i < size_; ++i) {
-      const std::optional<std::string> value = deployment_.Get(Node(i));
+      const std::optional<std::string> value = Get(Node(i));
       if (value == "" ||
           (LeavesQuorum(harmed) && (value || !harmed.contains(i)) && value != value_)) {
-        deployment_.Fail(kOneClusterServes,
-                         absl::StrCat(Describe(i), ", but the last write was '", value_, "'"));
+        Fail(kOneClusterServes, Describe(i), ", but the last write was '", value_, "'");
       }
       if (value && !first) {
         first = i;
@@ -524,21 +516,20 @@ class VolumeDrill {
       }
     }
     value_ = absl::StrCat("v", ++writes_);
-    if (!first || !deployment_.Put(Node(*first), value_)) {
+    if (!first || !Put(Node(*first), value_)) {
       return;
     }
-    deployment_.RunFor(grace);
+    RunFor(grace);
     for (std::size_t i = 0; i < size_; ++i) {
-      if (deployment_.Get(Node(i)).value_or(value_) != value_) {
-        deployment_.Fail(kOneClusterServes, absl::StrCat(Describe(i), ", but machine ", *first,
-                                                         " has acknowledged '", value_, "'"));
+      if (Get(Node(i)).value_or(value_) != value_) {
+        Fail(kOneClusterServes, Describe(i), ", but machine ", *first, " has acknowledged '",
+             value_, "'");
       }
     }
   }
 
   Random random_;
   ProbeCounts& probes_;
-  Deployment deployment_;
   const bool uses_chart_;
   const bool is_chart_of_release_03_;  // without auto-move off and join
   const bool has_backups_;

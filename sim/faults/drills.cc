@@ -8,7 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "sim/drills/drills.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/nemesis.h"
 #include "sim/plan/plan.h"

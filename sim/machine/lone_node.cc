@@ -32,8 +32,7 @@ absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& stat
 }
 
 LoneNode::LoneNode(ReplicaConfig config, storage::NodeStore store, Random random,
-                   std::function<Violation(const std::string&)> failure,
-                   std::optional<StoredState> stored)
+                   DrillFailure failure, std::optional<StoredState> stored)
     : store_(std::move(store)), failure_(std::move(failure)) {
   config.raft.incarnation = store_.incarnation();
   config.cache_bytes = ReplicaConfig().cache_bytes;

@@ -22,6 +22,9 @@
 
 namespace lockstep::sim {
 
+// Makes the violation that reports a text.
+using DrillFailure = std::function<Violation(const std::string&)>;
+
 // So that a drill can look at them. REQUIRES: `machine` was just loaded from `state`.
 absl::Status LoadAllValues(const kv::Machine& machine, storage::StateStore& state);
 
@@ -29,8 +32,7 @@ class LoneNode {
  public:
   // Starts on what `store` has read, which is `stored` if the caller has taken it. Throws what `failure` makes of words if anything goes wrong,
   // now and later.
-  LoneNode(ReplicaConfig config, storage::NodeStore store, Random random,
-           std::function<Violation(const std::string&)> failure,
+  LoneNode(ReplicaConfig config, storage::NodeStore store, Random random, DrillFailure failure,
            std::optional<StoredState> stored = std::nullopt);
 
   const Replica& replica() const { return *replica_; }
@@ -48,7 +50,7 @@ class LoneNode {
 
  private:
   storage::NodeStore store_;
-  std::function<Violation(const std::string&)> failure_;
+  DrillFailure failure_;
   std::optional<Replica> replica_;
   Instant now_;
   std::uint64_t requests_ = 0;
