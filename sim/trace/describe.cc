@@ -1,10 +1,10 @@
 #include "sim/trace/describe.h"
 
 #include <optional>
-#include <type_traits>
 #include <variant>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/audit.h"
 #include "core/kv/codec.h"
 #include "core/kv/requests.h"
@@ -16,6 +16,8 @@ namespace lockstep::sim {
 namespace {
 
 std::string Number(std::uint64_t number) { return std::to_string(number); }
+
+// ---- Messages. The first word is the name of the kind.
 
 std::string Words(const raft::RequestVote& body) {
   return std::string(body.pre_vote ? "PreVote" : "RequestVote") +
@@ -85,6 +87,8 @@ std::string Words(const raft::Refused& body) {
   return "Refused";
 }
 
+// ---- Transactions
+
 std::string Words(const kv::Condition& condition) {
   const char* sign = condition.comparison == kv::Comparison::kEqual      ? " = "
                      : condition.comparison == kv::Comparison::kNotEqual ? " != "
@@ -111,56 +115,195 @@ std::string Words(const kv::Range& range) {
          (range.limit == 0 ? "" : ", limit " + Number(range.limit));
 }
 
-std::string Words(const kv::Operation& operation) {
-  if (const auto* put = std::get_if<kv::Put>(&operation)) {
-    return "put " + put->key + " " + history::Quote(put->value) +
-           (put->lease == LeaseId() ? "" : " with " + LeaseName(put->lease));
-  }
-  if (const auto* remove = std::get_if<kv::Delete>(&operation)) {
-    return "delete " + remove->key;
-  }
-  if (const auto* get = std::get_if<kv::Get>(&operation)) {
-    return "get " + get->key;
-  }
-  if (const auto* range = std::get_if<kv::Range>(&operation)) {
-    return Words(*range);
-  }
-  if (const auto* removal = std::get_if<kv::DeleteRange>(&operation)) {
-    return "delete " + Describe(removal->keys);
-  }
-  return "a transaction";
+std::string Words(const kv::Put& put) {
+  return "put " + put.key + " " + history::Quote(put.value) +
+         (put.lease == LeaseId() ? "" : " with " + LeaseName(put.lease));
 }
+
+std::string Words(const kv::Get& get) { return "get " + get.key; }
+std::string Words(const kv::Delete& removal) { return "delete " + removal.key; }
+std::string Words(const kv::DeleteRange& removal) { return "delete " + Describe(removal.keys); }
+std::string Words(const kv::Nested&) { return "a transaction"; }
 
 std::string Words(const std::vector<kv::Operation>& operations) {
   std::string text;
   for (const kv::Operation& operation : operations) {
-    text += (text.empty() ? "" : ", ") + Words(operation);
+    text += (text.empty() ? "" : ", ") +
+            std::visit([](const auto& body) { return Words(body); }, operation);
   }
   return text.empty() ? "nothing" : text;
 }
 
-const char* NameOf(const raft::RequestVote& body) {
-  return body.pre_vote ? "PreVote" : "RequestVote";
+// ---- Commands and other requests
+
+std::string Words(const kv::Transact& transact) {
+  if (transact == kv::Transact()) {
+    return "let time pass";
+  }
+  const kv::Transaction& transaction = transact.transaction;
+  std::string text;
+  for (const kv::Condition& condition : transaction.conditions) {
+    text += (text.empty() ? "if " : " and ") + Words(condition);
+  }
+  text += (text.empty() ? "" : " then ") + Words(transaction.then);
+  if (!transaction.otherwise.empty()) {
+    text += " else " + Words(transaction.otherwise);
+  }
+  if (transact.invocation.has_value()) {
+    text = "command " + Quoted(transact.invocation->input);
+  }
+  return transact.session == SessionId() ? text
+                                         : absl::StrCat(text, " (session ", transact.session.value,
+                                                        ", sequence ", transact.sequence, ")");
 }
 
-const char* NameOf(const raft::RequestVoteReply& body) {
-  return body.pre_vote ? "PreVoteReply" : "RequestVoteReply";
+std::string Words(const kv::Compact& compact) {
+  return (compact.advances ? "advance to revision " : "compact up to revision ") +
+         Number(compact.revision.value);
 }
 
-const char* NameOf(const raft::AppendEntries& body) {
-  return body.entries.empty() ? "Heartbeat" : "AppendEntries";
+std::string Words(const kv::GrantLease& grant) {
+  return "grant " + LeaseName(grant.lease) + " for " + FormatTime(SimTime{} + grant.time_to_live) +
+         " s";
 }
 
-const char* NameOf(const raft::AppendEntriesReply&) { return "AppendEntriesReply"; }
-const char* NameOf(const raft::InstallSnapshot&) { return "InstallSnapshot"; }
-const char* NameOf(const raft::InstallSnapshotReply&) { return "InstallSnapshotReply"; }
-const char* NameOf(const raft::TimeoutNow&) { return "TimeoutNow"; }
-const char* NameOf(const raft::Knock&) { return "Knock"; }
-const char* NameOf(const raft::ReadIndex&) { return "ReadIndex"; }
-const char* NameOf(const raft::ReadIndexReply&) { return "ReadIndexReply"; }
-const char* NameOf(const raft::Refused&) { return "Refused"; }
-const char* NameOf(const raft::Forward&) { return "Forward"; }
-const char* NameOf(const raft::ForwardReply&) { return "ForwardReply"; }
+// Without hashes and digests.
+std::string Words(const kv::AuthChange& change) {
+  return std::string(kv::NameOf(change.action)) + (change.user.empty() ? "" : " " + change.user) +
+         (change.role.empty() ? "" : " " + change.role);
+}
+
+std::string Words(const kv::SetAlarm& set) {
+  return set.is_active ? "raise an alarm" : "disarm an alarm";
+}
+
+std::string Words(const kv::CloseSession& close) {
+  return "close session " + Number(close.session.value);
+}
+
+std::string Words(const kv::OpenSession&) { return "open a session"; }
+std::string Words(const kv::RevokeLease& revoke) { return "revoke " + LeaseName(revoke.lease); }
+std::string Words(const kv::RenewLease& renew) { return "renew " + LeaseName(renew.lease); }
+std::string Words(const kv::LogIn& log_in) { return "log in as " + log_in.user; }
+std::string Words(const kv::RenewToken&) { return "renew a token"; }
+std::string Words(const Read& read) { return Describe(read); }
+std::string Words(const raft::MembershipChange&) { return "change the membership"; }
+std::string Words(const TransferLeadership&) { return "transfer leadership"; }
+
+// ---- Replies
+
+const char* RefusalName(RefusalKind kind) {
+  switch (kind) {
+    case RefusalKind::kNotLeader:
+      return "not leader";
+    case RefusalKind::kOverloaded:
+      return "overloaded";
+    case RefusalKind::kInvalid:
+      return "invalid";
+    case RefusalKind::kDropped:
+      return "dropped";
+    case RefusalKind::kUnknown:
+      return "unknown";
+    case RefusalKind::kNotReady:
+      return "not ready";
+    case RefusalKind::kNoSpace:
+      return "no space";
+  }
+  return "?";
+}
+
+std::string Words(const kv::TransactionResult& result) {
+  const std::string revision = " at revision " + Number(result.revision.value);
+  if (const Bytes* const output = kv::OutputOf(result)) {
+    return (result.succeeded ? "returned " : "failed with ") + Quoted(output->view()) + revision;
+  }
+  return (result.succeeded ? "succeeded" : "conditions failed") + revision;
+}
+
+std::string Words(const kv::SessionOpened& opened) {
+  return "session " + Number(opened.session.value);
+}
+
+std::string Words(const kv::SessionClosed& closed) {
+  return closed.existed ? "session closed" : "no such session";
+}
+
+std::string Words(const kv::Compacted& compacted) {
+  return "compacted at revision " + Number(compacted.revision.value);
+}
+
+std::string Words(const kv::LeaseGranted& granted) { return LeaseName(granted.lease) + " granted"; }
+std::string Words(const kv::LeaseRevoked&) { return "lease revoked"; }
+std::string Words(const kv::LeaseRenewed&) { return "lease renewed"; }
+std::string Words(const kv::AuthChanged&) { return "done"; }
+std::string Words(const kv::TokenIssued&) { return "done"; }
+std::string Words(const kv::AlarmSet&) { return "done"; }
+std::string Words(kv::CommandError error) { return "error: " + net::FromCommandError(error).text; }
+
+template <class... Bodies>
+std::string WordsOfAny(const std::variant<Bodies...>& any) {
+  return std::visit([](const auto& body) { return Words(body); }, any);
+}
+
+// ---- Raft's events
+
+struct EventWords {
+  const char* name;
+  const char* text;
+};
+
+EventWords WordsOfEvent(raft::Event::Kind kind) {
+  using enum raft::Event::Kind;
+  switch (kind) {
+    case kBecameFollower:
+      return {"became-follower", "became follower"};
+    case kBecamePreCandidate:
+      return {"became-pre-candidate", "became pre-candidate"};
+    case kBecameCandidate:
+      return {"became-candidate", "became candidate"};
+    case kBecameLeader:
+      return {"became-leader", "became LEADER"};
+    case kSteppedDown:
+      return {"stepped-down", "stepped down"};
+    case kLeaderChanged:
+      return {"leader-known", "knows the leader"};
+    case kTruncatedLog:
+      return {"truncated-log", "truncated its log"};
+    case kCompactedLog:
+      return {"compacted-log", "compacted its log"};
+    case kSnapshotResumed:
+      return {"snapshot-resumed", "went on with a snapshot"};
+    case kSnapshotReplaced:
+      return {"snapshot-replaced", "took a newer snapshot"};
+    case kSnapshotSent:
+      return {"snapshot-sent", "sent a snapshot"};
+    case kSnapshotInstalled:
+      return {"snapshot-installed", "installed a snapshot"};
+    case kSnapshotRejected:
+      return {"snapshot-rejected", "rejected a snapshot"};
+    case kCheckpointStored:
+      return {"checkpoint-stored", "stored a checkpoint"};
+    case kMembershipChanged:
+      return {"membership-changed", "has other members"};
+    case kTransferBegan:
+      return {"transfer-began", "hands leadership over"};
+    case kTransferEnded:
+      return {"transfer-ended", "has ended to hand leadership over"};
+    case kExpelled:
+      return {"expelled", "is no member any more"};
+    case kOtherCluster:
+      return {"other-cluster", "has met another cluster"};
+    case kShortOfSpace:
+      return {"no-space", "is short of space"};
+    case kHasSpace:
+      return {"space-again", "has space again"};
+    case kHistoryDropped:
+      return {"history-dropped", "compacts the history early"};
+    case kCheckpointStalled:
+      return {"checkpoint-stalled", "finds its checkpoint stalled"};
+  }
+  return {"?", "?"};
+}
 
 }  // namespace
 
@@ -204,62 +347,8 @@ std::string Describe(const raft::Entry& entry) {
   return command.has_value() ? Describe(*command) : "unreadable";
 }
 
-std::string Describe(const kv::Command& command) {
-  const auto* transact = std::get_if<kv::Transact>(&command);
-  if (const auto* compact = std::get_if<kv::Compact>(&command)) {
-    return (compact->advances ? "advance to revision " : "compact up to revision ") +
-           Number(compact->revision.value);
-  }
-  if (const auto* grant = std::get_if<kv::GrantLease>(&command)) {
-    return "grant " + LeaseName(grant->lease) + " for " +
-           FormatTime(SimTime{} + grant->time_to_live) + " s";
-  }
-  if (const auto* revoke = std::get_if<kv::RevokeLease>(&command)) {
-    return "revoke " + LeaseName(revoke->lease);
-  }
-  if (const auto* renew = std::get_if<kv::RenewLease>(&command)) {
-    return "renew " + LeaseName(renew->lease);
-  }
-  if (const auto* close = std::get_if<kv::CloseSession>(&command)) {
-    return "close session " + Number(close->session.value);
-  }
-  // Without hashes and digests.
-  if (const auto* change = std::get_if<kv::AuthChange>(&command)) {
-    return std::string(kv::NameOf(change->action)) +
-           (change->user.empty() ? "" : " " + change->user) +
-           (change->role.empty() ? "" : " " + change->role);
-  }
-  if (const auto* log_in = std::get_if<kv::LogIn>(&command)) {
-    return "log in as " + log_in->user;
-  }
-  if (std::holds_alternative<kv::RenewToken>(command)) {
-    return "renew a token";
-  }
-  if (const auto* set = std::get_if<kv::SetAlarm>(&command)) {
-    return set->is_active ? "raise an alarm" : "disarm an alarm";
-  }
-  if (transact == nullptr) {
-    return "open a session";
-  }
-  if (*transact == kv::Transact()) {
-    return "let time pass";
-  }
-  const kv::Transaction& transaction = transact->transaction;
-  std::string text;
-  for (const kv::Condition& condition : transaction.conditions) {
-    text += (text.empty() ? "if " : " and ") + Words(condition);
-  }
-  text += (text.empty() ? "" : " then ") + Words(transaction.then);
-  if (!transaction.otherwise.empty()) {
-    text += " else " + Words(transaction.otherwise);
-  }
-  if (transact->invocation.has_value()) {
-    text = "command " + Quoted(transact->invocation->input);
-  }
-  return transact->session == SessionId() ? text
-                                          : text + " (session " + Number(transact->session.value) +
-                                                ", sequence " + Number(transact->sequence) + ")";
-}
+std::string Describe(const kv::Command& command) { return WordsOfAny(command); }
+std::string Describe(const Request& request) { return WordsOfAny(request.body); }
 
 std::string Describe(const kv::KeyRange& keys) {
   return history::Quote(keys.key) + (keys.end.empty()         ? ""
@@ -275,7 +364,7 @@ std::string Describe(const Read& read) {
   if (read.range.has_value()) {
     text = Words(*read.range);
   } else if (read.transaction.has_value()) {
-    text = Describe(kv::Command(kv::Transact{.transaction = *read.transaction}));
+    text = Words(kv::Transact{.transaction = *read.transaction});
   } else if (read.query.has_value()) {
     text = "query " + Quoted(read.query->input);
   } else if (read.lease.has_value()) {
@@ -287,23 +376,6 @@ std::string Describe(const Read& read) {
                                    : "read";
   }
   return text + " (" + Name(read.consistency) + ")";
-}
-
-std::string Describe(const Request& request) {
-  return std::visit(
-      [](const auto& body) -> std::string {
-        using Body = std::decay_t<decltype(body)>;
-        if constexpr (std::is_same_v<Body, Read>) {
-          return Describe(body);
-        } else if constexpr (std::is_same_v<Body, raft::MembershipChange>) {
-          return "change the membership";
-        } else if constexpr (std::is_same_v<Body, TransferLeadership>) {
-          return "transfer leadership";
-        } else {
-          return Describe(kv::Command(body));
-        }
-      },
-      request.body);
 }
 
 const char* Describe(WatchRefused::Reason reason) {
@@ -322,13 +394,15 @@ const char* Describe(WatchRefused::Reason reason) {
   return "?";
 }
 
-const char* NameOf(const raft::Message& message) {
-  return std::visit([](const auto& body) { return NameOf(body); }, message.body);
+std::string Describe(const raft::Message& message) {
+  return WordsOfAny(message.body) + " term=" + Number(message.term.value);
 }
 
-std::string Describe(const raft::Message& message) {
-  return std::visit([](const auto& body) { return Words(body); }, message.body) +
-         " term=" + Number(message.term.value);
+std::string NameOf(const raft::Message& message) {
+  const auto* append = std::get_if<raft::AppendEntries>(&message.body);
+  const std::string text = WordsOfAny(message.body);
+  return append != nullptr && append->entries.empty() ? "Heartbeat"
+                                                      : text.substr(0, text.find(' '));
 }
 
 const char* Name(raft::Role role) {
@@ -345,111 +419,10 @@ const char* Name(raft::Role role) {
   return "?";
 }
 
-const char* Name(raft::Event::Kind kind) {
-  switch (kind) {
-    case raft::Event::Kind::kBecameFollower:
-      return "became-follower";
-    case raft::Event::Kind::kBecamePreCandidate:
-      return "became-pre-candidate";
-    case raft::Event::Kind::kBecameCandidate:
-      return "became-candidate";
-    case raft::Event::Kind::kBecameLeader:
-      return "became-leader";
-    case raft::Event::Kind::kSteppedDown:
-      return "stepped-down";
-    case raft::Event::Kind::kLeaderChanged:
-      return "leader-known";
-    case raft::Event::Kind::kTruncatedLog:
-      return "truncated-log";
-    case raft::Event::Kind::kCompactedLog:
-      return "compacted-log";
-    case raft::Event::Kind::kSnapshotResumed:
-      return "snapshot-resumed";
-    case raft::Event::Kind::kSnapshotReplaced:
-      return "snapshot-replaced";
-    case raft::Event::Kind::kSnapshotSent:
-      return "snapshot-sent";
-    case raft::Event::Kind::kSnapshotInstalled:
-      return "snapshot-installed";
-    case raft::Event::Kind::kSnapshotRejected:
-      return "snapshot-rejected";
-    case raft::Event::Kind::kCheckpointStored:
-      return "checkpoint-stored";
-    case raft::Event::Kind::kMembershipChanged:
-      return "membership-changed";
-    case raft::Event::Kind::kTransferBegan:
-      return "transfer-began";
-    case raft::Event::Kind::kTransferEnded:
-      return "transfer-ended";
-    case raft::Event::Kind::kExpelled:
-      return "expelled";
-    case raft::Event::Kind::kOtherCluster:
-      return "other-cluster";
-    case raft::Event::Kind::kShortOfSpace:
-      return "no-space";
-    case raft::Event::Kind::kHasSpace:
-      return "space-again";
-    case raft::Event::Kind::kHistoryDropped:
-      return "history-dropped";
-    case raft::Event::Kind::kCheckpointStalled:
-      return "checkpoint-stalled";
-  }
-  return "?";
-}
+const char* Name(raft::Event::Kind kind) { return WordsOfEvent(kind).name; }
 
 std::string Describe(const raft::Event& event) {
-  const auto kind = [&] {
-    switch (event.kind) {
-      case raft::Event::Kind::kBecameFollower:
-        return "became follower";
-      case raft::Event::Kind::kBecamePreCandidate:
-        return "became pre-candidate";
-      case raft::Event::Kind::kBecameCandidate:
-        return "became candidate";
-      case raft::Event::Kind::kBecameLeader:
-        return "became LEADER";
-      case raft::Event::Kind::kSteppedDown:
-        return "stepped down";
-      case raft::Event::Kind::kLeaderChanged:
-        return "knows the leader";
-      case raft::Event::Kind::kTruncatedLog:
-        return "truncated its log";
-      case raft::Event::Kind::kCompactedLog:
-        return "compacted its log";
-      case raft::Event::Kind::kSnapshotResumed:
-        return "went on with a snapshot";
-      case raft::Event::Kind::kSnapshotReplaced:
-        return "took a newer snapshot";
-      case raft::Event::Kind::kSnapshotSent:
-        return "sent a snapshot";
-      case raft::Event::Kind::kSnapshotInstalled:
-        return "installed a snapshot";
-      case raft::Event::Kind::kSnapshotRejected:
-        return "rejected a snapshot";
-      case raft::Event::Kind::kCheckpointStored:
-        return "stored a checkpoint";
-      case raft::Event::Kind::kMembershipChanged:
-        return "has other members";
-      case raft::Event::Kind::kTransferBegan:
-        return "hands leadership over";
-      case raft::Event::Kind::kTransferEnded:
-        return "has ended to hand leadership over";
-      case raft::Event::Kind::kExpelled:
-        return "is no member any more";
-      case raft::Event::Kind::kOtherCluster:
-        return "has met another cluster";
-      case raft::Event::Kind::kShortOfSpace:
-        return "is short of space";
-      case raft::Event::Kind::kHasSpace:
-        return "has space again";
-      case raft::Event::Kind::kHistoryDropped:
-        return "compacts the history early";
-      case raft::Event::Kind::kCheckpointStalled:
-        return "finds its checkpoint stalled";
-    }
-    return "?";
-  };
-  std::string text = std::string(kind()) + ", term " + Number(event.term.value);
+  std::string text = absl::StrCat(WordsOfEvent(event.kind).text, ", term ", event.term.value);
   if (event.peer != NodeId()) {
     text += ", " + NodeName(event.peer);
   }
@@ -461,26 +434,7 @@ std::string Describe(const raft::Event& event) {
 
 std::string Describe(const Reply& reply) {
   if (const auto* refusal = std::get_if<Refusal>(&reply.result)) {
-    const auto kind = [&] {
-      switch (refusal->kind) {
-        case RefusalKind::kNotLeader:
-          return "not leader";
-        case RefusalKind::kOverloaded:
-          return "overloaded";
-        case RefusalKind::kInvalid:
-          return "invalid";
-        case RefusalKind::kDropped:
-          return "dropped";
-        case RefusalKind::kUnknown:
-          return "unknown";
-        case RefusalKind::kNotReady:
-          return "not ready";
-        case RefusalKind::kNoSpace:
-          return "no space";
-      }
-      return "?";
-    };
-    return std::string(kind()) + ": " + refusal->text;
+    return absl::StrCat(RefusalName(refusal->kind), ": ", refusal->text);
   }
   if (const auto* read = std::get_if<ReadResult>(&reply.result)) {
     return "read at revision " + Number(read->revision.value) +
@@ -492,35 +446,7 @@ std::string Describe(const Reply& reply) {
   if (const auto* transferred = std::get_if<LeadershipTransferred>(&reply.result)) {
     return "leadership handed to " + NodeName(transferred->target);
   }
-  const auto& result = std::get<kv::CommandResult>(reply.result);
-  if (const auto* done = std::get_if<kv::TransactionResult>(&result)) {
-    if (const Bytes* const output = kv::OutputOf(*done)) {
-      return (done->succeeded ? "returned " : "failed with ") + Quoted(output->view()) +
-             " at revision " + Number(done->revision.value);
-    }
-    return std::string(done->succeeded ? "succeeded" : "conditions failed") + " at revision " +
-           Number(done->revision.value);
-  }
-  if (const auto* opened = std::get_if<kv::SessionOpened>(&result)) {
-    return "session " + Number(opened->session.value);
-  }
-  if (const auto* closed = std::get_if<kv::SessionClosed>(&result)) {
-    return closed->existed ? "session closed" : "no such session";
-  }
-  if (const auto* compacted = std::get_if<kv::Compacted>(&result)) {
-    return "compacted at revision " + Number(compacted->revision.value);
-  }
-  if (const auto* granted = std::get_if<kv::LeaseGranted>(&result)) {
-    return LeaseName(granted->lease) + " granted";
-  }
-  if (std::holds_alternative<kv::LeaseRevoked>(result)) {
-    return "lease revoked";
-  }
-  if (std::holds_alternative<kv::LeaseRenewed>(result)) {
-    return "lease renewed";
-  }
-  const auto* error = std::get_if<kv::CommandError>(&result);
-  return error == nullptr ? "done" : "error: " + net::FromCommandError(*error).text;
+  return WordsOfAny(std::get<kv::CommandResult>(reply.result));
 }
 
 }  // namespace lockstep::sim

@@ -41,7 +41,7 @@ const char* Name(raft::Role role);
 // One word for each kind, as filters and programs use them.
 const char* Name(raft::Event::Kind kind);
 // "AppendEntries"; without entries "Heartbeat".
-const char* NameOf(const raft::Message& message);
+std::string NameOf(const raft::Message& message);
 
 }  // namespace lockstep::sim
 

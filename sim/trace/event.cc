@@ -1,131 +1,65 @@
 #include "sim/trace/event.h"
 
+#include <algorithm>
+#include <cstddef>
+#include <iterator>
+
 namespace lockstep::sim::story {
+namespace {
 
-const char* Name(Kind kind) {
-  switch (kind) {
-    case Kind::kStart:
-      return "start";
-    case Kind::kCrash:
-      return "crash";
-    case Kind::kPause:
-      return "pause";
-    case Kind::kResume:
-      return "resume";
-    case Kind::kState:
-      return "state";
-    case Kind::kNotice:
-      return "notice";
-    case Kind::kVote:
-      return "vote";
-    case Kind::kReset:
-      return "reset";
-    case Kind::kAppend:
-      return "append";
-    case Kind::kCompact:
-      return "compact";
-    case Kind::kLogBegin:
-      return "log-begin";
-    case Kind::kLogEnd:
-      return "log-end";
-    case Kind::kStateBegin:
-      return "state-begin";
-    case Kind::kStateEnd:
-      return "state-end";
-    case Kind::kSend:
-      return "send";
-    case Kind::kReceive:
-      return "receive";
-    case Kind::kDuplicate:
-      return "duplicate";
-    case Kind::kLost:
-      return "lost";
-    case Kind::kInvoke:
-      return "invoke";
-    case Kind::kReturn:
-      return "return";
-    case Kind::kRequest:
-      return "request";
-    case Kind::kArrive:
-      return "arrive";
-    case Kind::kAnswer:
-      return "answer";
-    case Kind::kReply:
-      return "reply";
-    case Kind::kServe:
-      return "serve";
-    case Kind::kWatch:
-      return "watch";
-    case Kind::kCall:
-      return "call";
-    case Kind::kCallEnd:
-      return "call-end";
-    case Kind::kNote:
-      return "note";
-    case Kind::kExecute:
-      return "execute";
-    case Kind::kFault:
-      return "fault";
-    case Kind::kFaultEnd:
-      return "fault-end";
-    case Kind::kHeal:
-      return "heal";
-    case Kind::kVerdict:
-      return "verdict";
-  }
-  return "?";
+struct KindRow {
+  Kind kind;
+  const char* name;
+  const char* number_name = nullptr;
+};
+
+constexpr KindRow kKindRows[] = {
+    {Kind::kStart, "start"},
+    {Kind::kCrash, "crash"},
+    {Kind::kPause, "pause"},
+    {Kind::kResume, "resume"},
+    {Kind::kState, "state"},
+    {Kind::kNotice, "notice"},
+    {Kind::kVote, "vote", "write"},
+    {Kind::kReset, "reset", "write"},
+    {Kind::kAppend, "append", "write"},
+    {Kind::kCompact, "compact", "write"},
+    {Kind::kLogBegin, "log-begin", "write"},
+    {Kind::kLogEnd, "log-end", "write"},
+    {Kind::kStateBegin, "state-begin", "checkpoint"},
+    {Kind::kStateEnd, "state-end", "checkpoint"},
+    {Kind::kSend, "send", "message"},
+    {Kind::kReceive, "receive", "message"},
+    {Kind::kDuplicate, "duplicate", "message"},
+    {Kind::kLost, "lost", "message"},
+    {Kind::kInvoke, "invoke", "operation"},
+    {Kind::kReturn, "return", "operation"},
+    {Kind::kRequest, "request", "request"},
+    {Kind::kArrive, "arrive", "request"},
+    {Kind::kAnswer, "answer", "request"},
+    {Kind::kReply, "reply", "request"},
+    {Kind::kServe, "serve"},
+    {Kind::kWatch, "watch", "stream"},
+    {Kind::kCall, "call", "call"},
+    {Kind::kCallEnd, "call-end", "call"},
+    {Kind::kNote, "note", "note"},
+    {Kind::kExecute, "execute", "revision"},
+    {Kind::kFault, "fault", "fault"},
+    {Kind::kFaultEnd, "fault-end", "fault"},
+    {Kind::kHeal, "heal"},
+    {Kind::kVerdict, "verdict"},
+};
+static_assert(std::size(kKindRows) == static_cast<std::size_t>(Kind::kVerdict));
+
+const KindRow& RowOfKind(Kind kind) {
+  return *std::find_if(std::begin(kKindRows), std::end(kKindRows),
+                       [kind](const KindRow& row) { return row.kind == kind; });
 }
 
-const char* NumberName(Kind kind) {
-  switch (kind) {
-    case Kind::kVote:
-    case Kind::kReset:
-    case Kind::kAppend:
-    case Kind::kCompact:
-    case Kind::kLogBegin:
-    case Kind::kLogEnd:
-      return "write";
-    case Kind::kStateBegin:
-    case Kind::kStateEnd:
-      return "checkpoint";
-    case Kind::kSend:
-    case Kind::kReceive:
-    case Kind::kDuplicate:
-    case Kind::kLost:
-      return "message";
-    case Kind::kInvoke:
-    case Kind::kReturn:
-      return "operation";
-    case Kind::kRequest:
-    case Kind::kArrive:
-    case Kind::kAnswer:
-    case Kind::kReply:
-      return "request";
-    case Kind::kCall:
-    case Kind::kCallEnd:
-      return "call";
-    case Kind::kNote:
-      return "note";
-    case Kind::kWatch:
-      return "stream";
-    case Kind::kExecute:
-      return "revision";
-    case Kind::kFault:
-    case Kind::kFaultEnd:
-      return "fault";
-    case Kind::kStart:
-    case Kind::kCrash:
-    case Kind::kPause:
-    case Kind::kResume:
-    case Kind::kState:
-    case Kind::kNotice:
-    case Kind::kServe:
-    case Kind::kHeal:
-    case Kind::kVerdict:
-      return nullptr;
-  }
-  return nullptr;
-}
+}  // namespace
+
+const char* Name(Kind kind) { return RowOfKind(kind).name; }
+const char* NumberName(Kind kind) { return RowOfKind(kind).number_name; }
 
 std::string Who(const Event& event) {
   switch (event.kind) {

@@ -1,7 +1,6 @@
 #include "sim/trace/trace.h"
 
-#include <cinttypes>
-#include <cstdio>
+#include "absl/strings/str_format.h"
 
 namespace lockstep::sim {
 namespace {
@@ -30,11 +29,7 @@ void Fingerprint::Add(std::string_view bytes) {
   }
 }
 
-std::string Fingerprint::ToString() const {
-  char text[33];
-  std::snprintf(text, sizeof(text), "%016" PRIx64 "%016" PRIx64, high_, low_);
-  return text;
-}
+std::string Fingerprint::ToString() const { return absl::StrFormat("%016x%016x", high_, low_); }
 
 std::uint64_t FingerprintOf(std::string_view bytes) {
   Fingerprint fingerprint;
@@ -43,10 +38,7 @@ std::uint64_t FingerprintOf(std::string_view bytes) {
 }
 
 std::string FormatTime(SimTime time) {
-  char text[40];
-  std::snprintf(text, sizeof(text), "%" PRId64 ".%06" PRId64, time.ns / 1'000'000'000,
-                time.ns % 1'000'000'000 / 1'000);
-  return text;
+  return absl::StrFormat("%d.%06d", time.ns / 1'000'000'000, time.ns % 1'000'000'000 / 1'000);
 }
 
 }  // namespace lockstep::sim
