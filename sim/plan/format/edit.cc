@@ -4,7 +4,9 @@
 #include <map>
 #include <set>
 
+#include "absl/strings/str_cat.h"
 #include "sim/faults/faults.h"
+#include "sim/trace/describe.h"
 
 namespace lockstep::sim {
 namespace {
@@ -39,8 +41,26 @@ std::map<std::uint64_t, std::uint64_t> Ranks(const std::set<std::uint64_t>& used
   return ranks;
 }
 
-std::string Plural(std::size_t count, const char* what) {
-  return std::to_string(count) + " " + what + (count == 1 ? "" : "s");
+// A setting, or an error of a clock, that differs from its default.
+struct Deviation {
+  std::int64_t* value;
+  std::int64_t default_value;
+};
+
+std::vector<Deviation> DeviationsOf(Plan& plan) {
+  std::vector<Deviation> all;
+  const Settings defaults;
+  for (const SettingField& field : SettingFields()) {
+    if (!IsShape(field)) {
+      all.push_back({&(plan.settings.*field.field), defaults.*field.field});
+    }
+  }
+  for (ClockError& clock : plan.clocks) {
+    all.push_back({&clock.offset.ns, 0});
+    all.push_back({&clock.drift_ppm, 0});
+  }
+  std::erase_if(all, [](const Deviation& each) { return *each.value == each.default_value; });
+  return all;
 }
 
 }  // namespace
@@ -50,59 +70,47 @@ bool IsShape(const SettingField& field) {
          field.field == &Settings::keys || field.field == &Settings::fault_phase_us;
 }
 
-PlanSize SizeOf(const Plan& plan) {
-  PlanSize size{.faults = plan.faults.size(),
-                .operations = plan.operations.size(),
-                .nodes = plan.settings.nodes,
-                .clients = plan.settings.clients,
-                .keys = plan.settings.keys};
-  const Settings defaults;
-  for (const SettingField& field : SettingFields()) {
-    size.settings += !IsShape(field) && plan.settings.*field.field != defaults.*field.field ? 1 : 0;
-  }
-  for (const ClockError& clock : plan.clocks) {
-    size.settings += clock.offset != Duration{} ? 1 : 0;
-    size.settings += clock.drift_ppm != 0 ? 1 : 0;
-  }
-  return size;
+PlanSize SizeOf(Plan plan) {
+  return {.faults = plan.faults.size(),
+          .operations = plan.operations.size(),
+          .nodes = plan.settings.nodes,
+          .clients = plan.settings.clients,
+          .keys = plan.settings.keys,
+          .settings = DeviationsOf(plan).size()};
 }
 
 std::string Describe(const PlanSize& size) {
-  return Plural(size.faults, "fault") + ", " + Plural(size.operations, "operation") + ", " +
-         Plural(static_cast<std::size_t>(size.nodes), "node") + ", " +
-         Plural(static_cast<std::size_t>(size.clients), "client") + ", " +
-         Plural(static_cast<std::size_t>(size.keys), "key") + ", " +
-         Plural(size.settings, "setting");
+  return absl::StrCat(Counted(size.faults, "fault"), ", ", Counted(size.operations, "operation"),
+                      ", ", Counted(static_cast<std::uint64_t>(size.nodes), "node"), ", ",
+                      Counted(static_cast<std::uint64_t>(size.clients), "client"), ", ",
+                      Counted(static_cast<std::uint64_t>(size.keys), "key"), ", ",
+                      Counted(size.settings, "setting"));
 }
 
-Plan WithoutFaults(const Plan& plan, std::size_t first, std::size_t count) {
-  Plan less = plan;
-  Erase(less.faults, first, count);
-  return less;
+Plan WithoutFaults(Plan plan, std::size_t first, std::size_t count) {
+  Erase(plan.faults, first, count);
+  return plan;
 }
 
-Plan WithoutOperations(const Plan& plan, std::size_t first, std::size_t count) {
-  Plan less = plan;
-  Erase(less.operations, first, count);
-  return less;
+Plan WithoutOperations(Plan plan, std::size_t first, std::size_t count) {
+  Erase(plan.operations, first, count);
+  return plan;
 }
 
-Plan EndedAt(const Plan& plan, SimTime end) {
-  Plan less = plan;
-  std::erase_if(less.faults, [&](const Fault& fault) { return fault.at > end; });
-  std::erase_if(less.operations, [&](const PlannedOperation& op) { return op.at > end; });
-  less.settings.fault_phase_us = std::min(less.settings.fault_phase_us, end.ns / 1000);
-  return less;
+Plan EndedAt(Plan plan, SimTime end) {
+  std::erase_if(plan.faults, [&](const Fault& fault) { return fault.at > end; });
+  std::erase_if(plan.operations, [&](const PlannedOperation& op) { return op.at > end; });
+  plan.settings.fault_phase_us = std::min(plan.settings.fault_phase_us, end.ns / 1000);
+  return plan;
 }
 
-Plan WithoutTime(const Plan& plan, SimTime from, SimTime to, bool drop) {
-  Plan less = plan;
-  CloseGap(less.faults, from, to, drop);
-  CloseGap(less.operations, from, to, drop);
+Plan WithoutTime(Plan plan, SimTime from, SimTime to, bool drop) {
+  CloseGap(plan.faults, from, to, drop);
+  CloseGap(plan.operations, from, to, drop);
   const SimTime end = SimTime{} + Microseconds(plan.settings.fault_phase_us);
   const SimTime new_end = end >= to ? end - (to - from) : std::min(end, from);
-  less.settings.fault_phase_us = new_end.ns / 1000;
-  return less;
+  plan.settings.fault_phase_us = new_end.ns / 1000;
+  return plan;
 }
 
 Plan WithoutNodes(const Plan& plan, std::uint64_t nodes) {
@@ -151,20 +159,18 @@ Plan WithoutNodes(const Plan& plan, std::uint64_t nodes) {
   return less;
 }
 
-Plan WithClientMerged(const Plan& plan, std::uint64_t from, std::uint64_t to) {
-  Plan merged = plan;
-  for (PlannedOperation& operation : merged.operations) {
+Plan WithClientMerged(Plan plan, std::uint64_t from, std::uint64_t to) {
+  for (PlannedOperation& operation : plan.operations) {
     operation.client = operation.client == from ? to : operation.client;
   }
-  for (Fault& fault : merged.faults) {
+  for (Fault& fault : plan.faults) {
     fault.client = fault.client == from ? to : fault.client;
   }
-  return merged;
+  return plan;
 }
 
-Plan WithKeyMerged(const Plan& plan, std::uint64_t from, std::uint64_t to) {
-  Plan merged = plan;
-  for (PlannedOperation& operation : merged.operations) {
+Plan WithKeyMerged(Plan plan, std::uint64_t from, std::uint64_t to) {
+  for (PlannedOperation& operation : plan.operations) {
     std::vector<std::uint64_t> keys;
     for (const std::uint64_t key : operation.keys) {
       const std::uint64_t renamed = key == from ? to : key;
@@ -174,10 +180,10 @@ Plan WithKeyMerged(const Plan& plan, std::uint64_t from, std::uint64_t to) {
     }
     operation.keys = keys;
   }
-  return merged;
+  return plan;
 }
 
-Plan WithClientsPacked(const Plan& plan) {
+Plan WithClientsPacked(Plan plan) {
   std::set<std::uint64_t> used;
   for (const PlannedOperation& operation : plan.operations) {
     used.insert(operation.client);
@@ -188,58 +194,37 @@ Plan WithClientsPacked(const Plan& plan) {
     }
   }
   const std::map<std::uint64_t, std::uint64_t> ranks = Ranks(used);
-  Plan packed = plan;
-  for (PlannedOperation& operation : packed.operations) {
+  for (PlannedOperation& operation : plan.operations) {
     operation.client = ranks.at(operation.client);
   }
-  for (Fault& fault : packed.faults) {
+  for (Fault& fault : plan.faults) {
     fault.client = RowOf(fault.kind).client ? ranks.at(fault.client) : 0;
   }
-  packed.settings.clients = std::max<std::int64_t>(1, static_cast<std::int64_t>(used.size()));
-  return packed;
+  plan.settings.clients = std::max<std::int64_t>(1, static_cast<std::int64_t>(used.size()));
+  return plan;
 }
 
-Plan WithKeysPacked(const Plan& plan) {
+Plan WithKeysPacked(Plan plan) {
   std::set<std::uint64_t> used;
   for (const PlannedOperation& operation : plan.operations) {
     used.insert(operation.keys.begin(), operation.keys.end());
   }
   const std::map<std::uint64_t, std::uint64_t> ranks = Ranks(used);
-  Plan packed = plan;
-  for (PlannedOperation& operation : packed.operations) {
+  for (PlannedOperation& operation : plan.operations) {
     for (std::uint64_t& key : operation.keys) {
       key = ranks.at(key);
     }
   }
-  packed.settings.keys = std::max<std::int64_t>(1, static_cast<std::int64_t>(used.size()));
-  return packed;
+  plan.settings.keys = std::max<std::int64_t>(1, static_cast<std::int64_t>(used.size()));
+  return plan;
 }
 
-Plan WithDefaults(const Plan& plan, std::size_t first, std::size_t count) {
-  Plan simpler = plan;
-  const Settings defaults;
-  std::size_t number = 0;
-  // Whether the next one that differs is among those to take back.
-  const auto wanted = [&] {
-    const std::size_t at = number;
-    ++number;
-    return at >= first && at - first < count;
-  };
-  for (const SettingField& field : SettingFields()) {
-    std::int64_t& value = simpler.settings.*field.field;
-    if (!IsShape(field) && value != defaults.*field.field && wanted()) {
-      value = defaults.*field.field;
-    }
+Plan WithDefaults(Plan plan, std::size_t first, std::size_t count) {
+  const std::vector<Deviation> deviations = DeviationsOf(plan);
+  for (std::size_t i = first; i < deviations.size() && i - first < count; ++i) {
+    *deviations[i].value = deviations[i].default_value;
   }
-  for (ClockError& clock : simpler.clocks) {
-    if (clock.offset != Duration{} && wanted()) {
-      clock.offset = Duration{};
-    }
-    if (clock.drift_ppm != 0 && wanted()) {
-      clock.drift_ppm = 0;
-    }
-  }
-  return simpler;
+  return plan;
 }
 
 }  // namespace lockstep::sim

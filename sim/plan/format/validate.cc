@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "absl/strings/str_cat.h"
 #include "sim/application.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/lasting.h"
@@ -14,8 +15,7 @@ namespace lockstep::sim {
 namespace {
 
 std::string Between(const char* what, std::int64_t min, std::int64_t max, std::int64_t is) {
-  return std::string(what) + " is " + std::to_string(is) + ", not between " + std::to_string(min) +
-         " and " + std::to_string(max);
+  return absl::StrCat(what, " is ", is, ", not between ", min, " and ", max);
 }
 
 bool IsNode(const Plan& plan, std::uint64_t id) {
@@ -24,30 +24,29 @@ bool IsNode(const Plan& plan, std::uint64_t id) {
 
 std::string ValidateFault(const Plan& plan, const Fault& fault) {
   const FaultRow& row = RowOf(fault.kind);
-  const std::string name = row.name;
   if (fault.at < SimTime{} || fault.lasts < Duration{}) {
-    return name + ": a time is negative";
+    return "a time is negative";
   }
   if (fault.lasts == kForever && !MayLast(fault.kind)) {
-    return name + ": it cannot last forever";
+    return "it cannot last forever";
   }
   if (row.node && fault.node != kWhoeverLeads && !IsNode(plan, fault.node)) {
-    return name + ": there is no node " + std::to_string(fault.node);
+    return "there is no node " + std::to_string(fault.node);
   }
   if (row.peer && !IsNode(plan, fault.peer)) {
-    return name + ": there is no node " + std::to_string(fault.peer);
+    return "there is no node " + std::to_string(fault.peer);
   }
   if (row.group && (fault.group == 0 || fault.group >> plan.settings.nodes != 0)) {
-    return name + ": the group is empty or has nodes that do not exist";
+    return "the group is empty or has nodes that do not exist";
   }
   if (row.client && fault.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
-    return name + ": there is no client " + std::to_string(fault.client);
+    return "there is no client " + std::to_string(fault.client);
   }
   if (row.is_drill && HasOwnBounds(plan.settings)) {
-    return name + ": it needs the default bounds of sessions and replies";
+    return "it needs the default bounds of sessions and replies";
   }
   if (row.amount != nullptr && (fault.amount < row.amount_min || fault.amount > row.amount_max)) {
-    return name + ": " + Between(row.amount, row.amount_min, row.amount_max, fault.amount);
+    return Between(row.amount, row.amount_min, row.amount_max, fault.amount);
   }
   return "";
 }
@@ -60,40 +59,39 @@ bool HasAction(const Application* application, const std::string& name) {
 
 std::string ValidateOperation(const Plan& plan, const PlannedOperation& operation) {
   const ActionRow& row = RowOf(operation.action);
-  const std::string name = row.name;
   if (operation.at < SimTime{}) {
-    return name + ": a time is negative";
+    return "a time is negative";
   }
   if (operation.client >= static_cast<std::uint64_t>(plan.settings.clients)) {
-    return name + ": there is no client " + std::to_string(operation.client);
+    return "there is no client " + std::to_string(operation.client);
   }
   if (operation.action == ClientAction::kApplication &&
       !HasAction(plan.settings.application, operation.name)) {
-    return name + ": there is no action \"" + operation.name + "\"";
+    return "there is no action \"" + operation.name + "\"";
   }
   if ((operation.action == ClientAction::kAuthAdmin ||
        operation.action == ClientAction::kAuthUser) &&
       plan.settings.auth == 0) {
-    return name + ": needs the setting auth, without which clients have no credentials";
+    return "needs the setting auth, without which clients have no credentials";
   }
   if (operation.keys.size() < row.keys_min || operation.keys.size() > row.keys_max) {
-    return name + ": " + std::to_string(operation.keys.size()) + " keys";
+    return std::to_string(operation.keys.size()) + " keys";
   }
   if (row.writes && operation.consistency != Consistency::kLinearizable) {
-    return name + ": only reads have a consistency";
+    return "only reads have a consistency";
   }
   if ((operation.consistency == Consistency::kBoundedStaleness) !=
           (operation.max_age > Duration{}) ||
       operation.max_age < Duration{}) {
-    return name + ": a maximal age goes with bounded staleness, and that with one";
+    return "a maximal age goes with bounded staleness, and that with one";
   }
   for (std::size_t i = 0; i < operation.keys.size(); ++i) {
     if (operation.keys[i] >= static_cast<std::uint64_t>(plan.settings.keys)) {
-      return name + ": there is no key " + std::to_string(operation.keys[i]);
+      return "there is no key " + std::to_string(operation.keys[i]);
     }
     for (std::size_t j = 0; j < i; ++j) {
       if (operation.keys[i] == operation.keys[j]) {
-        return name + ": key " + std::to_string(operation.keys[i]) + " is named twice";
+        return "key " + std::to_string(operation.keys[i]) + " is named twice";
       }
     }
   }
@@ -130,8 +128,7 @@ std::string Validate(const Plan& plan) {
     return "no member is left beside " + std::to_string(plan.settings.spares) + " spares";
   }
   if (plan.clocks.size() != static_cast<std::size_t>(plan.settings.nodes)) {
-    return std::to_string(plan.clocks.size()) + " clocks for " +
-           std::to_string(plan.settings.nodes) + " nodes";
+    return absl::StrCat(plan.clocks.size(), " clocks for ", plan.settings.nodes, " nodes");
   }
   for (const ClockError& clock : plan.clocks) {
     if (clock.offset < Duration{}) {
@@ -143,12 +140,12 @@ std::string Validate(const Plan& plan) {
   }
   for (const Fault& fault : plan.faults) {
     if (std::string wrong = ValidateFault(plan, fault); !wrong.empty()) {
-      return wrong;
+      return absl::StrCat(RowOf(fault.kind).name, ": ", wrong);
     }
   }
   for (const PlannedOperation& operation : plan.operations) {
     if (std::string wrong = ValidateOperation(plan, operation); !wrong.empty()) {
-      return wrong;
+      return absl::StrCat(RowOf(operation.action).name, ": ", wrong);
     }
   }
   return "";
