@@ -6,6 +6,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/part.h"
 #include "core/kv/tables.h"
@@ -45,11 +46,11 @@ bool IsReadable(const raft::SnapshotPart& part) {
                      });
 }
 
-[[noreturn]] void Fail(const raft::Message& message, const std::string& what) {
+[[noreturn]] void Fail(const raft::Message& message, const std::string& what,
+                       const char* release = "the first release") {
   throw Violation("compatibility",
-                  "node " + std::to_string(message.from.value) + " sent node " +
-                      std::to_string(message.to.value) + " " + what +
-                      ", but that node runs the first release and cannot read it",
+                  absl::StrCat("node ", message.from.value, " sent node ", message.to.value, " ",
+                               what, ", but that node runs ", release, " and cannot read it"),
                   {{.kind = Evidence::Kind::kSent, .node = message.from}});
 }
 
@@ -96,12 +97,7 @@ void CheckRelease02Reads(const raft::Message& message) {
                                !storage::IsCompressed(snapshot->part.data.view()));
   }
   if (!is_readable) {
-    throw Violation(
-        "compatibility",
-        "node " + std::to_string(message.from.value) + " sent node " +
-            std::to_string(message.to.value) +
-            " data of a later cluster version, but that node runs release 0.2 and cannot read it",
-        {{.kind = Evidence::Kind::kSent, .node = message.from}});
+    Fail(message, "data of a later cluster version", "release 0.2");
   }
 }
 

@@ -12,6 +12,5 @@ sim_src += files(
   'rpc_network.cc',
   'rpc_port.cc',
   'server_settings.cc',
-  'sim_crypto.cc',
   'transport_codec.cc',
 )

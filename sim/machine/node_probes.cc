@@ -1,5 +1,6 @@
 #include "sim/machine/node_probes.h"
 
+#include <utility>
 #include <variant>
 
 #include "core/kv/machine.h"
@@ -7,6 +8,32 @@
 #include "sim/machine/node.h"
 
 namespace lockstep::sim {
+namespace {
+
+constexpr std::pair<raft::Event::Kind, Probe> kEventProbes[] = {
+    {raft::Event::Kind::kBecamePreCandidate, Probe::kPreVoteStarted},
+    {raft::Event::Kind::kBecameCandidate, Probe::kElectionStarted},
+    {raft::Event::Kind::kBecameLeader, Probe::kLeaderElected},
+    {raft::Event::Kind::kTruncatedLog, Probe::kLogTruncated},
+    {raft::Event::Kind::kCompactedLog, Probe::kLogCompacted},
+    {raft::Event::Kind::kSnapshotResumed, Probe::kSnapshotResumed},
+    {raft::Event::Kind::kSnapshotReplaced, Probe::kSnapshotReplaced},
+    {raft::Event::Kind::kSnapshotSent, Probe::kSnapshotSent},
+    {raft::Event::Kind::kSnapshotInstalled, Probe::kSnapshotInstalled},
+    {raft::Event::Kind::kSnapshotRejected, Probe::kSnapshotRejected},
+    {raft::Event::Kind::kCheckpointStored, Probe::kCheckpointStored},
+    {raft::Event::Kind::kOtherCluster, Probe::kOtherClusterMet},
+    {raft::Event::Kind::kShortOfSpace, Probe::kNodeShortOfSpace},
+};
+
+constexpr std::pair<raft::Event::Reason, Probe> kStepDownProbes[] = {
+    {raft::Event::Reason::kLaterTerm, Probe::kSteppedDownByHigherTerm},
+    {raft::Event::Reason::kNoQuorum, Probe::kSteppedDownByCheckQuorum},
+    {raft::Event::Reason::kStalledDisk, Probe::kSteppedDownByDisk},
+    {raft::Event::Reason::kNoVoter, Probe::kLeaderRemoved},
+};
+
+}  // namespace
 
 void NodeProbes::Started(const SimNode& node) {
   membership_before_ = node.replica().node().membership();
@@ -14,9 +41,7 @@ void NodeProbes::Started(const SimNode& node) {
 
 void NodeProbes::DidNotStart(const SimNode& node, const absl::Status& status, bool cut) {
   if (node.disk().crashed()) {
-    if (cut) {
-      counts_.Count(Probe::kNodeCrashedInStart);
-    }
+    CountIf(cut, Probe::kNodeCrashedInStart);
   } else if (!node.disk().has_failed()) {
     counts_.Count(Probe::kFilesRefused);
   } else if (absl::IsResourceExhausted(status)) {
@@ -26,21 +51,13 @@ void NodeProbes::DidNotStart(const SimNode& node, const absl::Status& status, bo
 
 void NodeProbes::Stops(const SimNode& node, bool) {
   counts_.Count(Probe::kNodeCrashed);
-  if (node.running() && node.replica().node().role() == Role::kLeader) {
-    counts_.Count(Probe::kLeaderCrashed);
-  }
-  if (node.running() && node.replica().machine().store().history().is_sweeping()) {
-    counts_.Count(Probe::kNodeCrashedWhileForgetting);
-  }
-  if (node.has_process() && !node.running() && !node.crash_is_due() && !node.paused()) {
-    counts_.Count(Probe::kCrashedBeforeJoined);
-  }
-  if (node.disk().crashed()) {
-    counts_.Count(Probe::kNodeCrashedBetweenStorageOperations);
-  }
-  if (node.running() && node.driver().stores_log()) {
-    counts_.Count(Probe::kNodeCrashedWhileWriteInFlight);
-  }
+  CountIf(node.running() && node.replica().node().role() == Role::kLeader, Probe::kLeaderCrashed);
+  CountIf(node.running() && node.replica().machine().store().history().is_sweeping(),
+          Probe::kNodeCrashedWhileForgetting);
+  CountIf(node.has_process() && !node.running() && !node.crash_is_due() && !node.paused(),
+          Probe::kCrashedBeforeJoined);
+  CountIf(node.disk().crashed(), Probe::kNodeCrashedBetweenStorageOperations);
+  CountIf(node.running() && node.driver().stores_log(), Probe::kNodeCrashedWhileWriteInFlight);
   if (const StateWrite* write = node.running() ? node.driver().storing_state() : nullptr;
       write != nullptr) {
     const auto* received = std::get_if<ReceivedPart>(write);
@@ -70,27 +87,19 @@ void NodeProbes::RequestArrives(const SimNode& node, const Request& request) {
     return;
   }
   const raft::Node& raft = node.replica().node();
-  if (read->consistency == Consistency::kSerializable && raft.leader() == NodeId()) {
-    counts_.Count(Probe::kSerializableReadWithoutLeader);
-  }
-  if (read->consistency == Consistency::kLease && raft.transfer_voids_lease()) {
-    counts_.Count(Probe::kLeaseVoidedByTransfer);
-  }
+  CountIf(read->consistency == Consistency::kSerializable && raft.leader() == NodeId(),
+          Probe::kSerializableReadWithoutLeader);
+  CountIf(read->consistency == Consistency::kLease && raft.transfer_voids_lease(),
+          Probe::kLeaseVoidedByTransfer);
 }
 
 void NodeProbes::EffectsTaken(const SimNode& node, const Effects& effects) {
   const kv::Machine& machine = node.replica().machine();
-  if (machine.is_applying()) {
-    counts_.Count(Probe::kEntryPaused);
-  }
+  CountIf(machine.is_applying(), Probe::kEntryPaused);
   for (const Reply& reply : effects.replies) {
     const auto* read = std::get_if<ReadResult>(&reply.result);
-    if (read != nullptr && machine.is_applying()) {
-      counts_.Count(Probe::kReadDuringEntry);
-    }
-    if (read != nullptr && read->revision < machine.revision()) {
-      counts_.Count(Probe::kReadOutlastedWrite);
-    }
+    CountIf(read != nullptr && machine.is_applying(), Probe::kReadDuringEntry);
+    CountIf(read != nullptr && read->revision < machine.revision(), Probe::kReadOutlastedWrite);
   }
   for (const raft::Event& event : effects.events) {
     Notice(node, event);
@@ -98,105 +107,48 @@ void NodeProbes::EffectsTaken(const SimNode& node, const Effects& effects) {
 }
 
 void NodeProbes::Notice(const SimNode& node, const raft::Event& event) {
-  switch (event.kind) {
-    case raft::Event::Kind::kBecamePreCandidate:
-      if (node.driver().role_before() == Role::kCandidate) {
-        counts_.Count(Probe::kSplitVote);  // nobody won its election in time
-      }
-      return counts_.Count(Probe::kPreVoteStarted);
-    case raft::Event::Kind::kBecameCandidate:
-      return counts_.Count(Probe::kElectionStarted);
-    case raft::Event::Kind::kBecameLeader:
-      return counts_.Count(Probe::kLeaderElected);
-    case raft::Event::Kind::kSteppedDown:
-      return NoticeSteppedDown(event.reason);
-    case raft::Event::Kind::kTruncatedLog:
-      return counts_.Count(Probe::kLogTruncated);
-    case raft::Event::Kind::kCompactedLog:
-      return counts_.Count(Probe::kLogCompacted);
-    case raft::Event::Kind::kSnapshotResumed:
-      return counts_.Count(Probe::kSnapshotResumed);
-    case raft::Event::Kind::kSnapshotReplaced:
-      return counts_.Count(Probe::kSnapshotReplaced);
-    case raft::Event::Kind::kSnapshotSent:
-      return counts_.Count(Probe::kSnapshotSent);
-    case raft::Event::Kind::kSnapshotInstalled:
-      return counts_.Count(Probe::kSnapshotInstalled);
-    case raft::Event::Kind::kSnapshotRejected:
-      return counts_.Count(Probe::kSnapshotRejected);
-    case raft::Event::Kind::kCheckpointStored:
-      return counts_.Count(Probe::kCheckpointStored);
-    case raft::Event::Kind::kMembershipChanged:
-      return NoticeMembership(node.replica().node());
-    case raft::Event::Kind::kTransferEnded:
-      if (event.reason != raft::Event::Reason::kLeadsNoMore) {
-        counts_.Count(Probe::kTransferFailed);
-      }
-      return;
-    case raft::Event::Kind::kOtherCluster:
-      return counts_.Count(Probe::kOtherClusterMet);
-    case raft::Event::Kind::kShortOfSpace:
-      return counts_.Count(Probe::kNodeShortOfSpace);
-    case raft::Event::Kind::kBecameFollower:
-    case raft::Event::Kind::kLeaderChanged:
-    case raft::Event::Kind::kTransferBegan:
-    case raft::Event::Kind::kExpelled:
-    case raft::Event::Kind::kHasSpace:
-    case raft::Event::Kind::kHistoryDropped:
-    case raft::Event::Kind::kCheckpointStalled:
-      return;
+  for (const auto& [kind, probe] : kEventProbes) {
+    CountIf(event.kind == kind, probe);
   }
-}
-
-void NodeProbes::NoticeSteppedDown(raft::Event::Reason reason) {
-  switch (reason) {
-    case raft::Event::Reason::kLaterTerm:
-      return counts_.Count(Probe::kSteppedDownByHigherTerm);
-    case raft::Event::Reason::kNoQuorum:
-      return counts_.Count(Probe::kSteppedDownByCheckQuorum);
-    case raft::Event::Reason::kStalledDisk:
-      return counts_.Count(Probe::kSteppedDownByDisk);
-    case raft::Event::Reason::kNoVoter:
-      return counts_.Count(Probe::kLeaderRemoved);
-    case raft::Event::Reason::kLeadsNoMore:
-    case raft::Event::Reason::kOther:
-      return;
+  if (event.kind == raft::Event::Kind::kBecamePreCandidate) {
+    // Nobody won its election in time.
+    CountIf(node.driver().role_before() == Role::kCandidate, Probe::kSplitVote);
+  } else if (event.kind == raft::Event::Kind::kSteppedDown) {
+    for (const auto& [reason, probe] : kStepDownProbes) {
+      CountIf(event.reason == reason, probe);
+    }
+  } else if (event.kind == raft::Event::Kind::kTransferEnded) {
+    CountIf(event.reason != raft::Event::Reason::kLeadsNoMore, Probe::kTransferFailed);
+  } else if (event.kind == raft::Event::Kind::kMembershipChanged) {
+    NoticeMembership(node.replica().node());
   }
 }
 
 // The replica goes by another configuration than before this step.
 void NodeProbes::NoticeMembership(const raft::Node& node) {
   const raft::MembershipAt& now = node.membership();
-  if (now.index < membership_before_.index) {
-    counts_.Count(Probe::kMembershipTruncated);
-  }
+  CountIf(now.index < membership_before_.index, Probe::kMembershipTruncated);
   if (node.role() == Role::kLeader) {
     counts_.Count(now.membership.rules > membership_before_.membership.rules
                       ? Probe::kVersionProposed
                       : Probe::kMembershipProposed);
     for (const auto& [id, member] : now.membership.members) {
       const raft::Member* before = membership_before_.membership.Find(id);
-      if (member.voter && before != nullptr && before->learner && before->promote) {
-        counts_.Count(Probe::kLearnerPromoted);
-      }
+      CountIf(member.voter && before != nullptr && before->learner && before->promote,
+              Probe::kLearnerPromoted);
     }
-    if (!now.membership.IsJoint() && membership_before_.membership.IsJoint() &&
-        node.log().TermAt(membership_before_.index) != node.current_term()) {
-      counts_.Count(Probe::kJointConfigurationOfEarlierTerm);
-    }
+    CountIf(!now.membership.IsJoint() && membership_before_.membership.IsJoint() &&
+                node.log().TermAt(membership_before_.index) != node.current_term(),
+            Probe::kJointConfigurationOfEarlierTerm);
   }
   membership_before_ = now;
 }
 
 void NodeProbes::Sends(const SimNode&, const raft::Message& message, std::uint64_t) {
   if (const auto* vote = std::get_if<raft::RequestVoteReply>(&message.body)) {
-    if (!vote->granted) {
-      counts_.Count(vote->pre_vote ? Probe::kPreVoteRefused : Probe::kVoteRefused);
-    }
+    CountIf(!vote->granted, vote->pre_vote ? Probe::kPreVoteRefused : Probe::kVoteRefused);
   } else if (const auto* append = std::get_if<raft::AppendEntriesReply>(&message.body)) {
-    if (!append->success) {
-      counts_.Count(Probe::kAppendRefused);
-    }
+    CountIf(!append->success, Probe::kAppendRefused);
   } else if (std::holds_alternative<raft::InstallSnapshot>(message.body)) {
     counts_.Count(Probe::kSnapshotPartSent);
   }
@@ -204,38 +156,29 @@ void NodeProbes::Sends(const SimNode&, const raft::Message& message, std::uint64
 
 void NodeProbes::Rested(const SimNode& node) {
   const raft::Node& raft = node.replica().node();
-  if (raft.role() == Role::kLeader && raft.commit_index() > raft.durable_index()) {
-    counts_.Count(Probe::kLeaderCommittedAheadOfItsDisk);
-  }
+  CountIf(raft.role() == Role::kLeader && raft.commit_index() > raft.durable_index(),
+          Probe::kLeaderCommittedAheadOfItsDisk);
 }
 
 void NodeProbes::Diverged(const SimNode& node, const std::string&) {
-  if (!node.crash_is_due()) {
-    counts_.Count(Probe::kDivergenceFound);
-  }
+  CountIf(!node.crash_is_due(), Probe::kDivergenceFound);
 }
 
 void NodeProbes::Expelled(const SimNode&) { counts_.Count(Probe::kNodeExpelled); }
 
 void NodeProbes::LogWaits(const SimNode&, std::span<const raft::Write> writes) {
-  if (writes.size() > 1) {
-    counts_.Count(Probe::kGroupCommitOfSeveralWrites);
-  }
+  CountIf(writes.size() > 1, Probe::kGroupCommitOfSeveralWrites);
 }
 
 void NodeProbes::StoresState(const SimNode&, const StateWork& work) {
   if (const auto* received = std::get_if<ReceivedPart>(&work.write)) {
-    if (received->part.offset != 0 && !has_stored_parts_) {
-      counts_.Count(Probe::kSnapshotResumedAfterRestart);
-    }
+    CountIf(received->part.offset != 0 && !has_stored_parts_, Probe::kSnapshotResumedAfterRestart);
     has_stored_parts_ = true;
   }
 }
 
 void NodeProbes::PartRead(const SimNode&, const PartWanted& part) {
-  if (part.view == last_read_.view && part.peer != last_read_.peer) {
-    counts_.Count(Probe::kSnapshotViewShared);
-  }
+  CountIf(part.view == last_read_.view && part.peer != last_read_.peer, Probe::kSnapshotViewShared);
   last_read_ = part;
 }
 

@@ -39,8 +39,12 @@ class NodeProbes : public NodeListener {
   void StopsBecause(const SimNode& node, const absl::Status& status) override;
 
  private:
+  void CountIf(bool is_reached, Probe probe) {
+    if (is_reached) {
+      counts_.Count(probe);
+    }
+  }
   void Notice(const SimNode& node, const raft::Event& event);
-  void NoticeSteppedDown(raft::Event::Reason reason);
   void NoticeMembership(const raft::Node& node);
 
   ProbeCounts& counts_;

@@ -3,6 +3,7 @@
 #include <string>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "net/codec.h"
 #include "sim/base/violation.h"
 
@@ -12,69 +13,47 @@ namespace {
 
 constexpr std::uint64_t kTooLarge = std::uint64_t{1} << 63;
 
-// Each makes one field invalid, and returns false if it knows none.
-bool Spoil(raft::RequestVote& body, bool first) {
-  if (first) {
-    body.pre_vote = body.transfer = true;
+// Makes one field invalid. `first` chooses, if the kind of message has two such fields.
+void Spoil(raft::Message& message, bool first) {
+  if (auto* vote = std::get_if<raft::RequestVote>(&message.body)) {
+    if (first) {
+      vote->pre_vote = vote->transfer = true;
+    } else {
+      vote->last_log.index = {kTooLarge};
+    }
+  } else if (auto* append = std::get_if<raft::AppendEntries>(&message.body)) {
+    (first || append->entries.empty() ? append->leader_commit
+                                      : append->entries.front().index) = {kTooLarge};
+  } else if (auto* appended = std::get_if<raft::AppendEntriesReply>(&message.body)) {
+    if (first) {
+      appended->match = {kTooLarge};
+    } else {
+      appended->promise = Seconds(3601);
+    }
+  } else if (auto* install = std::get_if<raft::InstallSnapshot>(&message.body)) {
+    install->part.last_included = {};
+  } else if (auto* installed = std::get_if<raft::InstallSnapshotReply>(&message.body)) {
+    if (first) {
+      installed->match = {kTooLarge};
+    } else {
+      *installed = {};
+    }
+  } else if (auto* read = std::get_if<raft::ReadIndexReply>(&message.body)) {
+    read->read_index = {kTooLarge};
+  } else if (auto* forwarded = std::get_if<raft::ForwardReply>(&message.body)) {
+    forwarded->refusal = 99;
   } else {
-    body.last_log.index = {kTooLarge};
+    message.term = {kTooLarge};
   }
-  return true;
-}
-
-bool Spoil(raft::AppendEntries& body, bool first) {
-  (first || body.entries.empty() ? body.leader_commit : body.entries.front().index) = {kTooLarge};
-  return true;
-}
-
-bool Spoil(raft::AppendEntriesReply& body, bool first) {
-  if (first) {
-    body.match = {kTooLarge};
-  } else {
-    body.promise = Seconds(3601);
-  }
-  return true;
-}
-
-bool Spoil(raft::InstallSnapshot& body, bool) {
-  body.part.last_included = {};
-  return true;
-}
-
-bool Spoil(raft::InstallSnapshotReply& body, bool first) {
-  if (first) {
-    body.match = {kTooLarge};
-  } else {
-    body = {};
-  }
-  return true;
-}
-
-bool Spoil(raft::ReadIndexReply& body, bool) {
-  body.read_index = {kTooLarge};
-  return true;
-}
-
-bool Spoil(raft::ForwardReply& body, bool) {
-  body.refusal = 99;
-  return true;
-}
-
-template <class Body>
-bool Spoil(Body&, bool) {
-  return false;
 }
 
 void DecodeInvalid(raft::Message message, Random& random) {
-  const bool first = random.Chance(1, 2);
-  if (!std::visit([first](auto& body) { return Spoil(body, first); }, message.body)) {
-    message.term = {kTooLarge};
-  }
+  Spoil(message, random.Chance(1, 2));
   if (net::DecodeMessage(net::EncodeMessage(message)).ok()) {
-    throw Violation("request-validation", "the codec accepted a message of kind " +
-                                              std::to_string(message.body.index()) + " from node " +
-                                              std::to_string(message.from.value) +
-                                              ", but must refuse it because a field is invalid");
+    throw Violation(
+        "request-validation",
+        absl::StrCat("the codec accepted a message of kind ", message.body.index(), " from node ",
+                     message.from.value, ", but must refuse it because a field is invalid"));
   }
 }
 
@@ -82,17 +61,12 @@ void DecodeInvalid(raft::Message message, Random& random) {
 
 raft::Message ThroughCodec(const raft::Message& message) {
   absl::StatusOr<raft::Message> decoded = net::DecodeMessage(net::EncodeMessage(message));
-  if (!decoded.ok()) {
-    throw Violation("compatibility",
-                    "node " + std::to_string(message.from.value) + " encoded a message for node " +
-                        std::to_string(message.to.value) +
-                        ", but it cannot be decoded: " + decoded.status().ToString());
-  }
-  if (*decoded != message) {
-    throw Violation("compatibility", "node " + std::to_string(message.from.value) +
-                                         " encoded a message for node " +
-                                         std::to_string(message.to.value) +
-                                         ", but it decodes to a different message");
+  if (!decoded.ok() || *decoded != message) {
+    throw Violation(
+        "compatibility",
+        absl::StrCat("node ", message.from.value, " encoded a message for node ", message.to.value,
+                     decoded.ok() ? ", but it decodes to a different message"
+                                  : ", but it cannot be decoded: " + decoded.status().ToString()));
   }
   return *std::move(decoded);
 }
