@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Puts the page, its style and its scripts together and writes them as C++ (page_template.h).
+"""Puts the page, its style and its scripts together and writes them as C++ (kPageHead and kPageTail of page.cc).
 
 usage: embed.py PAGE.html PAGE.css SCRIPT.js... OUTPUT.cc
 """
@@ -22,14 +22,14 @@ def main():
     if len(parts) != 2:
         sys.exit(f'embed.py: {sys.argv[1]} must hold STORY_DATA once, and nothing else may')
     with open(sys.argv[-1], 'w', encoding='ascii') as out:
-        out.write('#include "sim/report/html/page_template.h"\n\nnamespace lockstep::sim::story {\n')
+        out.write('#include <string_view>\n\nnamespace lockstep::sim::story {\n')
         for name, part in zip(('Head', 'Tail'), parts):
             # Bytes one by one: compilers need not take string literals of this length.
             data = part.encode()
             out.write(f'static const char {name}[] = {{')
             for at in range(0, len(data), 32):
                 out.write('\n' + ','.join(str(b - 256 if b > 127 else b) for b in data[at:at + 32]) + ',')
-            out.write(f'}};\nconst std::string_view kPage{name}({name}, sizeof({name}));\n')
+            out.write(f'}};\nextern const std::string_view kPage{name}({name}, sizeof({name}));\n')
         out.write('}  // namespace lockstep::sim::story\n')
 
 

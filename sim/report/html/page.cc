@@ -1,14 +1,17 @@
 #include "sim/report/html/page.h"
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <string_view>
+#include <tuple>
 #include <utility>
 
+#include "absl/strings/str_replace.h"
 #include "sim/plan/format/text.h"
-#include "sim/report/html/page_template.h"
+#include "sim/report/lines.h"
 #include "sim/report/proof.h"
 
 // LAYOUT of the data (version 1), made for 100,000 events and more: one array for each field, and
@@ -23,7 +26,7 @@
 //   templates         of texts; each "\u0001" stands for the next number of the text
 //   t                 microseconds since the event before
 //   kind, what, node, peer, client (plus 1; 0: none), number, operation (plus 1), term, index,
-//   base_term, group, call  the fields of Event; number as the difference to the one before in its kind
+//   group, call       the fields of Event; number as the difference to the one before in its kind
 //   text              [template, ...] of each event;  text_numbers: all their numbers in a row
 //   states            for each event that has a state, its eight numbers less those of the state
 //                     before it of the same node
@@ -32,87 +35,44 @@
 //   proof             positions of events (sim/report/proof.h)
 //   about             the index that the evidence is about; 0 if none
 namespace lockstep::sim::story {
+
+// The page is head, data, tail. embed.py makes them of page.html, the style sheet and the scripts.
+extern const std::string_view kPageHead;
+extern const std::string_view kPageTail;
+
 namespace {
 
 constexpr char kHole = '\x01';
 
-std::string Quoted(std::string_view text) {
-  const std::string json =
-      nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-  std::string safe;
-  for (const char c : json) {
-    if (c == '<') {
-      safe += "\\u003c";
-    } else {
-      safe += c;
-    }
-  }
-  return safe;
-}
-
-// Numbers for strings, in the order of their first use.
-class Strings {
- public:
-  std::uint64_t NumberOf(const std::string& text) {
-    const auto [found, is_new] = numbers_.emplace(text, texts_.size());
-    if (is_new) {
-      texts_.push_back(text);
-    }
-    return found->second;
-  }
-
-  std::string ToJson() const {
-    std::string json = "[";
-    for (const std::string& text : texts_) {
-      json += (json.size() > 1 ? "," : "") + Quoted(text);
-    }
-    return json + "]";
-  }
-
- private:
-  std::map<std::string, std::uint64_t> numbers_;
-  std::vector<std::string> texts_;
-};
-
-// A JSON array of numbers in the making.
-class Column {
- public:
-  void Add(std::int64_t number) {
-    if (!json_.empty()) {
-      json_ += ',';
-    }
-    json_ += std::to_string(number);
-  }
-  void Add(std::uint64_t number) { Add(static_cast<std::int64_t>(number)); }
-  std::string ToJson() const { return "[" + json_ + "]"; }
-
- private:
-  std::string json_;
-};
-
-bool IsDigit(char c) { return c >= '0' && c <= '9'; }
-
+// Adds events to the arrays of the data.
 class Packer {
  public:
+  // REQUIRES: `data` outlives this.
+  explicit Packer(nlohmann::json& data) : data_(data) {
+    for (const char* array :
+         {"strings",       "templates", "t",           "kind",       "what",
+          "node",          "peer",      "client",      "number",     "operation",
+          "term",          "index",     "group",       "call",       "text",
+          "text_numbers",  "states",    "entry_index", "entry_term", "entry_text",
+          "entry_numbers", "logs"}) {
+      data_[array] = nlohmann::json::array();
+    }
+  }
+
   void Add(const Event& event) {
-    const std::int64_t now_us = event.at.ns / 1000;
-    t_.Add(now_us - last_us_);
-    last_us_ = now_us;
-    kind_.Add(static_cast<std::uint64_t>(event.kind));
-    what_.Add(strings_.NumberOf(event.what));
-    node_.Add(event.node.value);
-    peer_.Add(event.peer.value);
-    client_.Add(event.client.has_value() ? *event.client + 1 : 0);
-    auto& last_number = last_number_[event.kind];
-    number_.Add(static_cast<std::int64_t>(event.number) - last_number);
-    last_number = static_cast<std::int64_t>(event.number);
-    operation_.Add(event.operation.has_value() ? *event.operation + 1 : 0);
-    term_.Add(event.term.value);
-    index_.Add(event.index.value);
-    base_term_.Add(event.base_term.value);
-    group_.Add(event.group);
-    call_.Add(event.call);
-    AddText(event.text, text_, text_numbers_);
+    AddDifference("t", event.at.ns / 1000, last_us_);
+    data_["kind"].push_back(static_cast<int>(event.kind));
+    data_["what"].push_back(Intern("strings", event.what));
+    data_["node"].push_back(event.node.value);
+    data_["peer"].push_back(event.peer.value);
+    data_["client"].push_back(event.client.has_value() ? *event.client + 1 : 0);
+    AddDifference("number", static_cast<std::int64_t>(event.number), last_number_[event.kind]);
+    data_["operation"].push_back(event.operation.has_value() ? *event.operation + 1 : 0);
+    data_["term"].push_back(event.term.value);
+    data_["index"].push_back(event.index.value);
+    data_["group"].push_back(event.group);
+    data_["call"].push_back(event.call);
+    AddText(event.text, "text", "text_numbers");
     if (event.state.has_value()) {
       AddState(event.node, *event.state);
     }
@@ -121,44 +81,24 @@ class Packer {
     }
   }
 
-  std::string ToJson() const {
-    std::string json;
-    const auto add = [&](const char* name, const Column& column) {
-      json += std::string(",\n\"") + name + "\":" + column.ToJson();
-    };
-    json += "\"strings\":" + strings_.ToJson() + ",\n\"templates\":" + templates_.ToJson();
-    add("t", t_);
-    add("kind", kind_);
-    add("what", what_);
-    add("node", node_);
-    add("peer", peer_);
-    add("client", client_);
-    add("number", number_);
-    add("operation", operation_);
-    add("term", term_);
-    add("index", index_);
-    add("base_term", base_term_);
-    add("group", group_);
-    add("call", call_);
-    add("text", text_);
-    add("text_numbers", text_numbers_);
-    add("states", states_);
-    add("entry_index", entry_index_);
-    add("entry_term", entry_term_);
-    add("entry_text", entry_text_);
-    add("entry_numbers", entry_numbers_);
-    add("logs", logs_);
-    return json;
+ private:
+  void AddDifference(const char* array, std::int64_t value, std::int64_t& last) {
+    data_[array].push_back(value - std::exchange(last, value));
   }
 
- private:
-  void AddText(const std::string& text, Column& column, Column& numbers) {
+  // The position of `text` in `array`, to which it is added at its first use.
+  std::size_t Intern(const char* array, const std::string& text) {
+    const auto [found, is_new] = interned_[array].emplace(text, data_[array].size());
+    if (is_new) {
+      data_[array].push_back(text);
+    }
+    return found->second;
+  }
+
+  void AddText(const std::string& text, const char* array, const char* numbers) {
     std::string pattern;
     for (std::size_t at = 0; at < text.size();) {
-      std::size_t end = at;
-      while (end < text.size() && IsDigit(text[end])) {
-        ++end;
-      }
+      std::size_t end = std::min(text.find_first_not_of("0123456789", at), text.size());
       // What would not come back as it was stays text: leading zeros, and what JavaScript's numbers
       // cannot hold.
       if (end == at || end - at > 15 || (text[at] == '0' && end - at > 1)) {
@@ -166,30 +106,21 @@ class Packer {
         pattern += text[at] == kHole ? std::string("?") : text.substr(at, end - at);
       } else {
         pattern += kHole;
-        numbers.Add(static_cast<std::int64_t>(std::stoll(text.substr(at, end - at))));
+        data_[numbers].push_back(std::stoll(text.substr(at, end - at)));
       }
       at = end;
     }
-    column.Add(templates_.NumberOf(pattern));
+    data_[array].push_back(Intern("templates", pattern));
   }
 
   void AddState(NodeId node, const State& state) {
-    const std::vector<std::uint64_t> numbers = {
-        static_cast<std::uint64_t>(state.role),
-        state.term.value,
-        state.voted_for.value,
-        state.leader.value,
-        state.last.value,
-        state.durable.value,
-        state.commit.value,
-        state.applied.value,
-    };
-    std::vector<std::uint64_t>& last = last_state_[node];
-    last.resize(numbers.size());
-    for (std::size_t i = 0; i < numbers.size(); ++i) {
-      states_.Add(static_cast<std::int64_t>(numbers[i]) - static_cast<std::int64_t>(last[i]));
+    std::size_t field = 0;
+    for (const std::uint64_t value :
+         {static_cast<std::uint64_t>(state.role), state.term.value, state.voted_for.value,
+          state.leader.value, state.last.value, state.durable.value, state.commit.value,
+          state.applied.value}) {
+      AddDifference("states", static_cast<std::int64_t>(value), last_state_[node].at(field++));
     }
-    last = numbers;
   }
 
   void AddEntries(const std::vector<LogEntry>& entries) {
@@ -202,101 +133,71 @@ class Packer {
         runs.emplace_back(number, 1);
       }
     }
-    logs_.Add(static_cast<std::uint64_t>(runs.size()));
+    data_["logs"].push_back(runs.size());
     for (const auto& [first, count] : runs) {
-      logs_.Add(first);
-      logs_.Add(count);
+      data_["logs"].push_back(first);
+      data_["logs"].push_back(count);
     }
   }
 
   std::uint64_t NumberOf(const LogEntry& entry) {
-    const auto [found, is_new] = entries_.emplace(
-        std::pair(std::pair(entry.index, entry.term), entry.text), entries_.size());
+    const auto [found, is_new] =
+        entries_.emplace(std::tuple(entry.index, entry.term, entry.text), entries_.size());
     if (is_new) {
-      entry_index_.Add(entry.index.value);
-      entry_term_.Add(entry.term.value);
-      AddText(entry.text, entry_text_, entry_numbers_);
+      data_["entry_index"].push_back(entry.index.value);
+      data_["entry_term"].push_back(entry.term.value);
+      AddText(entry.text, "entry_text", "entry_numbers");
     }
     return found->second;
   }
 
-  Strings strings_;
-  Strings templates_;
-  Column t_, kind_, what_, node_, peer_, client_, number_, operation_, term_, index_, base_term_,
-      group_, call_, text_, text_numbers_, states_, entry_index_, entry_term_, entry_text_,
-      entry_numbers_, logs_;
+  nlohmann::json& data_;
+  std::map<std::string, std::map<std::string, std::size_t>> interned_;  // by array, by text
   std::int64_t last_us_ = 0;
   std::map<Kind, std::int64_t> last_number_;
-  std::map<NodeId, std::vector<std::uint64_t>> last_state_;
-  std::map<std::pair<std::pair<Index, Term>, std::string>, std::uint64_t> entries_;
+  std::map<NodeId, std::array<std::int64_t, 8>> last_state_;
+  std::map<std::tuple<Index, Term, std::string>, std::uint64_t> entries_;
 };
-
-std::string SettingsJson(const Settings& settings) {
-  std::string json;
-  const Settings standard;
-  for (const SettingField& field : SettingFields()) {
-    if (settings.*field.field != standard.*field.field) {
-      json += (json.empty() ? "[" : ",[") + Quoted(field.name) + "," +
-              std::to_string(settings.*field.field) + "," + std::to_string(standard.*field.field) +
-              "]";
-    }
-  }
-  return "[" + json + "]";
-}
-
-std::string TotalsJson(const std::vector<Event>& events) {
-  if (events.empty() || !events.back().totals.has_value()) {
-    return "null";
-  }
-  const Totals& totals = *events.back().totals;
-  return nlohmann::json{{"events", totals.events},
-                        {"ok", totals.operations.ok},
-                        {"fail", totals.operations.failed},
-                        {"unknown", totals.operations.unknown}}
-      .dump();
-}
-
-std::string KindsJson() {
-  std::string json = "[\"\"";
-  for (auto kind = static_cast<std::uint64_t>(Kind::kStart);
-       kind <= static_cast<std::uint64_t>(Kind::kVerdict); ++kind) {
-    json += "," + Quoted(Name(static_cast<Kind>(kind)));
-  }
-  return json + "]";
-}
 
 }  // namespace
 
 std::string PageData(const Plan& plan, const std::vector<Event>& events,
                      const Provenance& provenance) {
-  Packer packer;
+  const Event last = events.empty() ? Event() : events.back();
+  Index about;
+  for (const Evidence& evidence : last.evidence) {
+    about = std::max(about, evidence.index);
+  }
+  nlohmann::json data = {
+      {"version", 1},
+      {"seed", provenance.seed.has_value() ? std::to_string(*provenance.seed) : ""},
+      {"program", provenance.program},
+      {"release", provenance.version},
+      {"command", provenance.command},
+      {"nodes", plan.settings.nodes},
+      {"clients", plan.settings.clients},
+      {"election_timeout_us", plan.settings.election_timeout_us},
+      {"planned", {{"operations", plan.operations.size()}, {"faults", plan.faults.size()}}},
+      {"totals", nlohmann::json::parse(JsonLine(last))["totals"]},
+      {"plan", WritePlan(plan)},
+      {"settings", nlohmann::json::array()},
+      {"proof", ProofOf(events)},
+      {"about", about.value}};
+  const Settings defaults;
+  for (const SettingField& field : SettingFields()) {
+    if (plan.settings.*field.field != defaults.*field.field) {
+      data["settings"].push_back({field.name, plan.settings.*field.field, defaults.*field.field});
+    }
+  }
+  for (int kind = 0; kind <= static_cast<int>(Kind::kVerdict); ++kind) {
+    data["kinds"].push_back(kind == 0 ? "" : Name(static_cast<Kind>(kind)));
+  }
+  Packer packer(data);
   for (const Event& event : events) {
     packer.Add(event);
   }
-  Column proof;
-  for (const std::size_t position : ProofOf(events)) {
-    proof.Add(static_cast<std::uint64_t>(position));
-  }
-  Index about;
-  if (!events.empty()) {
-    for (const Evidence& evidence : events.back().evidence) {
-      about = std::max(about, evidence.index);
-    }
-  }
-  return "{\"version\":1,\"seed\":" +
-         Quoted(provenance.seed.has_value() ? std::to_string(*provenance.seed) : "") +
-         ",\"program\":" + Quoted(provenance.program) +
-         ",\"release\":" + Quoted(provenance.version) +
-         ",\"command\":" + Quoted(provenance.command) +
-         ",\"nodes\":" + std::to_string(plan.settings.nodes) +
-         ",\"clients\":" + std::to_string(plan.settings.clients) +
-         ",\"election_timeout_us\":" + std::to_string(plan.settings.election_timeout_us) +
-         ",\"planned\":{\"operations\":" + std::to_string(plan.operations.size()) +
-         ",\"faults\":" + std::to_string(plan.faults.size()) +
-         "},\"totals\":" + TotalsJson(events) + ",\n\"plan\":" + Quoted(WritePlan(plan)) +
-         ",\n\"settings\":" + SettingsJson(plan.settings) + ",\n\"kinds\":" + KindsJson() + ",\n" +
-         packer.ToJson() + ",\n\"proof\":" + proof.ToJson() +
-         ",\"about\":" + std::to_string(about.value) + "}";
+  return absl::StrReplaceAll(data.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace),
+                             {{"<", "\\u003c"}});
 }
 
 void WritePage(const Plan& plan, const std::vector<Event>& events, const Provenance& provenance,

@@ -21,7 +21,7 @@ void WritePage(const Plan& plan, const std::vector<Event>& events, const Provena
                std::FILE* out);
 
 // The data inside the page: one JSON object, in which no "<" occurs, so that no text of a plan can
-// end the element that holds it. PageData's fields are listed in page.cc, where page.js reads them.
+// end the element that holds it. page.cc lists its fields, and page_data.js reads them.
 std::string PageData(const Plan& plan, const std::vector<Event>& events,
                      const Provenance& provenance);
 

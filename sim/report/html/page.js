@@ -6,13 +6,14 @@
   const story = new Story(JSON.parse($('story-data').textContent));
   const explanation = new Explanation(story);
   const K = story.KIND;
-  const verdict = story.count ? story.count - 1 : -1;
+  const verdict = story.count - 1;
   const failed = verdict >= 0 && story.kind[verdict] === K.verdict && story.what(verdict) !== 'clean';
 
   const view = {
     t0: 0, t1: Math.max(1, story.end), cursor: -1,
     onProof: false,  // what the proof is not about is drawn smaller and fainter
-    hiddenLanes: new Set(), hiddenMessages: new Set(), hiddenFaults: new Set(), query: '', matches: [],
+    hiddenLanes: new Set(), hiddenMessages: new Set(), hiddenFaults: new Set(), matches: [],
+    contains(i) { return story.time[i] >= view.t0 && story.time[i] <= view.t1; },
     // Whether the filters let the event be seen and stepped to.
     shows(i) {
       const kind = story.kind[i];
@@ -52,8 +53,9 @@
     redraw();
     rememberPlace();
   }
+  function centerOn(time, span = view.t1 - view.t0) { setView(time - span / 2, time + span / 2); }
   function zoom(factor, around) {
-    const center = around === undefined ? (view.cursor >= 0 && inView(view.cursor) ? story.time[view.cursor] : (view.t0 + view.t1) / 2) : around;
+    const center = around === undefined ? (view.cursor >= 0 && view.contains(view.cursor) ? story.time[view.cursor] : (view.t0 + view.t1) / 2) : around;
     setView(center - (center - view.t0) * factor, center + (view.t1 - center) * factor);
   }
   function pan(fraction) {
@@ -64,22 +66,17 @@
     view.onProof = false;
     setView(-story.end * 0.01, story.end * 1.01);
   }
-  function inView(i) { return story.time[i] >= view.t0 && story.time[i] <= view.t1; }
 
   // Chooses an event; `reveal` moves the view if it is not in it.
   function choose(i, reveal) {
     if (i < 0 || i >= story.count) return;
     view.cursor = i;
-    panel.firstCell = null;
     panel.show(i);
     $('time').value = formatTime(story.time[i]);
     for (const button of document.querySelectorAll('#broken [data-event]')) {
       button.classList.toggle('chosen', Number(button.dataset.event) === i);
     }
-    if (reveal && !inView(i)) {
-      const span = view.t1 - view.t0;
-      setView(story.time[i] - span / 2, story.time[i] + span / 2);
-    }
+    if (reveal && !view.contains(i)) centerOn(story.time[i]);
     redraw();
     rememberPlace();
   }
@@ -159,9 +156,9 @@
     $('facts').textContent = factsText();
     $('command').textContent = command;
     if (failed) fillViolation();
-    const settings = story.packed.settings.map(([name, value, standard]) => element('tr', {},
-      element('td', {}, name), element('td', {}, String(value)), element('td', {}, String(standard))));
-    $('settings').append(element('tr', {}, element('th', {}, 'setting'), element('th', {}, 'here'), element('th', {}, 'default')), ...settings);
+    const {settings} = story.packed;
+    const row = (tag, cells) => element('tr', {}, ...cells.map((cell) => element(tag, {}, String(cell))));
+    $('settings').append(row('th', ['setting', 'here', 'default']), ...settings.map((cells) => row('td', cells)));
     $('settings-count').textContent = String(settings.length);
     $('plan-text').textContent = story.packed.plan;
   }
@@ -209,15 +206,13 @@
 
   let searchText = null;
   function search(query) {
-    view.query = query.trim().toLowerCase();
+    query = query.trim().toLowerCase();
     view.matches = [];
-    if (view.query) {
-      if (!searchText) {
-        searchText = Array.from({length: story.count}, (_, i) => `${story.lane(i)} ${story.kindName(i)} ${story.text(i)}`.toLowerCase());
-      }
-      for (let i = 0; i < story.count; ++i) if (searchText[i].includes(view.query)) view.matches.push(i);
+    if (query) {
+      searchText ??= Array.from({length: story.count}, (_, i) => `${story.lane(i)} ${story.kindName(i)} ${story.text(i)}`.toLowerCase());
+      for (let i = 0; i < story.count; ++i) if (searchText[i].includes(query)) view.matches.push(i);
     }
-    $('match-count').textContent = view.query ? `${view.matches.length} found` : '';
+    $('match-count').textContent = query ? `${view.matches.length} found` : '';
     redraw();
   }
   function nextMatch(direction) {
@@ -245,7 +240,7 @@
     const time = Number(place.get('t')) * 1e6;
     if (!place.has('t') || !Number.isFinite(time)) return false;
     const span = Number(place.get('span')) * 1e6 || (view.t1 - view.t0 < story.end ? view.t1 - view.t0 : 1e6);
-    setView(time - span / 2, time + span / 2);
+    centerOn(time, span);
     const event = place.has('e') ? Number(place.get('e')) : -1;
     // An event's number holds only together with its time: the page may be another run's.
     if (Number.isInteger(event) && event >= 0 && event < story.count && Math.abs(story.time[event] - time) < 2) choose(event, true);
@@ -314,12 +309,18 @@
   const overviewDrag = (event) => {
     if (!(event.buttons & 1)) return;
     const x = event.clientX - $('overview').getBoundingClientRect().left;
-    const time = (x - GUTTER) / (timeline.width - GUTTER) * story.end;
-    const span = view.t1 - view.t0;
-    setView(time - span / 2, time + span / 2);
+    centerOn((x - GUTTER) / (timeline.width - GUTTER) * story.end);
   };
   $('overview').addEventListener('pointerdown', overviewDrag);
   $('overview').addEventListener('pointermove', overviewDrag);
+
+  let isThemeChosen = false;  // by the user; until then it follows the system's
+  function setTheme(isDark) {
+    document.documentElement.dataset.theme = isDark ? 'dark' : 'light';
+    timeline.readColours();
+    fillFilters();
+    redraw();
+  }
 
   const buttons = {
     'zoom-in': () => zoom(0.5), 'zoom-out': () => zoom(2), 'zoom-fit': fit,
@@ -328,13 +329,7 @@
     'next-match': () => nextMatch(1), 'previous-match': () => nextMatch(-1),
     'next-proof': () => goToProof(proofAt + 1), 'whole-proof': () => { if (story.proof.length) showViolation(); },
     'help': () => $('help-box').showModal(), 'help-close': () => $('help-box').close(),
-    'theme': () => {
-      const dark = getComputedStyle(document.documentElement).colorScheme.includes('dark');
-      document.documentElement.dataset.theme = dark ? 'light' : 'dark';
-      timeline.readColours();
-      fillFilters();
-      redraw();
-    },
+    'theme': () => { isThemeChosen = true; setTheme(document.documentElement.dataset.theme !== 'dark'); },
     'plan-save': () => {
       const link = element('a', {href: 'data:text/plain;charset=utf-8,' + encodeURIComponent(story.packed.plan), download: story.packed.seed ? `seed-${story.packed.seed}.plan` : 'run.plan'});
       link.click();
@@ -369,7 +364,7 @@
   });
   window.addEventListener('resize', redraw);
   window.addEventListener('hashchange', () => { if (location.hash !== ownHash) goToHash(); });
-  matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => { timeline.readColours(); redraw(); });
+  matchMedia('(prefers-color-scheme: dark)').addEventListener('change', (event) => { if (!isThemeChosen) setTheme(event.matches); });
 
   // ---- Begin
 

@@ -2,14 +2,6 @@
 // touches the document.
 'use strict';
 
-// Runs of numbers given as differences become the numbers.
-function runningSum(differences) {
-  const sums = new Float64Array(differences.length);
-  let sum = 0;
-  for (let i = 0; i < sums.length; ++i) sums[i] = sum += differences[i];
-  return sums;
-}
-
 // Where each text's numbers begin in a row of all numbers.
 function numberOffsets(templateOf, holes) {
   const offsets = new Uint32Array(templateOf.length + 1);
@@ -59,7 +51,8 @@ class Story {
     this.clients = packed.client.reduce((most, client) => Math.max(most, client), packed.clients);
     this.proof = packed.proof;
     this.count = packed.t.length;
-    this.time = runningSum(packed.t);  // microseconds
+    let now = 0;
+    this.time = Float64Array.from(packed.t, (difference) => now += difference);  // microseconds
     this.kind = Uint8Array.from(packed.kind);
     this.node = Uint8Array.from(packed.node);
     this.peer = Uint8Array.from(packed.peer);
@@ -75,7 +68,9 @@ class Story {
     this.nameLanes();
     this.unpackNumbers();
     this.unpackLogs();
-    this.derive();
+    this.deriveNodes();
+    this.deriveRelations();
+    this.deriveFaults();
   }
 
   what(i) { return this.packed.strings[this.packed.what[i]]; }
@@ -171,181 +166,150 @@ class Story {
   clientLane(client) { return 4 + this.nodes + client; }
   isClientLane(i) { return this.lanes[this.laneOf[i]].kind === 'client'; }
 
-  // The operation or call that an event begins, ends, or is a message of; undefined if there is none.
-  callOf(i) {
-    const K = this.KIND, kind = this.kind[i];
-    if (kind === K.invoke || kind === K.return) return this.calls.get('o' + this.number[i]);
-    if (kind === K.call || kind === K.call_end) return this.calls.get('c' + this.number[i]);
-    return this.calls.get(this.keyOfParent(i));
+  // Names the message ("m12"), request ("r3"), operation ("o4"), other call ("c7"), watch stream
+  // ("w2/5") or fault ("f1") that an event is about; null for other events.
+  keyOf(i) {
+    const K = this.KIND, n = this.number[i];
+    switch (this.kind[i]) {
+      case K.send: case K.receive: case K.duplicate: case K.lost: return (this.client[i] >= 0 ? 'r' : 'm') + n;
+      case K.request: case K.arrive: case K.answer: case K.reply: return 'r' + n;
+      case K.invoke: case K.return: return 'o' + n;
+      case K.call: case K.call_end: return 'c' + n;
+      case K.watch: return `w${this.node[i]}/${n}`;
+      case K.fault: case K.fault_end: return 'f' + n;
+      default: return null;
+    }
   }
+  // Names the operation or call that a request or a note belongs to.
   keyOfParent(i) {
     const {operation, call} = this.packed;
     return operation[i] ? 'o' + (operation[i] - 1) : call[i] ? 'c' + call[i] : null;
   }
-  faultOf(i) { return this.kind[i] === this.KIND.heal ? undefined : this.faultsByNumber.get(this.number[i]); }
+  // The operation or call that an event begins, ends, or is a message of; undefined if there is none.
+  callOf(i) { return this.calls.get(this.keyOfParent(i) || this.keyOf(i)); }
+  faultOf(i) { return this.faultsByKey.get(this.keyOf(i)); }
 
-  derive() {
+  eventsOfKind(...kinds) {
+    const events = [];
+    for (let i = 0; i < this.count; ++i) if (kinds.includes(this.kind[i])) events.push(i);
+    return events;
+  }
+
+  // By node: events with a state; spells of one role and term; of being down; of a pause; of disk
+  // work. A spell is {from, to, event, endEvent, ...}, with times in microseconds.
+  deriveNodes() {
     const K = this.KIND;
-    // By node: events with a state; spells of one role and term; of being down; of a pause; of disk
-    // work. A spell is {from, to, ...} in microseconds.
     this.byNode = Array.from({length: this.nodes + 1}, () => ({
-      starts: [], stateTime: [], stateEvent: [], roles: [], down: [], paused: [], disk: [], logEvents: []}));
-    // Arrows: {from, to: lanes, sent, arrived: times, sendEvent, endEvent, what, lost}
-    this.arrows = [];
-    // Operations of the history ("o4") and other calls ("c7"): {lane, row, from, to, outcome, invoke, return}
-    this.calls = new Map();
-    this.notes = [];       // and what else happens at a client outside its calls
-    this.executions = [];
-    this.faultsByNumber = new Map();
-    this.faults = [];
-    this.maxIndex = 1;
-    const open = {role: [], down: [], pause: [], log: [], state: []};
-    const sends = new Map(), requests = new Map(), answers = new Map(), faults = this.faultsByNumber;
-    this.related = new Map();  // "m12", "r3", "o4", "c7", "w2/5": events of a message, request, operation, call or watch stream
-    const relate = (key, i) => {
-      const list = this.related.get(key);
-      if (list) list.push(i); else this.related.set(key, [i]);
-    };
-    const close = (kind, node, now, event) => {
-      if (open[kind][node]) Object.assign(open[kind][node], {to: now, endEvent: event});
-      open[kind][node] = null;
-    };
-    const begin = (kind, node, spell, list) => {
-      spell.to = this.end;
-      spell.endEvent = this.count;  // which is none
-      open[kind][node] = spell;
-      list.push(spell);
-    };
+      starts: [], stateTime: [], stateEvent: [], roles: [], down: [], paused: [], disk: [], logEvents: [], open: {}}));
     for (let i = 0; i < this.count; ++i) {
-      const now = this.time[i], node = this.node[i], of = this.byNode[node], n = this.number[i];
+      const now = this.time[i], of = this.byNode[this.node[i]];
+      const close = (kind) => {
+        if (of.open[kind]) Object.assign(of.open[kind], {to: now, endEvent: i});
+        of.open[kind] = null;
+      };
+      // Unless it is closed, it lasts to the end of the run.
+      const begin = (kind, list, fields) => {
+        close(kind);
+        list.push(of.open[kind] = {from: now, to: this.end, event: i, endEvent: this.count, ...fields});
+      };
       switch (this.kind[i]) {
         case K.start:
-          close('down', node, now, i);
+          close('down');
           of.starts.push(i);
           of.logEvents.push(i);
           break;
         case K.crash:
-          for (const kind of ['role', 'log', 'state', 'down']) close(kind, node, now, i);
-          begin('down', node, {from: now, what: this.what(i), event: i}, of.down);
+          ['role', 'log', 'state'].forEach(close);
+          begin('down', of.down, {what: this.what(i)});
           break;
         case K.pause:
-          if (!open.pause[node]) begin('pause', node, {from: now, event: i}, of.paused);
+          if (!of.open.pause) begin('pause', of.paused);
           break;
         case K.resume:
-          close('pause', node, now, i);
+          close('pause');
           break;
         case K.state: {
-          const s = this.state(i), role = open.role[node];
+          const {role, term} = this.state(i);
           of.stateTime.push(now);
           of.stateEvent.push(i);
-          this.maxIndex = Math.max(this.maxIndex, s.last, s.commit);
-          if (!role || role.role !== s.role || role.term !== s.term) {
-            close('role', node, now);
-            begin('role', node, {from: now, role: s.role, term: s.term, event: i}, of.roles);
-          }
+          if (of.open.role?.role !== role || of.open.role.term !== term) begin('role', of.roles, {role, term});
           break;
         }
         case K.append: case K.reset: case K.compact: case K.vote:
           of.logEvents.push(i);
           break;
         case K.log_begin:
-          close('log', node, now);
-          begin('log', node, {from: now, event: i, what: 'log'}, of.disk);
+          begin('log', of.disk, {file: 'log'});
           break;
         case K.log_end:
-          close('log', node, now);
+          close('log');
           of.logEvents.push(i);
           break;
         case K.state_begin:
-          close('state', node, now);
-          begin('state', node, {from: now, event: i, what: this.what(i)}, of.disk);
+          begin('state', of.disk, {file: 'state'});
           break;
         case K.state_end:
-          close('state', node, now);
-          break;
-        case K.send:
-          sends.set(n, i);
-          relate('m' + n, i);
-          break;
-        case K.receive: case K.lost: case K.duplicate: {
-          if (this.client[i] >= 0) {
-            relate('r' + n, i);
-            const sent = answers.has(n) ? answers.get(n) : requests.get(n);
-            if (sent !== undefined) this.addArrow(sent, i, 'client', true);
-            break;
-          }
-          relate('m' + n, i);
-          const sent = sends.get(n);
-          if (sent !== undefined && this.kind[i] !== K.duplicate) {
-            this.addArrow(sent, i, this.what(i), this.kind[i] === K.lost);
-          }
-          break;
-        }
-        case K.invoke: case K.call: {
-          const key = (this.kind[i] === K.call ? 'c' : 'o') + n;
-          this.calls.set(key, {lane: this.laneOf[i], from: now, to: this.end, outcome: 'in flight', invoke: i, return: -1});
-          relate(key, i);
-          break;
-        }
-        case K.return: case K.call_end: {
-          const key = (this.kind[i] === K.call_end ? 'c' : 'o') + n;
-          if (this.calls.has(key)) Object.assign(this.calls.get(key), {to: now, outcome: this.what(i), return: i});
-          relate(key, i);
-          break;
-        }
-        case K.note:
-          this.notes.push(i);
-          if (this.keyOfParent(i)) relate(this.keyOfParent(i), i);
-          break;
-        case K.watch:
-          if (this.client[i] >= 0) this.notes.push(i);
-          relate(`w${node}/${n}`, i);
-          break;
-        case K.execute:
-          this.executions.push(i);
-          break;
-        case K.request: case K.arrive: case K.answer: case K.reply: {
-          relate('r' + n, i);
-          if (this.keyOfParent(i)) relate(this.keyOfParent(i), i);
-          if (this.kind[i] === K.request) requests.set(n, i);
-          if (this.kind[i] === K.answer) answers.set(n, i);
-          if (this.kind[i] === K.arrive && requests.has(n)) this.addArrow(requests.get(n), i, 'client', false);
-          if (this.kind[i] === K.reply && answers.has(n)) this.addArrow(answers.get(n), i, 'client', false);
-          break;
-        }
-        case K.fault: {
-          const fault = {what: this.what(i), node, peer: this.peer[i], group: this.packed.group[i],
-                         client: this.client[i],
-                         from: now, to: now, event: i, text: this.text(i), number: n};
-          // Until it is told to end; those that end by themselves as long as they say.
-          const lasts = / for=([0-9.]+)/.exec(fault.text);
-          if (lasts) fault.to = Math.min(this.end, now + Number(lasts[1]) * 1e6);
-          faults.set(n, fault);
-          this.faults.push(fault);
-          break;
-        }
-        case K.fault_end:
-          if (faults.has(n)) faults.get(n).to = now;
+          close('state');
           break;
       }
     }
+    this.notices = this.eventsOfKind(K.notice);
+    this.noticeTime = Float64Array.from(this.notices, (i) => this.time[i]);
+    this.executions = this.eventsOfKind(K.execute);
+  }
+
+  deriveRelations() {
+    const K = this.KIND;
+    this.related = new Map();  // by key: its events; of an operation or a call also its requests and notes
+    this.arrows = [];          // {from, to: lanes, sent, arrived: times, sendEvent, endEvent, what, lost}
+    this.calls = new Map();    // by key: {lane, row, from, to, outcome, invoke, return}
+    // The kinds of event that end an arrow, and those that begin it.
+    const arrowBegins = {[K.receive]: [K.send], [K.arrive]: [K.request], [K.reply]: [K.answer], [K.lost]: [K.send, K.request, K.answer]};
+    const relate = (key, i) => {
+      if (this.related.has(key)) this.related.get(key).push(i); else if (key) this.related.set(key, [i]);
+    };
+    for (let i = 0; i < this.count; ++i) {
+      const kind = this.kind[i], key = this.keyOf(i), earlier = this.related.get(key) || [];
+      const sent = arrowBegins[kind] && earlier.findLast((j) => arrowBegins[kind].includes(this.kind[j]));
+      if (sent !== undefined) this.addArrow(sent, i);
+      if (kind === K.invoke || kind === K.call) {
+        this.calls.set(key, {lane: this.laneOf[i], from: this.time[i], to: this.end, outcome: 'in flight', invoke: i, return: -1});
+      } else if (this.calls.has(key)) {
+        Object.assign(this.calls.get(key), {to: this.time[i], outcome: this.what(i), return: i});
+      }
+      relate(key, i);
+      // Only the first event of a request knows its operation.
+      relate(this.keyOfParent(key?.startsWith('r') ? this.related.get(key)[0] : i), i);
+    }
+    // Notes, and what else happens at a client outside its calls.
+    this.notes = this.eventsOfKind(K.note, K.watch).filter((i) => this.isClientLane(i));
     this.arrows.sort((a, b) => a.sent - b.sent);
     this.arrowSent = Float64Array.from(this.arrows, (arrow) => arrow.sent);
-    this.notices = [];
-    for (let i = 0; i < this.count; ++i) if (this.kind[i] === K.notice) this.notices.push(i);
-    this.noticeTime = Float64Array.from(this.notices, (i) => this.time[i]);
     this.longestArrow = this.arrows.reduce((most, arrow) => Math.max(most, arrow.arrived - arrow.sent), 0);
     this.messageKinds = [...new Set(this.arrows.map((arrow) => arrow.what))].sort();
-    this.faultKinds = [...new Set(this.faults.map((fault) => fault.what))].sort();
     this.callList = [...this.calls.values()];
     for (const lane of this.lanes) {
       if (lane.kind === 'client') lane.rows = stackInRows(this.callList.filter((call) => call.lane === lane.number), 3, 0);
     }
-    this.faultRows = stackInRows(this.faults, 4, this.end / 200);
-    this.buildRequestsOfOperations();
   }
 
-  addArrow(sendEvent, endEvent, what, lost) {
+  deriveFaults() {
+    this.faults = this.eventsOfKind(this.KIND.fault).map((i) => {
+      const from = this.time[i], text = this.text(i);
+      // Until the event of its end; those that end by themselves as long as they say.
+      const end = this.related.get(this.keyOf(i)).findLast((j) => this.kind[j] === this.KIND.fault_end);
+      const lasts = / for=([0-9.]+)/.exec(text);
+      const to = end > i ? this.time[end] : lasts ? Math.min(this.end, from + Number(lasts[1]) * 1e6) : from;
+      return {what: this.what(i), node: this.node[i], peer: this.peer[i], group: this.packed.group[i], client: this.client[i],
+              from, to, event: i, text};
+    });
+    this.faultsByKey = new Map(this.faults.map((fault) => [this.keyOf(fault.event), fault]));
+    this.faultKinds = [...new Set(this.faults.map((fault) => fault.what))].sort();
+    this.faultRows = stackInRows(this.faults, 4, this.end / 200);
+  }
+
+  addArrow(sendEvent, endEvent) {
+    const what = this.client[endEvent] >= 0 ? 'client' : this.what(endEvent), lost = this.kind[endEvent] === this.KIND.lost;
     const from = this.laneOf[sendEvent];
     const to = !lost ? this.laneOf[endEvent]
         : this.client[endEvent] < 0 ? this.nodeLane(this.peer[endEvent])
@@ -354,69 +318,36 @@ class Story {
                       endEvent, what, lost});
   }
 
-  // Arrivals and answers know their request only: bring them to its operation.
-  buildRequestsOfOperations() {
-    for (const [key, events] of this.related) {
-      if (key[0] !== 'r') continue;
-      const list = this.related.get(this.keyOfParent(events[0]));
-      if (list) for (const i of events) if (!list.includes(i)) list.push(i);
-    }
-    for (const [key, events] of this.related) if (key[0] === 'o' || key[0] === 'c') events.sort((a, b) => a - b);
-  }
-
   // Events that belong together with event i: the same message; the request and its operation; the
   // write and what made it durable; the same fault.
   relatedTo(i) {
-    const K = this.KIND, n = this.number[i];
-    const found = new Set();
-    const add = (list) => { for (const j of list || []) if (j !== i) found.add(j); };
-    switch (this.kind[i]) {
-      case K.send: case K.receive: case K.duplicate:
-        add(this.related.get('m' + n));
-        break;
-      case K.lost:
-        add(this.related.get((this.client[i] >= 0 ? 'r' : 'm') + n));
-        break;
+    return [...new Set(this.findRelated(i))].filter((j) => j !== i && j >= 0).sort((a, b) => a - b);
+  }
+
+  // May hold i, duplicates, and -1 for an event that is missing.
+  findRelated(i) {
+    const K = this.KIND, kind = this.kind[i], n = this.number[i];
+    const same = this.related.get(this.keyOf(i)) || [];
+    switch (kind) {
       case K.request: case K.arrive: case K.answer: case K.reply: {
-        add(this.related.get('r' + n));
-        const call = this.callOf(this.related.get('r' + n)[0]);
-        if (call) add([call.invoke, call.return]);
-        break;
+        const call = this.callOf(same[0]);
+        return call ? [...same, call.invoke, call.return] : same;
       }
-      case K.invoke: case K.return:
-        add(this.related.get('o' + n));
-        break;
-      case K.call: case K.call_end:
-        add(this.related.get('c' + n));
-        break;
       case K.note:
-        add(this.around(this.related.get(this.keyOfParent(i)) || [], i));
-        break;
+        return this.around(this.related.get(this.keyOfParent(i)) || [], i);
       case K.watch:
-        add(this.around(this.related.get(`w${this.node[i]}/${n}`), i));
-        break;
-      case K.vote: case K.reset: case K.append: case K.compact:
-        add([this.nextOf(i, (j) => this.kind[j] === K.log_end && this.number[j] >= n)]);
-        break;
-      case K.log_begin: case K.state_begin:
-        add([this.nextOf(i, (j) => this.kind[j] === this.kind[i] + 1 && this.number[j] >= n)]);
-        break;
-      case K.log_end: case K.state_end:
-        for (let j = i - 1; j >= 0; --j) {
-          if (this.node[j] === this.node[i] && this.kind[j] === this.kind[i] - 1) {
-            found.add(j);
-            break;
-          }
-        }
-        break;
-      case K.fault: case K.fault_end:
-        for (let j = 0; j < this.count; ++j) {
-          if ((this.kind[j] === K.fault || this.kind[j] === K.fault_end) && this.number[j] === n) add([j]);
-        }
-        break;
+        return this.around(same, i);
+      case K.vote: case K.reset: case K.append: case K.compact: case K.log_begin:
+        return [this.nextOf(i, (j) => this.kind[j] === K.log_end && this.number[j] >= n)];
+      case K.state_begin:
+        return [this.nextOf(i, (j) => this.kind[j] === K.state_end && this.number[j] >= n)];
+      case K.log_end: case K.state_end: {
+        const begin = kind === K.log_end ? K.log_begin : K.state_begin;
+        return [this.kind.subarray(0, i).findLastIndex((each, j) => each === begin && this.node[j] === this.node[i])];
+      }
+      default:
+        return same;
     }
-    found.delete(-1);
-    return [...found].sort((a, b) => a - b);
   }
 
   // Of the events of a stream, the first and those near event i.
@@ -436,33 +367,23 @@ class Story {
   }
 
   // What a node was just after event i: its state, its log in memory and what of it is on its disk.
-  // Logs are {base, baseTerm, entries}, of which entries[0] has index base + 1.
+  // Logs are {base, entries}, of which entries[0] has index base + 1.
   nodeAt(node, i) {
-    const K = this.KIND, of = this.byNode[node];
-    const result = Object.assign(this.nodeSummaryAt(node, i), {
-      node, memory: {base: 0, baseTerm: 0, entries: []}, disk: {base: 0, baseTerm: 0, entries: []}});
-    const last = upperBound(of.logEvents, i);
-    let from = last;
-    while (from > 0 && this.kind[of.logEvents[from - 1]] !== K.start) --from;
-    from = Math.max(0, from - 1);
-    let pending = [];
-    for (let at2 = from; at2 < last; ++at2) {
-      const event = of.logEvents[at2];
-      if (this.kind[event] === K.log_end) {
-        while (pending.length && this.number[pending[0]] <= this.number[event]) {
-          this.applyLog(result.disk, pending.shift());
-        }
-        continue;
-      }
-      this.applyLog(result.memory, event);
+    const K = this.KIND, {starts, logEvents} = this.byNode[node];
+    const memory = {base: 0, entries: []}, disk = {base: 0, entries: []};
+    const start = starts[upperBound(starts, i) - 1] ?? 0;
+    const pending = [];  // in memory only
+    for (const event of logEvents.slice(upperBound(logEvents, start - 1), upperBound(logEvents, i))) {
+      this.applyLog(memory, event);
       if (this.kind[event] === K.start) {
-        pending = [];
-        this.applyLog(result.disk, event);
+        this.applyLog(disk, event);
+      } else if (this.kind[event] === K.log_end) {
+        while (pending.length && this.number[pending[0]] <= this.number[event]) this.applyLog(disk, pending.shift());
       } else {
         pending.push(event);
       }
     }
-    return result;
+    return {...this.nodeSummaryAt(node, i), node, memory, disk};
   }
 
   // The same without the log, which takes longer.
@@ -484,7 +405,6 @@ class Story {
       case K.start:
       case K.reset:
         log.base = this.index(i);
-        log.baseTerm = this.packed.base_term[i];
         log.entries = this.kind[i] === K.start ? this.entriesOf.get(i).slice() : [];
         break;
       case K.append:
@@ -494,7 +414,6 @@ class Story {
       case K.compact:
         log.entries.splice(0, this.index(i) - log.base);
         log.base = this.index(i);
-        log.baseTerm = this.packed.base_term[i];
         break;
     }
   }

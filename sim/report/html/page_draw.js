@@ -12,6 +12,7 @@ const BAND = 17;           // height of a role's band
 
 const ROLE_SIGN = {'leader': '★', 'candidate': '◆', 'pre-candidate': '◇', 'follower': '●'};
 const DOWN_WORDS = {'power': '✕ no power', 'process': '✕ killed', 'stop': '✕ stopped by itself', 'given-up': '✕ given up'};
+const NOTICE_SIGN = {'became-leader': '★', 'truncated-log': '✂', 'snapshot-installed': '⬇', 'snapshot-rejected': '⚠', 'stepped-down': '▽'};
 const MESSAGE_COLOURS = ['--m1', '--m2', '--m3', '--m4', '--m5', '--m6', '--m7', '--m8', '--m9', '--m10'];
 
 function formatTime(us, step) {
@@ -19,10 +20,45 @@ function formatTime(us, step) {
   return (us / 1e6).toFixed(digits);
 }
 
+function fillBox(g, style, alpha, ...box) {
+  g.fillStyle = style;
+  g.globalAlpha = alpha;
+  g.fillRect(...box);
+  g.globalAlpha = 1;
+}
+
+function strokeBox(g, colour, width, ...box) {
+  g.strokeStyle = colour;
+  g.lineWidth = width;
+  g.strokeRect(...box);
+}
+
+// Each of `lines` is a list of points [x, y].
+function makePath(g, lines) {
+  g.beginPath();
+  for (const points of lines) points.forEach(([x, y], i) => i ? g.lineTo(x, y) : g.moveTo(x, y));
+}
+
+function strokeLines(g, lines, {colour, width = 1, alpha = 1, dash = []}) {
+  g.strokeStyle = colour;
+  g.lineWidth = width;
+  g.globalAlpha = alpha;
+  g.setLineDash(dash);
+  makePath(g, lines);
+  g.stroke();
+  g.setLineDash([]);
+  g.globalAlpha = 1;
+}
+
+function fillPolygon(g, colour, points) {
+  g.fillStyle = colour;
+  makePath(g, [points]);
+  g.fill();
+}
+
 class Timeline {
   constructor(story, explanation, view, canvas, axis, overview) {
     Object.assign(this, {story, explanation, view, canvas, axis, overview});
-    this.patterns = {};
     this.drawn = {arrows: 0, density: false, points: 0, lanes: 0, frame_ms: 0};
   }
 
@@ -151,7 +187,8 @@ class Timeline {
     for (const lane of this.lanes) if (lane.kind === 'node') this.drawNode(g, lane);
     this.drawArrows(g);
     this.drawCalls(g);
-    this.drawData(g);
+    this.drawMarks(g, this.story.notes, this.colours.faint);
+    this.drawMarks(g, this.story.executions, this.colours.commit);
     this.drawPoints(g);
     this.drawRelated(g);
     this.drawEnd(g);
@@ -170,43 +207,29 @@ class Timeline {
     const wanted = span / Math.max(2, (this.width - GUTTER) / 110);
     let step = Math.pow(10, Math.ceil(Math.log10(Math.max(1, wanted))));
     for (const smaller of [step / 5, step / 2]) if (smaller >= wanted && smaller >= 1) { step = smaller; break; }
-    this.tick = step;
+    this.ticks = [];  // their x
     g.fillStyle = colours.ink;
     g.fillText('seconds', 8, 11);
-    g.strokeStyle = colours.line;
     g.textAlign = 'center';
     for (let t = Math.ceil(view.t0 / step) * step; t <= view.t1; t += step) {
       const x = this.x(t);
-      if (x < GUTTER) continue;
-      g.beginPath();
-      g.moveTo(x, 17);
-      g.lineTo(x, 22);
-      g.stroke();
+      if (x >= GUTTER) strokeLines(g, [[[x, 17], [x, 22]]], {colour: colours.line});
       if (x > GUTTER + 18 && x < this.width - 22) g.fillText(formatTime(t, step), x, 9);
+      this.ticks.push(x);
     }
     g.textAlign = 'left';
   }
 
+  // A line through all lanes.
+  vertical(x) { return [[x, 0], [x, this.height]]; }
+
   drawLanes(g) {
     const {colours, view} = this;
     this.lanes.forEach((lane, i) => {
-      if (lane.kind === 'node' || i % 2) {
-        g.fillStyle = colours.lane;
-        g.fillRect(0, lane.y, this.width, lane.height - (lane.kind === 'node' ? 4 : 0));
-      }
+      if (lane.kind === 'node' || i % 2) fillBox(g, colours.lane, 1, 0, lane.y, this.width, lane.height - (lane.kind === 'node' ? 4 : 0));
     });
-    g.strokeStyle = colours.line;
-    g.lineWidth = 1;
-    g.globalAlpha = 0.5;
-    g.beginPath();
-    for (let t = Math.ceil(view.t0 / this.tick) * this.tick; t <= view.t1; t += this.tick) {
-      const x = Math.round(this.x(t)) + 0.5;
-      if (x < GUTTER) continue;
-      g.moveTo(x, 0);
-      g.lineTo(x, this.height);
-    }
-    g.stroke();
-    g.globalAlpha = 1;
+    const grid = this.ticks.map((x) => Math.round(x) + 0.5).filter((x) => x >= GUTTER);
+    strokeLines(g, grid.map((x) => this.vertical(x)), {colour: colours.line, alpha: 0.5});
     for (const lane of this.lanes) {
       if (lane.kind === 'node') this.drawNodeName(lane, view.cursor);
       else this.labels.add(lane.title, colours.ink, [{x: 8, y: lane.y + lane.height / 2}], {rank: RANK.name, room: GUTTER - 10});
@@ -240,6 +263,9 @@ class Timeline {
     return [left, Math.max(left + 1.5, Math.min(this.width, this.x(spell.to)))];
   }
 
+  // [spell, left edge, right edge] of those that are visible.
+  inView(spells) { return spells.filter((spell) => this.visible(spell)).map((spell) => [spell, ...this.edges(spell)]); }
+
   // A label between two edges, in the first of the rows `ys` that is free.
   label(text, left, right, ys, colour, options) {
     if (right - left < 14) return;
@@ -249,14 +275,10 @@ class Timeline {
   drawNode(g, lane) {
     const {colours, story} = this;
     const of = story.byNode[lane.node];
-    for (const spell of of.roles) {
-      if (!this.visible(spell)) continue;
-      const [left, right] = this.edges(spell);
-      g.fillStyle = colours[spell.role];
-      g.fillRect(left, lane.y, right - left, BAND);
+    for (const [spell, left, right] of this.inView(of.roles)) {
+      fillBox(g, colours[spell.role], 1, left, lane.y, right - left, BAND);
       if (right - left < 5) continue;
-      g.fillStyle = colours.ground;
-      g.fillRect(left, lane.y, 1, BAND);
+      fillBox(g, colours.ground, 1, left, lane.y, 1, BAND);
       const sign = ROLE_SIGN[spell.role];
       const ink = colours['on-' + spell.role];
       const text = right - left < 60 ? `${sign} ${spell.term}` : `${sign} ${spell.role}, term ${spell.term}`;
@@ -266,26 +288,15 @@ class Timeline {
       this.drawIndexes(g, lane, of);
       this.drawDisk(g, lane, of.disk);
     }
-    for (const spell of of.down) {
-      if (!this.visible(spell)) continue;
-      const [left, right] = this.edges(spell);
+    for (const [spell, left, right] of this.inView(of.down)) {
       this.cover(g, lane, left, right, colours.down, '/', DOWN_WORDS[spell.what] || '✕ ' + spell.what);
     }
-    for (const spell of of.paused) {
-      if (!this.visible(spell)) continue;
-      const [left, right] = this.edges(spell);
-      this.cover(g, lane, left, right, colours.pause, '|', '‖ paused');
-    }
+    for (const [, left, right] of this.inView(of.paused)) this.cover(g, lane, left, right, colours.pause, '|', '‖ paused');
   }
 
   cover(g, lane, left, right, colour, direction, text) {
-    g.globalAlpha = 0.35;
-    g.fillStyle = colour;
-    g.fillRect(left, lane.y, right - left, lane.height - 4);
-    g.globalAlpha = 0.5;
-    g.fillStyle = this.stripes(g, colour, direction, 9);
-    g.fillRect(left, lane.y, right - left, lane.height - 4);
-    g.globalAlpha = 1;
+    fillBox(g, colour, 0.35, left, lane.y, right - left, lane.height - 4);
+    fillBox(g, this.stripes(g, colour, direction, 9), 0.5, left, lane.y, right - left, lane.height - 4);
     if (right - left > 44) {
       this.label(text, left + 2, right, [lane.y + (lane.compact ? BAND / 2 : 51)], this.colours.ink, {backing: this.colours.ground});
     }
@@ -294,14 +305,11 @@ class Timeline {
   // Writes to log.db, and to state.db above; those that share a pixel are drawn once.
   drawDisk(g, lane, spells) {
     const ends = {log: -1, state: -1};
-    for (const spell of spells) {
-      if (!this.visible(spell)) continue;
-      const file = spell.what === 'log' ? 'log' : 'state';
-      const [left, right] = this.edges(spell);
+    for (const [{file}, left, right] of this.inView(spells)) {
       if (right <= ends[file] + 0.7) continue;
       ends[file] = right;
-      g.fillStyle = file === 'log' ? this.colours.disk : this.colours.applied;
-      g.fillRect(left, lane.y + lane.height - (file === 'log' ? 8 : 12), right - left, 3);
+      const [colour, above] = file === 'log' ? [this.colours.disk, 8] : [this.colours.applied, 12];
+      fillBox(g, colour, 1, left, lane.y + lane.height - above, right - left, 3);
     }
   }
 
@@ -312,9 +320,8 @@ class Timeline {
     const low = this.indexLow, range = Math.max(1, this.indexHigh - low);
     const first = upperBound(of.stateTime, view.t0) - 1, last = upperBound(of.stateTime, view.t1) - 1;
     if (last < 0) return;
-    // Places and which of the states holds there.
-    const xs = [], at = [];
-    const add = (x, state) => { xs.push(x); at.push(story.stateAt[of.stateEvent[state]]); };
+    const steps = [];  // places, and the state that holds from there
+    const add = (x, at) => steps.push({x, state: story.state(of.stateEvent[at])});
     if (first >= 0) add(GUTTER, first);
     if (last - first <= this.width - GUTTER) {
       for (let i = first + 1; i <= last; ++i) add(this.x(of.stateTime[i]), i);
@@ -326,37 +333,32 @@ class Timeline {
         add(x, i);
       }
     }
-    for (const [field, name, width] of [[4, 'last', 1], [6, 'commit', 1.6], [7, 'applied', 1]]) {
-      g.strokeStyle = colours[name];
-      g.lineWidth = width;
-      g.setLineDash(name === 'applied' && xs.length < 300 ? [3, 2] : []);
-      g.beginPath();
+    for (const [name, width] of [['last', 1], ['commit', 1.6], ['applied', 1]]) {
+      const points = [];
       let before = null;
-      for (let i = 0; i < xs.length; ++i) {
-        const y = bottom - (Math.max(low, story.states[at[i] + field]) - low) / range * height;
-        if (before === null) g.moveTo(xs[i], y);
-        else if (y !== before) { g.lineTo(xs[i], before); g.lineTo(xs[i], y); }
+      for (const {x, state} of steps) {
+        const y = bottom - (Math.max(low, state[name]) - low) / range * height;
+        if (before === null) points.push([x, y]);
+        else if (y !== before) points.push([x, before], [x, y]);
         before = y;
       }
-      g.lineTo(this.width, before);
-      g.stroke();
+      points.push([this.width, before]);
+      strokeLines(g, [points], {colour: colours[name], width, dash: name === 'applied' && steps.length < 300 ? [3, 2] : []});
     }
-    g.setLineDash([]);
   }
 
   // The indexes between which the steps are drawn: those of all nodes within the view.
   findIndexRange() {
     const {story, view} = this;
     let low = Infinity, high = 0;
-    for (let node = 1; node <= story.nodes; ++node) {
-      const of = story.byNode[node];
+    for (const of of story.byNode) {
       const first = Math.max(0, upperBound(of.stateTime, view.t0) - 1);
       const last = upperBound(of.stateTime, view.t1) - 1;
       for (const at of [first, last]) {
         if (at < 0 || at >= of.stateEvent.length) continue;
-        const s = story.stateAt[of.stateEvent[at]];
-        low = Math.min(low, story.states[s + 7], story.states[s + 6]);
-        high = Math.max(high, story.states[s + 4], story.states[s + 6]);
+        const s = story.state(of.stateEvent[at]);
+        low = Math.min(low, s.applied, s.commit);
+        high = Math.max(high, s.last, s.commit);
       }
     }
     this.indexLow = low === Infinity ? 0 : low;
@@ -375,34 +377,22 @@ class Timeline {
     for (let at = from; at < to; ++at) {
       const i = few ? at : story.notices[at];
       const kind = story.kind[i];
-      const notice = kind === K.notice;
       if (!view.shows(i)) continue;
       const y = this.eventY(i);
       if (y === null || kind === K.verdict) continue;
       const x = this.x(story.time[i]);
-      if (notice) {
-        const what = story.what(i);
-        const sign = {'became-leader': '★', 'truncated-log': '✂', 'snapshot-installed': '⬇',
-                      'snapshot-rejected': '⚠', 'stepped-down': '▽'}[what];
-        if (!sign && !few) continue;
-        if (sign) {
-          this.labels.add(sign, colours.ink, [{x, y: y - 1, align: 0.5}], {font: FONTS.sign, left: GUTTER});
-          continue;
-        }
-      }
+      const sign = kind === K.notice && NOTICE_SIGN[story.what(i)];
+      if (sign) this.labels.add(sign, colours.ink, [{x, y: y - 1, align: 0.5}], {font: FONTS.sign, left: GUTTER});
+      if (sign || !few) continue;
       ++this.drawn.points;
       g.fillStyle = colours.ink;
       g.beginPath();
       g.arc(x, y, kind === K.state ? 1.4 : 2.1, 0, 7);
       g.fill();
     }
-    for (const i of view.matches) {
-      if (story.time[i] < view.t0 || story.time[i] > view.t1) continue;
+    for (const i of view.matches.filter(view.contains)) {
       const y = this.eventY(i);
-      if (y === null) continue;
-      g.strokeStyle = colours.cursor;
-      g.lineWidth = 1.5;
-      g.strokeRect(this.x(story.time[i]) - 4, y - 4, 8, 8);
+      if (y !== null) strokeBox(g, colours.cursor, 1.5, this.x(story.time[i]) - 4, y - 4, 8, 8);
     }
   }
 
@@ -420,9 +410,9 @@ class Timeline {
     const {story, view, colours} = this;
     if (view.cursor < 0) return;
     const chain = new Set([view.cursor, ...story.relatedTo(view.cursor)]);
-    this.forArrows(view.t0, view.t1, (arrow) => {
+    for (const arrow of this.arrows) {
       if (chain.has(arrow.sendEvent) && chain.has(arrow.endEvent)) this.drawArrow(g, arrow, 1, 2.6);
-    });
+    }
     for (const i of chain) this.ring(g, i, colours.cursor, i === view.cursor ? 6 : 4.5);
   }
 
@@ -430,27 +420,14 @@ class Timeline {
   drawEnd(g) {
     const x = this.x(this.story.end);
     if (x >= this.width) return;
-    g.fillStyle = this.colours.ground;
-    g.fillRect(x + 1, 0, this.width - x, this.height);
-    g.strokeStyle = this.colours.faint;
-    g.lineWidth = 1;
-    g.beginPath();
-    g.moveTo(x + 1.5, 0);
-    g.lineTo(x + 1.5, this.height);
-    g.stroke();
+    fillBox(g, this.colours.ground, 1, x + 1, 0, this.width - x, this.height);
+    strokeLines(g, [this.vertical(x + 1.5)], {colour: this.colours.faint});
     this.label('end', x + 3, this.width, [12], this.colours.faint, {rank: RANK.minor});
   }
 
   drawCursor(g) {
     const {story, view, colours} = this;
-    if (view.cursor < 0) return;
-    const x = this.x(story.time[view.cursor]);
-    g.strokeStyle = colours.cursor;
-    g.lineWidth = 1.5;
-    g.beginPath();
-    g.moveTo(x, 0);
-    g.lineTo(x, this.height);
-    g.stroke();
+    if (view.cursor >= 0) strokeLines(g, [this.vertical(this.x(story.time[view.cursor]))], {colour: colours.cursor, width: 1.5});
   }
 
   // ---- What is at a place
@@ -465,8 +442,7 @@ class Timeline {
       if (d < distance) { distance = d; best = i; }
     };
     const last = upperBound(story.time, time + reach);
-    let seen = 0;
-    for (let i = upperBound(story.time, time - reach); i < last && seen < 20000; ++i, ++seen) {
+    for (let i = upperBound(story.time, time - reach), seen = 0; i < last && seen < 20000; ++i, ++seen) {
       if (!view.shows(i)) continue;
       const y = this.eventY(i);
       if (y === null) continue;
@@ -484,14 +460,14 @@ class Timeline {
     }
     if (this.drawn.density) return -1;
     distance = 36;
-    this.forArrows(view.t0, view.t1, (arrow) => {
+    for (const arrow of this.arrows) {
       const x0 = this.x(arrow.sent), x1 = this.x(arrow.arrived);
       const y0 = this.laneOf[arrow.from].anchor, y1 = this.laneOf[arrow.to].anchor;
       const length = (x1 - x0) ** 2 + (y1 - y0) ** 2 || 1;
       const along = Math.max(0, Math.min(1, ((px - x0) * (x1 - x0) + (py - y0) * (y1 - y0)) / length));
       const d = (x0 + along * (x1 - x0) - px) ** 2 + (y0 + along * (y1 - y0) - py) ** 2;
       offer(arrow.sendEvent, d);
-    });
+    }
     return best;
   }
 }

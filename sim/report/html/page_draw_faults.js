@@ -12,18 +12,13 @@ Object.assign(Timeline.prototype, {
 
   drawFaults(g) {
     const {story, view, colours} = this;
-    for (const fault of story.faults) {
-      if (view.hiddenFaults.has(fault.what) || !this.visible(fault)) continue;
-      const [left, right] = this.edges(fault);
+    for (const [fault, left, right] of this.inView(story.faults)) {
+      if (view.hiddenFaults.has(fault.what)) continue;
       const y = this.faultY(fault);
       const clock = fault.what.startsWith('clock');
       const colour = clock ? colours.clock : fault.what.startsWith('crash') ? colours.unknown : colours.fault;
-      g.globalAlpha = 0.28;
-      g.fillStyle = colour;
-      g.fillRect(left, y, right - left, FAULT_ROW - 2);
-      g.globalAlpha = 1;
-      g.fillStyle = colour;
-      g.fillRect(left, y, 2.5, FAULT_ROW - 2);
+      fillBox(g, colour, 0.28, left, y, right - left, FAULT_ROW - 2);
+      fillBox(g, colour, 1, left, y, 2.5, FAULT_ROW - 2);
       if (!this.explanation.letter(fault)) this.label(fault.text, left, right, [y + FAULT_ROW / 2 - 1], colours.ink);
       this.shadeLanes(g, fault, left, right);
     }
@@ -32,28 +27,18 @@ Object.assign(Timeline.prototype, {
   // A fault lies over the lanes that it concerns: the groups of a partition are told apart by the
   // direction of their stripes, everything else by its label.
   shadeLanes(g, fault, left, right) {
-    const {colours} = this;
+    const {colours} = this, clock = fault.what.startsWith('clock');
     const band = (node, colour, direction, text) => {
       const lane = this.laneOf[this.story.nodeLane(node)];
       if (!lane || lane.compact) return;
-      g.globalAlpha = 0.16;
-      g.fillStyle = colour;
-      g.fillRect(left, lane.y + BAND, right - left, lane.height - 4 - BAND);
-      g.globalAlpha = 0.55;
-      g.fillStyle = this.stripes(g, colour, direction, 8);
-      g.fillRect(left, lane.y + BAND, right - left, 5);
-      g.fillRect(left, lane.y + lane.height - 9, right - left, 5);
-      g.globalAlpha = 1;
+      fillBox(g, colour, 0.16, left, lane.y + BAND, right - left, lane.height - 4 - BAND);
+      for (const top of [BAND, lane.height - 9]) fillBox(g, this.stripes(g, colour, direction, 8), 0.55, left, lane.y + top, right - left, 5);
       const rows = [0, 1, 2].map((row) => lane.y + lane.height - 16 - row * LABEL_HEIGHT);
       this.label(text, left, right, rows, colours.ink, {rank: RANK.minor});
     };
     if (fault.client >= 0) {
       const lane = this.laneOf[this.story.clientLane(fault.client)];
-      if (!lane) return;
-      g.globalAlpha = 0.5;
-      g.fillStyle = this.stripes(g, colours.fault, '/', 8);
-      g.fillRect(left, lane.y + 1, right - left, lane.height - 2);
-      g.globalAlpha = 1;
+      if (lane) fillBox(g, this.stripes(g, colours.fault, '/', 8), 0.5, left, lane.y + 1, right - left, lane.height - 2);
     } else if (fault.group) {
       for (let node = 1; node <= this.story.nodes; ++node) {
         const inside = Math.floor(fault.group / Math.pow(2, node - 1)) % 2 === 1;
@@ -61,16 +46,13 @@ Object.assign(Timeline.prototype, {
              fault.what + (inside ? ': this group' : ': the others'));
       }
     } else if (fault.node && fault.to > fault.from) {
-      const clock = fault.what.startsWith('clock');
       const colour = clock ? colours.clock : fault.what === 'isolate' ? colours['group-a'] : colours.fault;
       const text = fault.peer ? fault.what + ' n' + fault.node + ', n' + fault.peer : fault.text.replace(/ node=\S+/, '').replace(/, which.*/, '');
       band(fault.node, colour, clock ? '.' : '/', text);
       if (fault.peer) band(fault.peer, colour, '\\', text);
     } else if (fault.node) {
       const lane = this.laneOf[this.story.nodeLane(fault.node)];
-      if (!lane) return;
-      g.fillStyle = fault.what.startsWith('clock') ? colours.clock : colours.unknown;
-      g.fillRect(left - 1, lane.y + BAND, 2, lane.height - 4 - BAND);
+      if (lane) fillBox(g, clock ? colours.clock : colours.unknown, 1, left - 1, lane.y + BAND, 2, lane.height - 4 - BAND);
     }
   },
 });

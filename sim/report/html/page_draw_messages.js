@@ -2,32 +2,17 @@
 'use strict';
 
 Object.assign(Timeline.prototype, {
-  shown(arrow) {
-    return this.laneOf[arrow.from] && this.laneOf[arrow.to] &&
-           (this.view.hiddenMessages.size === 0 || !this.view.hiddenMessages.has(arrow.what));
-  },
-
-  // Calls `each` for every arrow that is shown and touches [from, to].
-  forArrows(from, to, each) {
-    const {story} = this;
-    const last = upperBound(story.arrowSent, to);
-    for (let at = upperBound(story.arrowSent, from - story.longestArrow - 1); at < last; ++at) {
-      const arrow = story.arrows[at];
-      if (arrow.arrived >= from && this.shown(arrow)) each(arrow);
-    }
-  },
-
+  // Keeps in `this.arrows` those that touch the view and pass the filters.
   drawArrows(g) {
-    const {view} = this;
-    const list = [];
-    this.forArrows(view.t0, view.t1, (arrow) => { list.push(arrow); });
+    const {story, view} = this;
+    const near = story.arrows.slice(upperBound(story.arrowSent, view.t0 - story.longestArrow - 1), upperBound(story.arrowSent, view.t1));
+    const list = this.arrows = near.filter((arrow) =>
+      arrow.arrived >= view.t0 && this.laneOf[arrow.from] && this.laneOf[arrow.to] && !view.hiddenMessages.has(arrow.what));
     this.drawn.arrows = list.length;
     this.drawn.density = list.length > ARROWS_MAX;
     if (this.drawn.density) return this.drawDensity(g, list);
-    g.lineWidth = 1;
     const faint = (list.length > 500 ? 0.45 : 0.8) * (view.onProof && list.length > 40 ? 0.4 : 1);
     for (const arrow of list) this.drawArrow(g, arrow, faint, 1);
-    g.globalAlpha = 1;
   },
 
   drawArrow(g, arrow, alpha, width) {
@@ -41,29 +26,14 @@ Object.assign(Timeline.prototype, {
       y1 = y0 + (y1 - y0) * way;
       if (arrow.arrived === arrow.sent) x1 = x0 + 9;
     }
-    g.globalAlpha = alpha;
-    g.strokeStyle = arrow.lost ? colours.lost : this.colourOfMessage(arrow.what);
-    g.lineWidth = width;
-    g.setLineDash(arrow.lost ? [3, 3] : arrow.what === 'client' ? [1, 2] : []);
-    g.beginPath();
-    g.moveTo(x0, y0);
-    g.lineTo(x1, y1);
-    g.stroke();
-    g.setLineDash([]);
-    g.beginPath();
-    if (arrow.lost) {
-      g.moveTo(x1 - 3, y1 - 3); g.lineTo(x1 + 3, y1 + 3);
-      g.moveTo(x1 + 3, y1 - 3); g.lineTo(x1 - 3, y1 + 3);
-      g.stroke();
-    } else {
-      const angle = Math.atan2(y1 - y0, x1 - x0);
-      for (const side of [-0.4, 0.4]) {
-        g.moveTo(x1, y1);
-        g.lineTo(x1 - 6 * Math.cos(angle + side), y1 - 6 * Math.sin(angle + side));
-      }
-      g.stroke();
-    }
-    g.globalAlpha = 1;
+    const colour = arrow.lost ? colours.lost : this.colourOfMessage(arrow.what);
+    const dash = arrow.lost ? [3, 3] : arrow.what === 'client' ? [1, 2] : [];
+    strokeLines(g, [[[x0, y0], [x1, y1]]], {colour, width, alpha, dash});
+    const angle = Math.atan2(y1 - y0, x1 - x0);
+    const tip = arrow.lost
+      ? [-3, 3].map((side) => [[x1 + side, y1 - 3], [x1 - side, y1 + 3]])
+      : [-0.4, 0.4].map((side) => [[x1, y1], [x1 - 6 * Math.cos(angle + side), y1 - 6 * Math.sin(angle + side)]]);
+    strokeLines(g, tip, {colour, width, alpha});
   },
 
   // How many messages each lane sent and received, by columns of four pixels; what was lost below.
@@ -89,17 +59,11 @@ Object.assign(Timeline.prototype, {
       const {all, lost} = of;
       const lane = this.laneOf[number];
       const height = lane.kind === 'node' ? 12 : 8;
-      const bar = (count, sign, colour) => Math.max(1.5, Math.log1p(count) / Math.log1p(most) * height) * sign;
-      g.globalAlpha = 0.6;
-      g.fillStyle = colours.m1;
+      const bar = (count) => Math.max(1.5, Math.log1p(count) / Math.log1p(most) * height);
       for (let i = 0; i < columns; ++i) {
-        if (all[i]) g.fillRect(GUTTER + i * 4, lane.anchor, 3, -bar(all[i], 1));
-      }
-      g.fillStyle = colours.lost;
-      for (let i = 0; i < columns; ++i) {
-        if (lost[i]) g.fillRect(GUTTER + i * 4, lane.anchor + 1, 3, bar(lost[i], 0.7));
+        if (all[i]) fillBox(g, colours.m1, 0.6, GUTTER + i * 4, lane.anchor, 3, -bar(all[i]));
+        if (lost[i]) fillBox(g, colours.lost, 0.6, GUTTER + i * 4, lane.anchor + 1, 3, bar(lost[i]) * 0.7);
       }
     });
-    g.globalAlpha = 1;
   },
 });

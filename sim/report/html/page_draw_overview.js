@@ -19,38 +19,16 @@ Object.assign(Timeline.prototype, {
       }
     }
     const most = Math.log1p(this.eventDensity.reduce((a, b) => Math.max(a, b), 1));
-    g.fillStyle = colours.m1;
-    g.globalAlpha = 0.6;
     this.eventDensity.forEach((count, i) => {
-      if (count) g.fillRect(GUTTER + i, 30, 1, -Math.log1p(count) / most * 26);
+      if (count) fillBox(g, colours.m1, 0.6, GUTTER + i, 30, 1, -Math.log1p(count) / most * 26);
     });
-    g.globalAlpha = 1;
-    for (let node = 1; node <= story.nodes; ++node) {
-      for (const spell of story.byNode[node].roles) {
-        if (spell.role !== 'leader') continue;
-        g.fillStyle = colours.leader;
-        g.fillRect(x(spell.from), 32, Math.max(1, x(spell.to) - x(spell.from)), 4);
-      }
-    }
-    g.fillStyle = colours.fault;
-    for (const fault of story.faults) {
-      g.fillRect(x(fault.from), 38, Math.max(1, x(fault.to) - x(fault.from)), 4);
-    }
-    g.fillStyle = colours.proof;
-    for (const i of story.proof) {
-      g.beginPath();
-      g.moveTo(x(story.time[i]) - 5, 0);
-      g.lineTo(x(story.time[i]) + 5, 0);
-      g.lineTo(x(story.time[i]), 9);
-      g.fill();
-    }
-    g.strokeStyle = colours.cursor;
-    g.lineWidth = 1.5;
+    const bar = (spell, colour, y) => fillBox(g, colour, 1, x(spell.from), y, Math.max(1, x(spell.to) - x(spell.from)), 4);
+    for (const spell of story.byNode.flatMap((of) => of.roles)) if (spell.role === 'leader') bar(spell, colours.leader, 32);
+    for (const fault of story.faults) bar(fault, colours.fault, 38);
+    for (const at of story.proof.map((i) => x(story.time[i]))) fillPolygon(g, colours.proof, [[at - 5, 0], [at + 5, 0], [at, 9]]);
     const left = Math.max(GUTTER, x(view.t0)), right = Math.min(this.width - 1, x(view.t1));
-    g.globalAlpha = 0.12;
-    g.fillStyle = colours.cursor;
-    g.fillRect(left, 1, Math.max(2, right - left), 43);
-    g.globalAlpha = 1;
-    g.strokeRect(left, 1, Math.max(2, right - left), 43);
+    const box = [left, 1, Math.max(2, right - left), 43];
+    fillBox(g, colours.cursor, 0.12, ...box);
+    strokeBox(g, colours.cursor, 1.5, ...box);
   },
 });

@@ -8,11 +8,7 @@ Object.assign(Timeline.prototype, {
       if (view.hiddenFaults.has(fault.what) || fault.from > view.t1) continue;
       const y = this.faultY(fault), isVisible = this.visible(fault);
       const [left, right] = this.edges(fault);
-      if (isVisible) {
-        g.strokeStyle = colours.fault;
-        g.lineWidth = 2;
-        g.strokeRect(left, y - 0.5, right - left, FAULT_ROW - 1);
-      }
+      if (isVisible) strokeBox(g, colours.fault, 2, left, y - 0.5, right - left, FAULT_ROW - 1);
       this.callOut(explanation.letter(fault), fault.text, isVisible ? left : null, y + FAULT_ROW / 2 - 1, colours.fault, [0]);
     }
     story.proof.forEach((i, number) => {
@@ -27,21 +23,11 @@ Object.assign(Timeline.prototype, {
   // A ring, a faint line through all lanes, and a frame around the event's call.
   markProofEvent(g, i, x) {
     const {story, colours} = this;
-    g.strokeStyle = colours.proof;
-    g.globalAlpha = 0.5;
-    g.lineWidth = 1;
-    g.setLineDash([4, 3]);
-    g.beginPath();
-    g.moveTo(x, 0);
-    g.lineTo(x, this.height);
-    g.stroke();
-    g.setLineDash([]);
-    g.globalAlpha = 1;
+    strokeLines(g, [this.vertical(x)], {colour: colours.proof, alpha: 0.5, dash: [4, 3]});
     const call = story.callOf(i), lane = call && this.laneOf[call.lane];
     if (lane) {
       const [left, right] = this.edges(call), {top, height} = this.callRow(lane, call);
-      g.lineWidth = 2;
-      g.strokeRect(left - 1, top - 1, right - left + 2, height + 2);
+      strokeBox(g, colours.proof, 2, left - 1, top - 1, right - left + 2, height + 2);
     }
     this.ring(g, i, colours.proof, 8);
     this.labels.reserve(x - 9, x + 9, this.eventY(i), 14);

@@ -3,6 +3,7 @@
 'use strict';
 
 const CELL_WIDTH = 29;  // pixels, with the space between
+const LOG_LEGEND = 'Cells are entries with their terms: ✓ committed, ✔ applied, ▪ on disk, ▫ in memory only, … compacted. Click one for its story.';
 
 function element(tag, attributes, ...children) {
   const made = document.createElement(tag);
@@ -30,14 +31,19 @@ class Panel {
         this.short(story.text(i))));
   }
 
+  // A heading, and a list of the first `max` events followed by `more`.
+  eventList(title, events, max, ...more) {
+    return [element('h4', {}, title), element('ul', {class: 'plain'}, ...events.slice(0, max).map((i) => this.eventLine(i)), ...more)];
+  }
+
   short(text) {
     const line = text.split('\n')[0];
     return line.length > 240 ? line.slice(0, 239) + '…' : line;
   }
 
   show(i) {
-    this.details.replaceChildren();
-    if (i >= 0) this.showDetails(i);
+    this.firstCell = null;
+    this.showDetails(i);
     this.showSteps(i);
   }
 
@@ -50,7 +56,7 @@ class Panel {
     if (story.index(i)) facts.push(['index', story.index(i)]);
     const list = element('dl', {});
     for (const [name, value] of facts) list.append(element('dt', {}, name), element('dd', {}, String(value)));
-    this.details.append(
+    this.details.replaceChildren(
       element('h3', {}, story.lanes[story.laneOf[i]].title,
               proven >= 0 ? element('span', {class: 'badge'}, String(proven + 1)) : ''),
       element('p', {class: 'text'}, story.text(i)), list);
@@ -62,10 +68,7 @@ class Panel {
       this.details.append(element('h4', {}, 'Entries'), element('ul', {class: 'plain'}, ...shown));
     }
     const related = story.relatedTo(i);
-    if (related.length) {
-      this.details.append(element('h4', {}, 'Belongs to it'),
-        element('ul', {class: 'plain'}, ...related.slice(0, 40).map((j) => this.eventLine(j))));
-    }
+    if (related.length) this.details.append(...this.eventList('Belongs to it', related, 40));
   }
 
   // ---- The logs
@@ -73,7 +76,6 @@ class Panel {
   showSteps(i) {
     const {story} = this;
     this.steps.replaceChildren();
-    if (i < 0) return;
     const nodes = [];
     for (let node = 1; node <= story.nodes; ++node) nodes.push(story.nodeAt(node, i));
     const ends = nodes.map((node) => node.memory.base + node.memory.entries.length);
@@ -99,7 +101,7 @@ class Panel {
     }
     const table = element('table', {class: 'logs'}, head);
     for (const node of nodes) table.append(...this.nodeRows(node, first, columns, about));
-    this.steps.append(element('div', {class: 'scroll'}, table), this.legend(), ...this.underWay(i));
+    this.steps.append(element('div', {class: 'scroll'}, table), element('p', {class: 'legend'}, LOG_LEGEND), ...this.underWay(i));
   }
 
   nodeRows(node, first, last, about) {
@@ -140,34 +142,17 @@ class Panel {
       String(term), element('span', {class: 'marks'}, (applied ? '✔' : committed ? '✓' : '') + (onDisk ? '▪' : '▫')));
   }
 
-  legend() {
-    return element('p', {class: 'legend'},
-      'Cells are entries with their terms: ✓ committed, ✔ applied, ▪ on disk, ▫ in memory only, … compacted. Click one for its story.');
-  }
-
   // Where an entry came from and went to.
   showEntry(entry) {
     const {story} = this;
-    const events = [];
-    for (const [i, entries] of story.entriesOf) {
-      if (story.kind[i] === story.KIND.append && entries.includes(entry)) events.push(i);
-    }
+    const appends = story.eventsOfKind(story.KIND.append).filter((i) => story.entriesOf.get(i).includes(entry));
     const index = story.entryIndex(entry);
     this.details.replaceChildren(
       element('h3', {}, `entry ${index}@${story.entryTerm(entry)}`),
       element('p', {class: 'text'}, story.entryText(entry)),
-      element('h4', {}, 'Appended'), element('ul', {class: 'plain'}, ...events.slice(0, 40).map((i) => this.eventLine(i))));
-    const commits = [];
-    for (let node = 1; node <= story.nodes; ++node) {
-      const of = story.byNode[node];
-      const at = of.stateEvent.find((i) => story.state(i).commit >= index);
-      if (at !== undefined) commits.push(at);
-    }
-    commits.sort((a, b) => a - b);
-    if (commits.length) {
-      this.details.append(element('h4', {}, `First known to be committed up to index ${index}`),
-                          element('ul', {class: 'plain'}, ...commits.map((i) => this.eventLine(i))));
-    }
+      ...this.eventList('Appended', appends, 40));
+    const commits = story.byNode.flatMap((of) => of.stateEvent.find((i) => story.state(i).commit >= index) ?? []).sort((a, b) => a - b);
+    if (commits.length) this.details.append(...this.eventList(`First known to be committed up to index ${index}`, commits, Infinity));
   }
 
   // What has begun and not ended at this moment.
@@ -175,9 +160,8 @@ class Panel {
     const {story} = this;
     const begun = story.callList.filter((o) => o.invoke <= i && (o.return < 0 || o.return > i));
     const flying = story.arrows.filter((a) => a.sendEvent <= i && a.endEvent > i && a.what !== 'client' && !a.lost);
-    const list = (title, events) => events.length ? [element('h4', {}, title),
-      element('ul', {class: 'plain'}, ...events.slice(0, 12).map((j) => this.eventLine(j)),
-              ...(events.length > 12 ? [element('li', {}, `and ${events.length - 12} more`)] : []))] : [];
+    const list = (title, events) => !events.length ? [] :
+      this.eventList(title, events, 12, events.length > 12 ? element('li', {}, `and ${events.length - 12} more`) : '');
     return [...list(`Operations and calls in flight (${begun.length})`, begun.map((o) => o.invoke)),
             ...list(`Messages in flight (${flying.length})`, flying.map((a) => a.sendEvent))];
   }
