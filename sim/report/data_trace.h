@@ -1,4 +1,5 @@
-// Makes the trace events of what committed entries do to the data. Teller records them.
+// Makes the trace events of the data: what committed entries do to it, and what watches get of it.
+// Teller records them.
 
 #ifndef LOCKSTEP_SIM_REPORT_DATA_TRACE_H_
 #define LOCKSTEP_SIM_REPORT_DATA_TRACE_H_
@@ -6,6 +7,7 @@
 #include <vector>
 
 #include "core/types.h"
+#include "core/watch.h"
 #include "sim/check/model/canonical_log.h"
 #include "sim/check/model/reference.h"
 #include "sim/trace/event.h"
@@ -16,6 +18,10 @@ namespace lockstep::sim::story {
 // revokes a lease or compacts, and one for each revision that it makes.
 // REQUIRES: `reference` has applied that entry of `log`.
 std::vector<Event> ExecutionOf(Index index, const CanonicalLog& log, const Reference& reference);
+
+Event WatchRequested(NodeId node, WatchStreamId stream, const WatchRequest& request);
+Event WatchResponded(NodeId node, const WatchAnswer& response);
+Event WatchClosed(NodeId node, WatchStreamId stream);
 
 }  // namespace lockstep::sim::story
 

@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "absl/strings/str_replace.h"
 #include "sim/trace/describe.h"
 #include "sim/trace/trace.h"
 
@@ -10,37 +11,13 @@ namespace {
 
 using Json = nlohmann::ordered_json;  // fields in the order in which they are added
 
-Json StateJson(const State& state) {
-  return {{"role", sim::Name(state.role)},      {"term", state.term.value},
-          {"voted_for", state.voted_for.value}, {"leader", state.leader.value},
-          {"last", state.last.value},           {"durable", state.durable.value},
-          {"commit", state.commit.value},       {"applied", state.applied.value}};
-}
-
-Json EvidenceJson(const Evidence& evidence) {
-  Json json = {{"kind", Name(evidence.kind)}};
-  const auto add = [&](const char* name, std::uint64_t value) {
-    if (value != 0) {
-      json[name] = value;
-    }
-  };
-  add("node", evidence.node.value);
-  add("term", evidence.term.value);
-  add("index", evidence.index.value);
-  if (evidence.kind == Evidence::Kind::kOperation) {
-    json["operation"] = evidence.operation;
-  } else if (evidence.kind == Evidence::Kind::kWatch) {
-    json["stream"] = evidence.operation;
-    json["watch"] = evidence.watch;
-  } else {
-    add(Name(evidence.kind), evidence.operation);
+void AddNonzero(Json& json, const char* name, std::uint64_t value) {
+  if (value != 0) {
+    json[name] = value;
   }
-  return json;
 }
 
-}  // namespace
-
-const char* Name(Evidence::Kind kind) {
+const char* EvidenceName(Evidence::Kind kind) {
   switch (kind) {
     case Evidence::Kind::kLed:
       return "led";
@@ -76,18 +53,38 @@ const char* Name(Evidence::Kind kind) {
   return "?";
 }
 
+Json StateJson(const State& state) {
+  return {{"role", sim::Name(state.role)},      {"term", state.term.value},
+          {"voted_for", state.voted_for.value}, {"leader", state.leader.value},
+          {"last", state.last.value},           {"durable", state.durable.value},
+          {"commit", state.commit.value},       {"applied", state.applied.value}};
+}
+
+Json EvidenceJson(const Evidence& evidence) {
+  Json json = {{"kind", EvidenceName(evidence.kind)}};
+  AddNonzero(json, "node", evidence.node.value);
+  AddNonzero(json, "term", evidence.term.value);
+  AddNonzero(json, "index", evidence.index.value);
+  if (evidence.kind == Evidence::Kind::kOperation) {
+    json["operation"] = evidence.operation;
+  } else if (evidence.kind == Evidence::Kind::kWatch) {
+    json["stream"] = evidence.operation;
+    json["watch"] = evidence.watch;
+  } else {
+    AddNonzero(json, EvidenceName(evidence.kind), evidence.operation);
+  }
+  return json;
+}
+
+}  // namespace
+
 std::string JsonLine(const Event& event) {
   Json json = {{"t", event.at.ns}, {"kind", Name(event.kind)}};
-  const auto add = [&](const char* name, std::uint64_t value) {
-    if (value != 0) {
-      json[name] = value;
-    }
-  };
   if (!event.what.empty()) {
     json["what"] = event.what;
   }
-  add("node", event.node.value);
-  add("peer", event.peer.value);
+  AddNonzero(json, "node", event.node.value);
+  AddNonzero(json, "peer", event.peer.value);
   if (event.client.has_value()) {
     json["client"] = *event.client;
   }
@@ -98,13 +95,13 @@ std::string JsonLine(const Event& event) {
   if (event.operation.has_value()) {
     json["operation"] = *event.operation;
   }
-  add("call", event.call);
+  AddNonzero(json, "call", event.call);
   if (event.watch.has_value()) {
     json["watch"] = *event.watch;
   }
-  add("term", event.term.value);
-  add("index", event.index.value);
-  add("base_term", event.base_term.value);
+  AddNonzero(json, "term", event.term.value);
+  AddNonzero(json, "index", event.index.value);
+  AddNonzero(json, "base_term", event.base_term.value);
   if (event.group != 0) {
     json["group"] = MembersOf(event.group);
   }
@@ -130,11 +127,7 @@ std::string JsonLine(const Event& event) {
 }
 
 void TextLines::Hear(const Event& event) {
-  std::string text = event.text;
-  for (std::size_t end = text.find('\n'); end != std::string::npos;
-       end = text.find('\n', end + 1)) {
-    text.replace(end, 1, "\n                ");
-  }
+  const std::string text = absl::StrReplaceAll(event.text, {{"\n", "\n                "}});
   std::fprintf(out_, "%s  %-4s %s\n", FormatTime(event.at).c_str(), Who(event).c_str(),
                text.c_str());
 }

@@ -35,9 +35,6 @@ class JsonLines : public Listener {
 // The object of one event, without the end of the line.
 std::string JsonLine(const Event& event);
 
-// As JSON and the page name it.
-const char* Name(Evidence::Kind kind);
-
 }  // namespace lockstep::sim::story
 
 #endif  // LOCKSTEP_SIM_REPORT_LINES_H_

@@ -5,6 +5,5 @@ sim_src += files(
   'proof.cc',
   'teller.cc',
   'traced_transport.cc',
-  'watch_trace.cc',
 )
 subdir('html')

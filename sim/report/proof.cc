@@ -4,7 +4,6 @@
 #include <charconv>
 #include <deque>
 #include <functional>
-#include <initializer_list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,34 +14,68 @@ namespace lockstep::sim::story {
 namespace {
 
 using Positions = std::vector<std::size_t>;
-using Matches = std::function<bool(const Event&)>;
 
-Positions All(const std::vector<Event>& events, const Matches& matches) {
+// Matches the events that have all the values that it has.
+struct Pattern {
+  std::vector<Kind> kinds{};  // one of these
+  std::optional<std::string_view> what{};
+  std::optional<NodeId> node{};
+  std::optional<Term> term{};
+  std::optional<Index> index{};
+  std::optional<std::uint64_t> number{};
+  std::optional<SimTime> at{};
+  std::function<bool(const Event&)> also{};  // any other condition
+
+  bool Matches(const Event& event) const {
+    return (kinds.empty() || std::find(kinds.begin(), kinds.end(), event.kind) != kinds.end()) &&
+           what.value_or(event.what) == event.what && node.value_or(event.node) == event.node &&
+           term.value_or(event.term) == event.term && index.value_or(event.index) == event.index &&
+           number.value_or(event.number) == event.number && at.value_or(event.at) == event.at &&
+           (also == nullptr || also(event));
+  }
+};
+
+Positions All(const std::vector<Event>& events, const Pattern& pattern) {
   Positions found;
   for (std::size_t i = 0; i < events.size(); ++i) {
-    if (matches(events[i])) {
+    if (pattern.Matches(events[i])) {
       found.push_back(i);
     }
   }
   return found;
 }
 
-Positions Last(const std::vector<Event>& events, const Matches& matches) {
-  for (std::size_t i = events.size(); i > 0; --i) {
-    if (matches(events[i - 1])) {
-      return {i - 1};
-    }
-  }
-  return {};
+// At most the last `count`.
+Positions Tail(const Positions& positions, std::ptrdiff_t count) {
+  return Positions(positions.end() - std::min(count, std::ssize(positions)), positions.end());
+}
+
+Positions Last(const std::vector<Event>& events, const Pattern& pattern) {
+  return Tail(All(events, pattern), 1);
 }
 
 void Append(Positions& to, const Positions& more) { to.insert(to.end(), more.begin(), more.end()); }
 
-bool HoldsEntry(const Event& event, const Evidence& evidence) {
-  return std::any_of(event.entries.begin(), event.entries.end(), [&](const LogEntry& entry) {
-    return entry.index == evidence.index &&
-           (evidence.term == Term{} || entry.term == evidence.term);
-  });
+// The node of evidence in which node 0 stands for any.
+std::optional<NodeId> NodeOrAny(const Evidence& evidence) {
+  return evidence.node == NodeId() ? std::nullopt : std::optional(evidence.node);
+}
+
+// The writes of the entry at `index`; of `term`, if that is not 0.
+Positions WritesOf(const std::vector<Event>& events, std::optional<NodeId> node, Index index,
+                   Term term) {
+  const auto holds_entry = [&](const Event& event) {
+    return std::any_of(event.entries.begin(), event.entries.end(), [&](const LogEntry& entry) {
+      return entry.index == index && (term == Term{} || entry.term == term);
+    });
+  };
+  return All(events, {.kinds = {Kind::kAppend}, .node = node, .also = holds_entry});
+}
+
+Positions Notices(const std::vector<Event>& events, raft::Event::Kind kind, Pattern pattern) {
+  pattern.kinds = {Kind::kNotice};
+  pattern.what = sim::Name(kind);
+  return All(events, pattern);
 }
 
 // The first and the last time that an index of the node's state came up to the evidence's. It does
@@ -51,12 +84,8 @@ Positions Crossings(const std::vector<Event>& events, const Evidence& evidence,
                     Index State::*reached) {
   Positions found;
   Index before;
-  for (std::size_t i = 0; i < events.size(); ++i) {
-    const Event& event = events[i];
-    if (event.node != evidence.node || event.kind != Kind::kState) {
-      continue;
-    }
-    const Index now = (*event.state).*reached;
+  for (const std::size_t i : All(events, {.kinds = {Kind::kState}, .node = evidence.node})) {
+    const Index now = (*events[i].state).*reached;
     if (before < evidence.index && now >= evidence.index) {
       found.push_back(i);
     }
@@ -68,112 +97,67 @@ Positions Crossings(const std::vector<Event>& events, const Evidence& evidence,
   return found;
 }
 
-// The last writes to the log and to the data, and what the node handed out last.
-Positions LastStored(const std::vector<Event>& events, NodeId node) {
-  const auto one_of = [&](std::initializer_list<Kind> kinds) {
-    return Last(events, [&, kinds](const Event& event) {
-      return event.node == node && std::find(kinds.begin(), kinds.end(), event.kind) != kinds.end();
-    });
-  };
-  Positions found = one_of({Kind::kLogBegin, Kind::kLogEnd});
-  Append(found, one_of({Kind::kStateBegin, Kind::kStateEnd}));
-  Append(found, one_of({Kind::kVote, Kind::kReset, Kind::kAppend, Kind::kCompact}));
-  return found;
-}
-
-Positions LastNotice(const std::vector<Event>& events, raft::Event::Kind kind,
-                     const Matches& matches) {
-  return Last(events, [&](const Event& event) {
-    return event.kind == Kind::kNotice && event.what == sim::Name(kind) && matches(event);
-  });
-}
-
-// The message or the end of a pause that the node was handling at the violation, if any.
-Positions LastInput(const std::vector<Event>& events, NodeId node) {
-  return Last(events, [&](const Event& event) {
-    return event.node == node && event.at == events.back().at &&
-           (event.kind == Kind::kReceive || event.kind == Kind::kResume);
-  });
-}
-
 // If the node still acts as the leader although another was elected since: both elections.
 Positions StaleLeadership(const std::vector<Event>& events, NodeId node) {
-  const auto is_own = [node](const Event& event) { return event.node == node; };
-  const Positions state =
-      Last(events, [&](const Event& event) { return event.kind == Kind::kState && is_own(event); });
+  const Positions state = Last(events, {.kinds = {Kind::kState}, .node = node});
   if (state.empty() || events[state.front()].state->role != Role::kLeader) {
     return {};
   }
   const Term term = events[state.front()].state->term;
-  Positions found = LastNotice(events, raft::Event::Kind::kBecameLeader,
-                               [term](const Event& event) { return event.term > term; });
+  const auto is_later = [term](const Event& event) { return event.term > term; };
+  Positions found = Tail(Notices(events, raft::Event::Kind::kBecameLeader, {.also = is_later}), 1);
   if (!found.empty()) {
-    Append(found, LastNotice(events, raft::Event::Kind::kBecameLeader, is_own));
+    Append(found, Tail(Notices(events, raft::Event::Kind::kBecameLeader, {.node = node}), 1));
   }
   return found;
 }
 
 // The last two writes of an index of the node's log, and the last truncation that removed it.
 Positions WritesOfEntry(const std::vector<Event>& events, NodeId node, Index index) {
-  Positions found = All(events, [&](const Event& event) {
-    return event.kind == Kind::kAppend && event.node == node && HoldsEntry(event, {.index = index});
-  });
-  if (found.size() > 2) {
-    found.erase(found.begin(), found.end() - 2);
-  }
-  if (!found.empty()) {
-    const SimTime written = events[found.front()].at;
-    Append(found, LastNotice(events, raft::Event::Kind::kTruncatedLog, [&](const Event& event) {
-             return event.node == node && event.index <= index && event.at >= written;
-           }));
-  }
+  Positions found = Tail(WritesOf(events, node, index, Term{}), 2);
+  const auto removes = [&](const Event& event) {
+    return !found.empty() && event.index <= index && event.at >= events[found.front()].at;
+  };
+  const Pattern removal{.node = node, .also = removes};
+  Append(found, Tail(Notices(events, raft::Event::Kind::kTruncatedLog, removal), 1));
   return found;
 }
 
 // The last response of a node's replica, and the last request of a client that had arrived there.
 Positions LastResponse(const std::vector<Event>& events, NodeId node) {
-  Positions found;
-  for (const Kind kind : {Kind::kServe, Kind::kArrive}) {
-    Append(found, Last(events, [&](const Event& event) {
-             return event.node == node && event.kind == kind;
-           }));
-  }
+  Positions found = Last(events, {.kinds = {Kind::kServe}, .node = node});
+  Append(found, Last(events, {.kinds = {Kind::kArrive}, .node = node}));
   // A paused node begins a request only when it resumes.
-  Append(found, Last(events, [&](const Event& event) {
-           return event.kind == Kind::kResume && event.node == node && !found.empty() &&
-                  event.at > events[found.back()].at;
-         }));
+  const auto is_later = [&](const Event& event) {
+    return !found.empty() && event.at > events[found.back()].at;
+  };
+  Append(found, Last(events, {.kinds = {Kind::kResume}, .node = node, .also = is_later}));
   Append(found, StaleLeadership(events, node));
   return found;
 }
 
 // If the election itself is the violation, also the votes that the leader has received.
 Positions Election(const std::vector<Event>& events, const Evidence& evidence) {
-  Positions found = All(events, [&](const Event& event) {
-    return event.kind == Kind::kNotice &&
-           (evidence.node == NodeId() || event.node == evidence.node) &&
-           event.term == evidence.term && event.what == sim::Name(raft::Event::Kind::kBecameLeader);
-  });
+  Positions found = Notices(events, raft::Event::Kind::kBecameLeader,
+                            {.node = NodeOrAny(evidence), .term = evidence.term});
   if (!found.empty() && evidence.node != NodeId() && events[found.back()].at == events.back().at) {
-    Append(found, All(events, [&](const Event& event) {
-             return event.kind == Kind::kReceive && event.node == evidence.node &&
-                    event.term == evidence.term && event.what == "RequestVoteReply";
-           }));
+    Append(found, All(events, {.kinds = {Kind::kReceive},
+                               .what = "RequestVoteReply",
+                               .node = evidence.node,
+                               .term = evidence.term}));
   }
   return found;
 }
 
 // With its possible causes in the same entry: expired or revoked leases, or a state machine's command.
 Positions MadeRevision(const std::vector<Event>& events, std::uint64_t revision) {
-  Positions found = Last(events, [&](const Event& event) {
-    return event.kind == Kind::kExecute && event.number != 0 && event.number == revision;
-  });
-  if (!found.empty()) {
-    const Index index = events[found.front()].index;
-    Append(found, All(events, [&](const Event& event) {
-             return event.kind == Kind::kExecute && event.index == index &&
-                    (event.what == "expire" || event.what == "revoke" || event.what == "command");
-           }));
+  Positions found = Last(events, {.kinds = {Kind::kExecute}, .number = revision});
+  if (revision == 0 || found.empty()) {
+    return {};
+  }
+  const Index index = events[found.front()].index;
+  for (const char* cause : {"expire", "revoke", "command"}) {
+    Append(found, All(events, {.kinds = {Kind::kExecute}, .what = cause, .index = index}));
   }
   return found;
 }
@@ -183,11 +167,8 @@ Positions WatchHistory(const std::vector<Event>& events, const Evidence& evidenc
   std::deque<std::size_t> creating;  // responses to these come in their order
   Positions found;
   Positions responses;
-  for (std::size_t i = 0; i < events.size(); ++i) {
+  for (const std::size_t i : All(events, {.node = evidence.node})) {
     const Event& event = events[i];
-    if (event.node != evidence.node) {
-      continue;
-    }
     if (event.kind == Kind::kStart) {
       creating.clear();  // a new process numbers its streams from the start
     }
@@ -207,73 +188,62 @@ Positions WatchHistory(const std::vector<Event>& events, const Evidence& evidenc
       responses.push_back(i);
     }
   }
-  found.insert(found.end(), responses.size() > 2 ? responses.end() - 2 : responses.begin(),
-               responses.end());
+  Append(found, Tail(responses, 2));
   return found;
 }
 
 Positions EventsOf(const std::vector<Event>& events, const Evidence& evidence) {
-  const auto is = [&](Kind kind) {
-    return [&evidence, kind](const Event& event) {
-      return event.kind == kind && event.node == evidence.node;
-    };
+  // Of each list of kinds, the node's last event.
+  const auto last_of_each = [&](const std::vector<std::vector<Kind>>& lists) {
+    Positions found;
+    for (const std::vector<Kind>& kinds : lists) {
+      Append(found, Last(events, {.kinds = kinds, .node = evidence.node}));
+    }
+    return found;
   };
+  using enum Kind;
   switch (evidence.kind) {
     case Evidence::Kind::kLed:
       return Election(events, evidence);
     case Evidence::Kind::kVoted:
       return evidence.term == Term{}
-                 ? Last(events, is(Kind::kVote))
-                 : All(events, [&](const Event& event) {
-                     return is(Kind::kVote)(event) && event.term == evidence.term;
-                   });
+                 ? Last(events, {.kinds = {kVote}, .node = evidence.node})
+                 : All(events, {.kinds = {kVote}, .node = evidence.node, .term = evidence.term});
     case Evidence::Kind::kAppended: {
-      Positions found = All(events, [&](const Event& event) {
-        return event.kind == Kind::kAppend &&
-               (evidence.node == NodeId() || event.node == evidence.node) &&
-               HoldsEntry(event, evidence);
-      });
+      const Positions found = WritesOf(events, NodeOrAny(evidence), evidence.index, evidence.term);
       // Of any node: the first had it from a client.
-      return found.empty() ? found
-                           : Positions{evidence.node == NodeId() ? found.front() : found.back()};
+      return evidence.node == NodeId() && !found.empty() ? Positions{found.front()}
+                                                         : Tail(found, 1);
     }
     case Evidence::Kind::kCommitted:
       return Crossings(events, evidence, &State::commit);
     case Evidence::Kind::kApplied:
       return Crossings(events, evidence, &State::applied);
     case Evidence::Kind::kStored:
-      return LastStored(events, evidence.node);
-    case Evidence::Kind::kStarted: {
-      Positions found = Last(events, is(Kind::kCrash));
-      Append(found, Last(events, is(Kind::kStart)));
-      return found;
-    }
+      // The last writes to the log and to the data, and what the node handed out last.
+      return last_of_each(
+          {{kLogBegin, kLogEnd}, {kStateBegin, kStateEnd}, {kVote, kReset, kAppend, kCompact}});
+    case Evidence::Kind::kStarted:
+      return last_of_each({{kCrash}, {kStart}});
     case Evidence::Kind::kSent: {
-      Positions found = Last(events, is(Kind::kSend));
-      Append(found, LastInput(events, evidence.node));
+      // With the message or the end of a pause that the node was handling at the violation, if any.
+      Positions found = Last(
+          events, {.kinds = {kReceive, kResume}, .node = evidence.node, .at = events.back().at});
+      Append(found, Last(events, {.kinds = {kSend}, .node = evidence.node}));
       return found;
     }
     case Evidence::Kind::kAnswered:
       return LastResponse(events, evidence.node);
     case Evidence::Kind::kOperation:
-      return Last(events, [&](const Event& event) {
-        return (event.kind == Kind::kInvoke || event.kind == Kind::kReturn) &&
-               event.number == evidence.operation;
-      });
+      return Last(events, {.kinds = {kInvoke, kReturn}, .number = evidence.operation});
     case Evidence::Kind::kCall:
     case Evidence::Kind::kNote:
       // Calls and notes are numbered together.
-      return All(events, [&](const Event& event) {
-        return (event.kind == Kind::kCall || event.kind == Kind::kCallEnd ||
-                event.kind == Kind::kNote) &&
-               event.number == evidence.operation;
-      });
+      return All(events, {.kinds = {kCall, kCallEnd, kNote}, .number = evidence.operation});
     case Evidence::Kind::kRevision:
       return MadeRevision(events, evidence.operation);
     case Evidence::Kind::kExecuted:
-      return All(events, [&](const Event& event) {
-        return event.kind == Kind::kExecute && event.index == evidence.index;
-      });
+      return All(events, {.kinds = {kExecute}, .index = evidence.index});
     case Evidence::Kind::kWatch:
       return WatchHistory(events, evidence);
   }
@@ -298,18 +268,17 @@ std::vector<std::uint64_t> NamedIn(std::string_view text, std::string_view noun)
 // For a verdict without evidence: the last event before it, and the last ones of whom it names.
 Positions LastEventsOfNamed(const std::vector<Event>& events) {
   Positions found;
-  const auto add_last = [&](const std::string& who, std::optional<Kind> kind) {
-    Append(found, Last(events, [&](const Event& event) {
-             return (!kind.has_value() || event.kind == *kind) && Who(event) == who;
-           }));
+  const auto add_last = [&](const std::string& who, const std::vector<Kind>& kinds) {
+    const auto is_in_lane = [&](const Event& event) { return Who(event) == who; };
+    Append(found, Last(events, {.kinds = kinds, .also = is_in_lane}));
   };
   for (const std::uint64_t node : NamedIn(events.back().text, "node ")) {
-    add_last(NodeName({node}), std::nullopt);
-    add_last(NodeName({node}), Kind::kState);
-    add_last(NodeName({node}), Kind::kReceive);
+    add_last(NodeName({node}), {});
+    add_last(NodeName({node}), {Kind::kState});
+    add_last(NodeName({node}), {Kind::kReceive});
   }
   for (const std::uint64_t client : NamedIn(events.back().text, "client ")) {
-    add_last("c" + std::to_string(client), std::nullopt);
+    add_last("c" + std::to_string(client), {});
   }
   if (events.size() > 1 && (found.empty() || events[events.size() - 2].at == events.back().at)) {
     found.push_back(events.size() - 2);

@@ -8,7 +8,6 @@
 #include "sim/check/model/judge.h"
 #include "sim/machine/node.h"
 #include "sim/report/data_trace.h"
-#include "sim/report/watch_trace.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim::story {
@@ -42,6 +41,10 @@ std::string Abridged(const std::string& text) {
   return text.size() > kTextMax ? text.substr(0, kTextMax) + " ..." : text;
 }
 
+std::string VoteText(NodeId vote) {
+  return vote == NodeId() ? "no vote" : "vote for " + NodeName(vote);
+}
+
 // What has changed, in words.
 std::string Difference(const State& before, const State& now) {
   std::string text;
@@ -52,8 +55,7 @@ std::string Difference(const State& before, const State& now) {
   };
   add(before.role != now.role, sim::Name(now.role));
   add(before.term != now.term, "term " + Number(now.term.value));
-  add(before.voted_for != now.voted_for,
-      now.voted_for == NodeId() ? "no vote" : "vote for " + NodeName(now.voted_for));
+  add(before.voted_for != now.voted_for, VoteText(now.voted_for));
   add(before.leader != now.leader,
       now.leader == NodeId() ? "no known leader" : "leader " + NodeName(now.leader));
   add(before.last != now.last, "last index " + Number(now.last.value));
@@ -71,6 +73,10 @@ std::string InWords(const history::Operation& record) {
     text.resize(text.size() - kSuffix.size());
   }
   return text;
+}
+
+Event CrashEvent(const SimNode& node, const char* what, std::string text) {
+  return {.kind = Kind::kCrash, .what = what, .node = node.id(), .text = std::move(text)};
 }
 
 // Says of a message that reaches `target` why it should not have; of any other nothing.
@@ -131,46 +137,29 @@ void Teller::Loaded(const SimNode& machine, const StoredState& stored) {
                 ", term " + Number(log.hard_state.current_term.value)});
 }
 
-void Teller::Stops(const SimNode& machine, bool power_cut) {
-  if (!on()) {
-    return;
-  }
-  const NodeId node = machine.id();
-  At(node).runs = false;
-  if (machine.stops_by_itself()) {
-    Tell({.kind = Kind::kCrash,
-          .what = "stop",
-          .node = node,
-          .text = "stops: " + machine.stop_reason()});
+void Teller::Stops(const SimNode& node, bool power_cut) {
+  At(node.id()).runs = false;
+  if (node.stops_by_itself()) {
+    Tell(CrashEvent(node, "stop", "stops: " + node.stop_reason()));
+  } else if (power_cut) {
+    Tell(CrashEvent(node, "power", "loses power"));
   } else {
-    Tell({.kind = Kind::kCrash,
-          .what = power_cut ? "power" : "process",
-          .node = node,
-          .text = power_cut ? "loses power" : "is killed"});
+    Tell(CrashEvent(node, "process", "is killed"));
   }
 }
 
 void Teller::GivenUp(const SimNode& node) {
-  if (on()) {
-    Tell({.kind = Kind::kCrash,
-          .what = "given-up",
-          .node = node.id(),
-          .text = "is given up: " + node.stop_reason()});
-  }
+  Tell(CrashEvent(node, "given-up", "is given up: " + node.stop_reason()));
 }
 
 void Teller::Paused(const SimNode& node) {
-  if (on()) {
-    At(node.id()).paused = true;
-    Tell({.kind = Kind::kPause, .node = node.id(), .text = "pauses"});
-  }
+  At(node.id()).paused = true;
+  Tell({.kind = Kind::kPause, .node = node.id(), .text = "pauses"});
 }
 
 void Teller::Resumed(const SimNode& node) {
-  if (on()) {
-    At(node.id()).paused = false;
-    Tell({.kind = Kind::kResume, .node = node.id(), .text = "goes on"});
-  }
+  At(node.id()).paused = false;
+  Tell({.kind = Kind::kResume, .node = node.id(), .text = "goes on"});
 }
 
 void Teller::EffectsTaken(const SimNode& machine, const Effects& effects) {
@@ -222,9 +211,7 @@ void Teller::WatchArrives(const SimNode& node, WatchStreamId stream, const Watch
 }
 
 void Teller::WatchEnds(const SimNode& node, WatchStreamId stream) {
-  if (on()) {
-    Tell(WatchClosed(node.id(), stream));
-  }
+  Tell(WatchClosed(node.id(), stream));
 }
 
 void Teller::Rested(const SimNode&) {
@@ -234,44 +221,30 @@ void Teller::Rested(const SimNode&) {
 }
 
 void Teller::TellWrite(NodeId node, const raft::Write& write) {
-  const std::string prefix = "write " + Number(write.id.value) + ": ";
-  if (write.hard_state.has_value()) {
-    Tell({.kind = Kind::kVote,
-          .node = node,
-          .peer = write.hard_state->voted_for,
-          .number = write.id.value,
-          .term = write.hard_state->current_term,
-          .text = prefix + "term " + Number(write.hard_state->current_term.value) +
-                  (write.hard_state->voted_for == NodeId()
-                       ? ", no vote"
-                       : ", vote for " + NodeName(write.hard_state->voted_for))});
+  const auto tell = [&](Event event, const std::string& text) {
+    event.node = node;
+    event.number = write.id.value;
+    event.text = "write " + Number(write.id.value) + ": " + text;
+    Tell(std::move(event));
+  };
+  if (const auto& state = write.hard_state) {
+    tell({.kind = Kind::kVote, .peer = state->voted_for, .term = state->current_term},
+         "term " + Number(state->current_term.value) + ", " + VoteText(state->voted_for));
   }
-  if (write.reset_to.has_value()) {
-    Tell({.kind = Kind::kReset,
-          .node = node,
-          .number = write.id.value,
-          .index = write.reset_to->index,
-          .base_term = write.reset_to->term,
-          .text = prefix + "the log begins after " + Describe(*write.reset_to)});
+  if (const auto& base = write.reset_to) {
+    tell({.kind = Kind::kReset, .index = base->index, .base_term = base->term},
+         "the log begins after " + Describe(*base));
   }
   if (!write.entries.empty()) {
     const raft::Entry& first = write.entries.front();
-    Tell({.kind = Kind::kAppend,
-          .node = node,
-          .number = write.id.value,
-          .index = first.index,
-          .entries = InWords(write.entries),
-          .text = prefix + "entries from " + Describe(raft::LogPosition{first.index, first.term}) +
-                  ", " + Number(write.entries.size()) + " of them: " + Describe(first) +
-                  (write.entries.size() > 1 ? " …" : "")});
+    tell({.kind = Kind::kAppend, .index = first.index, .entries = InWords(write.entries)},
+         "entries from " + Describe(raft::LogPosition{first.index, first.term}) + ", " +
+             Number(write.entries.size()) + " of them: " + Describe(first) +
+             (write.entries.size() > 1 ? " …" : ""));
   }
-  if (write.compact_to.has_value()) {
-    Tell({.kind = Kind::kCompact,
-          .node = node,
-          .number = write.id.value,
-          .index = write.compact_to->index,
-          .base_term = write.compact_to->term,
-          .text = prefix + "the log is not needed up to " + Describe(*write.compact_to)});
+  if (const auto& base = write.compact_to) {
+    tell({.kind = Kind::kCompact, .index = base->index, .base_term = base->term},
+         "the log is not needed up to " + Describe(*base));
   }
 }
 
@@ -487,14 +460,6 @@ void Teller::CallEnded(const Call& call, history::Outcome outcome, const std::st
                 (result.empty() ? "" : ", " + result)});
 }
 
-// ---- Faults
-
-void Teller::Healed() {
-  if (on()) {
-    Tell({.kind = Kind::kHeal, .text = "all faults end"});
-  }
-}
-
 // ---- The end
 
 void Teller::RecordVerdict(Event verdict) {
@@ -506,17 +471,13 @@ void Teller::RecordVerdict(Event verdict) {
 }
 
 void Teller::Clean() {
-  if (on()) {
-    RecordVerdict(
-        {.kind = Kind::kVerdict, .what = "clean", .text = "nothing that is checked was broken"});
-  }
+  RecordVerdict(
+      {.kind = Kind::kVerdict, .what = "clean", .text = "nothing that is checked was broken"});
 }
 
 void Teller::Violated(const std::string& property, const std::string& text,
                       const std::vector<Evidence>& evidence) {
-  if (on()) {
-    RecordVerdict({.kind = Kind::kVerdict, .what = property, .evidence = evidence, .text = text});
-  }
+  RecordVerdict({.kind = Kind::kVerdict, .what = property, .evidence = evidence, .text = text});
 }
 
 }  // namespace lockstep::sim::story

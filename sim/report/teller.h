@@ -1,5 +1,5 @@
 // Makes events of what the world, its nodes, its network and its clients do. Each function is
-// called where the fact happens, returns at once if nobody listens, and changes nothing.
+// called where the fact happens and changes nothing. Frequent ones return early if nobody listens.
 
 #ifndef LOCKSTEP_SIM_REPORT_TELLER_H_
 #define LOCKSTEP_SIM_REPORT_TELLER_H_
@@ -105,12 +105,9 @@ class Teller : public NodeListener, public NetworkListener {
   void CallEnded(const Call& call, history::Outcome outcome, const std::string& action,
                  const std::string& result);
 
-  // ---- Faults
+  // ---- The end of the faults, and of the run
 
-  void Healed();
-
-  // ---- The end
-
+  void Healed() { Tell({.kind = Kind::kHeal, .text = "all faults end"}); }
   void Clean();
   void Violated(const std::string& property, const std::string& text,
                 const std::vector<Evidence>& evidence);

@@ -18,10 +18,10 @@
 #include "sim/check/kv/watch_answers.h"
 #include "sim/check/kv/watch_events.h"
 #include "sim/plan/format/text.h"
+#include "sim/report/data_trace.h"
 #include "sim/report/html/page.h"
 #include "sim/report/lines.h"
 #include "sim/report/proof.h"
-#include "sim/report/watch_trace.h"
 #include "sim/world/world.h"
 
 namespace lockstep::sim::story {
