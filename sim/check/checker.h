@@ -7,10 +7,9 @@
 #include <memory>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
-#include "sim/base/violation.h"
+#include "sim/check/fail.h"
 #include "sim/check/model/judge.h"
 #include "sim/check/model/majorities.h"
 #include "sim/machine/node.h"
@@ -91,11 +90,10 @@ class Checkers {
   std::vector<std::unique_ptr<NodeListener>> all_;
 };
 
-// Throws Violation with the text "node N " and `words`. Its evidence is the node's last event of the kind `kEvidence`.
+// The same as in fail.h, with the node's last event of the kind `kEvidence` as evidence.
 template <Evidence::Kind kEvidence = Evidence::Kind::kSent, class... Words>
 [[noreturn]] void Fail(Property property, const SimNode& node, const Words&... words) {
-  throw Violation(property, absl::StrCat("node ", node.id().value, " ", words...),
-                  {{.kind = kEvidence, .node = node.id()}});
+  Fail(property, {{.kind = kEvidence, .node = node.id()}}, node.id(), words...);
 }
 inline constexpr Evidence::Kind kAtResponse = Evidence::Kind::kAnswered;
 inline constexpr Evidence::Kind kAtStart = Evidence::Kind::kStarted;

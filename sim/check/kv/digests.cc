@@ -46,7 +46,7 @@ class MismatchChecker : public Checker {
         ((NamesDispute(message) && RaftOf(node).leader() == message.from) ||
          ShowsDispute(replica, node.config(), message)) &&
         replica.GetStatus({}).inconsistency.empty()) {
-      Fail("replica-digest", node, "learned of a digest mismatch from node ", message.from.value,
+      Fail("replica-digest", node, "learned of a digest mismatch from node ", message.from,
            ", but its status reports no inconsistency");
     }
   }
@@ -131,8 +131,8 @@ class DigestChecker : public Checker {
     if (std::holds_alternative<raft::AppendEntriesReply>(message.body) && idle_.has_lasted &&
         idle_.at == node.replica().machine().applied_index() && message.state.index < idle_.at &&
         !node.IsOfFirstRelease()) {
-      Fail("replica-digest", node, "reported the digest of index ", message.state.index.value,
-           ", but has been idle at index ", idle_.at.value, " for an election timeout");
+      Fail("replica-digest", node, "reported the digest of index ", message.state.index,
+           ", but has been idle at index ", idle_.at, " for an election timeout");
     }
     const auto* append = std::get_if<raft::AppendEntries>(&message.body);
     if (append == nullptr || node.IsOfFirstRelease() || judge_.WasAnother()) {
@@ -140,9 +140,9 @@ class DigestChecker : public Checker {
     }
     if (!judge_.HasSeenAlteredData() && !judge_.promises_are_void()) {
       if (message.state.index < state_.agreed) {
-        Fail("replica-digest", node, "sent node ", message.to.value, " the agreed digest of index ",
-             message.state.index.value, ", but a quorum has already reported that of index ",
-             state_.agreed.value);
+        Fail("replica-digest", node, "sent node ", message.to, " the agreed digest of index ",
+             message.state.index, ", but a quorum has already reported that of index ",
+             state_.agreed);
       }
       return;
     }
@@ -154,9 +154,9 @@ class DigestChecker : public Checker {
       }
       for (const auto& [id, digest] : reports) {
         if (digest != own->second && RaftOf(node).progress(id) != nullptr) {
-          Fail("replica-digest", node, "sent node ", message.to.value,
-               " an append that reports no digest mismatch, but node ", id.value, " applied index ",
-               index.value, " with digest ", absl::Hex(digest), " and the leader with digest ",
+          Fail("replica-digest", node, "sent node ", message.to,
+               " an append that reports no digest mismatch, but node ", id, " applied index ",
+               index, " with digest ", absl::Hex(digest), " and the leader with digest ",
                absl::Hex(own->second));
         }
       }

@@ -5,7 +5,7 @@
 #include <variant>
 
 #include "core/kv/codec.h"
-#include "sim/base/violation.h"
+#include "sim/check/fail.h"
 #include "sim/trace/describe.h"
 
 namespace lockstep::sim {
@@ -63,10 +63,8 @@ std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const Can
       continue;
     }
     const std::vector<Evidence> evidence = {
-        {.kind = Evidence::Kind::kAppended, .index = expiry.by},
-        {.kind = Evidence::Kind::kAppended, .index = expiry.lease.entry},
-        {.kind = Evidence::Kind::kExecuted, .index = expiry.by},
-        {.kind = Evidence::Kind::kExecuted, .index = expiry.lease.entry}};
+        when::Appended(NodeId(), expiry.by), when::Appended(NodeId(), expiry.lease.entry),
+        when::Executed(expiry.by), when::Executed(expiry.lease.entry)};
     const Duration lived = *ended - *renewed;
     if (lived + Error(lived, drift_ppm) < promised) {
       throw Violation(

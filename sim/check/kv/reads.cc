@@ -171,9 +171,9 @@ class ReadChecker : public Checker {
     if (result.revision < oldest || result.revision > newest) {
       Fail<kAtResponse>(
           "read-freshness", node, "served a ", Name(asked.read.consistency), " read at revision ",
-          result.revision.value, ", but ",
+          result.revision, ", but ",
           result.revision > newest ? "has applied only revision " : "must show at least revision ",
-          (result.revision > newest ? newest : oldest).value);
+          result.revision > newest ? newest : oldest);
     }
     const Revision wanted = asked.read.range.has_value() ? asked.read.range->revision : Revision();
     if (wanted == Revision()) {
@@ -182,31 +182,29 @@ class ReadChecker : public Checker {
     context_.probes.Count(Probe::kReadOfThePast);
     if (result.path != ReadPath::kLocal && result.path != ReadPath::kLease &&
         wanted != result.revision && wanted < asked.compacted) {
-      Fail<kAtResponse>("read-freshness", node, "served a read of revision ", wanted.value,
-                        ", but the history was compacted at revision ", asked.compacted.value,
+      Fail<kAtResponse>("read-freshness", node, "served a read of revision ", wanted,
+                        ", but the history was compacted at revision ", asked.compacted,
                         " before the read began");
     }
   }
 
+  template <class... Words>
   [[noreturn]] static void Wrong(const SimNode& node, const ReadResult& result,
-                                 const std::string& why) {
-    Fail<kAtResponse>("read-result", node, "served a read at revision ", result.revision.value,
-                      why);
+                                 const Words&... words) {
+    Fail<kAtResponse>("read-result", node, "served a read at revision ", result.revision, words...);
   }
 
   void CheckData(const SimNode& node, const Read& read, const ReadResult& result) const {
     const PlainStore& store = reference().store();
     if (result.keys.size() != read.keys.size()) {
-      Wrong(node, result,
-            absl::StrCat(" with ", result.keys.size(), " keys, but ", read.keys.size(),
-                         " were requested"));
+      Wrong(node, result, " with ", result.keys.size(), " keys, but ", read.keys.size(),
+            " were requested");
     }
     for (std::size_t i = 0; i < read.keys.size(); ++i) {
       if (const auto expected = store.Find(read.keys[i], result.revision);
           result.keys[i] != expected) {
-        Wrong(node, result,
-              absl::StrCat(" with ", KeyValueText(read.keys[i], result.keys[i]),
-                           ", but the committed state has ", KeyValueText(read.keys[i], expected)));
+        Wrong(node, result, " with ", KeyValueText(read.keys[i], result.keys[i]),
+              ", but the committed state has ", KeyValueText(read.keys[i], expected));
       }
     }
     if (judge_.HasSeenAlteredData()) {
@@ -215,19 +213,16 @@ class ReadChecker : public Checker {
     if (const kv::RangeResult expected =
             read.range.has_value() ? store.Select(*read.range, result.revision) : kv::RangeResult();
         result.range != expected) {
-      Wrong(
-          node, result,
-          absl::StrCat(" with ", RangeDistinction(result.range, expected),
-                       ", but the committed state has ", RangeDistinction(expected, result.range)));
+      Wrong(node, result, " with ", RangeDistinction(result.range, expected),
+            ", but the committed state has ", RangeDistinction(expected, result.range));
     }
     if (read.query.has_value()) {
       const kv::TransactionResult expected =
           reference().machine().Query(read.query->input, store, result.revision);
       if (WithoutReason(result.transaction) != expected) {
-        Wrong(node, result,
-              absl::StrCat(" with ", OutputText(result.transaction), " for the query ",
-                           Quoted(read.query->input), ", but the committed commands give ",
-                           OutputText(expected)));
+        Wrong(node, result, " with ", OutputText(result.transaction), " for the query ",
+              Quoted(read.query->input), ", but the committed commands give ",
+              OutputText(expected));
       }
     }
   }
@@ -265,9 +260,8 @@ class ReadChecker : public Checker {
     const std::uint64_t time =
         raft.log().last_time().value + static_cast<std::uint64_t>((raft.now() - appended_).ns);
     if (raft.log().last() == last_ && last_.index != Index() && now.value != time) {
-      Wrong(node, result,
-            absl::StrCat(" with cluster time ", now.value, " ns, but its log and clock give ", time,
-                         " ns"));
+      Wrong(node, result, " with cluster time ", now, " ns, but its log and clock give ", time,
+            " ns");
     }
   }
 
@@ -295,8 +289,7 @@ class ReadChecker : public Checker {
     if (std::none_of(wanted.begin(), wanted.end(), explains)) {
       Fail<kAtResponse>("refusal-reason", node, "refused a read with \"",
                         net::FromCommandError(error).text, "\", but it names only revisions from ",
-                        store.compacted().value, " to ", asked.committed.value,
-                        ", which are readable");
+                        store.compacted(), " to ", asked.committed, ", which are readable");
     }
     context_.probes.Count(is_compacted ? Probe::kReadOfCompacted : Probe::kReadOfTheFuture);
   }
@@ -332,8 +325,8 @@ class ReplayChecker : public Checker {
         : !node.replica().GetStatus({}).is_replaying ? "reported its replay as complete"
                                                      : nullptr;
     if (what != nullptr) {
-      Fail<kAtStart>("read-freshness", node, what, " at index ", applied.value,
-                     ", but had applied index ", highest_.value, " before its restart");
+      Fail<kAtStart>("read-freshness", node, what, " at index ", applied,
+                     ", but had applied index ", highest_, " before its restart");
     }
   }
 

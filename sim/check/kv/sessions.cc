@@ -81,7 +81,7 @@ class ClusterTimeChecker : public Checker {
   static void CheckClusterTime(const SimNode& node) {
     const raft::Log& log = RaftOf(node).log();
     if (log.last_time().value > MostShown(node.now().ns, node.config().raft.clock_drift_ppm)) {
-      Fail("lease-expiry", node, "stamped index ", log.last_index().value, " with cluster time ",
+      Fail("lease-expiry", node, "stamped index ", log.last_index(), " with cluster time ",
            log.last_time().value / kMillion, " ms, but only ", node.now().ns / kMillion,
            " ms have passed");
     }
@@ -130,7 +130,7 @@ class ClusterTimeChecker : public Checker {
           static_cast<std::int64_t>(log.At(index).time.value - machine.time().value);
       if (OnlyTellsTime(log.At(index)) &&
           std::min(UntilFirstEnd(machine), SilenceMax(machine) / 2).ns > passed) {
-        Fail("lease-expiry", node, "appended index ", index.value,
+        Fail("lease-expiry", node, "appended index ", index,
              " only to advance the cluster time, but no session, lease or token was due to expire");
       }
     }

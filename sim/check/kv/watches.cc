@@ -39,7 +39,7 @@ class WatchChecker : public Checker {
           std::exchange(state_.unread[answer.stream], state_.unread[answer.stream] + answer.bytes);
       if (std::holds_alternative<WatchEvents>(answer.said) &&
           unread >= node.config().watch_limits.unread_bytes_max) {
-        Fail("resource-bounds", node, "sent events on stream ", answer.stream.value,
+        Fail("resource-bounds", node, "sent events on stream ", answer.stream,
              ", whose client has not read ", unread, " bytes");
       }
       if (may_fall_behind) {
@@ -104,7 +104,7 @@ class WaiterChecker : public Checker {
     const PlainStore& store = reference().store();
     if (before <= store.revision() && !store.Find(create->keys.key, before).has_value()) {
       Fail("lock-progress", node, "waits for the deletion of ", create->keys.key,
-           " after revision ", before.value, ", but that key does not exist at that revision");
+           " after revision ", before, ", but that key does not exist at that revision");
     }
   }
 };

@@ -184,7 +184,7 @@ class MemberChangeChecker : public Checker {
         changed != nullptr && changed->membership.membership.IsJoint()) {
       Fail<kAtResponse>("membership-change", node,
                         "reported a change as complete, but the configuration at index ",
-                        changed->membership.index.value, " is still joint");
+                        changed->membership.index, " is still joint");
     }
     const auto found = pending_.extract(reply.id);
     if (!found.empty() && found.mapped().is_judged) {
@@ -229,14 +229,13 @@ class MemberChangeChecker : public Checker {
     const Membership& result = raft.membership().membership;
     if (!asked.has_value() || !Matches(before, *asked, result)) {
       Fail("membership-change", node, "changed the configuration from (", ToText(before), ") to (",
-           ToText(result), ") at index ", raft.membership().index.value, ", but ",
+           ToText(result), ") at index ", raft.membership().index, ", but ",
            asked.has_value() ? "the request was for a different one (" + ToText(*asked) + ")"
                              : "the request is invalid");
     }
     if (is_changing || !HasLiveQuorum(raft, result)) {
-      Fail("membership-change", node,
-
-           "began a membership change at index ", raft.membership().index.value, ", but ",
+      Fail("membership-change", node, "began a membership change at index ",
+           raft.membership().index, ", but ",
            is_changing ? "the previous change or the first entry of its term is not committed yet"
                        : "no quorum of the new configuration (" + ToText(result) + ") is live");
     }
@@ -278,7 +277,7 @@ class MemberChangeChecker : public Checker {
                              ? Matches(pending.before.membership, *pending.asked, result.membership)
                              : incarnation != Incarnation() || pending.is_deferred;
     if (change == nullptr || !is_added || !is_done) {
-      Fail("membership-change", node, "responded to request ", pending.request.id.value,
+      Fail("membership-change", node, "responded to request ", pending.request.id,
            " with the configuration (", ToText(result.membership),
            "), but that is not the requested change of (", ToText(pending.before.membership), ")");
     }
@@ -291,9 +290,7 @@ class MemberChangeChecker : public Checker {
     const bool leads = RaftOf(node).role() == Role::kLeader;
     if (transfer == nullptr || (transfer->target != NodeId() && transfer->target != target) ||
         (leads && target != RaftOf(node).config().id)) {
-      Fail("leadership-transfer", node,
-
-           "reported a leadership transfer to node ", target.value, ", but ",
+      Fail("leadership-transfer", node, "reported a leadership transfer to node ", target, ", but ",
            transfer == nullptr || (transfer->target != NodeId() && transfer->target != target)
                ? "that transfer was not requested"
                : "is still the leader itself");
@@ -305,7 +302,7 @@ class MemberChangeChecker : public Checker {
     if (!std::holds_alternative<kv::CommandError>(result) || pending.asked.has_value() ||
         pending.request.credentials == kv::Credentials::Member()) {
       Fail("response-format", node, "responded to membership or transfer request ",
-           pending.request.id.value,
+           pending.request.id,
            " with a command result, but that is allowed only to deny a client "
            "permission before the change begins");
     }
@@ -313,9 +310,8 @@ class MemberChangeChecker : public Checker {
 
   template <class Result>
   static void Check(const SimNode& node, const Pending& pending, const Result&) {
-    Fail("response-format", node,
-         absl::StrCat("responded to request ", pending.request.id.value,
-                      " with data, but it requested a membership change or a leadership transfer"));
+    Fail("response-format", node, "responded to request ", pending.request.id,
+         " with data, but it requested a membership change or a leadership transfer");
   }
 
   std::map<RequestId, Pending> pending_;
@@ -351,9 +347,9 @@ class PromotionChecker : public Checker {
       if (!ends_.empty() && ends_.front().first <= long_ago && member.voter &&
           before.Find(id) != nullptr && before.Find(id)->learner && raft.progress(id) != nullptr &&
           raft.progress(id)->match_index() < ends_.front().second) {
-        Fail("membership-change", node, "promoted node ", id.value, " to voter at match index ",
-             raft.progress(id)->match_index().value, ", but its own log had reached index ",
-             ends_.front().second.value, " two election timeouts earlier");
+        Fail("membership-change", node, "promoted node ", id, " to voter at match index ",
+             raft.progress(id)->match_index(), ", but its own log had reached index ",
+             ends_.front().second, " two election timeouts earlier");
       }
     }
   }

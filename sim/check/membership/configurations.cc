@@ -26,14 +26,11 @@ void CheckIsLastConfiguration(const SimNode& node, const char* which,
   }
   const raft::MembershipAt& expected = in_log ? *in_log : replica.machine().membership();
   if (used != expected) {
-    throw Violation(
-        "configuration",
-        absl::StrCat("node ", node.id().value, " uses a configuration of index ", used.index.value,
-                     " as its ", which, " one, but must use the one that its log has at index ",
-                     expected.index.value),
-        {{.kind = Evidence::Kind::kAppended, .node = node.id(), .index = expected.index},
-         {.kind = Evidence::Kind::kLed, .term = replica.node().current_term()},
-         {.kind = Evidence::Kind::kSent, .node = node.id()}});
+    Fail("configuration",
+         {when::Appended(node.id(), expected.index),
+          when::Led(NodeId(), replica.node().current_term()), when::Sent(node.id())},
+         node.id(), "uses a configuration of index ", used.index, " as its ", which,
+         " one, but must use the one that its log has at index ", expected.index);
   }
 }
 
@@ -55,9 +52,9 @@ class ConfigurationChecker : public Checker {
         message.cluster == raft.config().cluster && message.to == raft.config().id &&
         !raft.expelled() && !std::holds_alternative<raft::Refused>(message.body) &&
         raft.claims().Find(message.from, message.incarnation) == nullptr) {
-      Fail("cluster-identity", node, "did not treat node ", message.from.value,
-           " as a node of another cluster, but its message has origin ", message.origin.value,
-           " instead of ", own.value);
+      Fail("cluster-identity", node, "did not treat node ", message.from,
+           " as a node of another cluster, but its message has origin ", message.origin,
+           " instead of ", own);
     }
   }
 
@@ -77,8 +74,8 @@ class ConfigurationChecker : public Checker {
     const Origin origin = latest.membership.origin;
     if (raft.role() == Role::kLeader && origin != before.membership.origin &&
         (origin != before.membership.proposed_origin || before.index > raft.commit_index())) {
-      Fail("cluster-identity", node, "set the cluster's origin to ", origin.value, " at index ",
-           latest.index.value, ", but no committed configuration had proposed it");
+      Fail("cluster-identity", node, "set the cluster's origin to ", origin, " at index ",
+           latest.index, ", but no committed configuration had proposed it");
     }
   }
 
@@ -102,7 +99,7 @@ class IdentityChecker : public Checker {
       // A node that was removed before it had any entry cannot tell its cluster from another.
       if (event.kind == raft::Event::Kind::kOtherCluster && !twins_.contains(event.peer) &&
           !judge_.WasAnother() && judge_.committed_membership().Find(node.id()) != nullptr) {
-        Fail("cluster-identity", node, "treats node ", event.peer.value,
+        Fail("cluster-identity", node, "treats node ", event.peer,
              " as a node of another cluster, but both belong to the same one: ", event.text);
       }
     }
@@ -128,8 +125,8 @@ class IdentityChecker : public Checker {
     if ((leader != NodeId() && leader != node.id()) || revision > node.trial_revision()) {
       Fail<kAtStart>("cluster-identity", node,
                      "was bootstrapped as a separate cluster and must stay alone at revision ",
-                     node.trial_revision().value, ", but is at revision ", revision.value,
-                     " with leader ", leader.value);
+                     node.trial_revision(), ", but is at revision ", revision, " with leader ",
+                     leader);
     }
   }
 
@@ -160,7 +157,7 @@ class BootstrapDecisionChecker : public Checker {
       const std::optional<server::BootstrapState> theirs = StoredBootstrap(*other);
       if (own.has_value() && theirs.has_value() && own->proposal != theirs->proposal &&
           !other->disk().may_have_forgotten()) {
-        Fail("bootstrap", node, "treated the bootstrap as decided, but machine ", other->id().value,
+        Fail("bootstrap", node, "treated the bootstrap as decided, but machine ", other->id(),
              " has not stored the same proposal");
       }
     }

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/member_file.h"
-#include "sim/base/violation.h"
+#include "sim/check/fail.h"
 #include "sim/check/membership/member_responses.h"
 #include "sim/machine/node.h"
 #include "sim/machine/server_settings.h"
@@ -16,9 +16,10 @@ namespace {
 constexpr Property kOneCluster = "bootstrap";
 constexpr Property kOneId = "join";
 
-[[noreturn]] void Fail(Property property, const SimNode& node, const std::string& what) {
-  throw Violation(property, "machine " + std::to_string(node.id().value) + " " + what,
-                  {{.kind = Evidence::Kind::kStarted, .node = node.id()}});
+template <class... Words>
+[[noreturn]] void FailMachine(Property property, const SimNode& node, const Words&... words) {
+  throw Violation(property, Sentence("machine ", node.id(), " ", words...),
+                  {when::Started(node.id())});
 }
 
 // SQLite removes its own side files when it closes a database.
@@ -41,10 +42,8 @@ void CheckReplacesPredecessor(const SimNode& node, const raft::Membership& membe
     }
   }
   if (predecessor != NodeId() && self.replaces != predecessor) {
-    Fail("join", node,
-         absl::StrCat(
-             "should replace node ", predecessor.value, ", but replaces ",
-             self.replaces == NodeId() ? "nobody" : absl::StrCat("node ", self.replaces.value)));
+    FailMachine("join", node, "should replace node ", predecessor, ", but replaces ",
+                self.replaces == NodeId() ? "nobody" : absl::StrCat("node ", self.replaces.value));
   }
 }
 
@@ -63,15 +62,13 @@ void Identities::Expect(NodeId machine, NodeId id) {
 
 void Identities::Identified(const SimNode& node, const server::Settings& server) {
   if (server.cluster_id() != cluster_) {
-    Fail(kOneCluster, node,
-         absl::StrCat("started with cluster ID ", server.cluster_id().value,
-                      ", but the cluster's ID is ", cluster_.value));
+    FailMachine(kOneCluster, node, "started with cluster ID ", server.cluster_id(),
+                ", but the cluster's ID is ", cluster_);
   }
   const NodeId expected = node.repairs() ? machines_[node.id()].expected : node.id();
   if (server.node_id != expected) {
-    Fail(kOneId, node,
-         absl::StrCat("started as node ", server.node_id.value, ", but was assigned node ID ",
-                      expected.value));
+    FailMachine(kOneId, node, "started as node ", server.node_id, ", but was assigned node ID ",
+                expected);
   }
   if (node.repairs()) {
     CheckFilesKept(node);
@@ -91,9 +88,8 @@ void Identities::CheckFilesKept(const SimNode& node) const {
         std::none_of(present.begin(), present.end(), [&](const std::string& path) {
           return path.starts_with("damaged-") && path.ends_with("/" + name);
         })) {
-      Fail("join", node,
-           absl::StrCat("deleted its corrupt ", name,
-                        " in a repair, but must keep it in a damaged-* directory"));
+      FailMachine("join", node, "deleted its corrupt ", name,
+                  " in a repair, but must keep it in a damaged-* directory");
     }
   }
 }
@@ -114,17 +110,15 @@ void Identities::CheckBeginning(const SimNode& node, const raft::Membership& beg
   const raft::Member* const self = beginning.Find(node.id());
   if (self == nullptr || beginning.members.size() != Founders(settings_) ||
       (node.flags().bootstraps() && self->incarnation != node.config().raft.incarnation)) {
-    Fail(kOneCluster, node,
-         absl::StrCat("bootstrapped with the configuration (", raft::ToText(beginning),
-                      "), but that must have ", Founders(settings_),
-                      " members and include this machine's incarnation"));
+    FailMachine(kOneCluster, node, "bootstrapped with the configuration (", raft::ToText(beginning),
+                "), but that must have ", Founders(settings_),
+                " members and include this machine's incarnation");
   }
   for (const auto& [id, other] : machines_) {
     if (other.beginning.has_value() && *other.beginning != beginning) {
-      Fail(kOneCluster, node,
-           absl::StrCat("bootstrapped with the configuration (", raft::ToText(beginning),
-                        "), but machine ", id.value, " bootstrapped with a different one (",
-                        raft::ToText(*other.beginning), ")"));
+      FailMachine(kOneCluster, node, "bootstrapped with the configuration (",
+                  raft::ToText(beginning), "), but machine ", id,
+                  " bootstrapped with a different one (", raft::ToText(*other.beginning), ")");
     }
   }
   machines_[node.id()].beginning = beginning;
@@ -140,16 +134,14 @@ void Identities::CheckAdded(const SimNode& node) const {
       }
       const bool is_unknown = member.incarnation == Incarnation();
       if (!is_unknown && (id == node.id()) != (member.incarnation == incarnation)) {
-        Fail(kOneId, node,
-             absl::StrCat("started as node ", node.id().value, " with incarnation ",
-                          incarnation.value, ", but the configuration at index ",
-                          committed.index.value, " has node ", id.value, " with incarnation ",
-                          member.incarnation.value));
+        FailMachine(kOneId, node, "started as node ", node.id(), " with incarnation ", incarnation,
+                    ", but the configuration at index ", committed.index, " has node ", id,
+                    " with incarnation ", member.incarnation);
       }
     }
   }
   if (!was_added) {
-    Fail(kOneId, node, "started as a member, but no committed configuration has added it");
+    FailMachine(kOneId, node, "started as a member, but no committed configuration has added it");
   }
 }
 
@@ -167,17 +159,15 @@ void Identities::EffectsTaken(const SimNode& node, const Effects& effects) {
   if (effects.membership.has_value() && !node.is_another() &&
       effects.membership->membership.next_id > last_id_.Next() &&
       std::none_of(machines_.begin(), machines_.end(), may_have_asked_twice)) {
-    Fail(kOneId, node,
-         absl::StrCat("has a configuration that assigned node IDs up to ",
-                      effects.membership->membership.next_id.value - 1,
-                      ", but machines exist only for IDs up to ", last_id_.value));
+    FailMachine(kOneId, node, "has a configuration that assigned node IDs up to ",
+                effects.membership->membership.next_id.value - 1,
+                ", but machines exist only for IDs up to ", last_id_);
   }
 }
 
 void Identities::NotJoined(const SimNode& node) {
   if (!node.disk().has_failed() && !MayBeRefused(node)) {
-    Fail("join", node,
-         absl::StrCat("should have joined the cluster, but exited: ", node.stop_reason()));
+    FailMachine("join", node, "should have joined the cluster, but exited: ", node.stop_reason());
   }
 }
 
@@ -208,8 +198,8 @@ void Identities::GivenUp(const SimNode& node) {
       !disk.may_have_forgotten() && machines_[node.id()].corrupt_files.empty() && !node.running() &&
       !disk.MayBeCorrupt("log.db") && !disk.MayBeCorrupt("state.db") && HasMemberFile(disk) &&
       !disk.MayBeCorrupt("lockstep")) {
-    Fail("storage-errors", node,
-         absl::StrCat("has intact data, but failed to start permanently: ", node.stop_reason()));
+    FailMachine("storage-errors", node,
+                "has intact data, but failed to start permanently: ", node.stop_reason());
   }
 }
 

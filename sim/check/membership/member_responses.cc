@@ -4,9 +4,6 @@
 #include <cstdint>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
-#include "sim/base/violation.h"
-
 namespace lockstep::sim {
 namespace {
 
@@ -57,19 +54,18 @@ void MemberResponses::Succeeded(const v1::MembersResponse& response) const {
     return each.index.value == response.membership_index();
   });
   if (named == since.end()) {
-    Fail(absl::StrCat(
-        "names index ", response.membership_index(),
-        ", but no configuration was committed at that index since the request began at index ",
-        begun_at_.value));
+    Fail("names index ", response.membership_index(),
+         ", but no configuration was committed at that index since the request began at index ",
+         begun_at_);
   }
   if (!Lists(response.members(), named->membership)) {
-    Fail(absl::StrCat("lists ", response.members_size(), " members for index ", named->index.value,
-                      ", but they differ from the configuration committed there (",
-                      raft::ToText(named->membership), ")"));
+    Fail("lists ", response.members_size(), " members for index ", named->index,
+         ", but they differ from the configuration committed there (",
+         raft::ToText(named->membership), ")");
   }
   if (!is_done_(named->membership)) {
-    Fail(absl::StrCat("reports success, but the configuration at index ", named->index.value, " (",
-                      raft::ToText(named->membership), ") lacks the requested change"));
+    Fail("reports success, but the configuration at index ", named->index, " (",
+         raft::ToText(named->membership), ") lacks the requested change");
   }
 }
 
@@ -80,9 +76,9 @@ void MemberResponses::Succeeded(
   if (std::none_of(all.begin(), all.end(), [&](const raft::MembershipAt& each) {
         return Lists(members, each.membership) && is_done_(each.membership);
       })) {
-    Fail(absl::StrCat("reports success with ", members.size(),
-                      " members, but no committed configuration has both these members and the "
-                      "requested change"));
+    Fail("reports success with ", members.size(),
+         " members, but no committed configuration has both these members and the "
+         "requested change");
   }
 }
 
@@ -94,13 +90,8 @@ void MemberResponses::NotFound(NodeId id) const {
   };
   if (judge_.committed_membership().Find(id) != nullptr &&
       std::none_of(all.begin(), all.end(), lacks)) {
-    Fail(absl::StrCat("reports node ", id.value,
-                      " as not found, but it is a member of every committed configuration"));
+    Fail("reports node ", id, " as not found, but it is a member of every committed configuration");
   }
-}
-
-void MemberResponses::Fail(const std::string& what) const {
-  throw Violation("membership-change", "the response to " + request_ + " " + what);
 }
 
 }  // namespace lockstep::sim

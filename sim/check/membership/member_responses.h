@@ -11,6 +11,7 @@
 #include "core/types.h"
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/rpc.pb.h"
+#include "sim/check/fail.h"
 #include "sim/check/model/judge.h"
 
 namespace lockstep::sim {
@@ -33,7 +34,10 @@ class MemberResponses {
   void NotFound(NodeId id) const;
 
  private:
-  [[noreturn]] void Fail(const std::string& what) const;
+  template <class... Words>
+  [[noreturn]] void Fail(const Words&... words) const {
+    throw Violation("membership-change", Sentence("the response to ", request_, " ", words...));
+  }
 
   const Judge& judge_;
   const std::string request_;

@@ -1,22 +1,13 @@
 #include "sim/check/model/canonical_log.h"
 
 #include <algorithm>
-#include <string>
 
-#include "absl/strings/str_cat.h"
-#include "sim/base/violation.h"
+#include "sim/check/fail.h"
 
 namespace lockstep::sim {
 namespace {
 
 constexpr Property kProperty = "state-machine-safety";
-
-std::string NodeText(NodeId node) { return "node " + std::to_string(node.value); }
-
-std::string EntryText(const raft::Entry& entry) {
-  return "index " + std::to_string(entry.index.value) + " of term " +
-         std::to_string(entry.term.value);
-}
 
 }  // namespace
 
@@ -42,10 +33,8 @@ void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, In
     index = index.Next();
     const ShadowEntry* found = log.At(index);
     if (found == nullptr) {
-      throw Violation(kProperty,
-                      absl::StrCat(NodeText(node), " committed index ", index.value,
-                                   ", but its log ends at index ", log.last_index().value),
-                      {{.kind = Evidence::Kind::kCommitted, .node = node, .index = index}});
+      Fail(kProperty, {when::Committed(node, index)}, node, "committed index ", index,
+           ", but its log ends at index ", log.last_index());
     }
     if (index > last_index()) {
       entries_.push_back(*found);
@@ -56,38 +45,27 @@ void CanonicalLog::Committed(NodeId node, const LogShadow& log, Index before, In
     }
     const ShadowEntry& known = At(index);
     if (known.entry.term != found->entry.term || known.hash != found->hash) {
-      throw Violation(
-          kProperty,
-          absl::StrCat(NodeText(node), " committed ", EntryText(found->entry), ", but ",
-                       NodeText(FirstToCommit(index)), " had committed ", EntryText(known.entry),
-                       known.entry.term == found->entry.term ? " with different contents" : ""),
-          {{.kind = Evidence::Kind::kCommitted, .node = node, .index = index},
-           {.kind = Evidence::Kind::kCommitted, .node = FirstToCommit(index), .index = index},
-           {.kind = Evidence::Kind::kAppended,
-            .node = node,
-            .term = found->entry.term,
-            .index = index}});
+      Fail(kProperty,
+           {when::Committed(node, index), when::Committed(FirstToCommit(index), index),
+            when::Appended(node, index, found->entry.term)},
+           node, "committed index ", index, " of term ", found->entry.term, ", but node ",
+           FirstToCommit(index), " had committed index ", index, " of term ", known.entry.term,
+           known.entry.term == found->entry.term ? " with different contents" : "");
     }
   }
 }
 
 void CanonicalLog::Covered(NodeId node, raft::LogPosition position) const {
   if (position.index > last_index()) {
-    throw Violation(kProperty,
-                    absl::StrCat(NodeText(node), " applied index ", position.index.value,
-                                 ", but the highest committed index is ", last_index().value),
-                    {{.kind = Evidence::Kind::kApplied, .node = node, .index = position.index}});
+    Fail(kProperty, {when::Applied(node, position.index)}, node, "applied index ", position.index,
+         ", but the highest committed index is ", last_index());
   }
   if (position.term != TermAt(position.index)) {
-    throw Violation(
-        kProperty,
-        absl::StrCat(NodeText(node), " applied index ", position.index.value, " of term ",
-                     position.term.value, ", but the entry committed at that index is of term ",
-                     TermAt(position.index).value),
-        {{.kind = Evidence::Kind::kApplied, .node = node, .index = position.index},
-         {.kind = Evidence::Kind::kCommitted,
-          .node = FirstToCommit(position.index),
-          .index = position.index}});
+    Fail(kProperty,
+         {when::Applied(node, position.index),
+          when::Committed(FirstToCommit(position.index), position.index)},
+         node, "applied index ", position.index, " of term ", position.term,
+         ", but the entry committed at that index is of term ", TermAt(position.index));
   }
 }
 

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
 #include "core/kv/requests.h"
-#include "sim/base/violation.h"
+#include "sim/check/fail.h"
 #include "sim/check/model/key_value_text.h"
 #include "sim/trace/describe.h"
 
@@ -39,19 +39,16 @@ std::string Words(const kv::Command& command) {
   if (transact == nullptr || transact->session == SessionId()) {
     return "the command '" + Describe(command) + "'";
   }
-  return "sequence " + std::to_string(transact->sequence) + " of session " +
-         std::to_string(transact->session.value);
+  return Sentence("sequence ", transact->sequence, " of session ", transact->session);
 }
 
 // After `applied`, a node holds what it should not, because of the entry at `index` or of one before.
-Violation Differs(NodeId node, Index index, Index applied, const std::string& held,
-                  const std::string& expected) {
-  return Violation("reference-state",
-                   absl::StrCat("node ", node.value, " has ", held, " after index ", applied.value,
-                                ", but executing each committed entry once gives ", expected),
-                   {{.kind = Evidence::Kind::kApplied, .node = node, .index = applied},
-                    {.kind = Evidence::Kind::kExecuted, .index = index},
-                    {.kind = Evidence::Kind::kAppended, .node = node, .index = index}});
+[[noreturn]] void FailAsDifferent(NodeId node, Index index, Index applied, const std::string& held,
+                                  const std::string& expected) {
+  Fail("reference-state",
+       {when::Applied(node, applied), when::Executed(index), when::Appended(node, index)}, node,
+       "has ", held, " after index ", applied, ", but executing each committed entry once gives ",
+       expected);
 }
 
 }  // namespace
@@ -81,13 +78,13 @@ void ExactlyOnce::Applied(NodeId node, Index before, const kv::Machine& machine)
         }
       }
       if (held != expected) {
-        throw Differs(node, index, applied, KeyValueText(key, held), KeyValueText(key, expected));
+        FailAsDifferent(node, index, applied, KeyValueText(key, held), KeyValueText(key, expected));
       }
     }
   }
   if (machine.revision() != reference_.RevisionAt(applied)) {
-    throw Differs(node, applied, applied, "revision " + std::to_string(machine.revision().value),
-                  "revision " + std::to_string(reference_.RevisionAt(applied).value));
+    FailAsDifferent(node, applied, applied, Sentence("revision ", machine.revision()),
+                    Sentence("revision ", reference_.RevisionAt(applied)));
   }
   // Whoever commits an entry first has applied no more than the reference.
   if (applied == reference_.last_index()) {
@@ -101,17 +98,17 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
   const PlainStore& store = reference_.store();
   const Revision compacted = machine.store().history().compacted();
   if (compacted != store.compacted()) {
-    throw Differs(node, applied, applied, absl::StrCat("compaction revision ", compacted.value),
-                  absl::StrCat("compaction revision ", store.compacted().value));
+    FailAsDifferent(node, applied, applied, absl::StrCat("compaction revision ", compacted.value),
+                    absl::StrCat("compaction revision ", store.compacted().value));
   }
   if (const std::string held = reference_.auth().DifferenceFrom(machine.auth(), true);
       !held.empty()) {
-    throw Differs(node, applied, applied, held, "the auth state of the reference model");
+    FailAsDifferent(node, applied, applied, held, "the auth state of the reference model");
   }
   if (machine.ListSessions() != reference_.sessions()) {
-    throw Differs(node, applied, applied,
-                  FirstDifferent(machine.ListSessions(), reference_.sessions()),
-                  FirstDifferent(reference_.sessions(), machine.ListSessions()));
+    FailAsDifferent(node, applied, applied,
+                    FirstDifferent(machine.ListSessions(), reference_.sessions()),
+                    FirstDifferent(reference_.sessions(), machine.ListSessions()));
   }
   for (const auto& [id, lease] : store.leases()) {
     const kv::LeaseInfo expected{.lease = id,
@@ -120,13 +117,13 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
                                  .keys = store.KeysOf(id)};
     const std::optional<kv::LeaseInfo> held = machine.FindLease(id);
     if (held != expected) {
-      throw Differs(node, lease.entry, applied, Words(held), Words(expected));
+      FailAsDifferent(node, lease.entry, applied, Words(held), Words(expected));
     }
   }
   if (machine.store().leases().size() != store.leases().size()) {
-    throw Differs(node, applied, applied,
-                  std::to_string(machine.store().leases().size()) + " leases",
-                  absl::StrCat(store.leases().size(), " leases"));
+    FailAsDifferent(node, applied, applied,
+                    std::to_string(machine.store().leases().size()) + " leases",
+                    absl::StrCat(store.leases().size(), " leases"));
   }
 }
 
@@ -135,7 +132,7 @@ std::vector<Evidence> ExactlyOnce::AnswerEvidence(NodeId node, const kv::Command
   std::vector<Evidence> evidence = {{.kind = Evidence::Kind::kAnswered, .node = node}};
   const std::vector<Index>* entries = reference_.EntriesWith(command);
   for (std::size_t i = 0; entries != nullptr && i < entries->size(); ++i) {
-    evidence.push_back({.kind = Evidence::Kind::kAppended, .index = (*entries)[i]});
+    evidence.push_back(when::Appended(NodeId(), (*entries)[i]));
   }
   return evidence;
 }
@@ -150,16 +147,13 @@ void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
     const Reference::Execution* executed =
         reference_.ExecutedInSession(transact->session, transact->sequence);
     if (executed == nullptr || executed->result != *done) {
-      throw Violation(
-          "exactly-once",
-          absl::StrCat("node ", node.value, " returned a result at revision ", done->revision.value,
-                       " for ", Words(command), ", but ",
-                       executed == nullptr
-                           ? "no committed entry executed that command"
-                           : absl::StrCat("its only execution, at index ", executed->index.value,
-                                          ", gave a different result at revision ",
-                                          executed->result.revision.value)),
-          AnswerEvidence(node, command));
+      Fail("exactly-once", AnswerEvidence(node, command), node, "returned a result at revision ",
+           done->revision, " for ", Words(command), ", but ",
+           executed == nullptr
+               ? "no committed entry executed that command"
+               : absl::StrCat("its only execution, at index ", executed->index.value,
+                              ", gave a different result at revision ",
+                              executed->result.revision.value));
     }
     return;
   }
@@ -168,12 +162,10 @@ void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
                      std::any_of(entries->begin(), entries->end(),
                                  [&](Index index) { return reference_.ResultAt(index) == result; });
   if (!known) {
-    throw Violation(
-        "exactly-once",
-        absl::StrCat("node ", node.value, " returned a result for ", Words(command), ", but ",
-                     entries == nullptr ? "no committed entry holds that command"
-                                        : "no committed entry with that command gave this result"),
-        AnswerEvidence(node, command));
+    Fail("exactly-once", AnswerEvidence(node, command), node, "returned a result for ",
+         Words(command), ", but ",
+         entries == nullptr ? "no committed entry holds that command"
+                            : "no committed entry with that command gave this result");
   }
 }
 

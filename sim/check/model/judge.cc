@@ -7,16 +7,11 @@
 #include "core/assert.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
-#include "sim/base/violation.h"
+#include "sim/check/fail.h"
 #include "sim/check/model/majorities.h"
 #include "sim/check/raft/safety.h"
 
 namespace lockstep::sim {
-namespace {
-
-std::string NodeText(NodeId node) { return "node " + std::to_string(node.value); }
-
-}  // namespace
 
 Judge::Judge(std::size_t nodes, ProbeCounts& probes)
     : nodes_(nodes), election_safety_(nodes), probes_(probes), clocks_(nodes) {
@@ -90,13 +85,8 @@ void Judge::CheckLogLoaded(NodeId id, const raft::DurableState& log) {
     probes_.Count(Probe::kUnacknowledgedWriteLost);
   }
   if (!difference.empty()) {
-    throw Violation(
-        "durability",
-        absl::StrCat(NodeText(id),
-                     " restarted with a log that differs from what it had synced: log.db has ",
-                     difference),
-        {{.kind = Evidence::Kind::kStarted, .node = id},
-         {.kind = Evidence::Kind::kStored, .node = id}});
+    Fail("durability", {when::Started(id), when::Stored(id)}, id,
+         "restarted with a log that differs from what it had synced: log.db has ", difference);
   }
 }
 
@@ -107,14 +97,10 @@ void Judge::CheckStateLoaded(NodeId id, const kv::Summary& summary) {
   }
   node.storing_state.reset();
   if (summary != node.state) {
-    throw Violation(
-        "durability",
-        absl::StrCat(
-            NodeText(id), " loaded the state of index ", summary.applied_index.value, " (digest ",
-            absl::Hex(summary.digest), ") from state.db, but had synced that of index ",
-            node.state.applied_index.value, " (digest ", absl::Hex(node.state.digest), ")"),
-        {{.kind = Evidence::Kind::kStarted, .node = id},
-         {.kind = Evidence::Kind::kStored, .node = id}});
+    Fail("durability", {when::Started(id), when::Stored(id)}, id, "loaded the state of index ",
+         summary.applied_index, " (digest ", absl::Hex(summary.digest),
+         ") from state.db, but had synced that of index ", node.state.applied_index, " (digest ",
+         absl::Hex(node.state.digest), ")");
   }
 }
 
@@ -174,10 +160,8 @@ void Judge::NoteVoters(const raft::Membership& membership) {
 // that never voted anywhere.
 void Judge::Campaigns(NodeId id) const {
   if (!At(id).has_been_voter) {
-    throw Violation(
-        "campaigning",
-        absl::StrCat(NodeText(id), " campaigned, but was never a voter in any configuration"),
-        {{.kind = Evidence::Kind::kSent, .node = id}});
+    Fail("campaigning", {when::Sent(id)}, id,
+         "campaigned, but was never a voter in any configuration");
   }
 }
 
@@ -211,26 +195,18 @@ void Judge::CheckShadow(const Node& node, const raft::View& view) const {
   const raft::HardState hard_state{view.current_term, view.voted_for};
   if (node.memory.hard_state() != hard_state || node.memory.last() != view.last ||
       node.memory.base() != view.base) {
-    throw Violation(
-        "durability",
-        absl::StrCat(NodeText(view.id), " has term ", view.current_term.value, ", vote ",
-                     view.voted_for.value, " and log (", view.base.index.value, ", ",
-                     view.last.index.value, "] ending in term ", view.last.term.value,
-                     " in memory, but its writes give term ",
-                     node.memory.hard_state().current_term.value, ", vote ",
-                     node.memory.hard_state().voted_for.value, " and log (",
-                     node.memory.base().index.value, ", ", node.memory.last().index.value,
-                     "] ending in term ", node.memory.last().term.value),
-        {{.kind = Evidence::Kind::kVoted, .node = view.id}});
+    Fail("durability", {when::Voted(view.id)}, view.id, "has term ", view.current_term, ", vote ",
+         view.voted_for, " and log (", view.base.index, ", ", view.last.index, "] ending in term ",
+         view.last.term, " in memory, but its writes give term ",
+         node.memory.hard_state().current_term, ", vote ", node.memory.hard_state().voted_for,
+         " and log (", node.memory.base().index, ", ", node.memory.last().index,
+         "] ending in term ", node.memory.last().term);
   }
   const Index believed = view.durable_index;
   if (believed > node.durable.base().index && believed > node.state.applied_index &&
       node.durable.TermAt(believed) != node.memory.TermAt(believed)) {
-    throw Violation("durability",
-                    absl::StrCat(NodeText(view.id), " treats index ", believed.value,
-                                 " as durable, but that entry is not on its disk"),
-                    {{.kind = Evidence::Kind::kAppended, .node = view.id, .index = believed},
-                     {.kind = Evidence::Kind::kStored, .node = view.id}});
+    Fail("durability", {when::Appended(view.id, believed), when::Stored(view.id)}, view.id,
+         "treats index ", believed, " as durable, but that entry is not on its disk");
   }
 }
 
@@ -283,12 +259,10 @@ void Judge::CheckApplied(Node& node, NodeId id, const Replica& replica) {
   }
   const kv::Summary summary = replica.machine().summary();
   if (summary.applied_index < node.applied) {
-    throw Violation(
-        "state-machine-safety",
-        absl::StrCat(NodeText(id), " has applied index ", summary.applied_index.value,
-                     ", but had already applied index ", node.applied.value),
-        {{.kind = Evidence::Kind::kApplied, .node = id, .index = node.applied},
-         {.kind = Evidence::Kind::kApplied, .node = id, .index = summary.applied_index}});
+    Fail("state-machine-safety",
+         {when::Applied(id, node.applied), when::Applied(id, summary.applied_index)}, id,
+         "has applied index ", summary.applied_index, ", but had already applied index ",
+         node.applied);
   }
   canonical_.Covered(id, {summary.applied_index, summary.applied_term});
   if (!node.is_altered) {
@@ -333,12 +307,9 @@ void Judge::LogStored(NodeId id) {
   node.storing_log.clear();
   election_safety_.HardStateDurable(id, node.durable.hard_state());
   if (node.durable.base().index > node.state.applied_index) {
-    throw Violation(
-        "durability",
-        absl::StrCat(NodeText(id), " compacted its log up to index ",
-                     node.durable.base().index.value, ", but its checkpoint covers only index ",
-                     node.state.applied_index.value),
-        {{.kind = Evidence::Kind::kStored, .node = id}});
+    Fail("durability", {when::Stored(id)}, id, "compacted its log up to index ",
+         node.durable.base().index, ", but its checkpoint covers only index ",
+         node.state.applied_index);
   }
 }
 

@@ -1,19 +1,18 @@
 #include "sim/check/model/log_shadow.h"
 
 #include "core/assert.h"
+#include "sim/check/fail.h"
 #include "sim/trace/trace.h"
 
 namespace lockstep::sim {
 namespace {
 
 std::string Words(raft::LogPosition position) {
-  return "(index " + std::to_string(position.index.value) + ", term " +
-         std::to_string(position.term.value) + ")";
+  return Sentence("(index ", position.index, ", term ", position.term, ")");
 }
 
 std::string Words(const raft::HardState& state) {
-  return "(term " + std::to_string(state.current_term.value) + ", vote for " +
-         std::to_string(state.voted_for.value) + ")";
+  return Sentence("(term ", state.current_term, ", vote for ", state.voted_for, ")");
 }
 
 }  // namespace
@@ -70,12 +69,11 @@ std::string LogShadow::DifferenceFrom(const raft::DurableState& state) const {
     return "base " + Words(state.base) + " instead of " + Words(base_);
   }
   if (state.entries.size() != entries_.size()) {
-    return std::to_string(state.entries.size()) + " entries instead of " +
-           std::to_string(entries_.size());
+    return Sentence(state.entries.size(), " entries instead of ", entries_.size());
   }
   for (std::size_t i = 0; i < entries_.size(); ++i) {
     if (state.entries[i] != entries_[i].entry) {
-      return "another entry at index " + std::to_string(entries_[i].entry.index.value);
+      return Sentence("another entry at index ", entries_[i].entry.index);
     }
   }
   return "";

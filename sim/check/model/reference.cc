@@ -6,7 +6,7 @@
 #include "core/assert.h"
 #include "core/kv/codec.h"
 #include "core/kv/requests.h"
-#include "sim/base/violation.h"
+#include "sim/check/fail.h"
 #include "sim/trace/user_text.h"
 
 namespace lockstep::sim {
@@ -156,10 +156,9 @@ kv::CommandResult Reference::Execute(const kv::RenewLease& command, Index index)
 kv::CommandResult Reference::Invoke(const kv::Invocation& invocation, Index index) {
   if (!machine_.has_value() || !machine_->IsRow(RowPrefixOf(invocation.machine))) {
     throw Violation("state-machine-contract",
-                    "entry " + std::to_string(index.value) +
-                        " is a command for the state machine " + Quoted(invocation.machine) +
-                        ", which no node runs",
-                    {{.kind = Evidence::Kind::kAppended, .index = index}});
+                    Sentence("entry ", index, " is a command for the state machine ",
+                             Quoted(invocation.machine), ", which no node runs"),
+                    {when::Appended(NodeId(), index)});
   }
   return machine_->Apply(invocation.input, index, store_);
 }
@@ -173,9 +172,9 @@ kv::CommandResult Reference::Transact(const kv::Transaction& transaction, Index 
   for (const PlainStore::Change& change : store_.ChangesBetween(before, store_.revision())) {
     if (machine_->IsRow(change.key)) {
       throw Violation("state-machine-contract",
-                      "only the state machine may change its row " + Quoted(change.key) +
-                          ", but the transaction in entry " + std::to_string(index.value) + " did",
-                      {{.kind = Evidence::Kind::kAppended, .index = index}});
+                      Sentence("only the state machine may change its row ", Quoted(change.key),
+                               ", but the transaction in entry ", index, " did"),
+                      {when::Appended(NodeId(), index)});
     }
   }
   return result;

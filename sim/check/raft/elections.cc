@@ -89,24 +89,22 @@ class VoteChecker : public Checker {
     if (raft.current_term() != message.term || raft.voted_for() != message.from) {
       if (is_up_to_date &&
           (request.transfer || (!led && raft.now() >= may_have_heard_ + patience(is_released_)))) {
-        Fail("voting", node, "refused its vote to node ", message.from.value, " in term ",
-             message.term.value, ", but the candidate's log is up-to-date and ",
+        Fail("voting", node, "refused its vote to node ", message.from, " in term ", message.term,
+             ", but the candidate's log is up-to-date and ",
              request.transfer ? "the request is for a leadership transfer" : "no leader is active");
       }
       return;
     }
     if (!is_up_to_date) {
-      Fail("voting", node, "voted for node ", message.from.value, " in term ", message.term.value,
-           ", but the candidate's log (index ", request.last_log.index.value, " of term ",
-           request.last_log.term.value, ") is behind its own (index ", own.index.value, " of term ",
-           own.term.value, ")");
+      Fail("voting", node, "voted for node ", message.from, " in term ", message.term,
+           ", but the candidate's log (index ", request.last_log.index, " of term ",
+           request.last_log.term, ") is behind its own (index ", own.index, " of term ", own.term,
+           ")");
     }
     const bool hears = heard_.has_value() && heard_->leader != message.from &&
                        raft.now() < heard_->at + patience(heard_->refuses);
     if (!request.transfer && (led || hears)) {
-      Fail("voting", node,
-
-           "voted for node ", message.from.value, " in term ", message.term.value, ", but ",
+      Fail("voting", node, "voted for node ", message.from, " in term ", message.term, ", but ",
            led ? "was the leader itself"
                : absl::StrCat("had heard from leader ", heard_->leader.value, " only ",
                               (raft.now() - heard_->at).ns / 1000, " us earlier"));
@@ -131,8 +129,8 @@ class TermChecker : public Checker {
   void EffectsTaken(const SimNode& node, const Effects&) override {
     const raft::Node& raft = RaftOf(node);
     if (raft.current_term() > highest_ && raft.voted_for() != raft.config().id) {
-      Fail("campaigning", node, "is in term ", raft.current_term().value,
-           ", but the highest term in which any node has campaigned is ", highest_.value);
+      Fail("campaigning", node, "is in term ", raft.current_term(),
+           ", but the highest term in which any node has campaigned is ", highest_);
     }
     highest_ = std::max(highest_, raft.current_term());
   }
@@ -174,9 +172,8 @@ class CampaignChecker : public Checker {
           heard_.has_value() && node.LocalTime() < heard_->latest + raft.config().election_timeout;
       if (!vote->pre_vote && (!hears || vote->transfer) && raft.current_term() < message.term &&
           !led_ && !IsStranger(node, message) && !LacksOrigin(node, message) && !raft.expelled()) {
-        Fail("voting", node, "stayed in term ", raft.current_term().value,
-             " after a vote request for term ", message.term.value,
-             ", but must adopt that term because ",
+        Fail("voting", node, "stayed in term ", raft.current_term(),
+             " after a vote request for term ", message.term, ", but must adopt that term because ",
              vote->transfer ? "the request is for a leadership transfer"
                             : "it hears from no leader");
       }
@@ -256,7 +253,7 @@ class ElectionTimerChecker : public Checker {
   void BeforeInput(const SimNode& node, Instant) override {
     const raft::Node& raft = RaftOf(node);
     if (!raft.WhyItWaits().empty() && HoldsData(raft.log())) {
-      Fail("campaigning", node, "holds data up to index ", raft.log().last_index().value,
+      Fail("campaigning", node, "holds data up to index ", raft.log().last_index(),
            " and must campaign, but waits instead: ", raft.WhyItWaits());
     }
     state_.restarts |=
@@ -296,8 +293,8 @@ class ElectionTimerChecker : public Checker {
     // After a pause, a replica with more work asks to be called a nanosecond from now.
     if (raft.role() != Role::kLeader && !raft.expelled() && !MayReachBacklog() &&
         effects.deadline > std::max(state_.due, raft.now() + Duration{1})) {
-      Fail("campaigning", node, "postponed its election in term ", raft.current_term().value,
-           " to ", (effects.deadline - state_.due).ns / 1000,
+      Fail("campaigning", node, "postponed its election in term ", raft.current_term(), " to ",
+           (effects.deadline - state_.due).ns / 1000,
            " us past the latest allowed time, but neither heard from a leader nor "
            "granted a vote");
     }

@@ -41,7 +41,7 @@ class QuorumChecker : public Checker {
     };
     if (const std::string lacks = LacksMajority(raft.membership().membership, hears);
         !lacks.empty()) {
-      Fail("check-quorum", node, "still leads term ", term_.value,
+      Fail("check-quorum", node, "still leads term ", term_,
            ", but must step down because it heard from only ", lacks, " in the last ",
            timeout.ns / 1000, " us");
     }
@@ -103,7 +103,7 @@ class TransferChecker : public Checker {
     if (const auto* vote = std::get_if<raft::RequestVote>(&message.body);
         vote != nullptr && vote->transfer && asked_.Next() != message.term) {
       Fail(
-          "leadership-transfer", node, "campaigned in term ", message.term.value,
+          "leadership-transfer", node, "campaigned in term ", message.term,
           " as the target of a leadership transfer, but received no TimeoutNow in the term before");
     }
   }
@@ -140,12 +140,9 @@ class LeaderLeaseChecker : public Checker {
       return;
     }
     const Term term = RaftOf(node).current_term();
-    throw Violation(
-        "leader-lease",
-        absl::StrCat("node ", node.id().value, " still holds the leader lease of term ", term.value,
-                     ", but another node was elected leader of term ", latest_.value),
-        {{.kind = Evidence::Kind::kLed, .term = latest_},
-         {.kind = Evidence::Kind::kLed, .node = node.id(), .term = term}});
+    Fail("leader-lease", {when::Led(NodeId(), latest_), when::Led(node.id(), term)}, node.id(),
+         "still holds the leader lease of term ", term,
+         ", but another node was elected leader of term ", latest_);
   }
 
   static void CheckPromisesCount(const SimNode& node) {

@@ -33,7 +33,7 @@ class ReplicationChecker : public Checker {
     if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
       if (raft.parts_storing() > parts_before_ && raft.log().Holds(snapshot->part.last_included)) {
         Fail("log-matching", node, "accepted a snapshot at index ",
-             snapshot->part.last_included.index.value, " from node ", message.from.value,
+             snapshot->part.last_included.index, " from node ", message.from,
              ", but its log already holds that entry");
       }
     } else if (const auto* response = std::get_if<raft::AppendEntriesReply>(&message.body)) {
@@ -58,7 +58,7 @@ class ReplicationChecker : public Checker {
       }
     }
     if (term_.forgetful.has_value()) {
-      Fail("follower-progress", node, "learned that node ", term_.forgetful->value,
+      Fail("follower-progress", node, "learned that node ", *term_.forgetful,
            " lost entries that it had acknowledged, but did not report that to it");
     }
     for (const auto& [id, member] : raft.membership().membership.members) {
@@ -72,9 +72,9 @@ class ReplicationChecker : public Checker {
       if (progress->state() != raft::Progress::State::kSnapshot &&
           (progress->next_index() <= progress->match_index() ||
            progress->next_index() > raft.log().last_index().Next())) {
-        Fail("follower-progress", node, "has next index ", progress->next_index().value,
-             " for node ", id.value, ", but it must be above match index ",
-             progress->match_index().value, " and at most ", raft.log().last_index().Next().value);
+        Fail("follower-progress", node, "has next index ", progress->next_index(), " for node ", id,
+             ", but it must be above match index ", progress->match_index(), " and at most ",
+             raft.log().last_index().Next());
       }
     }
   }
@@ -101,8 +101,8 @@ class ReplicationChecker : public Checker {
       }
     } else if (response.match <= RaftOf(node).log().last_index() &&
                progress.match_index() < response.match) {
-      Fail("follower-progress", node, "kept match index ", progress.match_index().value,
-           " for node ", from.value, ", but that node acknowledged index ", response.match.value);
+      Fail("follower-progress", node, "kept match index ", progress.match_index(), " for node ",
+           from, ", but that node acknowledged index ", response.match);
     }
   }
 
@@ -129,9 +129,9 @@ class StaleTermChecker : public Checker {
                              after->acknowledged_round() != before_->acknowledged_round() ||
                              after->last_contact() != before_->last_contact() ||
                              after->promised_until() > before_->promised_until())) {
-      Fail("follower-progress", node, "updated the progress of node ", message.from.value,
-           " from a message of term ", message.term.value, ", but leads term ",
-           RaftOf(node).current_term().value);
+      Fail("follower-progress", node, "updated the progress of node ", message.from,
+           " from a message of term ", message.term, ", but leads term ",
+           RaftOf(node).current_term());
     }
   }
 

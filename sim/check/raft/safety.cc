@@ -5,7 +5,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "sim/base/violation.h"
+#include "sim/check/fail.h"
 #include "sim/check/model/majorities.h"
 
 namespace lockstep::sim {
@@ -16,25 +16,22 @@ bool Holds(const LogShadow& log, Index index, Term term) {
   return index <= log.base().index || log.TermAt(index) == term;
 }
 
-[[noreturn]] void FailPromise(const raft::Message& message, const std::string& what) {
-  throw Violation("durable-before-send", absl::StrCat("node ", message.from.value, " ", what),
-                  {{.kind = Evidence::Kind::kSent, .node = message.from},
-                   {.kind = Evidence::Kind::kStored, .node = message.from}});
+template <class... Words>
+[[noreturn]] void FailPromise(const raft::Message& message, const Words&... words) {
+  Fail("durable-before-send", {when::Sent(message.from), when::Stored(message.from)}, message.from,
+       words...);
 }
 
 void CheckAcknowledgement(const raft::Message& message, Index match, const LogShadow& durable,
                           Index checkpoint) {
   if (durable.hard_state().current_term < message.term) {
-    FailPromise(message,
-                absl::StrCat("acknowledged index ", match.value, " to node ", message.to.value,
-                             " in term ", message.term.value, ", but its disk has only term ",
-                             durable.hard_state().current_term.value));
+    FailPromise(message, "acknowledged index ", match, " to node ", message.to, " in term ",
+                message.term, ", but its disk has only term ", durable.hard_state().current_term);
   }
   const Index held = std::max(durable.last_index(), checkpoint);
   if (match > held) {
-    FailPromise(message, absl::StrCat("acknowledged index ", match.value, " to node ",
-                                      message.to.value, " in term ", message.term.value,
-                                      ", but its disk has entries only up to index ", held.value));
+    FailPromise(message, "acknowledged index ", match, " to node ", message.to, " in term ",
+                message.term, ", but its disk has entries only up to index ", held);
   }
 }
 
@@ -52,12 +49,9 @@ std::string Distinction(const kv::Summary& summary, const kv::Summary& other) {
 void ElectionSafety::Elected(NodeId node, Term term, const raft::Membership& membership) {
   const auto [leader, is_new] = leaders_.emplace(term, node);
   if (leader->second != node) {
-    throw Violation(
-        "election-safety",
-        absl::StrCat("node ", node.value, " became leader of term ", term.value, ", but node ",
-                     leader->second.value, " had already been elected in that term"),
-        {{.kind = Evidence::Kind::kLed, .node = leader->second, .term = term},
-         {.kind = Evidence::Kind::kLed, .node = node, .term = term}});
+    Fail("election-safety", {when::Led(leader->second, term), when::Led(node, term)}, node,
+         "became leader of term ", term, ", but node ", leader->second,
+         " had already been elected in that term");
   }
   if (!is_new) {
     return;
@@ -71,38 +65,33 @@ void ElectionSafety::Elected(NodeId node, Term term, const raft::Membership& mem
   if (lacks.empty()) {
     return;
   }
-  std::vector<Evidence> evidence = {{.kind = Evidence::Kind::kLed, .node = node, .term = term}};
+  std::vector<Evidence> evidence = {when::Led(node, term)};
   for (std::size_t i = 0; i < nodes_.size(); ++i) {
     if (voted({i + 1})) {
-      evidence.push_back({.kind = Evidence::Kind::kVoted, .node = {i + 1}, .term = term});
+      evidence.push_back(when::Voted({i + 1}, term));
     }
   }
-  throw Violation(
-      "vote-durability",
-      absl::StrCat("node ", node.value, " became leader of term ", term.value, ", but only ", lacks,
-                   " had stored a vote for it, which is no majority"),
-      evidence);
+  Fail("vote-durability", evidence, node, "became leader of term ", term, ", but only ", lacks,
+       " had stored a vote for it, which is no majority");
 }
 
 void ElectionSafety::HardStateDurable(NodeId node, const raft::HardState& state) {
   Voter& voter = nodes_[node.value - 1];
-  const auto fail = [&](const std::string& what) {
-    throw Violation("vote-durability", "node " + std::to_string(node.value) + " " + what,
-                    {{.kind = Evidence::Kind::kVoted, .node = node},
-                     {.kind = Evidence::Kind::kVoted, .node = node, .term = state.current_term},
-                     {.kind = Evidence::Kind::kStored, .node = node}});
+  const auto fail = [&](const auto&... words) {
+    Fail("vote-durability",
+         {when::Voted(node), when::Voted(node, state.current_term), when::Stored(node)}, node,
+         words...);
   };
   if (state.current_term < voter.durable.current_term) {
-    fail(absl::StrCat("has term ", state.current_term.value,
-                      " on disk, but had already stored term ", voter.durable.current_term.value));
+    fail("has term ", state.current_term, " on disk, but had already stored term ",
+         voter.durable.current_term);
   }
   const auto vote = voter.votes.find(state.current_term);
   if (vote != voter.votes.end() && vote->second != state.voted_for) {
-    fail(absl::StrCat(state.voted_for == NodeId()
-                          ? "has no vote on disk"
-                          : "voted for node " + std::to_string(state.voted_for.value),
-                      " in term ", state.current_term.value, ", but had already voted for node ",
-                      vote->second.value, " in that term"));
+    fail(state.voted_for == NodeId() ? "has no vote on disk"
+                                     : Sentence("voted for node ", state.voted_for),
+         " in term ", state.current_term, ", but had already voted for node ", vote->second,
+         " in that term");
   }
   voter.durable = state;
   if (state.voted_for != NodeId()) {
@@ -111,49 +100,30 @@ void ElectionSafety::HardStateDurable(NodeId node, const raft::HardState& state)
 }
 
 void LogMatching::Appended(NodeId node, const LogShadow& log, Index first) {
-  const auto fail = [&](Index index, const std::string& what, NodeId other = {}) {
-    std::vector<Evidence> evidence = {
-        {.kind = Evidence::Kind::kAppended, .node = node, .index = index}};
-    if (other != NodeId()) {
-      evidence.push_back({.kind = Evidence::Kind::kAppended,
-                          .node = other,
-                          .term = log.At(index)->entry.term,
-                          .index = index});
-    }
-    throw Violation("log-matching",
-                    absl::StrCat("node ", node.value, " appended index ", index.value, " of term ",
-                                 log.At(index)->entry.term.value, what),
-                    evidence);
-  };
   if (seen_.size() <= log.last_index().value) {
     seen_.resize(log.last_index().value + 1);
   }
   for (Index index = first; index <= log.last_index(); index = index.Next()) {
     const ShadowEntry& appended = *log.At(index);
     const Term term = appended.entry.term;
-    const std::optional<Term> previous = log.TermAt(index.Previous());
-    if (!previous.has_value()) {
-      fail(index, absl::StrCat(", but its log has no entry at index ", index.Previous().value));
-    }
+    const Term previous = *log.TermAt(index.Previous());
     std::vector<Seen>& seen = seen_[index.value];
     const auto same = std::find_if(seen.begin(), seen.end(),
                                    [&](const Seen& other) { return other.term == term; });
     if (same == seen.end()) {
-      seen.push_back({term, *previous, appended.hash, node});
+      seen.push_back({term, previous, appended.hash, node});
       continue;
     }
+    const auto fail = [&](const auto&... words) {
+      Fail("log-matching", {when::Appended(node, index), when::Appended(same->node, index, term)},
+           node, "appended index ", index, " of term ", term, words...);
+    };
     if (same->hash != appended.hash) {
-      fail(index,
-           absl::StrCat(", but node ", same->node.value,
-                        " had appended different contents at that index and term"),
-           same->node);
+      fail(", but node ", same->node, " had appended different contents at that index and term");
     }
-    if (same->previous_term != *previous) {
-      fail(
-          index,
-          absl::StrCat(" after an entry of term ", previous->value, ", but node ", same->node.value,
-                       " had appended it after an entry of term ", same->previous_term.value),
-          same->node);
+    if (same->previous_term != previous) {
+      fail(" after an entry of term ", previous, ", but node ", same->node,
+           " had appended it after an entry of term ", same->previous_term);
     }
   }
 }
@@ -164,57 +134,41 @@ void CheckLeaderIsComplete(NodeId node, Term term, const LogShadow& log,
   const Index last = canonical.LastCommittedIn(term);
   // Given Log Matching, the last entry stands for all before it.
   if (!Holds(log, last, canonical.TermAt(last))) {
-    throw Violation("leader-completeness",
-                    absl::StrCat("node ", node.value, " became leader of term ", term.value,
-                                 ", but its log lacks the committed entry at index ", last.value,
-                                 " of term ", canonical.TermAt(last).value),
-                    {{.kind = Evidence::Kind::kLed, .node = node, .term = term},
-                     {.kind = Evidence::Kind::kCommitted,
-                      .node = canonical.FirstToCommit(last),
-                      .index = last}});
+    Fail("leader-completeness",
+         {when::Led(node, term), when::Committed(canonical.FirstToCommit(last), last)}, node,
+         "became leader of term ", term, ", but its log lacks the committed entry at index ", last,
+         " of term ", canonical.TermAt(last));
   }
 }
 
 void CheckCommitIsOnAQuorum(NodeId node, bool leads, Term term, Index before,
                             const CanonicalLog& canonical, const raft::Membership& membership,
                             const std::vector<const LogShadow*>& durable) {
+  const Index last = canonical.last_index();
   if (!leads) {
-    throw Violation(
-        "commit-rule",
-        absl::StrCat("node ", node.value, " was the first to commit index ",
-                     canonical.last_index().value, ", but is not the leader of term ", term.value),
-        {{.kind = Evidence::Kind::kCommitted, .node = node, .index = canonical.last_index()}});
+    Fail("commit-rule", {when::Committed(node, last)}, node, "was the first to commit index ", last,
+         ", but is not the leader of term ", term);
   }
-  if (canonical.TermAt(canonical.last_index()) != term) {
-    throw Violation(
-        "commit-rule",
-        absl::StrCat("node ", node.value, " committed index ", canonical.last_index().value,
-                     " of term ", canonical.TermAt(canonical.last_index()).value,
-                     " by counting replicas, but may do so only for entries of its own term ",
-                     term.value),
-        {{.kind = Evidence::Kind::kCommitted, .node = node, .index = canonical.last_index()},
-         {.kind = Evidence::Kind::kLed, .node = node, .term = term},
-         {.kind = Evidence::Kind::kAppended,
-          .node = node,
-          .term = canonical.TermAt(canonical.last_index()),
-          .index = canonical.last_index()}});
+  if (canonical.TermAt(last) != term) {
+    Fail("commit-rule",
+         {when::Committed(node, last), when::Led(node, term),
+          when::Appended(node, last, canonical.TermAt(last))},
+         node, "committed index ", last, " of term ", canonical.TermAt(last),
+         " by counting replicas, but may do so only for entries of its own term ", term);
   }
-  for (Index index = before.Next(); index <= canonical.last_index(); index = index.Next()) {
+  for (Index index = before.Next(); index <= last; index = index.Next()) {
     const auto holds = [&](NodeId voter) {
       return Holds(*durable.at(voter.value - 1), index, canonical.TermAt(index));
     };
     if (const std::string lacks = LacksMajority(membership, holds); !lacks.empty()) {
-      std::vector<Evidence> evidence = {
-          {.kind = Evidence::Kind::kCommitted, .node = node, .index = index}};
+      std::vector<Evidence> evidence = {when::Committed(node, index)};
       for (std::size_t i = 0; i < durable.size(); ++i) {
         if (membership.IsVoter({i + 1}) && !holds({i + 1})) {
-          evidence.push_back({.kind = Evidence::Kind::kStored, .node = {i + 1}});
+          evidence.push_back(when::Stored({i + 1}));
         }
       }
-      throw Violation("commit-rule",
-                      absl::StrCat("node ", node.value, " committed index ", index.value,
-                                   ", but only ", lacks, " had stored it, which is no majority"),
-                      evidence);
+      Fail("commit-rule", evidence, node, "committed index ", index, ", but only ", lacks,
+           " had stored it, which is no majority");
     }
   }
 }
@@ -225,13 +179,11 @@ void CheckPromise(const raft::Message& message, const LogShadow& durable, Index 
     // A later term on disk keeps the promise too: no vote can be given in the earlier one.
     if (vote->granted && !vote->pre_vote && durable.hard_state() != promised &&
         durable.hard_state().current_term <= message.term) {
-      FailPromise(message, absl::StrCat("granted its vote to node ", message.to.value, " in term ",
-                                        message.term.value, ", but its disk has term ",
-                                        durable.hard_state().current_term.value, " and ",
-                                        durable.hard_state().voted_for == NodeId()
-                                            ? "no vote"
-                                            : absl::StrCat("a vote for node ",
-                                                           durable.hard_state().voted_for.value)));
+      FailPromise(message, "granted its vote to node ", message.to, " in term ", message.term,
+                  ", but its disk has term ", durable.hard_state().current_term, " and ",
+                  durable.hard_state().voted_for == NodeId()
+                      ? "no vote"
+                      : absl::StrCat("a vote for node ", durable.hard_state().voted_for.value));
     }
   } else if (const auto* append = std::get_if<raft::AppendEntriesReply>(&message.body)) {
     if (append->success) {
@@ -249,12 +201,10 @@ void CheckAcknowledged(NodeId leader, Term term, NodeId follower, raft::LogPosit
                     durable.TermAt(entry.index) == entry.term;
   if (follows && !held) {
     throw Violation("follower-progress",
-                    absl::StrCat("node ", leader.value, ", the leader of term ", term.value,
-                                 ", counted index ", entry.index.value, " of term ",
-                                 entry.term.value, " as stored on node ", follower.value,
-                                 ", but that entry is not on the disk of node ", follower.value),
-                    {{.kind = Evidence::Kind::kLed, .node = leader, .term = term},
-                     {.kind = Evidence::Kind::kStored, .node = follower}});
+                    Sentence("node ", leader, ", the leader of term ", term, ", counted index ",
+                             entry.index, " of term ", entry.term, " as stored on node ", follower,
+                             ", but that entry is not on the disk of node ", follower),
+                    {when::Led(leader, term), when::Stored(follower)});
   }
 }
 
@@ -274,14 +224,9 @@ void Matches::Configured(const raft::Node& leader) const {
     const raft::Progress* progress = leader.progress(follower);
     if (progress != nullptr && progress->match_index() < match) {
       const NodeId id = leader.config().id;
-      throw Violation(
-          "follower-progress",
-          absl::StrCat(
-              "node ", id.value, " lowered the match index of node ", follower.value, " from ",
-              match.value, " to ", progress->match_index().value,
-              " at a configuration change, but a match index must not decrease within term ",
-              term_.value),
-          {{.kind = Evidence::Kind::kLed, .node = id, .term = term_}});
+      Fail("follower-progress", {when::Led(id, term_)}, id, "lowered the match index of node ",
+           follower, " from ", match, " to ", progress->match_index(),
+           " at a configuration change, but a match index must not decrease within term ", term_);
     }
   }
 }
@@ -301,11 +246,10 @@ void HeardRounds::CheckCounted(NodeId leader, Term term, NodeId follower,
   if (round > 0 && (term_ < term || (term_ == term && round_ < round))) {
     throw Violation(
         "follower-progress",
-        absl::StrCat("node ", leader.value, ", the leader of term ", term.value,
-                     ", counted heartbeat round ", round, " as acknowledged by node ",
-                     follower.value, ", but the latest round that this node received is ", round_,
-                     " of term ", term_.value),
-        {{.kind = Evidence::Kind::kLed, .node = leader, .term = term}});
+        Sentence("node ", leader, ", the leader of term ", term, ", counted heartbeat round ",
+                 round, " as acknowledged by node ", follower,
+                 ", but the latest round that this node received is ", round_, " of term ", term_),
+        {when::Led(leader, term)});
   }
 }
 
@@ -318,13 +262,11 @@ void Digests::Applied(NodeId node, const kv::Summary& summary) {
   if (!seen.has_value()) {
     seen = Seen{node, summary};
   } else if (seen->summary != summary) {
-    throw Violation(
-        "replica-digest",
-        absl::StrCat("node ", node.value, " applied index ", index, " with ",
-                     Distinction(summary, seen->summary), ", but node ", seen->node.value,
-                     " applied it with ", Distinction(seen->summary, summary)),
-        {{.kind = Evidence::Kind::kApplied, .node = node, .index = summary.applied_index},
-         {.kind = Evidence::Kind::kApplied, .node = seen->node, .index = summary.applied_index}});
+    Fail("replica-digest",
+         {when::Applied(node, summary.applied_index),
+          when::Applied(seen->node, summary.applied_index)},
+         node, "applied index ", index, " with ", Distinction(summary, seen->summary),
+         ", but node ", seen->node, " applied it with ", Distinction(seen->summary, summary));
   }
 }
 

@@ -99,7 +99,7 @@ class SpaceChecker : public Checker {
     since = is_wronged && context_.quiet.HasLasted({}, node.now()) ? since : node.now();
     if (node.now() > since + node.config().raft.election_timeout * 10 &&
         context_.settings.data_bytes_max == 0) {
-      Fail("disk-space", node, "treats the disk of node ", message.from.value,
+      Fail("disk-space", node, "treats the disk of node ", message.from,
            " as full, but that has had free space for ", (node.now() - since).ns / 1'000'000,
            " ms");
     }

@@ -48,9 +48,9 @@ class SnapshotSenderChecker : public Checker {
     }
     if (raft.keeps_log_after().has_value() &&
         raft.now() > std::max(state_.wanted, state_.paced_until) + config.snapshot_kept) {
-      Fail("snapshot-transfer", node, "keeps the snapshot view at index ",
-           raft.keeps_log_after()->value, " open, but must close it ",
-           config.snapshot_kept.ns / 1'000'000, " ms after its last use");
+      Fail("snapshot-transfer", node, "keeps the snapshot view at index ", *raft.keeps_log_after(),
+           " open, but must close it ", config.snapshot_kept.ns / 1'000'000,
+           " ms after its last use");
     }
     if (raft.log_bytes_max() > config.snapshot_log_bytes_max + state_.bytes) {
       Fail("resource-bounds", node, "allows its log ", raft.log_bytes_max(),
@@ -116,7 +116,7 @@ class SnapshotReceiverChecker : public Checker {
     const raft::SnapshotPart& part = received->part;
     if (part.last_included == snapshot_ && part.offset < end_) {
       Fail<kAtWrite>("snapshot-transfer", node, "stored the chunk at offset ", part.offset,
-                     " of the snapshot at index ", snapshot_.index.value,
+                     " of the snapshot at index ", snapshot_.index,
                      ", but already had that snapshot up to offset ", end_);
     }
     if (!outcome.rejected.empty() && !judge_.HasSeenAlteredData()) {
@@ -132,8 +132,8 @@ class SnapshotReceiverChecker : public Checker {
     if (end_ > 0 && node.driver().storing_state() == nullptr &&
         snapshot_.index <= RaftOf(node).commit_index()) {
       Fail<kAtWrite>("snapshot-transfer", node, "keeps chunks of the snapshot at index ",
-                     snapshot_.index.value, ", but no longer needs them with commit index ",
-                     RaftOf(node).commit_index().value);
+                     snapshot_.index, ", but no longer needs them with commit index ",
+                     RaftOf(node).commit_index());
     }
   }
 
@@ -217,22 +217,22 @@ class CompactionChecker : public Checker {
     const raft::Node& raft = RaftOf(node);
     const raft::Config& config = raft.config();
     const Index base = raft.log().base().index;
-    const auto fail = [&](const std::string& why) {
-      Fail("log-retention", node, "compacted its log up to index ", base.value, ", but ", why);
+    const auto fail = [&](const auto&... words) {
+      Fail("log-retention", node, "compacted its log up to index ", base, ", but ", words...);
     };
     const bool is_small = bytes_ <= config.snapshot_log_bytes_max;
     if (has_room_ && is_small && last_part_.has_value() && snapshot_ == last_part_->snapshot &&
         base > *snapshot_ && raft.now() < last_part_->sent + config.snapshot_kept) {
-      fail(absl::StrCat("is still sending the snapshot at index ", snapshot_->value,
-                        " and must keep the entries after it"));
+      fail("is still sending the snapshot at index ", *snapshot_,
+           " and must keep the entries after it");
     }
     const Index checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index;
     if (base.value + config.entries_retained <= checkpoint.value) {
       return;
     }
     if (has_room_ && bytes_ <= config.entries_retained_bytes) {
-      fail(absl::StrCat("must retain ", config.entries_retained,
-                        " entries before its checkpoint at index ", checkpoint.value));
+      fail("must retain ", config.entries_retained, " entries before its checkpoint at index ",
+           checkpoint);
     }
     for (const Follower& follower : followers_) {
       const raft::Progress* progress = raft.progress(follower.id);
@@ -240,8 +240,8 @@ class CompactionChecker : public Checker {
           !raft.IsOutdated(follower.id) &&
           raft.now() < follower.contact + config.election_timeout &&
           progress->match_index() < base) {
-        fail(absl::StrCat("live follower ", follower.id.value, " has entries only up to index ",
-                          progress->match_index().value));
+        fail("live follower ", follower.id, " has entries only up to index ",
+             progress->match_index());
       }
     }
   }

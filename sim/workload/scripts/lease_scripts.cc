@@ -4,6 +4,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "sim/base/pick.h"
+#include "sim/check/fail.h"
 #include "sim/workload/scripts/scripts.h"
 
 namespace lockstep::sim {
@@ -25,14 +26,15 @@ std::string LeaseState(std::int64_t ttl) {
   return ttl == 0 ? " did not exist" : absl::StrCat(" existed with a TTL of ", ttl, " s");
 }
 
-// `sentence` is about the lease `id`. The evidence has its grant or last renewal, if it still exists.
-[[noreturn]] void FailOnLease(const User& user, std::int64_t id, const std::string& sentence) {
+// `words` are about the lease `id`. The evidence has its grant or last renewal, if it still exists.
+template <class... Words>
+[[noreturn]] void FailOnLease(const User& user, std::int64_t id, const Words&... words) {
   const auto found = user.store().leases().find({static_cast<std::uint64_t>(id)});
   std::vector<Evidence> evidence;
   if (found != user.store().leases().end()) {
-    evidence.push_back({.kind = Evidence::Kind::kExecuted, .index = found->second.entry});
+    evidence.push_back(when::Executed(found->second.entry));
   }
-  user.Fail(kLeaseProperty, sentence, evidence);
+  user.Fail(kLeaseProperty, Sentence(words...), evidence);
 }
 
 void Revoke(User& user) {
@@ -46,9 +48,8 @@ void Revoke(User& user) {
     return;
   }
   if ((!existed && called.ok()) || TtlOf(user, request.id()) != 0) {
-    FailOnLease(user, request.id(),
-                absl::StrCat(called.ok() ? "revoked lease " : "got \"not found\" for lease ",
-                             request.id(), ", but it", LeaseState(TtlOf(user, request.id()))));
+    FailOnLease(user, request.id(), called.ok() ? "revoked lease " : "got \"not found\" for lease ",
+                request.id(), ", but it", LeaseState(TtlOf(user, request.id())));
   }
 }
 
@@ -75,17 +76,15 @@ void AskTimeToLive(User& user) {
                                              : granted != 0 && response.grantedttl() == granted &&
                                                    response.ttl() >= 0 && response.ttl() <= granted;
   if (!is_right) {
-    FailOnLease(
-        user, request.id(),
-        absl::StrCat("got a remaining TTL of ", response.ttl(), " s out of ", response.grantedttl(),
-                     " s for lease ", request.id(), ", but it", LeaseState(granted)));
+    FailOnLease(user, request.id(), "got a remaining TTL of ", response.ttl(), " s out of ",
+                response.grantedttl(), " s for lease ", request.id(), ", but it",
+                LeaseState(granted));
   }
   if (response.id() != request.id() ||
       !std::equal(keys.begin(), keys.end(), response.keys().begin(), response.keys().end())) {
-    FailOnLease(user, request.id(),
-                absl::StrCat("got the keys [", absl::StrJoin(response.keys(), ", "), "] of lease ",
-                             response.id(), ", but lease ", request.id(), " had [",
-                             absl::StrJoin(keys, ", "), "] at revision ", revision.value));
+    FailOnLease(user, request.id(), "got the keys [", absl::StrJoin(response.keys(), ", "),
+                "] of lease ", response.id(), ", but lease ", request.id(), " had [",
+                absl::StrJoin(keys, ", "), "] at revision ", revision);
   }
 }
 
@@ -108,9 +107,8 @@ void ListLeases(User& user) {
         std::any_of(listed.begin(), listed.end(),
                     [id = id](const pb::LeaseStatus& each) { return each.id() == id; });
     if (is_listed ? !existed : TtlOf(user, id) != 0) {
-      FailOnLease(user, id,
-                  absl::StrCat("got a list of leases ", is_listed ? "with" : "without", " lease ",
-                               id, ", but it", LeaseState(TtlOf(user, id))));
+      FailOnLease(user, id, "got a list of leases ", is_listed ? "with" : "without", " lease ", id,
+                  ", but it", LeaseState(TtlOf(user, id)));
     }
   }
 }
@@ -136,10 +134,8 @@ void KeepAlive(User& user) {
                  "a keep-alive response is not for the next request", response);
     if (response.ttl() == 0 ? TtlOf(user, response.id()) != 0
                             : response.ttl() != sent[count].second) {
-      FailOnLease(
-          user, response.id(),
-          absl::StrCat("got a keep-alive response with a TTL of ", response.ttl(), " s for lease ",
-                       response.id(), ", but it", LeaseState(sent[count].second)));
+      FailOnLease(user, response.id(), "got a keep-alive response with a TTL of ", response.ttl(),
+                  " s for lease ", response.id(), ", but it", LeaseState(sent[count].second));
     }
   }
   if (const std::optional<net::CallStatus>& status = stream->status(); !status.has_value()) {
@@ -178,13 +174,11 @@ std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl) {
   const std::int64_t committed = TtlOf(user, response.id());
   if (ttl > kLeaseTtlMax || response.ttl() != granted || response.id() == 0 ||
       (id != 0 && response.id() != id) || (committed != 0 && committed != granted)) {
-    FailOnLease(user, response.id(),
-                absl::StrCat("was granted lease ", response.id(), " for ", response.ttl(),
-                             " s (committed: ", committed, " s), but was due ",
-                             ttl > kLeaseTtlMax
-                                 ? "an error"
-                                 : absl::StrCat(id == 0 ? "a lease" : absl::StrCat("lease ", id),
-                                                " for ", granted, " s")));
+    FailOnLease(user, response.id(), "was granted lease ", response.id(), " for ", response.ttl(),
+                " s (committed: ", committed, " s), but was due ",
+                ttl > kLeaseTtlMax ? "an error"
+                                   : absl::StrCat(id == 0 ? "a lease" : absl::StrCat("lease ", id),
+                                                  " for ", granted, " s"));
   }
   return response.id();
 }
