@@ -164,60 +164,34 @@ bool Satisfies(const mvccpb::KeyValue& key, const pb::Compare& compare) {
   }
 }
 
-bool SortsBefore(const mvccpb::KeyValue& a, const mvccpb::KeyValue& b,
-                 pb::RangeRequest::SortTarget target) {
-  switch (target) {
-    case pb::RangeRequest::VERSION:
-      return a.version() < b.version();
-    case pb::RangeRequest::CREATE:
-      return a.create_revision() < b.create_revision();
-    case pb::RangeRequest::MOD:
-      return a.mod_revision() < b.mod_revision();
-    case pb::RangeRequest::VALUE:
-      return a.value() < b.value();
-    default:
-      return a.key() < b.key();
-  }
+// A negative bound is below the revisions of all keys, as revision 1 is.
+Revision BoundOf(std::int64_t revision) {
+  return {revision < 0 ? 1 : static_cast<std::uint64_t>(revision)};
 }
 
-void Select(const pb::RangeRequest& request, const std::vector<kv::KeyValue>& keys,
+void Select(const pb::RangeRequest& request, std::vector<kv::KeyValue> keys,
             pb::RangeResponse* response) {
-  response->set_count(static_cast<std::int64_t>(keys.size()));
-  if (request.count_only()) {
-    return;
-  }
-  const auto is_within = [](std::int64_t revision, std::int64_t min, std::int64_t max) {
-    return (min == 0 || revision >= min) && (max == 0 || revision <= max);
-  };
-  std::vector<mvccpb::KeyValue> found;
-  for (const kv::KeyValue& each : keys) {
-    mvccpb::KeyValue key = ToProto(each);
-    if (is_within(key.mod_revision(), request.min_mod_revision(), request.max_mod_revision()) &&
-        is_within(key.create_revision(), request.min_create_revision(),
-                  request.max_create_revision())) {
-      found.push_back(std::move(key));
-    }
-  }
-  const auto limit = static_cast<std::size_t>(std::max<std::int64_t>(request.limit(), 0));
-  response->set_more(limit > 0 && found.size() > limit);
-  const bool filters = request.min_mod_revision() != 0 || request.max_mod_revision() != 0 ||
-                       request.min_create_revision() != 0 || request.max_create_revision() != 0;
-  // Without an order or a filter, etcd reads one key beyond the limit and sorts only those.
-  if (response->more() && request.sort_order() == pb::RangeRequest::NONE && !filters) {
-    found.resize(limit + 1);
-  }
-  std::stable_sort(found.begin(), found.end(),
-                   [&request](const mvccpb::KeyValue& a, const mvccpb::KeyValue& b) {
-                     return request.sort_order() == pb::RangeRequest::DESCEND
-                                ? SortsBefore(b, a, request.sort_target())
-                                : SortsBefore(a, b, request.sort_target());
-                   });
-  found.resize(response->more() ? limit : found.size());
-  for (mvccpb::KeyValue& key : found) {
-    if (request.keys_only()) {
-      key.clear_value();
-    }
-    *response->add_kvs() = std::move(key);
+  // By etcd's numbers.
+  using enum kv::SortOrder;
+  using enum kv::SortTarget;
+  constexpr kv::SortOrder kOrders[] = {kNone, kAscending, kDescending};
+  constexpr kv::SortTarget kTargets[] = {kKey, kVersion, kCreateRevision, kModRevision, kValue};
+  const kv::Range range{
+      .keys = {},
+      .limit = static_cast<std::uint64_t>(std::max<std::int64_t>(request.limit(), 0)),
+      .order = kOrders[request.sort_order()],
+      .target = kTargets[request.sort_target()],
+      .mod_revision_min = BoundOf(request.min_mod_revision()),
+      .mod_revision_max = BoundOf(request.max_mod_revision()),
+      .create_revision_min = BoundOf(request.min_create_revision()),
+      .create_revision_max = BoundOf(request.max_create_revision()),
+      .keys_only = request.keys_only(),
+      .count_only = request.count_only()};
+  const kv::RangeResult result = PlainStore::Arrange(range, std::move(keys));
+  response->set_count(static_cast<std::int64_t>(result.count));
+  response->set_more(result.more);
+  for (const kv::KeyValue& key : result.found) {
+    *response->add_kvs() = ToProto(key);
   }
 }
 

@@ -54,10 +54,9 @@ std::string Words(const kv::Command& command) {
 }  // namespace
 
 void ExactlyOnce::Committed(const CanonicalLog& canonical, SimTime now) {
-  while (executed_ < canonical.last_index()) {
-    executed_ = executed_.Next();
+  while (reference_.last_index() < canonical.last_index()) {
     committed_at_.push_back(std::max(now, committed_at_.back() + Duration{1}));
-    reference_.Apply(canonical.At(executed_).entry);
+    reference_.Apply(canonical.At(reference_.last_index().Next()).entry);
   }
 }
 
@@ -98,8 +97,8 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
   const PlainStore& store = reference_.store();
   const Revision compacted = machine.store().history().compacted();
   if (compacted != store.compacted()) {
-    FailAsDifferent(node, applied, applied, absl::StrCat("compaction revision ", compacted.value),
-                    absl::StrCat("compaction revision ", store.compacted().value));
+    FailAsDifferent(node, applied, applied, Sentence("compaction revision ", compacted),
+                    Sentence("compaction revision ", store.compacted()));
   }
   if (const std::string held = reference_.auth().DifferenceFrom(machine.auth(), true);
       !held.empty()) {
@@ -121,9 +120,8 @@ void ExactlyOnce::CheckOthers(NodeId node, const kv::Machine& machine) const {
     }
   }
   if (machine.store().leases().size() != store.leases().size()) {
-    FailAsDifferent(node, applied, applied,
-                    std::to_string(machine.store().leases().size()) + " leases",
-                    absl::StrCat(store.leases().size(), " leases"));
+    FailAsDifferent(node, applied, applied, Sentence(machine.store().leases().size(), " leases"),
+                    Sentence(store.leases().size(), " leases"));
   }
 }
 
@@ -151,9 +149,8 @@ void ExactlyOnce::Answered(NodeId node, const kv::Command& command,
            done->revision, " for ", Words(command), ", but ",
            executed == nullptr
                ? "no committed entry executed that command"
-               : absl::StrCat("its only execution, at index ", executed->index.value,
-                              ", gave a different result at revision ",
-                              executed->result.revision.value));
+               : Sentence("its only execution, at index ", executed->index,
+                          ", gave a different result at revision ", executed->result.revision));
     }
     return;
   }

@@ -62,7 +62,6 @@ class ExactlyOnce {
   std::vector<Evidence> AnswerEvidence(NodeId node, const kv::Command& command) const;
 
   Reference reference_;
-  Index executed_;
   std::vector<SimTime> committed_at_{SimTime{}};  // by index
 };
 

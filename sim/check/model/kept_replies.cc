@@ -72,14 +72,9 @@ void KeptReplies::SetRules(std::uint32_t rules) {
 
 void KeptReplies::Advance(ClusterTime now) {
   now_ = now.value;
-  for (auto session = sessions_.begin(); session != sessions_.end();) {
-    if (session->second.last_used + session->second.time_to_live > now_) {
-      ++session;
-      continue;
-    }
-    bytes_ -= session->second.bytes;
-    session = sessions_.erase(session);
-  }
+  std::erase_if(sessions_, [this](const auto& each) {
+    return each.second.last_used + each.second.time_to_live <= now_;
+  });
 }
 
 kv::CommandResult KeptReplies::Open(SessionId id, const kv::OpenSession& command) {
@@ -98,13 +93,7 @@ kv::CommandResult KeptReplies::Open(SessionId id, const kv::OpenSession& command
 }
 
 kv::CommandResult KeptReplies::Close(SessionId id) {
-  const auto found = sessions_.find(id);
-  if (found == sessions_.end()) {
-    return kv::SessionClosed{false};
-  }
-  bytes_ -= found->second.bytes;
-  sessions_.erase(found);
-  return kv::SessionClosed{true};
+  return kv::SessionClosed{sessions_.erase(id) == 1};
 }
 
 std::optional<kv::CommandResult> KeptReplies::Admit(const kv::Transact& command) {
@@ -143,7 +132,6 @@ void KeptReplies::Keep(const kv::Transact& command, const kv::TransactionResult&
   Session& session = sessions_.at(command.session);
   session.replies.emplace(command.sequence, result);
   session.bytes += bytes;
-  bytes_ += bytes;
   if (rules_ < 2) {
     return;
   }
@@ -178,16 +166,16 @@ void KeptReplies::Acknowledge(Session& session, std::uint64_t acknowledged) {
 }
 
 void KeptReplies::Forget(Session& session, std::uint64_t sequence) {
-  const auto reply = session.replies.find(sequence);
-  const std::uint64_t bytes = BytesOf(reply->second);
-  session.bytes -= bytes;
-  bytes_ -= bytes;
-  session.replies.erase(reply);
+  session.bytes -= BytesOf(session.replies.extract(sequence).mapped());
   session.forgotten.insert(sequence);
 }
 
 void KeptReplies::ForgetOfIdle() {
-  if (bytes_ <= bounds_.kept_replies_bytes_max) {
+  std::uint64_t bytes = 0;
+  for (const auto& [id, session] : sessions_) {
+    bytes += session.bytes;
+  }
+  if (bytes <= bounds_.kept_replies_bytes_max) {
     return;
   }
   std::vector<std::pair<std::uint64_t, SessionId>> by_use;
@@ -196,10 +184,11 @@ void KeptReplies::ForgetOfIdle() {
   }
   std::sort(by_use.begin(), by_use.end());
   for (const auto& [last_used, id] : by_use) {
-    if (bytes_ <= bounds_.kept_replies_bytes_max / 4 * 3) {
+    if (bytes <= bounds_.kept_replies_bytes_max / 4 * 3) {
       return;
     }
     Session& session = sessions_.at(id);
+    bytes -= session.bytes;
     while (!session.replies.empty()) {
       Forget(session, session.replies.begin()->first);
     }

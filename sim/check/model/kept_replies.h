@@ -65,7 +65,6 @@ class KeptReplies {
   std::uint32_t rules_ = 1;
   std::uint64_t now_ = 0;
   std::map<SessionId, Session> sessions_;
-  std::uint64_t bytes_ = 0;  // of all replies
   std::uint64_t replays_ = 0;
 };
 

@@ -1,41 +1,29 @@
 #include "sim/check/model/majorities.h"
 
+#include "absl/strings/str_cat.h"
+
 namespace lockstep::sim {
-namespace {
-
-struct Count {
-  std::size_t voters = 0;
-  std::size_t having = 0;
-
-  void Add(bool has) {
-    ++voters;
-    having += has ? 1 : 0;
-  }
-  std::string Lacks(const char* who) const {
-    return 2 * having > voters
-               ? std::string()
-               : std::to_string(having) + " of " + std::to_string(voters) + " " + who;
-  }
-};
-
-}  // namespace
 
 std::string LacksMajority(const raft::Membership& membership,
                           const std::function<bool(NodeId)>& has) {
-  Count voters;
-  Count leaving;
-  for (const auto& [id, member] : membership.members) {
-    if (member.voter) {
-      voters.Add(has(id));
+  const auto lacks = [&](bool leaving) {
+    std::size_t voters = 0;
+    std::size_t having = 0;
+    for (const auto& [id, member] : membership.members) {
+      if (leaving ? member.outgoing : member.voter) {
+        ++voters;
+        having += has(id) ? 1 : 0;
+      }
     }
-    if (member.outgoing) {
-      leaving.Add(has(id));
-    }
-  }
-  if (std::string lacks = voters.Lacks("voters"); !lacks.empty()) {
-    return lacks;
-  }
-  return leaving.voters == 0 ? std::string() : leaving.Lacks("voters that are leaving");
+    return 2 * having > voters || (leaving && voters == 0)
+               ? std::string()
+               : absl::StrCat(having, " of ", voters,
+                              leaving ? " voters that are leaving" : " voters");
+  };
+  // `has` is asked about every voter, for it may record that.
+  const std::string of_voters = lacks(false);
+  const std::string of_leaving = lacks(true);
+  return of_voters.empty() ? of_leaving : of_voters;
 }
 
 }  // namespace lockstep::sim

@@ -16,10 +16,10 @@
 
 namespace lockstep::sim {
 
-// Functions throw Violation if the user's code is wrong. The result of a failure has no reason.
 // `result` without the text of the state machine's exception, which the model does not know.
 kv::TransactionResult WithoutReason(kv::TransactionResult result);
 
+// Functions throw Violation if the user's code is wrong. The result of a failure has no reason.
 class PlainMachine {
  public:
   // REQUIRES: `type` outlives this.

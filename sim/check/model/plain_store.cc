@@ -5,6 +5,7 @@
 #include <limits>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "core/kv/digest.h"
 #include "core/raft/membership.h"
 
@@ -16,49 +17,6 @@ using kv::KeyValue;
 using kv::SortOrder;
 using kv::SortTarget;
 using kv::Target;
-
-std::uint64_t NumberOf(const std::optional<KeyValue>& found, Target target) {
-  if (!found.has_value()) {
-    return 0;
-  }
-  if (target == Target::kVersion) {
-    return found->version;
-  }
-  if (target == Target::kCreateRevision) {
-    return found->create_revision.value;
-  }
-  return target == Target::kLease ? found->lease.value : found->mod_revision.value;
-}
-
-bool Holds(const kv::Condition& condition, const std::optional<KeyValue>& found,
-           std::uint32_t rules) {
-  int order = 0;
-  if (condition.target == Target::kValue) {
-    if (!found.has_value()) {
-      return false;
-    }
-    order = found->value.view().compare(condition.value);
-  } else {
-    const std::uint64_t number = NumberOf(found, condition.target);
-    order = number < condition.number ? -1 : number > condition.number ? 1 : 0;
-    const bool signs_differ = (number ^ condition.number) >> 63 != 0;
-    if (signs_differ && condition.target == Target::kLease &&
-        rules >= raft::kRulesWithSignedLeases) {
-      order = -order;
-    }
-  }
-  switch (condition.comparison) {
-    case kv::Comparison::kEqual:
-      return order == 0;
-    case kv::Comparison::kNotEqual:
-      return order != 0;
-    case kv::Comparison::kLess:
-      return order < 0;
-    case kv::Comparison::kGreater:
-      return order > 0;
-  }
-  return false;
-}
 
 bool IsWithin(Revision revision, Revision min, Revision max) {
   return revision >= min && (max == Revision() || revision <= max);
@@ -169,77 +127,109 @@ std::variant<kv::RangeResult, CommandError> PlainStore::Read(const kv::Range& ra
 
 kv::RangeResult PlainStore::Select(const kv::Range& range, Revision revision) const {
   const Revision at = range.revision == Revision() ? revision : range.revision;
-  kv::RangeResult result;
-  std::vector<KeyValue> all;
-  const auto look = [&](const KeyValue& found) {
-    ++result.count;
-    if (IsWithin(found.mod_revision, range.mod_revision_min, range.mod_revision_max) &&
-        IsWithin(found.create_revision, range.create_revision_min, range.create_revision_max)) {
-      all.push_back(found);
-    }
-  };
+  std::vector<KeyValue> keys;
   for (auto each = changes_of_.lower_bound(range.keys.key);
        each != changes_of_.end() && IsIn(each->first, range.keys); ++each) {
-    if (const std::optional<KeyValue> found = Find(each->first, at)) {
-      look(*found);
+    if (std::optional<KeyValue> found = Find(each->first, at)) {
+      keys.push_back(*std::move(found));
     }
   }
+  return Arrange(range, std::move(keys));
+}
+
+kv::RangeResult PlainStore::Arrange(const kv::Range& range, std::vector<KeyValue> keys) {
+  kv::RangeResult result;
+  result.count = keys.size();
   if (range.count_only) {
     return result;
   }
-  result.more = range.limit > 0 && all.size() > range.limit;
-  // Without an order, a limit cuts before it is sorted by what is no key, as etcd does it.
+  std::erase_if(keys, [&range](const KeyValue& each) {
+    return !IsWithin(each.mod_revision, range.mod_revision_min, range.mod_revision_max) ||
+           !IsWithin(each.create_revision, range.create_revision_min, range.create_revision_max);
+  });
+  result.more = range.limit > 0 && keys.size() > range.limit;
+  // Without an order or a filter, etcd reads one key beyond the limit and sorts only those.
   if (result.more && range.order == SortOrder::kNone && !HasBounds(range)) {
-    all.resize(range.limit + 1);
+    keys.resize(range.limit + 1);
   }
-  std::stable_sort(all.begin(), all.end(), [&range](const KeyValue& a, const KeyValue& b) {
+  std::stable_sort(keys.begin(), keys.end(), [&range](const KeyValue& a, const KeyValue& b) {
     return range.order == SortOrder::kDescending ? IsLess(b, a, range.target)
                                                  : IsLess(a, b, range.target);
   });
   if (result.more) {
-    all.resize(range.limit);
+    keys.resize(range.limit);
   }
   if (range.keys_only) {
-    for (KeyValue& each : all) {
+    for (KeyValue& each : keys) {
       each.value = {};
     }
   }
-  result.found = std::move(all);
+  result.found = std::move(keys);
   return result;
 }
 
 // ---- Transactions
 
-void PlainStore::Judge(const kv::Transaction& transaction, Verdicts& verdicts) const {
-  verdicts[&transaction] = std::all_of(
-      transaction.conditions.begin(), transaction.conditions.end(),
-      [this](const kv::Condition& condition) { return Holds(condition, revision_, rules_); });
-  for (const auto* branch : {&transaction.then, &transaction.otherwise}) {
-    for (const kv::Operation& operation : *branch) {
-      if (const auto* nested = std::get_if<kv::Nested>(&operation)) {
-        Judge(nested->transaction.front(), verdicts);
-      }
-    }
+std::uint64_t PlainStore::NumberOf(const std::optional<KeyValue>& found, Target target) {
+  if (!found.has_value()) {
+    return 0;
   }
+  if (target == Target::kVersion) {
+    return found->version;
+  }
+  if (target == Target::kCreateRevision) {
+    return found->create_revision.value;
+  }
+  return target == Target::kLease ? found->lease.value : found->mod_revision.value;
 }
 
-bool PlainStore::Holds(const kv::Condition& condition, Revision revision,
-                       std::uint32_t rules) const {
-  const std::vector<KeyValue> found =
-      Select(kv::Range{.keys = {condition.key, condition.end}}, revision).found;
-  return found.empty() ? sim::Holds(condition, std::nullopt, rules)
-                       : std::all_of(found.begin(), found.end(), [&](const KeyValue& each) {
-                           return sim::Holds(condition, each, rules);
-                         });
+bool PlainStore::Holds(const kv::Condition& condition, const std::optional<KeyValue>& found,
+                       std::uint32_t rules) {
+  int order = 0;
+  if (condition.target == Target::kValue) {
+    if (!found.has_value()) {
+      return false;
+    }
+    order = found->value.view().compare(condition.value);
+  } else {
+    const std::uint64_t number = NumberOf(found, condition.target);
+    order = number < condition.number ? -1 : number > condition.number ? 1 : 0;
+    const bool signs_differ = (number ^ condition.number) >> 63 != 0;
+    if (signs_differ && condition.target == Target::kLease &&
+        rules >= raft::kRulesWithSignedLeases) {
+      order = -order;
+    }
+  }
+  switch (condition.comparison) {
+    case kv::Comparison::kEqual:
+      return order == 0;
+    case kv::Comparison::kNotEqual:
+      return order != 0;
+    case kv::Comparison::kLess:
+      return order < 0;
+    case kv::Comparison::kGreater:
+      return order > 0;
+  }
+  return false;
+}
+
+bool PlainStore::Succeeds(const kv::Transaction& transaction, Revision revision,
+                          std::uint32_t rules) const {
+  return absl::c_all_of(transaction.conditions, [&](const kv::Condition& condition) {
+    const std::vector<KeyValue> found =
+        Select(kv::Range{.keys = {condition.key, condition.end}}, revision).found;
+    const auto holds = [&](const std::optional<KeyValue>& key) {
+      return Holds(condition, key, rules);
+    };
+    return found.empty() ? holds(std::nullopt) : absl::c_all_of(found, holds);
+  });
 }
 
 kv::TransactionResult PlainStore::Select(const kv::Transaction& transaction, Revision revision,
                                          std::uint32_t rules) const {
   kv::TransactionResult result;
   result.revision = revision;
-  result.succeeded = std::all_of(
-      transaction.conditions.begin(), transaction.conditions.end(),
-      [&](const kv::Condition& condition) { return Holds(condition, revision, rules); });
+  result.succeeded = Succeeds(transaction, revision, rules);
   for (const kv::Operation& each : result.succeeded ? transaction.then : transaction.otherwise) {
     if (const auto* get = std::get_if<kv::Get>(&each)) {
       result.results.emplace_back(kv::GetResult{Find(get->key, revision)});
@@ -253,20 +243,18 @@ kv::TransactionResult PlainStore::Select(const kv::Transaction& transaction, Rev
   return result;
 }
 
-void PlainStore::Flatten(const kv::Transaction& transaction, const Verdicts& verdicts,
-                         std::vector<const kv::Operation*>& operations) {
+void PlainStore::Flatten(const kv::Transaction& transaction, Operations& operations) const {
   for (const kv::Operation& each :
-       verdicts.at(&transaction) ? transaction.then : transaction.otherwise) {
+       Succeeds(transaction) ? transaction.then : transaction.otherwise) {
     if (const auto* nested = std::get_if<kv::Nested>(&each)) {
-      Flatten(nested->transaction.front(), verdicts, operations);
+      Flatten(nested->transaction.front(), operations);
     } else {
       operations.push_back(&each);
     }
   }
 }
 
-std::uint64_t PlainStore::EstimateReply(const std::vector<const kv::Operation*>& operations,
-                                        bool selects) const {
+std::uint64_t PlainStore::EstimateReply(const Operations& operations, bool selects) const {
   std::uint64_t bytes = 0;
   std::uint64_t written = 0;
   std::map<std::string, std::uint64_t> named;  // the size of each value so far
@@ -318,54 +306,37 @@ std::uint64_t PlainStore::EstimateReply(const std::vector<const kv::Operation*>&
   return bytes;
 }
 
-bool PlainStore::ReplyFits(const kv::Transaction& transaction, const Verdicts& verdicts) const {
-  if (!bounds_replies() || rules_ < 2) {
-    return true;
-  }
-  std::vector<const kv::Operation*> operations;
-  Flatten(transaction, verdicts, operations);
-  return EstimateReply(operations, false) <= reply_bytes_max_ ||
-         (rules_ >= raft::kRulesWithSelectedSize &&
-          EstimateReply(operations, true) <= reply_bytes_max_);
-}
-
-std::optional<CommandError> PlainStore::Refuses(const kv::Transaction& transaction,
-                                                const Verdicts& verdicts) const {
-  for (const kv::Operation& each :
-       verdicts.at(&transaction) ? transaction.then : transaction.otherwise) {
-    std::optional<CommandError> error;
-    if (const auto* nested = std::get_if<kv::Nested>(&each)) {
-      error = Refuses(nested->transaction.front(), verdicts);
-    } else if (const auto* range = std::get_if<kv::Range>(&each)) {
+std::optional<CommandError> PlainStore::Refuses(const Operations& operations) const {
+  for (const kv::Operation* each : operations) {
+    if (const auto* range = std::get_if<kv::Range>(each)) {
       const auto read = Read(*range);
       if (const auto* refusal = std::get_if<CommandError>(&read)) {
-        error = *refusal;
+        return *refusal;
       }
-    } else if (const auto* put = std::get_if<kv::Put>(&each)) {
-      if (put->lease != LeaseId() && leases_.count(put->lease) == 0) {
-        error = CommandError::kLeaseNotFound;
-      } else if ((put->keeps_value || put->keeps_lease) && keys_.count(put->key) == 0) {
-        error = CommandError::kKeyNotFound;
+    } else if (const auto* put = std::get_if<kv::Put>(each)) {
+      if (put->lease != LeaseId() && !leases_.contains(put->lease)) {
+        return CommandError::kLeaseNotFound;
       }
-    }
-    if (error.has_value()) {
-      return error;
+      if ((put->keeps_value || put->keeps_lease) && !keys_.contains(put->key)) {
+        return CommandError::kKeyNotFound;
+      }
     }
   }
-  return std::nullopt;
+  const bool reply_fits = !bounds_replies() || rules_ < 2 ||
+                          EstimateReply(operations, false) <= reply_bytes_max_ ||
+                          (rules_ >= raft::kRulesWithSelectedSize &&
+                           EstimateReply(operations, true) <= reply_bytes_max_);
+  return reply_fits ? std::nullopt : std::optional(CommandError::kReplyTooLarge);
 }
 
 kv::CommandResult PlainStore::Execute(const kv::Transaction& transaction) {
-  Verdicts verdicts;
-  Judge(transaction, verdicts);
-  if (const std::optional<CommandError> error = Refuses(transaction, verdicts)) {
+  Operations operations;
+  Flatten(transaction, operations);
+  if (const std::optional<CommandError> error = Refuses(operations)) {
     return *error;
   }
-  if (!ReplyFits(transaction, verdicts)) {
-    return CommandError::kReplyTooLarge;
-  }
   Begin();
-  kv::TransactionResult result = Execute(transaction, verdicts);
+  kv::TransactionResult result = Perform(transaction);
   End();
   return result;
 }
@@ -394,59 +365,47 @@ void PlainStore::End() {
   }
 }
 
-kv::TransactionResult PlainStore::Execute(const kv::Transaction& transaction,
-                                          const Verdicts& verdicts) {
+kv::TransactionResult PlainStore::Perform(const kv::Transaction& transaction) {
   kv::TransactionResult result;
-  result.succeeded = verdicts.at(&transaction);
+  result.succeeded = Succeeds(transaction);
   for (const kv::Operation& each : result.succeeded ? transaction.then : transaction.otherwise) {
-    result.results.push_back(
-        std::visit([&](const auto& operation) { return Execute(operation, verdicts); }, each));
+    result.results.push_back(Perform(each));
   }
   result.revision = next_.sub > 0 ? next_.revision : revision_;
   return result;
 }
 
-kv::OperationResult PlainStore::Execute(const kv::Get& get, const Verdicts&) {
-  return kv::GetResult{Find(get.key)};
-}
-
-kv::OperationResult PlainStore::Execute(const kv::Put& put, const Verdicts&) {
-  const std::optional<KeyValue> old = Find(put.key);
-  Add(put.key, Made(put, old, NextChange().revision));
-  return kv::PutResult{put.without_previous ? std::nullopt : old};
-}
-
-kv::OperationResult PlainStore::Execute(const kv::Delete& removal, const Verdicts&) {
-  const std::optional<KeyValue> old = Find(removal.key);
-  if (old.has_value()) {
-    Add(removal.key, std::nullopt);
+kv::OperationResult PlainStore::Perform(const kv::Operation& operation) {
+  if (const auto* get = std::get_if<kv::Get>(&operation)) {
+    return kv::GetResult{Find(get->key)};
   }
-  return kv::DeleteResult{old};
-}
-
-// It sees what the transaction has done so far, which no revision has yet.
-kv::OperationResult PlainStore::Execute(const kv::Range& range, const Verdicts&) {
-  return Select(range, next_.revision);
-}
-
-kv::OperationResult PlainStore::Execute(const kv::DeleteRange& removal, const Verdicts&) {
-  kv::DeleteRangeResult result;
-  const Keys before = keys_;
-  for (const auto& [key, key_value] : before) {
-    if (!IsIn(key, removal.keys)) {
-      continue;
-    }
-    Add(key, std::nullopt);
-    ++result.deleted;
-    if (!removal.without_previous) {
-      result.previous.push_back(key_value);
-    }
+  if (const auto* range = std::get_if<kv::Range>(&operation)) {
+    // It sees what the transaction has done so far, which no revision has yet.
+    return Select(*range, next_.revision);
   }
-  return result;
-}
-
-kv::OperationResult PlainStore::Execute(const kv::Nested& nested, const Verdicts& verdicts) {
-  return kv::NestedResult{{Execute(nested.transaction.front(), verdicts)}};
+  if (const auto* put = std::get_if<kv::Put>(&operation)) {
+    const std::optional<KeyValue> old = Find(put->key);
+    Add(put->key, Made(*put, old, NextChange().revision));
+    return kv::PutResult{put->without_previous ? std::nullopt : old};
+  }
+  if (const auto* removal = std::get_if<kv::Delete>(&operation)) {
+    const std::optional<KeyValue> old = Find(removal->key);
+    if (old.has_value()) {
+      Add(removal->key, std::nullopt);
+    }
+    return kv::DeleteResult{old};
+  }
+  if (const auto* removals = std::get_if<kv::DeleteRange>(&operation)) {
+    const std::vector<KeyValue> old =
+        Select(kv::Range{.keys = removals->keys}, next_.revision).found;
+    for (const KeyValue& each : old) {
+      Add(each.key, std::nullopt);
+    }
+    return kv::DeleteRangeResult{
+        .deleted = old.size(),
+        .previous = removals->without_previous ? std::vector<KeyValue>() : old};
+  }
+  return kv::NestedResult{{Perform(std::get<kv::Nested>(operation).transaction.front())}};
 }
 
 // ---- History and leases

@@ -11,6 +11,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -87,24 +88,27 @@ class PlainStore {
   std::vector<std::string> KeysOf(LeaseId lease) const;
 
   static bool IsIn(const std::string& key, const kv::KeyRange& range);
+  // What a condition on `target` compares, unless that is the value. `found` is nullopt for an absent key.
+  static std::uint64_t NumberOf(const std::optional<kv::KeyValue>& found, kv::Target target);
+  static bool Holds(const kv::Condition& condition, const std::optional<kv::KeyValue>& found,
+                    std::uint32_t rules);
+  // Filters, sorts and limits `keys`, which are all that the range holds, in the order of their names.
+  static kv::RangeResult Arrange(const kv::Range& range, std::vector<kv::KeyValue> keys);
 
  private:
-  // Whether the conditions hold, of a transaction and of each within it: all are judged by what was
-  // there before anything of the whole is executed.
-  using Verdicts = std::map<const kv::Transaction*, bool>;
-
-  void Judge(const kv::Transaction& transaction, Verdicts& verdicts) const;
-  bool Holds(const kv::Condition& condition, Revision revision, std::uint32_t rules) const;
+  bool Succeeds(const kv::Transaction& transaction, Revision revision, std::uint32_t rules) const;
+  // During an execution `revision_` stands still. So the conditions of a transaction, and of each within it, see what
+  // was there before anything of the whole was executed.
+  bool Succeeds(const kv::Transaction& transaction) const {
+    return Succeeds(transaction, revision_, rules_);
+  }
+  using Operations = std::vector<const kv::Operation*>;
   // The operations that are executed, in their order, without the nested transactions themselves.
-  static void Flatten(const kv::Transaction& transaction, const Verdicts& verdicts,
-                      std::vector<const kv::Operation*>& operations);
+  void Flatten(const kv::Transaction& transaction, Operations& operations) const;
   // The size of their reply as it is estimated beforehand: from all that ranges may hold, or from
   // what they select.
-  std::uint64_t EstimateReply(const std::vector<const kv::Operation*>& operations,
-                              bool selects) const;
-  bool ReplyFits(const kv::Transaction& transaction, const Verdicts& verdicts) const;
-  std::optional<kv::CommandError> Refuses(const kv::Transaction& transaction,
-                                          const Verdicts& verdicts) const;
+  std::uint64_t EstimateReply(const Operations& operations, bool selects) const;
+  std::optional<kv::CommandError> Refuses(const Operations& operations) const;
 
   void Begin() { next_ = {revision_.Next(), 0}; }
   kv::RowId NextChange() const;  // `next_`, unless the cluster version limits a revision's size
@@ -113,13 +117,8 @@ class PlainStore {
   void EndLease(LeaseId lease);
 
   std::optional<kv::KeyValue> Find(const std::string& key) const;
-  kv::TransactionResult Execute(const kv::Transaction& transaction, const Verdicts& verdicts);
-  kv::OperationResult Execute(const kv::Get& get, const Verdicts& verdicts);
-  kv::OperationResult Execute(const kv::Put& put, const Verdicts& verdicts);
-  kv::OperationResult Execute(const kv::Delete& removal, const Verdicts& verdicts);
-  kv::OperationResult Execute(const kv::Range& range, const Verdicts& verdicts);
-  kv::OperationResult Execute(const kv::DeleteRange& removal, const Verdicts& verdicts);
-  kv::OperationResult Execute(const kv::Nested& nested, const Verdicts& verdicts);
+  kv::TransactionResult Perform(const kv::Transaction& transaction);
+  kv::OperationResult Perform(const kv::Operation& operation);
 
   std::uint32_t rules_ = 1;
   std::uint64_t reply_bytes_max_ = kv::kReplyBytesMax;

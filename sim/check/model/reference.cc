@@ -95,62 +95,56 @@ kv::CommandResult Reference::ExecuteIfPermitted(const kv::Command& command, Inde
   if (const auto refusal = auth_.AlarmRefuses(command)) {
     return *refusal;
   }
-  return std::visit([&](const auto& body) { return Execute(body, index); }, command);
+  return Execute(command, index);
 }
 
-kv::CommandResult Reference::Execute(const kv::AuthChange& command, Index) {
-  if (const auto error = auth_.Execute(command)) {
-    return *error;
-  }
-  for (const auto& [session, user] : session_users_) {
-    if (command.action == kv::AuthChange::Action::kDeleteUser && user == command.user) {
-      kept_replies_.Close(session);
+kv::CommandResult Reference::Execute(const kv::Command& command, Index index) {
+  if (const auto* change = std::get_if<kv::AuthChange>(&command)) {
+    if (const auto error = auth_.Execute(*change)) {
+      return *error;
     }
+    for (const auto& [session, user] : session_users_) {
+      if (change->action == kv::AuthChange::Action::kDeleteUser && user == change->user) {
+        kept_replies_.Close(session);
+      }
+    }
+    return kv::AuthChanged{revision()};
   }
-  return kv::AuthChanged{revision()};
-}
-
-kv::CommandResult Reference::Execute(const kv::LogIn& command, Index index) {
-  const auto error = auth_.Execute(command, index, now_);
-  return error ? kv::CommandResult(*error) : kv::TokenIssued{index, revision()};
-}
-
-kv::CommandResult Reference::Execute(const kv::RenewToken&, Index) {
-  const auto error = auth_.Renew(sender_, now_);
-  return error ? kv::CommandResult(*error) : kv::AuthChanged{revision()};
-}
-
-kv::CommandResult Reference::Execute(const kv::SetAlarm& command, Index) {
-  const bool was_active = auth_.alarms.erase(command.alarm) == 1;
-  if (command.is_active) {
-    auth_.alarms.insert(command.alarm);
+  if (const auto* log_in = std::get_if<kv::LogIn>(&command)) {
+    const auto error = auth_.Execute(*log_in, index, now_);
+    return error ? kv::CommandResult(*error) : kv::TokenIssued{index, revision()};
   }
-  return kv::AlarmSet{was_active, revision()};
-}
-
-kv::CommandResult Reference::Execute(const kv::OpenSession& command, Index index) {
-  session_users_[{index.value}] = auth_.NameOf(sender_);
-  return kept_replies_.Open(SessionId{index.value}, command);
-}
-
-kv::CommandResult Reference::Execute(const kv::CloseSession& command, Index) {
-  return kept_replies_.Close(command.session);
-}
-
-kv::CommandResult Reference::Execute(const kv::Compact& command, Index) {
-  return store_.Execute(command);
-}
-
-kv::CommandResult Reference::Execute(const kv::GrantLease& command, Index index) {
-  return store_.Execute(command, index, now_);
-}
-
-kv::CommandResult Reference::Execute(const kv::RevokeLease& command, Index) {
-  return store_.Execute(command);
-}
-
-kv::CommandResult Reference::Execute(const kv::RenewLease& command, Index index) {
-  return store_.Execute(command, index, now_);
+  if (std::holds_alternative<kv::RenewToken>(command)) {
+    const auto error = auth_.Renew(sender_, now_);
+    return error ? kv::CommandResult(*error) : kv::AuthChanged{revision()};
+  }
+  if (const auto* set = std::get_if<kv::SetAlarm>(&command)) {
+    const bool was_active = auth_.alarms.erase(set->alarm) == 1;
+    if (set->is_active) {
+      auth_.alarms.insert(set->alarm);
+    }
+    return kv::AlarmSet{was_active, revision()};
+  }
+  if (const auto* open = std::get_if<kv::OpenSession>(&command)) {
+    session_users_[{index.value}] = auth_.NameOf(sender_);
+    return kept_replies_.Open(SessionId{index.value}, *open);
+  }
+  if (const auto* close = std::get_if<kv::CloseSession>(&command)) {
+    return kept_replies_.Close(close->session);
+  }
+  if (const auto* compact = std::get_if<kv::Compact>(&command)) {
+    return store_.Execute(*compact);
+  }
+  if (const auto* grant = std::get_if<kv::GrantLease>(&command)) {
+    return store_.Execute(*grant, index, now_);
+  }
+  if (const auto* revoke = std::get_if<kv::RevokeLease>(&command)) {
+    return store_.Execute(*revoke);
+  }
+  if (const auto* renew = std::get_if<kv::RenewLease>(&command)) {
+    return store_.Execute(*renew, index, now_);
+  }
+  return ExecuteOnce(std::get<kv::Transact>(command), index);
 }
 
 kv::CommandResult Reference::Invoke(const kv::Invocation& invocation, Index index) {
@@ -181,7 +175,7 @@ kv::CommandResult Reference::Transact(const kv::Transaction& transaction, Index 
 }
 
 // What is refused is not remembered: sent again, it may be executed.
-kv::CommandResult Reference::Execute(const kv::Transact& command, Index index) {
+kv::CommandResult Reference::ExecuteOnce(const kv::Transact& command, Index index) {
   const bool is_in_session = command.session != SessionId();
   if (is_in_session) {
     if (std::optional<kv::CommandResult> answer = kept_replies_.Admit(command)) {

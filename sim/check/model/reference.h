@@ -94,17 +94,8 @@ class Reference {
   kv::CommandResult ExecuteIfPermitted(const kv::Command& command, Index index);
   kv::CommandResult Invoke(const kv::Invocation& invocation, Index index);
   kv::CommandResult Transact(const kv::Transaction& transaction, Index index);
-  kv::CommandResult Execute(const kv::AuthChange& command, Index index);
-  kv::CommandResult Execute(const kv::LogIn& command, Index index);
-  kv::CommandResult Execute(const kv::RenewToken& command, Index index);
-  kv::CommandResult Execute(const kv::SetAlarm& command, Index index);
-  kv::CommandResult Execute(const kv::OpenSession& command, Index index);
-  kv::CommandResult Execute(const kv::CloseSession& command, Index index);
-  kv::CommandResult Execute(const kv::Transact& command, Index index);
-  kv::CommandResult Execute(const kv::Compact& command, Index index);
-  kv::CommandResult Execute(const kv::GrantLease& command, Index index);
-  kv::CommandResult Execute(const kv::RevokeLease& command, Index index);
-  kv::CommandResult Execute(const kv::RenewLease& command, Index index);
+  kv::CommandResult Execute(const kv::Command& command, Index index);
+  kv::CommandResult ExecuteOnce(const kv::Transact& command, Index index);
 
   std::uint32_t rules_ = 1;  // raft::Membership::rules
   ClusterTime now_;          // of the last entry

@@ -1,7 +1,6 @@
 // Writes, paginated reads and watches through the client library.
 
 #include <algorithm>
-#include <compare>
 #include <deque>
 #include <optional>
 #include <utility>
@@ -35,36 +34,6 @@ EtcdError EtcdErrorOf(net::ErrorCause cause) {
       return EtcdError::kResponseTooLarge;
     default:
       return EtcdError::kTransport;  // which needs no explanation
-  }
-}
-
-std::uint64_t NumberOf(kv::Target target, const std::optional<kv::KeyValue>& key) {
-  if (!key.has_value()) {
-    return 0;
-  }
-  if (target == kv::Target::kVersion) {
-    return key->version;
-  }
-  return (target == kv::Target::kCreateRevision ? key->create_revision : key->mod_revision).value;
-}
-
-bool Holds(const kv::Condition& condition, const std::optional<kv::KeyValue>& key) {
-  const bool is_of_value = condition.target == kv::Target::kValue;
-  if (is_of_value && !key.has_value()) {
-    return false;
-  }
-  const std::strong_ordering order = is_of_value
-                                         ? key->value.view() <=> std::string_view(condition.value)
-                                         : NumberOf(condition.target, key) <=> condition.number;
-  switch (condition.comparison) {
-    case kv::Comparison::kEqual:
-      return std::is_eq(order);
-    case kv::Comparison::kNotEqual:
-      return std::is_neq(order);
-    case kv::Comparison::kLess:
-      return std::is_lt(order);
-    default:
-      return std::is_gt(order);
   }
 }
 
@@ -210,7 +179,7 @@ class Write {
     if (condition.target == kv::Target::kValue) {
       condition.value = now.has_value() && user_.OneIn(2) ? std::string(now->value.view()) : value_;
     } else {
-      condition.number = NumberOf(condition.target, now) + user_.random.Below(2);
+      condition.number = PlainStore::NumberOf(now, condition.target) + user_.random.Below(2);
     }
     const kv::Put put{.key = key_, .value = value_, .without_previous = user_.OneIn(2)};
     const net::Outcome<kv::TransactionResult> done = library_.Traced("Transact", key_, [&] {
@@ -227,7 +196,7 @@ class Write {
           user_.store().Find(key_, result.revision.Previous());
       Require(
           user_,
-          result.succeeded == Holds(condition, found) &&
+          result.succeeded == PlainStore::Holds(condition, found, raft::kRulesKnown) &&
               (result.succeeded || std::get<kv::GetResult>(result.results.front()).found == found),
           kNative, "a transaction on " + key_ + " has the wrong result");
     }
