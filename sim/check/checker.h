@@ -30,7 +30,7 @@ class Checker : public NodeListener {
   explicit Checker(const CheckContext& context) : context_(context), judge_(context.judge) {}
 
  protected:
-  const Reference& reference() const { return judge_.exactly_once().reference(); }
+  const Reference& reference() const { return judge_.reference(); }
   // Whether the plan may let a slow checkpoint stall a follower's log.
   bool MayReachBacklog() const {
     return context_.settings.backlog_bytes_max < Settings().backlog_bytes_max;

@@ -67,11 +67,11 @@ std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const Can
         when::Executed(expiry.by), when::Executed(expiry.lease.entry)};
     const Duration lived = *ended - *renewed;
     if (lived + Error(lived, drift_ppm) < promised) {
-      throw Violation(
-          "lease-expiry",
-          LeaseName(LeaseOf(expiry, reference, log)) + " expired " + Milliseconds(lived) +
-              " after its grant or last renewal, but its TTL is " + Milliseconds(promised),
-          evidence);
+      throw Violation("lease-expiry",
+                      LeaseName(expiry.id) + " expired " + Milliseconds(lived) +
+                          " after its grant or last renewal, but its TTL is " +
+                          Milliseconds(promised),
+                      evidence);
     }
     if (clocks.TimeGoesOn()) {
       delays.push_back(std::max(lived, promised) - promised);
@@ -80,9 +80,9 @@ std::vector<Duration> LeaseEnds::Committed(const Reference& reference, const Can
     const Duration overdue = TimeLed(expiry.lease.entry, expiry.by.Previous(), log);
     if (clocks.TimeGoesOn() && overdue - Error(overdue, drift_ppm) > promised) {
       throw Violation("lease-expiry",
-                      LeaseName(LeaseOf(expiry, reference, log)) + " has a TTL of " +
-                          Milliseconds(promised) + ", but outlived its grant or last renewal by " +
-                          Milliseconds(overdue) + " in which there was a leader",
+                      LeaseName(expiry.id) + " has a TTL of " + Milliseconds(promised) +
+                          ", but outlived its grant or last renewal by " + Milliseconds(overdue) +
+                          " in which there was a leader",
                       evidence);
     }
   }

@@ -1,7 +1,7 @@
 // Leases of clients end when they should, in true time: none before its time to live has passed since
 // it was granted or renewed, also if leaders have changed; and each with the first entry that a leader
 // adds once that has passed, not counting the time from one leader's last entry to the next leader's
-// first. That leaders add an entry every second is session_times' to judge. Judged as long as all clocks
+// first. That leaders add an entry every second is for sessions.cc to check. Judged as long as all clocks
 // keep the bound, and what is late only as long as none was set back.
 
 #ifndef LOCKSTEP_SIM_CHECK_KV_LEASE_ENDS_H_

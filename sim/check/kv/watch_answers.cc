@@ -82,9 +82,6 @@ struct WatchAnswers::Answer {
                   std::vector<Evidence> evidence = {}) const {
     return WrongWatch(property, node, stream, watch, text, std::move(evidence));
   }
-  Violation Wrong(Property property, WatchId watch, const WatchMismatch& mismatch) const {
-    return Wrong(property, watch, mismatch.text, mismatch.evidence);
-  }
   // Of a response that belongs to no watch.
   Violation Wrong(Property property, const std::string& text) const {
     return Violation(property,
@@ -196,19 +193,21 @@ void WatchAnswers::Check(Stream& stream, const WatchEvents& said, const Answer& 
   Watch& watch = found->second;
   const auto changes = ChangesFor(watch.asked, watch.told, said.revision, answer.store);
   for (std::size_t i = 0; i < std::max(changes.size(), said.events.size()); ++i) {
+    const auto mismatch = [&](const std::optional<KeyChange>& due,
+                              const std::optional<KeyChange>& got) {
+      const auto [text, evidence] = Mismatch(due, got, watch.told.Next());
+      return answer.Wrong("watch-events", said.id, text, evidence);
+    };
     if (i >= said.events.size()) {
-      throw answer.Wrong("watch-events", said.id,
-                         Mismatch(KeyChangeOf(*changes[i]), std::nullopt, watch.told.Next()));
+      throw mismatch(KeyChangeOf(*changes[i]), std::nullopt);
     }
     const WatchEvent& told = *said.events[i];
     if (i >= changes.size()) {
-      throw answer.Wrong("watch-events", said.id,
-                         Mismatch(std::nullopt, KeyChangeOf(told), watch.told.Next()));
+      throw mismatch(std::nullopt, KeyChangeOf(told));
     }
     const WatchEvent expected = EventOf(*changes[i], watch.asked.with_previous, answer.store);
     if (told.is_delete != expected.is_delete || told.key_value != expected.key_value) {
-      throw answer.Wrong("watch-events", said.id,
-                         Mismatch(KeyChangeOf(expected), KeyChangeOf(told), watch.told.Next()));
+      throw mismatch(KeyChangeOf(expected), KeyChangeOf(told));
     }
     const bool may_be_unknown = changes[i]->id.revision <= answer.compacted;
     if (told.previous != expected.previous && (told.previous.has_value() || !may_be_unknown)) {

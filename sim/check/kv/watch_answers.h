@@ -17,9 +17,6 @@ namespace lockstep::sim {
 // Checks one node.
 class WatchAnswers {
  public:
-  // The process is gone, and its streams with it.
-  void Stopped() { streams_.clear(); }
-
   // The node gets a request; a stream ends there.
   void Asked(WatchStreamId stream, const WatchRequest& request);
   void Ended(WatchStreamId stream) { streams_.erase(stream); }

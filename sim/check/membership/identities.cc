@@ -6,7 +6,6 @@
 #include "absl/strings/str_cat.h"
 #include "server/node/datadir/member_file.h"
 #include "sim/check/fail.h"
-#include "sim/check/membership/member_responses.h"
 #include "sim/machine/node.h"
 #include "sim/machine/server_settings.h"
 
@@ -127,7 +126,7 @@ void Identities::CheckBeginning(const SimNode& node, const raft::Membership& beg
 void Identities::CheckAdded(const SimNode& node) const {
   const Incarnation incarnation = node.config().raft.incarnation;
   bool was_added = false;
-  for (const raft::MembershipAt& committed : CommittedConfigurations(judge_, Index())) {
+  for (const raft::MembershipAt& committed : judge_.configurations()) {
     for (const auto& [id, member] : committed.membership.members) {
       if (id == node.id() && !std::exchange(was_added, true) && node.flags().auto_join) {
         CheckReplacesPredecessor(node, committed.membership);

@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "absl/algorithm/container.h"
+
 namespace lockstep::sim {
 namespace {
 
@@ -31,17 +33,6 @@ bool Lists(const Members& told, const raft::Membership& committed) {
 
 }  // namespace
 
-std::vector<raft::MembershipAt> CommittedConfigurations(const Judge& judge, Index after) {
-  std::vector<raft::MembershipAt> configurations;
-  for (Index index = after.Next(); index <= judge.canonical().last_index(); index = index.Next()) {
-    const raft::Entry& entry = judge.canonical().At(index).entry;
-    if (entry.kind == raft::EntryKind::kMembership) {
-      configurations.push_back({index, *raft::DecodeMembership(entry.payload.view())});
-    }
-  }
-  return configurations;
-}
-
 MemberResponses::MemberResponses(const Judge& judge, std::string request, Condition is_done)
     : judge_(judge),
       request_(std::move(request)),
@@ -49,11 +40,10 @@ MemberResponses::MemberResponses(const Judge& judge, std::string request, Condit
       begun_at_(judge.canonical().last_index()) {}
 
 void MemberResponses::Succeeded(const v1::MembersResponse& response) const {
-  const std::vector<raft::MembershipAt> since = CommittedConfigurations(judge_, begun_at_);
-  const auto named = std::find_if(since.begin(), since.end(), [&](const raft::MembershipAt& each) {
-    return each.index.value == response.membership_index();
+  const auto named = absl::c_find_if(judge_.configurations(), [&](const raft::MembershipAt& each) {
+    return each.index > begun_at_ && each.index.value == response.membership_index();
   });
-  if (named == since.end()) {
+  if (named == judge_.configurations().end()) {
     Fail("names index ", response.membership_index(),
          ", but no configuration was committed at that index since the request began at index ",
          begun_at_);
@@ -72,8 +62,7 @@ void MemberResponses::Succeeded(const v1::MembersResponse& response) const {
 // These responses name no entry, and a request that changes nothing succeeds.
 void MemberResponses::Succeeded(
     const google::protobuf::RepeatedPtrField<etcdserverpb::Member>& members) const {
-  const std::vector<raft::MembershipAt> all = CommittedConfigurations(judge_, Index());
-  if (std::none_of(all.begin(), all.end(), [&](const raft::MembershipAt& each) {
+  if (absl::c_none_of(judge_.configurations(), [&](const raft::MembershipAt& each) {
         return Lists(members, each.membership) && is_done_(each.membership);
       })) {
     Fail("reports success with ", members.size(),
@@ -84,12 +73,11 @@ void MemberResponses::Succeeded(
 
 // A leader that was deposed may still respond, so any committed configuration counts.
 void MemberResponses::NotFound(NodeId id) const {
-  const std::vector<raft::MembershipAt> all = CommittedConfigurations(judge_, Index());
   const auto lacks = [id](const raft::MembershipAt& each) {
     return each.membership.Find(id) == nullptr;
   };
   if (judge_.committed_membership().Find(id) != nullptr &&
-      std::none_of(all.begin(), all.end(), lacks)) {
+      absl::c_none_of(judge_.configurations(), lacks)) {
     Fail("reports node ", id, " as not found, but it is a member of every committed configuration");
   }
 }

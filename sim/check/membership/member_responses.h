@@ -5,7 +5,6 @@
 
 #include <functional>
 #include <string>
-#include <vector>
 
 #include "core/raft/membership.h"
 #include "core/types.h"
@@ -15,9 +14,6 @@
 #include "sim/check/model/judge.h"
 
 namespace lockstep::sim {
-
-// The configurations that entries after `after` have committed, in order.
-std::vector<raft::MembershipAt> CommittedConfigurations(const Judge& judge, Index after);
 
 // Judges the responses to one request, which may be sent several times. All functions throw Violation.
 class MemberResponses {

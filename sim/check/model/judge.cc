@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
@@ -105,8 +106,18 @@ void Judge::CheckStateLoaded(NodeId id, const kv::Summary& summary) {
 }
 
 void Judge::Configured(NodeId id, const raft::Node& raft) {
-  At(id).membership = raft.membership().membership;
-  At(id).matches.Configured(raft);
+  Node& node = At(id);
+  node.membership = raft.membership().membership;
+  // A change of members takes nothing away from what a leader knows of those that stay.
+  for (const auto& [follower, match] : node.matches) {
+    const raft::Progress* progress = raft.progress(follower);
+    if (raft.current_term() == node.led && progress != nullptr && progress->match_index() < match) {
+      Fail("follower-progress", {when::Led(id, node.led)}, id, "lowered the match index of node ",
+           follower, " from ", match, " to ", progress->match_index(),
+           " at a configuration change, but a match index must not decrease within term ",
+           node.led);
+    }
+  }
 }
 
 bool Judge::Knows(NodeId id, NodeId other) const {
@@ -114,12 +125,14 @@ bool Judge::Knows(NodeId id, NodeId other) const {
   if (node.membership.members.empty()) {
     return true;
   }
-  const auto since = known_since_.find(other);
-  if (since == known_since_.end()) {
-    return false;
+  for (const auto& [index, membership] : configurations_) {
+    if (const raft::Member* member = membership.Find(other);
+        member != nullptr && member->incarnation != Incarnation()) {
+      return node.state.applied_index >= index ||
+             node.durable.TermAt(index) == canonical_.TermAt(index);
+    }
   }
-  return node.state.applied_index >= since->second ||
-         node.durable.TermAt(since->second) == canonical_.TermAt(since->second);
+  return false;
 }
 
 bool Judge::HasSeenAlteredData() const {
@@ -184,7 +197,8 @@ void Judge::Stepped(NodeId id, const Replica& replica) {
   // A node that starts has committed what it had applied; Started() has looked at that.
   const Index commit_before = node.view.has_value() ? node.view->commit_index : node.applied;
   if (view.commit_index > commit_before) {
-    CheckCommit(node, view, commit_before);
+    // A leader that is not a voter any more gives up in the step in which it commits that.
+    CheckCommit(node, view, commit_before, /*leads=*/led || view.role == raft::Role::kLeader);
   }
   CheckApplied(node, id, replica);
   node.view = view;
@@ -210,44 +224,36 @@ void Judge::CheckShadow(const Node& node, const raft::View& view) const {
   }
 }
 
-void Judge::CheckCommit(Node& node, const raft::View& view, Index before) {
+void Judge::CheckCommit(Node& node, const raft::View& view, Index before, bool leads) {
   const Index known = canonical_.last_index();
   canonical_.Committed(view.id, node.memory, before, view.commit_index);
   if (canonical_.last_index() == known) {
     return;
   }
-  // A leader that is not a voter any more gives up in the step in which it commits that.
-  const bool led = node.view.has_value() && node.view->role == raft::Role::kLeader &&
-                   node.view->current_term == view.current_term;
-  CheckCommitIsOnAQuorum(view.id, led || view.role == raft::Role::kLeader, view.current_term, known,
-                         canonical_, node.membership, durable_);
+  CheckCommitIsOnAQuorum(view.id, leads, view.current_term, known, canonical_, node.membership,
+                         durable_);
   if (canonical_.TermAt(known.Next()) < view.current_term) {
     probes_.Count(Probe::kOlderTermEntryCommitted);
   }
   exactly_once_.Committed(canonical_, now_);
-  if (lease_ends_.HasNew(exactly_once_.reference())) {
+  if (lease_ends_.HasNew(reference())) {
     probes_.Count(Probe::kLeaseExpired);
   }
   if (clocks_.LeasesHold()) {
-    for (const Duration delay :
-         lease_ends_.Committed(exactly_once_.reference(), canonical_, clocks_)) {
+    for (const Duration delay : lease_ends_.Committed(reference(), canonical_, clocks_)) {
       probes_.Count(delay <= Milliseconds(10)    ? Probe::kLeaseEndedWithin10Ms
                     : delay <= Milliseconds(100) ? Probe::kLeaseEndedWithin100Ms
                     : delay <= Seconds(1)        ? Probe::kLeaseEndedWithinASecond
                                                  : Probe::kLeaseEndedLater);
     }
   } else {
-    lease_ends_.Pass(exactly_once_.reference());
+    lease_ends_.Pass(reference());
   }
   for (Index index = known.Next(); index <= canonical_.last_index(); index = index.Next()) {
     const raft::Entry& entry = node.memory.At(index)->entry;
     if (entry.kind == raft::EntryKind::kMembership) {
       committed_membership_ = *raft::DecodeMembership(entry.payload.view());
-      for (const auto& [member, what] : committed_membership_.members) {
-        if (what.incarnation != Incarnation()) {
-          known_since_.try_emplace(member, index);
-        }
-      }
+      configurations_.push_back({index, committed_membership_});
     }
   }
 }
@@ -279,7 +285,10 @@ void Judge::Heard(NodeId id, NodeId from, const Replica& replica) {
     return;  // does not lead
   }
   const Index match = progress->match_index();
-  At(id).matches.Heard(raft.current_term(), from, match);
+  if (std::exchange(At(id).led, raft.current_term()) != raft.current_term()) {
+    At(id).matches.clear();
+  }
+  At(id).matches[from] = match;
   const std::optional<Term> held = raft.log().TermAt(match);
   const Term term = held ? *held : canonical_.TermAt(match);  // compacted, so it was committed
   const Node& follower = At(from);

@@ -13,6 +13,7 @@
 #include "core/kv/types.h"
 #include "core/raft/invariants.h"
 #include "core/raft/message.h"
+#include "core/raft/node.h"
 #include "core/replica.h"
 #include "core/types.h"
 #include "sim/base/probes.h"
@@ -98,6 +99,8 @@ class Judge {
   void Begin(const raft::Membership& membership);
   // The one that is in force when all that anybody has committed is applied.
   const raft::Membership& committed_membership() const { return committed_membership_; }
+  // Those that committed entries hold, in order.
+  const std::vector<raft::MembershipAt>& configurations() const { return configurations_; }
 
   // The configuration that `node` goes by from now on: when it starts, and after the step in which
   // that changes.
@@ -121,6 +124,7 @@ class Judge {
 
   const CanonicalLog& canonical() const { return canonical_; }
   const ExactlyOnce& exactly_once() const { return exactly_once_; }
+  const Reference& reference() const { return exactly_once_.reference(); }
   std::size_t terms_led() const { return election_safety_.terms_led(); }
 
  private:
@@ -136,9 +140,10 @@ class Judge {
     bool was_altered = false;
     std::optional<raft::View> view;  // after the last input; empty if there was none
     Index applied;
-    Index highest_applied;        // of all its processes
-    raft::Membership membership;  // that it goes by
-    Matches matches;
+    Index highest_applied;            // of all its processes
+    raft::Membership membership;      // that it goes by
+    Term led;                         // when it last heard from a follower
+    std::map<NodeId, Index> matches;  // of its followers in that term
     HeardRounds heard_rounds;
   };
 
@@ -150,7 +155,7 @@ class Judge {
   void CheckStateLoaded(NodeId id, const kv::Summary& summary);
   void NoteVoters(const raft::Membership& membership);
   void CheckShadow(const Node& node, const raft::View& view) const;
-  void CheckCommit(Node& node, const raft::View& view, Index before);
+  void CheckCommit(Node& node, const raft::View& view, Index before, bool leads);
   void CheckApplied(Node& node, NodeId id, const Replica& replica);
 
   std::vector<Node> nodes_;
@@ -163,7 +168,7 @@ class Judge {
   LeaseEnds lease_ends_;
   ProbeCounts& probes_;
   raft::Membership committed_membership_;
-  std::map<NodeId, Index> known_since_;  // where a committed entry says whose files are a member's
+  std::vector<raft::MembershipAt> configurations_;
   SimTime now_;
   ClockBounds clocks_;
   bool promises_are_void_ = false;

@@ -208,29 +208,6 @@ void CheckAcknowledged(NodeId leader, Term term, NodeId follower, raft::LogPosit
   }
 }
 
-void Matches::Heard(Term term, NodeId follower, Index match) {
-  if (term != term_) {
-    term_ = term;
-    matches_.clear();
-  }
-  matches_[follower] = match;
-}
-
-void Matches::Configured(const raft::Node& leader) const {
-  if (leader.current_term() != term_) {
-    return;
-  }
-  for (const auto& [follower, match] : matches_) {
-    const raft::Progress* progress = leader.progress(follower);
-    if (progress != nullptr && progress->match_index() < match) {
-      const NodeId id = leader.config().id;
-      Fail("follower-progress", {when::Led(id, term_)}, id, "lowered the match index of node ",
-           follower, " from ", match, " to ", progress->match_index(),
-           " at a configuration change, but a match index must not decrease within term ", term_);
-    }
-  }
-}
-
 void HeardRounds::Heard(Term term, std::uint64_t round) {
   if (term > term_) {
     term_ = term;

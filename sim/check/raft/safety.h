@@ -12,7 +12,6 @@
 #include "core/kv/types.h"
 #include "core/raft/membership.h"
 #include "core/raft/message.h"
-#include "core/raft/node.h"
 #include "core/types.h"
 #include "sim/check/model/canonical_log.h"
 #include "sim/check/model/log_shadow.h"
@@ -93,7 +92,7 @@ void CheckCommitIsOnAQuorum(NodeId node, bool leads, Term term, Index before,
 //   - if an append or a snapshot is acknowledged in a term that is not on disk, or beyond what is.
 void CheckPromise(const raft::Message& message, const LogShadow& durable, Index checkpoint);
 
-// ---- What a leader believes of a follower's log is so: the other half of promises.h, which looks at
+// ---- What a leader believes of a follower's log is so: the other half of CheckPromise(), which looks at
 // what is said.
 
 // `leader` leads `term` and counts `entry` as stored by `follower`, whose disk holds `durable`, and
@@ -101,20 +100,6 @@ void CheckPromise(const raft::Message& message, const LogShadow& durable, Index 
 // that has a later term on disk is its leader's no more.
 void CheckAcknowledged(NodeId leader, Term term, NodeId follower, raft::LogPosition entry,
                        const LogShadow& durable, Index checkpoint);
-
-// What one leader knows of its followers. A change of members takes nothing of that away from those
-// that stay.
-class Matches {
- public:
-  // It leads in `term`, and counts all up to `match` as stored by `follower`.
-  void Heard(Term term, NodeId follower, Index match);
-  // Its configuration has changed. Throws Violation if it knows less than before.
-  void Configured(const raft::Node& leader) const;
-
- private:
-  Term term_;
-  std::map<NodeId, Index> matches_;
-};
 
 // ---- A leader counts a round of heartbeats as answered by those only who have heard of it: that it
 // still leads, that its reads are fresh, and its lease rest on that. An answer to something older,

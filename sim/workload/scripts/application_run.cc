@@ -249,7 +249,7 @@ void ApplicationRun::Call(const std::string& who, std::vector<Evidence> evidence
 }
 
 void ApplicationRun::Check() {
-  const Reference& reference = world_.judge.exactly_once().reference();
+  const Reference& reference = world_.judge.reference();
   const std::vector<PlainStore::Change>& changes = reference.store().changes();
   for (Revision checked; checked_changes_ < changes.size(); ++checked_changes_) {
     const Revision revision = changes[checked_changes_].id.revision;
@@ -275,7 +275,7 @@ void ApplicationRun::CheckTimeouts() const {
 }
 
 void ApplicationRun::CheckEnd() {
-  const Reference& reference = world_.judge.exactly_once().reference();
+  const Reference& reference = world_.judge.reference();
   Call("CheckEnd()", EvidenceOf(reference, reference.revision()),
        [&] { workload_->CheckEnd(CommittedAt(reference, reference.revision())); });
 }

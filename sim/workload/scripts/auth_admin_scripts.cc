@@ -16,7 +16,7 @@ using Action = kv::AuthChange::Action;
 
 // The password stands in the place of its hash.
 kv::AuthChange DrawChange(User& user) {
-  const PlainAuth& auth = user.world.judge.exactly_once().reference().auth();
+  const PlainAuth& auth = user.world.judge.reference().auth();
   kv::AuthChange change{
       .user = DrawUserName(user), .role = DrawRoleName(user), .password_hash = DrawPassword(user)};
   if (!user.OneIn(8)) {

@@ -23,9 +23,7 @@ std::string OneOf(User& user, const std::vector<std::string>& all) {
   return all[user.random.Below(all.size())];
 }
 
-const Reference& ReferenceOf(const User& user) {
-  return user.world.judge.exactly_once().reference();
-}
+const Reference& ReferenceOf(const User& user) { return user.world.judge.reference(); }
 
 }  // namespace
 

@@ -183,7 +183,7 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
   user.Call<pb::PutResponse>(user.DrawMember(), "/etcdserverpb.KV/Put", put);
   user.transport.headers() = own;
 
-  const Reference& reference = user.world.judge.exactly_once().reference();
+  const Reference& reference = user.world.judge.reference();
   const auto is_denied = [&](const PlainAuth& auth) {
     return auth.Denies(owner, needs).has_value();
   };
@@ -402,7 +402,7 @@ void KeepTokenAlive(User& user, AuthJudge& judge) {
     return;
   }
   const Index first = judge.Begin(start.member, /*is_local=*/false);
-  const std::uint64_t revision = user.world.judge.exactly_once().reference().auth().revision;
+  const std::uint64_t revision = user.world.judge.reference().auth().revision;
   for (int i = 0; i < 3; ++i) {
     user.process.Sleep(user.election_timeout() * 3);
     const auto called = user.Call<pb::StatusResponse>(

@@ -52,7 +52,7 @@ class Administrator {
     Expect(status.unknown() == nullptr, "a status request has an unknown outcome");
     if (status.done() && !user_.world.judge.WasAnother()) {
       const v1::StatusResponse& said = status.value();
-      const Reference& reference = user_.world.judge.exactly_once().reference();
+      const Reference& reference = user_.world.judge.reference();
       Expect(said.applied_index() <= said.commit_index() &&
                  said.commit_index() <= said.last_index() &&
                  said.checkpoint_index() <= said.applied_index() &&

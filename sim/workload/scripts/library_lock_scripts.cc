@@ -85,10 +85,9 @@ class Contender {
                             return each.action == ClientAction::kRevokeAny ||
                                    each.action == ClientAction::kDeleteAny;
                           }) &&
-           absl::c_none_of(user_.world.judge.exactly_once().reference().expiries(),
-                           [&](const auto& each) {
-                             return each.id.value == static_cast<std::uint64_t>(lease.id());
-                           });
+           absl::c_none_of(user_.world.judge.reference().expiries(), [&](const auto& each) {
+             return each.id.value == static_cast<std::uint64_t>(lease.id());
+           });
   }
 
   bool IsForgotten() {

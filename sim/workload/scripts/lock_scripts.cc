@@ -22,7 +22,7 @@ class WaitingCall {
       : user_(user), judge_(user) {
     const auto own = user.transport.headers();
     first_ = judge_.Begin({}, /*is_local=*/false);
-    auth_revision_ = user.world.judge.exactly_once().reference().auth().revision;
+    auth_revision_ = user.world.judge.reference().auth().revision;
     has_token_ = user.settings().auth != 0 && user.OneIn(2) && judge_.LogIn("root", "usual");
     start = user.Begin(user.DrawMember());
     stream = user.Open(start.member, method);

@@ -41,7 +41,7 @@ void AskStatus(User& user) {
     return;
   }
   const pb::StatusResponse& status = called.response;
-  const Reference& reference = user.world.judge.exactly_once().reference();
+  const Reference& reference = user.world.judge.reference();
   const Revision revision = user.CheckHeader(called.start, status.header(), false);
   const bool lacks_leader = std::find(status.errors().begin(), status.errors().end(),
                                       "etcdserver: no leader") != status.errors().end();
@@ -192,7 +192,7 @@ void SaveSnapshot(User& user) {
   const Index highest = judge.HighestApplied(start.member);
   const bool replays = member.running() && member.replica().machine().applied_index() < highest;
   const Revision applied =
-      judge.promises_are_void() ? Revision() : judge.exactly_once().reference().RevisionAt(highest);
+      judge.promises_are_void() ? Revision() : judge.reference().RevisionAt(highest);
   const std::unique_ptr<net::CallStream> stream =
       user.Open(start.member, "/etcdserverpb.Maintenance/Snapshot");
   stream->Write(request.SerializeAsString());
