@@ -21,7 +21,6 @@ sim_src += files(
   'scripts/library_lock_scripts.cc',
   'scripts/lock_scripts.cc',
   'scripts/maintenance_scripts.cc',
-  'scripts/namespace_transport.cc',
   'scripts/watch_scripts.cc',
   'sessions.cc',
   'store.cc',
