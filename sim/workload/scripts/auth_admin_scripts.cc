@@ -1,6 +1,7 @@
 // An administrator changes users, roles and alarms.
 
 #include <algorithm>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -59,129 +60,115 @@ kv::AuthChange DrawChange(User& user) {
   return change;
 }
 
-class Administrator {
- public:
-  Administrator(User& user, AuthJudge& judge, const kv::AuthChange& change)
-      : user_(user), judge_(judge), change_(change) {}
+template <class Request>
+Request Named(const std::string& name) {
+  Request request;
+  request.set_name(name);
+  return request;
+}
+template <class Request>
+Request OfRole(const std::string& role) {
+  Request request;
+  request.set_role(role);
+  return request;
+}
 
-  void Send() {
-    const auto& [action, name, role, password, no_password, permission] = change_;
-    switch (action) {
-      case Action::kEnable:
-        return Call("AuthEnable", pb::AuthEnableRequest());
-      case Action::kDisable:
-        return Call("AuthDisable", pb::AuthDisableRequest());
-      case Action::kAddUser: {
-        auto request = Named<pb::AuthUserAddRequest>(name);
-        request.set_password(password);
-        request.set_hashedpassword("ignored");
-        request.mutable_options()->set_no_password(no_password);
-        return Call("UserAdd", request);
-      }
-      case Action::kDeleteUser:
-        return Call("UserDelete", Named<pb::AuthUserDeleteRequest>(name));
-      case Action::kChangePassword: {
-        auto request = Named<pb::AuthUserChangePasswordRequest>(name);
-        if (user_.OneIn(4)) {
-          request.set_hashedpassword(
-              absl::Base64Escape(user_.UniqueValue().substr(0, 16) + "$" + password));
-        } else {
-          request.set_password(password);
-        }
-        return Call("UserChangePassword", request);
-      }
-      case Action::kGrantRole: {
-        auto request = OfRole<pb::AuthUserGrantRoleRequest>();
-        request.set_user(name);
-        return Call("UserGrantRole", request);
-      }
-      case Action::kRevokeRole: {
-        auto request = OfRole<pb::AuthUserRevokeRoleRequest>();
-        request.set_name(name);
-        return Call("UserRevokeRole", request);
-      }
-      case Action::kAddRole:
-        return Call("RoleAdd", Named<pb::AuthRoleAddRequest>(role));
-      case Action::kDeleteRole:
-        return Call("RoleDelete", OfRole<pb::AuthRoleDeleteRequest>());
-      case Action::kGrantPermission: {
-        auto request = Named<pb::AuthRoleGrantPermissionRequest>(role);
-        server::etcd_files::Encode(permission, request.mutable_perm());
-        return Call("RoleGrantPermission", request);
-      }
-      case Action::kRevokePermission: {
-        auto request = OfRole<pb::AuthRoleRevokePermissionRequest>();
-        request.set_key(permission.key);
-        request.set_range_end(permission.end);
-        return Call("RoleRevokePermission", request);
-      }
+// Without salts, and without what time changes.
+PlainAuth Comparable(PlainAuth auth) {
+  auth.tokens.clear();
+  for (auto& [name, each] : auth.users) {
+    each.password_hash.erase(0, each.password_hash.find('$') + 1);
+  }
+  return auth;
+}
+
+// All responses have only a header.
+void SendChange(User& user, AuthJudge& judge, const kv::AuthChange& change, const std::string& name,
+                const google::protobuf::Message& request) {
+  const bool hashes = change.action == Action::kAddUser || change.action == Action::kChangePassword;
+  const auto called = judge.Call<pb::AuthEnableResponse>("/etcdserverpb.Auth/" + name, request,
+                                                         {{Need::kRoot}}, /*is_local=*/hashes);
+  const std::optional<kv::CommandError> error = AuthErrorOf(called.status.text);
+  if (IsDenial(error) || error == kv::CommandError::kNoSpaceAlarm) {
+    return;
+  }
+  if (!called.ok() && !error) {
+    user.CheckUnavailable(called, pb::AuthEnableRequest());
+    return;
+  }
+  // Some state has led to this result, and then to the state that the change makes of it.
+  std::vector<PlainAuth> expected;
+  const bool fits = judge.AnyDuringCall([&](const PlainAuth& auth) {
+    PlainAuth after = auth;
+    std::optional<kv::CommandError> result = auth.Denies(judge.credentials(), {{Need::kRoot}});
+    result = result ? result : after.Execute(change);
+    if (!result) {
+      expected.push_back(Comparable(after));
     }
-  }
-
- private:
-  template <class Request>
-  static Request Named(const std::string& name) {
-    Request request;
-    request.set_name(name);
-    return request;
-  }
-  template <class Request>
-  Request OfRole() const {
-    Request request;
-    request.set_role(change_.role);
-    return request;
-  }
-
-  // Without salts, and without what time changes.
-  static PlainAuth Comparable(PlainAuth auth) {
-    auth.tokens.clear();
-    for (auto& [name, each] : auth.users) {
-      each.password_hash.erase(0, each.password_hash.find('$') + 1);
-    }
-    return auth;
-  }
-
-  // All responses have only a header.
-  void Call(const std::string& name, const google::protobuf::Message& request) {
-    const bool hashes =
-        change_.action == Action::kAddUser || change_.action == Action::kChangePassword;
-    const auto called = judge_.Call<pb::AuthEnableResponse>("/etcdserverpb.Auth/" + name, request,
-                                                            {{Need::kRoot}}, /*is_local=*/hashes);
-    const std::optional<kv::CommandError> error = AuthErrorOf(called.status.text);
-    if (IsDenial(error) || error == kv::CommandError::kNoSpaceAlarm) {
-      return;
-    }
-    if (!called.ok() && !error) {
-      user_.CheckUnavailable(called, pb::AuthEnableRequest());
-      return;
-    }
-    // Some state has led to this result, and then to the state that the change makes of it.
-    std::vector<PlainAuth> expected;
-    const bool fits = judge_.AnyDuringCall([&](const PlainAuth& auth) {
-      PlainAuth after = auth;
-      std::optional<kv::CommandError> result = auth.Denies(judge_.credentials(), {{Need::kRoot}});
-      result = result ? result : after.Execute(change_);
-      if (!result) {
-        expected.push_back(Comparable(after));
-      }
-      return error ? result == error
-                   : std::count(expected.begin(), expected.end(), Comparable(auth)) > 0;
-    });
-    user_.Require(fits, kPermissionsHold, called.start,
-                  name + " for '" + change_.user + "' and '" + change_.role +
-                      "' does not do what it says: \"" + called.status.text + "\"",
-                  called.response);
-  }
-
-  User& user_;
-  AuthJudge& judge_;
-  const kv::AuthChange change_;
-};
+    return error ? result == error
+                 : std::count(expected.begin(), expected.end(), Comparable(auth)) > 0;
+  });
+  user.Require(fits, kPermissionsHold, called.start,
+               name + " for '" + change.user + "' and '" + change.role +
+                   "' does not do what it says: \"" + called.status.text + "\"",
+               called.response);
+}
 
 }  // namespace
 
 void ChangeUsers(User& user, AuthJudge& judge, const kv::AuthChange& change) {
-  Administrator(user, judge, change).Send();
+  const auto send = std::bind_front(SendChange, std::ref(user), std::ref(judge), change);
+  const auto& [action, name, role, password, no_password, permission] = change;
+  switch (action) {
+    case Action::kEnable:
+      return send("AuthEnable", pb::AuthEnableRequest());
+    case Action::kDisable:
+      return send("AuthDisable", pb::AuthDisableRequest());
+    case Action::kAddUser: {
+      auto request = Named<pb::AuthUserAddRequest>(name);
+      request.set_password(password);
+      request.set_hashedpassword("ignored");
+      request.mutable_options()->set_no_password(no_password);
+      return send("UserAdd", request);
+    }
+    case Action::kDeleteUser:
+      return send("UserDelete", Named<pb::AuthUserDeleteRequest>(name));
+    case Action::kChangePassword: {
+      auto request = Named<pb::AuthUserChangePasswordRequest>(name);
+      if (user.OneIn(4)) {
+        request.set_hashedpassword(
+            absl::Base64Escape(user.UniqueValue().substr(0, 16) + "$" + password));
+      } else {
+        request.set_password(password);
+      }
+      return send("UserChangePassword", request);
+    }
+    case Action::kGrantRole: {
+      auto request = OfRole<pb::AuthUserGrantRoleRequest>(role);
+      request.set_user(name);
+      return send("UserGrantRole", request);
+    }
+    case Action::kRevokeRole: {
+      auto request = OfRole<pb::AuthUserRevokeRoleRequest>(role);
+      request.set_name(name);
+      return send("UserRevokeRole", request);
+    }
+    case Action::kAddRole:
+      return send("RoleAdd", Named<pb::AuthRoleAddRequest>(role));
+    case Action::kDeleteRole:
+      return send("RoleDelete", OfRole<pb::AuthRoleDeleteRequest>(role));
+    case Action::kGrantPermission: {
+      auto request = Named<pb::AuthRoleGrantPermissionRequest>(role);
+      server::etcd_files::Encode(permission, request.mutable_perm());
+      return send("RoleGrantPermission", request);
+    }
+    case Action::kRevokePermission: {
+      auto request = OfRole<pb::AuthRoleRevokePermissionRequest>(role);
+      request.set_key(permission.key);
+      request.set_range_end(permission.end);
+      return send("RoleRevokePermission", request);
+    }
+  }
 }
 
 void AdministerUsers(User& user) {

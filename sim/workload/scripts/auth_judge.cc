@@ -23,8 +23,6 @@ std::string OneOf(User& user, const std::vector<std::string>& all) {
   return all[user.random.Below(all.size())];
 }
 
-const Reference& ReferenceOf(const User& user) { return user.world.judge.reference(); }
-
 }  // namespace
 
 std::string DrawUserName(User& user) {
@@ -96,13 +94,10 @@ bool AuthJudge::LogIn(const std::string& name, const std::string& password) {
   };
   const std::optional<CommandError> error = AuthErrorOf(called.status.text);
   if (!called.ok()) {
-    // A password that is set again has another hash.
-    std::set<std::string> hashes;
-    const bool has_reason = AnyDuringCall([&](const PlainAuth& auth) {
-      hashes.insert(auth.users.contains(name) ? auth.users.at(name).password_hash : "");
-      return error == CommandError::kAuthNotEnabled ? !auth.is_enabled
-                                                    : !matches(auth) || hashes.size() > 1;
-    });
+    const bool has_reason =
+        error == CommandError::kAuthNotEnabled
+            ? AnyDuringCall([](const PlainAuth& auth) { return !auth.is_enabled; })
+            : MayRejectPassword(first_, name, password);
     if (error == CommandError::kAuthNotEnabled ||
         absl::StrContains(called.status.text, "authentication failed")) {
       user_.Require(has_reason, kPermissionsHold, called.start,
@@ -162,7 +157,7 @@ void AuthJudge::DrawIdentity() {
 
 Index AuthJudge::Begin(NodeId member, bool is_local) const {
   if (!is_local) {
-    return ReferenceOf(user_).last_index();
+    return user_.world.judge.reference().last_index();
   }
   // One that restarts goes back to its checkpoint until it has replayed its log.
   const Index own = user_.MustProgress(user_.Begin(member))
@@ -173,9 +168,19 @@ Index AuthJudge::Begin(NodeId member, bool is_local) const {
 }
 
 bool AuthJudge::AnySince(Index first, const std::function<bool(const PlainAuth&)>& fits) const {
-  const std::map<Index, PlainAuth>& history = ReferenceOf(user_).auth_history();
+  const std::map<Index, PlainAuth>& history = user_.world.judge.reference().auth_history();
   return std::any_of(std::prev(history.upper_bound(first)), history.end(),
                      [&fits](const auto& each) { return fits(each.second); });
+}
+
+bool AuthJudge::MayRejectPassword(Index first, const std::string& name,
+                                  const std::string& password) const {
+  std::set<std::string> hashes;  // a password that is set again has another hash
+  return AnySince(first, [&](const PlainAuth& auth) {
+    const std::string hash = auth.users.contains(name) ? auth.users.at(name).password_hash : "";
+    hashes.insert(hash);
+    return !SimCrypto::IsHashOf(hash, password) || hashes.size() > 1;
+  });
 }
 
 void AuthJudge::Check(Index first, const CallStart& start, const net::CallStatus& status,
@@ -187,12 +192,12 @@ void AuthJudge::Check(Index first, const CallStart& start, const net::CallStatus
   const bool fits = AnySince(
       first, [&](const PlainAuth& auth) { return auth.Denies(credentials_, needs) == error; });
   user_.Require(fits, kPermissionsHold, start,
-                absl::StrCat("'", ReferenceOf(user_).auth().NameOf(credentials_), "' (proof ",
-                             static_cast<int>(credentials_.proof), ")",
+                absl::StrCat("'", user_.world.judge.reference().auth().NameOf(credentials_),
+                             "' (proof ", static_cast<int>(credentials_.proof), ")",
                              status.ok() ? " has no permission for"
                                          : " is told \"" + status.text + "\" without a reason for"),
                 request);
-  if (!status.ok() || !ReferenceOf(user_).auth().IsRoot(credentials_)) {
+  if (!status.ok() || !user_.world.judge.reference().auth().IsRoot(credentials_)) {
     user_.world.probes.Count(status.ok() ? Probe::kRequestPermitted : Probe::kRequestDenied);
   }
 }

@@ -50,6 +50,8 @@ class AuthJudge {
   Index Begin(NodeId member, bool is_local) const;
   // Whether any state since then fits.
   bool AnySince(Index first, const std::function<bool(const PlainAuth&)>& fits) const;
+  // Whether a login since then may have failed for its password.
+  bool MayRejectPassword(Index first, const std::string& name, const std::string& password) const;
   // Throws Violation if the call has succeeded and was never permitted, or was denied without a reason.
   void Check(Index first, const CallStart& start, const net::CallStatus& status, const Needs& needs,
              const google::protobuf::Message& request) const;

@@ -12,7 +12,6 @@
 #include "net/proto/cluster.pb.h"
 #include "net/proto/etcd/lock.pb.h"
 #include "net/proto/kv.pb.h"
-#include "sim/machine/sim_crypto.h"
 #include "sim/workload/scripts/auth_judge.h"
 #include "sim/workload/scripts/library_client.h"
 #include "sim/workload/scripts/scripts.h"
@@ -435,17 +434,12 @@ void UseLibraryAsUser(User& user, AuthJudge& judge) {
     const std::string key = DrawGuardedKey(user);
     const std::optional<net::Error> error =
         user.OneIn(2) ? client->Get(key).error() : client->Put(key, "").error();
-    std::set<std::string> hashes;  // a login fails if the hash changes meanwhile
-    const bool fits = judge.AnySince(first, [&](const PlainAuth& auth) {
-      if (!error) {
-        return !auth.Denies({Proof::kCertificate, options.user}, {{Need::kRead, {key}}});
-      }
-      const std::string hash =
-          auth.users.contains(options.user) ? auth.users.at(options.user).password_hash : "";
-      hashes.insert(hash);
-      return error->cause != net::ErrorCause::kUnauthenticated ||
-             !SimCrypto::IsHashOf(hash, options.password) || hashes.size() > 1;
-    });
+    const auto may_read = [&](const PlainAuth& auth) {
+      return !auth.Denies({Proof::kCertificate, options.user}, {{Need::kRead, {key}}});
+    };
+    const bool fits = error ? error->cause != net::ErrorCause::kUnauthenticated ||
+                                  judge.MayRejectPassword(first, options.user, options.password)
+                            : judge.AnySince(first, may_read);
     Require(user, fits, kPermissionsHold,
             error ? "it does not log in again: " + error->text
                   : "it has read " + key + " without a permission");

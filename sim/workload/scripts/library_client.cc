@@ -206,15 +206,14 @@ std::vector<CallStart> LibraryClient::Begin() const {
 }
 
 bool LibraryClient::IsHealthy(const std::vector<CallStart>& starts) const {
-  return !connections_->is_flaky && !connections_->is_disconnected && !user_.HasTinyLimits() &&
-         std::all_of(starts.begin(), starts.end(), [this](const CallStart& start) {
-           const std::vector<std::string>& endpoints = connections_->endpoints;
-           const auto position =
-               std::find(members_.begin(), members_.end(), start.member) - members_.begin();
-           const bool has_moved = user_.node(start.member).addresses().client.ToString() !=
-                                  endpoints[static_cast<std::size_t>(position)];
-           return !has_moved && start.has_latest_version && user_.MustProgress(start);
-         });
+  for (std::size_t i = 0; i < starts.size(); ++i) {
+    const bool has_moved =
+        user_.node(starts[i].member).addresses().client.ToString() != connections_->endpoints[i];
+    if (has_moved || !starts[i].has_latest_version || !user_.MustProgress(starts[i])) {
+      return false;
+    }
+  }
+  return !connections_->is_flaky && !connections_->is_disconnected && !user_.HasTinyLimits();
 }
 
 void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,

@@ -16,8 +16,7 @@ namespace lockstep::sim {
 namespace {
 
 constexpr Property kExactlyOnce = "exactly-once";
-constexpr Property kNative = "client-library";
-constexpr Property kPages = "client-library";
+constexpr Property kLibrary = "client-library";
 constexpr Property kResumes = "watch-events";
 
 EtcdError EtcdErrorOf(net::ErrorCause cause) {
@@ -162,7 +161,7 @@ class Write {
       const bool holds =
           found.has_value() ? now.has_value() && found->value == now->value : !now.has_value();
       Require(user_, put.value().succeeded == holds && (holds || put.value().current == found),
-              kNative, "a conditional put of " + key_ + " has the wrong result");
+              kLibrary, "a conditional put of " + key_ + " has the wrong result");
     }
   }
 
@@ -198,7 +197,7 @@ class Write {
           user_,
           result.succeeded == PlainStore::Holds(condition, found, raft::kRulesKnown) &&
               (result.succeeded || std::get<kv::GetResult>(result.results.front()).found == found),
-          kNative, "a transaction on " + key_ + " has the wrong result");
+          kLibrary, "a transaction on " + key_ + " has the wrong result");
     }
   }
 
@@ -261,7 +260,7 @@ void GetNatively(User& user, LibraryClient& library) {
             revision >= oldest && revision <= user.store().revision() &&
                 got.value().keys == std::vector{user.store().Find(keys[0], revision),
                                                 user.store().Find(keys[1], revision)},
-            kNative,
+            kLibrary,
             absl::StrCat("a get shows other data than that of revision ", revision.value,
                          ", or is stale"));
   }
@@ -278,11 +277,11 @@ void AskNatively(User& user, LibraryClient& library) {
     Require(user,
             !reached.done() ||
                 (reached.value() >= wanted && reached.value() <= user.store().revision()),
-            kNative, "the revision was not advanced");
+            kLibrary, "the revision was not advanced");
   } else if (choice == 1) {
     const net::Outcome<v1::MembersResponse> members =
         library.Traced("Members", "", [&] { return client.Members(); });
-    Require(user, !members.done() || members.value().cluster_id() != 0, kNative,
+    Require(user, !members.done() || members.value().cluster_id() != 0, kLibrary,
             "the member list names no cluster");
   } else if (choice == 2) {
     const net::Outcome<v1::SessionsResponse> sessions =
@@ -290,7 +289,7 @@ void AskNatively(User& user, LibraryClient& library) {
     Require(
         user,
         !sessions.done() || sessions.value().header().revision() <= user.store().revision().value,
-        kNative, "the sessions are listed at a revision that is not committed");
+        kLibrary, "the sessions are listed at a revision that is not committed");
   } else {
     GetNatively(user, library);
   }
@@ -493,7 +492,7 @@ void ReadPagesWithLibrary(User& user) {
   if (read.done()) {
     Require(user,
             read.value().revision == revision && read.value().keys == called.response.kvs_size(),
-            kPages, "the summary differs from the pages");
+            kLibrary, "the summary differs from the pages");
     called.response.set_count(read.value().count);
     called.response.set_more(read.value().more);
     if (pages > 1) {
@@ -503,14 +502,14 @@ void ReadPagesWithLibrary(User& user) {
     Require(user,
             !user.store().CanRead({static_cast<std::uint64_t>(revision)}) ||
                 !called.start.has_latest_version,
-            kPages, "the revision was not compacted");
+            kLibrary, "the revision was not compacted");
     return;
   } else {
     called.status = {.code = absl::StatusCode::kInvalidArgument, .text = read.not_done()->reason};
     Require(user,
             !is_paged || user.store().reply_bytes_max() < ScriptKeyBytes(user.settings()) ||
                 !read.Is(net::ErrorCause::kResponseTooLarge),
-            kPages, "a page was too large, and no smaller one was requested");
+            kLibrary, "a page was too large, and no smaller one was requested");
     called.error = EtcdErrorOf(read.not_done()->cause);
   }
   pb::TxnRequest txn;

@@ -208,19 +208,16 @@ void SaveSnapshot(User& user) {
     }
     file += std::exchange(last, response.blob());
   }
-  if (!stream->status().has_value() || !stream->status()->ok()) {
+  if (const std::optional<net::CallStatus> status = stream->status();
+      !status.has_value() || !status->ok()) {
     // Disks fail and fill up, and two snapshots may be in progress.
-    const bool may_fail = messages_max != kMany || !user.MustProgress(start) ||
-                          user.HasTinyLimits() ||
-                          (stream->status().has_value() &&
-                           (Classify(*stream->status()) == EtcdError::kTransport ||
-                            stream->status()->code == absl::StatusCode::kResourceExhausted));
-    user.Require(may_fail || user.node(start.member)
-                                 .disk()
-                                 .Explains(stream->status().value_or(net::CallStatus()).text),
-                 "backup", start,
-                 "\"" + stream->status().value_or(net::CallStatus()).text + "\" is the response to",
-                 request);
+    const bool may_fail =
+        messages_max != kMany || !user.MustProgress(start) || user.HasTinyLimits() ||
+        (status.has_value() && (Classify(*status) == EtcdError::kTransport ||
+                                status->code == absl::StatusCode::kResourceExhausted));
+    const std::string text = status.has_value() ? status->text : "";
+    user.Require(may_fail || user.node(start.member).disk().Explains(text), "backup", start,
+                 "\"" + text + "\" is the response to", request);
     return;
   }
   server::Sha256 hash;
