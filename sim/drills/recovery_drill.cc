@@ -310,7 +310,7 @@ class RecoveryDrill : public DrillMachine {
 
   // Nobody reads or resumes a watch at a revision that the old cluster may have used differently.
   void CheckOldHistory(LoneNode* node) const {
-    const Revision newest = std::max(old_.revision, judge_.exactly_once().reference().revision());
+    const Revision newest = std::max(old_.revision, judge_.reference().revision());
     for (const Revision lost : {old_.revision.Next(), newest.Next()}) {
       const auto read = node->replica().machine().Read(kv::Range{.keys = {"k"}, .revision = lost});
       const std::vector<WatchAnswer> answers = node->Watch({.keys = {"k"}, .start = lost});
@@ -380,7 +380,7 @@ class RecoveryDrill : public DrillMachine {
       judge_.exactly_once().Applied(node_, Index(), *before);
     }
     // A revision that clients were told of stands for what they saw at it.
-    const Reference& reference = judge_.exactly_once().reference();
+    const Reference& reference = judge_.reference();
     for (const auto& [key, key_value] : old_keys_) {
       const kv::KeyValue found = *machine.Find(key);
       if (found.mod_revision > reference.revision() &&
@@ -425,11 +425,11 @@ class RecoveryDrill : public DrillMachine {
     const kv::CommandResult done = node->Ask(kv::Transact{
         .session = session->session, .sequence = 1, .transaction = kv::PutTransaction("k", "v")});
     const auto* result = std::get_if<kv::TransactionResult>(&done);
-    if (result == nullptr || result->revision <= judge_.exactly_once().reference().revision()) {
+    if (result == nullptr || result->revision <= judge_.reference().revision()) {
       Fail("the first write ",
            result == nullptr ? "failed" : absl::StrCat("got revision ", result->revision.value),
            ", but must get a revision above the old cluster's ",
-           judge_.exactly_once().reference().revision().value);
+           judge_.reference().revision().value);
     }
   }
 
@@ -445,8 +445,7 @@ class RecoveryDrill : public DrillMachine {
     const Index last = judge_.canonical().last_index();
     for (Index index = last; index.value + kLookedAt > last.value && index != Index();
          index = index.Previous()) {
-      const std::optional<kv::CommandResult>& result =
-          judge_.exactly_once().reference().ResultAt(index);
+      const std::optional<kv::CommandResult>& result = judge_.reference().ResultAt(index);
       if (!result.has_value()) {
         continue;
       }

@@ -88,7 +88,7 @@ void RehearseAnonymousReplay(Random random) {
   v1::UpdateMemberRequest change;
   change.set_node_id(1);
   change.set_priority(7);
-  for (int polls = 0; polls < 5000; ++polls) {
+  for (int polls = 0; polls < 20'000; ++polls) {
     deployment.RunFor(Milliseconds(1));
     for (std::size_t i = 0; i < members; ++i) {
       const DeployedNode& node = deployment.Node(i);
@@ -98,6 +98,7 @@ void RehearseAnonymousReplay(Random random) {
       }
     }
   }
+  deployment.Fail("catch-up", "no leader has committed its log 20 s after all members restarted");
 }
 
 }  // namespace lockstep::sim

@@ -364,7 +364,7 @@ class RestoreDrill : public DrillMachine {
     }
     // The old cluster went on after the snapshot, and may have changed users since this drill began.
     constexpr std::uint64_t kLaterChanges = 1000;
-    const std::uint64_t issued = judge_.exactly_once().reference().auth().revision + kLaterChanges;
+    const std::uint64_t issued = judge_.reference().auth().revision + kLaterChanges;
     for (const auto& [name, user] : expected.users) {
       if (expected.is_enabled && auth.Resolve({kv::Credentials::Proof::kJwt, name, issued}).error !=
                                      kv::CommandError::kOldAuthRevision) {

@@ -22,15 +22,12 @@ std::vector<FaultRow> ClockFaults() {
        .name = "clock-jump",
        .help = "The node's clock jumps forward.",
        .node = true,
-       .amount = "by_us",
-       .amount_min = 1,
-       .amount_max = kHour,
+       .amount = {"by_us", 1, kHour,
+                  [](Random& random, const Settings& settings) {
+                    const std::int64_t timeout = settings.election_timeout_us;
+                    return Pick(random, {timeout / 2, timeout, 10 * timeout, 60'000'000});
+                  }},
        .harms_node = true,
-       .draw_amount =
-           [](Random& random, const Settings& settings) {
-             const std::int64_t timeout = settings.election_timeout_us;
-             return Pick(random, {timeout / 2, timeout, 10 * timeout, 60'000'000});
-           },
        .begin =
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kClockJumped);
@@ -59,12 +56,11 @@ std::vector<FaultRow> ClockFaults() {
        .help = "The node's clock runs at another rate.",
        .node = true,
        .lasts = true,
-       .amount = "ppm",
-       .amount_min = -900'000,
-       .amount_max = 1'000'000,
+       .amount = {"ppm", -900'000, 1'000'000,
+                  [](Random& random, const Settings&) {
+                    return random.Between(-500'000, 1'000'000);
+                  }},
        .harms_node = true,
-       .draw_amount = [](Random& random,
-                         const Settings&) { return random.Between(-500'000, 1'000'000); },
        .begin =
            [](Strike& strike) {
              strike.node().clock().SetDrift(strike.fault.amount, strike.now());
@@ -80,15 +76,12 @@ std::vector<FaultRow> ClockFaults() {
        .name = "clock-step-back",
        .help = "The node's clock jumps back.",
        .node = true,
-       .amount = "by_us",
-       .amount_min = 1,
-       .amount_max = kHour,
+       .amount = {"by_us", 1, kHour,
+                  [](Random& random, const Settings& settings) {
+                    const std::int64_t timeout = settings.election_timeout_us;
+                    return Pick(random, {timeout / 2, 2 * timeout, 10 * timeout});
+                  }},
        .harms_node = true,
-       .draw_amount =
-           [](Random& random, const Settings& settings) {
-             const std::int64_t timeout = settings.election_timeout_us;
-             return Pick(random, {timeout / 2, 2 * timeout, 10 * timeout});
-           },
        .begin =
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kClockSteppedBack);
@@ -99,10 +92,7 @@ std::vector<FaultRow> ClockFaults() {
        .help = "The node's time of day steps, and steps back at the end.",
        .node = true,
        .lasts = true,
-       .amount = "by_us",
-       .amount_min = -kHour,
-       .amount_max = kHour,
-       .draw_amount = DrawWallClockStep,
+       .amount = {"by_us", -kHour, kHour, DrawWallClockStep},
        .begin =
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kWallClockStepped);
@@ -117,10 +107,7 @@ std::vector<FaultRow> ClockFaults() {
        .help = "The client's time of day steps, and steps back at the end.",
        .client = true,
        .lasts = true,
-       .amount = "by_us",
-       .amount_min = -kHour,
-       .amount_max = kHour,
-       .draw_amount = DrawWallClockStep,
+       .amount = {"by_us", -kHour, kHour, DrawWallClockStep},
        .begin =
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kWallClockStepped);

@@ -95,22 +95,18 @@ FaultRow CorruptionRow(FaultKind kind, const char* name, const char* help) {
           .help = help,
           .node = true,
           .lasts = true,
-          .amount = "write",
-          .amount_min = 1,
-          .amount_max = Disk::kRecentWrites,
+          .amount = {"write", 1, Disk::kRecentWrites,
+                     [](Random& random, const Settings&) {
+                       return random.Between(1, Pick(random, {1, 4, 16, Disk::kRecentWrites}));
+                     }},
           .harms_node = true,
           .damages_files = true,
-          .draw_amount =
-              [](Random& random, const Settings&) {
-                return random.Between(1, Pick(random, {1, 4, 16, Disk::kRecentWrites}));
-              },
-          .begin =
-              [](Strike& strike) {
-                if (strike.node().running()) {
-                  strike.Crash();
-                  strike.node().disk().CorruptRecentWrite(strike.Count(), how);
-                }
-              }};
+          .begin = [](Strike& strike) {
+            if (strike.node().running()) {
+              strike.Crash();
+              strike.node().disk().CorruptRecentWrite(strike.Count(), how);
+            }
+          }};
 }
 
 }  // namespace
@@ -122,15 +118,12 @@ std::vector<FaultRow> DiskFaults() {
        .help = "Every write of the node takes longer.",
        .node = true,
        .lasts = true,
-       .amount = "by_us",
-       .amount_min = 1,
-       .amount_max = kHour,
+       .amount = {"by_us", 1, kHour,
+                  [](Random& random, const Settings& settings) {
+                    const std::int64_t timeout = settings.election_timeout_us;
+                    return Pick(random, {timeout / 10, timeout / 2, 2 * timeout});
+                  }},
        .harms_node = true,
-       .draw_amount =
-           [](Random& random, const Settings& settings) {
-             const std::int64_t timeout = settings.election_timeout_us;
-             return Pick(random, {timeout / 10, timeout / 2, 2 * timeout});
-           },
        .begin = [](Strike& strike) { strike.node().machine().latency.SlowDown(strike.Time()); },
        .end =
            [](Strike& strike) {
@@ -141,11 +134,9 @@ std::vector<FaultRow> DiskFaults() {
        .help = "The n-th disk operation from now fails, and the node stops.",
        .node = true,
        .lasts = true,
-       .amount = "operation",
-       .amount_min = 1,
-       .amount_max = kMany,
+       .amount = {"operation", 1, kMany,
+                  [](Random& random, const Settings&) { return random.Between(1, 300); }},
        .harms_node = true,
-       .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 300); },
        .begin =
            [](Strike& strike) {
              Arm(strike, {.kinds = OperationKinds::All(), .nth = strike.Count()});
@@ -155,11 +146,8 @@ std::vector<FaultRow> DiskFaults() {
        .help = "A crash; the n-th read of the next start fails.",
        .node = true,
        .lasts = true,
-       .amount = "read",
-       .amount_min = 1,
-       .amount_max = kMany,
+       .amount = {"read", 1, kMany, DrawRead},
        .harms_node = true,
-       .draw_amount = DrawRead,
        .begin =
            [](Strike& strike) {
              FailInStart(strike, {.kinds = {OperationKind::kRead}, .nth = strike.Count()});
@@ -169,14 +157,11 @@ std::vector<FaultRow> DiskFaults() {
        .help = "The n-th sync from now fails, and the node stops.",
        .node = true,
        .lasts = true,
-       .amount = "sync",
-       .amount_min = 1,
-       .amount_max = kMany,
+       .amount = {"sync", 1, kMany,
+                  [](Random& random, const Settings&) {
+                    return Pick(random, {1, 1, 2, 3, 5, 8, 20});
+                  }},
        .harms_node = true,
-       .draw_amount =
-           [](Random& random, const Settings&) {
-             return Pick(random, {1, 1, 2, 3, 5, 8, 20});
-           },
        .begin =
            [](Strike& strike) {
              Arm(strike, {.kinds = {OperationKind::kSync}, .nth = strike.Count()});
@@ -187,11 +172,9 @@ std::vector<FaultRow> DiskFaults() {
                "syncs succeed.",
        .node = true,
        .lasts = true,
-       .amount = "operation",
-       .amount_min = 1,
-       .amount_max = kMany,
+       .amount = {"operation", 1, kMany,
+                  [](Random& random, const Settings&) { return random.Between(1, 50); }},
        .harms_node = true,
-       .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 50); },
        .begin =
            [](Strike& strike) {
              Arm(strike, {.kinds = {OperationKind::kWrite, OperationKind::kSync},
@@ -211,16 +194,13 @@ std::vector<FaultRow> DiskFaults() {
        .help = "The disk has only `kib` KiB free, and reports that to the node.",
        .node = true,
        .lasts = true,
-       .amount = "kib",
-       .amount_min = 0,
-       .amount_max = kMany,
+       .amount = {"kib", 0, kMany,
+                  [](Random& random, const Settings& settings) {
+                    // Write-ahead logs grow to several MiB: of the reserve some use up all, some only
+                    // begin to.
+                    return settings.disk_reserve_bytes / 1024 * Pick(random, {1, 3, 4, 5}) / 4;
+                  }},
        .harms_node = true,
-       .draw_amount =
-           [](Random& random, const Settings& settings) {
-             // Write-ahead logs grow to several MiB: of the reserve some use up all, some only
-             // begin to.
-             return settings.disk_reserve_bytes / 1024 * Pick(random, {1, 3, 4, 5}) / 4;
-           },
        .begin =
            [](Strike& strike) {
              LimitRoom(strike, strike.Count() << 10);
@@ -253,12 +233,9 @@ std::vector<FaultRow> DiskFaults() {
        .help = "A crash; the n-th read of the next start has a flipped bit.",
        .node = true,
        .lasts = true,
-       .amount = "read",
-       .amount_min = 1,
-       .amount_max = kMany,
+       .amount = {"read", 1, kMany, DrawRead},
        .harms_node = true,
        .damages_files = true,
-       .draw_amount = DrawRead,
        .begin =
            [](Strike& strike) {
              FailInStart(strike, {.kinds = {OperationKind::kRead},
@@ -270,26 +247,21 @@ std::vector<FaultRow> DiskFaults() {
        .help = "A crash; the n-th bit of the pages that SQLite reads in the next start is flipped.",
        .node = true,
        .lasts = true,
-       .amount = "bit",
-       .amount_min = 0,
-       .amount_max = kMany,
+       .amount = {"bit", 0, kMany,
+                  [](Random& random, const Settings&) {
+                    return random.Between(0, 20 * 8 * 4096 - 1);  // of twenty to 160 pages
+                  }},
        .harms_node = true,
        .damages_files = true,
-       .draw_amount =
-           [](Random& random, const Settings&) {
-             return random.Between(0, 20 * 8 * 4096 - 1);  // of twenty to 160 pages
-           },
        .begin = RotPage},
       {.kind = FaultKind::kBitRot,
        .name = "bit-rot",
        .help = "One bit of the node's files flips, at this fraction of their length.",
        .node = true,
-       .amount = "millionth",
-       .amount_min = 0,
-       .amount_max = 999'999,
+       .amount = {"millionth", 0, 999'999,
+                  [](Random& random, const Settings&) { return random.Between(0, 999'999); }},
        .harms_node = true,
        .damages_files = true,
-       .draw_amount = [](Random& random, const Settings&) { return random.Between(0, 999'999); },
        .begin =
            [](Strike& strike) {
              // The bootstrap state has no checksum.

@@ -72,17 +72,14 @@ void RotateBackups(Strike& strike) {
 
 FaultRow DrillRow(FaultKind kind, const char* name, const char* help, bool of_node,
                   const char* amount, void (*begin)(Strike&)) {
-  return {
-      .kind = kind,
-      .name = name,
-      .help = help,
-      .node = of_node,
-      .amount = amount,
-      .amount_min = 1,
-      .amount_max = kMany,
-      .is_drill = true,
-      .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 1'000'000); },
-      .begin = begin};
+  return {.kind = kind,
+          .name = name,
+          .help = help,
+          .node = of_node,
+          .amount = {amount, 1, kMany,
+                     [](Random& random, const Settings&) { return random.Between(1, 1'000'000); }},
+          .is_drill = true,
+          .begin = begin};
 }
 
 }  // namespace

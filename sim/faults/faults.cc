@@ -53,8 +53,8 @@ std::string Describe(const Fault& fault) {
   if (row.lasts) {
     text += " for=" + (fault.lasts == kForever ? "forever" : FormatTime(SimTime{} + fault.lasts));
   }
-  if (row.amount != nullptr) {
-    text += std::string(" ") + row.amount + "=" + std::to_string(fault.amount);
+  if (row.amount.name != nullptr) {
+    text += std::string(" ") + row.amount.name + "=" + std::to_string(fault.amount);
   }
   if (fault.trigger.has_value()) {
     text += (fault.strikes_trigger ? " where=" : " when=") + NameInPlans(*fault.trigger);

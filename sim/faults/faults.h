@@ -29,9 +29,12 @@ struct FaultRow {
   bool peer = false;
   bool group = false;
   bool lasts = false;
-  const char* amount = nullptr;  // what the number is called; null if there is none
-  std::int64_t amount_min = 0;
-  std::int64_t amount_max = 0;
+  struct Amount {
+    const char* name = nullptr;  // null if the fault has no number
+    std::int64_t min = 0;
+    std::int64_t max = 0;
+    std::int64_t (*draw)(Random& random, const Settings& settings) = nullptr;  // for seeds
+  } amount = {};
 
   // ---- What it may do to the cluster
 
@@ -48,7 +51,6 @@ struct FaultRow {
   bool in_company = false;
   // It works on a machine of its own (sim/drills), and costs as much as many starts.
   bool is_drill = false;
-  std::int64_t (*draw_amount)(Random& random, const Settings& settings) = nullptr;
 
   // ---- What it does
 

@@ -146,10 +146,7 @@ std::vector<FaultRow> NetworkFaults() {
        .node = true,
        .peer = true,
        .lasts = true,
-       .amount = "by_us",
-       .amount_min = 1,
-       .amount_max = kHour,
-       .draw_amount = DrawLateness,
+       .amount = {"by_us", 1, kHour, DrawLateness},
        .begin =
            [](Strike& strike) {
              strike.at.network.SlowDown(strike.id, NodeId{strike.fault.peer}, strike.Time());
@@ -163,23 +160,17 @@ std::vector<FaultRow> NetworkFaults() {
        .name = "loss",
        .help = "More messages are lost on all links.",
        .lasts = true,
-       .amount = "permille",
-       .amount_min = 1,
-       .amount_max = 1000,
-       .draw_amount =
-           [](Random& random, const Settings&) {
-             return Pick(random, {50, 200, 500, 900});
-           },
+       .amount = {"permille", 1, 1000,
+                  [](Random& random, const Settings&) {
+                    return Pick(random, {50, 200, 500, 900});
+                  }},
        .begin = [](Strike& strike) { strike.at.network.AddLoss(strike.fault.amount); },
        .end = [](Strike& strike) { strike.at.network.AddLoss(-strike.fault.amount); }},
       {.kind = FaultKind::kDelay,
        .name = "delay",
        .help = "Every message takes longer.",
        .lasts = true,
-       .amount = "up_to_us",
-       .amount_min = 1,
-       .amount_max = kHour,
-       .draw_amount = DrawLateness,
+       .amount = {"up_to_us", 1, kHour, DrawLateness},
        .begin = [](Strike& strike) { strike.at.network.AddDelay(strike.Time()); },
        .end = [](Strike& strike) { strike.at.network.AddDelay(Duration{} - strike.Time()); }},
       {.kind = FaultKind::kFlapLink,
@@ -188,14 +179,11 @@ std::vector<FaultRow> NetworkFaults() {
        .node = true,
        .peer = true,
        .lasts = true,
-       .amount = "every_us",
-       .amount_min = 1'000,
-       .amount_max = kHour,
-       .draw_amount =
-           [](Random& random, const Settings& settings) {
-             const std::int64_t timeout = settings.election_timeout_us;
-             return Pick(random, {timeout / 10, timeout / 3, timeout});
-           },
+       .amount = {"every_us", 1'000, kHour,
+                  [](Random& random, const Settings& settings) {
+                    const std::int64_t timeout = settings.election_timeout_us;
+                    return Pick(random, {timeout / 10, timeout / 3, timeout});
+                  }},
        .begin =
            [](Strike& strike) {
              strike.at.probes.Count(Probe::kLinkFlapped);
@@ -223,13 +211,10 @@ std::vector<FaultRow> NetworkFaults() {
        .node = true,
        .peer = true,
        .lasts = true,
-       .amount = "bytes_per_second",
-       .amount_min = 1000,
-       .amount_max = kMany,
-       .draw_amount =
-           [](Random& random, const Settings&) {
-             return Pick(random, {20'000, 200'000, 2'000'000});
-           },
+       .amount = {"bytes_per_second", 1000, kMany,
+                  [](Random& random, const Settings&) {
+                    return Pick(random, {20'000, 200'000, 2'000'000});
+                  }},
        .begin =
            [](Strike& strike) {
              strike.at.network.Narrow(strike.id, NodeId{strike.fault.peer}, strike.Count());

@@ -35,11 +35,9 @@ std::vector<FaultRow> ProcessFaults() {
        .help = "A crash at the n-th change of the node's disk from now.",
        .node = true,
        .lasts = true,
-       .amount = "change",
-       .amount_min = 1,
-       .amount_max = kMany,
+       .amount = {"change", 1, kMany,
+                  [](Random& random, const Settings&) { return random.Between(1, 40); }},
        .harms_node = true,
-       .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 40); },
        .begin =
            [](Strike& strike) {
              if (strike.node().has_process()) {
@@ -65,14 +63,11 @@ std::vector<FaultRow> ProcessFaults() {
                "records the clean stop.",
        .node = true,
        .lasts = true,
-       .amount = "timeout_ms",
-       .amount_min = 1,
-       .amount_max = 60'000,
+       .amount = {"timeout_ms", 1, 60'000,
+                  [](Random& random, const Settings& settings) {
+                    return random.Between(1, 1 + 4 * settings.election_timeout_us / 1000);
+                  }},
        .harms_node = true,
-       .draw_amount =
-           [](Random& random, const Settings& settings) {
-             return random.Between(1, 1 + 4 * settings.election_timeout_us / 1000);
-           },
        .begin =
            [](Strike& strike) {
              strike.StaysDownFor(strike.fault.lasts);
@@ -104,11 +99,9 @@ std::vector<FaultRow> ProcessFaults() {
        .help = "A crash, and another one at the n-th change of the disk in the next start.",
        .node = true,
        .lasts = true,
-       .amount = "change",
-       .amount_min = 1,
-       .amount_max = kMany,
+       .amount = {"change", 1, kMany,
+                  [](Random& random, const Settings&) { return random.Between(1, 60); }},
        .harms_node = true,
-       .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 60); },
        .begin =
            [](Strike& strike) {
              strike.StaysDownFor(strike.fault.lasts);
@@ -121,11 +114,9 @@ std::vector<FaultRow> ProcessFaults() {
                "part of a snapshot.",
        .node = true,
        .lasts = true,
-       .amount = "change",
-       .amount_min = 1,
-       .amount_max = kMany,
+       .amount = {"change", 1, kMany,
+                  [](Random& random, const Settings&) { return random.Between(1, 20); }},
        .harms_node = true,
-       .draw_amount = [](Random& random, const Settings&) { return random.Between(1, 20); },
        .begin =
            [](Strike& strike) {
              strike.StaysDownFor(strike.fault.lasts);

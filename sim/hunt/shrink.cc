@@ -479,7 +479,7 @@ class Shrinker {
           simpler.push_back(plain);
         }
       }
-      if (row.amount != nullptr) {
+      if (row.amount.name != nullptr) {
         for (const std::int64_t divisor : {100, 10, 2}) {
           Fault weaker = fault;
           weaker.amount = fault.amount / divisor;

@@ -104,7 +104,7 @@ void Teller::RecordExecutions() {
   if (judge_ == nullptr) {
     return;
   }
-  const Reference& reference = judge_->exactly_once().reference();
+  const Reference& reference = judge_->reference();
   while (executed_ < reference.last_index()) {
     executed_ = executed_.Next();
     for (Event& event : ExecutionOf(executed_, judge_->canonical(), reference)) {

@@ -91,7 +91,7 @@ class User {
 
   const Settings& settings() const { return world.plan.settings; }
   // The committed data.
-  const PlainStore& store() const { return world.judge.exactly_once().reference().store(); }
+  const PlainStore& store() const { return world.judge.reference().store(); }
   const SimNode& node(NodeId id) const { return *world.nodes[id.value - 1]; }
   Duration election_timeout() const { return Microseconds(settings().election_timeout_us); }
   bool has_faults() const {

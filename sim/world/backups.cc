@@ -37,7 +37,7 @@ void Backups::Look(const World& world, ProbeCounts& probes) {
   if (interval == Duration() || world.judge().promises_are_void()) {
     return;
   }
-  const Revision revision = world.judge().exactly_once().reference().revision();
+  const Revision revision = world.judge().reference().revision();
   if (committed_.empty() || committed_.rbegin()->second != revision) {
     committed_[world.now()] = revision;
   }

@@ -114,7 +114,7 @@ std::vector<Evidence> EvidenceOf(const World& world) {
 }  // namespace
 
 std::string PostMortem(const World& world) {
-  const PlainStore& store = world.judge().exactly_once().reference().store();
+  const PlainStore& store = world.judge().reference().store();
   std::string text;
   for (std::size_t i = 1; i <= world.node_count(); ++i) {
     text += NodeLine(world, world.node(NodeId{i}));

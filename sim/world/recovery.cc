@@ -165,7 +165,7 @@ void World::CheckProgress() {
                (row.in_company && fault.kind != FaultKind::kTransfer &&
                 fault.kind != FaultKind::kPrefer);
       });
-  const PlainStore& store = judge_.exactly_once().reference().store();
+  const PlainStore& store = judge_.reference().store();
   const Duration timeout = Microseconds(plan_.settings.election_timeout_us);
   SimTime watches_due = now() + timeout;
   Revision committed = store.revision();
@@ -206,7 +206,7 @@ void World::CheckRetention() {
   const Duration age = Microseconds(settings.history_age_us);
   // To wait for a longer one would take much of a run's time.
   const bool expires = age != Duration() && age <= timeout * 4;
-  const Revision newest = judge_.exactly_once().reference().store().revision();
+  const Revision newest = judge_.reference().store().revision();
   const auto excess = [&]() -> std::string {
     const NodeId leader = Leader();
     if (leader == NodeId()) {
@@ -238,7 +238,7 @@ void World::CheckQuietAtRest() {
   const Duration span = Microseconds(2 * plan_.settings.election_timeout_us);
   const std::uint64_t messages = network_.sent();
   const Index committed = judge_.canonical().last_index();
-  const Reference& reference = judge_.exactly_once().reference();
+  const Reference& reference = judge_.reference();
   const Revision revision = reference.revision();
   const std::size_t expiries = reference.expiries().size();
   RunUntil(now() + span);
@@ -269,7 +269,7 @@ bool World::Settled() const {
     return false;
   }
   const raft::Node& leading = node(leader).replica().node();
-  const PlainStore& store = judge_.exactly_once().reference().store();
+  const PlainStore& store = judge_.reference().store();
   const auto has_settled = [&](const auto& each) {
     return nemesis_.lasting().unhealthy.contains(each->id()) || HasSettled(*each, leading);
   };
@@ -353,8 +353,7 @@ Duration World::SettlingBound() const {
   const Duration round_trip = Network::kPerfectDelayMax * 2 + Latency::kPerfectDiskTimeMax;
   // A follower may need a round trip for each entry. Where the chunks of a snapshot are small, each row may be one.
   const auto entries = static_cast<std::int64_t>(judge_.canonical().last_index().value);
-  const auto rows =
-      static_cast<std::int64_t>(judge_.exactly_once().reference().store().changes().size());
+  const auto rows = static_cast<std::int64_t>(judge_.reference().store().changes().size());
   // Each machine that still joins does so in several rounds.
   const std::int64_t elections = 40 + 20 * settings.spares;
   // Bootstrap and join have timeouts of their own: a call of 2 s may be in flight, and DNS is cached as long.

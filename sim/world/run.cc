@@ -86,7 +86,7 @@ RunResult Execute(const Plan& plan, const RunOptions& options, story::Recorder* 
   result.terms_led = world.judge().terms_led();
   result.operations = world.clients().counts();
   result.probes = world.probes();
-  const Reference& reference = world.judge().exactly_once().reference();
+  const Reference& reference = world.judge().reference();
   result.probes.counts[static_cast<std::size_t>(Probe::kRetryAnsweredFromSavedReply)] +=
       reference.replays();
   for (const FaultKind kind : world.faults_begun()) {

@@ -90,8 +90,8 @@ Fault AnyFault(const Settings& settings) {
   if (row.client) {
     fault.client = *inRange<std::uint64_t>(0, static_cast<std::uint64_t>(settings.clients));
   }
-  if (row.amount != nullptr) {
-    fault.amount = *inRange<std::int64_t>(row.amount_min, std::min(row.amount_max, kAmountMax) + 1);
+  if (row.amount.name != nullptr) {
+    fault.amount = *inRange<std::int64_t>(row.amount.min, std::min(row.amount.max, kAmountMax) + 1);
   }
   return fault;
 }

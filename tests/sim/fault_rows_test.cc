@@ -15,9 +15,10 @@ TEST(FaultRowsTest, EachRowIsWhole) {
     EXPECT_TRUE(names.insert(row.name).second) << row.name;
     EXPECT_NE(row.help, nullptr) << row.name;
     EXPECT_NE(row.begin, nullptr) << row.name;
-    EXPECT_LE(row.amount_min, row.amount_max) << row.name;
+    EXPECT_LE(row.amount.min, row.amount.max) << row.name;
     // What has a number gets one, from the row or from whoever draws it in company.
-    EXPECT_EQ(row.amount != nullptr && !row.in_company, row.draw_amount != nullptr) << row.name;
+    EXPECT_EQ(row.amount.name != nullptr && !row.in_company, row.amount.draw != nullptr)
+        << row.name;
     EXPECT_TRUE(row.node || !row.harms_node) << row.name;
     EXPECT_TRUE(row.lasts || row.end == nullptr) << row.name;
   }

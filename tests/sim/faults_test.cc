@@ -46,9 +46,9 @@ void Add(Plan& plan, Fault fault) {
 Fault Sensible(const FaultRow& row, SimTime at) {
   Fault fault{.at = at, .kind = row.kind, .node = 1, .peer = 2, .group = 3};
   fault.lasts = Milliseconds(700);
-  fault.amount = std::clamp<std::int64_t>(row.kind == FaultKind::kLoss ? 500 : 5, row.amount_min,
-                                          row.amount_max);
-  if (row.amount != nullptr && std::string(row.amount).ends_with("_us")) {
+  fault.amount = std::clamp<std::int64_t>(row.kind == FaultKind::kLoss ? 500 : 5, row.amount.min,
+                                          row.amount.max);
+  if (row.amount.name != nullptr && std::string(row.amount.name).ends_with("_us")) {
     fault.amount = 200'000;
   } else if (row.kind == FaultKind::kClockDrift) {
     fault.amount = 500'000;
@@ -57,7 +57,7 @@ Fault Sensible(const FaultRow& row, SimTime at) {
   } else if (row.kind == FaultKind::kReadRot) {
     fault.amount = 2;  // many a later read is done again
   } else if (row.kind == FaultKind::kWriteBackError ||
-             (row.amount != nullptr && std::string(row.amount) == "write")) {
+             (row.amount.name != nullptr && std::string(row.amount.name) == "write")) {
     fault.amount = 1;
   } else if (row.kind == FaultKind::kDiskError) {
     fault.amount = 4;  // a write: syncs have a mark of their own

@@ -68,7 +68,7 @@ class ClientEventsTest : public testing::Test {
                  [&](const Event& event) { return event.kind == kind && event.what == what; });
     return found;
   }
-  const Reference& reference() const { return world_.judge().exactly_once().reference(); }
+  const Reference& reference() const { return world_.judge().reference(); }
 
   const Plan plan_ = PlanOfAllClients();
   Recorder recorder_;

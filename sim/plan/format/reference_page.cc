@@ -104,9 +104,9 @@ std::string FieldsOf(const FaultRow& row) {
       fields.emplace_back(name);
     }
   }
-  if (row.amount != nullptr) {
+  if (row.amount.name != nullptr) {
     fields.push_back(
-        absl::StrCat("`", row.amount, "` (", RangeOf(row.amount_min, row.amount_max), ")"));
+        absl::StrCat("`", row.amount.name, "` (", RangeOf(row.amount.min, row.amount.max), ")"));
   }
   return absl::StrJoin(fields, ", ");
 }

@@ -157,8 +157,8 @@ Fault ReadFault(const LineWords& words) {
     const std::string lasts = arguments.Take("for");
     fault.lasts = lasts == "forever" ? kForever : ReadDuration(lasts);
   }
-  if (row.amount != nullptr) {
-    fault.amount = ReadNumber<std::int64_t>(arguments.Take(row.amount));
+  if (row.amount.name != nullptr) {
+    fault.amount = ReadNumber<std::int64_t>(arguments.Take(row.amount.name));
   }
   fault.strikes_trigger = row.node && arguments.Has("where");
   if (fault.strikes_trigger || arguments.Has("when")) {

@@ -45,8 +45,9 @@ std::string ValidateFault(const Plan& plan, const Fault& fault) {
   if (row.is_drill && HasOwnBounds(plan.settings)) {
     return "it needs the default bounds of sessions and replies";
   }
-  if (row.amount != nullptr && (fault.amount < row.amount_min || fault.amount > row.amount_max)) {
-    return Between(row.amount, row.amount_min, row.amount_max, fault.amount);
+  if (row.amount.name != nullptr &&
+      (fault.amount < row.amount.min || fault.amount > row.amount.max)) {
+    return Between(row.amount.name, row.amount.min, row.amount.max, fault.amount);
   }
   return "";
 }

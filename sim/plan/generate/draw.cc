@@ -243,8 +243,8 @@ class FaultDraw {
     if (row.lasts) {
       fault.lasts = Microseconds(DrawLength(kind));
     }
-    if (row.draw_amount != nullptr) {
-      fault.amount = row.draw_amount(random_, settings_);
+    if (row.amount.draw != nullptr) {
+      fault.amount = row.amount.draw(random_, settings_);
     }
     return fault;
   }
