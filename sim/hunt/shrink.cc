@@ -200,7 +200,7 @@ class Shrinker {
 
   // Takes away ever smaller pieces of a list, as delta debugging does.
   void TakeAway(std::size_t PlanSize::*list,
-                Plan (*without)(const Plan&, std::size_t first, std::size_t count)) {
+                Plan (*without)(Plan, std::size_t first, std::size_t count)) {
     const auto size = [&] { return SizeOf(best_).*list; };
     const std::size_t all = size();
     for (std::size_t piece = all; piece > 0 && all / piece <= pieces_max_ && !Over(); piece /= 2) {
@@ -346,8 +346,8 @@ class Shrinker {
 
   // Merges a client or key into one with a lower number, as long as that helps.
   void MergePairs(std::int64_t Settings::*number,
-                  Plan (*merged)(const Plan&, std::uint64_t from, std::uint64_t to),
-                  Plan (*packed)(const Plan&)) {
+                  Plan (*merged)(Plan, std::uint64_t from, std::uint64_t to),
+                  Plan (*packed)(Plan)) {
     const auto count = [&] { return static_cast<std::size_t>(best_.settings.*number); };
     const auto merge = [&](std::size_t i) {
       const std::size_t from = i / count();
