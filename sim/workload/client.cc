@@ -434,7 +434,7 @@ bool Clients::ShouldRetry(Client& client, const Task& task, const net::Error& er
         world_.probes.Count(Probe::kReplyTooLarge);
       } else if (settings().own_limits == 3) {
         world_.probes.Count(Probe::kRequestBeyondLimits);
-      } else if (task.record.has_value()) {
+      } else if (task.operation != nullptr && task.call == 0) {  // of the history, or its session
         throw Violation("refusal-reason",
                         absl::StrCat("node ", from.value, " refused ", Describe(*task.operation),
                                      ": ", error.text),

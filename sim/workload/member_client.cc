@@ -254,7 +254,8 @@ void MemberClient::Pause() { process_.Sleep(Microseconds(1 + settings_.election_
 const SimNode* MemberClient::PickMachine() {
   std::vector<const SimNode*> running;
   for (const std::unique_ptr<SimNode>& node : nodes_) {
-    if (node->running() && !node->was_tried_alone() && liveness_.IsTarget(node->id())) {
+    if (node->running() && !node->was_tried_alone() &&
+        (node->id() == leader_ || liveness_.IsTarget(node->id()))) {
       running.push_back(node.get());
     }
   }

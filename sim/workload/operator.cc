@@ -168,6 +168,10 @@ void Operator::Rejoin(SimNode& machine) {
                : !machine.has_lost_files() && (!healed_ || HasOtherFounder(machine.id()));
   };
   while (!successor.has_started() && may_succeed()) {
+    if (machine.has_moved()) {
+      PublishAddress(
+          machine);  // as its warning asks: only the member at its own address is replaced
+    }
     client_.Pause();
   }
   next_spare_ = successor.has_started() ? next_spare_.Next() : kNobody;
@@ -178,9 +182,8 @@ void Operator::Move(SimNode& machine) {
   const bool all_know_it = std::all_of(nodes_.begin(), nodes_.end(), [&](const auto& each) {
     return each->has_started() || each->id().value > Founders(settings_);
   });
-  const NodeId id = machine.id();
   if (has_moved_ || settings_.node_tasks == 0 || settings_.upgrade != 0 || !all_know_it ||
-      !machine.running() || machine.is_another() || MayBeAddedAgain(id)) {
+      !machine.running() || machine.is_another() || MayBeAddedAgain(machine.id())) {
     return;
   }
   has_moved_ = true;
@@ -189,8 +192,13 @@ void Operator::Move(SimNode& machine) {
   if (!machine.flags().etcd.has_value()) {
     return;  // its address keeper corrects the member list
   }
-  const std::string address = machine.addresses().peer.ToString();
   is_essential_ = true;
+  PublishAddress(machine);
+}
+
+void Operator::PublishAddress(const SimNode& machine) {
+  const NodeId id = machine.id();
+  const std::string address = machine.addresses().peer.ToString();
   while (IsMember(id) && judge_.committed_membership().Find(id)->peer_address != address) {
     give_up_ = process_.Now() + Microseconds(10 * settings_.election_timeout_us);
     client_.SetPeerUrl(id, address);

@@ -66,6 +66,7 @@ class Operator final : public NodeListener {
   void AddByUrl(SimNode& machine);
   void Rejoin(SimNode& machine);
   void Move(SimNode& machine);
+  void PublishAddress(const SimNode& machine);
 
   SimNode& node(NodeId id) const { return *nodes_[id.value - 1]; }
   bool has_spare() const { return next_spare_.value <= nodes_.size(); }

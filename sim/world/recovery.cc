@@ -129,8 +129,7 @@ std::vector<NodeId> World::HealthyNodes(bool only_members) const {
   for (const auto& each : nodes_) {
     const bool is_member = judge_.committed_membership().Find(each->id()) != nullptr &&
                            each->is_in_service() && !each->is_another() && !IsStranded(*each);
-    if (only_members ? is_member && !nemesis_.lasting().unhealthy.contains(each->id())
-                     : !nemesis_.lasting().failed.contains(each->id())) {
+    if ((is_member || !only_members) && !nemesis_.lasting().unhealthy.contains(each->id())) {
       healthy.push_back(each->id());
     }
   }

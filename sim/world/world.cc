@@ -5,6 +5,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
+#include "server/node/native/call.h"
 #include "sim/base/violation.h"
 #include "sim/disk/vfs.h"
 #include "sim/history/linearizability.h"
@@ -162,7 +163,8 @@ void World::CheckHistory() {
 
 // Every user has finished, and all connections have had the time to end.
 void World::CheckServicesAtRest() {
-  const SimTime limit = now() + SettlingBound();
+  // A write without a deadline outlives its client.
+  const SimTime limit = now() + SettlingBound() + server::kDefaultTimeout;
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     while (node->running() && !node->services().Leftovers().empty()) {
       if (now() > limit) {

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/assert.h"
 #include "core/kv/requests.h"
+#include "core/request_limits.h"
 #include "net/error.h"
 #include "net/kv_codec.h"
 #include "server/node/native/call.h"
@@ -19,9 +20,10 @@
 namespace lockstep::server {
 namespace {
 
-// What people see of a session's owner: the name that it gives itself, and where it asks from.
+// What people see of a session's owner: the name that it gives itself and, if the limit leaves room, its address.
 std::string OwnerOf(const std::string& name, const std::string& peer) {
-  return name.empty() ? peer : name + " " + peer;
+  const std::string both = name.empty() ? peer : name + " " + peer;
+  return both.size() <= kSessionOwnerBytesMax ? both : name;
 }
 
 template <class Result>

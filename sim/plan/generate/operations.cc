@@ -138,7 +138,7 @@ void AddScripts(std::int64_t end_us, Random random, Draft& plan) {
       at_us += 1 + times.Between(
                        0, !is_burst ? gap_us : Pick(times, {10, settings.election_timeout_us / 2}));
     }
-    const std::int64_t checked = action == kEtcdKv      ? 100
+    const std::int64_t checked = action == kEtcdKv      ? 90
                                  : action == kEtcdLease ? 10
                                  : queues || is_short   ? 3
                                                         : 1;
@@ -192,7 +192,9 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
   scatter(kAdvanceRevision, store.Child(4), {0, 0, 2, 8});
   scatter(kRevokeAny, seed.Child(kInterference), {0, 0, 4, 16});
   scatter(kInspect, seed.Child(kInspections), {0, 10, 50});
-  scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1});
+  if (settings.pending_requests_max > 1) {  // else its read takes the only place
+    scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1});
+  }
   if (Random large = store.Child(5); large.Chance(1, 512)) {
     scatter(kLargeRevision, large, {1});  // it makes a run ten times as slow
   }
