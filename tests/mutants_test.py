@@ -4,7 +4,7 @@ score in docs/strength.md agree. Whether they fit the code is a release check.
 
 usage: mutants_test.py SOURCE_ROOT
 
-Builds nothing: scripts/mutation-score does that. Speaks TAP.
+Builds no mutant of the product: scripts/mutation-score does that. Speaks TAP.
 """
 
 import importlib.machinery
@@ -22,6 +22,7 @@ sys.dont_write_bytecode = True  # the source tree stays as it is
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'scripts'))
 
 from mutant_format import NAME, REQUIRED_REMARKS, SUFFIX, Mutant, MutantError  # noqa: E402
+from mutant_switch import HEADER, HEADER_NAME, combine, variant_of  # noqa: E402
 
 # The rows of the catalogue that the README accounts for.
 ROWS = '''
@@ -124,6 +125,22 @@ def check_planted(tap):
               [] if readme_offences('| E01 | why not, in five words |\n', []) else ['not found'])
 
 
+def check_switch(tap):
+    source = 'constexpr int kStep = 1;\n\nint main() {\n  int sum = 10;\n  sum += kStep;\n  return sum;\n}\n'
+    variants = [variant_of(Mutant('E01-x', '@@ a.cc' + edit), lambda _: source) for edit in (
+        ' main\n-  sum += kStep;\n', ' main\n-  int sum = 10;\n+  int sum = 20;\n',
+        '\n-constexpr int kStep = 1;\n+constexpr int kStep = 2;\n')]
+    tap.check('a changed constant needs a build of its own', [] if variants[2] is None else ['it has a variant'])
+    with tempfile.TemporaryDirectory() as directory:
+        pathlib.Path(directory, HEADER_NAME).write_text(HEADER, 'utf-8')
+        combined = combine(dict(enumerate(variants[:2], 1)), lambda _: source)
+        pathlib.Path(directory, 'a.cc').write_text(combined['a.cc'], 'utf-8')
+        subprocess.run(['c++', 'a.cc', '-o', 'a'], cwd=directory, check=True)
+        codes = [subprocess.run([os.path.join(directory, 'a')], env={'LOCKSTEP_MUTANT': number}, check=False).returncode
+                 for number in '012']
+    tap.check('the switch selects one mutant of a function, or none', [] if codes == [11, 10, 21] else [str(codes)])
+
+
 def check_resume(tap, score):
     mutant = score.load_mutants(['E01'])[0]
     options = {'tests': False, 'start_seed': 1, 'stall': 60, 'shrink_seconds': 2}
@@ -187,6 +204,7 @@ def main():
               [] if score.with_score('a\n**0 killed of 9**\nb\n', '| E01-x | 1 | liveness |\n') ==
               'a\n**1 killed of 1 (100.0 %)**\nb\n' else ['differs'])
     check_planted(tap)
+    check_switch(tap)
     check_resume(tap, score)
     return tap.finish()
 
