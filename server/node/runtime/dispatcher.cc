@@ -240,8 +240,11 @@ std::vector<RequestId> Dispatcher::TakeCanceled(const Replica& replica, Instant 
   next_cancellation_ = now + kInterval;
   const bool has_leader = replica.node().leader() != NodeId();
   for (const ClientRequest& request : scheduler_->TakeWaitingIf([&](const ClientRequest& each) {
+         const auto* const read = std::get_if<Read>(&each.body);
+         const bool needs_leader =
+             read == nullptr || read->consistency != Consistency::kSerializable;
          return each.cancellation.is_canceled() ||
-                (!has_leader && each.stuck_timeout != Duration() &&
+                (needs_leader && !has_leader && each.stuck_timeout != Duration() &&
                  now >= each.since + each.stuck_timeout);
        })) {
     if (request.cancellation.is_canceled()) {

@@ -115,6 +115,8 @@ void AddScripts(std::int64_t end_us, Random random, Draft& plan) {
     return;
   }
   const Settings& settings = plan.settings;
+  // Of the liveness phase's load. With one entry in flight, a cluster commits only about 700 in a second.
+  const std::int64_t span_us = 4 * std::max<std::int64_t>(settings.election_timeout_us, 500'000);
   for (const ActionRow& row : ActionRows()) {
     const ClientAction action = row.action;
     Random times = random.Child(static_cast<std::uint64_t>(action));
@@ -143,8 +145,7 @@ void AddScripts(std::int64_t end_us, Random random, Draft& plan) {
                                  : queues || is_short   ? 3
                                                         : 1;
     for (std::int64_t left = checked * (plan.is_dense ? 1 : 3); left > 0; --left) {
-      const std::int64_t after_us =
-          times.Between(0, (queues ? 1 : 4) * settings.election_timeout_us);
+      const std::int64_t after_us = times.Between(0, queues ? span_us / 4 : span_us);
       plan.Add(action, LivenessLoadBegins(settings).ns / 1000 + after_us, times).keys = {0};
     }
   }
