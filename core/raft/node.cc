@@ -128,9 +128,9 @@ void Node::Advance(Instant now) {
     if (now_ >= leader->next_heartbeat) {
       HeartbeatAll();
       PreferAnother();
-      if (defers_compaction_) {
-        CompactLog();
-      }
+    }
+    if (defers_compaction_) {
+      CompactLog();
     }
     return;
   }

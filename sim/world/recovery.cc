@@ -353,12 +353,15 @@ Duration World::SettlingBound() const {
   // A follower may need a round trip for each entry. Where the chunks of a snapshot are small, each row may be one.
   const auto entries = static_cast<std::int64_t>(judge_.canonical().last_index().value);
   const auto rows = static_cast<std::int64_t>(judge_.reference().store().changes().size());
+  // All followers share the rate of snapshots.
+  const std::int64_t snapshots_us = (settings.nodes - 1) * rows * (settings.value_bytes + 200) *
+                                    1000 / (1 + settings.snapshot_bytes_per_second / 1000);
   // Each machine that still joins does so in several rounds.
   const std::int64_t elections = 40 + 20 * settings.spares;
   // Bootstrap and join have timeouts of their own: a call of 2 s may be in flight, and DNS is cached as long.
   const std::int64_t joins_us =
       5'000'000 * (settings.spares + (settings.bootstrap == kMembersGiven ? 0 : 1));
-  return Microseconds(joins_us + elections * settings.election_timeout_us +
+  return Microseconds(joins_us + snapshots_us + elections * settings.election_timeout_us +
                       8 * settings.attempt_timeout_us + 4 * settings.snapshot_timeout_us) +
          round_trip * (entries + 2 * rows) + nemesis_.lasting().slowest_disk * 40;
 }

@@ -281,6 +281,7 @@ TEST(SnapshotTest, AFollowerThatNeedsCompactedEntriesGetsASnapshot) {
   }
   const LogPosition last = cluster.node(1).log().last();
   cluster.Checkpoint(1);
+  cluster.Run(Milliseconds(700));  // until the entries in flight count as lost
   EXPECT_EQ(cluster.node(1).log().base().index.value, last.index.value - 1);
   cluster.Heal();
   cluster.Run(Seconds(1));

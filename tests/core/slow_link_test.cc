@@ -176,13 +176,17 @@ TEST_F(ProgressTest, BytesAndTimeoutsMakeItMorePatientUntilSomethingIsAnswered) 
   EXPECT_EQ(progress_.LossDeadline(config_), At(8500)) << "nothing was heard: it may be away";
   progress_.Heard(1, At(30'000));
   progress_.TimedOut();
-  progress_.Sent(Index{2}, 0, At(9000));
-  EXPECT_EQ(progress_.LossDeadline(config_), At(10'000));
+  const std::uint64_t large = config_.window_bytes_min + 1;
+  const Duration transfer = progress_.window().LongestFor(large, config_);
+  progress_.Sent(Index{2}, large, At(9000));
+  EXPECT_EQ(progress_.LossDeadline(config_), At(10'000) + transfer);
   for (int i = 0; i < 5; ++i) {
     progress_.TimedOut();
-    progress_.Sent(Index{2}, 0, At(20'000));
+    progress_.Sent(Index{2}, large, At(20'000));
   }
-  EXPECT_EQ(progress_.LossDeadline(config_), At(22'000)) << "but not for ever";
+  EXPECT_EQ(progress_.LossDeadline(config_),
+            At(22'000) + progress_.window().LongestFor(large, config_))
+      << "but not for ever";
   progress_.Acknowledged(Index{2}, 1, config_, At(20'100));
   progress_.Sent(Index{3}, 0, At(20'200));
   EXPECT_EQ(progress_.LossDeadline(config_), At(20'700));

@@ -74,7 +74,7 @@ TEST(FlowControlScenario, AProbeIsOneMessageUntilItIsAnsweredOrLost) {
     cluster.Propose(1, std::to_string(i));
   }
   EXPECT_TRUE(Appends(cluster, 2, since).empty()) << "the probe is under way";
-  cluster.Run(Milliseconds(1000));
+  cluster.Run(Milliseconds(600));
   EXPECT_EQ(Appends(cluster, 2, since).size(), 1u) << "lost, and sent once again";
   cluster.Drop(nullptr);
   cluster.Run(Milliseconds(2100));

@@ -53,6 +53,7 @@ TEST(CatchUpTest, PowerLossWhileInstallingASnapshotLosesNothing) {
     for (int i = 0; i < 20; ++i) {
       cluster.Put("x", std::to_string(i));
     }
+    cluster.RunFor(Seconds(1));  // until the leader keeps no entries for it
     cluster.Heal();
     cluster.world().BeginFault({.kind = sim::FaultKind::kCrashInStorage,
                                 .node = away.value,
@@ -60,7 +61,10 @@ TEST(CatchUpTest, PowerLossWhileInstallingASnapshotLosesNothing) {
                                 .amount = change});
     cluster.RunFor(Seconds(1));
     cluster.RunUntilQuiet();
-    EXPECT_EQ(cluster.ValueAt(away, "x"), "19") << "power cut at change " << change;
+    // The value may be only on its disk.
+    const ReadResult* read = cluster.ReadOf(cluster.StartRead(away, "x"));
+    ASSERT_NE(read, nullptr) << "power cut at change " << change;
+    EXPECT_EQ(read->keys.at(0).value().value.view(), "19") << "power cut at change " << change;
   }
 }
 

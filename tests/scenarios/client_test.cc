@@ -47,6 +47,7 @@ TEST(ClientTest, RetryIsRecognisedByANodeThatHasTheSessionFromASnapshot) {
   for (int i = 0; i < 20; ++i) {
     cluster.Put("y", std::to_string(i));
   }
+  cluster.RunFor(Seconds(1));  // until the leader keeps no entries for it
   cluster.Heal();
   cluster.RunUntilQuiet();
   ASSERT_EQ(cluster.Reached(sim::Probe::kSnapshotInstalled), 1u);

@@ -658,12 +658,31 @@ TEST(LocalClusterTest, ACleanStopLeavesACheckpointOfEverything) {
   EXPECT_TRUE(cluster.Agree());
 }
 
+// While the leader takes a stopped node for live, it keeps its entries, or begins a snapshot of the few keys that
+// there are by then. A leader that was elected meanwhile has never heard of it.
+void AwaitAbsence(LocalCluster& cluster, int away) {
+  Term term;
+  Instant leads_since;
+  ASSERT_TRUE(Eventually([&] {
+    const auto status = cluster.driver(cluster.WaitForLeader()).GetStatusNow(Seconds(30));
+    if (status && status->term != term) {
+      term = status->term;
+      leads_since = Driver::Now();
+    }
+    return status && std::any_of(status->peers.begin(), status->peers.end(), [&](const auto& peer) {
+             return peer.id.value == static_cast<std::uint64_t>(away) &&
+                    peer.since_contact.value_or(Driver::Now() - leads_since) > Milliseconds(600);
+           });
+  }));
+}
+
 TEST(LocalClusterTest, ANodeThatMissedTheLogGetsASnapshot) {
   const storage::TemporaryFolder folder;
   LocalCluster cluster(folder.path(), 5);
   const int leader = cluster.WaitForLeader();
   const int away = leader % LocalCluster::kNodes + 1;
   cluster.Stop(away);
+  AwaitAbsence(cluster, away);
   for (int i = 0; i < 60; ++i) {
     cluster.Put("key " + std::to_string(i), "value");
   }
@@ -686,21 +705,7 @@ TEST(LocalClusterTest, ANodeThatIsStoppedWhileItGetsASnapshotGoesOnWhereItWas) {
   const int leader = cluster.WaitForLeader();
   const int away = leader % LocalCluster::kNodes + 1;
   cluster.Stop(away);
-  // As long as the leader takes it for a member in touch, it begins a snapshot of the few keys that
-  // there are by then. One that was elected meanwhile has never heard of it.
-  Term term;
-  Instant leads_since;
-  ASSERT_TRUE(Eventually([&] {
-    const auto status = cluster.driver(cluster.WaitForLeader()).GetStatusNow(Seconds(30));
-    if (status && status->term != term) {
-      term = status->term;
-      leads_since = Driver::Now();
-    }
-    return status && std::any_of(status->peers.begin(), status->peers.end(), [&](const auto& peer) {
-             return peer.id.value == static_cast<std::uint64_t>(away) &&
-                    peer.since_contact.value_or(Driver::Now() - leads_since) > Milliseconds(600);
-           });
-  }));
+  AwaitAbsence(cluster, away);
   for (int i = 0; i < kKeys; ++i) {
     cluster.Put("key " + std::to_string(i), "value");
   }

@@ -159,6 +159,7 @@ TEST_F(CheckersTest, FindsAForwardedCommandThatIsRefusedWithoutAReason) {
 
 TEST_F(CheckersTest, FindsAStepWithMoreThanASliceOfWork) {
   Effects effects;
+  effects.deadline = world_.node(follower_).driver().replica_deadline();
   effects.work.applied = world_.node(follower_).config().slice_units + 1;
   EXPECT_VERDICT(Show(follower_, &Listener::EffectsTaken, effects), "bounded-work: ");
 }

@@ -117,6 +117,7 @@ TEST(ClientTest, EverythingUnderWaySettlesWhateverBecomesOfTheClient) {
 TEST(ClientTest, NobodyStarvesWhereOneRequestIsTakenAtATime) {
   Plan plan = BusyPlan(64, 8);
   plan.settings.pending_requests_max = 1;
+  plan.settings.patience_us = 60'000'000;
   // Many keys: what is under way at once on one key is hard to check for linearizability.
   plan.settings.keys = 100;
   for (std::size_t i = 0; i < plan.operations.size(); ++i) {
@@ -125,7 +126,7 @@ TEST(ClientTest, NobodyStarvesWhereOneRequestIsTakenAtATime) {
   }
   const RunResult result = RunPlan(plan);
   EXPECT_EQ(TextOf(result), "");
-  EXPECT_GT(result.operations.ok, 450U) << "of 600; the others expire while they wait";
+  EXPECT_EQ(result.operations.ok, plan.operations.size());
 }
 
 // Sessions end while commands are under way in them.

@@ -197,7 +197,8 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
     scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1});
   }
   if (Random large = store.Child(5); large.Chance(1, 512)) {
-    scatter(kLargeRevision, large, {1});  // it makes a run ten times as slow
+    scatter(kLargeRevision, large, {1});          // it makes a run ten times as slow
+    plan.settings.snapshot_part_bytes = 1 << 20;  // a chunk for each row would be slower still
   }
 }
 

@@ -254,14 +254,15 @@ class ScriptedConsole final : public ctl::ImportConsole {
   std::function<void()> on_resume_;
 };
 
-// The revision that removed the mark after `start`; 0 if none did.
+// The last revision that removed the mark after `start`; 0 if none did. An earlier import's removal may commit late.
 Revision EndOfImport(const PlainStore& store, Revision start) {
+  Revision end;
   for (const PlainStore::Change& change : store.ChangesBetween(start, store.revision())) {
     if (!change.made.has_value() && change.key == InTarget(ctl::kCopyMarkKey)) {
-      return change.id.revision;
+      end = change.id.revision;
     }
   }
-  return {};
+  return end;
 }
 
 // Whether the mark was written exactly once after `start`, and not removed.
