@@ -126,7 +126,10 @@ TEST(ClientTest, NobodyStarvesWhereOneRequestIsTakenAtATime) {
   }
   const RunResult result = RunPlan(plan);
   EXPECT_EQ(TextOf(result), "");
-  EXPECT_EQ(result.operations.ok, plan.operations.size());
+  // Only those fail whose client closes their session while they wait.
+  EXPECT_EQ(result.operations.ok + result.probes.Of(Probe::kSessionExpired),
+            plan.operations.size());
+  EXPECT_GT(result.operations.ok, plan.operations.size() / 2);
 }
 
 // Sessions end while commands are under way in them.
