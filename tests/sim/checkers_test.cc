@@ -193,7 +193,12 @@ TEST_F(CheckersTest, FindsATransfereeThatWasNotAsked) {
   EXPECT_VERDICT(Show(follower_, &Listener::Sends, request, 1U), "leadership-transfer: ");
 }
 
+TEST_F(CheckersTest, FindsATransferWithoutACause) {
+  EXPECT_VERDICT(ShowEvent(leader_, raft::Event::Kind::kTransferBegan), "without a cause");
+}
+
 TEST_F(CheckersTest, FindsATransferThatDoesNotEnd) {
+  Show(leader_, &Listener::RequestArrives, Request{.id = request_, .body = TransferLeadership()});
   ASSERT_EQ(ShowEvent(leader_, raft::Event::Kind::kTransferBegan), "");
   EXPECT_THROW(world_.RunUntil(world_.now() + Seconds(2)), Violation);
 }

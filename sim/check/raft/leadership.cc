@@ -13,7 +13,8 @@
 namespace lockstep::sim {
 namespace {
 
-// A leader that has not heard from a majority of the voters for an election timeout steps down (§6.2).
+// A leader that has not heard from a majority of the voters for an election timeout steps down (§6.2). So does one
+// that has committed a configuration in which it is no voter (§4.2.2).
 class QuorumChecker : public Checker {
  public:
   using Checker::Checker;
@@ -47,6 +48,15 @@ class QuorumChecker : public Checker {
     }
   }
 
+  void Rested(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    if (raft.role() == Role::kLeader && !raft.membership().membership.IsVoter(node.id()) &&
+        raft.membership().index <= raft.commit_index() &&
+        raft.log().TermAt(raft.commit_index()) == raft.current_term()) {
+      Fail("check-quorum", node, "still leads, but is no voter in its committed configuration");
+    }
+  }
+
  private:
   Term term_;  // that it led last
   std::map<NodeId, Instant>
@@ -54,7 +64,7 @@ class QuorumChecker : public Checker {
 };
 
 // During a transfer (§3.10) a leader accepts no command, for at most an election timeout. Only the target campaigns
-// as a transferee.
+// as a transferee. A transfer needs a cause: a request, a priority, a disk with little space, or a stalled checkpoint.
 class TransferChecker : public Checker {
  public:
   using Checker::Checker;
@@ -62,6 +72,16 @@ class TransferChecker : public Checker {
   void Started(const SimNode&) override {
     began_.reset();
     asked_ = {};
+    has_cause_ = false;
+  }
+
+  void RequestArrives(const SimNode&, const Request& request) override {
+    has_cause_ |= std::holds_alternative<TransferLeadership>(request.body) ||
+                  std::holds_alternative<raft::MembershipChange>(request.body);
+  }
+
+  void SawSpace(const SimNode&, const DiskSpace& space) override {
+    has_cause_ |= space.free_bytes != Disk::kPlenty;
   }
 
   void MessageArrives(const SimNode& node, const raft::Message& message) override {
@@ -84,6 +104,11 @@ class TransferChecker : public Checker {
     for (const raft::Event& event : effects.events) {
       if (event.kind == raft::Event::Kind::kTransferBegan) {
         began_ = RaftOf(node).now();
+        const raft::Member* const target = RaftOf(node).membership().membership.Find(event.peer);
+        if (!has_cause_ && (target == nullptr || target->priority == 0) &&
+            !HasEvent(effects, raft::Event::Kind::kCheckpointStalled)) {
+          Fail("leadership-transfer", node, "began to transfer leadership without a cause");
+        }
       } else if (event.kind == raft::Event::Kind::kTransferEnded) {
         began_.reset();
       }
@@ -110,7 +135,8 @@ class TransferChecker : public Checker {
 
  private:
   std::optional<Instant> began_;
-  Term asked_;  // of the latest TimeoutNow
+  Term asked_;              // of the latest TimeoutNow
+  bool has_cause_ = false;  // since its start
 };
 
 // While all clocks keep their bound, nobody is elected during a leader's lease, and a majority's promises are a lease.
