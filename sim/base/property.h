@@ -35,7 +35,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"exactly-once", "The result of a command is that of a committed entry, and in a session that of its only execution. A closed session is unknown."},
   {"certain-refusal", "A command that was reported as certainly not done is never executed."},
   {"replica-digest", "Replicas are equal at equal applied indexes. They compare digests, and report exactly the real differences."},
-  {"read-freshness", "A read's revision is no older than its consistency level allows, nor than what its node had ever applied."},
+  {"read-freshness", "A read's revision is no older than its consistency level allows, nor than what its node had ever applied. A leader confirms a read with a quorum."},
   {"read-result", "A read returns the committed state at its revision, and the correct cluster time."},
   {"refusal-reason", "Each refusal has a reason that held while the request waited. Valid requests are accepted."},
   {"request-validation", "Malformed requests and messages, and requests beyond a node's limits, are refused."},

@@ -99,6 +99,10 @@ TEST_F(CheckersTest, FindsALinearizableReadWithoutAQuorum) {
   EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, local), "read-freshness: ");
 }
 
+TEST_F(CheckersTest, FindsACorrectReadThatNoQuorumHasConfirmed) {
+  EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, Current()), "since it arrived");
+}
+
 TEST_F(CheckersTest, FindsAReadOfWhatWasNotCommitted) {
   ReadResult absent = Current();
   absent.keys = {std::nullopt};

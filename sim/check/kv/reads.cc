@@ -334,11 +334,82 @@ class ReplayChecker : public Checker {
   Index highest_;  // that any of its processes has applied
 };
 
+// A leader confirms a read only by a majority's responses to heartbeats that it sent after the read arrived (§6.4). The
+// result is rarely stale without that, so the step itself is checked.
+class ReadQuorumChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (const auto* append = std::get_if<raft::AppendEntries>(&message.body);
+        append != nullptr && Leads(node) && message.term == state_.term) {
+      state_.sent = std::max(state_.sent, append->round);
+    }
+  }
+
+  void MessageArrives(const SimNode& node, const raft::Message& message) override {
+    if (const auto* response = std::get_if<raft::AppendEntriesReply>(&message.body);
+        response != nullptr && Leads(node) && message.term == state_.term) {
+      state_.heard[message.from] = std::max(state_.heard[message.from], response->round);
+    }
+  }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    if (std::holds_alternative<Read>(request.body) && Leads(node)) {
+      state_.reads[request.id] = {state_.sent, RaftOf(node).membership().index};
+    }
+  }
+
+  void Answers(const SimNode& node, const Reply& reply) override {
+    const auto read = state_.reads.extract(reply.id);
+    const auto* const result = std::get_if<ReadResult>(&reply.result);
+    const raft::Node& raft = RaftOf(node);
+    if (read.empty() || result == nullptr || result->path != ReadPath::kQuorum ||
+        raft.current_term() != state_.term || raft.role() != Role::kLeader ||
+        raft.membership().index != read.mapped().configuration) {
+      return;
+    }
+    const auto has_responded = [&](NodeId id) {
+      return id == node.id() || state_.heard[id] > read.mapped().round;
+    };
+    if (const std::string few = LacksMajority(raft.membership().membership, has_responded);
+        !few.empty()) {
+      Fail<kAtResponse>("read-freshness", node, "served the read ", reply.id,
+                        ", but has heard from only ", few, " since it arrived");
+    }
+  }
+
+ private:
+  struct Arrival {
+    std::uint64_t round = 0;  // the last one that was sent
+    Index configuration;
+  };
+  struct State {
+    Term term;
+    std::uint64_t sent = 0;
+    std::map<NodeId, std::uint64_t> heard = {};
+    std::map<RequestId, Arrival> reads = {};
+  };
+
+  // Forgets an earlier term.
+  bool Leads(const SimNode& node) {
+    if (state_.term != RaftOf(node).current_term()) {
+      state_ = {.term = RaftOf(node).current_term()};
+    }
+    return RaftOf(node).role() == Role::kLeader;
+  }
+
+  State state_;
+};
+
 }  // namespace
 
 void Checkers::AddReadCheckers() {
   AddToEach<ReadChecker>();
   AddToEach<ReplayChecker>();
+  AddToEach<ReadQuorumChecker>();
 }
 
 }  // namespace lockstep::sim

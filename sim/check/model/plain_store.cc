@@ -349,8 +349,12 @@ kv::RowId PlainStore::NextChange() const {
 
 void PlainStore::Add(const std::string& key, std::optional<KeyValue> made) {
   next_ = NextChange();
+  if (const auto before = keys_.find(key); before != keys_.end()) {
+    keys_of_[before->second.lease].erase(key);
+  }
   if (made.has_value()) {
     keys_[key] = *made;
+    keys_of_[made->lease].insert(key);
   } else {
     keys_.erase(key);
   }
@@ -465,13 +469,9 @@ ClusterTime PlainStore::EndOf(const Lease& lease) {
 }
 
 std::vector<std::string> PlainStore::KeysOf(LeaseId lease) const {
-  std::vector<std::string> keys;
-  for (const auto& [key, key_value] : keys_) {
-    if (key_value.lease == lease) {
-      keys.push_back(key);
-    }
-  }
-  return keys;
+  const auto found = keys_of_.find(lease);
+  return found == keys_of_.end() ? std::vector<std::string>()
+                                 : std::vector(found->second.begin(), found->second.end());
 }
 
 void PlainStore::EndLease(LeaseId lease) {

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -130,6 +131,7 @@ class PlainStore {
   std::vector<Change> changes_;
   std::map<std::string, std::vector<std::size_t>> changes_of_;  // each key, by position in changes_
   std::map<LeaseId, Lease> leases_;
+  std::map<LeaseId, std::set<std::string>> keys_of_;
   kv::RowId next_;  // of the next change
 };
 

@@ -193,12 +193,11 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
   scatter(kAdvanceRevision, store.Child(4), {0, 0, 2, 8});
   scatter(kRevokeAny, seed.Child(kInterference), {0, 0, 4, 16});
   scatter(kInspect, seed.Child(kInspections), {0, 10, 50});
-  if (settings.pending_requests_max > 1) {  // else its read takes the only place
-    scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1});
-  }
   if (Random large = store.Child(5); large.Chance(1, 512)) {
-    scatter(kLargeRevision, large, {1});          // it makes a run ten times as slow
-    plan.settings.snapshot_part_bytes = 1 << 20;  // a chunk for each row would be slower still
+    scatter(kLargeRevision, large, {1});           // it makes a run ten times as slow
+    plan.settings.snapshot_part_bytes = 1 << 20;   // a chunk for each row would be slower still
+  } else if (settings.pending_requests_max > 1) {  // else its read takes the only place
+    scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1});
   }
 }
 
