@@ -100,6 +100,12 @@ TEST_F(CheckersTest, FindsALinearizableReadWithoutAQuorum) {
 }
 
 TEST_F(CheckersTest, FindsACorrectReadThatNoQuorumHasConfirmed) {
+  // The cluster time is that of the last entry only when it is appended.
+  const raft::Log& log = world_.node(leader_).replica().node().log();
+  world_.clients().Begin(plan_.operations.front());
+  for (const Index last = log.last_index(); log.last_index() == last;) {
+    world_.Step();
+  }
   EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, Current()), "since it arrived");
 }
 
