@@ -506,7 +506,7 @@ class Node {
   SnapshotReceiver receiver_;
   Index covered_;                   // by the owner's durable state
   bool save_space_ = false;         // of the log
-  bool defers_compaction_ = false;  // for a follower; each heartbeat tries again
+  bool defers_compaction_ = false;  // for a follower; each timer tries again
   SnapshotView view_;
 
   WriteId last_write_;        // handed out
