@@ -22,6 +22,12 @@ class MembershipHistory {
   // The one in force when everything up to `index` is applied. REQUIRES: not before the first.
   const MembershipAt& At(Index index) const;
 
+  // An index that is committed, also if a restarted node has not been told so: a leader appends a configuration
+  // only after the previous one is committed (§4.1).
+  Index implied_commit_index() const {
+    return history_[history_.size() - (history_.size() > 1 ? 2 : 1)].index;
+  }
+
   // Whether `node` votes in any that may be in force: the one at the last index of ForgetBefore(),
   // or a later one.
   bool MayVote(NodeId node) const;

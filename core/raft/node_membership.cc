@@ -307,13 +307,16 @@ bool Node::RefuseSender(const Message& message) {
        sender->incarnation == Incarnation())) {
     claims.ToldRules(message.from, current_term(), message.rules_known);
   }
-  if (origin_since_ == Term() && committed_membership().membership.origin != Origin()) {
+  // The commit index is not stored. Without this, another cluster's leader could replace a restarted node's whole log.
+  const Index commit_index = std::max(commit_index_, history_.implied_commit_index());
+  const Membership& committed = history_.At(commit_index).membership;
+  if (origin_since_ == Term() && committed.origin != Origin()) {
     origin_since_ = current_term();
   }
   const OwnCluster own{.self = config_.id,
                        .history = history_,
                        .log = log_,
-                       .commit_index = commit_index_,
+                       .commit_index = commit_index,
                        .term = current_term(),
                        .leader = leader(),
                        .origin_since = origin_since_};
@@ -343,7 +346,6 @@ bool Node::RefuseSender(const Message& message) {
       return member != nullptr && member->incarnation != Incarnation() &&
              member->incarnation != message.incarnation;
     };
-    const Membership& committed = committed_membership().membership;
     if (is_another(committed.Find(message.from))) {
       return refuse(Refused::Reason::kOtherIncarnation);
     }

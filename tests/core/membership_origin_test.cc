@@ -242,6 +242,36 @@ TEST(MeetingTest, NorAMemberThatHasJustStarted) {
   EXPECT_EQ(cluster.node(2).WhyItWaits(), "");
 }
 
+// The other members have lost their data and bootstrapped again. One of them is no longer in the survivor's
+// latest configuration, and the survivor has no checkpoint to tell it what was committed.
+TEST(MeetingTest, ARestartedSurvivorKeepsItsLog) {
+  RaftCluster cluster(3, WithFiles(200));
+  cluster.Elect(2);
+  cluster.Run(Seconds(1));
+  ASSERT_TRUE(cluster.Propose(2, "acknowledged").has_value());
+  const MembershipChange removal = {.standings = {{{1}, Standing::kNone}}};
+  ASSERT_TRUE(std::holds_alternative<LogPosition>(
+      cluster.node(2).ChangeMembership(removal, cluster.now())));
+  cluster.Run(Seconds(1));
+  cluster.Restart(2);
+  ASSERT_EQ(cluster.node(2).commit_index(), Index());
+  ASSERT_EQ(cluster.node(2).membership().membership.Find({1}), nullptr);
+  const LogPosition last = cluster.node(2).log().last();
+
+  const Term term = cluster.node(2).current_term().Next();
+  cluster.Receive({.cluster = {1},
+                   .from = {1},
+                   .to = {2},
+                   .incarnation = {101},
+                   .term = term,
+                   .body = AppendEntries{.previous = {}, .entries = Entries(1, {term.value})},
+                   .state = {},
+                   .origin = {},
+                   .rules_known = kRulesKnown});
+  EXPECT_EQ(cluster.node(2).log().last(), last);
+  EXPECT_EQ(cluster.node(2).leader(), NodeId());
+}
+
 TEST_F(TriedAloneTest, WhoHasGoneIsNoStrangerAnyMore) {
   const auto strangers = [this] { return alone_.node(1).claims().StrangersOfLate(alone_.now()); };
   {
