@@ -119,8 +119,10 @@ Duration Window::LossTimeout(const Config& config) const {
 }
 
 Duration Window::LongestFor(std::uint64_t bytes, const Config& config) const {
+  // A lower minimum does not mean a slower link: a lost append would wait for minutes.
+  const std::uint64_t window = std::max(bytes_max_, Config().window_bytes_min);
   const std::uint64_t micros =
-      static_cast<std::uint64_t>(Aim(config).ns / 1000) * std::min(bytes, kBytesMax) / bytes_max_;
+      static_cast<std::uint64_t>(Aim(config).ns / 1000) * std::min(bytes, kBytesMax) / window;
   return Microseconds(static_cast<std::int64_t>(micros)) * 4;
 }
 

@@ -192,6 +192,11 @@ TEST_F(ProgressTest, BytesAndTimeoutsMakeItMorePatientUntilSomethingIsAnswered) 
   EXPECT_EQ(progress_.LossDeadline(config_), At(20'700));
 }
 
+TEST(WindowTest, ALowMinimumDoesNotDelayRetransmission) {
+  const Config config;
+  EXPECT_LE(Window(50).LongestFor(40'000, config), config.election_timeout);
+}
+
 TEST_F(ProgressTest, APartOfASnapshotHasTheTimeThatItsBytesNeed) {
   progress_.NeedsSnapshot(At(0));
   progress_.ReadsPart(0, At(0));
