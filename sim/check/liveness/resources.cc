@@ -41,9 +41,10 @@ void CheckUncommitted(const SimNode& node, const raft::Node& raft, std::uint64_t
 }
 
 // What the checkpoint covers is only kept for followers: for those that lag, and for those that are sent a
-// snapshot. At rest none lags.
-void CheckCovered(const SimNode& node, const raft::Config& config, const raft::Node& raft,
-                  Index checkpoint, bool rests) {
+// snapshot. A leader removes it at its first timer after they have caught up.
+void CheckCovered(const SimNode& node, Index checkpoint, bool is_after_timer) {
+  const raft::Node& raft = RaftOf(node);
+  const raft::Config& config = raft.config();
   Index base = raft.log().base().index;
   // The no-ops with which a log begins may stay: they show that its cluster is new.
   while (raft.log().base().index == Index() && base < checkpoint &&
@@ -52,8 +53,15 @@ void CheckCovered(const SimNode& node, const raft::Config& config, const raft::N
     base = base.Next();
   }
   const std::uint64_t covered = checkpoint > base ? checkpoint.value - base.value : 0;
+  const auto lacks_first_entry = [&](const auto& member) {
+    const raft::Progress* const progress = raft.progress(member.first);
+    return progress != nullptr && progress->match_index() <= base;
+  };
   const bool may_keep_more =
-      raft.keeps_log_after() == raft.log().base().index || (raft.role() == Role::kLeader && !rests);
+      raft.keeps_log_after() == raft.log().base().index ||
+      (raft.role() == Role::kLeader &&
+       (!is_after_timer ||
+        std::ranges::any_of(raft.membership().membership.members, lacks_first_entry)));
   if (covered <= config.entries_retained || !may_keep_more) {
     return Bound(node, "log entries that its checkpoint already covers", covered,
                  config.entries_retained);
@@ -66,7 +74,7 @@ void CheckCovered(const SimNode& node, const raft::Config& config, const raft::N
 }
 
 // `checkpoint` is what its state.db durably holds.
-void CheckLimits(const SimNode& node, Index checkpoint, bool rests) {
+void CheckLimits(const SimNode& node, Index checkpoint) {
   const ReplicaConfig& config = node.config();
   const Replica& replica = node.replica();
   const raft::Node& raft = replica.node();
@@ -84,7 +92,7 @@ void CheckLimits(const SimNode& node, Index checkpoint, bool rests) {
   if (node.driver().storing_state() != nullptr) {
     return;
   }
-  CheckCovered(node, config.raft, raft, checkpoint, rests);
+  CheckCovered(node, checkpoint, /*is_after_timer=*/false);
   if (replica.machine().is_applying()) {
     return;  // BoundedWorkChecker checks that one begins after this entry
   }
@@ -141,10 +149,15 @@ class SizeChecker : public Checker {
     }
   }
 
+  void DidWhatWasDue(const SimNode& node) override {
+    if (IsInCluster(node) && !node.crash_is_due() && node.driver().storing_state() == nullptr) {
+      CheckCovered(node, judge_.Checkpointed(node.id()), /*is_after_timer=*/true);
+    }
+  }
+
   void Rested(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     const Index applied = node.replica().machine().applied_index();
-    state_.grew = raft.log().last_index() > state_.highest ? node.now() : state_.grew;
     state_.highest = std::max(state_.highest, raft.log().last_index());
     state_.led = raft.role() == Role::kLeader ? raft.now() : state_.led;
     if (node.replica().pending_requests() > 0) {
@@ -157,7 +170,7 @@ class SizeChecker : public Checker {
     const bool rests = node.now() >= state_.busy + rest &&
                        context_.quiet.HasLasted(rest, node.now()) && raft.leader() != NodeId() &&
                        applied >= std::max(state_.highest, judge_.canonical().last_index());
-    CheckLimits(node, judge_.Checkpointed(node.id()), rests && node.now() >= state_.grew + rest);
+    CheckLimits(node, judge_.Checkpointed(node.id()));
     // Expired requests are dropped once they are half of all.
     const std::uint64_t requests = rests ? 0 : 2 * state_.requests_max + 1;
     const std::uint64_t uncommitted = raft.log().last_index().value - raft.commit_index().value;
@@ -233,8 +246,7 @@ class SizeChecker : public Checker {
 
   struct State {
     SimTime started;
-    SimTime busy;       // with a request, last
-    SimTime grew = {};  // its log
+    SimTime busy;  // with a request, last
     Index checkpoint;
     Instant led = {};              // last
     Index highest = {};            // in its log
