@@ -140,16 +140,14 @@ bool QuorumLacksSpace(const raft::Node& leader) {
          !LacksMajority(membership, has_space).empty();
 }
 
-bool HasTooMuchUncommitted(const SimNode& node, const kv::Command& command,
-                           const kv::Credentials& credentials) {
+std::uint64_t UncommittedBytes(const SimNode& node) {
   const raft::Log& log = RaftOf(node).log();
   std::uint64_t bytes = 0;
   for (Index index = std::max(node.driver().commit_before(), log.base().index).Next();
        index <= log.last_index(); index = index.Next()) {
     bytes += log.At(index).payload.size();
   }
-  return bytes > 0 && bytes + kv::EncodeCommand(command, credentials).size() >
-                          node.config().raft.uncommitted_bytes_max;
+  return bytes;
 }
 
 // Every refusal has a true reason, which held at some step while the request waited; and what is beyond
@@ -164,9 +162,8 @@ class RefusalChecker : public Checker {
     const Instant now = std::max(RaftOf(node).now(), node.LocalTime());
     state_.pending.insert_or_assign(
         request.id, Pending{.request = request,
-                            .step = state_.step + 1,
+                            .arrival = ArrivalAt(node),
                             .arrived = now,
-                            .version = node.replica().machine().rules(),
                             .is_invalid = IsInvalid(request, node.config().limits),
                             .finds_no_room = state_.pending.size() >=
                                                  node.config().limits.pending_requests_max ||
@@ -177,9 +174,8 @@ class RefusalChecker : public Checker {
     if (const auto* const reply = std::get_if<raft::ForwardReply>(&message.body)) {
       state_.relayed[reply->refusal] = state_.step + 1;
     } else if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
-      state_.forwards.try_emplace(
-          {message.from, forward->number},
-          Forwarded{forward->command, state_.step + 1, node.replica().machine().rules()});
+      state_.forwards.try_emplace({message.from, forward->number}, forward->command,
+                                  ArrivalAt(node));
     }
   }
 
@@ -193,16 +189,17 @@ class RefusalChecker : public Checker {
     if (found.empty() || reply->refusal == 0) {
       return;
     }
-    const auto& [bytes, step, version] = found.mapped();
+    const auto& [bytes, arrival] = found.mapped();
     kv::Credentials credentials;
     const std::optional<kv::Command> command = kv::DecodeCommand(bytes.view(), &credentials);
     const auto kind = static_cast<RefusalKind>(reply->refusal);
     const bool is_true =
-        kind == RefusalKind::kNotLeader ? std::max(state_.followed, state_.transferred) >= step
+        kind == RefusalKind::kNotLeader
+            ? std::max(state_.followed, state_.transferred) >= arrival.step
         : kind == RefusalKind::kInvalid
             ? true  // the member that has forwarded it judges that
             : (kind == RefusalKind::kOverloaded && MayReachBacklog()) ||
-                  LeaderHasReason(node, command.value(), credentials, kind, step, version);
+                  LeaderHasReason(node, command.value(), credentials, kind, arrival);
     if (!is_true) {
       Fail("refusal-reason", node, "refused a command of node ", message.to.value, " with \"",
            reply->text, "\", but that reason never held while the command waited");
@@ -257,7 +254,7 @@ class RefusalChecker : public Checker {
     const auto* read = std::get_if<Read>(&pending.request.body);
     const bool needs_no_leader = read != nullptr && read->consistency == Consistency::kSerializable;
     const bool names_another = kind == RefusalKind::kNotLeader &&
-                               state_.leader_changed < pending.step &&
+                               state_.leader_changed < pending.arrival.step &&
                                leader != RaftOf(node).leader();
     const bool is_true =
         is_response_too_large ? kind == RefusalKind::kInvalid && read != nullptr &&
@@ -278,22 +275,23 @@ class RefusalChecker : public Checker {
   }
 
  private:
+  // The node's state when a request or a forwarded command arrived.
+  struct Arrival {
+    std::uint64_t step = 0;
+    std::uint32_t version = 0;  // of the cluster, as applied
+    std::uint64_t uncommitted_bytes = 0;
+  };
   struct Pending {
     Request request;
-    std::uint64_t step = 0;  // its first
+    Arrival arrival;
     Instant arrived;
-    std::uint32_t version = 0;  // of the cluster, as applied then
     bool is_invalid = false;
     bool finds_no_room = false;  // or no time
   };
-  struct Forwarded {
-    Bytes command;
-    std::uint64_t step = 0;
-    std::uint32_t version = 0;
-  };
   struct State {
     std::map<RequestId, Pending> pending;
-    std::map<std::pair<NodeId, std::uint64_t>, Forwarded> forwards;  // by sender and number
+    // By sender and number.
+    std::map<std::pair<NodeId, std::uint64_t>, std::pair<Bytes, Arrival>> forwards;
     std::uint64_t step = 0;
     Term term;
     NodeId leader;
@@ -307,6 +305,10 @@ class RefusalChecker : public Checker {
     std::uint64_t installed = 0;
     std::map<std::uint8_t, std::uint64_t> relayed;  // by ForwardReply::refusal
   };
+
+  Arrival ArrivalAt(const SimNode& node) const {
+    return {state_.step + 1, node.replica().machine().rules(), UncommittedBytes(node)};
+  }
 
   void Observe(const raft::Node& raft) {
     const auto note = [this](std::uint64_t& last, bool holds) {
@@ -322,17 +324,20 @@ class RefusalChecker : public Checker {
     state_.term = raft.current_term();
   }
 
-  // For a command that arrived in `step`, at cluster version `version`.
   bool LeaderHasReason(const SimNode& node, const kv::Command& command,
-                       const kv::Credentials& credentials, RefusalKind kind, std::uint64_t step,
-                       std::uint32_t version) const {
+                       const kv::Credentials& credentials, RefusalKind kind,
+                       const Arrival& arrival) const {
     switch (kind) {
-      case RefusalKind::kOverloaded:
-        return HasTooMuchUncommitted(node, command, credentials);
+      case RefusalKind::kOverloaded: {
+        // A later input of the same batch may have truncated the log.
+        const std::uint64_t bytes = std::max(arrival.uncommitted_bytes, UncommittedBytes(node));
+        return bytes > 0 && bytes + kv::EncodeCommand(command, credentials).size() >
+                                node.config().raft.uncommitted_bytes_max;
+      }
       case RefusalKind::kNotReady:
-        return VersionNeededBy(command) > version;
+        return VersionNeededBy(command) > arrival.version;
       case RefusalKind::kNoSpace:
-        return AddsData(command) && state_.lacked_space >= step;
+        return AddsData(command) && state_.lacked_space >= arrival.step;
       default:
         return false;
     }
@@ -340,7 +345,7 @@ class RefusalChecker : public Checker {
 
   bool HasReason(const SimNode& node, const Pending& pending, RefusalKind kind) const {
     const raft::Node& raft = RaftOf(node);
-    const auto held = [&pending](std::uint64_t last) { return last >= pending.step; };
+    const auto held = [&pending](std::uint64_t last) { return last >= pending.arrival.step; };
     const bool is_read = std::holds_alternative<Read>(pending.request.body);
     const std::optional<kv::Command> command = CommandOf(pending.request);
     const bool administers = !is_read && !command.has_value();
@@ -349,15 +354,15 @@ class RefusalChecker : public Checker {
       const auto found = state_.relayed.find(static_cast<std::uint8_t>(refusal));
       return may_forward && found != state_.relayed.end() && held(found->second);
     };
-    if (command.has_value() && LeaderHasReason(node, *command, pending.request.credentials, kind,
-                                               pending.step, pending.version)) {
+    if (command.has_value() &&
+        LeaderHasReason(node, *command, pending.request.credentials, kind, pending.arrival)) {
       return true;
     }
     // Followers forward from cluster version 4 on.
     const bool waits =
         pending.request.waits_for_leader && !administers &&
         (is_read ? std::get<Read>(pending.request.body).consistency != Consistency::kSerializable
-                 : pending.version >= raft::kRulesWithHistory);
+                 : pending.arrival.version >= raft::kRulesWithHistory);
     switch (kind) {
       case RefusalKind::kNotLeader:
         if (waits) {
