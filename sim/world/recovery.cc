@@ -82,6 +82,13 @@ void World::CatchUp() {
       since = std::max(since, each->machine().latency.busy_until());
     }
   }
+  // A write whose forwarding was lost unnoticed keeps its place until its deadline, and there may be no other place.
+  if (const Settings& settings = plan_.settings;
+      settings.tiny_thresholds == 2 ||
+      settings.pending_requests_max < Settings().pending_requests_max) {
+    since = std::max(
+        since, SimTime{} + Microseconds(settings.fault_phase_us + settings.attempt_timeout_us));
+  }
   // Only a write shows a leader that its disk is stalled.
   static const PlannedOperation kWrite{.action = ClientAction::kDelete, .keys = {0}};
   int writes_left = HasFault(plan_, FaultKind::kDiskStall) ? 3 : 0;
