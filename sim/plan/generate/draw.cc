@@ -250,9 +250,12 @@ class FaultDraw {
   }
 
  private:
-  // Times around the election timeout are where most depends on how long something lasts.
+  // Times around a timeout are where most depends on how long something lasts.
   std::int64_t DrawLength(FaultKind kind) {
     const std::int64_t timeout = settings_.election_timeout_us;
+    if ((kind == FaultKind::kDiskStall || kind == FaultKind::kStateStall) && random_.Chance(1, 3)) {
+      return settings_.disk_stall_timeout_us + random_.Between(0, 4 * timeout);
+    }
     const std::int64_t base =
         kind == FaultKind::kCrashAll
             ? Pick(random_, {timeout / 10, timeout, 3 * timeout})
@@ -434,8 +437,10 @@ Plan Draw(std::uint64_t seed, Budget budget, const std::optional<Measured>& meas
     // or none.
     const bool damages = row.damages_files || row.is_beyond_model;
     const bool often = damages && budget == Budget::kBeyond;
+    // Few plans have a backlog limit that a stall of state.db can reach.
+    const std::uint64_t quarters = row.kind == FaultKind::kStateStall ? 3 : often ? 2 : 1;
     const bool wanted =
-        random.Chance(often ? 2 : 1, 4) && Possible(row.kind, plan.settings, victims, budget);
+        random.Chance(quarters, 4) && Possible(row.kind, plan.settings, victims, budget);
     std::int64_t mean_us = Pick(random, {1'000'000, 3'000'000, 8'000'000, 20'000'000});
     if (row.is_drill) {
       mean_us = 20'000'000;

@@ -421,8 +421,10 @@ void AddScenarios(const Random& seed, Draft& plan) {
 }
 
 void KeepMinorityFaulty(Random random, Draft& plan) {
-  static constexpr FaultKind kKinds[] = {kCrash,  kPause,     kIsolate, kOneWay,
-                                         kOneWay, kDiskStall, kCutLink, kCutLink};
+  // Partial failures are the hard ones: the node still responds to some.
+  static constexpr FaultKind kKinds[] = {kCrash,   kPause,     kIsolate,   kOneWay,
+                                         kOneWay,  kDiskStall, kDiskStall, kDiskStall,
+                                         kCutLink, kCutLink,   kCutLink};
   const Settings& settings = plan.settings;
   const bool has_lasting = std::any_of(plan.faults.begin(), plan.faults.end(),
                                        [](const Fault& fault) { return fault.lasts == kForever; });
@@ -430,7 +432,8 @@ void KeepMinorityFaulty(Random random, Draft& plan) {
     return;
   }
   const std::uint64_t members = Founders(settings);
-  const std::uint64_t count = 1 + random.Below(Minority(settings));
+  const std::uint64_t count =
+      random.Chance(1, 2) ? Minority(settings) : 1 + random.Below(Minority(settings));
   const std::uint64_t first = random.Below(members);
   const auto member = [&](std::uint64_t position) { return 1 + (first + position) % members; };
   for (std::uint64_t i = 0; i < count; ++i) {
@@ -439,6 +442,12 @@ void KeepMinorityFaulty(Random random, Draft& plan) {
                 .kind = kKinds[random.Below(std::size(kKinds))],
                 .node = member(i),
                 .lasts = kForever};
+    if (fault.kind == kCutLink && random.Chance(2, 3)) {
+      // So that the leader is the one with few links.
+      plan.Add(kTransfer,
+               std::max<std::int64_t>(0, fault.at.ns / 1000 - settings.election_timeout_us / 2),
+               fault.node);
+    }
     if (fault.kind == kOneWay) {
       const std::uint64_t alone = std::uint64_t{1} << (std::exchange(fault.node, 1) - 1);
       fault.group = random.Chance(1, 2) ? alone : (std::uint64_t{1} << settings.nodes) - 1 - alone;
@@ -450,7 +459,7 @@ void KeepMinorityFaulty(Random random, Draft& plan) {
     }
     // The last member keeps all its links.
     for (std::uint64_t j = count; fault.kind == kCutLink && j + 1 < members; ++j) {
-      if (j == count || random.Chance(1, 2)) {
+      if (j == count || random.Chance(3, 4)) {
         fault.peer = member(j);
         plan.faults.push_back(fault);
       }
