@@ -79,6 +79,7 @@ struct ExploreCommand {
   // Each replaces one of the scopes' own bounds; that of nodes only suits scopes that begin with
   // nodes that never ran.
   std::vector<std::function<void(Bounds&)>> overrides;
+  std::string override_flags;              // the same as text, each after a space
   std::uint64_t states = 200'000'000;      // of one scope
   std::uint64_t memory_megabytes = 8'192;  // of the process
   std::optional<Duration> time;            // of one processor, for each scope

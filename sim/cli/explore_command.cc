@@ -131,7 +131,8 @@ class Explorer {
       return result.progress;
     }
     PrintBroken(world, first, result);
-    absl::PrintF("to repeat   %s explore --scope %s\n", program, scope_.name);
+    absl::PrintF("to repeat   %s explore --scope %s%s\n", program, scope_.name,
+                 command_.override_flags);
     return std::nullopt;
   }
 

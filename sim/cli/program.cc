@@ -10,6 +10,7 @@
 #include <thread>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "core/tools/spelling.h"
 #include "sim/cli/commands.h"
 #include "sim/disk/vfs.h"
@@ -198,7 +199,8 @@ int Main(int argc, char** argv, const Application* application) {
       ->delimiter(',');
   explore_app->add_flag("--list", explore.list, "Print the scopes and their bounds");
   const auto bound = [&](const char* name, auto field, const char* what) {
-    const auto set = [&explore, field](const std::uint64_t& value) {
+    const auto set = [&explore, name, field](const std::uint64_t& value) {
+      absl::StrAppend(&explore.override_flags, " ", name, " ", value);
       explore.overrides.push_back([=](Bounds& bounds) { bounds.*field = value; });
     };
     return explore_app->add_option_function<std::uint64_t>(name, set, what);

@@ -417,6 +417,7 @@ absl::StatusOr<History> ReadHistory(std::istream& in, const std::string& name,
     if (header.operations > limits.operations_max) {
       Refuse("%d operations, more than %d", header.operations, limits.operations_max);
     }
+    std::vector<std::size_t> lines;  // of the operations
     while (true) {
       bytes += line.size() + 1;
       ++line_number;
@@ -429,6 +430,7 @@ absl::StatusOr<History> ReadHistory(std::istream& in, const std::string& name,
         Refuse("more than the %d operations of the header", header.operations);
       }
       history.operations.push_back(ReadOperation(Parse(line), header));
+      lines.push_back(line_number);
     }
     if (history.operations.size() != header.operations) {
       Refuse("the file ends after %d of the %d operations of the header", history.operations.size(),
@@ -436,7 +438,7 @@ absl::StatusOr<History> ReadHistory(std::istream& in, const std::string& name,
     }
     std::size_t bad = 0;
     if (const absl::Status valid = ValidateHistory(history, &bad); !valid.ok()) {
-      line_number = bad + 2;
+      line_number = bad < lines.size() ? lines[bad] : 1;
       Refuse("%s", valid.message());
     }
     return std::move(history);

@@ -266,10 +266,11 @@ void WriteArtifacts(const Finding& finding, const HuntOptions& options,
               "breaks: " + failure.property + "\n" + failure.text + "\n\n");
 
   const RunFunction run = RunThatRepeats(failure, options.run);
+  // Opened here, because the worker cannot report an exception.
+  File output = Open(finding.folder + "/output.txt", "a");
+  std::setvbuf(output.get(), nullptr, _IOLBF, BUFSIZ);  // the run may crash
+  File page = Open(finding.folder + "/story.html", "w");
   WorkerPool pool(1, options.seed_time_max, [&](std::string_view) {
-    File output = Open(finding.folder + "/output.txt", "a");
-    std::setvbuf(output.get(), nullptr, _IOLBF, BUFSIZ);  // the run may crash
-    File page = Open(finding.folder + "/story.html", "w");
     (void)RunGuarded(
         run, finding.shrunk ? finding.shrunk->plan : plan,
         {.trace = output.get(), .page = page.get(), .provenance = ProvenanceOf(plan, command)});

@@ -40,19 +40,19 @@ void Operator::Ask(FaultKind kind, NodeId node, std::uint64_t group) {
 
 void Operator::GivenUp(const SimNode& node) {
   if (settings_.repair != 0 && !node.is_another() && node.repairs() != node.has_lost_files()) {
-    Queue({.kind = FaultKind::kReplace, .node = node.id(), .repairs = true});
+    Queue({.kind = FaultKind::kReplace, .node = node.id(), .is_essential = true});
   }
 }
 
 void Operator::Heal() {
   healed_ = true;
-  std::erase_if(queue_, [](const Task& task) { return !task.repairs; });
+  std::erase_if(queue_, [](const Task& task) { return !task.is_essential; });
 }
 
 void Operator::ClearPriority() {
   for (const auto& [id, member] : judge_.committed_membership().members) {
     if (member.priority != 0 && idle()) {
-      Queue({.kind = FaultKind::kPrefer, .node = id, .repairs = true});
+      Queue({.kind = FaultKind::kPrefer, .node = id, .is_essential = true});
     }
   }
 }
@@ -71,7 +71,7 @@ void Operator::Run() {
   while (!queue_.empty()) {
     const Task task = queue_.front();
     queue_.pop_front();
-    is_essential_ = task.repairs;
+    is_essential_ = task.is_essential;
     give_up_ = process_.Now() + Microseconds(10 * settings_.election_timeout_us);
     Do(task);
   }
@@ -87,8 +87,8 @@ void Operator::Do(const Task& task) {
     case FaultKind::kJoin:
       return Add(NodeId());
     case FaultKind::kReplace:
-      return task.repairs && node(task.node).repairs() ? Rejoin(node(task.node))
-                                                       : Add(Removable(task.node));
+      return task.is_essential && node(task.node).repairs() ? Rejoin(node(task.node))
+                                                            : Add(Removable(task.node));
     case FaultKind::kLeave:
       return client_.Remove(Removable(task.node));
     case FaultKind::kPromote:
@@ -99,7 +99,7 @@ void Operator::Do(const Task& task) {
     case FaultKind::kDemote:
       return client_.Demote(task.node);
     case FaultKind::kPrefer:
-      return client_.SetPriority(task.node, /*clears=*/task.repairs);
+      return client_.SetPriority(task.node, /*clears=*/healed_);
     case FaultKind::kReshape:
       return client_.Reshape(task.group);
     case FaultKind::kMove:

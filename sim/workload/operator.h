@@ -56,7 +56,7 @@ class Operator final : public NodeListener {
     FaultKind kind;
     NodeId node;  // that it names
     std::uint64_t group = 0;
-    bool repairs = false;
+    bool is_essential = false;  // Heal() does not end it
   };
 
   void Queue(const Task& task);
@@ -90,7 +90,7 @@ class Operator final : public NodeListener {
 
   std::deque<Task> queue_;
   bool is_busy_ = false;
-  bool is_essential_ = false;  // the current task: Heal() does not end it
+  bool is_essential_ = false;  // the current task
   Instant give_up_;            // the current request
   NodeId next_spare_;          // beyond the last machine if none is left
   std::set<NodeId> added_in_doubt_;

@@ -164,6 +164,9 @@ TEST(HistoryFileTest, WhatIsWrongIsSaidWithFileAndLine) {
       {header +
            R"({"client":1,"op":"get","status":"ok","key":"k","result":null,"call":3,"return":2})",
        "h.jsonl:2: return 2 before call 3"},
+      {header + "\n" +
+           R"({"client":1,"op":"get","status":"ok","key":"k","result":null,"call":3,"return":2})",
+       "h.jsonl:3: return 2 before call 3"},
       {header +
            R"({"client":1,"op":"get","status":"ok","key":"k","result":null,"call":1,"return":null})",
        "h.jsonl:2: the outcome is ok, yet it never returned"},
