@@ -86,7 +86,7 @@ Task<> SelectMany(const History& history, const Range& range, Work& work, RangeR
   const Choice choice = co_await Choose(history, range, work);
   result->count = choice.count;
   result->more = choice.more;
-  co_await work.Reserve(choice.bytes);
+  co_await work.Reserve(choice.bytes, choice.keys.size());
   result->found.reserve(choice.keys.size());
   for (const Key* key : choice.keys) {
     co_await work.Pause();

@@ -93,15 +93,19 @@ class Work {
   // The keys and values that the task holds, or is about to.
   void Hold(std::uint64_t bytes) { bytes_ += bytes; }
   void Release(std::uint64_t bytes) { bytes_ -= bytes; }
-  Suspension Reserve(std::uint64_t bytes) {
+  // `key_values` is the number of KeyValue objects that the bytes will be in.
+  Suspension Reserve(std::uint64_t bytes, std::uint64_t key_values = 0) {
     Hold(bytes);
-    return {this, bytes_ >= limits_.large_bytes ? State::kReserving : State::kRunning};
+    key_values_ += key_values;
+    return {this, memory_bytes() >= limits_.large_bytes ? State::kReserving : State::kRunning};
   }
 
   // ---- For its owner
 
   State state() const { return state_; }
   std::uint64_t bytes() const { return bytes_; }
+  // With each KeyValue, its two allocations and its entry among the missing values.
+  std::uint64_t memory_bytes() const { return bytes_ + key_values_ * 200; }
   // Since the last call.
   Effort TakeEffort() { return std::exchange(effort_, {}); }
   // Runs the task until TakeEffort() would return `slice` units. REQUIRES: it has paused; !is_loading().
@@ -127,6 +131,7 @@ class Work {
   std::uint64_t slice_ = kUnlimited;
   Effort effort_;
   std::uint64_t bytes_ = 0;
+  std::uint64_t key_values_ = 0;
   State state_ = State::kRunning;
   std::coroutine_handle<> paused_;
 

@@ -391,14 +391,17 @@ bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& runni
   const std::uint64_t bytes_max = std::max(response_bytes_max_, kv::kReplyBytesMax);
   kv::Work& work = running.work;
   while (work.state() == kv::Work::State::kReserving || work.is_loading()) {
-    if (work.bytes() > bytes_max) {
+    // Pages of one revision need the history.
+    const bool needs_pages = running.oldest && awaited.read.memory_bytes_max != 0 &&
+                             work.memory_bytes() > awaited.read.memory_bytes_max;
+    if (work.bytes() > bytes_max || needs_pages) {
       Finish(id,
              TooLarge("the request returns or sorts more than " + std::to_string(bytes_max) +
                       " bytes: use a limit or a smaller range"),
              requests);
       return false;
     }
-    if (!budget_.Admit(id, LaneOf(awaited), work.bytes())) {
+    if (!budget_.Admit(id, LaneOf(awaited), work.memory_bytes())) {
       return false;
     }
     if (work.is_loading()) {
@@ -430,8 +433,8 @@ void WaitingReads::Settle(RequestId id, const AwaitsRead& awaited, std::unique_p
            TooLarge("the response would have " + std::to_string(bytes) + " bytes; the limit is " +
                     std::to_string(response_bytes_max_)),
            requests);
-  } else if (budget_.Admit(id, LaneOf(awaited), bytes)) {
-    budget_.Shrink(id, bytes);
+  } else if (budget_.Admit(id, LaneOf(awaited), running->work.memory_bytes())) {
+    budget_.Shrink(id, running->work.memory_bytes());
     if (awaited.client != 0 && budget_.Holds(id)) {
       requests.Answer(id, std::move(running->result), /*is_counted=*/true);
     } else {

@@ -38,6 +38,10 @@ ServiceLimits DrawServiceLimits(const Settings& settings, Random random) {
   if (settings.own_limits >= 2 && random.Child(1).Chance(1, 2)) {
     limits.window_bytes = 200;  // so that a slow client reaches the limits of watches
   }
+  // Only the clients of such plans expect that a compaction may interrupt a range.
+  if (settings.reply_bytes_max < Settings().reply_bytes_max && random.Child(2).Chance(1, 2)) {
+    thresholds.streamed_range_bytes = 500;
+  }
   if (settings.tiny_thresholds == 0) {
     return limits;
   }

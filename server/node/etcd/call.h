@@ -110,6 +110,7 @@ template <class Response>
 class ReplicaCall final : public EtcdCall {
  public:
   bool takes_long() const override { return hold.bytes() >= AnswerBytes::kLarge; }
+  bool blocks_others() const override { return hold.is_contended(); }
 
   void Complete() override {
     if (!reply) {
@@ -168,6 +169,9 @@ rpc::Method Batcher::Unary(Method method,
     call->why_failed = asked->why_failed;
     call->encode_with_tail = std::move(asked->encode_with_tail);
     call->if_too_large = call->has_flow_control ? std::move(asked->if_too_large) : nullptr;
+    if (call->if_too_large != nullptr) {
+      std::get<Read>(asked->body).memory_bytes_max = context_.thresholds.streamed_range_bytes;
+    }
     Dispatcher::ClientRequest request{.body = std::move(asked->body),
                                       .deadline = call->deadline,
                                       .done = nullptr,

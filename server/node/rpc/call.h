@@ -173,6 +173,8 @@ class Call {
   virtual void Complete() {}
   // Whether Complete() takes so long that other answers must not wait for it.
   virtual bool takes_long() const { return false; }
+  // Whether other clients wait for the memory of its response.
+  virtual bool blocks_others() const { return false; }
 
   // Gives the call back to where it came from.
   static void Return(std::unique_ptr<Call> call) {

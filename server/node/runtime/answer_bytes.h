@@ -19,6 +19,7 @@ class AnswerBytes {
     explicit Counter(std::shared_ptr<Counter> of) : whole(std::move(of)) {}
     const std::shared_ptr<Counter> whole;
     std::atomic<std::uint64_t> bytes = 0;
+    std::atomic<bool> is_contended = false;
   };
 
  public:
@@ -43,6 +44,8 @@ class AnswerBytes {
     }
 
     std::uint64_t bytes() const { return bytes_; }
+    // Whether other clients wait for such bytes.
+    bool is_contended() const { return counted_ != nullptr && counted_->is_contended; }
     // Expires with the hold.
     std::weak_ptr<void> Observe() { return life_ = std::make_shared<bool>(); }
 
@@ -66,6 +69,8 @@ class AnswerBytes {
     }
     return {counted_, bytes};
   }
+
+  void SetContended(bool is_contended) { counted_->is_contended = is_contended; }
 
   // What counts now.
   std::uint64_t counted() const { return counted_->bytes; }

@@ -46,6 +46,8 @@ struct ServiceThresholds {
   std::uint64_t scan_first_keys = 10;
   std::uint64_t scan_keys = 1024;
   std::uint64_t scan_bytes = 1 << 20;
+  // A range that would take more memory is streamed. 0: only one that exceeds the limit of a response.
+  std::uint64_t streamed_range_bytes = 0;
   // Renewals of one keep-alive stream that are in flight. Later ones wait.
   std::size_t renewals_in_flight = 500;
   // Of a snapshot in one message, as etcd sends it.
