@@ -143,6 +143,7 @@ void Replica::Cancel(RequestId id, Instant now) { impl_->Cancel(id, now); }
 bool Replica::MayBeStuck(RequestId id) const { return impl_->MayBeStuck(id); }
 void Replica::ResponseTaken(RequestId id) { impl_->ResponseTaken(id); }
 bool Replica::awaits_taken_responses() const { return impl_->awaits_taken_responses(); }
+bool Replica::has_starved_read() const { return impl_->has_starved_read(); }
 bool Replica::is_applying() const { return impl_->is_applying(); }
 bool Replica::may_require_auth() const { return impl_->MayRequireAuth(); }
 void Replica::DiskHas(const DiskSpace& space, Instant now) { impl_->DiskHas(space, now); }

@@ -187,6 +187,10 @@ struct Status {
   std::string waits;
   // `summary` may be older than what this member had applied before its start (core/replica/replay.h).
   bool is_replaying = false;
+  // It has acknowledged no entry for disk_stall_timeout, because of its log or of its checkpoint.
+  bool is_disk_stalled = false;
+  // Writes through it have waited for a checkpoint for that long.
+  bool is_checkpoint_stalled = false;
   // How the members' data is known to differ. Empty if it is not.
   std::string inconsistency;
   // What data may still take before this node is short of space (DiskReserve::left()).
@@ -263,6 +267,8 @@ class Replica {
   // awaits_taken_responses(), and otherwise before the next large read.
   void ResponseTaken(RequestId id);
   bool awaits_taken_responses() const;
+  // Whether a read waits for memory although its client holds none.
+  bool has_starved_read() const;
 
   // What room there is on the node's disk. To be told at least a few times a second, and with each
   // Persisted().

@@ -199,6 +199,7 @@ class Replica::Impl {
 
   void ResponseTaken(RequestId id) { reads_.ResponseTaken(id); }
   bool awaits_taken_responses() const { return reads_.budget().has_waiting(); }
+  bool has_starved_read() const { return reads_.budget().has_starved_lane(); }
   bool is_applying() const { return applied() < node_.appliable_index(); }
   bool MayRequireAuth() const {
     return machine_.auth().is_enabled() || replay_.MayEnableAuth(machine_, node_.log());
@@ -262,6 +263,9 @@ class Replica::Impl {
     status.cache_bytes = machine_.cache().bytes();
     status.loaded_values = loads_.loaded_values();
     status.is_replaying = !replay_.is_done();
+    status.is_disk_stalled = node_.DiskStalls();
+    status.is_checkpoint_stalled =
+        now - std::min(now, has_backlog_since_) >= config_.raft.disk_stall_timeout;
     if (node_.ConflictsWithLeader()) {
       status.inconsistency = "this member has committed entries that its leader does not have";
     } else if (digests_.disputed() != Index()) {
@@ -451,6 +455,7 @@ class Replica::Impl {
   // Durable, but reported to node_ only when the checkpoint in flight completes.
   std::optional<WriteId> withheld_write_;
   Instant blocks_writes_since_ = Instant::Never();
+  Instant has_backlog_since_ = Instant::Never();
 
   std::optional<std::string> cannot_apply_;
   std::optional<std::string> diverged_;  // why nothing here can be trusted

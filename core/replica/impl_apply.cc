@@ -69,6 +69,7 @@ void Replica::Impl::ReleaseHeld() {
     }
     forwarding_.Proceed(node_, requests_);
   }
+  has_backlog_since_ = HasBacklog() ? std::min(has_backlog_since_, node_.now()) : Instant::Never();
   if (BlocksWrites()) {
     blocks_writes_since_ = std::min(blocks_writes_since_, node_.now());
     return;

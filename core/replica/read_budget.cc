@@ -73,6 +73,11 @@ void ReadBudget::Release(RequestId id) {
   bytes_ += CountedBytesOf(lane.client);
 }
 
+bool ReadBudget::has_starved_lane() const {
+  return std::any_of(waiting_.begin(), waiting_.end(),
+                     [this](const auto& each) { return BytesOf(each.first) == 0; });
+}
+
 std::uint64_t ReadBudget::BytesOf(const Lane& lane) const {
   const auto found = bytes_of_.find(lane);
   return found == bytes_of_.end() ? 0 : found->second;
@@ -84,7 +89,7 @@ std::uint64_t ReadBudget::CountedBytesOf(std::uint64_t client) const {
 
 bool ReadBudget::HasRoomFor(const Lane& lane, std::uint64_t bytes) const {
   if (BytesOf(lane) == 0 && bytes <= bytes_max_ / 4) {
-    return bytes_ < 2 * bytes_max_;
+    return bytes_ < (lane.is_get ? 3 : 2) * bytes_max_;
   }
   return bytes_ < bytes_max_ && CountedBytesOf(lane.client) < half();
 }

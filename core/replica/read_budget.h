@@ -1,7 +1,7 @@
 // Bounds the memory of large reads, from when their values are loaded until their clients have the responses.
 // A read that does not fit waits. Clients take turns, and none holds more than half of the budget.
 // Clients that do not take their responses can use all of it, so as much again is kept for one modest read of each
-// other client, and for one get of each client: a get does not wait behind lists.
+// other client, and as much again for one get of each client: a get does not wait behind lists.
 
 #ifndef LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
 #define LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
@@ -44,6 +44,8 @@ class ReadBudget {
 
   bool Holds(RequestId id) const { return admitted_.contains(id); }
   bool has_waiting() const { return !waiting_.empty(); }
+  // Whether a read waits only because of other lanes.
+  bool has_starved_lane() const;
   std::size_t size() const { return admitted_.size() + waiting_.size(); }
 
  private:

@@ -33,6 +33,22 @@ TEST_F(ReadBudgetTest, OneGetAtATimePassesTheListsOfItsClient) {
   EXPECT_EQ(budget_.Next(requests_), std::nullopt);
 }
 
+TEST_F(ReadBudgetTest, AGetPassesTheListsOfAnyNumberOfClients) {
+  for (std::uint64_t client = 1; client <= 20; ++client) {
+    Admit(client, {.client = client}, 250);
+  }
+  EXPECT_TRUE(Admit(21, {.client = 21, .is_get = true}, 20));
+}
+
+TEST_F(ReadBudgetTest, ALaneStarvesOnlyBehindOthers) {
+  ASSERT_TRUE(Admit(1, {.client = 1}, 600));
+  ASSERT_FALSE(Admit(2, {.client = 1}, 600));
+  ASSERT_TRUE(Admit(3, {.client = 2}, 600));
+  EXPECT_FALSE(budget_.has_starved_lane());
+  ASSERT_FALSE(Admit(4, {.client = 3}, 600));
+  EXPECT_TRUE(budget_.has_starved_lane());
+}
+
 TEST_F(ReadBudgetTest, OneClientCannotTakeAllOfTheSmallestBudget) {
   budget_ = ReadBudget(2, 1);
   ASSERT_TRUE(Admit(1, {.client = 1}, 100));

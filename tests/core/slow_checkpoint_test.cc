@@ -71,8 +71,11 @@ TEST_F(SlowCheckpointTest, AFollowerAcknowledgesNothingBeyondTwiceTheBacklog) {
   cluster_.Run(Seconds(6));
   EXPECT_LE(applied(follower_), before + 6);
   EXPECT_TRUE(std::get<Refusal>(cluster_.Ask(follower_, Read{.keys = {"c"}})).is_disk_stalled);
+  const auto status = [this] { return cluster_.replica(follower_).GetStatus(cluster_.now()); };
+  EXPECT_TRUE(status().is_disk_stalled && status().is_checkpoint_stalled);
   cluster_.FinishCheckpoints(follower_);
   cluster_.Run(Seconds(2));
+  EXPECT_FALSE(status().is_disk_stalled || status().is_checkpoint_stalled);
   EXPECT_EQ(applied(follower_), applied(leader_));
 }
 

@@ -89,11 +89,54 @@ def a_follower_with_a_stalled_log_sends_its_clients_away(programs):
         nodes.wait('node 1 serves again', lambda: nodes.get(1, 'k') == 'v')
 
 
+def a_follower_with_a_stalled_checkpoint_reports_it_and_ends_its_watches(programs):
+    with Nodes(3, programs) as nodes:
+        for node in MEMBERS:
+            nodes.start(node, MEMBERS, timing=FLAGS)
+        nodes.put('k', 'v')
+        nodes.stop(1)
+        leader = nodes.leader()
+        nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', 'delay_exit=300000000:when=3+', '1/state.db-wal'), FLAGS)
+        nodes.wait('node 1 serves', lambda: nodes.get(1, 'k') == 'v')
+        try:
+            with post(nodes, 1, 'watch', {'create_request': {'key': b64encode(b'k').decode()}}) as watch:
+                assert json.loads(watch.readline())['result']['created']
+                for number in range(2 * PUTS):
+                    put(nodes, leader, f'other{number}')
+                assert 'disk is stalled' in watch.readline().decode()
+            assert not nodes.ctl(1, 'status')['nodes'][0]['healthy']
+            assert 'disk-stalled' in json.dumps(nodes.ctl(1, 'doctor', timeout='10s'))
+            nodes.wait('a warning', lambda: 'event=disk-stalled' in nodes.log(1))
+        finally:
+            os.kill(tracer_of(nodes, 1), signal.SIGKILL)  # ends the delay
+        nodes.wait('node 1 is healthy again', lambda: nodes.ctl(1, 'status')['nodes'][0]['healthy'])
+
+
+def a_follower_with_slow_syncs_gets_no_snapshot(programs):
+    flags = ['--entries-retained', '2', '--checkpoint-entries', '5', '--election-timeout-ms', '3000']
+    with Nodes(3, programs) as nodes:
+        for node in MEMBERS:
+            nodes.start(node, MEMBERS, timing=flags)
+        nodes.put('k', 'v')
+        nodes.stop(1)
+        leader = nodes.leader()
+        nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', 'delay_exit=100000', '1/log.db-entries'), flags)
+        nodes.wait('node 1 serves', lambda: nodes.get(1, 'k') == 'v')
+        snapshots = nodes.log(1).count('event=snapshot-installed')
+        for number in range(PUTS):
+            put(nodes, leader, f'other{number}')
+        nodes.put('k', 'last')
+        nodes.wait('node 1 has caught up', lambda: nodes.get(1, 'k') == 'last')
+        assert nodes.log(1).count('event=snapshot-installed') == snapshots
+
+
 def main():
     programs = os.path.abspath(sys.argv[1])
     return run_tests({test.__name__: lambda test=test: test(programs)
                       for test in (writes_through_a_follower_survive_a_stalled_checkpoint,
-                                   a_follower_with_a_stalled_log_sends_its_clients_away)})
+                                   a_follower_with_a_stalled_log_sends_its_clients_away,
+                                   a_follower_with_a_stalled_checkpoint_reports_it_and_ends_its_watches,
+                                   a_follower_with_slow_syncs_gets_no_snapshot)})
 
 
 if __name__ == '__main__':

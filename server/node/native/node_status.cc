@@ -177,6 +177,7 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   const std::string claim = node.directory->claim();
   response.set_other_cluster(!claim.empty() || BelongingOf(settings, status) != Belonging::kToThem);
   response.set_replaying(status.is_replaying);
+  response.set_disk_stalled(status.is_disk_stalled || status.is_checkpoint_stalled);
   response.set_inconsistent(!status.inconsistency.empty());
   response.set_client_tls(settings.clients_use_tls());
   response.set_peer_tls(settings.peers_use_tls());

@@ -206,6 +206,14 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
       troubles.push_back({"", DescribeStranger(settings, status, links, id)});
     }
   }
+  if (status.is_disk_stalled || status.is_checkpoint_stalled) {
+    troubles.push_back(
+        {"disk-stalled",
+         absl::StrCat(
+             status.is_checkpoint_stalled ? "a checkpoint of state.db" : "a write to the log",
+             " has not completed within disk-stall-timeout-ms: check the disk of ",
+             settings.data_dir)});
+  }
   std::vector<NodeId> outdated;
   for (const PeerStatus& peer : status.peers) {
     if (peer.is_outdated) {

@@ -74,9 +74,7 @@ void HealthMonitor::LookAtLeader() {
     LookAtSessions(*status);
     LookForTroubles(*status);
   }
-  const bool stalled = status && status->role != Role::kLeader &&
-                       node_.dispatcher->log_syncs().InFlight(node_.Now()) >=
-                           node_.settings->core.raft.disk_stall_timeout;
+  const bool stalled = status && status->role != Role::kLeader && status->is_disk_stalled;
   if (std::exchange(stalled_, stalled) != stalled) {
     callbacks_.set_stalled(stalled);
   }

@@ -102,7 +102,7 @@ std::string ToJson(const NodeAnswer& answer) {
       .Text("cluster_id", std::to_string(status.cluster_id()))
       .Text("role", RoleName(status.role()))
       .Bool("healthy", status.leader_id() != 0 && !status.other_cluster() &&
-                           !status.inconsistent() && !status.replaying())
+                           !status.inconsistent() && !status.replaying() && !status.disk_stalled())
       .Number("term", status.term())
       .Number("leader_id", status.leader_id())
       .Text("leader_address", status.leader_address())
@@ -160,6 +160,7 @@ std::string DescribeHealth(const v1::StatusResponse& status) {
                              : status.inconsistent()   ? "inconsistent"
                              : status.leader_id() == 0 ? "no leader"
                              : status.replaying()      ? "replaying"
+                             : status.disk_stalled()   ? "disk stalled"
                              : status.no_space()       ? "no space"
                                                        : "healthy";
   const char* const encrypted = status.client_tls() && status.peer_tls() ? ", TLS"

@@ -40,6 +40,11 @@ void CheckLogSyncs(const v1::StatusResponse& status, Findings* found) {
                       absl::StrCat("a log sync of node ", id, " has been in flight for ",
                                    FormatDuration(in_flight), ", so it acknowledges no write"),
                       next_step});
+  } else if (status.disk_stalled()) {
+    found->push_back(
+        {&findings::kDiskStalled, id,
+         absl::StrCat("the disk of node ", id, " has blocked writes for disk-stall-timeout-ms"),
+         next_step});
   } else if (median >= kSlowLogSync) {
     found->push_back({&findings::kSlowDisk, id,
                       absl::StrCat("the recent log syncs of node ", id, " took a median of ",
