@@ -33,15 +33,33 @@ void PrintPlanInBrief(const Plan& plan) {
       OwnApplicationOf(plan) != nullptr ? "" : " on " + std::to_string(settings.keys) + " keys";
   absl::PrintF("clients     %d, %d operations%s\n", settings.clients, plan.operations.size(), keys);
   std::map<FaultKind, std::size_t> counts;
+  std::size_t late = 0;
   for (const Fault& fault : plan.faults) {
-    ++counts[fault.kind];
+    ++(fault.at <= SimTime{} + Microseconds(settings.fault_phase_us) ? counts[fault.kind] : late);
   }
   std::string faults;
   for (const auto& [kind, count] : counts) {
     faults += (faults.empty() ? "" : ", ") + std::to_string(count) + " " + RowOf(kind).name;
   }
-  absl::PrintF("faults      for %.1f s: %s\n", static_cast<double>(settings.fault_phase_us) / 1e6,
-               faults.empty() ? "none" : faults);
+  absl::PrintF("faults      for %.1f s: %s%s\n", static_cast<double>(settings.fault_phase_us) / 1e6,
+               faults.empty() ? "none" : faults,
+               late == 0 ? "" : absl::StrFormat("; %d later ones are ignored", late));
+}
+
+// What a run that has passed says about progress.
+std::string DescribeLivenessPhase(const Plan& plan, const ProbeCounts& probes) {
+  const SimTime begin = LivenessLoadBegins(plan.settings);
+  if (plan.operations.empty() || plan.operations.back().at < begin) {
+    return absl::StrFormat("not checked: no operation is planned at %.1f s or later",
+                           InSeconds(begin - SimTime{}));
+  }
+  const bool has_lasting =
+      std::ranges::any_of(plan.faults, [](const Fault& fault) { return fault.lasts == kForever; });
+  return probes.Of(Probe::kLivenessPhaseBegan) == 0          ? "not checked: no quorum was left"
+         : probes.Of(Probe::kLivenessPhaseBesideFaults) != 0 ? "checked beside lasting faults"
+         : has_lasting
+             ? "checked without the lasting faults (docs/simulator/model.md says when they end)"
+             : "checked";
 }
 
 void PrintOperations(const ClientCounts& operations) {
@@ -166,6 +184,9 @@ int Run(const RunCommand& command, const std::string& program) {
   }
   if (!has_application) {
     PrintOperations(result.operations);
+  }
+  if (!has_application && !result.failure.has_value() && !result.cut_off) {
+    absl::PrintF("liveness    %s\n", DescribeLivenessPhase(plan, result.probes));
   }
   PrintResult(result);
   PrintProbes(result.probes);

@@ -28,12 +28,17 @@ lockstep-plan 1
 origin seed=17 beyond=0
 seed 4
 set nodes 3
+set fault_phase_us 8000000
 clock node=1 offset=12.5 drift_ppm=-30
 at 1.25 crash node=leader for=0.4
 at 2 partition group=1,3 for=5
 op 0.9 client=0 put keys=4
 op 2.1 client=1 get keys=0,4 consistency=bounded max_age=1.5
+op 11 client=0 put keys=4
 ```
+
+Only operations that come five election timeouts after `fault_phase_us`, or later, run in the
+[liveness phase](simulator/model.md#phases-of-a-run). The `liveness` line of `run` says whether it took place.
 
 | line | meaning |
 |---|---|
@@ -69,7 +74,7 @@ constexpr char kOperations[] = R"(
 ## Operations
 
 `keys` is a list of key numbers. A read may have `consistency=linearizable`, `lease`, `serializable`, or `bounded` with
-`max_age=TIME`. A script draws its requests during the run.
+`max_age=TIME`. A script draws its requests during the run, and its key is only a placeholder.
 
 | operation | keys | what the client does |
 |---|---|---|
