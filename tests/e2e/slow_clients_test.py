@@ -20,6 +20,7 @@ from nodes import TIMING, Nodes, run_tests
 
 CEILING_MIB = 256
 KEYS = 10_000
+PAGE = 3_000  # such a list is not streamed
 VALUE = random.Random(1).randbytes(100_000)
 LISTS = 8
 REQUEST_TIMEOUT_S = 7
@@ -44,11 +45,11 @@ class Member:
         return Client(self.messages, self.nodes.client[1],
                       **{'grpc.max_receive_message_length': -1, 'grpc.http2.bdp_probe': 0})
 
-    def start_list(self, client):
+    def start_list(self, client, limit=PAGE):
         """The client receives the response only when the result is iterated."""
         method = client.channel.unary_stream('/etcdserverpb.KV/Range', lambda request: request.SerializeToString(),
                                              self.etcd.RangeResponse.FromString)
-        return method(self.etcd.RangeRequest(key=b'k/', range_end=b'k0'), timeout=300)
+        return method(self.etcd.RangeRequest(key=b'k/', range_end=b'k0', limit=limit), timeout=300)
 
     def wait_for_pending(self, count):
         self.nodes.wait(f'{count} pending requests',
@@ -60,9 +61,9 @@ def peak_mib(nodes):
     return int(status.split('VmHWM:')[1].split()[0]) >> 10
 
 
-def read_all(lists):
+def read_all(lists, keys=PAGE):
     with ThreadPoolExecutor(len(lists)) as pool:
-        assert list(pool.map(lambda call: len(next(call).kvs), lists)) == [KEYS] * len(lists)
+        assert list(pool.map(lambda call: len(next(call).kvs), lists)) == [keys] * len(lists)
 
 
 def a_get_passes_lists_and_they_wait_until_their_deadline(member):
@@ -89,9 +90,25 @@ def a_read_ends_when_its_client_has_left(member):
 
 def concurrent_lists_stay_within_the_memory_ceiling(member):
     clients = [member.connect() for _ in range(LISTS)]
-    read_all([member.start_list(client) for client in clients])
+    for keys in (PAGE, KEYS):
+        read_all([member.start_list(client, keys) for client in clients], keys)
     print(f'# peak {peak_mib(member.nodes)} MiB')
     assert peak_mib(member.nodes) < CEILING_MIB
+
+
+def reads_succeed_although_many_others_do_not_read(member):
+    others = [member.connect() for _ in range(12)]
+    unread = [member.start_list(other, 500) for other in others for _ in range(3)]
+    with member.connect() as client:
+        read = client.unary('/etcdserverpb.KV/Range', member.etcd.RangeResponse)
+        unread[0].initial_metadata()
+        time.sleep(1)
+        assert read(member.etcd.RangeRequest(key=b'large'), timeout=40).kvs[0].value == VALUE
+        # Without the reset of blocking responses, it would wait for 60 s.
+        assert len(read(member.etcd.RangeRequest(key=b'k/', range_end=b'k0', limit=500), timeout=40).kvs) == 500
+    for call in unread:
+        call.cancel()
+    member.wait_for_pending(0)
 
 
 def a_watch_gets_its_events_although_others_do_not_read(member):
@@ -113,7 +130,7 @@ def a_watch_gets_its_events_although_others_do_not_read(member):
     member.nodes.wait('a stalled stream is reset', lambda: any(stream.done() for stream in stalled))
 
 
-def all_that_was_accepted_is_deleted_within_the_ceiling(programs, messages):
+def all_that_was_accepted_is_read_and_deleted_within_the_ceiling(programs, messages):
     etcd = messages['etcd.rpc']
     flags = [*TIMING, '--memory-bytes-max', f'{CEILING_MIB}MiB']
     with Nodes(1, programs) as nodes:
@@ -130,6 +147,14 @@ def all_that_was_accepted_is_deleted_within_the_ceiling(programs, messages):
             except grpc.RpcError as error:
                 assert 'space' in error.details(), error.details()
             filled = peak_mib(nodes)
+
+            def list_all(_):
+                with Client(messages, nodes.client[1], **{'grpc.max_receive_message_length': -1}) as reader:
+                    read = reader.unary('/etcdserverpb.KV/Range', etcd.RangeResponse)
+                    return len(read(etcd.RangeRequest(key=b'k/', range_end=b'k0'), timeout=120).kvs)
+            with ThreadPoolExecutor(3) as pool:
+                assert list(pool.map(list_all, range(3))) == [keys] * 3
+            listed = peak_mib(nodes)
             delete = client.unary('/etcdserverpb.KV/DeleteRange', etcd.DeleteRangeResponse)
             assert delete(etcd.DeleteRangeRequest(key=b'k/', range_end=b'k0'), timeout=120).deleted == keys > 400_000
         deleted = peak_mib(nodes)
@@ -137,7 +162,8 @@ def all_that_was_accepted_is_deleted_within_the_ceiling(programs, messages):
         nodes.start(1, [1], timing=flags)
         nodes.put('after', '')
         time.sleep(3)
-        print(f'# {keys} keys; peak MiB: {filled} filled, {deleted} deleted, {peak_mib(nodes)} restarted')
+        print(f'# {keys} keys; peak MiB: {filled} filled, {listed} listed, {deleted} deleted, '
+              f'{peak_mib(nodes)} restarted')
         assert max(deleted, peak_mib(nodes)) < CEILING_MIB
 
 
@@ -146,9 +172,10 @@ def main():
     with tempfile.TemporaryDirectory() as directory, Nodes(1, programs) as nodes:
         member = Member(nodes, generate(root, directory))
         tests = (concurrent_lists_stay_within_the_memory_ceiling, a_get_passes_lists_and_they_wait_until_their_deadline,
-                 a_read_ends_when_its_client_has_left, a_watch_gets_its_events_although_others_do_not_read)
+                 a_read_ends_when_its_client_has_left, reads_succeed_although_many_others_do_not_read,
+                 a_watch_gets_its_events_although_others_do_not_read)
         cases = {test.__name__: lambda test=test: no_failed_call(lambda: test(member)) for test in tests}
-        large_delete = all_that_was_accepted_is_deleted_within_the_ceiling
+        large_delete = all_that_was_accepted_is_read_and_deleted_within_the_ceiling
         return run_tests({**cases, large_delete.__name__: lambda: large_delete(programs, member.messages)})
 
 

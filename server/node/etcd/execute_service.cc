@@ -29,6 +29,7 @@ bool IsOfEtcdApi(const kv::TransactionResult& result) {
 class ExecuteCall final : public NodeCall {
  public:
   bool takes_long() const override { return hold.bytes() >= AnswerBytes::kLarge; }
+  bool blocks_others() const override { return hold.is_contended(); }
 
   void Complete() override {
     if (!reply) {

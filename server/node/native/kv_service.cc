@@ -84,6 +84,7 @@ template <class Result, class Response>
 class KvCall final : public NodeCall {
  public:
   bool takes_long() const override { return hold.bytes() >= AnswerBytes::kLarge; }
+  bool blocks_others() const override { return hold.is_contended(); }
 
   void Complete() override {
     if (!reply) {

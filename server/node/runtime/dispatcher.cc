@@ -268,6 +268,7 @@ void Dispatcher::Publish(const Replica& replica) {
   has_leader_ = replica.node().leader() != NodeId();
   revision_ = replica.machine().revision().value;
   auth_is_enabled_ = replica.may_require_auth();
+  large_reads_.SetContended(replica.has_starved_read());
 }
 
 void Dispatcher::Accept(StoreQuery query, const Replica& replica) {

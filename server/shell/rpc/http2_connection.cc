@@ -43,6 +43,8 @@ constexpr std::size_t kReserved = 16 << 10;
 
 // A request whose rest does not come, or an answer that nobody takes.
 constexpr Duration kPauseMax = Seconds(60);
+// The same for a response whose memory other clients wait for.
+constexpr Duration kBlockingPauseMax = Seconds(3);
 
 Status Failure(absl::StatusCode code, std::string text) {
   return {.code = code, .text = std::move(text)};
@@ -152,7 +154,9 @@ void Http2Connection::Tick(Instant now) {
       stream->read_timeout = {};
       continue;
     }
-    if (now - stream->moved <= kPauseMax) {
+    const bool blocks_others =
+        stream->finished && stream->call != nullptr && stream->call->blocks_others();
+    if (now - stream->moved <= (blocks_others ? kBlockingPauseMax : kPauseMax)) {
       continue;
     }
     const bool is_unfinished = !stream->ended && stream->untaken.empty() &&
