@@ -158,19 +158,17 @@ class WatchStream {
   }
 
   void SendSomething() {
-    pb::WatchRequest request;
     const std::uint64_t kind = user_.random.Below(20);
     if (kind < 2 && watches_.size() + creating_.size() < 4) {
       Create(DrawWatch(user_));
     } else if (kind == 2) {
-      request.mutable_progress_request();
-      stream_->Write(request.SerializeAsString());
+      RequestProgress();
     } else if (kind == 3 && !watches_.empty()) {
       Cancel(watches_.begin()->first);
     }
   }
 
-  // All that is committed now must arrive.
+  // All that is committed now must arrive, and then a response to a progress request.
   void Drain() {
     const Revision committed = user_.store().revision();
     const auto is_complete = [&] {
@@ -189,6 +187,33 @@ class WatchStream {
                       !user_.MustProgress(start_),
                   "progress", start_, "a watch gets no more events",
                   watches_.empty() ? pb::WatchCreateRequest() : watches_.begin()->second.request);
+    const auto is_active = [committed](const auto& each) {
+      const Watch& watch = each.second;
+      return !watch.is_cancelled && !watch.is_compacted && watch.next <= committed.Next();
+    };
+    // As etcd does, a member ignores a progress request while a watch of the stream is behind.
+    for (int left = 4; is_complete() && start_.has_latest_version && !watches_.empty() &&
+                       std::ranges::all_of(watches_, is_active) && progress_ < committed;
+         --left) {
+      user_.Require(left > 0 || stream_->status().has_value() || !user_.MustProgress(start_),
+                    "progress", start_, "progress requests get no response beside",
+                    watches_.begin()->second.request);
+      if (left == 0) {
+        break;
+      }
+      RequestProgress();
+      const Instant until = user_.process.Now() + user_.election_timeout() / 2;
+      for (pb::WatchResponse response; progress_ < committed && user_.process.Now() < until &&
+                                       User::Read(*stream_, until, &response);) {
+        Check(response);
+      }
+    }
+  }
+
+  void RequestProgress() {
+    pb::WatchRequest request;
+    request.mutable_progress_request();
+    stream_->Write(request.SerializeAsString());
   }
 
   void Check(const pb::WatchResponse& response) {
@@ -198,6 +223,7 @@ class WatchStream {
     }
     if (response.watch_id() == -1) {
       user_.world.probes.Count(Probe::kWatchProgressAsked);
+      progress_ = user_.CheckHeader(start_, response.header(), false);
       for (auto& [id, watch] : watches_) {
         CheckProgress(watch, response);
       }
@@ -316,6 +342,7 @@ class WatchStream {
   std::unique_ptr<net::CallStream> stream_;
   std::deque<pb::WatchCreateRequest> creating_;
   std::map<std::int64_t, Watch> watches_;
+  Revision progress_;  // of the last response to a progress request
   bool is_lasting_ = false;
 };
 
