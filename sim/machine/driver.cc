@@ -170,6 +170,10 @@ void SimDriver::BeforeFeeding(const ReplicaInput& input) {
     listeners_.Tell(NodeListener::kRequestArrives, &NodeListener::RequestArrives, *request);
   } else if (const auto* canceled = std::get_if<CanceledRequest>(&input)) {
     listeners_.Tell(&NodeListener::RequestCanceled, canceled->id);
+  } else if (const auto* responses = std::get_if<TakenResponses>(&input)) {
+    for (const RequestId id : responses->ids) {
+      listeners_.Tell(&NodeListener::ResponseTaken, id);
+    }
   } else if (const auto* watch = std::get_if<WatchInput>(&input)) {
     listeners_.Tell(&NodeListener::WatchArrives, watch->stream, watch->request);
   } else if (const auto* taken = std::get_if<TakenAnswers>(&input)) {

@@ -94,6 +94,7 @@ class NodeListener {
   virtual void RequestArrives(const SimNode&, const Request&) { Ignore(kRequestArrives); }
   virtual void RequestHandled(const SimNode&, RequestId) { Ignore(kRequestHandled); }
   virtual void RequestCanceled(const SimNode&, RequestId) {}
+  virtual void ResponseTaken(const SimNode&, RequestId) {}
   // A request on a stream of watches arrives; its client has taken responses; it ends.
   virtual void WatchArrives(const SimNode&, WatchStreamId, const WatchRequest&) {}
   virtual void WatchTaken(const SimNode&, WatchStreamId, std::uint64_t /*bytes*/) {}

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <utility>
+#include <variant>
 
 #include "core/kv/history.h"
 #include "core/kv/versions.h"
@@ -258,6 +260,52 @@ class SizeChecker : public Checker {
   State state_;
 };
 
+// The large lists that a client has not taken stay within its share, but for one of any size. A read may double after
+// its admission.
+class UnreadListChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { lists_.clear(); }
+
+  void RequestArrives(const SimNode&, const Request& request) override {
+    const auto* const read = std::get_if<Read>(&request.body);
+    if (read != nullptr && read->range && !read->range->keys.end.empty() && request.client != 0) {
+      lists_[request.id].client = request.client;
+    }
+  }
+
+  void Answers(const SimNode& node, const Reply& reply) override {
+    const auto found = lists_.find(reply.id);
+    const auto* const result = std::get_if<ReadResult>(&reply.result);
+    if (found == lists_.end() || result == nullptr ||
+        PayloadOf(*result) < node.config().large_read_bytes) {
+      lists_.erase(reply.id);
+      return;
+    }
+    found->second.bytes = PayloadOf(*result);
+    std::uint64_t bytes = 0;
+    std::uint64_t largest = 0;
+    for (const auto& [id, list] : lists_) {
+      if (list.client == found->second.client) {
+        bytes += list.bytes;
+        largest = std::max(largest, list.bytes);
+      }
+    }
+    Bound(node, "bytes of lists that one client has not read, beside the largest", bytes - largest,
+          node.config().large_reads_bytes_max + 1);
+  }
+
+  void ResponseTaken(const SimNode&, RequestId id) override { lists_.erase(id); }
+
+ private:
+  struct List {
+    std::uint64_t client = 0;
+    std::uint64_t bytes = 0;  // once it is answered
+  };
+  std::map<RequestId, List> lists_;
+};
+
 // No step does more than a slice of work of each kind, however many keys a request has. So no request can delay
 // heartbeats for longer than that.
 class BoundedWorkChecker : public Checker {
@@ -320,6 +368,7 @@ class BoundedWorkChecker : public Checker {
 
 void Checkers::AddResourceCheckers() {
   AddToEach<SizeChecker>();
+  AddToEach<UnreadListChecker>();
   AddToEach<BoundedWorkChecker>();
 }
 

@@ -430,6 +430,17 @@ void ReadNothing(User& user) {
     while (calls.size() > 24) {
       calls.pop_front();
     }
+    // A get on the same connection passes them, unless they take all its places.
+    if (user.world.liveness.is_active() && !user.HasTinyLimits()) {
+      pb::RangeRequest get;
+      get.set_key("k0");
+      user.process.Sleep(user.election_timeout() / 10);
+      const auto called =
+          user.Call<pb::RangeResponse>(user.DrawMember(), "/etcdserverpb.KV/Range", get);
+      if (!called.ok()) {
+        user.CheckUnavailable(called, get);
+      }
+    }
   }
 }
 
