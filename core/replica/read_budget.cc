@@ -88,7 +88,7 @@ std::uint64_t ReadBudget::CountedBytesOf(std::uint64_t client) const {
 }
 
 bool ReadBudget::HasRoomFor(const Lane& lane, std::uint64_t bytes) const {
-  if (BytesOf(lane) == 0 && bytes <= bytes_max_ / 4) {
+  if (BytesOf(lane) == 0 && (lane.is_get || bytes <= bytes_max_ / 4)) {
     return bytes_ < (lane.is_get ? 3 : 2) * bytes_max_;
   }
   return bytes_ < bytes_max_ && CountedBytesOf(lane.client) < half();

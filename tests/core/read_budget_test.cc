@@ -26,7 +26,7 @@ TEST_F(ReadBudgetTest, OneGetAtATimePassesTheListsOfItsClient) {
   const ReadBudget::Lane gets{.client = 1, .is_get = true};
   EXPECT_TRUE(Admit(1, lists, 600));
   EXPECT_FALSE(Admit(2, lists, 600));
-  EXPECT_TRUE(Admit(3, gets, 20));
+  EXPECT_TRUE(Admit(3, gets, 400));
   EXPECT_FALSE(Admit(4, gets, 20));
   budget_.Release({3});
   EXPECT_EQ(budget_.Next(requests_), RequestId{4});
