@@ -89,20 +89,27 @@ void World::CatchUp() {
     since = std::max(
         since, SimTime{} + Microseconds(settings.fault_phase_us + settings.attempt_timeout_us));
   }
-  // Only a write shows a leader that its disk is stalled.
+  // Only a write shows a leader that its disk, or one of its quorum, is stalled.
   static const PlannedOperation kWrite{.action = ClientAction::kDelete, .keys = {0}};
-  int writes_left = HasFault(plan_, FaultKind::kDiskStall) ? 3 : 0;
+  int writes_left = HasFault(plan_, FaultKind::kDiskStall) && !nemesis_.lasting().empty() ? 4 : 0;
+  bool must_write = writes_left > 0;
+  // The main clients expect no alarm.
+  static const PlannedOperation kAlarm{.action = ClientAction::kAlarm, .keys = {0}};
+  const bool has_alarms =
+      std::ranges::count(plan_.operations, kAlarm.action, &PlannedOperation::action) != 0;
   while (MajorityIsLeft()) {
     if (!nemesis_.lasting().empty() && !MayKeepLastingFaults()) {
       EndLastingFaults();
       return CatchUp();
     }
-    if (now() >= since && Settled()) {
+    if (now() >= since && !must_write && Settled()) {
       return;
     }
-    if (writes_left > 0 && clients_.idle() && nemesis_.lasting().failed.contains(Leader())) {
+    if (writes_left > 0 && (has_alarms ? users_.idle() : clients_.idle()) &&
+        (must_write || nemesis_.lasting().failed.contains(Leader()))) {
+      must_write = false;
       --writes_left;
-      clients_.Begin(kWrite);
+      has_alarms ? users_.Begin(kAlarm) : clients_.Begin(kWrite);
     }
     operators_.ClearPriority();  // so that nothing is a reason for another leader
     RunUntil(now() + Microseconds(plan_.settings.election_timeout_us / 8 + 1));
