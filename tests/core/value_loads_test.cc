@@ -173,8 +173,11 @@ TEST_F(ValueLoadsTest, LargeReadsWaitAndNoClientTakesMoreThanItsShare) {
   EXPECT_TRUE(IsAnswered(first));
   EXPECT_FALSE(IsAnswered(second));
   EXPECT_TRUE(IsAnswered(Get("small", 7)));
-  EXPECT_TRUE(IsAnswered(Get("large", 8)));
-  const RequestId third = Get("large", 9);
+  // Gets may use three times the budget, and each client counts with half of it.
+  for (std::uint64_t client = 8; client <= 12; ++client) {
+    EXPECT_TRUE(IsAnswered(Get("large", client)));
+  }
+  const RequestId third = Get("large", 13);
   EXPECT_FALSE(IsAnswered(third)) << "the budget is used up";
   EXPECT_TRUE(leader().awaits_taken_responses());
 

@@ -146,7 +146,7 @@ FIELDS(kv::SetAlarm, alarm, is_active)
 FIELDS(kv::AuthQuery, kind, name)
 void Note(Values&, const kv::RenewToken&) {}
 FIELDS(Read, keys, consistency, max_age, sessions, range, transaction, leases, lease, auth,
-       without_keys, query)
+       without_keys, query, memory_bytes_max)
 FIELDS(raft::NewMember, incarnation, peer_address, client_address, priority, promote, replaces,
        keeps_standing, rules_known, origin)
 FIELDS(raft::StandingChange, id, standing)

@@ -178,6 +178,18 @@ TEST_F(LivenessPhaseTest, AnIdleLeaderWithAStalledDiskIsReplacedBeforeThePhase) 
   EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U);
 }
 
+TEST_F(LivenessPhaseTest, AnIdleLeaderThatNeedsAStalledFollowerIsReplacedBeforeThePhase) {
+  plan_.settings.nodes = 5;
+  plan_.clocks.resize(5);
+  const SimTime at = SimTime{} + Milliseconds(3900);
+  plan_.faults = {{.at = SimTime{} + Seconds(2), .kind = FaultKind::kTransfer, .node = 5},
+                  {.at = at, .kind = FaultKind::kCutLink, .node = 5, .peer = 1, .lasts = kForever},
+                  {.at = at, .kind = FaultKind::kCutLink, .node = 5, .peer = 2, .lasts = kForever},
+                  {.at = at, .kind = FaultKind::kDiskStall, .node = 4, .lasts = kForever}};
+  ASSERT_EQ(Run(), "");
+  EXPECT_EQ(probes_.Of(Probe::kLivenessPhaseBesideFaults), 1U);
+}
+
 TEST_F(LivenessPhaseTest, APriorityDoesNotMoveLeadershipInThePhase) {
   for (std::uint64_t node = 1; node <= 3; ++node) {
     plan_.faults = {

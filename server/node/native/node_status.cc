@@ -182,7 +182,9 @@ v1::StatusResponse DescribeNode(const ServiceContext& node, const Status& status
   response.set_client_tls(settings.clients_use_tls());
   response.set_peer_tls(settings.peers_use_tls());
   for (const Trouble& trouble : TroublesOf(settings, status, node.links(), claim)) {
-    response.add_troubles(trouble.text);
+    if (trouble.event != kDiskStalledEvent) {  // it has a field of its own
+      response.add_troubles(trouble.text);
+    }
   }
 
   response.set_election_timeout_ns(settings.core.raft.election_timeout.ns);

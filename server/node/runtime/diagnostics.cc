@@ -208,7 +208,7 @@ std::vector<Trouble> TroublesOf(const Settings& settings, const Status& status,
   }
   if (status.is_disk_stalled || status.is_checkpoint_stalled) {
     troubles.push_back(
-        {"disk-stalled",
+        {kDiskStalledEvent,
          absl::StrCat(
              status.is_checkpoint_stalled ? "a checkpoint of state.db" : "a write to the log",
              " has not completed within disk-stall-timeout-ms: check the disk of ",

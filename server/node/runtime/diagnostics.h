@@ -15,6 +15,7 @@ namespace lockstep::server {
 
 // The event of a node that knows no leader.
 inline constexpr char kNoMajority[] = "no-majority";
+inline constexpr char kDiskStalledEvent[] = "disk-stalled";
 
 struct Trouble {
   std::string event;  // its name in the log; empty: an event of the replica's tells it there
