@@ -12,6 +12,7 @@
 #include <functional>
 #include <future>
 #include <iterator>
+#include <list>
 #include <memory>
 #include <sstream>
 #include <string>
@@ -316,7 +317,9 @@ TEST_F(NodeTest, AnswersThatNobodyTakesCountUntilTheClientIsGone) {
   ASSERT_TRUE(Put("small", "1").status.ok());
   const auto get = [this](const std::string& key) {
     grpc::ClientContext context;
-    context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(2));
+    // A longer wait for "big" would end with the reset of the unread responses.
+    context.set_deadline(std::chrono::system_clock::now() +
+                         std::chrono::milliseconds(key == "big" ? 500 : 5000));
     v1::GetRequest request;
     request.add_keys(key);
     v1::GetResponse response;
@@ -341,7 +344,10 @@ TEST_F(NodeTest, AnswersThatNobodyTakesCountUntilTheClientIsGone) {
   };
   const SleepingReader first(node_->addresses().client.ToString(), "big");
   {
-    const SleepingReader second(node_->addresses().client.ToString(), "big");
+    std::list<SleepingReader> others;  // gets may use three times the budget
+    for (int i = 0; i < 5; ++i) {
+      others.emplace_back(node_->addresses().client.ToString(), "big");
+    }
     EXPECT_TRUE(eventually(false)) << "it waits until its deadline";
     EXPECT_TRUE(get("small").status.ok());
     EXPECT_TRUE(Put("small", "2").status.ok());
