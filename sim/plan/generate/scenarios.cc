@@ -328,6 +328,12 @@ void SlowDownAllDisks(Random random, Draft& plan) {
   Settings& settings = plan.settings;
   const std::int64_t sync_us = settings.election_timeout_us * Pick(random, {11, 21, 30}) / 10;
   settings.disk_stall_timeout_us = std::max(settings.disk_stall_timeout_us, 3 * sync_us);
+  // With a few entries for each sync, a new leader would need minutes to replicate its predecessor's log.
+  const Settings defaults;
+  for (const auto limit : {&Settings::append_entries_max, &Settings::append_bytes_max,
+                           &Settings::appends_in_flight_max, &Settings::own_limits}) {
+    settings.*limit = defaults.*limit;
+  }
   plan.faults.clear();
   for (std::uint64_t node = 1; node <= plan.nodes(); ++node) {
     plan.faults.push_back({.kind = kSlowDisk, .node = node, .lasts = kForever, .amount = sync_us});
