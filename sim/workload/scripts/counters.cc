@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "net/client.h"
 
@@ -103,12 +104,17 @@ class CountersWorkload final : public Workload {
     CheckOutcome(outcome, command, kind == '!');
   }
 
-  static void Query(Actor& actor) {
+  void Query(Actor& actor) const {
     const auto consistency = static_cast<Consistency>(1 + actor.Choose(4));
     const net::ReadOptions read{
         consistency, consistency == Consistency::kBoundedStaleness ? Seconds(1) : Duration()};
     const std::string query = actor.Choose(8) == 0 ? "!" : "all";
-    CheckOutcome(actor.client().Query(kName, query, {}, read), query, query == "!");
+    const bool must_have_total = done_ > 0 && consistency == Consistency::kLinearizable;
+    const net::Outcome<net::MachineReply> outcome = actor.client().Query(kName, query, {}, read);
+    CheckOutcome(outcome, query, query == "!");
+    Require(!outcome.done() || !must_have_total ||
+                absl::StrContains(outcome.value().response, "total="),
+            "read-result", "a query misses the commands that were done before it");
   }
 
   // An exception makes all nodes discard their instances, which several queries then load at once.

@@ -155,6 +155,8 @@ void CheckReadiness(User& user) {
     const Instant end = user.Deadline();
     while (health.status() != HealthCheckResponse::SERVING && User::Read(*stream, end, &health)) {
     }
+    user.Require(health.status() != HealthCheckResponse::UNKNOWN || !user.MustProgress(start),
+                 "progress", start, "there is no response to the health watch", request);
   }
   if (health.status() != HealthCheckResponse::SERVING) {
     user.Require(health.status() != HealthCheckResponse::NOT_SERVING ||
