@@ -175,6 +175,9 @@ void RpcPort::Receive(std::uint64_t id, std::string message) {
     call->attachment = unary->cancellation.Attach();
     unary->has_flow_control = true;
     unary->origin = {.to = this, .connection = id};
+    if (call->method->first == "/etcdserverpb.KV/Range") {
+      reads_.insert(id);
+    }
     method.serve(std::move(unary));
   }
   options_.after_turn();
@@ -194,6 +197,12 @@ void RpcPort::Acknowledge(std::uint64_t id, std::size_t bytes) {
 
 void RpcPort::Cancel(std::uint64_t id) { calls_.erase(id); }
 
+std::set<std::uint64_t> RpcPort::AbandonedReads() const {
+  std::set<std::uint64_t> abandoned = reads_;
+  std::erase_if(abandoned, [this](std::uint64_t id) { return calls_.contains(id); });
+  return abandoned;
+}
+
 void RpcPort::Return(std::unique_ptr<rpc::Call> call) {
   process_.Post({},
                 [this, is_open = is_open_, returned = std::shared_ptr<rpc::Call>(std::move(call))] {
@@ -206,6 +215,7 @@ void RpcPort::Return(std::unique_ptr<rpc::Call> call) {
 void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
   rpc::Call& call = *returned;
   call.Complete();
+  const bool is_read = reads_.erase(call.origin.connection) != 0;
   ServerCall* const open = Find(call.origin.connection);
   if (open == nullptr) {
     return;
@@ -215,6 +225,9 @@ void RpcPort::Respond(const std::shared_ptr<rpc::Call>& returned) {
     return;
   }
   if (open->caller().is_stalled) {
+    if (is_read && call.status.text.ends_with("request timed out")) {
+      last_timeout_ = network_.scheduler_.now();
+    }
     open->unsent = returned;
     return;
   }

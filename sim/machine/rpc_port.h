@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -41,6 +42,10 @@ class RpcPort final : public server::rpc::CallReturn {
   NodeId machine() const { return options_.machine; }
   const server::rpc::Methods& methods() const { return options_.methods; }
   std::size_t open_calls() const { return calls_.size(); }
+  // The Range calls that a service still works on although their clients have left.
+  std::set<std::uint64_t> AbandonedReads() const;
+  // When the Range of a stalled client, which has no deadline, last timed out.
+  SimTime last_timeout() const { return last_timeout_; }
 
   // Resets all connections, and destroys their exchanges. No new call arrives.
   void Close();
@@ -70,6 +75,8 @@ class RpcPort final : public server::rpc::CallReturn {
   const Options options_;
   std::map<std::uint64_t, RpcNetwork::Connection> accepted_;    // and not yet seen by the process
   std::map<std::uint64_t, std::unique_ptr<ServerCall>> calls_;  // by connection
+  std::set<std::uint64_t> reads_;  // Range calls that have not been returned
+  SimTime last_timeout_;
   // Shared with posted functions, which may outlive the port.
   const std::shared_ptr<bool> is_open_ = std::make_shared<bool>(true);
 };

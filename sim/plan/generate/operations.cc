@@ -197,7 +197,9 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
     scatter(kLargeRevision, large, {1});           // it makes a run ten times as slow
     plan.settings.snapshot_part_bytes = 1 << 20;   // a chunk for each row would be slower still
   } else if (settings.pending_requests_max > 1) {  // else its read takes the only place
-    scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1});
+    // It matters most where the budgets of reads and watches are small.
+    const bool has_small_budget = settings.large_read_bytes < Settings().large_read_bytes;
+    scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1, has_small_budget, has_small_budget});
   }
 }
 

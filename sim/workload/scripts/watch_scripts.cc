@@ -2,11 +2,13 @@
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "sim/base/pick.h"
+#include "sim/machine/rpc_port.h"
 #include "sim/trace/describe.h"
 #include "sim/workload/scripts/scripts.h"
 
@@ -346,6 +348,45 @@ class WatchStream {
   bool is_lasting_ = false;
 };
 
+// A get on the same connection passes the lists. They wait without a timeout, and end when their client has left.
+void CheckBesideUnreadLists(User& user) {
+  user.process.Sleep(user.election_timeout() / 10);
+  const CallStart start = user.Begin(user.DrawMember());
+  const auto port = [&] {
+    return user.world.calls.PortAt(user.node(start.member).addresses().client.ToString());
+  };
+  if (!user.MustProgress(start) || port() == nullptr) {
+    return;
+  }
+  const std::set<std::uint64_t> abandoned = port()->AbandonedReads();
+  pb::RangeRequest get;
+  get.set_key("k0");
+  // Otherwise the lists take all places of their connection.
+  if (user.settings().tiny_thresholds != 2 &&
+      user.node(start.member).config().limits.pending_requests_max >=
+          Limits().pending_requests_max) {
+    const auto called = user.Call<pb::RangeResponse>(start.member, "/etcdserverpb.KV/Range", get);
+    if (!called.ok()) {
+      user.CheckUnavailable(called, get);
+    }
+  }
+  user.process.Sleep(user.election_timeout());
+  if (!user.MustProgress(start) || port() == nullptr) {
+    return;
+  }
+  if (user.world.liveness.Covers(port()->last_timeout())) {
+    user.Fail("progress", absl::StrCat("had a list time out on node ", start.member.value,
+                                       ", but it has no deadline"));
+  }
+  for (const std::uint64_t call : port()->AbandonedReads()) {
+    if (abandoned.contains(call)) {
+      user.Fail("resource-bounds",
+                absl::StrCat("sees that node ", start.member.value,
+                             " still holds a read whose client left an election timeout ago"));
+    }
+  }
+}
+
 }  // namespace
 
 KeyChange KeyChangeOf(const mvccpb::Event& event) {
@@ -428,18 +469,10 @@ void ReadNothing(User& user) {
       user.world.probes.Count(Probe::kResponseNotRead);
     }
     while (calls.size() > 24) {
-      calls.pop_front();
+      calls.erase(calls.begin() + user.random.Between(0, 24));
     }
-    // A get on the same connection passes them, unless they take all its places.
-    if (user.world.liveness.is_active() && !user.HasTinyLimits()) {
-      pb::RangeRequest get;
-      get.set_key("k0");
-      user.process.Sleep(user.election_timeout() / 10);
-      const auto called =
-          user.Call<pb::RangeResponse>(user.DrawMember(), "/etcdserverpb.KV/Range", get);
-      if (!called.ok()) {
-        user.CheckUnavailable(called, get);
-      }
+    if (user.world.liveness.is_active()) {
+      CheckBesideUnreadLists(user);
     }
   }
 }
