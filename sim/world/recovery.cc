@@ -100,6 +100,8 @@ void World::CatchUp() {
   while (MajorityIsLeft()) {
     if (!nemesis_.lasting().empty() && !MayKeepLastingFaults()) {
       EndLastingFaults();
+      // The logs may be equal already, but the leader has not heard from the others yet.
+      RunUntil(now() + Microseconds(plan_.settings.election_timeout_us));
       return CatchUp();
     }
     if (now() >= since && !must_write && Settled()) {
