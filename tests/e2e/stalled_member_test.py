@@ -39,6 +39,18 @@ def put(nodes, node, key):
         return int(json.load(response)['header']['revision'])
 
 
+def start_with_slow_follower(nodes, delay, file, flags):
+    """Node 1 follows, and its syncs of `file` are delayed. Returns the leader."""
+    for node in MEMBERS:
+        nodes.start(node, MEMBERS, timing=flags)
+    nodes.put('k', 'v')
+    nodes.stop(1)
+    leader = nodes.leader()
+    nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', delay, file), flags)
+    nodes.wait('node 1 serves', lambda: nodes.get(1, 'k') == 'v')
+    return leader
+
+
 def writes_through_a_follower_survive_a_stalled_checkpoint(programs):
     with Nodes(3, programs) as nodes:
         for node in MEMBERS:
@@ -63,13 +75,7 @@ def writes_through_a_follower_survive_a_stalled_checkpoint(programs):
 def a_follower_with_a_stalled_log_sends_its_clients_away(programs):
     key = {'key': b64encode(b'k').decode()}
     with Nodes(3, programs) as nodes:
-        for node in MEMBERS:
-            nodes.start(node, MEMBERS, timing=FLAGS)
-        nodes.put('k', 'v')
-        nodes.stop(1)
-        leader = nodes.leader()
-        nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', 'delay_exit=300000000:when=20+', '1/log.db-entries'), FLAGS)
-        nodes.wait('node 1 serves', lambda: nodes.get(1, 'k') == 'v')
+        leader = start_with_slow_follower(nodes, 'delay_exit=300000000:when=20+', '1/log.db-entries', FLAGS)
         try:
             with post(nodes, 1, 'watch', {'create_request': key}) as watch:
                 assert json.loads(watch.readline())['result']['created']
@@ -91,13 +97,7 @@ def a_follower_with_a_stalled_log_sends_its_clients_away(programs):
 
 def a_follower_with_a_stalled_checkpoint_reports_it_and_ends_its_watches(programs):
     with Nodes(3, programs) as nodes:
-        for node in MEMBERS:
-            nodes.start(node, MEMBERS, timing=FLAGS)
-        nodes.put('k', 'v')
-        nodes.stop(1)
-        leader = nodes.leader()
-        nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', 'delay_exit=300000000:when=3+', '1/state.db-wal'), FLAGS)
-        nodes.wait('node 1 serves', lambda: nodes.get(1, 'k') == 'v')
+        leader = start_with_slow_follower(nodes, 'delay_exit=300000000:when=3+', '1/state.db-wal', FLAGS)
         try:
             with post(nodes, 1, 'watch', {'create_request': {'key': b64encode(b'k').decode()}}) as watch:
                 assert json.loads(watch.readline())['result']['created']
@@ -115,13 +115,7 @@ def a_follower_with_a_stalled_checkpoint_reports_it_and_ends_its_watches(program
 def a_follower_with_slow_syncs_gets_no_snapshot(programs):
     flags = ['--entries-retained', '2', '--checkpoint-entries', '5', '--election-timeout-ms', '3000']
     with Nodes(3, programs) as nodes:
-        for node in MEMBERS:
-            nodes.start(node, MEMBERS, timing=flags)
-        nodes.put('k', 'v')
-        nodes.stop(1)
-        leader = nodes.leader()
-        nodes.start(1, MEMBERS, failing(nodes, 'fdatasync', 'delay_exit=100000', '1/log.db-entries'), flags)
-        nodes.wait('node 1 serves', lambda: nodes.get(1, 'k') == 'v')
+        leader = start_with_slow_follower(nodes, 'delay_exit=100000', '1/log.db-entries', flags)
         snapshots = nodes.log(1).count('event=snapshot-installed')
         for number in range(PUTS):
             put(nodes, leader, f'other{number}')

@@ -32,6 +32,8 @@ class CheckersTest : public testing::Test {
     plan.clocks.resize(3);
     plan.settings.append_entries_max = 2;
     plan.settings.disk_reserve_bytes = 1000;
+    plan.settings.large_read_bytes = 1;
+    plan.settings.large_reads_bytes_max = 2;
     plan.operations = {{.at = SimTime{} + Seconds(3), .action = ClientAction::kPut, .keys = {0}}};
     return plan;
   }
@@ -52,6 +54,15 @@ class CheckersTest : public testing::Test {
     Show(id, &Listener::RequestArrives,
          Request{.id = request_, .deadline = Instant::Never(), .body = std::move(body)});
     return Show(id, &Listener::Answers, Reply{.id = request_, .result = std::move(result)});
+  }
+
+  // The cluster time is that of the last entry only when it is appended.
+  void RunUntilAppend() {
+    const raft::Log& log = world_.node(leader_).replica().node().log();
+    world_.clients().Begin(plan_.operations.front());
+    for (const Index last = log.last_index(); log.last_index() == last;) {
+      world_.Step();
+    }
   }
 
   // The correct result of a read of k0 at the leader.
@@ -100,12 +111,7 @@ TEST_F(CheckersTest, FindsALinearizableReadWithoutAQuorum) {
 }
 
 TEST_F(CheckersTest, FindsACorrectReadThatNoQuorumHasConfirmed) {
-  // The cluster time is that of the last entry only when it is appended.
-  const raft::Log& log = world_.node(leader_).replica().node().log();
-  world_.clients().Begin(plan_.operations.front());
-  for (const Index last = log.last_index(); log.last_index() == last;) {
-    world_.Step();
-  }
+  RunUntilAppend();
   EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, Current()), "since it arrived");
 }
 
@@ -172,6 +178,26 @@ TEST_F(CheckersTest, FindsAStepWithMoreThanASliceOfWork) {
   effects.deadline = world_.node(follower_).driver().replica_deadline();
   effects.work.applied = world_.node(follower_).config().slice_units + 1;
   EXPECT_VERDICT(Show(follower_, &Listener::EffectsTaken, effects), "bounded-work: ");
+}
+
+TEST_F(CheckersTest, FindsMoreUnreadListsThanTheBudgetAllows) {
+  RunUntilAppend();
+  const auto list = [this] {
+    request_ = request_.Next();
+    const Read read{.consistency = Consistency::kSerializable,
+                    .range = kv::Range{.keys = {"k", "l"}}};
+    Show(leader_, &Listener::RequestArrives,
+         Request{.id = request_, .deadline = Instant::Never(), .body = read, .client = 1});
+    ReadResult result = Current();
+    result.range = {.found = {*std::exchange(result.keys, {}).front()}, .count = 1};
+    result.path = ReadPath::kLocal;
+    return Show(leader_, &Listener::Answers,
+                Reply{.id = request_, .result = result, .is_counted = true});
+  };
+  EXPECT_EQ(list(), "");
+  Show(leader_, &Listener::ResponseTaken, request_);
+  EXPECT_EQ(list(), "");
+  EXPECT_VERDICT(list(), "resource-bounds: ");
 }
 
 TEST_F(CheckersTest, FindsAServiceThatSubmitsRequestsWithoutACause) {
