@@ -191,11 +191,10 @@ const std::vector<SettingField>& SettingFields() {
       {"repair", "1: a node with corrupt files repairs itself, under the ID of a spare.",
        &Settings::repair, 0, 1},
       {"buggify",
-       "The sum of the rare paths that nodes take now and then during the faults: 1 step down, 2 "
-       "shortest election timeout, "
-       "4 one entry in an append, 8 pause applying, 16 early checkpoint, 32 empty the cache, 64 "
-       "queue a request, "
-       "128 refuse a request, 256 drop a response, 512 slow load.",
+       "The sum of the rare paths that nodes take now and then during the faults: "
+       "1 step down, 2 shortest election timeout, 4 one entry in an append, 8 pause applying, "
+       "16 early checkpoint, 32 empty the cache, 64 queue a request, 128 refuse a request, "
+       "256 drop a response, 512 slow load.",
        &Settings::buggify, 0, (1 << static_cast<int>(BuggifyPoint::kCount)) - 1},
       {"attempt_timeout_us", "When a client counts an attempt as lost.",
        &Settings::attempt_timeout_us, 1, kHour},

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "sim/base/pick.h"
 #include "sim/machine/rpc_port.h"
@@ -189,6 +190,11 @@ class WatchStream {
                       !user_.MustProgress(start_),
                   "progress", start_, "a watch gets no more events",
                   watches_.empty() ? pb::WatchCreateRequest() : watches_.begin()->second.request);
+    AwaitProgress(committed, is_complete);
+  }
+
+  // A stream that has all events up to `committed` must get a response to a progress request.
+  void AwaitProgress(Revision committed, absl::FunctionRef<bool()> is_complete) {
     const auto is_active = [committed](const auto& each) {
       const Watch& watch = each.second;
       return !watch.is_cancelled && !watch.is_compacted && watch.next <= committed.Next();
