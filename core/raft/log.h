@@ -22,6 +22,7 @@ class Log {
   explicit Log(LogPosition base = {}, ClusterTime time = {}) : base_(base), base_time_(time) {}
 
   LogPosition base() const { return base_; }
+  ClusterTime base_time() const { return base_time_; }
   Index first_index() const { return base_.index.Next(); }
   Index last_index() const { return {base_.index.value + entries_.size()}; }
   LogPosition last() const {

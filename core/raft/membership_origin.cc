@@ -25,17 +25,30 @@ bool Contradicts(const OwnCluster& own, LogPosition position) {
   return term && *term != position.term;
 }
 
-// Two that went apart after a common beginning may have had as many elections each: but not at the
-// same moments.
+// An index and a term identify one entry (Log Matching, §3.5), committed or not. Members that were reverted to older
+// files can repeat a term, but their entries then have other times.
+bool HasOtherTime(const Log& log, LogPosition position, ClusterTime time) {
+  return position.index >= log.first_index() && log.Holds(position) &&
+         log.At(position.index).time != time;
+}
+
 bool Contradicts(const OwnCluster& own, const Entry& entry) {
-  return Contradicts(own, LogPosition{entry.index, entry.term}) ||
-         (entry.index <= own.commit_index && entry.index >= own.log.first_index() &&
-          own.log.At(entry.index).time != entry.time);
+  const LogPosition position{entry.index, entry.term};
+  return Contradicts(own, position) || HasOtherTime(own.log, position, entry.time);
+}
+
+// Whether `entry` is older than the entry that it would follow in `log`. This needs no previous_time, which a leader
+// omits for a compacted entry.
+bool GoesBackInTime(const Log& log, LogPosition previous, const Entry& entry) {
+  if (entry.index == log.first_index()) {
+    return entry.time < log.base_time();
+  }
+  return entry.index > log.first_index() && entry.index == previous.index.Next() &&
+         log.Holds(previous) && entry.time < log.At(previous.index).time;
 }
 
 std::string OtherEntry(Index index) {
-  return "its log has a different entry at index " + Text(index.value) +
-         ", which is committed here";
+  return "its log has a different entry at index " + Text(index.value);
 }
 
 }  // namespace
@@ -134,16 +147,21 @@ std::string OtherByLog(const OwnCluster& own, const Message& message) {
   if (append == nullptr) {
     return "";
   }
-  const Index previous = append->previous.index;
-  const bool other_time = append->previous_time != ClusterTime() && previous <= own.commit_index &&
-                          previous >= own.log.first_index() &&
-                          own.log.At(previous).time != append->previous_time;
-  if (previous != Index() && (other_time || Contradicts(own, append->previous))) {
-    return OtherEntry(previous);
+  const LogPosition previous = append->previous;
+  const bool other_time = append->previous_time != ClusterTime() &&
+                          HasOtherTime(own.log, previous, append->previous_time);
+  if (previous.index != Index() && (other_time || Contradicts(own, previous))) {
+    return OtherEntry(previous.index);
   }
-  const auto other = std::find_if(append->entries.begin(), append->entries.end(),
-                                  [&](const Entry& entry) { return Contradicts(own, entry); });
-  return other == append->entries.end() ? "" : OtherEntry(other->index);
+  for (const Entry& entry : append->entries) {
+    if (Contradicts(own, entry)) {
+      return OtherEntry(entry.index);
+    }
+    if (GoesBackInTime(own.log, previous, entry)) {
+      return OtherEntry(entry.index.Previous());
+    }
+  }
+  return "";
 }
 
 bool MayBeStranger(const OwnCluster& own, const Message& message) {

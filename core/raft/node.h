@@ -255,7 +255,7 @@ class Node {
   std::string WhyItWaits() const;
   // Whether the cluster is new, and a leader has yet to write its cluster version.
   bool AwaitsVersion() const;
-  // Whether the only leader that this node hears lacks entries that are committed here.
+  // Whether the only leader that this node hears has a log of another history.
   bool ConflictsWithLeader() const;
   // When the lease of this node ends, by its clock; long ago if it has none, Never() if it is the
   // only voter.
@@ -466,7 +466,7 @@ class Node {
   MembershipHistory history_;  // what is committed, and all since
   Term origin_since_;          // in which it first saw a committed origin; 0: it has seen none
   bool expelled_ = false;
-  NodeId conflicting_leader_;  // its log lacks what is committed here; 0: none is known
+  NodeId conflicting_leader_;  // its log contradicts this one; 0: none is known
   // The leader last heard from, of whatever term, and when. 0: this node does not remember, and may
   // have heard from any.
   struct Heard {

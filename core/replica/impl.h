@@ -267,7 +267,7 @@ class Replica::Impl {
     status.is_checkpoint_stalled =
         now - std::min(now, has_backlog_since_) >= config_.raft.disk_stall_timeout;
     if (node_.ConflictsWithLeader()) {
-      status.inconsistency = "this member has committed entries that its leader does not have";
+      status.inconsistency = "this member's log contradicts that of its leader";
     } else if (digests_.disputed() != Index()) {
       status.inconsistency = "the members' digests differ at index " +
                              std::to_string(digests_.disputed().value) +

@@ -32,6 +32,7 @@ namespace lockstep::sim {
 namespace {
 
 using Subset = std::set<std::size_t>;
+using Volumes = std::vector<std::unique_ptr<Disk>>;
 
 constexpr Property kOneClusterServes = "cluster-identity";
 constexpr char kVolumeBackups[] = "/backups";
@@ -71,11 +72,15 @@ class VolumeDrill : public Deployment {
         &VolumeDrill::Grow,          &VolumeDrill::Shrink,         &VolumeDrill::StartCopies,
         &VolumeDrill::LoseVolumes,   &VolumeDrill::LoseVolumes,    &VolumeDrill::RevertVolumes,
         &VolumeDrill::RevertVolumes, &VolumeDrill::CorruptVolumes, &VolumeDrill::RestoreBackup};
-    for (int steps = 0; steps < 3 && (this->*kSteps[random_.Below(std::size(kSteps))])(); ++steps) {
+    for (int steps = 0; steps < 3; ++steps) {
+      if (!(this->*kSteps[random_.Below(std::size(kSteps))])()) {
+        return;
+      }
       if (random_.Chance(1, 3)) {
         SaveVolumes();
       }
     }
+    MixTwoHistories();
   }
 
  private:
@@ -127,16 +132,21 @@ class VolumeDrill : public Deployment {
     }
   }
 
+  Volumes CopyVolumes() {
+    Volumes copies;
+    for (std::size_t i = 0; i < size_; ++i) {
+      copies.push_back(Node(i).disk().Clone());
+    }
+    return copies;
+  }
+
   bool LeavesQuorum(const Subset& harmed) const { return 2 * harmed.size() < size_; }
 
   // ---- Steps. Each returns whether the cluster is healthy again.
 
   void SaveVolumes() {
     Note("snapshot the volumes");
-    saved_.clear();
-    for (std::size_t i = 0; i < size_; ++i) {
-      saved_.push_back(Node(i).disk().Clone());
-    }
+    saved_ = CopyVolumes();
     Write();
   }
 
@@ -321,6 +331,35 @@ class VolumeDrill : public Deployment {
     // The volume of a smaller cluster may elect a leader of its own, and then needs an operator.
     return uses_chart_ && LeavesQuorum(reverted) && saved_.size() >= size_ &&
            AwaitRebuilt(reverted);
+  }
+
+  // All volumes are reverted, and later some are restored from the abandoned history. Both histories have the same terms.
+  void MixTwoHistories() {
+    const Subset all = AllBut({});
+    const Subset abandoned = DrawSubset();
+    Note("revert all, then give {", absl::StrJoin(abandoned, " "), "} the abandoned history");
+    const auto continue_and_copy = [&](Duration pause, std::uint64_t writes) {
+      Restart(all);
+      RunFor(pause);
+      while (writes-- > 0) {
+        Write();
+      }
+      Kill(all);
+      return CopyVolumes();
+    };
+    Kill(all);
+    const Volumes common = CopyVolumes();
+    const Volumes first = continue_and_copy(Duration(), 1 + random_.Below(4));
+    for (const std::size_t i : all) {
+      Node(i).disk().CopyFilesOf(*common[i]);
+    }
+    continue_and_copy(Seconds(random_.Between(0, 5)), 1);
+    for (const std::size_t i : abandoned) {
+      Node(i).disk().CopyFilesOf(*first[i]);
+    }
+    Restart(all);
+    Observe(all, /*may_bootstrap=*/false);
+    CheckOneCluster(all, /*grace=*/Seconds(10));
   }
 
   bool CorruptVolumes() {
@@ -537,7 +576,7 @@ class VolumeDrill : public Deployment {
   std::size_t listed_;  // machines in the flags
   std::uint64_t writes_ = 0;
   std::string value_;  // of the last write
-  std::vector<std::unique_ptr<Disk>> saved_;
+  Volumes saved_;
   std::vector<DeployedNode*> copies_;  // that run
 };
 

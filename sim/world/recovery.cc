@@ -74,8 +74,7 @@ void World::SuspendLastingFaultsIfNeeded() {
   }
 }
 
-void World::CatchUp() {
-  // What the faults have delayed is still in flight.
+SimTime World::EndOfDelayedWork() const {
   SimTime since = std::max(now(), network_.last_arrival());
   for (const auto& each : nodes_) {
     if (!nemesis_.lasting().failed.contains(each->id())) {
@@ -89,6 +88,11 @@ void World::CatchUp() {
     since = std::max(
         since, SimTime{} + Microseconds(settings.fault_phase_us + settings.attempt_timeout_us));
   }
+  return since;
+}
+
+void World::CatchUp() {
+  const SimTime since = EndOfDelayedWork();
   // Only a write shows a leader that its disk, or one of its quorum, is stalled.
   static const PlannedOperation kWrite{.action = ClientAction::kDelete, .keys = {0}};
   int writes_left = HasFault(plan_, FaultKind::kDiskStall) && !nemesis_.lasting().empty() ? 4 : 0;

@@ -107,6 +107,8 @@ class World {
  private:
   // Runs until the world is Settled(), or no majority is left.
   void CatchUp();
+  // When the last message, disk operation or request that a fault has delayed will have ended.
+  SimTime EndOfDelayedWork() const;
   void SuspendLastingFaultsIfNeeded();
   bool MayKeepLastingFaults() const;
   void EndLastingFaults();

@@ -583,9 +583,32 @@ TEST_F(StrangerTest, ACopyThatWentAnotherWayIsKnownByItsLog) {
                         .leader = {},
                         .origin_since = {}},
                        message),
-            why + ", which is committed here");
+            why);
   cluster_.Receive(From(2, 3, Later(), AppendEntries{.previous = previous, .entries = {last}}));
   EXPECT_EQ(node.leader(), NodeId{2}) << "the member itself is listened to";
+}
+
+// Reverted volumes repeat a term, and a restarted member does not know which of its entries are committed.
+TEST_F(StrangerTest, UncommittedEntriesOfARepeatedTermAreNotContinued) {
+  const Entry last = cluster_.node(3).log().At(cluster_.node(3).commit_index());
+  const Entry before = cluster_.node(3).log().At(last.index.Previous());
+  Entry other = last;
+  other.time = before.time;
+  ASSERT_LT(other.time, last.time);
+  Entry next = other;
+  next.index = last.index.Next();
+  const LogPosition position{last.index, last.term};
+  for (const AppendEntries& append : {
+           AppendEntries{.previous = position, .previous_time = last.time.Next()},
+           AppendEntries{.previous = {before.index, before.term}, .entries = {other}},
+           AppendEntries{.previous = position, .entries = {next}},  // without previous_time
+       }) {
+    cluster_.Restart(3);
+    ASSERT_LT(cluster_.node(3).commit_index(), last.index);
+    ExpectRefused(From(2, 3, Later(), append),
+                  "its log has a different entry at index " + std::to_string(last.index.value));
+    EXPECT_TRUE(cluster_.node(3).ConflictsWithLeader());
+  }
 }
 
 TEST(OriginTest, WhoLostTheFilesOfAnotherClustersMemberIsNotTakenIn) {
