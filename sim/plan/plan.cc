@@ -81,7 +81,11 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   draw(&config->watch_limits.unread_bytes_max, {1'000, 10'000});
   draw(&config->watch_limits.versions_at_once, {4, 64});
   draw(&config->watch_limits.event_bytes_max, {200, 2'000});
-  if (config->watch_limits.unread_bytes_max == 1'000) {
+  if (settings.large_read_bytes < Settings().large_read_bytes) {
+    config->watch_limits.unread_bytes_max = 1'000;
+    config->watch_limits.large_bytes = 1;
+    config->watch_limits.large_bytes_max = 10;
+  } else if (config->watch_limits.unread_bytes_max == 1'000) {
     config->watch_limits.large_bytes = 200;
     config->watch_limits.large_bytes_max = 400;
   }

@@ -171,8 +171,8 @@ class CompactionChecker : public Checker {
     for (const auto& [id, member] : raft.membership().membership.members) {
       if (const raft::Progress* progress = raft.progress(id);
           progress != nullptr && progress->ever_heard()) {
-        followers_.push_back({id, progress->last_contact(), progress->match_index(),
-                              progress->state() == raft::Progress::State::kSnapshot});
+        followers_.push_back(
+            {id, progress->last_contact(), progress->match_index(), progress->state()});
       }
     }
   }
@@ -202,11 +202,12 @@ class CompactionChecker : public Checker {
   }
 
  private:
+  using State = raft::Progress::State;
   struct Follower {
     NodeId id;
     Instant contact;
     Index match;
-    bool gets_snapshot = false;
+    State state;
   };
   struct Part {
     Index snapshot;
@@ -227,17 +228,23 @@ class CompactionChecker : public Checker {
            " and must keep the entries after it");
     }
     const Index checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index;
-    if (base.value + config.entries_retained <= checkpoint.value) {
-      return;
-    }
-    if (has_room_ && bytes_ <= config.entries_retained_bytes) {
+    const bool retains_fewer = base.value + config.entries_retained > checkpoint.value;
+    if (retains_fewer && has_room_ && bytes_ <= config.entries_retained_bytes) {
       fail("must retain ", config.entries_retained, " entries before its checkpoint at index ",
            checkpoint);
     }
+    // Beyond entries_retained, only a follower that is receiving entries is spared a snapshot.
+    const bool may_retain_more =
+        has_room_ && config.snapshot_log_bytes_max >= raft::Config().snapshot_log_bytes_max;
     for (const Follower& follower : followers_) {
       const raft::Progress* progress = raft.progress(follower.id);
-      if (is_small && progress != nullptr && !follower.gets_snapshot && follower.match >= base_ &&
-          !raft.IsOutdated(follower.id) &&
+      if (progress == nullptr || follower.state == State::kSnapshot) {
+        continue;
+      }
+      const bool replicates =
+          follower.state == State::kReplicate && progress->state() == State::kReplicate;
+      if (is_small && (retains_fewer || (may_retain_more && replicates)) &&
+          follower.match >= base_ && !raft.IsOutdated(follower.id) &&
           raft.now() < follower.contact + config.election_timeout &&
           progress->match_index() < base) {
         fail("live follower ", follower.id, " has entries only up to index ",

@@ -298,6 +298,10 @@ void LetFaultsLast(Random random, Draft& plan) {
     return;
   }
   const std::int64_t timeout = settings.election_timeout_us;
+  if (settings.backlog_bytes_max < Settings().backlog_bytes_max) {
+    settings.disk_stall_timeout_us = 6 * timeout;
+    plan.Add(kStateStall, 3 * timeout, kWhoeverLeads, settings.fault_phase_us);
+  }
   const std::int64_t lasts_us = settings.fault_phase_us / Pick(random, {1, 2, 4});
   for (std::int64_t at_us = Pick(random, {0, 6 * timeout}); at_us < settings.fault_phase_us;
        at_us += lasts_us) {
