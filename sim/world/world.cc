@@ -104,7 +104,6 @@ void World::Start() {
 
 void World::Run(std::optional<std::uint64_t> events_max) {
   events_max_ = events_max;
-  is_whole_run_ = true;
   RunUntil(SimTime{} + Microseconds(plan_.settings.fault_phase_us));
   Heal();
   SuspendLastingFaultsIfNeeded();
@@ -251,7 +250,7 @@ void World::ScheduleNextOperation() {
     return;
   }
   const SimTime at = plan_.operations[next_operation_].at;
-  if (!is_whole_run_ || at < LivenessLoadBegins(plan_.settings) || liveness_.is_active()) {
+  if (at < LivenessLoadBegins(plan_.settings) || liveness_.is_active()) {
     scheduler_.At(at + operation_delay_, EventKind::kClientOperation, 0, 0, next_operation_++);
   }
 }

@@ -160,7 +160,6 @@ class World {
   std::size_t next_fault_ = 0;
   bool healed_ = false;
   Backups backups_;
-  bool is_whole_run_ = false;  // under `Run`: the liveness load is held back
   std::optional<std::uint64_t> events_max_;
 };
 

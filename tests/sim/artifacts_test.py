@@ -70,6 +70,20 @@ def an_event_that_never_comes_is_an_error(plan):
     assert f'the last event of this run is {len(events_of(plan))}' in output, output
 
 
+def a_run_says_whether_it_checked_liveness(plan):
+    header = 'lockstep-plan 1\nseed 1\nset nodes 3\nset clients 1\nset fault_phase_us 1000000\n' + ''.join(
+        f'clock node={node} offset=0.000000 drift_ppm=0\n' for node in (1, 2, 3))
+    late_put = 'op 9.000000 client=0 put keys=0\n'
+    crashes = [f'at 0.500000 crash node={node} for=forever\n' for node in (1, 2)]
+    for lines, expected in (('', 'not checked: no operation is planned'),
+                            (late_put, 'checked\n'),
+                            (crashes[0] + late_put, 'checked beside lasting faults'),
+                            (''.join(crashes) + late_put, 'checked without the lasting faults')):
+        with open(plan + '.liveness', 'w', encoding='utf-8') as file:
+            file.write(header + lines)
+        assert f'liveness    {expected}' in sim('run', '--plan', plan + '.liveness'), lines
+
+
 def a_malformed_count_is_named_briefly(_):
     output = sim('hunt', '--seeds', '1,000', code=2)
     assert "--seeds: expected a positive number, not '1,000'" in output, output
@@ -83,7 +97,7 @@ def main():
         tests = (the_reference_page_is_current_and_has_every_setting,
                  a_run_names_its_origin_its_version_and_a_command_that_repeats_it,
                  a_run_stops_at_an_event_and_continues, an_event_that_never_comes_is_an_error,
-                 a_malformed_count_is_named_briefly)
+                 a_run_says_whether_it_checked_liveness, a_malformed_count_is_named_briefly)
         return run_tests({test.__name__.replace('_', ' '): functools.partial(test, plan) for test in tests})
 
 

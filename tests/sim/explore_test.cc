@@ -354,6 +354,13 @@ TEST(ExploreCommandTest, SaysHowFarItWentWithinItsBounds) {
   EXPECT_NE(states.output.find("then ended by --states"), std::string::npos) << states.output;
 }
 
+TEST(ExploreCommandTest, ListsTheScopesAndExploresNone) {
+  const Ran ran = RunProgram("--list");
+  EXPECT_EQ(ran.code, 0);
+  EXPECT_NE(ran.output.find("3 nodes, terms up to 2"), std::string::npos) << ran.output;
+  EXPECT_EQ(ran.output.find("verdict"), std::string::npos) << ran.output;
+}
+
 TEST(ExploreCommandTest, RefusesWhatItDoesNotUnderstand) {
   for (const char* arguments : {"--scope nowhere", "--nodes 6", "--nodes 0", "--depth 0",
                                 "--crashes many", "--time soon", "--drops 1"}) {
