@@ -126,6 +126,8 @@ void Node::Advance(Instant now) {
   if (auto* leader = std::get_if<Leader>(&role_)) {
     HandleLostMessages();
     if (now_ >= leader->next_heartbeat) {
+      // The rounds of reads must not postpone this timer: stalls are checked when it expires.
+      leader->next_heartbeat = now_ + config_.heartbeat_interval;
       HeartbeatAll();
       PreferAnother();
     }
@@ -520,6 +522,7 @@ void Node::BecomeLeader() {
         .index = log_.last_index(),
         .text = {}});
   AppendOwn(EntryKind::kNoOp, Bytes());
+  std::get<Leader>(role_).next_heartbeat = now_ + config_.heartbeat_interval;
   HeartbeatAll();
 }
 
@@ -770,7 +773,6 @@ Index Node::appliable_index() const { return std::min(commit_index_, durability_
 void Node::HeartbeatAll() {
   auto& leader = std::get<Leader>(role_);
   ++leader.round;
-  leader.next_heartbeat = now_ + config_.heartbeat_interval;
   const bool knows_commits = commit_index_ >= leader.first_own_index;
   if (!clock_is_behind_) {
     leader.round_times.Began({.number = leader.round,

@@ -248,6 +248,22 @@ TEST(ReadScenario, AnAnswerOfAnEarlierTermOrOfAnotherServerConfirmsNothing) {
   EXPECT_TRUE(cluster.ready(2).empty());
 }
 
+// Otherwise steady reads would keep a leader with a stalled disk from giving up leadership.
+TEST(ReadScenario, ReadsDoNotPostponeTheLeadersTimer) {
+  RaftCluster cluster(3);
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(300));
+  const auto round = [&] { return Sent<AppendEntries>(cluster, 1, 2).back().round; };
+  const std::uint64_t first = round();
+  constexpr std::uint64_t kReads = 8;
+  for (std::uint64_t request = 1; request <= kReads; ++request) {
+    ASSERT_TRUE(cluster.Read(1, request));
+    cluster.Run(cluster.node(1).config().heartbeat_interval / 2);
+  }
+  ASSERT_EQ(cluster.ready(1).size(), kReads);
+  EXPECT_GT(round(), first + kReads) << "the timer begins rounds of its own";
+}
+
 // A majority that was reverted to older volumes can elect a leader in a term that it has forgotten.
 TEST(ReadScenario, AReadIndexBelowTheFollowersCommitIndexIsRefused) {
   RaftCluster cluster(3);
