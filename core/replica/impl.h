@@ -264,8 +264,7 @@ class Replica::Impl {
     status.loaded_values = loads_.loaded_values();
     status.is_replaying = !replay_.is_done();
     status.is_disk_stalled = node_.DiskStalls();
-    status.is_checkpoint_stalled =
-        now - std::min(now, has_backlog_since_) >= config_.raft.disk_stall_timeout;
+    status.is_checkpoint_stalled = CheckpointStalls(now);
     if (node_.ConflictsWithLeader()) {
       status.inconsistency = "this member's log contradicts that of its leader";
     } else if (digests_.disputed() != Index()) {
@@ -333,6 +332,10 @@ class Replica::Impl {
   }
 
   bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
+
+  bool CheckpointStalls(Instant now) const {
+    return now - std::min(now, has_backlog_since_) >= config_.raft.disk_stall_timeout;
+  }
 
   // Whether this node leads, and only its checkpoint keeps transactions out of the log.
   bool BlocksWrites() const {

@@ -78,8 +78,9 @@ void Replica::Impl::Submit(Request request, Instant now) {
   } else if (now >= request.deadline) {
     requests_.Refuse(request.id, RefusalKind::kOverloaded,
                      "the deadline passed before the request began");
-  } else if (node_.DiskStalls() && node_.role() != raft::Role::kLeader &&
-             NeedsNewEntries(request)) {
+  } else if (node_.role() != raft::Role::kLeader && NeedsNewEntries(request) &&
+             (node_.DiskStalls() ||
+              (CheckpointStalls(now) && std::holds_alternative<kv::Transact>(request.body)))) {
     requests_.Answer(request.id, Refusal{.kind = RefusalKind::kNotLeader,
                                          .leader = node_.leader(),
                                          .text = kDiskStalled,

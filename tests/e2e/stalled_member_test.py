@@ -8,6 +8,7 @@ import json
 import os
 import random
 import signal
+import subprocess
 import sys
 import urllib.error
 import urllib.request
@@ -112,6 +113,32 @@ def a_follower_with_a_stalled_checkpoint_reports_it_and_ends_its_watches(program
         nodes.wait('node 1 is healthy again', lambda: nodes.ctl(1, 'status')['nodes'][0]['healthy'])
 
 
+def a_follower_with_a_stalled_checkpoint_refuses_the_writes_of_its_clients(programs):
+    def refuses():
+        try:
+            put(nodes, 1, 'other')
+            return False
+        except urllib.error.HTTPError as error:
+            return 'disk is stalled' in error.read().decode()
+
+    def statuses():
+        return {subprocess.check_output(['curl', '-s', '--noproxy', '*', '-o', os.devnull, '-w', '%{http_code}',
+                                         f'http://{nodes.client[1]}/{path}']) for path in ('readyz', 'health')}
+
+    with Nodes(3, programs) as nodes:
+        leader = start_with_slow_follower(nodes, 'delay_exit=300000000:when=3+', '1/state.db-wal', FLAGS)
+        try:
+            nodes.wait('a refusal', refuses, seconds=90)
+            assert statuses() == {b'503'}
+            nodes.wait('node 1 is not ready', lambda: 'event=not-serving' in nodes.log(1).split('event=serving')[-1])
+            put(nodes, leader, 'elsewhere')
+            assert nodes.get(1, 'k') == 'v'
+        finally:
+            os.kill(tracer_of(nodes, 1), signal.SIGKILL)  # ends the delay
+        nodes.wait('node 1 is ready', lambda: statuses() == {b'200'})
+        put(nodes, 1, 'afterwards')
+
+
 def a_follower_with_slow_syncs_gets_no_snapshot(programs):
     flags = ['--entries-retained', '2', '--checkpoint-entries', '5', '--election-timeout-ms', '3000']
     with Nodes(3, programs) as nodes:
@@ -130,6 +157,7 @@ def main():
                       for test in (writes_through_a_follower_survive_a_stalled_checkpoint,
                                    a_follower_with_a_stalled_log_sends_its_clients_away,
                                    a_follower_with_a_stalled_checkpoint_reports_it_and_ends_its_watches,
+                                   a_follower_with_a_stalled_checkpoint_refuses_the_writes_of_its_clients,
                                    a_follower_with_slow_syncs_gets_no_snapshot)})
 
 

@@ -78,8 +78,11 @@ void HealthMonitor::LookAtLeader() {
   if (std::exchange(stalled_, stalled) != stalled) {
     callbacks_.set_stalled(stalled);
   }
-  const bool serving =
-      status && !stalled && IsReady(*node_.settings, *status) && !node_.directory->is_claimed();
+  // With only a stalled checkpoint, its watches are still current.
+  const bool refuses_writes =
+      stalled || (status && status->role != Role::kLeader && status->is_checkpoint_stalled);
+  const bool serving = status && !refuses_writes && IsReady(*node_.settings, *status) &&
+                       !node_.directory->is_claimed();
   if (serving != serving_) {
     serving_ = serving;
     log_.Write(serving ? LogLevel::kInfo : LogLevel::kWarning, serving ? "serving" : "not-serving",

@@ -16,7 +16,14 @@ constexpr int kOk = 200;
 constexpr int kUnavailable = 503;
 
 constexpr char kText[] = "text/plain; charset=utf-8";
-constexpr char kReplaying[] = "the member has not replayed its log yet";
+
+// Why a live member should get no clients for now; empty if it should.
+std::string WhyUnavailable(const Status& status) {
+  return status.is_replaying ? "the member has not replayed its log yet"
+         : status.is_checkpoint_stalled && status.role != Role::kLeader
+             ? "the member's disk is stalled"
+             : "";
+}
 
 // "/livez?verbose&exclude=a" taken apart.
 class Target {
@@ -75,8 +82,8 @@ Page Health(const Target& target, const std::optional<Status>& status, bool belo
     failure = "ALARM CORRUPT";
   }
   // With serializable=true this is a liveness probe, and a restart does not help a replay.
-  if (failure.empty() && status->is_replaying && !target.Has("serializable=true")) {
-    failure = kReplaying;
+  if (failure.empty() && !target.Has("serializable=true")) {
+    failure = WhyUnavailable(*status);
   }
   if (failure.empty() && (status->short_of_space || HasAlarm(*status, kv::Alarm::Type::kNoSpace)) &&
       !target.Has("exclude=NOSPACE")) {
@@ -140,7 +147,11 @@ std::optional<Page> HealthPage(const std::string& target, const std::optional<St
   }
   std::vector<Check> ready = {
       {"data_corruption", [&] { return status ? CorruptionOf(*status) : ""; }},
-      {alive.name, [&] { return status && status->is_replaying ? kReplaying : alive.failure(); }},
+      {alive.name,
+       [&] {
+         const std::string why = status ? WhyUnavailable(*status) : "";
+         return why.empty() ? alive.failure() : why;
+       }},
       {"linearizable_read",
        [&] { return WhyNoLinearizableRead(status, belongs, "there is no leader", checks); }}};
   if (checks.must_vote != NodeId()) {

@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 #include <variant>
 
@@ -33,6 +34,7 @@ bool HasLiveSuccessor(const raft::Node& leader) {
 
 // Checks backlog_bytes_max and disk_stall_timeout at a leader with a slow checkpoint. It appends no transaction, from
 // whichever member, so its memory stays bounded. It begins a leadership transfer, so the cluster does not stall.
+// Any other member refuses transactions after that timeout, so that its clients move.
 class BacklogChecker : public Checker {
  public:
   using Checker::Checker;
@@ -43,7 +45,26 @@ class BacklogChecker : public Checker {
     if (std::holds_alternative<Checkpoint>(work.write)) {
       state_.in_flight.reset();
       state_.withholds_after.reset();
-      state_.blocked_since = Instant::Never();
+      state_.blocked_since = state_.backlog_since = Instant::Never();
+    }
+  }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    const raft::Node& raft = RaftOf(node);
+    if (raft.role() != Role::kLeader && request.forwards &&
+        std::holds_alternative<kv::Transact>(request.body) &&
+        raft.now() - std::min(raft.now(), state_.backlog_since) >=
+            raft.config().disk_stall_timeout) {
+      state_.must_refuse.insert(request.id);
+    }
+  }
+
+  void Answers(const SimNode&, const Reply& reply) override { state_.must_refuse.erase(reply.id); }
+
+  void Rested(const SimNode& node) override {
+    if (!state_.must_refuse.empty()) {
+      Fail("disk-stall", node, "holds request ", state_.must_refuse.begin()->value,
+           ", but must refuse it because its checkpoint is stalled");
     }
   }
 
@@ -72,6 +93,8 @@ class BacklogChecker : public Checker {
     if (raft.role() == Role::kLeader && !raft.is_transferring() && HasBacklog(node)) {
       state_.blocked_since = std::min(state_.blocked_since, raft.now());
     }
+    state_.backlog_since =
+        HasBacklog(node) ? std::min(state_.backlog_since, raft.now()) : Instant::Never();
     if (state_.withholds_after.has_value() && raft.durable_index() > *state_.withholds_after) {
       Fail("disk-stall", node, "took index ", raft.durable_index().value,
            " as stored, but has applied more than twice ", node.config().backlog_bytes_max,
@@ -115,6 +138,8 @@ class BacklogChecker : public Checker {
     std::optional<Index> withholds_after = {};  // the durable index of a follower with a backlog
     Instant blocked_since = Instant::Never();
     Instant due_since = Instant::Never();  // a transfer
+    Instant backlog_since = Instant::Never();
+    std::set<RequestId> must_refuse = {};
   };
 
   State state_;
