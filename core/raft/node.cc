@@ -886,7 +886,7 @@ void Node::StepDownUnlessQuorumHeard() {
   }
   bool misses_voter = false;
   for (const auto& [id, progress] : leader.peers) {
-    if (IsLive(id) && progress.state() == Progress::State::kSnapshot) {
+    if (IsLive(id) && progress.receives_snapshot()) {
       return;  // a successor would start it again
     }
     misses_voter = misses_voter || (!IsLive(id) && membership().membership.IsVoter(id));

@@ -96,6 +96,8 @@ class Progress {
   bool may_read_part() const {
     return state_ == State::kSnapshot && !reading_ && !told_lost_ && parts_.HasRoom();
   }
+  // Whether it is being sent a snapshot, and no part has timed out since its last response to one.
+  bool receives_snapshot() const { return state_ == State::kSnapshot && part_timeouts_ == 0; }
   // Whether no part of the snapshot has left yet.
   bool awaits_snapshot() const {
     return state_ == State::kSnapshot && sent_.last_included.index == Index();

@@ -62,8 +62,10 @@ class RecoveryDrill : public DrillMachine {
 
   bool Run() {
     // A repair has begun to move the files aside.
-    if (server::RecordDecides(files(), "/").value_or(false) &&
-        !server::ReadJoinRecord(files(), "/").value_or(server::JoinRecord()).files_made) {
+    if (server::RecordDecides(files(), "/").value_or(false) && !server::ReadJoinRecord(files(), "/")
+                                                                    .value_or(std::nullopt)
+                                                                    .value_or(server::JoinRecord())
+                                                                    .files_made) {
       return false;
     }
     MoveDatabases();

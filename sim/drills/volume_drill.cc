@@ -456,6 +456,7 @@ class VolumeDrill : public Deployment {
     options.new_cluster_name = "recovered";
     const auto record = [&] {
       return server::ReadJoinRecord(Node(number).files(), options.data_dir)
+          .value_or(std::nullopt)
           .value_or(server::JoinRecord());
     };
     const server::JoinRecord earlier = record();

@@ -1,6 +1,7 @@
 // The parts of World that run after the faults: the cluster catches up, and then serves the liveness phase.
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <set>
 #include <span>
@@ -95,12 +96,22 @@ void World::CatchUp() {
   const SimTime since = EndOfDelayedWork();
   // Only a write shows a leader that its disk, or one of its quorum, is stalled.
   static const PlannedOperation kWrite{.action = ClientAction::kDelete, .keys = {0}};
-  int writes_left = HasFault(plan_, FaultKind::kDiskStall) && !nemesis_.lasting().empty() ? 4 : 0;
+  constexpr std::size_t kWritesMax = 4;
+  std::size_t writes_left =
+      HasFault(plan_, FaultKind::kDiskStall) && !nemesis_.lasting().empty() ? kWritesMax : 0;
   bool must_write = writes_left > 0;
-  // The main clients expect no alarm.
-  static const PlannedOperation kAlarm{.action = ClientAction::kAlarm, .keys = {0}};
+  // The main clients expect no alarm. A script's time seeds its draws.
+  static const auto kAlarms = [] {
+    std::array<PlannedOperation, kWritesMax> alarms;
+    for (std::size_t i = 0; i < alarms.size(); ++i) {
+      alarms[i] = {.at = SimTime{} + Microseconds(static_cast<std::int64_t>(i)),
+                   .action = ClientAction::kAlarm,
+                   .keys = {0}};
+    }
+    return alarms;
+  }();
   const bool has_alarms =
-      std::ranges::count(plan_.operations, kAlarm.action, &PlannedOperation::action) != 0;
+      std::ranges::count(plan_.operations, ClientAction::kAlarm, &PlannedOperation::action) != 0;
   while (MajorityIsLeft()) {
     if (!nemesis_.lasting().empty() && !MayKeepLastingFaults()) {
       EndLastingFaults();
@@ -115,7 +126,7 @@ void World::CatchUp() {
         (must_write || nemesis_.lasting().failed.contains(Leader()))) {
       must_write = false;
       --writes_left;
-      has_alarms ? users_.Begin(kAlarm) : clients_.Begin(kWrite);
+      has_alarms ? users_.Begin(kAlarms[writes_left]) : clients_.Begin(kWrite);
     }
     operators_.ClearPriority();  // so that nothing is a reason for another leader
     RunUntil(now() + Microseconds(plan_.settings.election_timeout_us / 8 + 1));

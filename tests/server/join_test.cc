@@ -204,7 +204,7 @@ TEST_F(JoinTest, TheListOfANewClusterCountsUntilThereAreFiles) {
   EXPECT_EQ(std::get<StartFailure>(wrong).code, ExitCode::kUsage);
   settings.etcd->initial_cluster = {{"a", {"h", 1}}, {"c", {"h", 3}}, {"b", {"h", 2}}};
   ASSERT_EQ(std::get<NodeId>(JoinOnce(settings)), NodeId{2});
-  const JoinRecord record = ReadJoinRecord(SystemFileSystem(), settings.data_dir).value();
+  const JoinRecord record = ReadJoinRecord(SystemFileSystem(), settings.data_dir).value().value();
   absl::StatusOr<storage::NodeStore> store = storage::NodeStore::Open(
       settings.data_dir, "", {record.cluster, {2}}, {}, storage::Expect::kFiles);
   ASSERT_TRUE(store.ok()) << store.status();
@@ -242,7 +242,7 @@ TEST_F(JoinTest, AMemberWithOtherFlagsGoesOnWithThoseOfEtcd) {
   ASSERT_EQ(ReplaceFile(SystemFileSystem(), settings.data_dir + "/members", ToText(members)),
             absl::OkStatus());
   EXPECT_EQ(std::get<NodeId>(JoinOnce(settings)), NodeId{2});
-  EXPECT_EQ(ReadJoinRecord(SystemFileSystem(), settings.data_dir).value().cluster, cluster);
+  EXPECT_EQ(ReadJoinRecord(SystemFileSystem(), settings.data_dir).value().value().cluster, cluster);
 }
 
 // Release 0.2 ignores member/: it may have accepted writes after that was deleted.

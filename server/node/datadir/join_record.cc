@@ -20,9 +20,13 @@ Incarnation DrawIncarnation(net::Environment& environment) {
   return {environment.RandomNumber() >> 1 | 1};
 }
 
-std::optional<JoinRecord> ReadJoinRecord(FileSystem& files,
-                                         const std::filesystem::path& directory) {
-  return ParseJoinRecord(ReadFile(files, directory / kJoinRecordName).value_or(""));
+absl::StatusOr<std::optional<JoinRecord>> ReadJoinRecord(FileSystem& files,
+                                                         const std::filesystem::path& directory) {
+  const absl::StatusOr<std::string> text = ReadFile(files, directory / kJoinRecordName);
+  if (!text.ok() && !absl::IsNotFound(text.status())) {
+    return text.status();
+  }
+  return ParseJoinRecord(text.value_or(""));
 }
 
 absl::StatusOr<bool> RecordDecides(FileSystem& files, const std::filesystem::path& directory) {

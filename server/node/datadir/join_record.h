@@ -35,8 +35,9 @@ std::string ToText(const JoinRecord& record);
 // Nullopt for any text that ToText() of this version does not make.
 std::optional<JoinRecord> ParseJoinRecord(std::string_view text);
 
-// Of a data directory. Nullopt if there is none that can be read.
-std::optional<JoinRecord> ReadJoinRecord(FileSystem& files, const std::filesystem::path& directory);
+// Of a data directory. Nullopt if it is missing or corrupt; an error if it cannot be read.
+absl::StatusOr<std::optional<JoinRecord>> ReadJoinRecord(FileSystem& files,
+                                                         const std::filesystem::path& directory);
 
 // At random, for the files of a node that is to be made.
 Incarnation DrawIncarnation(net::Environment& environment);

@@ -127,8 +127,9 @@ absl::StatusOr<storage::Identity> IdentityOfDirectory(FileSystem& files,
   std::optional<MemberFile> known =
       ParseMemberFile(ReadFile(files, directory / kMemberFileName).value_or(""));
   // A repaired node rewrites that file only once it has received its membership.
-  if (const std::optional<JoinRecord> record = ReadJoinRecord(files, directory);
-      known && record && record->files_made && record->repairs == known->node) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::optional<JoinRecord> record,
+                            ReadJoinRecord(files, directory));
+  if (known && record && record->files_made && record->repairs == known->node) {
     known->node = record->node;
   }
   if (!known && node == NodeId()) {

@@ -71,7 +71,8 @@ absl::Status CheckNotMovedAside(FileSystem& files, const fs::path& directory) {
 // Until a repair has reached the entry that added the node's new ID, the files that it moved aside may hold more.
 absl::Status CheckCaughtUp(FileSystem& files, const fs::path& directory, NodeId node,
                            const raft::Membership& members) {
-  const std::optional<JoinRecord> record = ReadJoinRecord(files, directory);
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::optional<JoinRecord> record,
+                            ReadJoinRecord(files, directory));
   if (node < members.next_id || !record || record->aside.empty() ||
       !MayExist(files, directory / record->aside / "log.db")) {
     return absl::OkStatus();

@@ -45,16 +45,19 @@ void Become(NodeId id, Settings* settings) {
 }
 
 // A node that was started with etcd's flags belongs to the cluster that its folder names.
-void LearnCluster(const Host& host, Settings* settings, EventLog* log) {
+absl::Status LearnCluster(const Host& host, Settings* settings, EventLog* log) {
   if (!settings->etcd) {
-    return;
+    return absl::OkStatus();
   }
-  if (const std::optional<JoinRecord> record = ReadJoinRecord(host.files, settings->data_dir)) {
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::optional<JoinRecord> record,
+                            ReadJoinRecord(host.files, settings->data_dir));
+  if (record) {
     settings->etcd->cluster = record->cluster;
   } else if (const std::optional<MemberFile> known =
                  ReadMemberFile(host.files, settings->data_dir, log)) {
     settings->etcd->cluster = known->cluster;
   }
+  return absl::OkStatus();
 }
 
 // A restored member may be started without --initial-* flags. Its peer address is then the one in the member
@@ -169,7 +172,9 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
     return StartFailure{ExitCode::kDataFolder,
                         absl::StrCat("--force-new-cluster: ", forced.message())};
   }
-  LearnCluster(host, settings, log);
+  if (const absl::Status learned = LearnCluster(host, settings, log); !learned.ok()) {
+    return StartFailure{ExitCode::kDataFolder, std::string(learned.message())};
+  }
   if (std::optional<StartFailure> refused = CheckNotCopy(launcher, *settings, configured)) {
     return *refused;
   }
@@ -192,7 +197,9 @@ std::variant<std::monostate, NodeId, StartFailure> StartMember(Launcher& launche
       if (settings->bootstraps()) {
         SetAdvertised(host.files, std::get<NodeId>(joined), settings, log);
       }
-      LearnCluster(host, settings, log);
+      if (const absl::Status learned = LearnCluster(host, settings, log); !learned.ok()) {
+        return StartFailure{ExitCode::kDataFolder, std::string(learned.message())};
+      }
       Become(std::get<NodeId>(joined), settings);
       log->SetNode(settings->node_id);
     }
