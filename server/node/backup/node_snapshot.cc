@@ -34,14 +34,22 @@ std::uint64_t WalBytes(const ServiceContext& node) {
   return node.files->Stat(StatePath(node) + "-wal").value_or(FileInfo()).size;
 }
 
+// Returns `status`. After corruption, the next start verifies all data.
+absl::Status MarkIfCorrupt(const ServiceContext& node, absl::Status status) {
+  if (absl::IsDataLoss(status)) {
+    MarkSuspectOrLog(*node.files, node.settings->data_dir, node.log);
+  }
+  return status;
+}
+
 }  // namespace
 
 absl::StatusOr<NodeSnapshot> NodeSnapshot::Open(const ServiceContext& node,
                                                 std::function<absl::Status()> check_canceled) {
   LOCKSTEP_RETURN_IF_ERROR(Checkpoint(node, check_canceled));
-  LOCKSTEP_ASSIGN_OR_RETURN(std::unique_ptr<storage::StateReader> state,
-                            storage::StateReader::Open(StatePath(node), node.files->vfs()));
-  return NodeSnapshot(node, std::move(check_canceled), std::move(state));
+  auto state = storage::StateReader::Open(StatePath(node), node.files->vfs());
+  LOCKSTEP_RETURN_IF_ERROR(MarkIfCorrupt(node, state.status()));
+  return NodeSnapshot(node, std::move(check_canceled), *std::move(state));
 }
 
 NodeSnapshot::NodeSnapshot(const ServiceContext& node, std::function<absl::Status()> check_canceled,
@@ -54,9 +62,7 @@ NodeSnapshot::NodeSnapshot(const ServiceContext& node, std::function<absl::Statu
 absl::StatusOr<Exported> NodeSnapshot::Write(const ExportSink& sink) {
   absl::StatusOr<Exported> exported =
       WriteEtcdDatabase(state_.get(), sink, [this] { return Check(); });
-  if (absl::IsDataLoss(exported.status())) {
-    MarkSuspectOrLog(*node_.files, node_.settings->data_dir, node_.log);
-  }
+  LOCKSTEP_RETURN_IF_ERROR(MarkIfCorrupt(node_, exported.status()));
   return exported;
 }
 
