@@ -1,5 +1,6 @@
 // A node does no work that nobody has asked for.
 
+#include <algorithm>
 #include <cstdint>
 #include <utility>
 
@@ -22,12 +23,13 @@ class SpinChecker : public Checker {
         node.now() > since_ + node.config().raft.election_timeout * 10) {
       since_ = node.now();
       requests_ = 0;
-      // Each call in progress may be a list, which reads each key of three prefixes up to four times.
+      // Each call in progress may be a list, which takes up to 12 reads for each key.
       const RpcPort* const port =
           node.machine().world.calls.PortAt(node.addresses().client.ToString());
-      waiting_ = node.services().driver().admission().requests +
-                 (port == nullptr ? 0 : port->open_calls()) * 12 *
-                     static_cast<std::uint64_t>(context_.settings.keys);
+      waiting_ =
+          node.services().driver().admission().requests +
+          (port == nullptr ? 0 : port->open_calls()) * 12 *
+              std::max<std::uint64_t>(context_.settings.keys, reference().store().keys().size());
     }
     // Without any frame, a test submits the requests itself.
     if (causes.first > 0 &&
