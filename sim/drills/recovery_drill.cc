@@ -62,10 +62,11 @@ class RecoveryDrill : public DrillMachine {
 
   bool Run() {
     // A repair has begun to move the files aside.
-    if (server::RecordDecides(files(), "/").value_or(false) && !server::ReadJoinRecord(files(), "/")
-                                                                    .value_or(std::nullopt)
-                                                                    .value_or(server::JoinRecord())
-                                                                    .files_made) {
+    const auto has_new_files = [this] {
+      const auto record = server::ReadJoinRecord(files(), "/").value_or(std::nullopt);
+      return record && record->files_made;
+    };
+    if (server::RecordDecides(files(), "/").value_or(false) && !has_new_files()) {
       return false;
     }
     MoveDatabases();

@@ -35,7 +35,7 @@ std::string ToText(const JoinRecord& record);
 // Nullopt for any text that ToText() of this version does not make.
 std::optional<JoinRecord> ParseJoinRecord(std::string_view text);
 
-// Of a data directory. Nullopt if it is missing or corrupt; an error if it cannot be read.
+// Reads the join record in `directory`. Returns nullopt if it is missing or corrupt, and an error if the read fails.
 absl::StatusOr<std::optional<JoinRecord>> ReadJoinRecord(FileSystem& files,
                                                          const std::filesystem::path& directory);
 
