@@ -45,6 +45,7 @@ absl::StatusOr<raft::SnapshotPart> StateView::ReadPart(const raft::PartWanted& w
   if (wanted.view != number_) {
     LOCKSTEP_RETURN_IF_ERROR(Begin(wanted.view));
   }
+  constexpr std::uint64_t kRowHeaderBytes = 12;  // the ID and length of an encoded row
   kv::Image image{stored_.summary, stored_.membership, {}};
   std::uint64_t bytes = 0;
   bool more = false;
@@ -55,7 +56,7 @@ absl::StatusOr<raft::SnapshotPart> StateView::ReadPart(const raft::PartWanted& w
       break;
     }
     const RowView& row = rows_.row();
-    bytes += row.content.size();
+    bytes += kRowHeaderBytes + row.content.size();
     image.rows.push_back({row.id, std::string(row.content)});
   }
   rows_.Stop();  // or it would hold on to the view

@@ -187,6 +187,15 @@ TEST_F(StateValuesTest, SnapshotsAreCompressedOnceAllMembersCanReadThem) {
   }
 }
 
+TEST_F(StateValuesTest, ASnapshotChunkOfSmallRowsStaysWithinItsLimit) {
+  logged_.SetRules(raft::kRulesOfRelease02);  // uncompressed
+  for (int i = 0; i < 2000; ++i) Put(std::to_string(i), "");
+  Checkpoint();
+  const raft::SnapshotPart part =
+      state().ReadPart({.peer = {1}, .view = 1, .offset = 0, .bytes_max = 10'000}).value();
+  EXPECT_NEAR(static_cast<double>(part.data.size()), 10'000, 500);
+}
+
 TEST(CompressionTest, RefusesWhatIsTruncatedOrTooLarge) {
   const std::string bytes(1000, 'v');
   std::string frame;
