@@ -193,11 +193,7 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
     case EtcdError::kStopped:
     case EtcdError::kStateUnconfirmed:
     case EtcdError::kTimedOut:
-      break;
-    case EtcdError::kDiskStalled:  // the health monitor runs twice in an election timeout
-      has_reason = has_reason ||
-                   (settings().node_tasks != 0 &&
-                    !world.liveness.Covers(SimTime{start.time.ns - election_timeout().ns / 2}));
+    case EtcdError::kDiskStalled:
       break;
     case EtcdError::kNoSpace:  // judged by SpaceChecker
       return;

@@ -175,6 +175,14 @@ void World::Retarget(std::vector<NodeId> targets) {
 }
 
 void World::CheckProgress() {
+  if (plan_.settings.node_tasks != 0) {
+    // The health monitor clears a stall at its next run, twice in an election timeout.
+    RunUntil(now() + Microseconds(plan_.settings.election_timeout_us / 2));
+    CatchUp();
+    if (!MajorityIsLeft()) {
+      return;
+    }
+  }
   Retarget(HealthyNodes(/*only_members=*/true));
   liveness_.Begin(now(), /*is_strict=*/!MayCompactTooEarly(plan_.settings));
   probes_.Count(Probe::kLivenessPhaseBegan);
