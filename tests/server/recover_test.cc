@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
 #include "core/kv/machine.h"
 #include "server/node/base/settings.h"
@@ -142,6 +143,12 @@ TEST_F(RecoverTest, TheNextRunRemovesTheCopyOfAnInterruptedOne) {
   const auto old = storage::LockNodeFiles(copy->string(), "", {ClusterIdFromName("old"), kNode});
   ASSERT_TRUE(old.ok()) << old.status();
   EXPECT_EQ(old->stored.log.entries.size(), 2u);
+}
+
+TEST_F(RecoverTest, FailsIfTheJoinRecordCannotBeRead) {
+  fs::create_symlink(kJoinRecordName, data_ / kJoinRecordName);  // ELOOP
+  EXPECT_TRUE(absl::StrContains(PlanRecovery(SystemFileSystem(), Options()).status().message(),
+                                (data_ / kJoinRecordName).string()));
 }
 
 TEST_F(RecoverTest, ItDoesNotRunBesideANode) {

@@ -22,6 +22,10 @@ constexpr Duration kTroublesEvery = Seconds(60);
 
 }  // namespace
 
+bool RefusesWrites(const Status& status) {
+  return status.role != Role::kLeader && (status.is_disk_stalled || status.is_checkpoint_stalled);
+}
+
 bool IsReady(const Settings& settings, const Status& status) {
   // Two clusters behind one load balancer would show clients now the one's data and now the other's.
   return status.leader != NodeId() && !status.is_replaying && status.inconsistency.empty() &&
@@ -74,14 +78,12 @@ void HealthMonitor::LookAtLeader() {
     LookAtSessions(*status);
     LookForTroubles(*status);
   }
+  // With only a stalled checkpoint, its watches are still current.
   const bool stalled = status && status->role != Role::kLeader && status->is_disk_stalled;
   if (std::exchange(stalled_, stalled) != stalled) {
     callbacks_.set_stalled(stalled);
   }
-  // With only a stalled checkpoint, its watches are still current.
-  const bool refuses_writes =
-      stalled || (status && status->role != Role::kLeader && status->is_checkpoint_stalled);
-  const bool serving = status && !refuses_writes && IsReady(*node_.settings, *status) &&
+  const bool serving = status && !RefusesWrites(*status) && IsReady(*node_.settings, *status) &&
                        !node_.directory->is_claimed();
   if (serving != serving_) {
     serving_ = serving;

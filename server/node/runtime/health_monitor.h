@@ -20,6 +20,9 @@ namespace lockstep::server {
 // Whether a load balancer may send clients to the node.
 bool IsReady(const Settings& settings, const Status& status);
 
+// Whether a stalled disk makes this member refuse writes. A stalled leader steps down instead.
+bool RefusesWrites(const Status& status);
+
 class HealthMonitor {
  public:
   // Called by the monitor's task when the value changes.

@@ -8,6 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "server/node/base/etcd_version.h"
 #include "server/node/base/version.h"
+#include "server/node/runtime/health_monitor.h"
 
 namespace lockstep::server {
 namespace {
@@ -19,10 +20,9 @@ constexpr char kText[] = "text/plain; charset=utf-8";
 
 // Why a live member should get no clients for now; empty if it should.
 std::string WhyUnavailable(const Status& status) {
-  return status.is_replaying ? "the member has not replayed its log yet"
-         : status.is_checkpoint_stalled && status.role != Role::kLeader
-             ? "the member's disk is stalled"
-             : "";
+  return status.is_replaying     ? "the member has not replayed its log yet"
+         : RefusesWrites(status) ? "the member's disk is stalled"
+                                 : "";
 }
 
 // "/livez?verbose&exclude=a" taken apart.
