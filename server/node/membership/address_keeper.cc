@@ -171,6 +171,10 @@ bool AddressKeeper::CorrectOwnEntry() {
       status->membership.index > status->commit_index) {
     return false;
   }
+  // Members that start together compete for one membership change at a time. Losing is no reason to back off.
+  if (std::exchange(tried_at_index_, status->membership.index) != status->membership.index) {
+    tries_ = 0;
+  }
   const Correction correction = FindCorrection(*listed);
   const Field peer("peer", correction.peer.value_or(listed->peer_address));
   const Field client("client", correction.client.value_or(listed->client_address));

@@ -87,7 +87,8 @@ class AddressKeeper {
   const Settings& settings_;
   EventLog& log_;
 
-  int tries_ = 0;  // to correct the member list
+  int tries_ = 0;         // to correct the member list
+  Index tried_at_index_;  // of the configuration at the last try
 
   const std::unique_ptr<net::Monitor> monitor_;
   bool stop_ = false;  // guarded by monitor_
