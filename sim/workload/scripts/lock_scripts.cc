@@ -233,10 +233,12 @@ void Release(User& user, std::string_view method, const google::protobuf::Messag
   }
   const Revision revision = user.CheckHeader(called.start, called.response.header(), true);
   const bool exists = user.store().Find(key, revision).has_value();
-  // A lease may expire at any time, so a key that is to stay is judged only while its lease is there.
+  // The key may also be deleted by the end of its lease, or by an operator.
   const std::optional<kv::KeyValue> before = user.store().Find(key, called.start.revision);
-  const bool must_stay =
-      !deletes && existed && user.store().leases().contains(before.value_or(kv::KeyValue()).lease);
+  const bool must_stay = !deletes && existed &&
+                         std::ranges::count(user.world.plan.operations, ClientAction::kDeleteAny,
+                                            &PlannedOperation::action) == 0 &&
+                         user.store().leases().contains(before.value_or(kv::KeyValue()).lease);
   if (deletes ? exists : !exists && must_stay) {
     user.Fail(kOneHolder,
               exists
