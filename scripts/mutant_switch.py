@@ -1,7 +1,8 @@
 """Puts many mutants of tests/mutants into one copy of the sources, behind a switch, so that one build serves all.
 
 A function that mutants change gets one copy of its body for each. The environment variable LOCKSTEP_MUTANT
-chooses among them by number. A mutant that changes anything else, such as a constant, needs a build of its own.
+chooses among them by number. Includes and declarations that a mutant adds are always there. A mutant that changes
+anything else, such as a constant, needs a build of its own.
 """
 
 from collections import defaultdict
@@ -30,9 +31,9 @@ class Body:
 
 @dataclass(frozen=True)
 class Variant:
-    """What one mutant makes of the functions that it changes, and the headers that it adds to each file."""
+    """What one mutant makes of the functions that it changes, and the lines that it adds outside of them."""
     bodies: dict[Body, str]
-    includes: dict[str, tuple[str, ...]]
+    insertions: dict[Body, str]  # each at an empty range
 
 
 def body_of(path: str, text: str, scope: Scope) -> Body | None:
@@ -50,13 +51,15 @@ def body_of(path: str, text: str, scope: Scope) -> Body | None:
 def variant_of(mutant: Mutant, read: Reader) -> Variant | None:
     """None if the mutant needs a build of its own."""
     changes: dict[Body, list[Change]] = defaultdict(list)
-    includes: dict[str, tuple[str, ...]] = defaultdict(tuple)
+    insertions: dict[Body, str] = {}
     for change in mutant.locate(read):
         text = read(change.path)
-        if change.begin == change.end and all(line.startswith('#include ') for line in change.added):
-            includes[change.path] += change.added
-        elif body := body_of(change.path, text, outline(text).scope_of(change.begin, change.end)):
+        scope = outline(text).scope_of(change.begin, change.end)
+        if body := body_of(change.path, text, scope):
             changes[body].append(change)
+        elif change.begin == change.end and not scope.parameters and not change.added[-1].endswith(','):
+            offset = sum(len(line) + 1 for line in text.split('\n')[:change.begin])
+            insertions[Body(change.path, offset, offset)] = '\n'.join(change.added) + '\n'
         else:
             return None
     bodies = {}
@@ -65,23 +68,22 @@ def variant_of(mutant: Mutant, read: Reader) -> Variant | None:
         if not mutated.startswith(text[:body.begin + 1]) or not mutated.endswith(text[body.end - 1:]):
             return None  # it changes the signature or a member initializer
         bodies[body] = mutated[body.begin:len(mutated) - (len(text) - body.end)]
-    return Variant(bodies, dict(includes))
+    return Variant(bodies, insertions)
 
 
 def combine(variants: dict[int, Variant], read: Reader) -> dict[str, str]:
     """The text of each changed file. The compiler reports an error in a variant as one in the file mutant-NUMBER."""
     choices: dict[Body, list[str]] = defaultdict(list)
-    includes: dict[str, list[str]] = defaultdict(list)
     for number, variant in variants.items():
         for body, text in variant.bodies.items():
             choices[body].append(f'if (LockstepMutant() == {number})\n#line 1 "mutant-{number}"\n{text} else ')
-        for path, lines in variant.includes.items():
-            includes[path] += lines
+        for gap, text in variant.insertions.items():
+            choices[gap].append(f'#line 1 "mutant-{number}"\n{text}')
     texts: dict[str, str] = {}
     for body in sorted(choices, reverse=True):
         text = texts.get(body.path, read(body.path))
         line = text.count('\n', 0, body.begin) + 1
-        texts[body.path] = (f'{text[:body.begin]}{{ {"".join(choices[body])}\n#line {line} "{body.path}"\n'
-                            f'{text[body.begin:body.end]} }}{text[body.end:]}')
-    return {path: '\n'.join([f'#include "{HEADER_NAME}"', *includes[path], f'#line 1 "{path}"',
-                             texts.get(path, read(path))]) for path in {*texts, *includes}}
+        switch = f'{"".join(choices[body])}\n#line {line} "{body.path}"\n{text[body.begin:body.end]}'
+        replacement = f'{{ {switch} }}' if body.begin < body.end else switch
+        texts[body.path] = text[:body.begin] + replacement + text[body.end:]
+    return {path: f'#include "{HEADER_NAME}"\n#line 1 "{path}"\n{text}' for path, text in texts.items()}

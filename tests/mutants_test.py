@@ -128,7 +128,8 @@ def check_planted(tap):
 def check_switch(tap):
     source = 'constexpr int kStep = 1;\n\nint main() {\n  int sum = 10;\n  sum += kStep;\n  return sum;\n}\n'
     variants = [variant_of(Mutant('E01-x', '@@ a.cc' + edit), lambda _: source) for edit in (
-        ' main\n-  sum += kStep;\n', ' main\n-  int sum = 10;\n+  int sum = 20;\n',
+        ' main\n-  sum += kStep;\n',
+        ' main\n-  int sum = 10;\n+  int sum = start;\n@@ a.cc\n constexpr int kStep = 1;\n+int start = 20;\n',
         '\n-constexpr int kStep = 1;\n+constexpr int kStep = 2;\n')]
     tap.check('a changed constant needs a build of its own', [] if variants[2] is None else ['it has a variant'])
     with tempfile.TemporaryDirectory() as directory:
