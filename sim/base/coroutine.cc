@@ -10,15 +10,23 @@
 
 #if defined(__SANITIZE_ADDRESS__)
 #define LOCKSTEP_HAS_ASAN
+#elif defined(__SANITIZE_THREAD__)
+#define LOCKSTEP_HAS_TSAN
 #elif defined(__has_feature)
 #if __has_feature(address_sanitizer)
 #define LOCKSTEP_HAS_ASAN
+#elif __has_feature(thread_sanitizer)
+#define LOCKSTEP_HAS_TSAN
 #endif
 #endif
 
 #ifdef LOCKSTEP_HAS_ASAN
 #include <sanitizer/asan_interface.h>
 #endif
+
+// With _FORTIFY_SOURCE, the name _longjmp means a variant that aborts at a jump to another stack.
+extern "C" [[noreturn]] void UncheckedLongJump(std::jmp_buf registers,
+                                               int value) __asm__("_longjmp");
 
 namespace lockstep::sim {
 namespace {
@@ -70,22 +78,33 @@ void EndSwitch([[maybe_unused]] void* saved, [[maybe_unused]] const void** stack
 #endif
 }
 
-[[gnu::noinline]] void SwitchContext(ucontext_t* from, const ucontext_t* to) {
-#ifdef LOCKSTEP_HAS_ASAN
-  // AddressSanitizer warns of swapcontext(). This takes two system calls instead of one.
+}  // namespace
+
+[[gnu::noinline]] void Coroutine::Switch(Context* from, Context* to) {
+#if defined(LOCKSTEP_HAS_ASAN) || defined(LOCKSTEP_HAS_TSAN)
+  // Sanitizers assume that a long jump stays on its stack, and warn of swapcontext().
   volatile bool has_left = false;
-  getcontext(from);
-  if (!has_left) {
-    has_left = true;
-    setcontext(to);
+  getcontext(&from->full);
+  if (has_left) {
+    return;
   }
+  has_left = true;
 #else
-  const bool has_switched = swapcontext(from, to) == 0;
-  CORE_ASSERT(has_switched);
+  // Unlike swapcontext(), these make no system call for the signal mask.
+  from->has_registers = true;
+  if (_setjmp(from->registers) != 0) {
+    return;
+  }
 #endif
+  Jump(to);
 }
 
-}  // namespace
+void Coroutine::Jump(Context* to) {
+  if (to->has_registers) {
+    UncheckedLongJump(to->registers, 1);
+  }
+  setcontext(&to->full);
+}
 
 Coroutine::Coroutine(std::function<void()> function) : function_(std::move(function)) {}
 
@@ -104,17 +123,17 @@ void Coroutine::Resume() {
   CORE_ASSERT(!finished_);
   if (stack_ == nullptr) {
     stack_ = AcquireStack();
-    getcontext(&own_);
-    own_.uc_stack = {.ss_sp = stack_, .ss_flags = 0, .ss_size = kStackBytes};
-    own_.uc_link = nullptr;
+    getcontext(&own_.full);
+    own_.full.uc_stack = {.ss_sp = stack_, .ss_flags = 0, .ss_size = kStackBytes};
+    own_.full.uc_link = nullptr;
     // makecontext() passes only integers.
     const auto self = static_cast<std::uint64_t>(reinterpret_cast<std::uintptr_t>(this));
-    makecontext(&own_, reinterpret_cast<void (*)()>(&Enter), 2, static_cast<unsigned>(self >> 32),
-                static_cast<unsigned>(self));
+    makecontext(&own_.full, reinterpret_cast<void (*)()>(&Enter), 2,
+                static_cast<unsigned>(self >> 32), static_cast<unsigned>(self));
   }
   void* saved = nullptr;
   BeginSwitch(&saved, stack_, kStackBytes);
-  SwitchContext(&caller_, &own_);
+  Switch(&caller_, &own_);
   EndSwitch(saved, nullptr, nullptr);
   if (thrown_ != nullptr) {
     std::rethrow_exception(std::exchange(thrown_, nullptr));
@@ -124,7 +143,7 @@ void Coroutine::Resume() {
 void Coroutine::Yield() {
   void* saved = nullptr;
   BeginSwitch(&saved, caller_stack_, caller_stack_bytes_);
-  SwitchContext(&own_, &caller_);
+  Switch(&own_, &caller_);
   EndSwitch(saved, &caller_stack_, &caller_stack_bytes_);
 }
 
@@ -141,7 +160,7 @@ void Coroutine::Enter(unsigned high, unsigned low) {
   }
   self->finished_ = true;
   BeginSwitch(nullptr, self->caller_stack_, self->caller_stack_bytes_);
-  setcontext(&self->caller_);
+  Jump(&self->caller_);
 }
 
 }  // namespace lockstep::sim

@@ -5,6 +5,7 @@
 
 #include <ucontext.h>
 
+#include <csetjmp>
 #include <cstddef>
 #include <exception>
 #include <functional>
@@ -29,12 +30,20 @@ class Coroutine {
   bool finished() const { return finished_; }
 
  private:
+  struct Context {
+    ucontext_t full;
+    std::jmp_buf registers;
+    bool has_registers = false;
+  };
+
+  static void Switch(Context* from, Context* to);
+  static void Jump(Context* to);
   static void Enter(unsigned high, unsigned low);
 
   std::function<void()> function_;
   void* stack_ = nullptr;
-  ucontext_t own_{};
-  ucontext_t caller_{};
+  Context own_{};
+  Context caller_{};
   // For AddressSanitizer.
   const void* caller_stack_ = nullptr;
   std::size_t caller_stack_bytes_ = 0;
