@@ -248,6 +248,8 @@ std::variant<raft::LogPosition, Refusal> Replica::Impl::Propose(const kv::Comman
   const auto position = std::get<raft::LogPosition>(proposed);
   if (transact != nullptr) {
     proposed_.Add(*transact, credentials, position);
+  } else if (const auto* close = std::get_if<kv::CloseSession>(&command)) {
+    proposed_.Close(close->session);
   }
   return position;
 }

@@ -17,8 +17,16 @@ std::optional<raft::LogPosition> ProposedCommands::Find(const kv::Transact& comm
                                                         const raft::Log& log, Index applied) const {
   const auto found = positions_.find({command.session, command.sequence});
   const bool waits = found != positions_.end() && found->second.credentials == credentials &&
-                     found->second.position.index > applied && log.Holds(found->second.position);
+                     found->second.position.index > applied && log.Holds(found->second.position) &&
+                     found->second.position.term == log.last().term;
   return waits ? std::optional(found->second.position) : std::nullopt;
+}
+
+void ProposedCommands::Close(SessionId session) {
+  auto each = positions_.lower_bound({session, 0});
+  while (each != positions_.end() && each->first.first == session) {
+    each = positions_.erase(each);
+  }
 }
 
 void ProposedCommands::ForgetUpTo(Index applied) {

@@ -25,10 +25,13 @@ class ProposedCommands {
            raft::LogPosition position);
 
   // Where the same command of the same sender waits in `log` to be applied; nullopt if it does not.
+  // Only the log's last term counts, since another leader may have closed the session.
   std::optional<raft::LogPosition> Find(const kv::Transact& command,
                                         const kv::Credentials& credentials, const raft::Log& log,
                                         Index applied) const;
 
+  // The session's close was proposed: a later retry must not get the result of an entry before it.
+  void Close(SessionId session);
   void ForgetUpTo(Index applied);
 
   std::size_t size() const { return positions_.size() + keys_.size(); }
