@@ -81,6 +81,16 @@ void Node::CompactLog() {
     to = replicated;
   }
   if (view_.is_open() && view_.keeps_log_after() < to) {
+    // A follower needs that log until it has caught up, and a silent one only to resume its transfer.
+    const auto needs_log = [&](const auto& each) {
+      const Progress& progress = each.second;
+      return progress.match_index() < to &&
+             (IsLive(each.first) || progress.state() == Progress::State::kSnapshot ||
+              progress.match_index() >= view_.keeps_log_after() ||
+              (view_.position() && progress.received().last_included == *view_.position()));
+    };
+    const auto* const sender = std::get_if<Leader>(&role_);
+    keeps_for_snapshot &= sender != nullptr && std::ranges::any_of(sender->peers, needs_log);
     if (keeps_for_snapshot) {
       to = view_.keeps_log_after();
     } else {

@@ -117,6 +117,25 @@ TEST(RetentionTest, ASnapshotUnderSteadyWritesEnds) {
   }));
 }
 
+TEST(RetentionTest, AFinishedSnapshotRetainsNoEntriesAlsoBesideADeadMember) {
+  RaftCluster cluster(5, [](Config& config) { config.entries_retained = 0; });
+  cluster.Elect(1);
+  cluster.Isolate(4);
+  cluster.Isolate(5);
+  cluster.Run(Seconds(3));
+  Write(cluster, 2);
+  cluster.Heal();
+  cluster.Isolate(5);
+  cluster.Run(Seconds(1));
+  cluster.SendSnapshot(1, 4);
+  cluster.Deliver();
+  cluster.InstallSnapshot(4);
+  cluster.Run(Seconds(1));
+  Write(cluster, 5);
+  EXPECT_EQ(cluster.node(4).log().last(), cluster.node(1).log().last());
+  EXPECT_EQ(cluster.node(1).log().bytes(), 0U);
+}
+
 // A link that loses them must not fill the memory.
 TEST(RetentionTest, APartThatIsSentAgainGivesTheLogNoMoreRoom) {
   RaftCluster cluster(3, [](Config& config) {

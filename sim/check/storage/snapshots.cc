@@ -171,8 +171,8 @@ class CompactionChecker : public Checker {
     for (const auto& [id, member] : raft.membership().membership.members) {
       if (const raft::Progress* progress = raft.progress(id);
           progress != nullptr && progress->ever_heard()) {
-        followers_.push_back(
-            {id, progress->last_contact(), progress->match_index(), progress->state()});
+        followers_.push_back({id, progress->last_contact(), progress->match_index(),
+                              progress->state(), progress->received().last_included.index});
       }
     }
   }
@@ -192,12 +192,16 @@ class CompactionChecker : public Checker {
       }
       Check(node);
     }
+    if (raft.role() == Role::kLeader && raft.current_term() == term_ && snapshot_.has_value() &&
+        raft.keeps_log_after() == snapshot_) {
+      CheckViewIsNeeded(node, effects);
+    }
     has_room_ = told_of_room_;
   }
 
   void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
     if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
-      last_part_ = Part{snapshot->part.last_included.index, RaftOf(node).now()};
+      last_part_ = Part{snapshot->part.last_included.index, RaftOf(node).now(), message.to};
     }
   }
 
@@ -208,11 +212,40 @@ class CompactionChecker : public Checker {
     Instant contact;
     Index match;
     State state;
+    Index received;  // the snapshot of which it has chunks
   };
   struct Part {
     Index snapshot;
     Instant sent;
+    NodeId to;
   };
+
+  // At a checkpoint that all followers have reached, a snapshot must not retain the log any longer.
+  void CheckViewIsNeeded(const SimNode& node, const Effects& effects) const {
+    for (const raft::Event& event : effects.events) {
+      if (event.kind == raft::Event::Kind::kCheckpointStored &&
+          snapshot_->value + node.config().raft.entries_retained < event.index.value &&
+          RaftOf(node).membership().index <= event.index &&
+          RaftOf(node).membership().membership.IsVoter(node.id()) &&
+          followers_.size() + 1 == RaftOf(node).membership().membership.members.size() &&
+          std::ranges::all_of(followers_,
+                              [&](const Follower& each) { return each.match >= event.index; })) {
+        Fail("resource-bounds", node, "retains its log for the snapshot at index ", *snapshot_,
+             ", but all followers have reached its checkpoint at index ", event.index);
+      }
+    }
+  }
+
+  // Whether the chunk's receiver lacks compacted entries, and was live or has a transfer to resume.
+  bool StillNeedsLog(const raft::Node& raft, const Part& part) const {
+    const raft::Progress* const progress = raft.progress(part.to);
+    return progress != nullptr && progress->match_index() < raft.log().base().index &&
+           std::ranges::any_of(followers_, [&](const Follower& each) {
+             return each.id == part.to &&
+                    (each.received == part.snapshot ||
+                     raft.now() < each.contact + raft.config().election_timeout);
+           });
+  }
 
   void Check(const SimNode& node) const {
     const raft::Node& raft = RaftOf(node);
@@ -223,7 +256,8 @@ class CompactionChecker : public Checker {
     };
     const bool is_small = bytes_ <= config.snapshot_log_bytes_max;
     if (has_room_ && is_small && last_part_.has_value() && snapshot_ == last_part_->snapshot &&
-        base > *snapshot_ && raft.now() < last_part_->sent + config.snapshot_kept) {
+        base > *snapshot_ && raft.now() < last_part_->sent + config.snapshot_kept &&
+        StillNeedsLog(raft, *last_part_)) {
       fail("is still sending the snapshot at index ", *snapshot_,
            " and must keep the entries after it");
     }
