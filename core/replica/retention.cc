@@ -29,10 +29,13 @@ std::optional<Revision> Retention::Due(const kv::Machine& machine, std::uint64_t
   // While it still forgets what it was told last, the history is larger than it will be.
   if (!history.is_sweeping() && history.past_bytes() > 0) {
     const std::uint64_t revisions = machine.revision().value - history.compacted().value;
+    // As on the disk, history may take half of what is left. Without any, no read in pages could finish.
+    const std::uint64_t index_left =
+        index_bytes_ - std::min<std::uint64_t>(index_bytes_, history.reserved_bytes());
     if (room == 0) {
       due = machine.revision();
     } else if (history.past_bytes() > (bytes_ == 0 ? room / 2 : std::min(bytes_, room / 2)) ||
-               (index_bytes_ != 0 && history.reserved_bytes() > index_bytes_ - index_bytes_ / 8)) {
+               (index_left < index_bytes_ / 8 && history.past_bytes() > index_left / 2)) {
       // The oldest quarter goes. If that is not enough, the next one follows.
       due = std::max(due, Revision{history.compacted().value + revisions / 4 + 1});
     }
