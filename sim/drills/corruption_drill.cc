@@ -30,8 +30,10 @@ namespace lockstep::sim {
 namespace {
 
 constexpr int kRounds = 8;
+constexpr char kEntries[] = "log.db-entries";
+constexpr std::size_t kBlockBytes = 512;  // of that file
 // Without the write-ahead logs, whose ends may be lost unnoticed (docs/fault-model.md).
-constexpr const char* kFiles[] = {"log.db", "state.db", "log.db-entries", "state.db-blocks"};
+constexpr const char* kFiles[] = {"log.db", "state.db", kEntries, "state.db-blocks"};
 
 std::vector<std::string> ContentsOf(const Disk& disk) {
   std::vector<std::string> contents;
@@ -86,8 +88,26 @@ class CorruptionDrill : public DrillMachine {
     FlipRandomBit(bytes[at]);
   }
 
+  // The rest of the log is consistent then, so this is the corruption that most resembles a torn write.
+  std::string CorruptLogTail(Disk& disk) {
+    std::string bytes = disk.Content(kEntries);
+    const std::size_t size = bytes.size();
+    const std::size_t blocks = (size - 1) / kBlockBytes >> random().Below(8);
+    const std::size_t kept = (1 + random().Below(std::max<std::size_t>(blocks, 1))) * kBlockBytes;
+    const std::uint64_t kind = random().Below(3);
+    bytes.resize(kept);
+    bytes.resize(kind == 0 ? kept : size, kind == 1 ? '\0' : 'x');
+    disk.Replace(kEntries, std::move(bytes));
+    constexpr const char* kKinds[] = {"truncation", "zeroing", "overwriting"};
+    return std::string("the ") + kKinds[kind] + " of the log from byte " + std::to_string(kept);
+  }
+
   // Returns what it has done.
   std::string Corrupt(Disk& disk) {
+    if (disk.Exists(kEntries) && disk.Content(kEntries).size() > kBlockBytes &&
+        random().Chance(1, 3)) {
+      return CorruptLogTail(disk);
+    }
     const std::string name = kFiles[random().Below(random().Chance(2, 3) ? 2 : std::size(kFiles))];
     if (!disk.Exists(name) || disk.Content(name).empty()) {
       return "nothing";

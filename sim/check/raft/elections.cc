@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <tuple>
 #include <utility>
 #include <variant>
@@ -25,6 +26,9 @@ class VoteChecker : public Checker {
 
   void Started(const SimNode& node) override {
     heard_.reset();
+    if (node.config().raft.lease_reads && RaftOf(node).current_term() != Term()) {
+      heard_ = Heard{{}, RaftOf(node).now()};  // it may have promised a lease before it stopped
+    }
     may_have_heard_ = RaftOf(node).now();
     is_released_ = false;
   }
@@ -57,6 +61,19 @@ class VoteChecker : public Checker {
                request != nullptr && !request->pre_vote && message.term >= before_.term &&
                MustHeed(node, message)) {
       Check(node, message, *request);
+    } else if (request != nullptr && request->pre_vote &&
+               (request->transfer || !Hears(raft, message.from))) {
+      may_pre_vote_.emplace(message.from, message.term);
+    }
+  }
+
+  // Pre-votes follow the same rule, and meet a live leader far more often.
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    const auto* const reply = std::get_if<raft::RequestVoteReply>(&message.body);
+    if (reply != nullptr && reply->pre_vote && reply->granted &&
+        !may_pre_vote_.contains({message.to, message.term})) {
+      Fail("voting", node, "granted node ", message.to, " a pre-vote for term ", message.term,
+           ", but was hearing a leader");
     }
   }
 
@@ -72,6 +89,16 @@ class VoteChecker : public Checker {
     bool refuses = false;
   };
 
+  static Duration TimeoutOf(const raft::Node& raft, bool leader_refuses) {
+    return leader_refuses ? PatienceAfterRefusal(raft.config()) : raft.config().election_timeout;
+  }
+
+  // Whether the node hears a leader other than the candidate.
+  bool Hears(const raft::Node& raft, NodeId candidate) const {
+    return heard_.has_value() && heard_->leader != candidate &&
+           raft.now() < heard_->at + TimeoutOf(raft, heard_->refuses);
+  }
+
   void Check(const SimNode& node, const raft::Message& message,
              const raft::RequestVote& request) const {
     const raft::Node& raft = RaftOf(node);
@@ -83,12 +110,10 @@ class VoteChecker : public Checker {
     const bool is_up_to_date =
         std::tie(request.last_log.term, request.last_log.index) >= std::tie(own.term, own.index);
     const bool led = before_.leader == raft.config().id;
-    const auto patience = [&raft](bool refuses) {
-      return refuses ? PatienceAfterRefusal(raft.config()) : raft.config().election_timeout;
-    };
     if (raft.current_term() != message.term || raft.voted_for() != message.from) {
       if (is_up_to_date &&
-          (request.transfer || (!led && raft.now() >= may_have_heard_ + patience(is_released_)))) {
+          (request.transfer ||
+           (!led && raft.now() >= may_have_heard_ + TimeoutOf(raft, is_released_)))) {
         Fail("voting", node, "refused its vote to node ", message.from, " in term ", message.term,
              ", but the candidate's log is up-to-date and ",
              request.transfer ? "the request is for a leadership transfer" : "no leader is active");
@@ -101,9 +126,7 @@ class VoteChecker : public Checker {
            request.last_log.term, ") is behind its own (index ", own.index, " of term ", own.term,
            ")");
     }
-    const bool hears = heard_.has_value() && heard_->leader != message.from &&
-                       raft.now() < heard_->at + patience(heard_->refuses);
-    if (!request.transfer && (led || hears)) {
+    if (!request.transfer && (led || Hears(raft, message.from))) {
       Fail("voting", node, "voted for node ", message.from, " in term ", message.term, ", but ",
            led ? "was the leader itself"
                : absl::StrCat("had heard from leader ", heard_->leader.value, " only ",
@@ -115,6 +138,7 @@ class VoteChecker : public Checker {
   std::optional<Heard> heard_;  // for certain
   Instant may_have_heard_;
   bool is_released_ = false;  // its leader has refused a connection since
+  std::set<std::pair<NodeId, Term>> may_pre_vote_;
 };
 
 // A term exists only if somebody has campaigned in it: a pre-vote raises nobody's (§9.6).

@@ -195,12 +195,57 @@ class LeaderLeaseChecker : public Checker {
   Term latest_;  // that anybody has led
 };
 
+// A leader relies on a follower's promise for no longer than clock drift allows, and on none once it has asked
+// another node to campaign. This needs no election to show a lease that is too long.
+class PromiseChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void MessageArrives(const SimNode& node, const raft::Message& message) override {
+    before_ = PromisedUntil(node, message.from);
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const Instant until = PromisedUntil(node, message.from);
+    const auto* const reply = std::get_if<raft::AppendEntriesReply>(&message.body);
+    if (until <= before_ || reply == nullptr) {
+      return;
+    }
+    const Duration margin = reply->promise / 1'000'000 * node.config().raft.clock_drift_ppm;
+    if (until > RaftOf(node).now() + (reply->promise - margin)) {
+      Fail("leader-lease", node, "relies on node ", message.from, " for ",
+           (until - RaftOf(node).now()).ns / 1000, " us, but its promise less the clock drift is ",
+           (reply->promise - margin).ns / 1000, " us");
+    }
+  }
+
+  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
+    if (std::holds_alternative<raft::TimeoutNow>(message.body) &&
+        message.term == RaftOf(node).current_term() &&
+        RaftOf(node).LeaseEnd() > RaftOf(node).now()) {
+      Fail("leader-lease", node, "keeps its lease, but has asked node ", message.to,
+           " to campaign");
+    }
+  }
+
+ private:
+  static Instant PromisedUntil(const SimNode& node, NodeId follower) {
+    const raft::Progress* const progress = RaftOf(node).progress(follower);
+    return progress == nullptr ? Instant() : progress->promised_until();
+  }
+
+  Instant before_;
+};
+
 }  // namespace
 
 void Checkers::AddLeadershipCheckers() {
   AddToEach<QuorumChecker>();
   AddToEach<TransferChecker>();
   AddToAll<LeaderLeaseChecker>();
+  if (context_.settings.lease_reads != 0) {
+    AddToEach<PromiseChecker>();
+  }
 }
 
 }  // namespace lockstep::sim
