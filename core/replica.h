@@ -92,6 +92,11 @@ struct ReplicaConfig {
 
   // The user's (core/state_machine.h), or null. The same on all members; it must outlive the replica.
   const StateMachineType* state_machine = nullptr;
+
+  // Reads that take more memory than this run one at a time. 0: no limit.
+  std::uint64_t exclusive_read_bytes = 0;
+  // Such a read is refused if it and the index together take more memory than this. 0: no limit.
+  std::uint64_t read_and_index_bytes_max = 0;
 };
 
 using raft::Event;

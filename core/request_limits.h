@@ -52,6 +52,8 @@ struct Read {
   std::optional<kv::Invocation> query = {};  // also instead of keys; its result is a transaction's
   // Unless 0, the caller can read the range in pages. It is refused as too large if its result takes more memory.
   std::uint64_t memory_bytes_max = 0;
+  // The caller encodes the whole response at once, so a large result counts twice against memory limits.
+  bool is_buffered = false;
 };
 
 // Checked before a command enters the log, so that nodes whose limits differ still apply the same

@@ -15,7 +15,7 @@ bool ReadBudget::Admit(RequestId id, const Lane& lane, std::uint64_t bytes) {
     return true;
   }
   Release(id);
-  if (bytes <= 2 * admitted_bytes) {
+  if (bytes <= 2 * admitted_bytes && !(has_exclusive_ && IsExclusive(lane, bytes))) {
     Reserve(id, lane, bytes);
     admitted_.at(id).admitted_bytes = admitted_bytes;
   } else if (HasRoomFor(lane, bytes) && (was_admitted || !waiting_.contains(lane))) {
@@ -66,6 +66,7 @@ void ReadBudget::Release(RequestId id) {
     return;
   }
   const Lane& lane = share.mapped().lane;
+  has_exclusive_ &= !IsExclusive(lane, share.mapped().bytes);
   bytes_ -= CountedBytesOf(lane.client);
   if ((bytes_of_.at(lane) -= share.mapped().bytes) == 0) {
     bytes_of_.erase(lane);
@@ -88,6 +89,9 @@ std::uint64_t ReadBudget::CountedBytesOf(std::uint64_t client) const {
 }
 
 bool ReadBudget::HasRoomFor(const Lane& lane, std::uint64_t bytes) const {
+  if (has_exclusive_ && IsExclusive(lane, bytes)) {
+    return false;
+  }
   if (BytesOf(lane) == 0 && (lane.is_get || bytes <= bytes_max_ / 4)) {
     return bytes_ < (lane.is_get ? 3 : 2) * bytes_max_;
   }
@@ -97,6 +101,7 @@ bool ReadBudget::HasRoomFor(const Lane& lane, std::uint64_t bytes) const {
 void ReadBudget::Reserve(RequestId id, const Lane& lane, std::uint64_t bytes) {
   bytes = std::max<std::uint64_t>(bytes, 1);
   admitted_[id] = {lane, bytes, bytes};
+  has_exclusive_ |= IsExclusive(lane, bytes);
   bytes_ -= CountedBytesOf(lane.client);
   bytes_of_[lane] += bytes;
   bytes_ += CountedBytesOf(lane.client);

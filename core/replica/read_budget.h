@@ -2,6 +2,7 @@
 // A read that does not fit waits. Clients take turns, and none holds more than half of the budget.
 // Clients that do not take their responses can use all of it, so as much again is kept for one modest read of each
 // other client, and as much again for one get of each client: a get does not wait behind lists.
+// A list beyond `exclusive_bytes` also waits until no other such list is in flight.
 
 #ifndef LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
 #define LOCKSTEP_CORE_REPLICA_READ_BUDGET_H_
@@ -30,8 +31,8 @@ class ReadBudget {
 
   // Reads of fewer than `large_bytes` never wait. A read starts while anything is left of the budget, whatever its
   // size, so that no size starves.
-  ReadBudget(std::uint64_t bytes_max, std::uint64_t large_bytes)
-      : bytes_max_(bytes_max), large_bytes_(large_bytes) {}
+  ReadBudget(std::uint64_t bytes_max, std::uint64_t large_bytes, std::uint64_t exclusive_bytes = 0)
+      : bytes_max_(bytes_max), large_bytes_(large_bytes), exclusive_bytes_(exclusive_bytes) {}
 
   // Whether the read may continue with this many bytes. If not, it holds nothing, and is queued for Next().
   // A read that has more than doubled since its admission needs a new one.
@@ -42,6 +43,9 @@ class ReadBudget {
   std::optional<RequestId> Next(const Requests& requests);
   void Release(RequestId id);
 
+  bool IsExclusive(const Lane& lane, std::uint64_t bytes) const {
+    return exclusive_bytes_ != 0 && bytes > exclusive_bytes_ && !lane.is_get;
+  }
   bool Holds(RequestId id) const { return admitted_.contains(id); }
   bool has_waiting() const { return !waiting_.empty(); }
   // Whether a read waits only because of other lanes.
@@ -68,6 +72,8 @@ class ReadBudget {
 
   std::uint64_t bytes_max_;
   std::uint64_t large_bytes_;
+  std::uint64_t exclusive_bytes_;  // 0: no read is exclusive
+  bool has_exclusive_ = false;
   std::uint64_t bytes_ = 0;  // sum of CountedBytesOf()
   std::map<RequestId, Share> admitted_;
   std::map<Lane, std::uint64_t> bytes_of_;

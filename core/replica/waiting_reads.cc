@@ -132,9 +132,10 @@ struct WaitingReads::Running {
   bool has_paused = false;         // at the end of a slice
 };
 
-WaitingReads::WaitingReads(std::uint64_t response_bytes_max, const kv::Work::Limits& limits,
-                           ReadBudget budget, ValueLoads* loads)
+WaitingReads::WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
+                           const kv::Work::Limits& limits, ReadBudget budget, ValueLoads* loads)
     : response_bytes_max_(response_bytes_max),
+      read_and_index_bytes_max_(read_and_index_bytes_max),
       limits_(limits),
       budget_(std::move(budget)),
       loads_(loads),
@@ -378,15 +379,20 @@ void WaitingReads::Serve(RequestId id, const kv::Machine& machine, ClusterTime n
     running->task = Carry(awaited->read, machine, running->work, &running->result);
   }
   running->result.now = now;
-  const bool goes_on = Admit(id, *awaited, *running, requests);
+  const bool goes_on = Admit(id, *awaited, *running, machine.store().history().bytes(), requests);
   slice.Use(running->work.TakeEffort());
   if (goes_on) {
     Settle(id, *awaited, std::move(running), requests);
   }
 }
 
+std::uint64_t WaitingReads::MemoryOf(const Read& read, const kv::Work& work) const {
+  const std::uint64_t bytes = work.memory_bytes();
+  return read.is_buffered && bytes >= limits_.large_bytes ? 2 * bytes : bytes;
+}
+
 bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& running,
-                         Requests& requests) {
+                         std::uint64_t index_bytes, Requests& requests) {
   // Values that are only sorted are not in the response.
   const std::uint64_t bytes_max = std::max(response_bytes_max_, kv::kReplyBytesMax);
   kv::Work& work = running.work;
@@ -401,7 +407,19 @@ bool WaitingReads::Admit(RequestId id, const AwaitsRead& awaited, Running& runni
              requests);
       return false;
     }
-    if (!budget_.Admit(id, LaneOf(awaited), work.memory_bytes())) {
+    const std::uint64_t memory = MemoryOf(awaited.read, work);
+    const std::uint64_t left =
+        read_and_index_bytes_max_ - std::min(read_and_index_bytes_max_, index_bytes);
+    if (read_and_index_bytes_max_ != 0 && memory > left &&
+        budget_.IsExclusive(LaneOf(awaited), memory)) {
+      Finish(id,
+             TooLarge("the request needs " + std::to_string(memory) +
+                      " bytes for what it returns or sorts, but memory-bytes-max leaves " +
+                      std::to_string(left) + ": read it in pages, in key order"),
+             requests);
+      return false;
+    }
+    if (!budget_.Admit(id, LaneOf(awaited), memory)) {
       return false;
     }
     if (work.is_loading()) {
@@ -433,8 +451,8 @@ void WaitingReads::Settle(RequestId id, const AwaitsRead& awaited, std::unique_p
            TooLarge("the response would have " + std::to_string(bytes) + " bytes; the limit is " +
                     std::to_string(response_bytes_max_)),
            requests);
-  } else if (budget_.Admit(id, LaneOf(awaited), running->work.memory_bytes())) {
-    budget_.Shrink(id, running->work.memory_bytes());
+  } else if (budget_.Admit(id, LaneOf(awaited), MemoryOf(awaited.read, running->work))) {
+    budget_.Shrink(id, MemoryOf(awaited.read, running->work));
     if (awaited.client != 0 && budget_.Holds(id)) {
       requests.Answer(id, std::move(running->result), /*is_counted=*/true);
     } else {

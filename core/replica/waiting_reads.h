@@ -29,9 +29,10 @@ namespace lockstep {
 
 class WaitingReads {
  public:
-  // A response has at most `response_bytes_max` of keys and values. `loads` must outlive this.
-  WaitingReads(std::uint64_t response_bytes_max, const kv::Work::Limits& limits, ReadBudget budget,
-               ValueLoads* loads);
+  // A response has at most `response_bytes_max` of keys and values. `read_and_index_bytes_max` is that of
+  // ReplicaConfig. `loads` must outlive this.
+  WaitingReads(std::uint64_t response_bytes_max, std::uint64_t read_and_index_bytes_max,
+               const kv::Work::Limits& limits, ReadBudget budget, ValueLoads* loads);
   WaitingReads(const WaitingReads&) = delete;
   WaitingReads& operator=(const WaitingReads&) = delete;
   ~WaitingReads();
@@ -86,7 +87,10 @@ class WaitingReads {
              Slice& slice);
   // Gets the memory that a read which has just paused asks for. False if it was refused, or is to start over once
   // there is memory.
-  bool Admit(RequestId id, const AwaitsRead& awaited, Running& running, Requests& requests);
+  bool Admit(RequestId id, const AwaitsRead& awaited, Running& running, std::uint64_t index_bytes,
+             Requests& requests);
+  // The memory that a read takes until its client has the response.
+  std::uint64_t MemoryOf(const Read& read, const kv::Work& work) const;
   // Answers it, or keeps it for what it waits for.
   void Settle(RequestId id, const AwaitsRead& awaited, std::unique_ptr<Running> running,
               Requests& requests);
@@ -95,6 +99,7 @@ class WaitingReads {
   void Finish(RequestId id, decltype(Reply::result) result, Requests& requests);
 
   std::uint64_t response_bytes_max_;
+  std::uint64_t read_and_index_bytes_max_;
   kv::Work::Limits limits_;
   ReadBudget budget_;
   ValueLoads* loads_;

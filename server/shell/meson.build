@@ -98,7 +98,7 @@ server_src = files(
   'daemon/node.cc',
   'daemon/peer_endpoint.cc',
   'daemon/replica_runtime.cc',
-  'http/gateway.cc',
+  'http/gateway.cc', 'http/json_writer.cc',
   'http/http_server.cc',
   'http/page_renderer.cc',
   'http/websocket.cc',

@@ -124,6 +124,8 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   draw(&config->watch_limits.watches_max, {1 << 20});
 
   draw(&config->slice_units, {2 * config->slice_units});
+  draw(&config->exclusive_read_bytes, {2 * config->exclusive_read_bytes});
+  draw(&config->read_and_index_bytes_max, {1 << 30});  // no run reaches it
 }
 
 std::size_t Minority(const Settings& settings) {

@@ -74,6 +74,7 @@ struct Settings {
   std::int64_t work_unit_ns = 0;  // a node takes no input for so long after each unit of its work
   std::int64_t large_read_bytes = kCoreDefaults.large_read_bytes;
   std::int64_t large_reads_bytes_max = kCoreDefaults.large_reads_bytes_max;
+  std::int64_t exclusive_read_bytes = 0;
   std::int64_t backlog_bytes_max = kCoreDefaults.backlog_bytes_max;
   std::int64_t maintenance_interval_us = 0;  // of scrubbing and shrinking state.db; 0: never
   std::int64_t starts_from_index = 0;        // 0 or 1: a start does not verify the values

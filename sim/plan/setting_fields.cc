@@ -91,6 +91,8 @@ const std::vector<SettingField>& SettingFields() {
        &Settings::large_read_bytes, 1, kMany, &Set<&C::large_read_bytes>},
       {"large_reads_bytes_max", "That budget.", &Settings::large_reads_bytes_max, 1, kMany,
        &Set<&C::large_reads_bytes_max>},
+      {"exclusive_read_bytes", "Large lists that take more memory run one at a time. 0: no limit.",
+       &Settings::exclusive_read_bytes, 0, kMany, &Set<&C::exclusive_read_bytes>},
       {"backlog_bytes_max",
        "Transactions wait while more was applied since the checkpoint in flight began.",
        &Settings::backlog_bytes_max, 0, kMany, &Set<&C::backlog_bytes_max>},

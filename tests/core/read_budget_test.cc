@@ -55,6 +55,23 @@ TEST_F(ReadBudgetTest, OneClientCannotTakeAllOfTheSmallestBudget) {
   EXPECT_TRUE(Admit(2, {.client = 2}, 100));
 }
 
+TEST_F(ReadBudgetTest, ExclusiveListsRunOneAtATimeAndDelayNoOtherRead) {
+  budget_ = ReadBudget(1000, 10, /*exclusive_bytes=*/2000);
+  EXPECT_TRUE(Admit(1, {.client = 1}, 2001));
+  EXPECT_FALSE(Admit(2, {.client = 2}, 2001));
+  EXPECT_TRUE(budget_.has_starved_lane());
+  EXPECT_TRUE(Admit(3, {.client = 3}, 2000));
+  EXPECT_FALSE(Admit(3, {.client = 3}, 2001));
+  EXPECT_TRUE(Admit(4, {.client = 4, .is_get = true}, 2001));
+  budget_.Release({4});
+  EXPECT_EQ(budget_.Next(requests_), std::nullopt);
+  budget_.Release({1});
+  EXPECT_EQ(budget_.Next(requests_), RequestId{2});
+  EXPECT_EQ(budget_.Next(requests_), std::nullopt);
+  budget_.Shrink({2}, 100);
+  EXPECT_EQ(budget_.Next(requests_), RequestId{3});
+}
+
 TEST_F(ReadBudgetTest, AListNeedsANewAdmissionForItsValues) {
   for (std::uint64_t id = 1; id <= 8; ++id) {
     ASSERT_TRUE(Admit(id, {.client = id}, 20));  // its keys

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/kv/needed_values.h"
+#include "core/replica/proposed_commands.h"
 #include "tests/core/replicas.h"
 
 namespace lockstep {
@@ -67,6 +68,28 @@ TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionGoOn) {
   EXPECT_EQ(leader().GetSizes().value_sets, 0U);
 }
 
+TEST(ReadMemoryTest, AListThatCannotFitIsRefusedAndAGetIsNot) {
+  Replicas alone(1, [](ReplicaConfig& config) {
+    CacheNothing(config);
+    config.exclusive_read_bytes = 100'000;
+    config.read_and_index_bytes_max = 2'000'000;
+  });
+  const std::uint64_t leader = alone.Leader();
+  alone.Put(leader, "a", std::string(1'000'000, 'v'));
+  alone.Run(Seconds(1));
+  const auto is_refused = [&](kv::KeyRange keys, bool is_buffered) {
+    const auto reply = alone.Ask(
+        leader,
+        Read{.keys = {}, .range = kv::Range{.keys = std::move(keys)}, .is_buffered = is_buffered});
+    return !std::holds_alternative<ReadResult>(reply) &&
+           std::get<Refusal>(reply).is_response_too_large;
+  };
+  EXPECT_FALSE(is_refused({"a", "b"}, false));
+  EXPECT_TRUE(is_refused({"a", "b"}, true));
+  EXPECT_FALSE(is_refused({"a", ""}, true));
+  EXPECT_EQ(alone.replica(leader).GetSizes().large_reads, 0U);
+}
+
 TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
   const Term term = leader().node().current_term();
   cluster_.StallLoads();
@@ -79,6 +102,35 @@ TEST_F(ValueLoadsTest, AnEntryWaitsForItsValueAndTheLeaderStays) {
       std::get<kv::TransactionResult>(std::get<kv::CommandResult>(cluster_.replies().at(put)));
   EXPECT_EQ(std::get<kv::PutResult>(result.results.at(0)).previous.value().value, "old");
   EXPECT_EQ(leader().node().current_term(), term);
+}
+
+TEST_F(ValueLoadsTest, ARetryAfterItsSessionsCloseDoesNotJoinTheUnappliedEntry) {
+  const auto opened = cluster_.Ask(leader_, kv::OpenSession{Seconds(60)});
+  const SessionId session =
+      std::get<kv::SessionOpened>(std::get<kv::CommandResult>(opened)).session;
+  const kv::Transact put{
+      .session = session, .sequence = 1, .transaction = {{}, {kv::Put{"other", "v"}}, {}}};
+  cluster_.StallLoads();
+  Overwrite("new", true);
+  cluster_.Submit(leader_, put);
+  cluster_.Submit(leader_, kv::CloseSession{session});
+  cluster_.Run(Milliseconds(100));
+  const RequestId retry = cluster_.Submit(leader_, put);
+  cluster_.FinishLoads(leader_);
+  cluster_.Run(Milliseconds(100));
+  EXPECT_EQ(std::get<kv::CommandError>(std::get<kv::CommandResult>(cluster_.replies().at(retry))),
+            kv::CommandError::kUnknownSession);
+}
+
+TEST(ProposedCommandsTest, ARetryJoinsNoEntryOfAnEarlierTerm) {
+  const kv::Transact command{.session = {1}, .sequence = 1};
+  raft::Log log({}, {});
+  log.Append({.index = {1}, .term = {1}});
+  ProposedCommands proposed;
+  proposed.Add(command, {}, log.last());
+  EXPECT_TRUE(proposed.Find(command, {}, log, {}).has_value());
+  log.Append({.index = {2}, .term = {3}});
+  EXPECT_FALSE(proposed.Find(command, {}, log, {}).has_value());
 }
 
 TEST_F(ValueLoadsTest, CompactionWaitsForAWatchThatLoadsAPreviousValue) {
@@ -244,6 +296,24 @@ TEST(IndexBoundTest, HistoryGoesBeforeKeysAreRefused) {
     alone.Run(Seconds(1));
   }
   EXPECT_TRUE(put("again"));
+}
+
+TEST(ReadMemoryTest, ANearlyFullIndexKeepsHistoryForReadsInPages) {
+  Replicas alone(1, [](ReplicaConfig& config) {
+    config.index_bytes_max = 80'000;
+    config.segment_bytes = 1000;
+  });
+  alone.Leader();
+  const kv::History& history = alone.replica(1).machine().store().history();
+  for (int key = 0; history.reserved_bytes() < 71'000; ++key) {
+    alone.Put(1, std::to_string(key), "v");
+  }
+  for (int i = 0; i < 200; ++i) {
+    alone.Put(1, "0", "v");
+    ASSERT_LT(history.reserved_bytes(), 80'000U);
+  }
+  alone.Run(Seconds(5));
+  EXPECT_GT(alone.replica(1).machine().revision().value, history.compacted().value + 10);
 }
 
 }  // namespace

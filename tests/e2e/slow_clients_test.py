@@ -4,7 +4,10 @@
 Usage: slow_clients_test.py ROOT_OF_THE_SOURCES DIRECTORY_OF_PROGRAMS
 """
 
+import base64
+import http.client
 import itertools
+import json
 import os
 import random
 import signal
@@ -51,6 +54,12 @@ class Member:
                                              self.etcd.RangeResponse.FromString)
         return method(self.etcd.RangeRequest(key=b'k/', range_end=b'k0', limit=limit), timeout=300)
 
+    def start_json_list(self, limit):
+        connection = http.client.HTTPConnection(self.nodes.client[1], timeout=120)
+        key, end = (base64.b64encode(text).decode() for text in (b'k/', b'k0'))
+        connection.request('POST', '/v3/kv/range', json.dumps({'key': key, 'range_end': end, 'limit': limit}))
+        return connection
+
     def wait_for_pending(self, count):
         self.nodes.wait(f'{count} pending requests',
                         lambda: self.nodes.ctl(1, 'status')['nodes'][0].get('pending_requests', 0) == count)
@@ -94,6 +103,51 @@ def concurrent_lists_stay_within_the_memory_ceiling(member):
         read_all([member.start_list(client, keys) for client in clients], keys)
     print(f'# peak {peak_mib(member.nodes)} MiB')
     assert peak_mib(member.nodes) < CEILING_MIB
+
+
+def lists_that_are_not_streamed_stay_within_the_memory_ceiling(member):
+    everything = {'key': b'k/', 'range_end': b'k0'}
+
+    def transact(*ranges):
+        with member.connect() as client:
+            request = member.etcd.TxnRequest(success=[{'request_range': each} for each in ranges])
+            response = client.unary('/etcdserverpb.KV/Txn', member.etcd.TxnResponse)(request, timeout=120)
+            return sum(len(each.response_range.kvs) for each in response.responses)
+    ranges = ({**everything, 'sort_order': 'DESCEND'}, {**everything, 'sort_target': 'MOD'})
+    with ThreadPoolExecutor(4) as pool:
+        assert list(pool.map(lambda _: transact(*ranges), range(4))) == [2 * KEYS] * 4
+        in_json = pool.map(lambda _: len(json.load(member.start_json_list(KEYS).getresponse())['kvs']), range(4))
+        assert list(in_json) == [KEYS] * 4
+    try:
+        transact(*[everything] * 4)
+        raise AssertionError('a response of nearly the ceiling was not refused')
+    except grpc.RpcError as error:
+        assert 'memory-bytes-max' in error.details(), error.details()
+    print(f'# peak {peak_mib(member.nodes)} MiB')
+    assert peak_mib(member.nodes) < CEILING_MIB
+
+
+def a_list_succeeds_although_json_clients_do_not_read(member):
+    others = [member.start_json_list(PAGE) for _ in range(2)]
+    time.sleep(1)
+    with member.connect() as client:
+        read = client.unary('/etcdserverpb.KV/Range', member.etcd.RangeResponse)
+        request = member.etcd.RangeRequest(key=b'k/', range_end=b'k0', sort_order='DESCEND')
+        assert len(read(request, timeout=45).kvs) == KEYS  # the idle timeout is 60 s
+    for other in others:
+        other.close()
+    member.wait_for_pending(0)
+
+
+def a_slow_json_client_gets_its_response_although_another_waits(member):
+    slow = member.start_json_list(PAGE).getresponse()
+    waiting = member.start_json_list(PAGE)
+    member.wait_for_pending(1)
+    body = b''
+    for _ in range(130):  # longer than the timeout, and less than the kernel would buffer
+        body += slow.read(8000)
+        time.sleep(0.1)
+    assert len(json.loads(body + slow.read())['kvs']) == len(json.load(waiting.getresponse())['kvs']) == PAGE
 
 
 def reads_succeed_although_many_others_do_not_read(member):
@@ -173,7 +227,9 @@ def main():
         member = Member(nodes, generate(root, directory))
         tests = (concurrent_lists_stay_within_the_memory_ceiling, a_get_passes_lists_and_they_wait_until_their_deadline,
                  a_read_ends_when_its_client_has_left, reads_succeed_although_many_others_do_not_read,
-                 a_watch_gets_its_events_although_others_do_not_read)
+                 lists_that_are_not_streamed_stay_within_the_memory_ceiling,
+                 a_slow_json_client_gets_its_response_although_another_waits,
+                 a_list_succeeds_although_json_clients_do_not_read, a_watch_gets_its_events_although_others_do_not_read)
         cases = {test.__name__: lambda test=test: no_failed_call(lambda: test(member)) for test in tests}
         large_delete = all_that_was_accepted_is_read_and_deleted_within_the_ceiling
         return run_tests({**cases, large_delete.__name__: lambda: large_delete(programs, member.messages)})

@@ -43,6 +43,14 @@ TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
   EXPECT_EQ(WithCeiling(128 * kMiB, given).core.cache_bytes, 100 * kMiB);
 }
 
+TEST(MemoryCeilingTest, BoundsTheAppendsInFlight) {
+  EXPECT_EQ(WithCeiling(256 * kMiB).core.raft.appends_in_flight_max, 16U);
+  EXPECT_EQ(WithCeiling(4096 * kMiB).core.raft.appends_in_flight_max, 64U);
+  Settings given;
+  given.given["appends-in-flight-max"] = {"64"};
+  EXPECT_EQ(WithCeiling(256 * kMiB, given).core.raft.appends_in_flight_max, 64U);
+}
+
 TEST(MemoryLimitTest, IsTheLowestOfTheCgroupAndItsAncestors) {
   const storage::TemporaryFolder root;
   const auto write = [&root](const std::string& name, const std::string& text) {

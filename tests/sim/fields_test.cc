@@ -116,7 +116,8 @@ FIELDS(ReplicaConfig, consensus, limits, checkpoint_entries, checkpoint_bytes, d
        history_age, history_bytes, watch_progress_interval, disk_reserve_bytes, data_bytes_max,
        index_bytes_max, cache_bytes, backlog_bytes_max, read_bytes_max, large_reads_bytes_max,
        scrub_bytes_per_second, audits, bounds, watch_limits, large_read_bytes, load_bytes,
-       slice_units, maintenance_interval, segment_bytes, commit_notice_delay, state_machine)
+       slice_units, maintenance_interval, segment_bytes, commit_notice_delay, state_machine,
+       exclusive_read_bytes, read_and_index_bytes_max)
 
 void Note(Values& values, const kv::Transaction& object);
 FIELDS(kv::KeyRange, key, end)
@@ -146,7 +147,7 @@ FIELDS(kv::SetAlarm, alarm, is_active)
 FIELDS(kv::AuthQuery, kind, name)
 void Note(Values&, const kv::RenewToken&) {}
 FIELDS(Read, keys, consistency, max_age, sessions, range, transaction, leases, lease, auth,
-       without_keys, query, memory_bytes_max)
+       without_keys, query, memory_bytes_max, is_buffered)
 FIELDS(raft::NewMember, incarnation, peer_address, client_address, priority, promote, replaces,
        keeps_standing, rules_known, origin)
 FIELDS(raft::StandingChange, id, standing)

@@ -142,8 +142,9 @@ TEST(PlanTest, BenchmarkPlansAreValidAndDifferFromDrawnOnesInNodesAndOperations)
     for (const auto field :
          {&Settings::cache_bytes, &Settings::load_bytes, &Settings::load_spread_us,
           &Settings::slice_units, &Settings::work_unit_ns, &Settings::large_read_bytes,
-          &Settings::large_reads_bytes_max, &Settings::backlog_bytes_max,
-          &Settings::maintenance_interval_us, &Settings::starts_from_index, &Settings::buggify}) {
+          &Settings::large_reads_bytes_max, &Settings::exclusive_read_bytes,
+          &Settings::backlog_bytes_max, &Settings::maintenance_interval_us,
+          &Settings::starts_from_index, &Settings::buggify}) {
       expected.*field = plan.settings.*field;
     }
     expected.reply_bytes_max = plan.settings.reply_bytes_max;  // ShrinkResponses

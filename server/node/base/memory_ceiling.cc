@@ -20,6 +20,12 @@ void ApplyMemoryCeiling(Settings* settings) {
   share("entries-retained-bytes", 32, &core.raft.entries_retained_bytes);
   share("queued-peer-bytes-max", 32, &settings->queued_peer_bytes_max);
   share("uncommitted-bytes-max", 32, &core.raft.uncommitted_bytes_max);
+  if (!settings->given.contains("appends-in-flight-max")) {
+    // A follower that is catching up holds all of them beside its backlog.
+    core.raft.appends_in_flight_max =
+        std::min(core.raft.appends_in_flight_max,
+                 std::max<std::uint64_t>(ceiling / 16 / core.raft.append_bytes_max, 4));
+  }
   share("checkpoint-bytes", 64, &core.checkpoint_bytes);
   settings->queued_request_bytes_max = std::min(settings->queued_request_bytes_max, ceiling / 32);
 
@@ -27,6 +33,9 @@ void ApplyMemoryCeiling(Settings* settings) {
   constexpr std::uint64_t kBacklogBytesMin = 8 << 20;
   core.backlog_bytes_max = std::max(4 * core.checkpoint_bytes, kBacklogBytesMin);
   core.large_reads_bytes_max = settings->answers_bytes_max / 2;
+  core.exclusive_read_bytes = ceiling / 8;
+  constexpr std::uint64_t kProgramBytes = 48 << 20;  // its code, stacks and SQLite's caches
+  core.read_and_index_bytes_max = std::max(ceiling / 4 * 3, kProgramBytes + 1) - kProgramBytes;
   // gRPC's messages end at 2 GiB, with their framing.
   constexpr std::uint64_t kMessageBytesMax = std::uint64_t{1900} << 20;
   core.read_bytes_max = std::clamp(ceiling / 4, kv::kReplyBytesMax, kMessageBytesMax);

@@ -169,8 +169,10 @@ rpc::Method Batcher::Unary(Method method,
     call->why_failed = asked->why_failed;
     call->encode_with_tail = std::move(asked->encode_with_tail);
     call->if_too_large = call->has_flow_control ? std::move(asked->if_too_large) : nullptr;
-    if (call->if_too_large != nullptr) {
-      std::get<Read>(asked->body).memory_bytes_max = context_.thresholds.streamed_range_bytes;
+    if (Read* const as_read = std::get_if<Read>(&asked->body)) {
+      as_read->is_buffered = !call->has_flow_control;
+      as_read->memory_bytes_max =
+          call->if_too_large != nullptr ? context_.thresholds.streamed_range_bytes : 0;
     }
     Dispatcher::ClientRequest request{.body = std::move(asked->body),
                                       .deadline = call->deadline,

@@ -159,6 +159,8 @@ void KvService::Add(const char* name, Method method, rpc::Methods* methods) {
         }
         if constexpr (std::is_same_v<Result, kv::SessionOpened>) {
           body->owner = OwnerOf(body->owner, *call->peer);
+        } else if constexpr (std::is_same_v<Result, ReadResult>) {
+          body->is_buffered = true;
         }
         gathered_.push_back({.body = *std::move(body),
                              .deadline = DeadlineOf(*call),

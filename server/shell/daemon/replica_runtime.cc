@@ -92,7 +92,7 @@ ReplicaRuntime::ReplicaRuntime(const Surroundings& surroundings,
       .settings = &settings_,
       .thresholds = {.watch_fragment_bytes =
                          settings_.core.limits.request_bytes_max + kRequestOverheadBytes,
-                     .streamed_range_bytes = settings_.memory_bytes_max / 8,
+                     .streamed_range_bytes = settings_.core.exclusive_read_bytes,
                      // The other processors are left to the data.
                      .password_tasks = std::clamp(std::thread::hardware_concurrency() / 2, 1U, 8U)},
       .environment = &net::SystemEnvironment(),

@@ -18,6 +18,7 @@
 #include "server/node/etcd/errors.h"
 #include "server/node/rpc/wire.h"
 #include "server/shell/driver/driver.h"
+#include "server/shell/http/json_writer.h"
 
 namespace lockstep::server::etcd {
 namespace {
@@ -271,19 +272,6 @@ absl::StatusOr<std::string> ReadJson(TypeResolver* types, const std::string& typ
   return message;
 }
 
-absl::StatusOr<std::string> WriteJson(TypeResolver* types, const std::string& type,
-                                      const std::string& message) {
-  google::protobuf::util::JsonPrintOptions options;
-  options.preserve_proto_field_names = true;
-  std::string json;
-  const auto written =
-      google::protobuf::util::BinaryToJsonString(types, type, message, &json, options);
-  if (!written.ok()) {
-    return absl::InternalError(std::string(written.message().data(), written.message().size()));
-  }
-  return json;
-}
-
 }  // namespace
 
 // The memory of requests that await their responses. Anybody can send them, since credentials are checked after
@@ -467,6 +455,7 @@ class Gateway::UnaryAnswer final : public HttpAnswer {
     }
     return outbox_->TakePart();
   }
+  bool blocks_others() const override { return served_ != nullptr && served_->blocks_others(); }
 
  private:
   // Takes one call back, and is gone then.
@@ -503,11 +492,10 @@ class Gateway::UnaryAnswer final : public HttpAnswer {
     if (!call.status.ok()) {
       return ErrorPart(call.status);
     }
-    while (call.tail != nullptr) {
-      call.ContinueMessage(&call.message);
-    }
-    const std::string message = std::exchange(call.message, {}).substr(rpc::Prefix::kBytes);
-    absl::StatusOr<std::string> json = WriteJson(types, route.response, message);
+    const std::string message = std::exchange(call.message, {});
+    const std::unique_ptr<rpc::MessageTail> tail = std::move(call.tail);
+    absl::StatusOr<std::string> json = WriteJson(
+        types, route.response, std::string_view(message).substr(rpc::Prefix::kBytes), tail.get());
     return json.ok() ? Part{.text = *std::move(json)} : ErrorPart(ToStatus(json.status()));
   }
 

@@ -33,6 +33,8 @@ using Clock = std::chrono::steady_clock;
 constexpr unsigned int kIdleSeconds = 5;
 // The same for a client of the API, which may read slowly, and comes back.
 constexpr unsigned int kApiIdleSeconds = 60;
+// The same while other clients wait for the memory of its response.
+constexpr unsigned int kBlockingIdleSeconds = 10;
 // For all of a request's body.
 constexpr std::chrono::seconds kBodyTime{60};
 // After it, an unfinished body gives way to newer ones if memory is short.
@@ -346,6 +348,9 @@ struct HttpServer::Callbacks {
     if (!request.is_streamed && request.out.size() <= kBlockBytes) {
       return Answer(self.api_, request.handle, {type, std::move(request.out), *code});
     }
+    if (!request.is_streamed) {
+      self.sending_.emplace(request.id, &request);
+    }
     request.is_chunked = request.is_streamed && version != MHD_HTTP_VERSION_1_0;
     // libmicrohttpd allocates the block, but fills chunks in its pool.
     return Queue(self.api_, request.handle, *code, type,
@@ -490,9 +495,11 @@ void HttpServer::Loop() {
   while (TakeArrivals()) {
     MHD_run(daemon_);
     EvictFor(0);
+    UpdateSendTimeouts();
     MHD_UNSIGNED_LONG_LONG rest = 0;
     const int wait = MHD_get_timeout(daemon_, &rest) == MHD_YES
-                         ? static_cast<int>(std::min<MHD_UNSIGNED_LONG_LONG>(rest, 60'000))
+                         ? static_cast<int>(std::min<MHD_UNSIGNED_LONG_LONG>(
+                               rest, sending_.empty() ? 60'000 : 1'000))
                          : -1;
     std::array<epoll_event, 64> events;
     const int ready = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), wait);
@@ -511,6 +518,18 @@ void HttpServer::Loop() {
   for (const auto& [id, request] : requests_) {
     request->connection->is_evicted = true;
     Continue(*request);
+  }
+}
+
+void HttpServer::UpdateSendTimeouts() {
+  if (sending_.empty() || Clock::now() < next_timeout_update_) {
+    return;
+  }
+  next_timeout_update_ = Clock::now() + std::chrono::milliseconds(500);
+  for (const auto& [id, request] : sending_) {
+    MHD_set_connection_option(
+        request->handle, MHD_CONNECTION_OPTION_TIMEOUT,
+        request->answer->blocks_others() ? kBlockingIdleSeconds : kApiIdleSeconds);
   }
 }
 
@@ -683,6 +702,9 @@ void HttpServer::End(Request* request) {
   }
   if (request->is_for_page) {
     renderer_->Remove(request->id);
+  }
+  if (sending_.erase(request->id) != 0) {
+    MHD_set_connection_option(request->handle, MHD_CONNECTION_OPTION_TIMEOUT, kApiIdleSeconds);
   }
   connection.request = nullptr;
   SetBytes(connection, HttpLimits::kConnectionBytes);

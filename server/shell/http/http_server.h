@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_HTTP_SERVER_H_
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -79,6 +80,8 @@ class HttpServer {
 
   // The server's thread.
   void Loop();
+  // Shortens the idle timeout of each response whose memory other clients wait for.
+  void UpdateSendTimeouts();
   // What other threads have left. False if the server is to end.
   bool TakeArrivals();
   void Add(Connection accepted);
@@ -119,6 +122,8 @@ class HttpServer {
   std::uint64_t last_request_ = 0;
   std::map<std::uint64_t, Request*> receiving_;  // those with a large body, the oldest first
   std::size_t receiving_bytes_ = 0;
+  std::map<std::uint64_t, Request*> sending_;  // those with a large unary response
+  std::chrono::steady_clock::time_point next_timeout_update_;
 
   std::unique_ptr<PageRenderer> renderer_;
   std::thread thread_;

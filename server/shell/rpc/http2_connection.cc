@@ -155,7 +155,9 @@ void Http2Connection::Tick(Instant now) {
       continue;
     }
     const bool blocks_others =
-        stream->finished && stream->call != nullptr && stream->call->blocks_others();
+        stream->finished &&
+        ((stream->call != nullptr && stream->call->blocks_others()) ||
+         (stream->api_answer != nullptr && stream->api_answer->blocks_others()));
     if (now - stream->moved <= (blocks_others ? kBlockingPauseMax : kPauseMax)) {
       continue;
     }

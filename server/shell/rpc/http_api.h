@@ -56,6 +56,8 @@ class HttpAnswer {
   virtual std::optional<Part> Next() = 0;
   // Whether it is of no use once its client sends no more. Any other answer is still given then.
   virtual bool ends_with_client() const { return false; }
+  // Whether other clients wait for the memory of this response.
+  virtual bool blocks_others() const { return false; }
 
   // A further body, smaller than kSmallBodyBytes. REQUIRES: HttpRequest::has_more.
   virtual void Send(std::string /*body*/) {}

@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <pthread.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
@@ -486,6 +487,10 @@ void Port::Begin(Connection& connection, std::string first) {
     Close(connection);
     return;
   }
+  // Megabytes in the send buffer would hide a slow reader's progress from the idle timeout. Fails for Unix sockets.
+  constexpr int kUnsentBytesMax = 128 << 10;
+  setsockopt(connection.socket.descriptor(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax,
+             sizeof(kUnsentBytesMax));
   options_.serve_http(pair[1], connection.peer, connection.socket.is_tls());
   connection.relay = std::make_unique<Relay>(pair[0], std::move(first));
   PumpRelay(connection);
