@@ -14,6 +14,7 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddReplicationCheckers();
   AddReadCheckers();
   AddCommandCheckers();
+  AddAuditCheckers();
   AddRefusalCheckers();
   AddWatchCheckers();
   AddSessionCheckers();

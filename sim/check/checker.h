@@ -74,6 +74,7 @@ class Checkers {
   void AddReplicationCheckers();
   void AddReadCheckers();
   void AddCommandCheckers();
+  void AddAuditCheckers();
   void AddRefusalCheckers();
   void AddWatchCheckers();
   void AddSessionCheckers();

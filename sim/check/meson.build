@@ -1,5 +1,6 @@
 sim_src += files(
   'checker.cc',
+  'kv/audit.cc',
   'kv/commands.cc',
   'kv/digests.cc',
   'kv/lease_ends.cc',

@@ -26,10 +26,8 @@ class SpinChecker : public Checker {
       // Each call in progress may be a list, which takes up to 12 reads for each key.
       const RpcPort* const port =
           node.machine().world.calls.PortAt(node.addresses().client.ToString());
-      waiting_ =
-          node.services().driver().admission().requests +
-          (port == nullptr ? 0 : port->open_calls()) * 12 *
-              std::max<std::uint64_t>(context_.settings.keys, reference().store().keys().size());
+      waiting_ = (port == nullptr ? 0 : port->open_calls()) * 12 *
+                 std::max<std::uint64_t>(context_.settings.keys, reference().store().keys().size());
     }
     // Without any frame, a test submits the requests itself.
     if (causes.first > 0 &&

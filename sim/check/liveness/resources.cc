@@ -261,7 +261,7 @@ class SizeChecker : public Checker {
 };
 
 // The large lists that a client has not taken stay within its share, but for one of any size. A read may double after
-// its admission.
+// its admission. Of all clients together, only one list is beyond exclusive_read_bytes.
 class UnreadListChecker : public Checker {
  public:
   using Checker::Checker;
@@ -286,7 +286,10 @@ class UnreadListChecker : public Checker {
     found->second.bytes = PayloadOf(*result);
     std::uint64_t bytes = 0;
     std::uint64_t largest = 0;
+    std::uint64_t exclusive = 0;
+    const std::uint64_t exclusive_bytes = node.config().exclusive_read_bytes;
     for (const auto& [id, list] : lists_) {
+      exclusive += exclusive_bytes != 0 && list.bytes > exclusive_bytes ? 1U : 0U;
       if (list.client == found->second.client) {
         bytes += list.bytes;
         largest = std::max(largest, list.bytes);
@@ -294,6 +297,7 @@ class UnreadListChecker : public Checker {
     }
     Bound(node, "bytes of lists that one client has not read, beside the largest", bytes - largest,
           node.config().large_reads_bytes_max + 1);
+    Bound(node, "unread lists beyond exclusive_read_bytes", exclusive, 1);
   }
 
   void ResponseTaken(const SimNode&, RequestId id) override { lists_.erase(id); }
@@ -324,6 +328,7 @@ class BoundedWorkChecker : public Checker {
       Fail("bounded-work", node, "left ", node.replica().machine().store().history().untaken_rows(),
            " rows to the next checkpoint, but must leave fewer than one slice of ", slice);
     }
+    CheckLeaderTimer(node, effects);
   }
 
   void Started(const SimNode&) override { overdue_at_.reset(); }
@@ -361,7 +366,22 @@ class BoundedWorkChecker : public Checker {
     }
   }
 
+  // A leader notices stalls and a lost quorum at its timer, so inputs must not postpone that.
+  void CheckLeaderTimer(const SimNode& node, const Effects& effects) {
+    const raft::Node& raft = RaftOf(node);
+    if (raft.role() != Role::kLeader || raft.now() >= deadline_ ||
+        HasEvent(effects, raft::Event::Kind::kBecameLeader)) {
+      timer_fired_ = raft.now();
+    } else if (effects.deadline > timer_fired_ + raft.config().heartbeat_interval * 2 &&
+               !effects.diverged) {
+      Fail("bounded-work", node, "leads, and has postponed its timer by a heartbeat interval");
+    }
+    deadline_ = effects.deadline;
+  }
+
   std::optional<Index> overdue_at_;
+  Instant deadline_;
+  Instant timer_fired_;
 };
 
 }  // namespace

@@ -43,6 +43,7 @@ void Reference::Apply(const raft::Entry& entry) {
   }
   std::erase_if(auth_.tokens, [this](const auto& each) { return each.second.ends <= now_; });
   results_.emplace_back();
+  senders_.push_back({"", store_.revision()});
   revisions_.push_back(store_.revision());  // now, since a hosted state machine may throw
   if (entry.kind == raft::EntryKind::kMembership) {
     const std::optional<raft::Membership> membership = raft::DecodeMembership(entry.payload.view());
@@ -62,6 +63,7 @@ void Reference::Apply(const raft::Entry& entry) {
       results_.back() = kv::CommandError::kUndecodable;
     } else {
       by_command_[IdentityOf(*command)].push_back(entry.index);
+      senders_.back().user = auth_.NameOf(sender_);
       results_.back() = ExecuteIfPermitted(*command, entry.index);
     }
   }

@@ -68,6 +68,13 @@ class Reference {
     return results_[index.value];
   }
 
+  // The user who sent the entry at `index`, and the revision after the leases that it let expire.
+  struct Sender {
+    std::string user;
+    Revision found_revision;
+  };
+  const Sender& SenderAt(Index index) const { return senders_[index.value - 1]; }
+
   // The one execution of this sequence of this session. Null if it was not executed.
   struct Execution {
     Index index;
@@ -107,6 +114,7 @@ class Reference {
   kv::Credentials sender_;  // of the entry that is being applied
   std::map<SessionId, std::string> session_users_;
   std::vector<Expiry> expiries_;
+  std::vector<Sender> senders_;
 
   std::vector<Revision> revisions_{Revision{1}};                         // after it, by index
   std::vector<std::optional<kv::CommandResult>> results_{std::nullopt};  // by index

@@ -42,6 +42,8 @@ constexpr InvalidRequest kInvalidRequests[] = {
     {"Kv/Get", "keys: 'u0' consistency: BOUNDED_STALENESS"},
     {"Kv/Get", "keys: 'u0' consistency: BOUNDED_STALENESS max_age_ms: -1"},
     {"Kv/Get", "keys: 'u0' max_age_ms: 1"},
+    {"Kv/Get", "keys: 'u0' consistency: BOUNDED_STALENESS max_age_ms: 18446744073710"},
+    {"Kv/Apply", "command: VALUE session { sequence: 1 }"},
     {"Kv/Txn", "conditions { key: 'u0' comparison: EQUAL }"},
     {"Kv/Txn", "conditions { key: 'u0' target: VERSION }"},
     {"Kv/Txn", "conditions { target: VERSION comparison: EQUAL }"},

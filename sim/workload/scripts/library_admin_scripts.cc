@@ -59,6 +59,14 @@ class Administrator {
                  said.applied_index() <= reference.last_index().value &&
                  reference.RevisionAt({said.applied_index()}).value == said.revision(),
              "the status contradicts itself or the log: " + ToText(said));
+      if (said.applied_index() != 0 && !user_.world.judge.HasSeenAlteredData()) {
+        const raft::Entry& applied = user_.world.judge.canonical().At({said.applied_index()}).entry;
+        Expect(said.applied_term() == applied.term.value && said.term() >= applied.term.value &&
+                   said.cluster_time_ns() == applied.time.value && said.node_id() != 0 &&
+                   said.cluster_id() == member.config().raft.cluster.value &&
+                   said.first_index() - 1 <= said.last_index(),
+               "the status contradicts its last applied entry: " + ToText(said));
+      }
     }
   }
 
