@@ -101,7 +101,8 @@ std::vector<FaultRow> DrillFaults() {
                "a copy of the node stops cleanly, and starts without a leader.", true, "variant",
                StopCopyCleanly),
       DrillRow(FaultKind::kCorruptCopy, "corrupt-copy",
-               "copies of the node start with a flipped bit, a missing file, a wrong row or "
+               "copies of the node start with a flipped bit, a missing file, a lost end of the "
+               "log, a wrong row or "
                "another node's flags.",
                true, "variant", CorruptCopy),
       DrillRow(FaultKind::kRotateBackups, "rotate-backups",

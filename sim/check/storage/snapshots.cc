@@ -190,7 +190,7 @@ class CompactionChecker : public Checker {
       for (const raft::Entry& entry : effects.write->entries) {
         bytes_ += entry.payload.size();
       }
-      Check(node);
+      Check(node, effects);
     }
     if (raft.role() == Role::kLeader && raft.current_term() == term_ && snapshot_.has_value() &&
         raft.keeps_log_after() == snapshot_) {
@@ -237,9 +237,14 @@ class CompactionChecker : public Checker {
   }
 
   // Whether the chunk's receiver lacks compacted entries, and was live or has a transfer to resume.
-  bool StillNeedsLog(const raft::Node& raft, const Part& part) const {
+  bool StillNeedsLog(const raft::Node& raft, const Effects& effects, const Part& part) const {
+    // A step may compact twice. Only the first that passes the snapshot closes its view.
+    const auto closing = std::ranges::find_if(effects.events, [&](const raft::Event& event) {
+      return event.kind == raft::Event::Kind::kCompactedLog && event.index > part.snapshot;
+    });
     const raft::Progress* const progress = raft.progress(part.to);
-    return progress != nullptr && progress->match_index() < raft.log().base().index &&
+    return progress != nullptr && closing != effects.events.end() &&
+           progress->match_index() < closing->index &&
            std::ranges::any_of(followers_, [&](const Follower& each) {
              return each.id == part.to &&
                     (each.received == part.snapshot ||
@@ -247,7 +252,7 @@ class CompactionChecker : public Checker {
            });
   }
 
-  void Check(const SimNode& node) const {
+  void Check(const SimNode& node, const Effects& effects) const {
     const raft::Node& raft = RaftOf(node);
     const raft::Config& config = raft.config();
     const Index base = raft.log().base().index;
@@ -257,7 +262,7 @@ class CompactionChecker : public Checker {
     const bool is_small = bytes_ <= config.snapshot_log_bytes_max;
     if (has_room_ && is_small && last_part_.has_value() && snapshot_ == last_part_->snapshot &&
         base > *snapshot_ && raft.now() < last_part_->sent + config.snapshot_kept &&
-        StillNeedsLog(raft, *last_part_)) {
+        StillNeedsLog(raft, effects, *last_part_)) {
       fail("is still sending the snapshot at index ", *snapshot_,
            " and must keep the entries after it");
     }
