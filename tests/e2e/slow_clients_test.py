@@ -113,7 +113,7 @@ def lists_that_are_not_streamed_stay_within_the_memory_ceiling(member):
             request = member.etcd.TxnRequest(success=[{'request_range': each} for each in ranges])
             response = client.unary('/etcdserverpb.KV/Txn', member.etcd.TxnResponse)(request, timeout=120)
             return sum(len(each.response_range.kvs) for each in response.responses)
-    ranges = ({**everything, 'sort_order': 'DESCEND'}, {**everything, 'sort_target': 'MOD'})
+    ranges = (everything | {'sort_order': 'DESCEND'}, everything | {'sort_target': 'MOD'})
     with ThreadPoolExecutor(4) as pool:
         assert list(pool.map(lambda _: transact(*ranges), range(4))) == [2 * KEYS] * 4
         in_json = pool.map(lambda _: len(json.load(member.start_json_list(KEYS).getresponse())['kvs']), range(4))

@@ -85,6 +85,7 @@ class CheckersTest : public testing::Test {
   std::string ShowEvent(NodeId id, raft::Event::Kind kind) {
     Effects effects;
     effects.events.push_back({.kind = kind});
+    effects.deadline = world_.node(id).driver().replica_deadline();
     return Show(id, &Listener::EffectsTaken, effects);
   }
 
@@ -237,6 +238,10 @@ TEST_F(CheckersTest, FindsATransferThatDoesNotEnd) {
   Show(leader_, &Listener::RequestArrives, Request{.id = request_, .body = TransferLeadership()});
   ASSERT_EQ(ShowEvent(leader_, raft::Event::Kind::kTransferBegan), "");
   EXPECT_THROW(world_.RunUntil(world_.now() + Seconds(2)), Violation);
+}
+
+TEST_F(CheckersTest, FindsALeaderThatPostponesItsTimer) {
+  EXPECT_VERDICT(Show(leader_, &Listener::EffectsTaken, Effects()), "postponed its timer");
 }
 
 TEST_F(CheckersTest, FindsAnAppendOverItsLimit) {
