@@ -85,9 +85,14 @@ rpc::Methods Services::PeerMethods() {
   // Members ask each other where they are reached. By then, their client addresses may be wrong.
   rpc::Methods methods = ClusterMethods(&context_, &backups_);
   etcd::AddMemberChanges(&member_changes_, /*for_members=*/true, &methods);
-  AddBootstrapService([view = ViewOfMember(*context_.files, *context_.settings)](
-                          const std::string&) { return view; },
-                      &methods);
+  AddBootstrapService(
+      [this, view = ViewOfMember(*context_.files, *context_.settings)](const std::string&) mutable {
+        if (!view.ok()) {
+          view = ViewOfMember(*context_.files, *context_.settings);
+        }
+        return view;
+      },
+      &methods);
   peer_guard_.GuardPeerPort(&methods);
   return methods;
 }

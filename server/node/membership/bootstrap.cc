@@ -320,15 +320,22 @@ BootstrapOutcome Bootstrap(Launcher& launcher, const Settings& settings, Incarna
       .Run();
 }
 
-BootstrapView ViewOfMember(FileSystem& files, const Settings& settings) {
+absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& settings) {
   BootstrapView view{.cluster = settings.cluster_id(),
                      .incarnation = {},
                      .expects = 0,
                      .client_address = "",
                      .state = {}};
-  const auto read = ReadBootstrapState(files, settings.data_dir);
-  const auto* state = std::get_if<BootstrapState>(&read);
-  if (state != nullptr && state->phase == BootstrapPhase::kDecided) {
+  const auto path = std::filesystem::path(settings.data_dir) / kBootstrapFileName;
+  if (!MayExist(files, path)) {
+    return view;
+  }
+  const absl::StatusOr<std::string> text = ReadFile(files, path);
+  if (!text.ok()) {
+    return text.status();
+  }
+  const std::optional<BootstrapState> state = ParseBootstrapState(*text);
+  if (state && state->phase == BootstrapPhase::kDecided) {
     view.state = *state;
     const auto& members = state->proposal.members;
     if (settings.node_id.value <= members.size()) {

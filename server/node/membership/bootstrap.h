@@ -39,8 +39,9 @@ std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
 // Durably marks a new data directory as that of a machine that is to bootstrap a cluster.
 absl::Status BeginBootstrap(FileSystem& files, const std::filesystem::path& directory);
 
-// What a running node reports to machines that still bootstrap.
-BootstrapView ViewOfMember(FileSystem& files, const Settings& settings);
+// What a running node reports to machines that still bootstrap. Fails if its record cannot be read: without
+// one it would count as a member of another cluster.
+absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& settings);
 
 // Sets the advertised addresses that the settings leave unset: from the member file, or else as they were
 // decided for `node` (0: not known yet).

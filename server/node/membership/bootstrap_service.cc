@@ -52,12 +52,15 @@ void AddBootstrapService(GetBootstrapView get_view, rpc::Methods* methods) {
   (*methods)["/lockstep.v1.Forming/Look"] =
       rpc::Unary<rpc::Call>([get_view = std::move(get_view)](std::unique_ptr<rpc::Call> call) {
         v1::LookRequest request;
-        if (request.ParseFromString(call->request)) {
+        if (!request.ParseFromString(call->request)) {
+          call->status = {.code = absl::StatusCode::kInternal, .text = "not a LookRequest"};
+        } else if (const absl::StatusOr<BootstrapView> view = get_view(request.from()); view.ok()) {
           v1::LookResponse response;
-          EncodeView(get_view(request.from()), &response);
+          EncodeView(*view, &response);
           call->SetMessage(response);
         } else {
-          call->status = {.code = absl::StatusCode::kInternal, .text = "not a LookRequest"};
+          call->status = {.code = absl::StatusCode::kUnavailable,
+                          .text = "this member cannot read its bootstrap record"};
         }
         rpc::Call::Return(std::move(call));
       });

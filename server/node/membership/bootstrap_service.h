@@ -19,7 +19,8 @@ void EncodeView(const BootstrapView& view, v1::LookResponse* response);
 absl::StatusOr<BootstrapView> DecodeView(const v1::LookResponse& response);
 
 // Called by the port's thread with the caller's peer address, which may be empty. Must not block for long.
-using GetBootstrapView = std::function<BootstrapView(const std::string& from)>;
+// After an error the caller tries again.
+using GetBootstrapView = std::function<absl::StatusOr<BootstrapView>(const std::string& from)>;
 
 void AddBootstrapService(GetBootstrapView get_view, rpc::Methods* methods);
 
