@@ -6,6 +6,7 @@ usage: grpc_clients_test.py SOURCE_ROOT BIN
 BIN holds lockstepd and lockstepctl. Needs python3-grpcio, and is skipped without it. Speaks TAP.
 """
 
+import contextlib
 import glob
 import importlib
 import os
@@ -265,6 +266,20 @@ class Tests:
             time.sleep(3)
             assert watch.is_active()
             watch.cancel()
+
+    def idle_clients_keep_their_connections(self):
+        def ports():
+            """The client ports of the member's established connections."""
+            own = f':{int(self.nodes.client[self.leader].split(":")[1]):04X}'
+            with open('/proc/net/tcp', encoding='ascii') as table:
+                return {row[2] for row in map(str.split, table) if row[1].endswith(own) and row[3] == '01'}
+        with contextlib.ExitStack() as clients:
+            before = ports()
+            for _ in range(8):
+                clients.enter_context(self.client()).check_health('')
+            opened = ports() - before
+            time.sleep(19)  # they read few of their pings meanwhile
+            assert len(opened & ports()) >= 8
 
     def health_follows_the_leader(self):
         health = self.messages['health'].HealthCheckResponse

@@ -125,6 +125,8 @@ class Http2Connection {
 
   // No call is under way, and every answer has left TakeOutput().
   bool idle() const { return streams_.empty(); }
+  // Idle after at least one call, and not anonymous.
+  bool is_between_calls() const;
   // Of answers and messages that the client has not taken.
   std::size_t untaken_bytes() const { return untaken_answers_ + untaken_messages_; }
   // As idle() after Drain(), and the client makes no new calls here: it has said so.

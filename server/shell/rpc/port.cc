@@ -716,7 +716,10 @@ void Port::Tick() {
     }
     connection->http2->Tick(now_);
     if (connection->asked > connection->heard) {
-      if (now_ - connection->asked > options_.answer_time) {
+      // Synchronous clients of gRPC's C core, such as Python's, rarely read between calls.
+      const Duration grace =
+          connection->http2->is_between_calls() ? kPauseWithoutPings : Duration();
+      if (now_ - connection->asked > std::max(options_.answer_time, grace)) {
         gone.push_back(id);
         continue;
       }

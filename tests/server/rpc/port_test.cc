@@ -217,21 +217,27 @@ TEST(PortTest, AClientThatIsSentAwayHearsWhy) {
   EXPECT_EQ(client.WaitForTheEnd(), 0);
 }
 
-TEST(PortTest, ASilentClientIsAskedAndLetGo) {
+TEST(PortTest, AnUnansweredPingClosesAConnectionExceptBetweenCalls) {
   PortOptions options;
   options.silence = Milliseconds(50);
   options.answer_time = Milliseconds(50);
   options.methods["/quick"] = Unary<Call>(&AnswerEmpty);
   Port port(std::move(options));
-  SocketClient talks(&port);
+  SocketClient responsive(&port);
   SocketClient silent(&port);
-  for (SocketClient* const client : {&talks, &silent}) {
+  SocketClient idle(&port);
+  for (SocketClient* const client : {&idle, &silent, &responsive}) {
+    if (client != &idle) {
+      client->http2().Open("/quick");
+    }
     EXPECT_TRUE(client->WaitForAnswer(client->http2().Call("/quick", "")));
   }
-  // One answers pings for as long as it reads, the other has stopped to.
+  // Only a client that reads responds to pings.
   const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(1000);
-  EXPECT_TRUE(talks.WaitFor([&] { return std::chrono::steady_clock::now() > end; }));
-  EXPECT_TRUE(talks.WaitForAnswer(talks.http2().Call("/quick", "")));
+  EXPECT_TRUE(responsive.WaitFor([&] { return std::chrono::steady_clock::now() > end; }));
+  for (SocketClient* const client : {&responsive, &idle}) {
+    EXPECT_TRUE(client->WaitForAnswer(client->http2().Call("/quick", "")));
+  }
   EXPECT_TRUE(silent.WasLetGo());
 }
 
