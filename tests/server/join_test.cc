@@ -18,6 +18,7 @@
 #include "server/node/datadir/member_file.h"
 #include "server/node/datadir/node_files.h"
 #include "server/node/datadir/sealed_text.h"
+#include "server/node/membership/bootstrap.h"
 #include "server/node/membership/repair.h"
 #include "server/shell/daemon/launcher.h"
 #include "server/shell/os/system_host.h"
@@ -51,6 +52,24 @@ TEST(JoinRecordTest, IsReadAsItWasWritten) {
             "lockstep-join 1\ncluster 7\nincarnation 42\nrepairs 2\n"
             "aside damaged-20250131T120000Z\n"
             "damage log.db: table entry, log_index 7: wrong checksum\nchecksum 1447710668\n");
+}
+
+TEST(BootstrapRecordTest, DetectsCorruptionThatLeavesAValidState) {
+  const storage::TemporaryFolder temporary;
+  const std::filesystem::path directory = temporary.path();
+  const auto state = [](std::uint64_t round) { return BootstrapState{.round = round}; };
+  const auto accepts = [&](std::uint64_t round) {
+    std::ofstream(directory / kBootstrapFileName) << ToText(state(round));
+    return std::holds_alternative<BootstrapState>(
+        ReadBootstrapState(SystemFileSystem(), directory));
+  };
+  EXPECT_TRUE(accepts(3)) << "release 0.3 wrote no checksums";
+  ASSERT_EQ(WriteBootstrapState(SystemFileSystem(), directory, state(3), state(4)),
+            absl::OkStatus());
+  EXPECT_EQ(ReadFile(SystemFileSystem(), directory / kBootstrapFileName).value(), ToText(state(4)));
+  EXPECT_TRUE(accepts(4));
+  EXPECT_TRUE(accepts(3)) << "after a crash between the two files";
+  EXPECT_FALSE(accepts(5));
 }
 
 TEST(JoinRecordTest, NothingElseIsRead) {

@@ -46,6 +46,7 @@ Incarnation DrawIncarnation(net::Environment& environment);
 inline constexpr char kJoinRecordName[] = "join";
 // And the state of a bootstrap (server/node/membership/bootstrap_protocol.h).
 inline constexpr char kBootstrapFileName[] = "forming";
+inline constexpr char kBootstrapChecksumsName[] = "forming-checksums";
 // Of the directories into which a repair moves corrupt files (server/node/membership/repair.h).
 inline constexpr char kDamagedPrefix[] = "damaged-";
 

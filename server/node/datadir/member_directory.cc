@@ -119,7 +119,8 @@ std::vector<std::string> NodeFileNames() {
       names.push_back(absl::StrCat(database, suffix));
     }
   }
-  names.insert(names.end(), {kDivergedName, kBootstrapFileName, kMemberFileName, kJoinRecordName});
+  names.insert(names.end(), {kDivergedName, kBootstrapFileName, kBootstrapChecksumsName,
+                             kMemberFileName, kJoinRecordName});
   return names;
 }
 

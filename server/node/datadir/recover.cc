@@ -38,8 +38,8 @@ constexpr char kLostLabel[] = "lost";
 constexpr char kUncertainLabel[] = "uncertain";
 constexpr const char* kDatabases[] = {"log.db", "state.db"};
 // Of the old cluster, and of no use to the new one.
-constexpr const char* kNotes[] = {kJoinRecordName, "members", kBootstrapFileName, kDivergedName,
-                                  kMemberLinkName};
+constexpr const char* kNotes[] = {kJoinRecordName,         "members",     kBootstrapFileName,
+                                  kBootstrapChecksumsName, kDivergedName, kMemberLinkName};
 
 // Empty only if there is no such file, or it is empty.
 absl::StatusOr<std::string> ReadText(FileSystem& files, const fs::path& path) {

@@ -7,23 +7,20 @@
 #include "storage/checksum.h"
 
 namespace lockstep::server {
-namespace {
 
-std::string LastLine(std::string_view body) {
+std::string ChecksumLine(std::string_view body) {
   return absl::StrCat("checksum ", storage::Checksum(storage::RowKind::kTextFile).Add(body).value(),
                       "\n");
 }
 
-}  // namespace
-
 std::string Seal(std::string body) {
-  body += LastLine(body);
+  body += ChecksumLine(body);
   return body;
 }
 
 std::optional<std::string_view> Unseal(std::string_view text) {
   const std::size_t last = text.rfind("checksum ");
-  if (last == std::string_view::npos || text.substr(last) != LastLine(text.substr(0, last))) {
+  if (last == std::string_view::npos || text.substr(last) != ChecksumLine(text.substr(0, last))) {
     return std::nullopt;
   }
   return text.substr(0, last);

@@ -10,6 +10,8 @@
 
 namespace lockstep::server {
 
+// "checksum N\n".
+std::string ChecksumLine(std::string_view body);
 // `body`, which ends its last line, with the checksum's line.
 std::string Seal(std::string body);
 // The body; nullopt if that is not what Seal() has made.

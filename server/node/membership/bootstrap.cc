@@ -20,6 +20,7 @@
 #include "server/node/datadir/directory.h"
 #include "server/node/datadir/join_record.h"
 #include "server/node/datadir/member_file.h"
+#include "server/node/datadir/sealed_text.h"
 #include "server/node/membership/bootstrap_service.h"
 #include "server/node/membership/identity.h"
 #include "server/node/rpc/call.h"
@@ -248,9 +249,8 @@ class Bootstrapper {
 
   std::optional<StartFailure> Advance() {
     while (const std::optional<BootstrapState> next = protocol_.Next()) {
-      const absl::Status stored = ReplaceFile(
-          launcher_.host().files, std::filesystem::path(settings_.data_dir) / kBootstrapFileName,
-          ToText(*next));
+      const absl::Status stored =
+          WriteBootstrapState(launcher_.host().files, settings_.data_dir, protocol_.state(), *next);
       if (!stored.ok()) {
         return StartFailure{ExitCode::kDataFolder, std::string(stored.message())};
       }
@@ -292,16 +292,28 @@ std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
   if (!text.ok()) {
     return StartFailure{ExitCode::kDataFolder, std::string(text.status().message())};
   }
+  bool is_intact = true;  // releases up to 0.3 wrote no checksums
+  if (MayExist(files, directory / kBootstrapChecksumsName)) {
+    const auto checksums = ReadFile(files, directory / kBootstrapChecksumsName);
+    if (!checksums.ok()) {
+      return StartFailure{ExitCode::kDataFolder, std::string(checksums.status().message())};
+    }
+    is_intact = checksums->find(ChecksumLine(*text)) != std::string::npos;
+  }
   std::optional<BootstrapState> state = ParseBootstrapState(*text);
-  if (!state) {
+  if (!state || !is_intact) {
     return StartFailure{ExitCode::kDataFolder,
                         absl::StrCat(path.string(), ": corrupt, or of a newer version")};
   }
   return *std::move(state);
 }
 
-absl::Status BeginBootstrap(FileSystem& files, const std::filesystem::path& directory) {
-  return ReplaceFile(files, directory / kBootstrapFileName, ToText(BootstrapState()));
+absl::Status WriteBootstrapState(FileSystem& files, const std::filesystem::path& directory,
+                                 const BootstrapState& previous, const BootstrapState& next) {
+  const std::string text = ToText(next);
+  const absl::Status stored = ReplaceFile(files, directory / kBootstrapChecksumsName,
+                                          ChecksumLine(ToText(previous)) + ChecksumLine(text));
+  return stored.ok() ? ReplaceFile(files, directory / kBootstrapFileName, text) : stored;
 }
 
 BootstrapOutcome Bootstrap(Launcher& launcher, const Settings& settings, Incarnation incarnation) {
@@ -326,16 +338,12 @@ absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& se
                      .expects = 0,
                      .client_address = "",
                      .state = {}};
-  const auto path = std::filesystem::path(settings.data_dir) / kBootstrapFileName;
-  if (!MayExist(files, path)) {
-    return view;
+  const auto stored = ReadBootstrapState(files, settings.data_dir);
+  if (const auto* failure = std::get_if<StartFailure>(&stored)) {
+    return absl::UnavailableError(failure->text);
   }
-  const absl::StatusOr<std::string> text = ReadFile(files, path);
-  if (!text.ok()) {
-    return text.status();
-  }
-  const std::optional<BootstrapState> state = ParseBootstrapState(*text);
-  if (state && state->phase == BootstrapPhase::kDecided) {
+  const auto* state = std::get_if<BootstrapState>(&stored);
+  if (state != nullptr && state->phase == BootstrapPhase::kDecided) {
     view.state = *state;
     const auto& members = state->proposal.members;
     if (settings.node_id.value <= members.size()) {

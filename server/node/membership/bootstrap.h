@@ -36,11 +36,13 @@ BootstrapOutcome Bootstrap(Launcher& launcher, const Settings& settings, Incarna
 std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
     FileSystem& files, const std::filesystem::path& directory);
 
-// Durably marks a new data directory as that of a machine that is to bootstrap a cluster.
-absl::Status BeginBootstrap(FileSystem& files, const std::filesystem::path& directory);
+// Durably replaces the state `previous` by `next`. The checksums of both are stored first, so either is valid after a
+// crash. They have their own file because earlier releases reject any addition to the state's.
+absl::Status WriteBootstrapState(FileSystem& files, const std::filesystem::path& directory,
+                                 const BootstrapState& previous, const BootstrapState& next);
 
-// What a running node reports to machines that still bootstrap. Fails if its record cannot be read: without
-// one it would count as a member of another cluster.
+// What a running node reports to machines that still bootstrap. Fails if its record is unreadable or corrupt:
+// without one it would count as a member of another cluster.
 absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& settings);
 
 // Sets the advertised addresses that the settings leave unset: from the member file, or else as they were

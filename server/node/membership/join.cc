@@ -103,7 +103,8 @@ class Joiner {
                          "or replace the member with --join-replaces"));
       }
       if (settings_.bootstraps()) {
-        if (const absl::Status failure = BeginBootstrap(files_, directory_); !failure.ok()) {
+        if (const absl::Status failure = WriteBootstrapState(files_, directory_, {}, {});
+            !failure.ok()) {
           return DataFailure(failure);
         }
       }
