@@ -59,9 +59,12 @@ Effects Replica::Impl::TakeEffects() {
                         std::make_move_iterator(from_node.events.end()));
   effects.membership = std::move(from_node.membership);
   effects.expelled = std::move(from_node.expelled);
-  effects.deadline =
-      std::min({from_node.deadline, requests_.next_deadline(), clock_.NextTick(node_, machine_),
-                forwarding_.next_deadline(), commit_notice_.next_deadline()});
+  Instant next_tick = clock_.NextTick(node_, machine_);
+  if (from_node.transfer_ended) {
+    next_tick = std::max(next_tick, node_.now() + Duration{1});  // it may be overdue
+  }
+  effects.deadline = std::min({from_node.deadline, requests_.next_deadline(), next_tick,
+                               forwarding_.next_deadline(), commit_notice_.next_deadline()});
   effects.deadline =
       std::min(effects.deadline, std::max(watches_.next_deadline(), node_.now() + Duration{1}));
   effects.deadline =

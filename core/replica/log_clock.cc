@@ -24,7 +24,8 @@ Instant LogClock::NextTick(const raft::Node& node, kv::Machine& machine) {
     written_ = node.log().last();
     written_at_ = node.now();
   }
-  if (node.role() != raft::Role::kLeader) {
+  // A tick that a transfer has delayed is due when that ends, so it precedes the next transfer.
+  if (node.role() != raft::Role::kLeader || node.is_transferring()) {
     return Instant::Never();
   }
   if (machine.store().history().is_sweeping()) {

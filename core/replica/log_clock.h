@@ -25,7 +25,7 @@ class LogClock {
       next_end_ = now + Seconds(1);
     }
   }
-  // It could not be written, as while leadership is being handed over: to be tried again soon.
+  // The proposal was refused. It is retried after `pause`.
   void Refused(Instant now, Duration pause) { try_again_ = now + pause; }
 
   // About what the cluster's time is now: that of the log's last entry, and what has passed here since
