@@ -15,6 +15,7 @@ constexpr std::uint64_t kPrefetchedBytes = 8 << 20;
 
 bool Applier::Apply(const raft::Node& node, kv::Machine& machine, const Requests& requests,
                     std::vector<kv::AuditRecord>* audit) {
+  last_slice_ = node.now();
   if (work_.has_value()) {
     work_->Resume(slice_.left());
   } else {

@@ -32,12 +32,15 @@ class Applier {
 
   bool is_loading() const { return work_.has_value() && work_->is_loading(); }
   Slice& slice() { return slice_; }
+  // When Apply() was last called.
+  Instant last_slice() const { return last_slice_; }
 
  private:
   // Loads the values that the next entries are likely to need together with those of this one.
   void Prefetch(const raft::Log& log, const kv::Machine& machine, const Requests& requests);
 
   Slice slice_;
+  Instant last_slice_;
   std::uint64_t load_bytes_;
   ValueLoads* loads_;
   std::optional<ValueLoads::Work> work_;

@@ -138,7 +138,10 @@ class Replica::Impl {
   }
 
   bool MayBeStuck(RequestId id) const {
-    const bool is_busy = (is_applying() && !applier_.is_loading()) || BlocksWrites();
+    const bool is_load_stalled =
+        applier_.is_loading() &&
+        node_.now() >= applier_.last_slice() + config_.raft.election_timeout;
+    const bool is_busy = (is_applying() && !is_load_stalled) || BlocksWrites();
     return !requests_.IsStartedRead(id) && (!is_busy || node_.leader() == NodeId());
   }
 

@@ -68,6 +68,15 @@ TEST_F(ValueLoadsTest, AReadWaitsForItsValueWhileWritesAndCompactionGoOn) {
   EXPECT_EQ(leader().GetSizes().value_sets, 0U);
 }
 
+TEST_F(ValueLoadsTest, AWriteIsStuckOnlyIfItsLoadStalls) {
+  cluster_.StallLoads();
+  const RequestId write = Overwrite("new", true);
+  ASSERT_FALSE(IsAnswered(write));
+  EXPECT_FALSE(leader().MayBeStuck(write));
+  cluster_.Run(leader().node().config().election_timeout * 2);
+  EXPECT_TRUE(leader().MayBeStuck(write));
+}
+
 TEST(ReadMemoryTest, AListThatCannotFitIsRefusedAndAGetIsNot) {
   Replicas alone(1, [](ReplicaConfig& config) {
     CacheNothing(config);

@@ -145,11 +145,12 @@ TEST_F(RequestSchedulerTest, CancelsAbandonedReadsAndStuckRequests) {
   const auto canceled = [&](Duration after, bool is_stuck) {
     return scheduler().FindCanceled(start + after, [is_stuck](RequestId) { return is_stuck; });
   };
-  EXPECT_EQ(canceled(Seconds(6), true), Ids());
+  EXPECT_EQ(canceled(Seconds(5), true), Ids());
   EXPECT_EQ(canceled(Seconds(60), false), Ids());
-  EXPECT_EQ(canceled(Seconds(7), true), (Ids{started_[0].id, started_[1].id}));
+  EXPECT_EQ(canceled(Seconds(61), true), Ids()) << "stuck for 6 s in total";
   client.reset();
-  EXPECT_EQ(canceled(Seconds(1), false), Ids{started_[0].id});
+  EXPECT_EQ(canceled(Seconds(61), true), Ids{started_[0].id});
+  EXPECT_EQ(canceled(Seconds(62), true), (Ids{started_[0].id, started_[1].id}));
 }
 
 TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndStopNobody) {

@@ -137,10 +137,10 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
   const bool is_read = std::holds_alternative<Read>(request.body);
   in_flight_.emplace_hint(
       in_flight_.end(), last_id_,
-      InFlight{
-          std::move(request.done), &lane, cost,
-          is_read ? std::move(request.cancellation) : CancelToken(),
-          request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout});
+      InFlight{std::move(request.done), &lane, cost,
+               is_read ? std::move(request.cancellation) : CancelToken(),
+               request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
+               now});
   return {last_id_,         request.deadline,         std::move(request.body),
           request.forwards, request.waits_for_leader, std::move(request.credentials),
           request.client};
@@ -208,10 +208,14 @@ std::vector<RequestScheduler::ClientRequest> RequestScheduler::TakeWaitingIf(
 }
 
 std::vector<RequestId> RequestScheduler::FindCanceled(
-    Instant now, absl::FunctionRef<bool(RequestId)> may_be_stuck) const {
+    Instant now, absl::FunctionRef<bool(RequestId)> may_be_stuck) {
   std::vector<RequestId> canceled;
-  for (const auto& [id, request] : in_flight_) {
-    if (request.cancellation.is_canceled() || (now >= request.stuck_at && may_be_stuck(id))) {
+  for (auto& [id, request] : in_flight_) {
+    if (request.stuck_at != Instant::Never() && !may_be_stuck(id)) {
+      request.stuck_at = request.stuck_at + (now - request.sampled_at);
+    }
+    request.sampled_at = now;
+    if (request.cancellation.is_canceled() || now >= request.stuck_at) {
       canceled.push_back(id);
     }
   }

@@ -45,9 +45,9 @@ class RequestScheduler {
   // The waiting requests whose deadline is not after `now`.
   std::vector<ClientRequest> TakeExpired(Instant now);
   std::vector<ClientRequest> TakeWaitingIf(absl::FunctionRef<bool(const ClientRequest&)> is_taken);
-  // The reads in flight whose clients have left, and the requests past their stuck_timeout that `may_be_stuck`.
-  std::vector<RequestId> FindCanceled(Instant now,
-                                      absl::FunctionRef<bool(RequestId)> may_be_stuck) const;
+  // The reads in flight whose clients have left, and the requests that have been stuck for their stuck_timeout in total.
+  // The time since the previous call counts for each request that `may_be_stuck` now.
+  std::vector<RequestId> FindCanceled(Instant now, absl::FunctionRef<bool(RequestId)> may_be_stuck);
 
   struct Finished {
     ReplyCallback done;
@@ -83,7 +83,8 @@ class RequestScheduler {
     Lane* lane = nullptr;
     Cost cost;
     CancelToken cancellation;  // of a read
-    Instant stuck_at;
+    Instant stuck_at;          // when it times out if it is stuck from `sampled_at` on
+    Instant sampled_at;
   };
 
   Lane& LaneOf(const ClientRequest& request);

@@ -211,11 +211,55 @@ class StalledLogChecker : public Checker {
   std::map<RequestId, bool> met_stall_;  // pending requests, and whether each must be refused
 };
 
+// A write does not time out at a member that is applying committed entries, however long it has waited for its turn.
+class WriteTimeoutChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void RequestArrives(const SimNode&, const Request& request) override {
+    if (!std::holds_alternative<Read>(request.body)) {
+      state_.writes.insert(request.id);
+    }
+  }
+  void Answers(const SimNode&, const Reply& reply) override { state_.writes.erase(reply.id); }
+
+  void EffectsTaken(const SimNode& node, const Effects&) override {
+    const Index applied = node.replica().machine().applied_index();
+    if (std::exchange(state_.applied, applied) != applied) {
+      state_.applied_at = state_.last_step;
+    }
+    state_.last_step = RaftOf(node).now();
+    state_.is_progressing =
+        RaftOf(node).leader() != NodeId() && node.replica().is_applying() &&
+        state_.last_step < state_.applied_at + node.config().raft.election_timeout;
+  }
+
+  void RequestCanceled(const SimNode& node, RequestId id) override {
+    if (state_.is_progressing && state_.writes.contains(id)) {
+      Fail("progress", node, "timed out write ", id.value, ", but is applying committed entries");
+    }
+  }
+
+ private:
+  struct State {
+    std::set<RequestId> writes;
+    Index applied;
+    Instant applied_at;  // at the earliest
+    Instant last_step;
+    bool is_progressing = false;
+  };
+
+  State state_;
+};
+
 }  // namespace
 
 void Checkers::AddStallCheckers() {
   AddToEach<BacklogChecker>();
   AddToEach<StalledLogChecker>();
+  AddToEach<WriteTimeoutChecker>();
 }
 
 }  // namespace lockstep::sim
