@@ -194,8 +194,9 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
   scatter(kRevokeAny, seed.Child(kInterference), {0, 0, 4, 16});
   scatter(kInspect, seed.Child(kInspections), {0, 10, 50});
   if (Random large = store.Child(5); large.Chance(1, 512)) {
-    scatter(kLargeRevision, large, {1});           // it makes a run ten times as slow
-    plan.settings.snapshot_part_bytes = 1 << 20;   // a chunk for each row would be slower still
+    scatter(kLargeRevision, large, {1});          // it makes a run ten times as slow
+    plan.settings.snapshot_part_bytes = 1 << 20;  // a chunk for each row would be slower still
+    plan.settings.tiny_thresholds = 0;  // the model counts all keys for each page of a list
   } else if (settings.pending_requests_max > 1) {  // else its read takes the only place
     // It matters most where the budgets of reads and watches are small.
     const bool has_small_budget = settings.large_read_bytes < Settings().large_read_bytes;
