@@ -103,7 +103,8 @@ void Coroutine::Jump(Context* to) {
   if (to->has_registers) {
     UncheckedLongJump(to->registers, 1);
   }
-  setcontext(&to->full);
+  const bool has_switched = setcontext(&to->full) == 0;  // returns only on failure
+  CORE_ASSERT(has_switched);
 }
 
 Coroutine::Coroutine(std::function<void()> function) : function_(std::move(function)) {}
@@ -123,7 +124,8 @@ void Coroutine::Resume() {
   CORE_ASSERT(!finished_);
   if (stack_ == nullptr) {
     stack_ = AcquireStack();
-    getcontext(&own_.full);
+    const bool has_context = getcontext(&own_.full) == 0;
+    CORE_ASSERT(has_context);
     own_.full.uc_stack = {.ss_sp = stack_, .ss_flags = 0, .ss_size = kStackBytes};
     own_.full.uc_link = nullptr;
     // makecontext() passes only integers.

@@ -102,8 +102,7 @@ std::vector<FaultRow> DrillFaults() {
                StopCopyCleanly),
       DrillRow(FaultKind::kCorruptCopy, "corrupt-copy",
                "copies of the node start with a flipped bit, a missing file, a lost end of the "
-               "log, a wrong row or "
-               "another node's flags.",
+               "log, a wrong row or another node's flags.",
                true, "variant", CorruptCopy),
       DrillRow(FaultKind::kRotateBackups, "rotate-backups",
                "two members write scheduled backups to one directory, with interruptions, "

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "sim/check/checker.h"
-#include "sim/machine/node_services.h"
 #include "sim/machine/rpc_network.h"
+#include "sim/machine/rpc_port.h"
 
 namespace lockstep::sim {
 namespace {
