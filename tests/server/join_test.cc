@@ -70,6 +70,11 @@ TEST(BootstrapRecordTest, DetectsCorruptionThatLeavesAValidState) {
   EXPECT_TRUE(accepts(4));
   EXPECT_TRUE(accepts(3)) << "after a crash between the two files";
   EXPECT_FALSE(accepts(5));
+
+  Settings member;
+  member.data_dir = directory.string();
+  EXPECT_TRUE(ViewOfMember(SystemFileSystem(), member).ok())
+      << "else an emptied node waits for ever";
 }
 
 TEST(JoinRecordTest, NothingElseIsRead) {

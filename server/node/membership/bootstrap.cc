@@ -25,6 +25,7 @@
 #include "server/node/membership/identity.h"
 #include "server/node/rpc/call.h"
 #include "server/node/rpc/invoke.h"
+#include "storage/status.h"
 
 namespace lockstep::server {
 namespace {
@@ -280,32 +281,42 @@ class Bootstrapper {
   BootstrapProtocol protocol_;
 };
 
+// Nullopt if there is no record; DataLoss if it is corrupt.
+absl::StatusOr<std::optional<BootstrapState>> ReadBootstrapRecord(
+    FileSystem& files, const std::filesystem::path& directory) {
+  const std::filesystem::path path = directory / kBootstrapFileName;
+  if (!MayExist(files, path)) {
+    return std::nullopt;
+  }
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string text, ReadFile(files, path));
+  std::optional<BootstrapState> state = ParseBootstrapState(text);
+  if (!state) {
+    return absl::DataLossError(absl::StrCat(path.string(), ": corrupt, or of a newer version"));
+  }
+  if (MayExist(files, directory / kBootstrapChecksumsName)) {  // releases up to 0.3 wrote none
+    LOCKSTEP_ASSIGN_OR_RETURN(const std::string checksums,
+                              ReadFile(files, directory / kBootstrapChecksumsName));
+    if (checksums.find(ChecksumLine(text)) == std::string::npos) {
+      return absl::DataLossError(absl::StrCat(path.string(), ": does not match ",
+                                              kBootstrapChecksumsName,
+                                              ": start this node with an empty data-dir"));
+    }
+  }
+  return state;
+}
+
 }  // namespace
 
 std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
     FileSystem& files, const std::filesystem::path& directory) {
-  const std::filesystem::path path = directory / kBootstrapFileName;
-  if (!MayExist(files, path)) {
+  const auto record = ReadBootstrapRecord(files, directory);
+  if (!record.ok()) {
+    return StartFailure{ExitCode::kDataFolder, std::string(record.status().message())};
+  }
+  if (!record->has_value()) {
     return std::monostate();
   }
-  const absl::StatusOr<std::string> text = ReadFile(files, path);
-  if (!text.ok()) {
-    return StartFailure{ExitCode::kDataFolder, std::string(text.status().message())};
-  }
-  bool is_intact = true;  // releases up to 0.3 wrote no checksums
-  if (MayExist(files, directory / kBootstrapChecksumsName)) {
-    const auto checksums = ReadFile(files, directory / kBootstrapChecksumsName);
-    if (!checksums.ok()) {
-      return StartFailure{ExitCode::kDataFolder, std::string(checksums.status().message())};
-    }
-    is_intact = checksums->find(ChecksumLine(*text)) != std::string::npos;
-  }
-  std::optional<BootstrapState> state = ParseBootstrapState(*text);
-  if (!state || !is_intact) {
-    return StartFailure{ExitCode::kDataFolder,
-                        absl::StrCat(path.string(), ": corrupt, or of a newer version")};
-  }
-  return *std::move(state);
+  return **record;
 }
 
 absl::Status WriteBootstrapState(FileSystem& files, const std::filesystem::path& directory,
@@ -338,12 +349,15 @@ absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& se
                      .expects = 0,
                      .client_address = "",
                      .state = {}};
-  const auto stored = ReadBootstrapState(files, settings.data_dir);
-  if (const auto* failure = std::get_if<StartFailure>(&stored)) {
-    return absl::UnavailableError(failure->text);
+  auto record = ReadBootstrapRecord(files, settings.data_dir);
+  if (absl::IsDataLoss(record.status())) {
+    record = ReadBootstrapRecord(files, settings.data_dir);  // the read itself may have been wrong
   }
-  const auto* state = std::get_if<BootstrapState>(&stored);
-  if (state != nullptr && state->phase == BootstrapPhase::kDecided) {
+  if (!record.ok() && !absl::IsDataLoss(record.status())) {
+    return record.status();
+  }
+  const std::optional<BootstrapState> state = record.value_or(std::nullopt);
+  if (state && state->phase == BootstrapPhase::kDecided) {
     view.state = *state;
     const auto& members = state->proposal.members;
     if (settings.node_id.value <= members.size()) {

@@ -41,8 +41,8 @@ std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
 absl::Status WriteBootstrapState(FileSystem& files, const std::filesystem::path& directory,
                                  const BootstrapState& previous, const BootstrapState& next);
 
-// What a running node reports to machines that still bootstrap. Fails if its record is unreadable or corrupt:
-// without one it would count as a member of another cluster.
+// What a running node reports to machines that still bootstrap. If its record is missing or corrupt, they must join
+// instead. Fails on a read error, so that they retry.
 absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& settings);
 
 // Sets the advertised addresses that the settings leave unset: from the member file, or else as they were
