@@ -49,6 +49,14 @@ void Forwarding::Proceed(const raft::Node& node, Requests& requests) {
   if (node.now() >= late_until_) {
     GiveUp(std::exchange(late_, {}), "the leader has changed", node, requests);
   }
+  // The response travels on the leader's connection, whose loss is not reported here. A leader that holds the command
+  // behind a checkpoint has transferred leadership by then.
+  const Duration timeout = node.config().disk_stall_timeout + node.config().election_timeout * 2;
+  Asked unanswered;
+  while (!asked_.empty() && node.now() >= asked_.begin()->second.sent + timeout) {
+    unanswered.insert(asked_.extract(asked_.begin()));
+  }
+  GiveUp(std::move(unanswered), "the leader has not responded", node, requests);
   if (has_changed || node.now() >= deferred_until_) {
     unsent_.insert(unsent_.begin(), deferred_.begin(), deferred_.end());
     deferred_.clear();
@@ -89,6 +97,7 @@ void Forwarding::Send(std::deque<Command> commands, const raft::Node& node,
       ++number_;
       messages_.push_back(
           node.MakeMessage(asked_of_, asked_in_, raft::Forward{number_, command.command}));
+      command.sent = node.now();
       asked_.emplace(number_, std::move(command));
     }
   }

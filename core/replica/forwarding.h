@@ -1,8 +1,8 @@
 // Commands of clients that have come to a member which does not lead: it passes them on, is told where
 // in the log they are, and answers with what its own replica makes of the entry.
 //
-// A command is passed on once. If the leader changes before it has told where the command is, or the
-// connection ends, nobody here knows whether it is in the log: the client is told so.
+// A command is passed on once. If the leader changes before it has told where the command is, the connection
+// ends, or no response arrives in time, the command may or may not be in the log: its outcome is unknown.
 //
 // With Request::waits_for_leader, a command is passed on again if that is safe: the leader has refused it
 // because it leads no more, or it renews a lease. A leader that has stepped down still refuses the commands of
@@ -52,6 +52,7 @@ class Forwarding {
     Bytes command;
     bool waits_for_leader = false;
     bool is_repeatable = false;  // executing it twice does no harm
+    Instant sent = {};
   };
   std::vector<Command> TakeOwn(const raft::Node& node, Requests& requests);
 

@@ -82,12 +82,14 @@ SimTime World::EndOfDelayedWork() const {
       since = std::max(since, each->machine().latency.busy_until());
     }
   }
-  // A write whose forwarding was lost unnoticed keeps its place until its deadline, and there may be no other place.
+  // A write whose forwarding was lost unnoticed keeps its place until that times out, and there may be no other place.
   if (const Settings& settings = plan_.settings;
       settings.tiny_thresholds == 2 ||
       settings.pending_requests_max < Settings().pending_requests_max) {
-    since = std::max(
-        since, SimTime{} + Microseconds(settings.fault_phase_us + settings.attempt_timeout_us));
+    const std::int64_t timeout_us =
+        settings.disk_stall_timeout_us + 3 * settings.election_timeout_us;
+    const std::int64_t by_slow_clock_us = timeout_us * 5 / 4;
+    since = std::max(since, SimTime{} + Microseconds(settings.fault_phase_us + by_slow_clock_us));
   }
   return since;
 }

@@ -5,7 +5,6 @@
 #include "absl/cleanup/cleanup.h"
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
-#include "server/node/native/call.h"
 #include "sim/base/violation.h"
 #include "sim/disk/vfs.h"
 #include "sim/history/linearizability.h"
@@ -162,8 +161,9 @@ void World::CheckHistory() {
 
 // Every user has finished, and all connections have had the time to end.
 void World::CheckServicesAtRest() {
-  // A write without a deadline outlives its client.
-  const SimTime limit = now() + SettlingBound() + server::kDefaultTimeout;
+  // A write outlives its client until its forwarding times out.
+  const SimTime limit =
+      now() + SettlingBound() + Microseconds(plan_.settings.disk_stall_timeout_us);
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     while (node->running() && !node->services().Leftovers().empty()) {
       if (now() > limit) {

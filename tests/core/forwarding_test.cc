@@ -71,6 +71,19 @@ TEST_F(ForwardingTest, AMemberWithoutALeaderKeepsNoExpiredCommands) {
   EXPECT_EQ(replicas_.replica(other_).GetSizes().forwarded_commands, 0u);
 }
 
+TEST_F(ForwardingTest, ALostCommandEndsAsUnknownBeforeItsDeadline) {
+  const raft::Config& config = replicas_.replica(other_).node().config();
+  replicas_.Cut(other_);
+  const RequestId id = PutThroughOther("k", Seconds(600));
+  DeliverAll();
+  replicas_.Heal();
+  replicas_.Run(config.disk_stall_timeout + config.election_timeout);
+  EXPECT_FALSE(replicas_.replies().contains(id));
+  replicas_.Run(config.election_timeout * 2);
+  EXPECT_EQ(RefusalOf(id), RefusalKind::kUnknown);
+  EXPECT_EQ(replicas_.replica(other_).node().leader(), NodeId{leader_});
+}
+
 TEST_F(ForwardingTest, TheAnswerWaitsForNoHeartbeat) {
   const RequestId first = PutThroughOther("k");
   const RequestId second = PutThroughOther("l");

@@ -386,7 +386,9 @@ class RefusalChecker : public Checker {
         const bool may_lose_response =
             may_forward && !(waits && std::holds_alternative<kv::RenewLease>(*command)) &&
             (held(state_.leader_changed) || context_.settings.tells_losses != 0 ||
-             was_relayed(RefusalKind()));
+             was_relayed(RefusalKind()) ||
+             raft.now() >= pending.arrived + raft.config().disk_stall_timeout +
+                               raft.config().election_timeout * 2);
         return raft.now() >= pending.request.deadline || may_lose_response ||
                (!is_read && held(state_.installed)) || (administers && held(state_.transferred));
       }
