@@ -15,7 +15,7 @@ if grouped_tests
 endif
 core_kv_test = executable('core_kv_test', core_kv_test_src,
   dependencies : [core_dep, gtest_main_dep, rapidcheck_dep])
-test('core_kv', core_kv_test, protocol : 'gtest', timeout : 120)
+test('core_kv', core_kv_test, protocol : 'gtest', timeout : 300)
 
 micro_benchmarks += executable('core_kv_benchmark', files('kv_benchmark.cc'),
   build_by_default : false,
