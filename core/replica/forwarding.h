@@ -1,7 +1,7 @@
 // Commands of clients that have come to a member which does not lead: it passes them on, is told where
 // in the log they are, and answers with what its own replica makes of the entry.
 //
-// A command is passed on once. If the leader changes before it has told where the command is, the connection
+// A command is forwarded once. If the leader changes before it has reported the log position, the connection
 // ends, or no response arrives in time, the command may or may not be in the log: its outcome is unknown.
 //
 // With Request::waits_for_leader, a command is passed on again if that is safe: the leader has refused it
