@@ -60,8 +60,7 @@ TEST(BootstrapRecordTest, DetectsCorruptionThatLeavesAValidState) {
   const auto state = [](std::uint64_t round) { return BootstrapState{.round = round}; };
   const auto accepts = [&](std::uint64_t round) {
     std::ofstream(directory / kBootstrapFileName) << ToText(state(round));
-    return std::holds_alternative<BootstrapState>(
-        ReadBootstrapState(SystemFileSystem(), directory));
+    return ReadBootstrapState(SystemFileSystem(), directory).value_or(std::nullopt).has_value();
   };
   EXPECT_TRUE(accepts(3)) << "release 0.3 wrote no checksums";
   ASSERT_EQ(WriteBootstrapState(SystemFileSystem(), directory, state(3), state(4)),

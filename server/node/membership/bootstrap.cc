@@ -281,8 +281,9 @@ class Bootstrapper {
   BootstrapProtocol protocol_;
 };
 
-// Nullopt if there is no record; DataLoss if it is corrupt.
-absl::StatusOr<std::optional<BootstrapState>> ReadBootstrapRecord(
+}  // namespace
+
+absl::StatusOr<std::optional<BootstrapState>> ReadBootstrapState(
     FileSystem& files, const std::filesystem::path& directory) {
   const std::filesystem::path path = directory / kBootstrapFileName;
   if (!MayExist(files, path)) {
@@ -305,20 +306,6 @@ absl::StatusOr<std::optional<BootstrapState>> ReadBootstrapRecord(
   return state;
 }
 
-}  // namespace
-
-std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
-    FileSystem& files, const std::filesystem::path& directory) {
-  const auto record = ReadBootstrapRecord(files, directory);
-  if (!record.ok()) {
-    return StartFailure{ExitCode::kDataFolder, std::string(record.status().message())};
-  }
-  if (!record->has_value()) {
-    return std::monostate();
-  }
-  return **record;
-}
-
 absl::Status WriteBootstrapState(FileSystem& files, const std::filesystem::path& directory,
                                  const BootstrapState& previous, const BootstrapState& next) {
   const std::string text = ToText(next);
@@ -328,17 +315,15 @@ absl::Status WriteBootstrapState(FileSystem& files, const std::filesystem::path&
 }
 
 BootstrapOutcome Bootstrap(Launcher& launcher, const Settings& settings, Incarnation incarnation) {
-  auto stored = ReadBootstrapState(launcher.host().files, settings.data_dir);
-  if (const auto* failure = std::get_if<StartFailure>(&stored)) {
-    return *failure;
+  const auto stored = ReadBootstrapState(launcher.host().files, settings.data_dir);
+  if (!stored.ok()) {
+    return StartFailure{ExitCode::kDataFolder, std::string(stored.status().message())};
   }
   const auto transports = launcher.OpenTransports(settings);
   if (const auto* failure = std::get_if<StartFailure>(&transports)) {
     return *failure;
   }
-  auto* state = std::get_if<BootstrapState>(&stored);
-  return Bootstrapper(launcher, settings, incarnation,
-                      state == nullptr ? BootstrapState() : std::move(*state),
+  return Bootstrapper(launcher, settings, incarnation, stored->value_or(BootstrapState()),
                       *std::get<Transports>(transports).peers)
       .Run();
 }
@@ -349,9 +334,9 @@ absl::StatusOr<BootstrapView> ViewOfMember(FileSystem& files, const Settings& se
                      .expects = 0,
                      .client_address = "",
                      .state = {}};
-  auto record = ReadBootstrapRecord(files, settings.data_dir);
+  auto record = ReadBootstrapState(files, settings.data_dir);
   if (absl::IsDataLoss(record.status())) {
-    record = ReadBootstrapRecord(files, settings.data_dir);  // the read itself may have been wrong
+    record = ReadBootstrapState(files, settings.data_dir);  // the read itself may have been wrong
   }
   if (!record.ok() && !absl::IsDataLoss(record.status())) {
     return record.status();
@@ -379,9 +364,8 @@ void SetAdvertised(FileSystem& files, NodeId node, Settings* settings, EventLog*
       set(self->client_address, &settings->advertise_client);
     }
   }
-  const auto read = ReadBootstrapState(files, settings->data_dir);
-  const auto* state = std::get_if<BootstrapState>(&read);
-  if (node == NodeId() || state == nullptr || state->phase != BootstrapPhase::kDecided ||
+  const auto state = ReadBootstrapState(files, settings->data_dir).value_or(std::nullopt);
+  if (node == NodeId() || !state || state->phase != BootstrapPhase::kDecided ||
       node.value > state->proposal.members.size()) {
     return;
   }

@@ -5,11 +5,13 @@
 #define LOCKSTEP_SERVER_NODE_MEMBERSHIP_BOOTSTRAP_H_
 
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "core/types.h"
 #include "server/node/base/event_log.h"
 #include "server/node/base/file_system.h"
@@ -32,8 +34,8 @@ using BootstrapOutcome = std::variant<std::monostate, Proposal, ExistingCluster,
 // REQUIRES: Check(settings) is OK; settings.bootstraps(); settings.data_dir exists, and is locked.
 BootstrapOutcome Bootstrap(Launcher& launcher, const Settings& settings, Incarnation incarnation);
 
-// The stored state; monostate if the node has not taken part in a bootstrap.
-std::variant<std::monostate, BootstrapState, StartFailure> ReadBootstrapState(
+// Nullopt if the node has not taken part in a bootstrap; DataLoss if the stored state is corrupt.
+absl::StatusOr<std::optional<BootstrapState>> ReadBootstrapState(
     FileSystem& files, const std::filesystem::path& directory);
 
 // Durably replaces the state `previous` by `next`. The checksums of both are stored first, so either is valid after a

@@ -247,10 +247,10 @@ class Joiner {
       return std::nullopt;  // the bootstrap is over: its state may be corrupt
     }
     const auto stored = ReadBootstrapState(files_, directory_);
-    if (const auto* failure = std::get_if<StartFailure>(&stored)) {
-      return *failure;
+    if (!stored.ok()) {
+      return DataFailure(std::string(stored.status().message()));
     }
-    const bool bootstrapped = std::holds_alternative<BootstrapState>(stored);
+    const bool bootstrapped = stored->has_value();
     const bool asks = record_.node == NodeId();
     if (asks && bootstrapped != settings_.bootstraps()) {
       return DataFailure(absl::StrCat(
@@ -260,9 +260,9 @@ class Joiner {
                                    : ": belongs to a node that was joining a cluster: start it "
                                      "with join, or with an empty data-dir"));
     }
-    if (const auto* state = std::get_if<BootstrapState>(&stored);
-        state != nullptr && state->phase == BootstrapPhase::kDecided &&
-        NodeOf(state->proposal, record_.incarnation) == record_.node) {
+    if (const auto& state = *stored; state.has_value() &&
+                                     state->phase == BootstrapPhase::kDecided &&
+                                     NodeOf(state->proposal, record_.incarnation) == record_.node) {
       beginning_ = MembershipOf(state->proposal);
     }
     return std::nullopt;
