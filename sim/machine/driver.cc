@@ -63,7 +63,7 @@ void SimDriver::SwitchThreads(std::vector<Input> inputs) {
     return;
   }
   switching_.push_back(std::move(inputs));
-  machine_.process().Post(thread_switch_, [this] {
+  machine_.process().Post(machine_.latency.OfThreadSwitch(thread_switch_), [this] {
     if (!is_stopped_) {
       std::move(switching_.front().begin(), switching_.front().end(), std::back_inserter(inbox_));
       switching_.pop_front();

@@ -38,7 +38,14 @@ Duration Latency::Occupy(Duration usual, Duration extra) {
   return usual + extra;
 }
 
+Duration Latency::OfThreadSwitch(Duration during_faults) {
+  const SimTime now = world_.scheduler.now();
+  switched_ = std::max(switched_, now + (is_perfect_ ? kPerfectThreadSwitch : during_faults));
+  return switched_ - now;
+}
+
 void Latency::MakePerfect() {
+  is_perfect_ = true;
   settings_.disk_min_us = std::min<std::int64_t>(settings_.disk_min_us, 200);
   settings_.disk_spread_us = std::min<std::int64_t>(settings_.disk_spread_us, 200);
   settings_.load_spread_us = std::min<std::int64_t>(settings_.load_spread_us, 50);

@@ -62,6 +62,7 @@ enum class CrashPoint : std::uint8_t {
 class Latency {
  public:
   static constexpr Duration kPerfectDiskTimeMax = Microseconds(600);
+  static constexpr Duration kPerfectThreadSwitch = Microseconds(5);
 
   Latency(const Settings& settings, Surroundings world, const Random& random)
       : settings_(settings), world_(world), random_(random) {}
@@ -75,6 +76,8 @@ class Latency {
   Duration OfWork(std::uint64_t units) const {
     return {static_cast<std::int64_t>(units) * settings_.work_unit_ns};
   }
+  // From a port's thread to the core thread, or back. No switch overtakes an earlier one.
+  Duration OfThreadSwitch(Duration during_faults);
   // When the disk will have done all that it was given.
   SimTime busy_until() const { return busy_until_; }
   void ForgetWork() { busy_until_ = {}; }
@@ -97,6 +100,8 @@ class Latency {
   SimTime stalled_until_;
   SimTime state_stalled_until_;
   SimTime busy_until_;
+  SimTime switched_;
+  bool is_perfect_ = false;
 };
 
 class Machine {

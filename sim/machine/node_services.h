@@ -41,7 +41,7 @@ struct ServiceLimits {
   server::AdmissionLimits admission;
   server::ServiceThresholds thresholds;
   std::size_t window_bytes = server::rpc::Client::kRoomBytes;
-  Duration thread_switch = Microseconds(5);  // from a port's thread to the core thread, or back
+  Duration thread_switch = Latency::kPerfectThreadSwitch;  // until the faults end
   Duration hash_time = {};
   bool uses_jwt = false;
   bool verifies_peers = false;
