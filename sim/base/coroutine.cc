@@ -84,7 +84,8 @@ void EndSwitch([[maybe_unused]] void* saved, [[maybe_unused]] const void** stack
 #if defined(LOCKSTEP_HAS_ASAN) || defined(LOCKSTEP_HAS_TSAN)
   // Sanitizers assume that a long jump stays on its stack, and warn of swapcontext().
   volatile bool has_left = false;
-  getcontext(&from->full);
+  const bool has_context = getcontext(&from->full) == 0;
+  CORE_ASSERT(has_context);
   if (has_left) {
     return;
   }

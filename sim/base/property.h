@@ -73,7 +73,7 @@ inline constexpr PropertyRow kProperties[] = {
   {"compatibility", "Members of earlier releases get nothing that they cannot read. Messages survive their codec."},
   {"", "Liveness and resources"},
   {"catch-up", "After the faults, if a quorum works, healthy members catch up within a bound, and are listed at their addresses.", "retransmit_timeout_us snapshot_timeout_us"},
-  {"progress", "In the liveness phase a healthy quorum serves every request in time, and every watch and stream is current."},
+  {"progress", "In the liveness phase a healthy quorum serves every request in time, lease reads and bounded reads without a round trip, and every watch and stream is current. In any phase, a member ends the watches that it cannot serve."},
   {"stable-leader", "In the liveness phase the leader and its term stay, and no node stops."},
   {"disk-stall", "A leader whose log or checkpoint stalls gives up leadership, and meanwhile appends nothing beyond its backlog. Any other member refuses linearizable reads while its log stalls, refuses transactions while its checkpoint stalls, and acknowledges nothing beyond twice that backlog.", "disk_stall_timeout_us backlog_bytes_max"},
   {"bounded-work", "No step does more than a slice of each kind of work. Timers move forward, no load postpones a leader's, and handlers do not block.", "slice_units load_bytes"},

@@ -9,6 +9,7 @@
 
 #include "core/kv/machine.h"
 #include "core/raft/node.h"
+#include "sim/base/liveness_phase.h"
 #include "sim/check/fail.h"
 #include "sim/check/model/judge.h"
 #include "sim/check/model/majorities.h"
@@ -21,6 +22,7 @@ struct CheckContext {
   const Settings& settings;
   const Judge& judge;
   const Quiet& quiet;
+  const LivenessPhase& liveness;
   ProbeCounts& probes;
   const std::vector<std::unique_ptr<SimNode>>& nodes;
 };

@@ -47,6 +47,7 @@ class SimNode final : private Machine::Owner {
   // It runs, or is on its way there: it bootstraps, joins or repairs itself.
   bool has_process() const { return machine_.has_process(); }
   bool paused() const { return machine_.paused(); }
+  bool is_stopping() const { return is_stopping_; }
   // Counts the crashes so far, which tells the processes of one machine apart.
   std::uint32_t life() const { return machine_.life(); }
   // The power went during the last event, or was planned to: Crash() is due.

@@ -1,5 +1,6 @@
 #include "sim/machine/rpc_port.h"
 
+#include <algorithm>
 #include <array>
 
 #include "absl/strings/str_cat.h"
@@ -196,6 +197,14 @@ void RpcPort::Acknowledge(std::uint64_t id, std::size_t bytes) {
 }
 
 void RpcPort::Cancel(std::uint64_t id) { calls_.erase(id); }
+
+bool RpcPort::HasWatchStream(bool requires_leader) const {
+  return std::ranges::any_of(calls_, [requires_leader](const auto& each) {
+    const ServerCall& call = *each.second;
+    return !call.finished() && call.method->first == "/etcdserverpb.Watch/Watch" &&
+           (!requires_leader || call.Header("hasleader") == "true");
+  });
+}
 
 std::set<std::uint64_t> RpcPort::AbandonedReads() const {
   std::set<std::uint64_t> abandoned = reads_;

@@ -404,9 +404,67 @@ class ReadQuorumChecker : public Checker {
   State state_;
 };
 
+// In the liveness phase, lease reads and bounded reads at the leader need no round trip. Nor do bounded reads at a
+// follower for which the leader has just confirmed a read.
+class LocalReadChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { reads_.clear(); }
+
+  void Sends(const SimNode&, const raft::Message& message, std::uint64_t) override {
+    if (std::holds_alternative<raft::TimeoutNow>(message.body)) {
+      transferred_ = message.term;
+    }
+  }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    const auto* const read = std::get_if<Read>(&request.body);
+    const Duration election = Microseconds(context_.settings.election_timeout_us);
+    if (read == nullptr || !context_.liveness.Covers(node.now() + (Duration() - election)) ||
+        !context_.liveness.IsTarget(node.id()) || context_.settings.upgrade != 0) {
+      return;
+    }
+    const bool leads = RaftOf(node).role() == Role::kLeader;
+    const bool is_fresh = read->consistency == Consistency::kBoundedStaleness &&
+                          read->max_age >= election * 3 &&
+                          (leads || node.now() < confirmed_ + election);
+    const bool is_leased = read->consistency == Consistency::kLease && leads &&
+                           context_.settings.lease_reads == 1 &&
+                           RaftOf(node).current_term() != transferred_;
+    reads_[request.id] = {node.now(), is_fresh || is_leased};
+  }
+
+  void Answers(const SimNode& node, const Reply& reply) override {
+    const auto read = reads_.extract(reply.id);
+    const auto* const result = std::get_if<ReadResult>(&reply.result);
+    if (read.empty() || result == nullptr || result->path == ReadPath::kLease ||
+        result->path == ReadPath::kLocal) {
+      return;
+    }
+    const auto& [arrived, must_be_local] = read.mapped();
+    confirmed_ = std::max(confirmed_, arrived);
+    if (must_be_local) {
+      Fail<kAtResponse>("progress", node, "confirmed read ", reply.id,
+                        " with a quorum, but its consistency level needs none at a healthy member");
+    }
+  }
+
+ private:
+  struct Arrival {
+    SimTime time;
+    bool must_be_local = false;
+  };
+
+  std::map<RequestId, Arrival> reads_;
+  SimTime confirmed_;  // the arrival of the last read that a quorum has confirmed
+  Term transferred_;   // a lease would be unsafe in this term
+};
+
 }  // namespace
 
 void Checkers::AddReadCheckers() {
+  AddToEach<LocalReadChecker>();
   AddToEach<ReadChecker>();
   AddToEach<ReplayChecker>();
   AddToEach<ReadQuorumChecker>();

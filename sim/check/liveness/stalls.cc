@@ -5,11 +5,14 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <utility>
 #include <variant>
 
 #include "core/kv/codec.h"
 #include "sim/check/checker.h"
+#include "sim/machine/rpc_network.h"
+#include "sim/machine/rpc_port.h"
 
 namespace lockstep::sim {
 namespace {
@@ -254,9 +257,61 @@ class WriteTimeoutChecker : public Checker {
   State state_;
 };
 
+// A member ends the watches that it cannot serve, so that their clients move: those that require a leader after three
+// election timeouts without one, and all once its log is stalled.
+class WatchEndChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override { state_ = {.last_step = RaftOf(node).now()}; }
+  void ClockChanged(const SimNode&) override { state_.leaderless = state_.stalled = {}; }
+  void Resumed(const SimNode& node) override { ClockChanged(node); }
+  void LogWaits(const SimNode&, std::span<const raft::Write>) override { state_.is_writing = true; }
+  void LogStored(const SimNode&, WriteId) override {
+    state_.is_writing = false;
+    state_.stalled = {};
+  }
+
+  void Rested(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    // Of the health monitor. A longer step is a fault of the plan, which delays the monitor too.
+    const Duration interval = Microseconds(context_.settings.election_timeout_us / 2);
+    const Duration step =
+        std::min(interval, raft.now() - std::exchange(state_.last_step, raft.now()));
+    state_.leaderless = raft.leader() == NodeId() ? state_.leaderless + step : Duration();
+    state_.stalled =
+        state_.is_writing && raft.role() != Role::kLeader ? state_.stalled + step : Duration();
+    const bool is_stalled = state_.stalled > raft.config().disk_stall_timeout + interval * 5;
+    if (node.is_stopping() ||
+        (!is_stalled && state_.leaderless <= raft.config().election_timeout * 3 + interval * 6)) {
+      return;
+    }
+    const RpcPort* const port =
+        node.machine().world.calls.PortAt(node.addresses().client.ToString());
+    if (port != nullptr && port->HasWatchStream(/*requires_leader=*/!is_stalled)) {
+      Fail("progress", node, "keeps a watch stream open, but has had ",
+           is_stalled ? "a stalled log" : "no leader", " for ",
+           (is_stalled ? state_.stalled : state_.leaderless).ns / 1'000'000, " ms");
+    }
+  }
+
+ private:
+  struct State {
+    Instant last_step;
+    Duration leaderless = {};
+    Duration stalled = {};
+    bool is_writing = false;
+  };
+
+  State state_;
+};
+
 }  // namespace
 
 void Checkers::AddStallCheckers() {
+  if (context_.settings.node_tasks != 0) {
+    AddToEach<WatchEndChecker>();
+  }
   AddToEach<BacklogChecker>();
   AddToEach<StalledLogChecker>();
   AddToEach<WriteTimeoutChecker>();

@@ -132,10 +132,15 @@ void UseGuardedLease(User& user, AuthJudge& judge) {
   pb::LeaseRevokeRequest revoke;
   revoke.set_id(put.lease());
   if (user.OneIn(2)) {
+    const CallStart start = user.Begin(user.DrawMember());
     const std::unique_ptr<net::CallStream> stream =
-        user.Open(user.DrawMember(), "/etcdserverpb.Lease/LeaseKeepAlive");
+        user.Open(start.member, "/etcdserverpb.Lease/LeaseKeepAlive");
     stream->Write(revoke.SerializeAsString());  // both requests have only the ID
-    stream->Read(user.Deadline());
+    stream->CloseWrites();
+    while (stream->Read(user.Deadline()).has_value()) {
+    }
+    user.Require(stream->status().has_value() || !user.MustProgress(start), "progress", start,
+                 "the keep-alive stream does not end after", revoke);
   }
   user.Call<pb::LeaseRevokeResponse>(user.DrawMember(), "/etcdserverpb.Lease/LeaseRevoke", revoke);
 }

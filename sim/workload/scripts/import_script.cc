@@ -336,6 +336,8 @@ void Import(User& user) {
                              return key.lease == LeaseId();
                            });
   const CallStart call = user.Begin(user.DrawMember());
+  const std::vector<CallStart> source_starts = source.Begin();
+  const std::vector<CallStart> target_starts = target.Begin();
   ScriptedConsole console(user);
   if (resumes && user.OneIn(2)) {
     // The earlier run's last write commits late.
@@ -368,6 +370,13 @@ void Import(User& user) {
             !absl::StrContains(result.error->text, "another import is in progress") ||
                 !MarkWasWrittenOnce(user.store(), start),
             "import", "it has taken the last write of an earlier run for another import");
+    if (source.IsHealthy(source_starts)) {
+      const bool is_refused =
+          !options.overwrite && absl::StrContains(result.error->text, "--overwrite");
+      target.CheckProgress(
+          target_starts, result.error, "an import",
+          {.gives_up = result.error->text == "interrupted", .may_be_invalid = is_refused});
+    }
   }
   target.Shutdown();
 }

@@ -48,7 +48,8 @@ class Administrator {
   void AskStatus() {
     const SimNode& member = user_.node(user_.DrawMember());
     const auto status = library_.Traced(
-        "Status", "", [&] { return client().Status(member.addresses().client.ToString()); });
+        "Status", "", [&] { return client().Status(member.addresses().client.ToString()); },
+        {.needs_route = true});
     Expect(status.unknown() == nullptr, "a status request has an unknown outcome");
     if (status.done() && !user_.world.judge.WasAnother()) {
       const v1::StatusResponse& said = status.value();
@@ -67,7 +68,25 @@ class Administrator {
                    said.first_index() - 1 <= said.last_index(),
                "the status contradicts its last applied entry: " + ToText(said));
       }
+      if (user_.MustProgress(starts_.front())) {
+        CheckHealthyStatus(member, said);
+      }
     }
+  }
+
+  // The leader and the members do not change in the liveness phase.
+  void CheckHealthyStatus(const SimNode& member, const v1::StatusResponse& said) const {
+    const raft::Membership& members = user_.world.judge.committed_membership();
+    const bool leads = said.leader_id() == member.id().value;
+    Expect(members.IsVoter({said.leader_id()}) && !said.leader_address().empty() &&
+               leads == (said.role() == v1::LEADER) && !said.replaying() && !said.disk_stalled() &&
+               std::cmp_equal(said.members_size(), members.members.size()) &&
+               said.peers_size() == (leads ? said.members_size() - 1 : 0) &&
+               said.origin() == members.origin.value && !said.version().empty() &&
+               said.log_format_version() != 0 && said.state_format_version() != 0 &&
+               said.election_timeout_ns() == member.config().raft.election_timeout.ns &&
+               said.own_peer_address() == member.addresses().peer.ToString(),
+           "this is not the status of a healthy member: " + ToText(said));
   }
 
   void Save() {
@@ -100,7 +119,6 @@ class Administrator {
     request.set_revision(user_.DrawRevision());
     const auto compacted =
         library_.Traced("Compact", "", [&] { return client().Compact(request); });
-    library_.CheckProgress(starts_, compacted.error(), "a compaction");
     const bool has_happened =
         std::cmp_less_equal(request.revision(), user_.store().compacted().value);
     Expect(has_happened || !(compacted.done() || compacted.Is(net::ErrorCause::kCompacted)),
@@ -113,7 +131,6 @@ class Administrator {
     request.set_range_end("c.");
     const auto deleted = library_.Traced("DeleteRange", request.key(),
                                          [&] { return client().DeleteRange(request); });
-    library_.CheckProgress(starts_, deleted.error(), "a delete");
     if (deleted.done()) {
       const std::int64_t revision = deleted.value().header().revision();
       const auto keys_at = [this](std::int64_t at) {
@@ -131,7 +148,6 @@ class Administrator {
     request.set_id(user_.UniqueLease());
     const auto missing =
         library_.Traced("LeaseTimeToLive", "", [&] { return client().LeaseTimeToLive(request); });
-    library_.CheckProgress(starts_, missing.error(), "a request for a TTL");
     Expect(!missing.done() || missing.value().ttl() == -1,
            "a lease that nobody was granted has a TTL");
     const auto leases = library_.Traced("LeaseLeases", "", [&] { return client().LeaseLeases(); });
@@ -189,9 +205,8 @@ class Administrator {
         : kind == 5 ? client().JoinCluster(join).error()
                     : client().TransferLeadership(kMissing).error();
     Expect(error.has_value(), "a member that does not exist was changed");
-    if (library_.ReachesLeader()) {
-      library_.CheckProgress(starts_, error, "a change of a missing member");
-    }
+    library_.CheckProgress(starts_, error, "a change of a missing member",
+                           {.may_be_invalid = true, .needs_route = true});
   }
 
   User& user_;

@@ -217,19 +217,25 @@ bool LibraryClient::IsHealthy(const std::vector<CallStart>& starts) const {
 }
 
 void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
-                                  const std::optional<net::Error>& error, const char* what) const {
-  Require(user_, !error.has_value() || error->text != net::MalformedResponseError().text,
-          "response-format", absl::StrCat(what, " has failed on a malformed response"));
-  // The shortest attempts need many retries, and a member without a route adds a pause to each.
-  const bool retries_slowly = connections_->reaches_only_endpoints &&
-                              client_->options().attempt_timeout < user_.election_timeout() / 10;
-  if (error.has_value() && error->kind == net::ErrorKind::kDeadline && !retries_slowly) {
-    Require(user_, !IsHealthy(starts), "progress",
-            absl::StrCat(what, " has failed in a healthy cluster: ", error->text));
+                                  const std::optional<net::Error>& error, const char* what,
+                                  Excuses excuses) const {
+  using enum net::ErrorKind;
+  if (!error.has_value() || error->cause != net::ErrorCause::kUnspecified) {
+    return;
   }
+  Require(user_, error->text != net::MalformedResponseError().text, "response-format",
+          absl::StrCat(what, " has failed on a malformed response"));
+  // The shortest attempts need many retries, and a member without a route adds a pause to each.
+  const bool lacks_route =
+      connections_->reaches_only_endpoints &&
+      (excuses.needs_route || client_->options().attempt_timeout < user_.election_timeout() / 10);
+  const bool is_explained =
+      error->kind == kNoSpace ||  // judged by SpaceChecker
+      (error->kind == kInvalid ? excuses.may_be_invalid : excuses.gives_up || lacks_route);
+  Require(user_, is_explained || !IsHealthy(starts), "progress",
+          absl::StrCat(what, " has failed in a healthy cluster as ", std::string(Name(error->kind)),
+                       ": ", error->text));
 }
-
-bool LibraryClient::ReachesLeader() const { return !connections_->reaches_only_endpoints; }
 
 std::uint64_t LibraryClient::losses() const { return connections_->losses; }
 

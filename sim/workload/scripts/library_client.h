@@ -20,6 +20,13 @@
 
 namespace lockstep::sim {
 
+// What a script has done that lets a call fail in a healthy cluster.
+struct Excuses {
+  bool gives_up = false;  // it has a short timeout, or is canceled
+  bool may_be_invalid = false;
+  bool needs_route = false;  // to a member that may be none of the endpoints
+};
+
 class LibraryClient {
  public:
   // Puts another transport between the client and the given one.
@@ -29,9 +36,12 @@ class LibraryClient {
   explicit LibraryClient(User& user, const Wrap& wrap = nullptr);
 
   net::Client& client() { return *client_; }
-  // Returns the net::Outcome of `call`, a call of the library, and records it in the trace as `action` on `subject`.
+  // Returns the net::Outcome of `call`, a call of the library. Checks its progress, and records it in the trace as
+  // `action` on `subject`.
   template <class Function>
-  auto Traced(const char* action, std::string_view subject, const Function& call) {
+  auto Traced(const char* action, std::string_view subject, const Function& call,
+              Excuses excuses = {}) {
+    const std::vector<CallStart> starts = Begin();
     const story::Call traced = RecordBegin(action, subject);
     absl::Cleanup if_killed = [&] { RecordIfKilled(user_.world.story, user_.process, traced); };
     auto outcome = call();
@@ -41,6 +51,7 @@ class LibraryClient {
       revision = outcome.done() ? outcome.value().revision : Revision();
     }
     RecordEnd(traced, action, outcome.error(), revision);
+    CheckProgress(starts, outcome.error(), action, excuses);
     return outcome;
   }
   // The script must call it last: a destructor must not wait while the process may be killed.
@@ -53,11 +64,10 @@ class LibraryClient {
   std::vector<CallStart> Begin() const;
   // Whether nothing since long before `starts` explains a failure.
   bool IsHealthy(const std::vector<CallStart>& starts) const;
-  // Throws Violation if a call has run out of time in a healthy cluster, or rejects a response.
+  // Throws Violation if a call has failed in a healthy cluster, or rejects a response. The errors that the data can
+  // explain are left to the script.
   void CheckProgress(const std::vector<CallStart>& starts, const std::optional<net::Error>& error,
-                     const char* what) const;
-  // Whether it can reach members that are not its endpoints.
-  bool ReachesLeader() const;
+                     const char* what, Excuses excuses) const;
 
   // How many responses the connections have lost on purpose.
   std::uint64_t losses() const;

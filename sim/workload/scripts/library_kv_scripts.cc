@@ -80,11 +80,16 @@ class Write {
   }
 
  private:
+  template <class Function>
+  auto Send(const char* action, const Function& call, bool may_be_invalid = false) {
+    return library_.Traced(
+        action, key_, call,
+        {.gives_up = options_.timeout.has_value() || options_.cancelled != nullptr,
+         .may_be_invalid = may_be_invalid});
+  }
+
   // False unless it is done.
   bool CheckOutcome(const std::optional<net::Error>& error) {
-    if (!options_.timeout.has_value()) {
-      library_.CheckProgress(starts_, error, "a write");
-    }
     if (!error.has_value() && library_.losses() > losses_) {
       user_.world.probes.Count(Probe::kLibraryWriteRetried);
     }
@@ -113,7 +118,7 @@ class Write {
 
   void Put() {
     const bool without_previous = user_.OneIn(4);
-    const net::Outcome<net::PutReply> put = library_.Traced("Put", key_, [&] {
+    const net::Outcome<net::PutReply> put = Send("Put", [&] {
       return client_.Put(key_, value_, options_, {.without_previous = without_previous});
     });
     if (CheckOutcome(put.error())) {
@@ -130,7 +135,7 @@ class Write {
 
   void Delete() {
     const net::Outcome<net::DeleteReply> deleted =
-        library_.Traced("Delete", key_, [&] { return client_.Delete(key_, options_); });
+        Send("Delete", [&] { return client_.Delete(key_, options_); });
     if (CheckOutcome(deleted.error())) {
       const auto& [revision, previous] = deleted.value();
       Require(
@@ -148,7 +153,7 @@ class Write {
   void PutConditionally() {
     const std::optional<kv::KeyValue> now = user_.store().Find(key_, user_.store().revision());
     const net::Outcome<net::ConditionalReply> put =
-        library_.Traced(now.has_value() ? "CompareAndSet" : "PutIfAbsent", key_, [&] {
+        Send(now.has_value() ? "CompareAndSet" : "PutIfAbsent", [&] {
           return now.has_value()
                      ? client_.CompareAndSet(key_, std::string(now->value.view()), value_, options_)
                      : client_.PutIfAbsent(key_, value_, options_);
@@ -181,7 +186,7 @@ class Write {
       condition.number = PlainStore::NumberOf(now, condition.target) + user_.random.Below(2);
     }
     const kv::Put put{.key = key_, .value = value_, .without_previous = user_.OneIn(2)};
-    const net::Outcome<kv::TransactionResult> done = library_.Traced("Transact", key_, [&] {
+    const net::Outcome<kv::TransactionResult> done = Send("Transact", [&] {
       const kv::Delete other{key_ == "c-0" ? "c-1" : "c-0"};
       return client_.Transact({.conditions = {condition},
                                .then = {other, put},
@@ -207,7 +212,7 @@ class Write {
     request.set_value(value_);
     request.set_lease(user_.OneIn(2) ? user_.DrawLease() : 0);
     const net::Outcome<pb::PutResponse> put =
-        library_.Traced("Put", key_, [&] { return client_.Put(request, options_); });
+        Send("Put", [&] { return client_.Put(request, options_); });
     if (CheckOutcome(put.error())) {
       CheckPut(true, {static_cast<std::uint64_t>(put.value().header().revision())});
     }
@@ -219,8 +224,8 @@ class Write {
       operation->mutable_request_put()->set_key(key_);
       operation->mutable_request_put()->set_value(value_);
     }
-    const net::Outcome<pb::TxnResponse> done =
-        library_.Traced("Txn", key_, [&] { return client_.Txn(request, options_); });
+    const net::Outcome<pb::TxnResponse> done = Send(
+        "Txn", [&] { return client_.Txn(request, options_); }, /*may_be_invalid=*/true);
     Called<pb::TxnResponse> called{.start = starts_.front()};
     if (CheckOutcome(done.error())) {
       called.response = done.value();
@@ -473,20 +478,26 @@ void ReadPagesWithLibrary(User& user) {
   const std::vector<CallStart> starts = library.Begin();
   Called<pb::RangeResponse> called{.start = starts.front()};
   int pages = 0;
-  const net::Outcome<net::PagesRead> read = library.Traced("RangePages", request.key(), [&] {
-    return library.client().RangePages(
-        request,
-        [&](const pb::RangeResponse& page) {
-          if (pages++ == 0) {
-            *called.response.mutable_header() = page.header();
-          }
-          called.response.mutable_kvs()->MergeFrom(page.kvs());
-          user.process.Sleep(user.OneIn(2) ? user.DrawTime(user.election_timeout()) : Duration());
-          return true;
-        },
-        {}, sizes);
-  });
-  library.CheckProgress(starts, read.error(), "a paginated read");
+  const bool is_invalid = request.key().empty() ||
+                          !pb::RangeRequest::SortOrder_IsValid(request.sort_order()) ||
+                          !pb::RangeRequest::SortTarget_IsValid(request.sort_target());
+  const net::Outcome<net::PagesRead> read = library.Traced(
+      "RangePages", request.key(),
+      [&] {
+        return library.client().RangePages(
+            request,
+            [&](const pb::RangeResponse& page) {
+              if (pages++ == 0) {
+                *called.response.mutable_header() = page.header();
+              }
+              called.response.mutable_kvs()->MergeFrom(page.kvs());
+              user.process.Sleep(user.OneIn(2) ? user.DrawTime(user.election_timeout())
+                                               : Duration());
+              return true;
+            },
+            {}, sizes);
+      },
+      {.may_be_invalid = is_invalid});
   const std::int64_t revision =
       request.revision() > 0 ? request.revision() : called.response.header().revision();
   if (read.done()) {

@@ -38,20 +38,19 @@ class Contender {
     options.value = value_;
     options.cancelled = [this] { return IsForgotten(); };
     const Instant gives_up = user_.process.Now() + *options.wait;
-    const net::Outcome<std::unique_ptr<net::Lock>> acquired =
-        library_.Traced(campaigns_ ? "Campaign" : "Lock", name_, [&] {
+    const net::Outcome<std::unique_ptr<net::Lock>> acquired = library_.Traced(
+        campaigns_ ? "Campaign" : "Lock", name_,
+        [&] {
           return campaigns_ ? election_.Campaign(value_, options)
                             : net::Lock::Acquire(&library_.client(), name_, options);
-        });
+        },
+        {.gives_up = true});
     if (!acquired.done()) {
       Require(user_, !is_forgotten_, kNotForgotten,
               "it is first in the queue of " + name_ + " and still waits");
       const net::Error error = *acquired.error();
       Require(user_, error.kind != net::ErrorKind::kInvalid, "refusal-reason",
               "a wait for " + name_ + " has failed: " + error.text);
-      if (error.kind != net::ErrorKind::kDeadline) {
-        library_.CheckProgress(starts, error, "a wait for a lock");
-      }
       Require(user_,
               user_.process.Now() >= gives_up || error.kind == net::ErrorKind::kNoSpace ||
                   error.kind == net::ErrorKind::kDeadline || !library_.IsHealthy(starts),
@@ -215,7 +214,6 @@ void Observe(User& user, LibraryClient& library) {
     const auto seen = library.Traced(round == 0 ? "Leader" : "Observe", name, [&] {
       return round == 0 ? election.Leader() : election.Observe(known, end - user.process.Now());
     });
-    library.CheckProgress(starts, seen.error(), "a read of an election");
     if (!seen.done()) {
       return;
     }
