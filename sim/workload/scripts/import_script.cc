@@ -373,9 +373,9 @@ void Import(User& user) {
     if (source.IsHealthy(source_starts)) {
       const bool is_refused =
           !options.overwrite && absl::StrContains(result.error->text, "--overwrite");
-      target.CheckProgress(
-          target_starts, result.error, "an import",
-          {.gives_up = result.error->text == "interrupted", .may_be_invalid = is_refused});
+      target.CheckProgress(target_starts, result.error, "an import",
+                           {.gives_up = console.request() != ScriptedConsole::Request::kNone,
+                            .may_be_invalid = is_refused});
     }
   }
   target.Shutdown();
