@@ -77,7 +77,7 @@ class SimDriver final : public server::ReplicaLoop {
   void SetMembership(const raft::Membership& membership) override;
   void Send(std::vector<raft::Message> messages) override;
   void RespondAll(std::vector<Reply> replies, std::vector<WatchAnswer> events) override;
-  void Fail(const absl::Status& status) override { Succeeded(status, "applying entries"); }
+  void Fail(const absl::Status& status) override { Succeeded(status, "reading data"); }
 
   void SaveLog(raft::Write write) override;
   void BeginLogGroup();

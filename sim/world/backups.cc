@@ -8,7 +8,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "server/node/datadir/directory.h"
-#include "server/node/datadir/suspicion.h"
 #include "sim/base/process.h"
 #include "sim/base/violation.h"
 #include "sim/drills/drills.h"
@@ -89,10 +88,7 @@ bool Backups::AreCurrent(const World& world, SimTime since) const {
   }
   for (const auto& [id, member] : world.judge().committed_membership().members) {
     const auto newest = written_.find(id);
-    // A backup that finds the plan's corruption must request a verification, but the node keeps running.
-    const Disk& disk = world.node(id).disk();
     if (!world.node(id).running() ||
-        (disk.MayBeCorrupt("state.db") && disk.Exists(server::kSuspectName)) ||
         (newest != written_.end() && newest->second > since + interval / 4)) {
       continue;
     }

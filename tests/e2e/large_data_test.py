@@ -85,7 +85,7 @@ def the_scrub_finds_corruption_and_peers_repair_it(programs):
         nodes.start(3, members, timing=[*FLAGS, '--scrub-bytes-per-second', '0'])
         Calls(nodes, 3)
         assert not nodes.ctl(3, 'snapshot', 'save', os.path.join(nodes.folder, 'backup'), timeout='60s')['ok']
-        nodes.stop(3)
+        assert nodes.running.pop(3).wait(60) == EXIT_DISK, nodes.log(3)
         assert suspect.exists(), 'a backup that meets corruption leaves the note too'
         suspect.unlink()
 
@@ -95,7 +95,7 @@ def the_scrub_finds_corruption_and_peers_repair_it(programs):
         nodes.start(3, members, timing=[*FLAGS, '--scrub-bytes-per-second', '0'])
         Calls(nodes, 3)
         assert not nodes.ctl(3, 'snapshot', 'save', os.path.join(nodes.folder, 'backup'), timeout='60s')['ok']
-        nodes.stop(3)
+        assert nodes.running.pop(3).wait(60) == EXIT_DISK, nodes.log(3)
         assert nodes.log(3).count('event=corruption-not-recorded') == 1, nodes.log(3)
         nodes.start(3, members, timing=FLAGS)
         assert nodes.running.pop(3).wait(60) == EXIT_DISK, nodes.log(3)

@@ -4,7 +4,6 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/datadir/suspicion.h"
 #include "server/node/runtime/promise.h"
 #include "storage/status.h"
 
@@ -34,10 +33,10 @@ std::uint64_t WalBytes(const ServiceContext& node) {
   return node.files->Stat(StatePath(node) + "-wal").value_or(FileInfo()).size;
 }
 
-// Returns `status`. After corruption, the next start verifies all data.
-absl::Status MarkIfCorrupt(const ServiceContext& node, absl::Status status) {
+// Returns `status`. Corruption stops the node, so that its next start repairs it.
+absl::Status StopIfCorrupt(const ServiceContext& node, absl::Status status) {
   if (absl::IsDataLoss(status)) {
-    MarkSuspectOrLog(*node.files, node.settings->data_dir, node.log);
+    node.dispatcher->ReportCorruption(status);
   }
   return status;
 }
@@ -48,7 +47,7 @@ absl::StatusOr<NodeSnapshot> NodeSnapshot::Open(const ServiceContext& node,
                                                 std::function<absl::Status()> check_canceled) {
   LOCKSTEP_RETURN_IF_ERROR(Checkpoint(node, check_canceled));
   auto state = storage::StateReader::Open(StatePath(node), node.files->vfs());
-  LOCKSTEP_RETURN_IF_ERROR(MarkIfCorrupt(node, state.status()));
+  LOCKSTEP_RETURN_IF_ERROR(StopIfCorrupt(node, state.status()));
   return NodeSnapshot(node, std::move(check_canceled), *std::move(state));
 }
 
@@ -62,7 +61,7 @@ NodeSnapshot::NodeSnapshot(const ServiceContext& node, std::function<absl::Statu
 absl::StatusOr<Exported> NodeSnapshot::Write(const ExportSink& sink) {
   absl::StatusOr<Exported> exported =
       WriteEtcdDatabase(state_.get(), sink, [this] { return Check(); });
-  LOCKSTEP_RETURN_IF_ERROR(MarkIfCorrupt(node_, exported.status()));
+  LOCKSTEP_RETURN_IF_ERROR(StopIfCorrupt(node_, exported.status()));
   return exported;
 }
 

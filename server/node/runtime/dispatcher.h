@@ -19,6 +19,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "core/replica.h"
 #include "net/environment.h"
 #include "server/node/base/cancel_token.h"
@@ -140,6 +141,9 @@ class Dispatcher {
   // durably holds all that is applied now, or with false if the node stops first. `done` must not block.
   void StoreApplied(std::function<void(bool stored)> done);
 
+  // Stops the node, as when the core thread itself finds corruption in state.db.
+  void ReportCorruption(absl::Status error) { Enqueue(Corruption{std::move(error)}); }
+
   // Reports the free disk space to the replica, which also learns it with each write.
   virtual void LookAtDisk() = 0;
 
@@ -176,7 +180,11 @@ class Dispatcher {
   struct EndedWatch {
     WatchStreamId stream;
   };
-  using Control = std::variant<StatusQuery, StoreQuery, WatchInput, TakenAnswers, EndedWatch>;
+  struct Corruption {
+    absl::Status error;
+  };
+  using Control =
+      std::variant<StatusQuery, StoreQuery, WatchInput, TakenAnswers, EndedWatch, Corruption>;
 
  protected:
   // `environment` must outlive this.

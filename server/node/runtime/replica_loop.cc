@@ -110,6 +110,7 @@ void ReplicaLoop::Handle(Control& control) {
                           Step(std::move(watch));
                         },
                         [this](TakenAnswers& taken) { Step(taken); },
+                        [this](const Corruption& found) { Fail(found.error); },
                         [this](EndedWatch& ended) {
                           Accept(ended);
                           Step(ended);
