@@ -112,11 +112,13 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
          absl::StrCat("waited ", took.ns / 1'000'000, " ms for ", std::string(method), " on node ",
                       member.value, ", but the bound is two election timeouts"));
   }
-  // Whatever else the script accepts.
+  // No script may accept these in the liveness phase. The script checks an interrupted read against the model.
   if (method.starts_with("/etcdserverpb.") && MustProgress(start) &&
-      result.status.code == absl::StatusCode::kUnavailable &&
-      Classify(result.status) != EtcdError::kOther) {
-    CheckUnavailable(start, result.status, Classify(result.status), request);
+      result.status.code == absl::StatusCode::kUnavailable) {
+    if (const EtcdError error = Classify(result.status);
+        error != EtcdError::kOther && error != EtcdError::kReadInterrupted) {
+      CheckUnavailable(start, result.status, error, request);
+    }
   }
   if (result.status.ok() && !response->ParseFromString(result.response)) {
     Fail("response-format", absl::StrCat("cannot parse the response to ", std::string(method)));

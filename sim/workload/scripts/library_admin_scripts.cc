@@ -77,8 +77,11 @@ class Administrator {
   // The leader and the members do not change in the liveness phase.
   void CheckHealthyStatus(const SimNode& member, const v1::StatusResponse& said) const {
     const raft::Membership& members = user_.world.judge.committed_membership();
+    // etcd's MemberAdd gives no client address: the member's address keeper adds it later.
+    const bool may_lack_address = said.leader_id() > Founders(user_.settings());
     const bool leads = said.leader_id() == member.id().value;
-    Expect(members.IsVoter({said.leader_id()}) && !said.leader_address().empty() &&
+    Expect(members.IsVoter({said.leader_id()}) &&
+               (may_lack_address || !said.leader_address().empty()) &&
                leads == (said.role() == v1::LEADER) && !said.replaying() && !said.disk_stalled() &&
                std::cmp_equal(said.members_size(), members.members.size()) &&
                said.peers_size() == (leads ? said.members_size() - 1 : 0) &&
