@@ -1,5 +1,6 @@
 #include "net/client/session_writer.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <utility>
 
@@ -46,6 +47,14 @@ class SessionWriter::Ticket {
       }
     }
     Finish();
+  }
+
+  // A write that was executed has restarted the TTL of its session, no earlier than at `began`.
+  void RecordSuccess(Instant began) {
+    const MonitorLock lock(monitor_);
+    if (writer_.session_ == session_) {
+      writer_.refreshed_ = std::max(writer_.refreshed_, began);
+    }
   }
 
  private:
@@ -106,6 +115,7 @@ std::optional<Error> SessionWriter::Write(Caller::Call& call, const Method& meth
                                           const google::protobuf::MessageLite& request,
                                           v1::Session* stamp,
                                           google::protobuf::MessageLite* response) {
+  const Instant began = caller_.environment().Now();
   Ticket ticket(*this);
   const auto check_session = [&ticket](const std::optional<Error>& error) {
     if (error && error->kind == ErrorKind::kUnknownSession) {
@@ -118,6 +128,9 @@ std::optional<Error> SessionWriter::Write(Caller::Call& call, const Method& meth
         return ticket.Stamp(call, stamp);
       });
   check_session(error);
+  if (!error) {
+    ticket.RecordSuccess(began);
+  }
   return error;
 }
 
@@ -127,7 +140,9 @@ Outcome<std::shared_ptr<ClientSession>> SessionWriter::FindSession(Caller::Call&
     if (const std::optional<Error> over = caller_.Await(call, [this] { return !is_opening_; })) {
       return *over;
     }
-    if (session_ != nullptr) {
+    // In an expired session, one lost response would make the outcome of a write unknown.
+    if (session_ != nullptr &&
+        caller_.environment().Now() - refreshed_ < caller_.options().session_time_to_live / 4 * 3) {
       return session_;
     }
     is_opening_ = true;
@@ -150,6 +165,7 @@ Outcome<std::shared_ptr<ClientSession>> SessionWriter::FindSession(Caller::Call&
     return *error;
   }
   session_ = std::make_shared<ClientSession>(SessionId{opened.value().session_id()});
+  refreshed_ = caller_.environment().Now();
   return session_;
 }
 

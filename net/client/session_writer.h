@@ -49,12 +49,13 @@ class SessionWriter {
   std::optional<Error> Write(Caller::Call& call, const Method& method,
                              const google::protobuf::MessageLite& request, v1::Session* stamp,
                              google::protobuf::MessageLite* response);
-  // The first call that finds no session opens one, while the others wait.
+  // The first call that finds no session, or one that may soon expire, opens one while the others wait.
   Outcome<std::shared_ptr<ClientSession>> FindSession(Caller::Call& call);
 
   Caller& caller_;
   // Guarded by the caller's monitor, as is the content of all sessions.
   std::shared_ptr<ClientSession> session_;
+  Instant refreshed_;  // when session_ was opened, or its last successful write began
   bool is_opening_ = false;
   bool has_execute_ = false;  // as the last member that was asked has said
 };
