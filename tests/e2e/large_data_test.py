@@ -94,7 +94,11 @@ def the_scrub_finds_corruption_and_peers_repair_it(programs):
         obstacle.mkdir()
         nodes.start(3, members, timing=[*FLAGS, '--scrub-bytes-per-second', '0'])
         Calls(nodes, 3)
-        assert not nodes.ctl(3, 'snapshot', 'save', os.path.join(nodes.folder, 'backup'), timeout='60s')['ok']
+        saved = subprocess.run([os.path.join(programs, 'lockstepctl'), '--timeout', '60s',
+                                '--endpoints', f'{nodes.client[3]},{nodes.client[1]}',
+                                'snapshot', 'save', os.path.join(nodes.folder, 'backup')],
+                               check=True, capture_output=True, text=True)
+        assert f'started over at {nodes.client[1]}' in saved.stderr, saved.stderr
         assert nodes.running.pop(3).wait(60) == EXIT_DISK, nodes.log(3)
         assert nodes.log(3).count('event=corruption-not-recorded') == 1, nodes.log(3)
         nodes.start(3, members, timing=FLAGS)

@@ -33,10 +33,12 @@ std::uint64_t WalBytes(const ServiceContext& node) {
   return node.files->Stat(StatePath(node) + "-wal").value_or(FileInfo()).size;
 }
 
-// Returns `status`. Corruption stops the node, so that its next start repairs it.
+// Corruption stops the node, so that its next start repairs it.
 absl::Status StopIfCorrupt(const ServiceContext& node, absl::Status status) {
   if (absl::IsDataLoss(status)) {
     node.dispatcher->ReportCorruption(status);
+    return absl::DataLossError(
+        absl::StrCat(status.message(), "; the member stops because of this corruption"));
   }
   return status;
 }

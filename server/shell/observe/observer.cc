@@ -154,7 +154,7 @@ void NodeObserver::OnDiskFailure(const absl::Status& status) {
       {Field("error", std::string(status.message())),
        Field("consequence", absl::IsDataLoss(status)
                                 ? "the node stops: its next start verifies all data, and repairs "
-                                  "it from other members"
+                                  "it from other members, if there are any"
                                 : "the node stops: what its files hold is no longer known")});
   on_disk_failure_(absl::IsDataLoss(status));
 }

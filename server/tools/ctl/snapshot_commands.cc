@@ -259,15 +259,31 @@ struct Runner {
     } else {
       source.call_timeout = cluster.call_timeout - search;
     }
-    PartFile file(save.file);
-    if (!file.status().ok()) {
-      return NotDone(file.status(), json);
-    }
-    if (const absl::Status saved = Save(source, &file); !saved.ok()) {
-      return file.is_kept() ? ctl::Print(net::Unknown{.reason = std::string(saved.message())}, json)
-                            : NotDone(saved, json);
-    }
     Printed printed;
+    for (net::ClientOptions others = cluster;;) {
+      PartFile file(save.file);
+      if (!file.status().ok()) {
+        return NotDone(file.status(), json);
+      }
+      const absl::Status saved = Save(source, &file);
+      if (saved.ok()) {
+        break;
+      }
+      if (file.is_kept()) {
+        return ctl::Print(net::Unknown{.reason = std::string(saved.message())}, json);
+      }
+      if (!up_to_date.ok() || !absl::IsUnavailable(saved)) {
+        return NotDone(saved, json);
+      }
+      std::erase(others.endpoints, source.endpoints.front());
+      const absl::StatusOr<std::string> next = FindUpToDate(others, cluster.call_timeout);
+      if (!next.ok()) {
+        return NotDone(saved, json);
+      }
+      source.endpoints = {*next};
+      absl::StrAppend(&printed.err, "lockstepctl: warning: started over at ", *next, ": ",
+                      saved.message(), "\n");
+    }
     if (!up_to_date.ok()) {
       printed.err =
           absl::StrCat("lockstepctl: warning: the snapshot may lack acknowledged writes: ",
