@@ -12,6 +12,7 @@ import socket
 import sys
 import threading
 import types
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import cast
 
@@ -160,8 +161,11 @@ def watchers_share_a_large_revision(programs):
         with MemoryPeak(nodes.running[1]) as memory:
             call('LeaseRevoke', ID=lease)
             call('Put', key=b'after')
-            for stream in streams:
-                events = list(next(stream).events)
+            # Concurrently, because the server resets a stream that leaves such a response unread for 10 s.
+            with ThreadPoolExecutor(len(streams)) as pool:
+                responses = list(pool.map(next, streams))
+            for stream, response in zip(streams, responses):
+                events = list(response.events)
                 events += [] if len(events) > 40 else next(stream).events
                 assert [event.prev_kv.value for event in events[:40]] == [value_of(n) for n in range(40)]
                 assert [event.kv.key for event in events[40:]] == [b'after']
