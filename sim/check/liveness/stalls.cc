@@ -274,7 +274,7 @@ class WatchEndChecker : public Checker {
 
   void Rested(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
-    // Of the health monitor. A longer step is a fault of the plan, which delays the monitor too.
+    // The health monitor's interval. A longer step is a fault of the plan, which delays the monitor too.
     const Duration interval = Microseconds(context_.settings.election_timeout_us / 2);
     const Duration step =
         std::min(interval, raft.now() - std::exchange(state_.last_step, raft.now()));

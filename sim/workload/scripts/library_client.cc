@@ -220,7 +220,8 @@ void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
                                   const std::optional<net::Error>& error, const char* what,
                                   Excuses excuses) const {
   using enum net::ErrorKind;
-  if (!error.has_value() || error->cause != net::ErrorCause::kUnspecified) {
+  if (!error.has_value() ||
+      (error->kind != kDeadline && error->cause != net::ErrorCause::kUnspecified)) {
     return;
   }
   Require(user_, error->text != net::MalformedResponseError().text, "response-format",
@@ -229,9 +230,10 @@ void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
   const bool lacks_route =
       connections_->reaches_only_endpoints &&
       (excuses.needs_route || client_->options().attempt_timeout < user_.election_timeout() / 10);
+  const bool gives_up = excuses.gives_up || (excuses.cancels && error->kind != kDeadline);
   const bool is_explained =
       error->kind == kNoSpace ||  // judged by SpaceChecker
-      (error->kind == kInvalid ? excuses.may_be_invalid : excuses.gives_up || lacks_route);
+      (error->kind == kInvalid ? excuses.may_be_invalid : gives_up || lacks_route);
   Require(user_, is_explained || !IsHealthy(starts), "progress",
           absl::StrCat(what, " has failed in a healthy cluster as ", std::string(Name(error->kind)),
                        ": ", error->text));

@@ -22,7 +22,8 @@ namespace lockstep::sim {
 
 // What a script has done that lets a call fail in a healthy cluster.
 struct Excuses {
-  bool gives_up = false;  // it has a short timeout, or is canceled
+  bool gives_up = false;  // with any error, also a deadline
+  bool cancels = false;   // long before the deadline
   bool may_be_invalid = false;
   bool needs_route = false;  // to a member that may be none of the endpoints
 };

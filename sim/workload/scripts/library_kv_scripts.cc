@@ -82,10 +82,10 @@ class Write {
  private:
   template <class Function>
   auto Send(const char* action, const Function& call, bool may_be_invalid = false) {
-    return library_.Traced(
-        action, key_, call,
-        {.gives_up = options_.timeout.has_value() || options_.cancelled != nullptr,
-         .may_be_invalid = may_be_invalid});
+    return library_.Traced(action, key_, call,
+                           {.gives_up = options_.timeout.has_value(),
+                            .cancels = options_.cancelled != nullptr,
+                            .may_be_invalid = may_be_invalid});
   }
 
   // False unless it is done.
