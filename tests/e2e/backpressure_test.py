@@ -163,7 +163,7 @@ def watchers_share_a_large_revision(programs):
             call('Put', key=b'after')
             # Concurrently, because the server resets a stream that leaves such a response unread for 10 s.
             with ThreadPoolExecutor(len(streams)) as pool:
-                responses = list(pool.map(next, streams))
+                responses = list(pool.map(lambda stream: next(stream), streams))
             for stream, response in zip(streams, responses):
                 events = list(response.events)
                 events += [] if len(events) > 40 else next(stream).events
