@@ -41,9 +41,7 @@ void Node::CheckpointCovers(Index index, bool save_space) {
 }
 
 void Node::CompactLog() {
-  // What live followers of this leader lack is kept for longer, and so is what follows a snapshot.
-  Index needed = covered_;
-  Index replicated = covered_;  // by all followers that are receiving entries
+  Index replicated = covered_;  // by all live followers that need no snapshot
   bool sends_snapshot = false;
   if (const auto* leader = std::get_if<Leader>(&role_)) {
     for (const auto& [peer, progress] : leader->peers) {
@@ -53,26 +51,21 @@ void Node::CompactLog() {
       if (progress.state() == Progress::State::kSnapshot) {
         sends_snapshot = true;
       } else {
-        needed = std::min(needed, progress.match_index());
-      }
-      if (progress.state() == Progress::State::kReplicate) {
         replicated = std::min(replicated, progress.match_index());
       }
     }
   }
-  const std::uint64_t lacking = covered_.value - needed.value;
   std::uint64_t retained = std::min(covered_.value, config_.entries_retained);
   bool keeps_for_snapshot = log_.bytes() <= log_bytes_max();
   if (save_space_) {
-    retained = std::min(retained, lacking);
+    retained = std::min(retained, covered_.value - replicated.value);
     keeps_for_snapshot &= sends_snapshot;
   } else {
-    const std::uint64_t fit = log_.CountBefore(covered_, config_.entries_retained_bytes);
-    const bool is_small = log_.bytes() <= config_.snapshot_log_bytes_max;
-    retained = std::min(retained, is_small ? std::max(fit, lacking) : fit);
+    retained = std::min(retained, log_.CountBefore(covered_, config_.entries_retained_bytes));
   }
   Index to{covered_.value - retained};
-  // A busy leader appends entries_retained entries in less time than one slow sync takes.
+  // A busy leader appends entries_retained entries in less time than one slow sync takes. That sync
+  // may outlast the retransmission timeout, so a follower that is being probed counts too.
   const std::uint64_t entries = log_.last_index().value - log_.base().index.value;
   defers_compaction_ =
       replicated < to && !save_space_ &&

@@ -64,6 +64,22 @@ TEST(RetentionTest, AFollowerWithASlowSyncNeedsNoSnapshotAndItsEntriesGoAfterwar
   EXPECT_EQ(log.last_index().value - log.base().index.value, 5U);
 }
 
+TEST(RetentionTest, AFollowerWhoseSyncOutlastsTheRetransmissionTimeoutNeedsNoSnapshot) {
+  RaftCluster cluster(3, [](Config& config) { config.entries_retained = 5; });
+  cluster.Elect(1);
+  cluster.Run(Milliseconds(200));
+  cluster.PersistAtOnce(3, false);
+  Write(cluster, 10);
+  cluster.Run(Seconds(3));
+  ASSERT_EQ(cluster.node(1).progress(NodeId{3})->state(), Progress::State::kProbe);
+  Write(cluster, 50);
+  cluster.PersistAtOnce(3, true);
+  cluster.Persist(3);
+  cluster.Run(Seconds(1));
+  EXPECT_EQ(cluster.node(3).log().last(), cluster.node(1).log().last());
+  EXPECT_TRUE(cluster.snapshots_wanted(1).empty());
+}
+
 TEST(RetentionTest, ButNotBeyondTheLimitOfTheLog) {
   RaftCluster cluster(3, [](Config& config) {
     config.entries_retained_bytes = 1000;

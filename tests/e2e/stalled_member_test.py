@@ -142,7 +142,8 @@ def a_follower_with_a_stalled_checkpoint_refuses_the_writes_of_its_clients(progr
 def a_follower_with_slow_syncs_gets_no_snapshot(programs):
     flags = ['--entries-retained', '2', '--checkpoint-entries', '5', '--election-timeout-ms', '3000']
     with Nodes(3, programs) as nodes:
-        leader = start_with_slow_follower(nodes, 'delay_exit=100000', '1/log.db-entries', flags)
+        # Each of these syncs outlasts the retransmission timeout.
+        leader = start_with_slow_follower(nodes, 'delay_exit=2500000:when=5..8', '1/log.db-entries', flags)
         snapshots = nodes.log(1).count('event=snapshot-installed')
         for number in range(PUTS):
             put(nodes, leader, f'other{number}')

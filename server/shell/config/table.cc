@@ -235,8 +235,8 @@ std::vector<Setting> MakeSettings() {
              "snapshot-timeout-ms."),
       Number("snapshot-log-bytes-max", "Snapshots", kBytes, 0, 64 * kGiB,
              &R::snapshot_log_bytes_max,
-             "Maximum size of the log that a leader keeps for a follower that is receiving a "
-             "snapshot. Beyond it, the follower gets a newer snapshot."),
+             "Maximum size of the log that a leader keeps for a live follower that lags or is "
+             "receiving a snapshot. Beyond it, the follower gets a new snapshot."),
 
       Number("memory-bytes-max", "Memory", kBytes, 0, 1024 * kGiB * 64, &S::memory_bytes_max,
              "Memory limit of the node. The index, the cache, the log, requests and responses each "

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <variant>
-#include <vector>
 
 #include "sim/check/checker.h"
 
@@ -143,37 +143,27 @@ class SnapshotReceiverChecker : public Checker {
   std::uint64_t end_ = 0;
 };
 
-// A leader's compaction keeps what raft::Config promises to followers: entries for those that lag a
-// little, more for those that are live, and all that follows a snapshot which is being sent.
+// A leader's compaction keeps entries_retained entries, those that a live follower lacks, and those after the snapshot
+// that such a follower is receiving. What a follower has is taken from the messages, not from the leader's records.
 class CompactionChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void Started(const SimNode&) override { last_part_.reset(); }
+  void Started(const SimNode&) override { before_ = {}; }
 
-  void BeforeInput(const SimNode& node, Instant) override {
-    const raft::Node& raft = RaftOf(node);
-    if (node.driver().effects_wait()) {
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const auto* const append = std::get_if<raft::AppendEntriesReply>(&message.body);
+    const auto* const chunk = std::get_if<raft::InstallSnapshotReply>(&message.body);
+    if ((append == nullptr && chunk == nullptr) || message.term != before_.term ||
+        !IsAddressedTo(node, message)) {
       return;
     }
-    term_ = raft.role() == Role::kLeader ? raft.current_term() : Term();
-    base_ = raft.log().base().index;
-    bytes_ = raft.log().bytes();
-    snapshot_ = raft.keeps_log_after();
-    if (!snapshot_.has_value()) {
-      last_part_
-          .reset();  // the next view may be opened at the same index, and turn out to be later
+    Follower& follower = followers_[message.from];
+    if (chunk != nullptr || append->success) {
+      follower.match = std::max(follower.match, chunk != nullptr ? chunk->match : append->match);
     }
-    followers_.clear();
-    if (raft.role() != Role::kLeader) {
-      return;
-    }
-    for (const auto& [id, member] : raft.membership().membership.members) {
-      if (const raft::Progress* progress = raft.progress(id);
-          progress != nullptr && progress->ever_heard()) {
-        followers_.push_back({id, progress->last_contact(), progress->match_index(),
-                              progress->state(), progress->received().last_included.index});
-      }
+    if (MustHeed(node, message)) {
+      follower.live_until = RaftOf(node).now() + node.config().raft.election_timeout;
     }
   }
 
@@ -185,121 +175,116 @@ class CompactionChecker : public Checker {
 
   void EffectsTaken(const SimNode& node, const Effects& effects) override {
     const raft::Node& raft = RaftOf(node);
-    if (raft.role() == Role::kLeader && raft.current_term() == term_ &&
-        raft.log().base().index > base_) {
-      for (const raft::Entry& entry : effects.write->entries) {
-        bytes_ += entry.payload.size();
+    const Term term = raft.role() == Role::kLeader ? raft.current_term() : Term();
+    if (term != before_.term) {
+      followers_.clear();
+    } else if (term != Term()) {
+      if (raft.log().base().index > before_.base) {
+        CheckCompaction(node, *effects.write);
       }
-      Check(node, effects);
-    }
-    if (raft.role() == Role::kLeader && raft.current_term() == term_ && snapshot_.has_value() &&
-        raft.keeps_log_after() == snapshot_) {
       CheckViewIsNeeded(node, effects);
     }
+    for (const raft::Message& message : effects.messages) {
+      if (const auto* const snapshot = std::get_if<raft::InstallSnapshot>(&message.body);
+          snapshot != nullptr && message.term == term) {
+        followers_[message.to].snapshot = snapshot->part.last_included.index;
+        followers_[message.to].sent = before_.now;
+      }
+    }
+    before_.term = term;
+    before_.now = raft.now();
+    before_.base = raft.log().base().index;
+    before_.bytes = raft.log().bytes();
+    before_.view = raft.keeps_log_after();
+    before_.followers = followers_;
     has_room_ = told_of_room_;
   }
 
-  void Sends(const SimNode& node, const raft::Message& message, std::uint64_t) override {
-    if (const auto* snapshot = std::get_if<raft::InstallSnapshot>(&message.body)) {
-      last_part_ = Part{snapshot->part.last_included.index, RaftOf(node).now(), message.to};
-    }
-  }
-
  private:
-  using State = raft::Progress::State;
+  // In the leader's term.
   struct Follower {
-    NodeId id;
-    Instant contact;
     Index match;
-    State state;
-    Index received;  // the snapshot of which it has chunks
+    Instant live_until;
+    Index snapshot;  // of the last chunk that it was sent
+    Instant sent;    // that chunk, at the earliest
   };
-  struct Part {
-    Index snapshot;
-    Instant sent;
-    NodeId to;
-  };
+  using Followers = std::map<NodeId, Follower>;
+
+  // The leader ignores the responses of a member that is outdated, or of a machine that has taken a member's ID.
+  bool KnowsFollowers() const { return context_.settings.upgrade == 0 && !judge_.WasAnother(); }
 
   // At a checkpoint that all followers have reached, a snapshot must not retain the log any longer.
   void CheckViewIsNeeded(const SimNode& node, const Effects& effects) const {
+    const raft::Node& raft = RaftOf(node);
+    if (!before_.view || raft.keeps_log_after() != before_.view || !KnowsFollowers()) {
+      return;
+    }
     for (const raft::Event& event : effects.events) {
+      const auto has_reached = [&](const auto& member) {
+        const auto found = before_.followers.find(member.first);
+        return member.first == node.id()
+                   ? member.second.voter
+                   : found != before_.followers.end() && found->second.match >= event.index;
+      };
       if (event.kind == raft::Event::Kind::kCheckpointStored &&
-          snapshot_->value + node.config().raft.entries_retained < event.index.value &&
-          RaftOf(node).membership().index <= event.index &&
-          RaftOf(node).membership().membership.IsVoter(node.id()) &&
-          followers_.size() + 1 == RaftOf(node).membership().membership.members.size() &&
-          std::ranges::all_of(followers_,
-                              [&](const Follower& each) { return each.match >= event.index; })) {
-        Fail("resource-bounds", node, "retains its log for the snapshot at index ", *snapshot_,
+          before_.view->value + node.config().raft.entries_retained < event.index.value &&
+          raft.membership().index <= event.index &&
+          std::ranges::all_of(raft.membership().membership.members, has_reached)) {
+        Fail("resource-bounds", node, "retains its log for the snapshot at index ", *before_.view,
              ", but all followers have reached its checkpoint at index ", event.index);
       }
     }
   }
 
-  // Whether the chunk's receiver lacks compacted entries, and was live or has a transfer to resume.
-  bool StillNeedsLog(const raft::Node& raft, const Effects& effects, const Part& part) const {
-    // A step may compact twice. Only the first that passes the snapshot closes its view.
-    const auto closing = std::ranges::find_if(effects.events, [&](const raft::Event& event) {
-      return event.kind == raft::Event::Kind::kCompactedLog && event.index > part.snapshot;
-    });
-    const raft::Progress* const progress = raft.progress(part.to);
-    return progress != nullptr && closing != effects.events.end() &&
-           progress->match_index() < closing->index &&
-           std::ranges::any_of(followers_, [&](const Follower& each) {
-             return each.id == part.to &&
-                    (each.received == part.snapshot ||
-                     raft.now() < each.contact + raft.config().election_timeout);
-           });
-  }
-
-  void Check(const SimNode& node, const Effects& effects) const {
+  void CheckCompaction(const SimNode& node, const raft::Write& write) const {
     const raft::Node& raft = RaftOf(node);
     const raft::Config& config = raft.config();
     const Index base = raft.log().base().index;
     const auto fail = [&](const auto&... words) {
       Fail("log-retention", node, "compacted its log up to index ", base, ", but ", words...);
     };
-    const bool is_small = bytes_ <= config.snapshot_log_bytes_max;
-    if (has_room_ && is_small && last_part_.has_value() && snapshot_ == last_part_->snapshot &&
-        base > *snapshot_ && raft.now() < last_part_->sent + config.snapshot_kept &&
-        StillNeedsLog(raft, effects, *last_part_)) {
-      fail("is still sending the snapshot at index ", *snapshot_,
-           " and must keep the entries after it");
+    std::uint64_t bytes = before_.bytes;
+    for (const raft::Entry& entry : write.entries) {
+      bytes += entry.payload.size();
     }
     const Index checkpoint = node.replica().GetStatus(Instant{}).checkpoint_index;
     const bool retains_fewer = base.value + config.entries_retained > checkpoint.value;
-    if (retains_fewer && has_room_ && bytes_ <= config.entries_retained_bytes) {
+    if (retains_fewer && has_room_ && bytes <= config.entries_retained_bytes) {
       fail("must retain ", config.entries_retained, " entries before its checkpoint at index ",
            checkpoint);
     }
-    // Beyond entries_retained, only a follower that is receiving entries is spared a snapshot.
-    const bool may_retain_more =
-        has_room_ && config.snapshot_log_bytes_max >= raft::Config().snapshot_log_bytes_max;
-    for (const Follower& follower : followers_) {
-      const raft::Progress* progress = raft.progress(follower.id);
-      if (progress == nullptr || follower.state == State::kSnapshot) {
+    constexpr std::uint64_t kEntryOverheadBytes = 128;
+    bytes += kEntryOverheadBytes * (raft.log().last_index().value - before_.base.value);
+    if (bytes > config.snapshot_log_bytes_max || !KnowsFollowers()) {
+      return;
+    }
+    for (const auto& [id, follower] : before_.followers) {
+      const Index match = followers_.at(id).match;
+      if (raft.now() >= follower.live_until || match >= base ||
+          raft.membership().membership.Find(id) == nullptr) {
         continue;
       }
-      const bool replicates =
-          follower.state == State::kReplicate && progress->state() == State::kReplicate;
-      if (is_small && (retains_fewer || (may_retain_more && replicates)) &&
-          follower.match >= base_ && !raft.IsOutdated(follower.id) &&
-          raft.now() < follower.contact + config.election_timeout &&
-          progress->match_index() < base) {
-        fail("live follower ", follower.id, " has entries only up to index ",
-             progress->match_index());
+      if (follower.snapshot <= follower.match) {
+        if (follower.match >= before_.base && (has_room_ || retains_fewer)) {
+          fail("live follower ", id, " has entries only up to index ", match);
+        }
+      } else if (has_room_ && follower.snapshot >= before_.base && follower.snapshot < base &&
+                 raft.now() < follower.sent + config.snapshot_kept) {
+        fail("live follower ", id, " is receiving the snapshot at index ", follower.snapshot);
       }
     }
   }
 
   // Before the step.
-  Term term_;  // that it led; 0 if none
-  Index base_;
-  std::uint64_t bytes_ = 0;
-  std::optional<Index> snapshot_;
-  std::vector<Follower> followers_;
-
-  std::optional<Part> last_part_;
+  struct {
+    Term term;  // that it led; 0 if none
+    Instant now;
+    Index base;
+    std::uint64_t bytes = 0;
+    std::optional<Index> view;
+    Followers followers;
+  } before_;
+  Followers followers_;
   bool told_of_room_ = true;
   bool has_room_ = true;  // all through the step
 };
