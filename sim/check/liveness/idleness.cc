@@ -1,47 +1,52 @@
 // A node does no work that nobody has asked for.
 
-#include <algorithm>
 #include <cstdint>
+#include <map>
+#include <string>
 #include <utility>
+#include <variant>
 
 #include "sim/check/checker.h"
 #include "sim/machine/rpc_network.h"
-#include "sim/machine/rpc_port.h"
 
 namespace lockstep::sim {
 namespace {
 
-// Between two inputs from a client or from the log, the services submit few requests: a scan may read one key at a time.
+// Between two inputs from a client or from the log, the services repeat no request often. A scan submits many
+// requests, but each is for other keys.
 class SpinChecker : public Checker {
  public:
   using Checker::Checker;
 
-  void RequestArrives(const SimNode& node, const Request&) override {
+  void RequestArrives(const SimNode& node, const Request& request) override {
     const std::pair causes(node.machine().world.calls.frames(),
                            node.replica().machine().applied_index());
     if (std::exchange(causes_, causes) != causes ||
         node.now() > since_ + node.config().raft.election_timeout * 10) {
       since_ = node.now();
-      requests_ = 0;
-      // Each call in progress may be a list, which takes up to 12 reads for each key.
-      const RpcPort* const port =
-          node.machine().world.calls.PortAt(node.addresses().client.ToString());
-      waiting_ = (port == nullptr ? 0 : port->open_calls()) * 12 *
-                 std::max<std::uint64_t>(context_.settings.keys, reference().store().keys().size());
+      repeats_.clear();
     }
-    // Without any frame, a test submits the requests itself.
-    if (causes.first > 0 &&
-        ++requests_ > 100 + waiting_ + 4 * reference().store().changes().size()) {
-      Fail<kAtResponse>("idleness", node, "submitted ", requests_,
-                        " requests while no client sent anything and no entry was applied");
+    const auto* const read = std::get_if<Read>(&request.body);
+    const bool is_range = read != nullptr && read->range.has_value();
+    const std::uint64_t repeats =
+        ++repeats_[is_range ? std::pair(read->range->keys.key, read->range->limit) : Range()];
+    // Other requests are not told apart, and a paused node may get those of all frames together. Without any frame, a
+    // test submits the requests itself.
+    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : causes.first)) {
+      Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
+                        " times while no client sent anything and no entry was applied");
     }
   }
 
  private:
+  using Range = std::pair<std::string, std::uint64_t>;  // its first key and its limit
+
+  // A stalled client has up to 24 equal lists in flight, and each may read its keys three times.
+  static constexpr std::uint64_t kRepeatsMax = 150;
+
   std::pair<std::uint64_t, Index> causes_;
   SimTime since_;
-  std::uint64_t requests_ = 0;
-  std::uint64_t waiting_ = 0;
+  std::map<Range, std::uint64_t> repeats_;
 };
 
 }  // namespace
