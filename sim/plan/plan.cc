@@ -141,6 +141,11 @@ raft::Membership BeginningOf(const Settings& settings) {
   return raft::MembershipOf(voters);
 }
 
+bool HasAction(const Plan& plan, ClientAction action) {
+  return std::ranges::find(plan.operations, action, &PlannedOperation::action) !=
+         plan.operations.end();
+}
+
 bool HasFault(const Plan& plan, FaultKind kind) {
   return std::any_of(plan.faults.begin(), plan.faults.end(),
                      [kind](const Fault& fault) { return fault.kind == kind; });

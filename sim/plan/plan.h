@@ -247,6 +247,7 @@ std::size_t Minority(const Settings& settings);
 raft::Membership BeginningOf(const Settings& settings);
 
 bool HasFault(const Plan& plan, FaultKind kind);
+bool HasAction(const Plan& plan, ClientAction action);
 
 }  // namespace lockstep::sim
 

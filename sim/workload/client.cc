@@ -224,6 +224,11 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
       return false;
     }
     const auto parsed = ParseAs<v1::GetResponse>(*response);
+    const v1::ResponseHeader& header = parsed.header();
+    if (world_.liveness.Covers(task.begun) &&
+        !user.NamesMember(header.node_id(), header.cluster_id(), header.term())) {
+      user.Fail("response-format", "got a response with a wrong header: " + ToText(header));
+    }
     for (const v1::GetResult& each : parsed.results()) {
       result.results.emplace_back(kv::GetResult{
           each.has_found() ? std::optional(net::DecodeKeyValue(each.found())) : std::nullopt});
@@ -326,9 +331,10 @@ std::optional<std::string> Clients::Send(Client& client, Task& task, const Rpc& 
     task.unresolved -= error.certain ? 1 : 0;
     CheckProgress(client, task,
                   !error.certain || error.kind == net::ErrorKind::kDropped ? &error : nullptr);
-    if (is_etcd && error.kind == net::ErrorKind::kNotLeader && settings().upgrade != 0) {
-      return std::
-          nullopt;  // followers forward only from cluster version 4 on, and this API names no leader
+    if (is_etcd && error.kind == net::ErrorKind::kNotLeader &&
+        (settings().upgrade == 1 || settings().upgrade == 2)) {
+      // Members of release 0.1 do not forward, and this API names no leader.
+      return std::nullopt;
     }
     const std::int64_t spread_us =
         world_.liveness.is_active() ? 0 : settings().attempt_timeout_us / 10;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "core/raft/node.h"
 #include "sim/base/violation.h"
 #include "sim/machine/node_services.h"
 #include "sim/workload/actions.h"
@@ -123,11 +124,22 @@ net::CallStatus User::CallInto(NodeId member, std::string_view method,
   if (result.status.ok() && !response->ParseFromString(result.response)) {
     Fail("response-format", absl::StrCat("cannot parse the response to ", std::string(method)));
   }
+  const auto* const field = response->GetDescriptor()->FindFieldByName("header");
+  if (MustProgress(start) && field != nullptr &&
+      field->message_type() == pb::ResponseHeader::descriptor() &&
+      response->GetReflection()->HasField(*response, field)) {
+    const auto& header = static_cast<const pb::ResponseHeader&>(
+        response->GetReflection()->GetMessage(*response, field));
+    Require(header.member_id() == member.value &&
+                NamesMember(header.member_id(), header.cluster_id(), header.raft_term()),
+            "response-format", start, "the header has another member, cluster or term", header);
+  }
   return result.status;
 }
 
 std::unique_ptr<net::CallStream> User::Open(NodeId member, std::string_view method) {
   CountCall();
+  world.snapshots += world.liveness.is_active() && method.ends_with("/Snapshot") ? 1U : 0U;
   net::CallParameters parameters;
   if (OneIn(2)) {
     parameters.headers.emplace_back("hasleader", "true");
@@ -189,6 +201,12 @@ Revision User::CheckHeader(const CallStart& start, const pb::ResponseHeader& hea
   return revision;
 }
 
+bool User::NamesMember(std::uint64_t id, std::uint64_t cluster, std::uint64_t term) const {
+  return id >= 1 && id <= world.nodes.size() && node({id}).running() &&
+         cluster == node({id}).config().raft.cluster.value &&
+         term == node({id}).replica().node().current_term().value;
+}
+
 void User::CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
                             const google::protobuf::Message& request) const {
   bool has_reason = !MustProgress(start) || has_short_deadline_;
@@ -203,8 +221,9 @@ void User::CheckUnavailable(const CallStart& start, const net::CallStatus& statu
     case EtcdError::kTimedOut:
     case EtcdError::kDiskStalled:
       break;
-    case EtcdError::kNoSpace:  // judged by SpaceChecker
-      return;
+    case EtcdError::kNoSpace:
+      has_reason = MayLackSpace();
+      break;
     case EtcdError::kResponseTooLarge:
       has_reason = store().bounds_replies();
       break;
@@ -230,6 +249,15 @@ void User::RunTask(const std::function<void()>& body) const {
       throw;
     }
   }
+}
+
+bool User::MayLackSpace() const {
+  return settings().data_bytes_max != 0 || HasFault(world.plan, FaultKind::kDiskFull) ||
+         HasFault(world.plan, FaultKind::kDiskShort) || HasAction(world.plan, ClientAction::kAlarm);
+}
+
+bool User::MayHaveTooManySnapshots() const {
+  return world.snapshots > 2 || HasAction(world.plan, ClientAction::kStalledClient);
 }
 
 bool User::HasTinyLimits() const {

@@ -49,6 +49,7 @@ struct UserWorld {
   std::set<std::string> refused_values = {};          // of puts that certainly had no effect
   std::map<std::int64_t, std::uint32_t> hashes = {};  // from HashKV, by revision
   std::set<std::string> values_put_once = {};         // of the library's writes
+  std::uint64_t snapshots = 0;                        // requested in the liveness phase
   bool is_importing = false;
   std::set<std::int64_t> imported_leases = {};  // their IDs in the target
 };
@@ -146,6 +147,8 @@ class User {
   // not older than the call.
   Revision CheckHeader(const CallStart& start, const pb::ResponseHeader& header,
                        bool is_linearizable) const;
+  // Whether a header has the ID of a running node, its cluster ID and its current term.
+  bool NamesMember(std::uint64_t id, std::uint64_t cluster, std::uint64_t term) const;
   // For an error that the request and the data do not explain: the state of the cluster must.
   void CheckUnavailable(const CallStart& start, const net::CallStatus& status, EtcdError error,
                         const google::protobuf::Message& request) const;
@@ -160,6 +163,10 @@ class User {
   }
   // Whether the plan's limits are so low that this load may be refused as overloaded.
   bool HasTinyLimits() const;
+  // Whether the plan has a quota, a full disk or an alarm.
+  bool MayLackSpace() const;
+  // Whether a member may already be sending two snapshots in the liveness phase.
+  bool MayHaveTooManySnapshots() const;
   // Runs the body of one of its tasks. Once a member's data was altered, a violation only ends the
   // task: that member contradicts the model until its digest is compared.
   void RunTask(const std::function<void()>& body) const;

@@ -24,9 +24,10 @@ namespace {
 // Whether a member has rejected it as being of another cluster. A node that was removed before it
 // learned the members' storage IDs gets no other response.
 bool IsToldThatItIsApart(const SimNode& node) {
-  const auto& strangers = node.replica().node().claims().strangers();
-  return std::any_of(strangers.begin(), strangers.end(),
-                     [](const auto& each) { return each.second.says_so; });
+  const raft::Node& raft = node.replica().node();
+  return raft.committed_membership().membership.origin == Origin() &&
+         std::ranges::any_of(raft.claims().strangers(),
+                             [](const auto& each) { return each.second.says_so; });
 }
 
 std::uint64_t CrashesOf(const Nodes& nodes) {
@@ -45,11 +46,22 @@ bool MayNeedAllMachines(const Plan& plan) {
          (plan.settings.spares != 0 && (HasFault(plan, kJoin) || HasFault(plan, kReplace)));
 }
 
-// The same for a repair, which begins whenever the corruption is found.
+bool MayLoseFiles(const Plan& plan) {
+  return std::ranges::any_of(plan.faults, [](const Fault& fault) {
+    return RowOf(fault.kind).damages_files || RowOf(fault.kind).is_beyond_model;
+  });
+}
+
+// A repair may need any machine too, and begins whenever the corruption is found.
 bool MayRepair(const Plan& plan) {
-  return plan.settings.repair != 0 && plan.settings.spares != 0 &&
-         std::any_of(plan.faults.begin(), plan.faults.end(), [](const Fault& fault) {
-           return RowOf(fault.kind).damages_files || RowOf(fault.kind).is_beyond_model;
+  return plan.settings.repair != 0 && plan.settings.spares != 0 && MayLoseFiles(plan);
+}
+
+// Corruption may be found late, and so may a removal.
+bool MayStopMember(const Plan& plan) {
+  return MayLoseFiles(plan) || std::ranges::any_of(plan.faults, [](const Fault& fault) {
+           return RowOf(fault.kind).in_company && fault.kind != FaultKind::kTransfer &&
+                  fault.kind != FaultKind::kPrefer;
          });
 }
 
@@ -112,8 +124,7 @@ void World::CatchUp() {
     }
     return alarms;
   }();
-  const bool has_alarms =
-      std::ranges::count(plan_.operations, ClientAction::kAlarm, &PlannedOperation::action) != 0;
+  const bool has_alarms = HasAction(plan_, ClientAction::kAlarm);
   while (MajorityIsLeft()) {
     if (!nemesis_.lasting().empty() && !MayKeepLastingFaults()) {
       EndLastingFaults();
@@ -197,14 +208,6 @@ void World::CheckProgress() {
   const NodeId leader = Leader();
   const Term term = node(leader).replica().node().current_term();
   const std::uint64_t crashes = CrashesOf(nodes_);
-  // Corruption may be found late, and so may a removal.
-  const bool may_stop_member =
-      std::any_of(plan_.faults.begin(), plan_.faults.end(), [](const Fault& fault) {
-        const FaultRow& row = RowOf(fault.kind);
-        return row.damages_files || row.is_beyond_model ||
-               (row.in_company && fault.kind != FaultKind::kTransfer &&
-                fault.kind != FaultKind::kPrefer);
-      });
   const PlainStore& store = judge_.reference().store();
   const Duration timeout = Microseconds(plan_.settings.election_timeout_us);
   SimTime watches_due = now() + timeout;
@@ -212,7 +215,7 @@ void World::CheckProgress() {
   while (operations_begun_ < plan_.operations.size() || !clients_.idle() || !users_.idle()) {
     Step();
     if (CrashesOf(nodes_) != crashes || !operators_.idle()) {
-      if (may_stop_member) {
+      if (MayStopMember(plan_)) {
         break;  // the phase begins again afterwards
       }
       throw Violation("stable-leader",
@@ -240,6 +243,32 @@ void World::CheckProgress() {
   Retarget(HealthyNodes(/*only_members=*/false));
 }
 
+// Otherwise nodes that take themselves for corrupt could excuse the loss of the quorum.
+void World::CheckFilesAreKept() const {
+  const auto has_given_up = [](const auto& node) {
+    return node->repairs() || node->has_lost_files();
+  };
+  if (!MayLoseFiles(plan_) && std::ranges::any_of(nodes_, has_given_up)) {
+    throw Violation("storage-errors",
+                    "a node has given up its intact files:\n" + PostMortem(*this));
+  }
+}
+
+void World::CheckAtRest() {
+  const std::size_t terms = judge_.terms_led();
+  const std::size_t configurations = judge_.configurations().size();
+  users_.EndWatches();
+  RunUntil(now() + RestTime(plan_.settings) + Microseconds(plan_.settings.election_timeout_us));
+  CheckServicesAtRest();
+  CheckRetention();
+  CheckQuietAtRest();
+  if (!MayStopMember(plan_) && (Leader() == NodeId() || judge_.terms_led() != terms ||
+                                judge_.configurations().size() != configurations)) {
+    throw Violation("stable-leader",
+                    "the leader or the configuration changed at rest:\n" + PostMortem(*this));
+  }
+}
+
 void World::CheckRetention() {
   const Settings& settings = plan_.settings;
   const Duration timeout = Microseconds(settings.election_timeout_us);
@@ -255,6 +284,9 @@ void World::CheckRetention() {
     const kv::Machine& machine = node(leader).replica().machine();
     const kv::History& history = machine.store().history();
     const std::uint64_t bytes_max = node(leader).config().history_bytes;
+    if (history.is_sweeping()) {
+      return "an unfinished compaction";
+    }
     if (!history.keeps_history() || history.compacted() >= newest ||
         machine.auth().HasAlarm(kv::Alarm::Type::kCorrupt)) {
       return "";
@@ -264,8 +296,9 @@ void World::CheckRetention() {
                ? absl::StrCat(history.past_bytes(), " bytes, and the limit is ", bytes_max)
                : "";
   };
-  // A proposal that was lost is repeated after a second.
-  const SimTime limit = now() + Seconds(2) + timeout * 10;
+  // A proposal that was lost is repeated after a second. A compaction may need an entry for each change.
+  const SimTime limit = now() + Seconds(2) + timeout * 10 +
+                        Milliseconds(25) * std::ssize(judge_.reference().store().changes());
   for (std::string found = excess(); !found.empty() && MajorityIsLeft(); found = excess()) {
     if (now() > limit) {
       throw Violation("retention", "at rest, the history has " + found);
@@ -357,7 +390,10 @@ bool World::IsStranded(const SimNode& node) const {
 
 bool World::HasLatestVersionIfPossible() const {
   const raft::Membership& members = judge_.committed_membership();
-  return members.rules == raft::kRulesKnown || !nemesis_.lasting().empty() ||
+  if (members.rules == raft::kRulesKnown || plan_.settings.upgrade == 0) {
+    return members.rules == raft::kRulesKnown;
+  }
+  return !nemesis_.lasting().empty() ||
          std::any_of(members.members.begin(), members.members.end(), [this](const auto& member) {
            if (member.first.value > nodes_.size()) {
              return true;
@@ -383,8 +419,11 @@ bool World::MajorityIsLeftWithout(const std::set<NodeId>& excluded) const {
            if (!each->running() || each->is_another()) {
              return true;
            }
-           const raft::Membership& members = each->replica().node().membership().membership;
-           return members.members.empty() || LacksMajority(members, is_left).empty();
+           // A member with an outdated configuration must catch up. One with an uncommitted one may be stuck.
+           const auto& [index, members] = each->replica().node().membership();
+           return (index <= judge_.canonical().last_index() &&
+                   judge_.committed_membership().Find(each->id()) != nullptr) ||
+                  members.members.empty() || LacksMajority(members, is_left).empty();
          });
 }
 

@@ -125,12 +125,9 @@ void World::Run(std::optional<std::uint64_t> events_max) {
     RunUntil(now() + Microseconds(20 * plan_.settings.election_timeout_us));
     clients_.GiveUp();
   } else {
-    users_.EndWatches();
-    RunUntil(now() + RestTime(plan_.settings) + Microseconds(plan_.settings.election_timeout_us));
-    CheckServicesAtRest();
-    CheckRetention();
-    CheckQuietAtRest();
+    CheckAtRest();
   }
+  CheckFilesAreKept();
   clients_.CheckRefusals();
   users_.CheckEnd();
   CheckHistory();

@@ -120,6 +120,8 @@ class World {
   bool HasLatestVersionIfPossible() const;
 
   void Dispatch(const Event& event);
+  void CheckFilesAreKept() const;
+  void CheckAtRest();
   void CheckServicesAtRest();
   void CheckRetention();
   void CheckQuietAtRest();

@@ -109,6 +109,8 @@ TEST_F(CheckersTest, FindsALinearizableReadWithoutAQuorum) {
   ReadResult local = Current();
   local.path = ReadPath::kLocal;
   EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, local), "read-freshness: ");
+  local.path = ReadPath::kLease;
+  EXPECT_VERDICT(Respond(leader_, Read{.keys = {"k0"}}, local), "read from its lease");
 }
 
 TEST_F(CheckersTest, FindsACorrectReadThatNoQuorumHasConfirmed) {
@@ -203,13 +205,23 @@ TEST_F(CheckersTest, FindsMoreUnreadListsThanTheBudgetAllows) {
 
 TEST_F(CheckersTest, FindsAServiceThatSubmitsRequestsWithoutACause) {
   std::string verdict;
-  for (int i = 0; i < 200 && verdict.empty(); ++i) {
+  for (int i = 0; i < 1000 && verdict.empty(); ++i) {
     request_ = request_.Next();
     verdict =
         Show(leader_, &Listener::RequestArrives,
              Request{.id = request_, .deadline = Instant::Never(), .body = Read{.keys = {"k0"}}});
   }
   EXPECT_VERDICT(verdict, "idleness: ");
+}
+
+TEST_F(CheckersTest, DoesNotTakeAScanForASpin) {
+  for (int i = 0; i < 1000; ++i) {
+    request_ = request_.Next();
+    const Read page{.range = kv::Range{.keys = {std::to_string(i), "l"}, .limit = 1}};
+    ASSERT_EQ(Show(leader_, &Listener::RequestArrives,
+                   Request{.id = request_, .deadline = Instant::Never(), .body = page}),
+              "");
+  }
 }
 
 TEST_F(CheckersTest, FindsACampaignSoonAfterAHeartbeat) {

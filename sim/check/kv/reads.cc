@@ -138,6 +138,9 @@ class ReadChecker : public Checker {
     const Consistency level = asked.read.consistency;
     const auto count = [this](Probe probe) { context_.probes.Count(probe); };
     if (result.path == ReadPath::kLease) {
+      if (level != Consistency::kLease) {
+        Fail<kAtResponse>("read-freshness", node, "served a ", Name(level), " read from its lease");
+      }
       count(result.revision < asked.committed ? Probe::kLeaseReadStaleByClocks
                                               : Probe::kLeaseReadServed);
       return judge_.clocks().LeasesHold() ? asked.committed : Revision();

@@ -172,7 +172,10 @@ class RefusalChecker : public Checker {
 
   void MessageArrives(const SimNode& node, const raft::Message& message) override {
     if (const auto* const reply = std::get_if<raft::ForwardReply>(&message.body)) {
-      state_.relayed[reply->refusal] = state_.step + 1;
+      // An acceptance excuses an unknown outcome only if the entry may have overtaken it.
+      if (reply->refusal != 0 || reply->position.index <= judge_.canonical().last_index()) {
+        state_.relayed[reply->refusal] = state_.step + 1;
+      }
     } else if (const auto* const forward = std::get_if<raft::Forward>(&message.body)) {
       state_.forwards.try_emplace({message.from, forward->number}, forward->command,
                                   ArrivalAt(node));

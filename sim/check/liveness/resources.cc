@@ -75,8 +75,8 @@ void CheckCovered(const SimNode& node, Index checkpoint, bool is_after_timer) {
   Bound(node, "bytes of log retained only for lagging followers", bytes, raft.log_bytes_max());
 }
 
-// `checkpoint` is what its state.db durably holds.
-void CheckLimits(const SimNode& node, Index checkpoint) {
+// `checkpoint` is what its state.db durably holds. While it `is_starting`, none is due.
+void CheckLimits(const SimNode& node, Index checkpoint, bool is_starting) {
   const ReplicaConfig& config = node.config();
   const Replica& replica = node.replica();
   const raft::Node& raft = replica.node();
@@ -95,11 +95,8 @@ void CheckLimits(const SimNode& node, Index checkpoint) {
     return;
   }
   CheckCovered(node, checkpoint, /*is_after_timer=*/false);
-  if (replica.machine().is_applying()) {
+  if (is_starting || replica.machine().is_applying()) {
     return;  // BoundedWorkChecker checks that one begins after this entry
-  }
-  if (raft.leader() == NodeId()) {
-    return;  // a start after a clean stop applies entries, and leaves their checkpoint to the first input
   }
   const Index applied = replica.machine().applied_index();
   Bound(node, "entries applied since its last checkpoint with no checkpoint in progress",
@@ -172,7 +169,9 @@ class SizeChecker : public Checker {
     const bool rests = node.now() >= state_.busy + rest &&
                        context_.quiet.HasLasted(rest, node.now()) && raft.leader() != NodeId() &&
                        applied >= std::max(state_.highest, judge_.canonical().last_index());
-    CheckLimits(node, judge_.Checkpointed(node.id()));
+    // A start after a clean stop applies entries, and leaves their checkpoint to the first message or timer.
+    const bool is_starting = node.now() <= state_.started + raft.config().election_timeout * 3;
+    CheckLimits(node, judge_.Checkpointed(node.id()), is_starting);
     // Expired requests are dropped once they are half of all.
     const std::uint64_t requests = rests ? 0 : 2 * state_.requests_max + 1;
     const std::uint64_t uncommitted = raft.log().last_index().value - raft.commit_index().value;
@@ -210,9 +209,8 @@ class SizeChecker : public Checker {
       Bound(node, "pending reads and proposals while idle",
             unconfirmed_reads + confirmed_reads + proposed_commands, 0);
     }
-    // A start after a clean stop applies entries, and leaves their checkpoint to the first message or timer.
     if (node.driver().storing_state() == nullptr && !node.replica().machine().is_applying() &&
-        node.now() > state_.started + raft.config().election_timeout * 3) {
+        !is_starting) {
       Bound(node, "bytes applied since its last checkpoint with no checkpoint in progress",
             Backlog(node), node.config().checkpoint_bytes);
     }

@@ -202,8 +202,7 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
     const bool has_small_budget = settings.large_read_bytes < Settings().large_read_bytes;
     scatter(kStalledClient, seed.Child(kStalls), {0, 0, 0, 1, has_small_budget, has_small_budget});
     // A stalled client would keep the only place: the simulated ports do not reset an unread response.
-    if (has_small_budget &&
-        std::ranges::count(plan.operations, kStalledClient, &PlannedOperation::action) == 0) {
+    if (has_small_budget && !HasAction(plan, kStalledClient)) {
       plan.settings.exclusive_read_bytes = 20;
     }
   }

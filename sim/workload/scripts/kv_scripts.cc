@@ -316,10 +316,8 @@ void HashKeys(User& user) {
       user.settings().upgrade != 0;
   const std::uint32_t hash =
       user.world.hashes.emplace(response.hash_revision(), response.hash()).first->second;
-  user.Require(has_revision && has_compaction &&
-                   (hash == response.hash() || user.world.judge.HasSeenAlteredData()),
-               "etcd-api", called.start, "HashKV differs from the data or from an earlier response",
-               response);
+  user.Require(has_revision && has_compaction && hash == response.hash(), "etcd-api", called.start,
+               "HashKV differs from the data or from an earlier response", response);
 }
 
 }  // namespace

@@ -60,7 +60,7 @@ class Administrator {
                  said.applied_index() <= reference.last_index().value &&
                  reference.RevisionAt({said.applied_index()}).value == said.revision(),
              "the status contradicts itself or the log: " + ToText(said));
-      if (said.applied_index() != 0 && !user_.world.judge.HasSeenAlteredData()) {
+      if (said.applied_index() != 0) {
         const raft::Entry& applied = user_.world.judge.canonical().At({said.applied_index()}).entry;
         Expect(said.applied_term() == applied.term.value && said.term() >= applied.term.value &&
                    said.cluster_time_ns() == applied.time.value && said.node_id() != 0 &&
@@ -97,6 +97,7 @@ class Administrator {
     std::string last;  // piece: the hash
     const bool gives_up = user_.OneIn(4);
     const Instant end = user_.Deadline();
+    user_.world.snapshots += user_.world.liveness.is_active() ? 1U : 0U;
     const auto saved = client().Snapshot(
         [&](std::string_view piece) {
           file += std::exchange(last, piece);
@@ -106,7 +107,8 @@ class Administrator {
     // Two snapshots may be in progress already, and a tiny window makes one slow.
     const bool may_fail =
         gives_up || user_.settings().tiny_thresholds != 0 || !library_.IsHealthy(starts_) ||
-        (saved.not_done() != nullptr && saved.not_done()->kind == net::ErrorKind::kOverloaded);
+        (saved.not_done() != nullptr && saved.not_done()->kind == net::ErrorKind::kOverloaded &&
+         user_.MayHaveTooManySnapshots());
     if (!saved.done()) {
       Expect(may_fail, "a snapshot has failed in a healthy cluster: " + saved.error()->text);
     } else {

@@ -232,7 +232,7 @@ void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
       (excuses.needs_route || client_->options().attempt_timeout < user_.election_timeout() / 10);
   const bool gives_up = excuses.gives_up || (excuses.cancels && error->kind != kDeadline);
   const bool is_explained =
-      error->kind == kNoSpace ||  // judged by SpaceChecker
+      (error->kind == kNoSpace && user_.MayLackSpace()) ||
       (error->kind == kInvalid ? excuses.may_be_invalid : gives_up || lacks_route);
   Require(user_, is_explained || !IsHealthy(starts), "progress",
           absl::StrCat(what, " has failed in a healthy cluster as ", std::string(Name(error->kind)),

@@ -52,7 +52,8 @@ class Contender {
       Require(user_, error.kind != net::ErrorKind::kInvalid, "refusal-reason",
               "a wait for " + name_ + " has failed: " + error.text);
       Require(user_,
-              user_.process.Now() >= gives_up || error.kind == net::ErrorKind::kNoSpace ||
+              user_.process.Now() >= gives_up ||
+                  (error.kind == net::ErrorKind::kNoSpace && user_.MayLackSpace()) ||
                   error.kind == net::ErrorKind::kDeadline || !library_.IsHealthy(starts),
               "progress", "a wait for " + name_ + " has failed early: " + error.text);
       const std::vector<kv::KeyValue> queue =

@@ -236,8 +236,7 @@ void Release(User& user, std::string_view method, const google::protobuf::Messag
   // The key may also be deleted by the end of its lease, or by an operator.
   const std::optional<kv::KeyValue> before = user.store().Find(key, called.start.revision);
   const bool must_stay = !deletes && existed &&
-                         std::ranges::count(user.world.plan.operations, ClientAction::kDeleteAny,
-                                            &PlannedOperation::action) == 0 &&
+                         !HasAction(user.world.plan, ClientAction::kDeleteAny) &&
                          user.store().leases().contains(before.value_or(kv::KeyValue()).lease);
   if (deletes ? exists : !exists && must_stay) {
     user.Fail(kOneHolder,

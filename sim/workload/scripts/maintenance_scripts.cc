@@ -64,9 +64,8 @@ void AskAlarms(User& user) {
   }
   for (const pb::AlarmMember& alarm : called.response.alarms()) {
     const bool is_wanted = request.alarm() == pb::NONE || request.alarm() == alarm.alarm();
-    user.Require(
-        is_wanted && (alarm.alarm() == pb::NOSPACE || user.world.judge.HasSeenAlteredData()),
-        kStatusProperty, called.start, "the alarm has no cause, or was not asked for", alarm);
+    user.Require(is_wanted && alarm.alarm() == pb::NOSPACE && user.MayLackSpace(), kStatusProperty,
+                 called.start, "the alarm has no cause, or was not asked for", alarm);
   }
 }
 
@@ -84,8 +83,8 @@ void AskHash(User& user, NodeId member) {
   const pb::HashResponse& response = called.response;
   const std::uint32_t earlier =
       user.world.hashes.emplace(response.header().revision(), response.hash()).first->second;
-  user.Require(earlier == response.hash() || user.world.judge.HasSeenAlteredData(), "etcd-api",
-               called.start, "Hash differs from an earlier hash of that revision", response);
+  user.Require(earlier == response.hash(), "etcd-api", called.start,
+               "Hash differs from an earlier hash of that revision", response);
 }
 
 // These have nothing to do here. They must respond as etcd does, and disturb nothing.
@@ -160,8 +159,8 @@ void CheckReadiness(User& user) {
   }
   if (health.status() != HealthCheckResponse::SERVING) {
     user.Require(health.status() != HealthCheckResponse::NOT_SERVING ||
-                     user.settings().node_tasks == 0 || user.world.judge.HasSeenAlteredData() ||
-                     user.world.judge.WasAnother() || !user.MustProgress(start),
+                     user.settings().node_tasks == 0 || user.world.judge.WasAnother() ||
+                     !user.MustProgress(start),
                  "health-report", start, "a healthy member reports", health);
     return;
   }
@@ -215,8 +214,8 @@ void SaveSnapshot(User& user) {
     // Disks fail and fill up, and two snapshots may be in progress.
     const bool may_fail =
         messages_max != kMany || !user.MustProgress(start) || user.HasTinyLimits() ||
-        (status.has_value() && (Classify(*status) == EtcdError::kTransport ||
-                                status->code == absl::StatusCode::kResourceExhausted));
+        (status.has_value() && status->code == absl::StatusCode::kResourceExhausted &&
+         user.MayHaveTooManySnapshots());
     const std::string text = status.has_value() ? status->text : "";
     user.Require(may_fail || user.node(start.member).disk().Explains(text), "backup", start,
                  "\"" + text + "\" is the response to", request);

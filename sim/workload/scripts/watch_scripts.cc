@@ -88,10 +88,11 @@ class WatchStream {
       }
       SendSomething();
     }
+    if (!stream_->status().has_value() && user_.MustProgress(start_)) {
+      Drain();
+    }
     if (const std::optional<net::CallStatus>& status = stream_->status()) {
       user_.CheckUnavailable(start_, *status, Classify(*status), pb::WatchRequest());
-    } else if (user_.MustProgress(start_)) {
-      Drain();
     }
   }
 
@@ -322,10 +323,9 @@ class WatchStream {
       }
       return event.SerializeAsString() == model.SerializeAsString();
     };
-    // A cluster that was upgraded has no history of its first revisions.
     const auto [got, due] =
         std::mismatch(events.begin(), events.end(), expected.begin(), expected.end(), matches);
-    if (user_.settings().upgrade == 0 && (got != events.end() || due != expected.end())) {
+    if (got != events.end() || due != expected.end()) {
       Fail(watch, Mismatch(due == expected.end() ? std::nullopt : std::optional(KeyChangeOf(*due)),
                            got == events.end() ? std::nullopt : std::optional(KeyChangeOf(*got)),
                            watch.next));
