@@ -82,6 +82,8 @@ raft::Config Member::ConfigOf(NodeId id) const {
   config.snapshot_timeout = kElectionTimeout / 2;
   config.snapshot_kept = kElectionTimeout / 2;
   config.entries_retained = 0;
+  // Less than the memory of one entry, so that a live follower needs a snapshot too.
+  config.snapshot_log_bytes_max = 100;
   return config;
 }
 

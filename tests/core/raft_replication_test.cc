@@ -281,7 +281,7 @@ TEST(SnapshotTest, AFollowerThatNeedsCompactedEntriesGetsASnapshot) {
   }
   const LogPosition last = cluster.node(1).log().last();
   cluster.Checkpoint(1);
-  cluster.Run(Milliseconds(700));  // until the entries in flight count as lost
+  cluster.Run(Seconds(2));  // until server 3 is no longer live
   EXPECT_EQ(cluster.node(1).log().base().index.value, last.index.value - 1);
   cluster.Heal();
   cluster.Run(Seconds(1));
@@ -325,6 +325,7 @@ TEST(SnapshotTest, ALostSnapshotIsReadAndSentAgain) {
   cluster.Propose(1, "x");
   cluster.Deliver();
   cluster.Checkpoint(1);
+  cluster.Run(Seconds(2));  // until server 3 is no longer live
   cluster.Heal();
   cluster.Run(Seconds(1));
   ASSERT_EQ(cluster.snapshots_wanted(1).size(), 1u);
@@ -371,6 +372,7 @@ TEST(SnapshotTest, ASnapshotToAServerThatFallsSilentCountsAsLost) {
   cluster.Propose(1, "x");
   cluster.Deliver();
   cluster.Checkpoint(1);
+  cluster.Run(Seconds(2));  // until server 3 is no longer live
   cluster.Heal();
   cluster.Run(Seconds(1));
   ASSERT_EQ(cluster.snapshots_wanted(1).size(), 1u);

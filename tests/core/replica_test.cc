@@ -297,6 +297,7 @@ TEST(ReplicaTest, AFollowerFarBehindInstallsASnapshotWithItsSessions) {
   Replicas replicas(3, [](ReplicaConfig& config) {
     config.checkpoint_entries = 5;
     config.raft.entries_retained = 0;
+    config.raft.snapshot_log_bytes_max = 0;
   });
   std::uint64_t leader = replicas.Leader();
   const auto opened = std::get<kv::SessionOpened>(

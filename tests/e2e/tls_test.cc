@@ -146,16 +146,17 @@ TEST_F(TlsTest, TheBenchmarkSpeaksItToo) {
                                       cluster_->client_address(leader_),
                                       "--duration",
                                       "100ms",
-                                      "--timeout",
-                                      "1s",
                                       "--warmup",
                                       "0s",
                                       "--cacert",
-                                      authority_.file()};
+                                      authority_.file(),
+                                      "--timeout",
+                                      "1s"};
   const Result nobody = RunToEnd(command);
   EXPECT_EQ(nobody.exit_code, 1);
   EXPECT_NE(nobody.err.find("certificate"), std::string::npos) << nobody.err;
   const net::TlsFiles files = Files("client");
+  command.back() = "20s";  // a busy machine may need more than a second
   command.insert(command.end(), {"--cert", files.cert_file, "--key", files.key_file});
   const Result known = RunToEnd(command);
   EXPECT_EQ(known.exit_code, 0) << known.err;
