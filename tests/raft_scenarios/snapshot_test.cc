@@ -17,12 +17,15 @@ class SnapshotScenario : public testing::Test {
     cluster_.Elect(1);
     cluster_.Isolate(3);
     Write();
+    AwaitTimeoutOfIsolatedServer();
     cluster_.Checkpoint(1);
     cluster_.Checkpoint(2);
     cluster_.Heal();
     cluster_.Run(Milliseconds(800));
     ASSERT_EQ(cluster_.snapshots_wanted(1), std::vector<NodeId>{{3}});
   }
+  // Until then the leader keeps the entries that the server lacks.
+  void AwaitTimeoutOfIsolatedServer() { cluster_.Run(Seconds(1)); }
   // Sends it, and lets it arrive.
   void SendSnapshotTo3() {
     cluster_.SendSnapshot(1, 3);
@@ -297,6 +300,7 @@ TEST_F(SnapshotScenario, AVoterLearnsFromASnapshotThatItHasNoVoteAnyMore) {
   ASSERT_EQ(cluster_.Change(1, {.standings = {{{3}, Standing::kLearner}}}), "");
   cluster_.Run(Milliseconds(300));
   ASSERT_EQ(ToText(cluster_.node(1).committed_membership().membership), "voters 1 2, learner 3");
+  AwaitTimeoutOfIsolatedServer();
   cluster_.Checkpoint(1);
   EXPECT_EQ(ToText(cluster_.node(3).membership().membership), "voters 1 2 3");
   cluster_.Heal();
@@ -321,6 +325,7 @@ TEST_F(SnapshotScenario, ALearnerLearnsFromASnapshotThatItHasAVote) {
   cluster_.Isolate(4);
   ASSERT_EQ(cluster_.Change(1, {.standings = {{{4}, Standing::kVoter}}}), "");
   cluster_.Run(Milliseconds(300));
+  AwaitTimeoutOfIsolatedServer();
   cluster_.Checkpoint(1);
   ASSERT_EQ(ToText(cluster_.node(4).membership().membership), "voters 1 2 3, learner 4");
   cluster_.Heal();
@@ -352,6 +357,7 @@ TEST_F(SnapshotScenario, ASnapshotThatEndsInAJointConfigurationBringsBothHalves)
   cluster_.Run(Milliseconds(300));
   const std::string joint = "voters 1 2, leaving voters 1 2 3, learner 3";
   ASSERT_EQ(ToText(cluster_.node(1).committed_membership().membership), joint);
+  AwaitTimeoutOfIsolatedServer();
   cluster_.Checkpoint(1);
   cluster_.Heal();
   cluster_.Run(Milliseconds(800));

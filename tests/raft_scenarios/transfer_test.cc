@@ -172,7 +172,7 @@ TEST(TransferSnapshotScenario, ATargetThatNeedsASnapshotGetsItFirst) {
   cluster.Elect(1);
   cluster.Isolate(3);
   cluster.Propose(1, "x");
-  cluster.Run(Milliseconds(500));
+  cluster.Run(Milliseconds(1500));  // until server 3 is no longer live
   cluster.Checkpoint(1);
   cluster.Heal();
   cluster.Run(Milliseconds(600));
