@@ -116,6 +116,11 @@ bool IsStranger(const SimNode& node, const raft::Message& message);
 bool LacksOrigin(const SimNode& node, const raft::Message& message);
 std::optional<kv::Command> CommandOf(const Request& request);
 
+// After so long without a response to a forwarded write, a member must report its outcome as unknown.
+inline Duration ForwardingTimeout(const raft::Config& config) {
+  return config.disk_stall_timeout + config.election_timeout * 2;
+}
+
 // After so long without a request or a fault, a node's containers must be back at their base.
 inline Duration RestTime(const Settings& settings) {
   return Microseconds(3 * settings.election_timeout_us);

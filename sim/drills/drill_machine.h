@@ -21,6 +21,7 @@
 #include "core/random.h"
 #include "core/types.h"
 #include "net/environment.h"
+#include "server/node/base/event_log.h"
 #include "server/node/base/file_system.h"
 #include "server/node/base/host.h"
 #include "server/node/base/settings.h"
@@ -34,6 +35,16 @@
 #include "storage/node_store.h"
 
 namespace lockstep::sim {
+
+// Discards all events.
+class NullLog final : public server::EventLog {
+ public:
+  void SetNode(NodeId) override {}
+  void SetContext(Term, Role) override {}
+  void Write(server::LogLevel, std::string_view, const std::vector<server::Field>&) override {}
+  void WriteLimited(server::LogLevel, const std::string&, Duration, std::string_view,
+                    std::vector<server::Field>) override {}
+};
 
 // Who runs nodes. Commands may also be run by root, which is FileOwner().
 inline constexpr server::FileOwner kServiceUser{.user = 1000, .group = 1000};

@@ -62,4 +62,17 @@ std::string Describe(const Fault& fault) {
   return text;
 }
 
+bool MayLoseFiles(const Plan& plan) {
+  return std::ranges::any_of(plan.faults, [](const Fault& fault) {
+    return RowOf(fault.kind).damages_files || RowOf(fault.kind).is_beyond_model;
+  });
+}
+
+bool MayStopMember(const Plan& plan) {
+  return MayLoseFiles(plan) || std::ranges::any_of(plan.faults, [](const Fault& fault) {
+           return RowOf(fault.kind).in_company && fault.kind != FaultKind::kTransfer &&
+                  fault.kind != FaultKind::kPrefer;
+         });
+}
+
 }  // namespace lockstep::sim

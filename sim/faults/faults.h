@@ -78,6 +78,11 @@ const FaultRow& RowOf(FaultKind kind);
 // One line, as in a plan.
 std::string Describe(const Fault& fault);
 
+// Whether a fault of the plan may corrupt or remove a node's files.
+bool MayLoseFiles(const Plan& plan);
+// Whether a node may stop after the faults have ended: it may find corruption, or learn of its removal, at any time.
+bool MayStopMember(const Plan& plan);
+
 }  // namespace lockstep::sim
 
 #endif  // LOCKSTEP_SIM_FAULTS_FAULTS_H_

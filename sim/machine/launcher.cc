@@ -66,8 +66,11 @@ std::variant<std::unique_ptr<server::BootstrapPorts>, server::StartFailure> SimL
       std::make_unique<SimBootstrapPorts>(machine_, std::move(peer_methods)));
 }
 
-void SimLauncher::Write(server::LogLevel, std::string_view event,
+void SimLauncher::Write(server::LogLevel level, std::string_view event,
                         const std::vector<server::Field>& fields) {
+  if (level >= server::LogLevel::kWarning) {
+    machine_.listeners.Tell(&NodeListener::Warns, event, fields);
+  }
   if (event == "formed") {
     machine_.world.probes.Count(Probe::kBootstrapDecided);
   } else if (event == "forming-state" && fields.front().value() == "accepted") {

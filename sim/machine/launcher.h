@@ -33,13 +33,15 @@ class SimLauncher final : public server::Launcher, private server::EventLog {
   }
 
  private:
-  // Some events are probes. The others are discarded.
+  // Passes warnings and errors to the machine's listeners. Some events are probes.
   void SetNode(NodeId) override {}
   void SetContext(Term, Role) override {}
   void Write(server::LogLevel level, std::string_view event,
              const std::vector<server::Field>& fields) override;
-  void WriteLimited(server::LogLevel, const std::string&, Duration, std::string_view,
-                    std::vector<server::Field>) override {}
+  void WriteLimited(server::LogLevel level, const std::string&, Duration, std::string_view event,
+                    std::vector<server::Field> fields) override {
+    Write(level, event, fields);
+  }
 
   Machine& machine_;
 };

@@ -10,6 +10,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -17,8 +18,9 @@
 #include "core/types.h"
 
 namespace lockstep::server {
+class Field;
 struct Settings;
-}
+}  // namespace lockstep::server
 
 namespace lockstep::sim {
 
@@ -78,6 +80,9 @@ class NodeListener {
   // What was tried alone on it is about to be forgotten.
   virtual void TrialEnds(const SimNode&) {}
   virtual void DiskEmptied(const SimNode&) {}
+  // It logs a warning or an error.
+  virtual void Warns(const SimNode&, std::string_view /*event*/,
+                     const std::vector<server::Field>&) {}
 
   // ---- Inputs. The effects of several may be taken together.
 

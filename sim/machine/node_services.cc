@@ -10,6 +10,7 @@
 #include "server/node/runtime/shutdown.h"
 #include "sim/base/pick.h"
 #include "sim/base/violation.h"
+#include "sim/machine/launcher.h"
 
 namespace lockstep::sim {
 namespace {
@@ -87,6 +88,7 @@ NodeServices::NodeServices(Machine& machine, server::Settings settings, Replica 
       settings_(std::move(settings)),
       driver_(machine, std::move(replica), std::move(store),
               WithinReplica(limits.admission, settings_.core), limits.thread_switch),
+      log_(machine.launcher().log()),
       transport_(machine.world.calls, process_, {.machine = machine.number}),
       crypto_(process_, limits.hash_time, limits.uses_jwt),
       directory_(settings_.node_id, settings_.members, process_),

@@ -26,16 +26,6 @@
 
 namespace lockstep::sim {
 
-// Discards all events.
-class NullLog final : public server::EventLog {
- public:
-  void SetNode(NodeId) override {}
-  void SetContext(Term, Role) override {}
-  void Write(server::LogLevel, std::string_view, const std::vector<server::Field>&) override {}
-  void WriteLimited(server::LogLevel, const std::string&, Duration, std::string_view,
-                    std::vector<server::Field>) override {}
-};
-
 // What a process is given beside its settings.
 struct ServiceLimits {
   server::AdmissionLimits admission;
@@ -87,7 +77,7 @@ class NodeServices final : private server::PeerLinks, private server::RequestMet
   const std::size_t window_bytes_;
   const server::Settings settings_;
   SimDriver driver_;
-  NullLog log_;
+  server::EventLog& log_;
   SimTransport transport_;
   SimCrypto crypto_;
   std::vector<server::PeerTarget> peers_;

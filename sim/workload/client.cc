@@ -214,6 +214,12 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
                 .record = record});
   world_.story.Invoked(client.index, *task.record, record);
 
+  const auto check_header = [&](const v1::ResponseHeader& header) {
+    if (world_.liveness.Covers(task.begun) &&
+        !user.NamesMember(header.node_id(), header.cluster_id(), header.term())) {
+      user.Fail("response-format", "got a response with a wrong header: " + ToText(header));
+    }
+  };
   kv::TransactionResult result;
   if (const auto* read = std::get_if<Read>(&asked)) {
     v1::GetRequest request = net::EncodeRead(*read);
@@ -224,11 +230,7 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
       return false;
     }
     const auto parsed = ParseAs<v1::GetResponse>(*response);
-    const v1::ResponseHeader& header = parsed.header();
-    if (world_.liveness.Covers(task.begun) &&
-        !user.NamesMember(header.node_id(), header.cluster_id(), header.term())) {
-      user.Fail("response-format", "got a response with a wrong header: " + ToText(header));
-    }
+    check_header(parsed.header());
     for (const v1::GetResult& each : parsed.results()) {
       result.results.emplace_back(kv::GetResult{
           each.has_found() ? std::optional(net::DecodeKeyValue(each.found())) : std::nullopt});
@@ -242,7 +244,9 @@ bool Clients::PerformRecorded(Client& client, Task& task, User& user) {
     if (!response.has_value()) {
       return false;
     }
-    result = net::DecodeResponse(ParseAs<v1::TxnResponse>(*response)).value();
+    const auto parsed = ParseAs<v1::TxnResponse>(*response);
+    check_header(parsed.header());
+    result = net::DecodeResponse(parsed).value();
     if (!result.succeeded) {
       world_.probes.Count(Probe::kTransactionConditionFailed);
     }

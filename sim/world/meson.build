@@ -3,5 +3,6 @@ sim_src += files(
   'liveness.cc',
   'recovery.cc',
   'refused_connections.cc',
+  'rest.cc',
   'world.cc',
 )

@@ -46,23 +46,9 @@ bool MayNeedAllMachines(const Plan& plan) {
          (plan.settings.spares != 0 && (HasFault(plan, kJoin) || HasFault(plan, kReplace)));
 }
 
-bool MayLoseFiles(const Plan& plan) {
-  return std::ranges::any_of(plan.faults, [](const Fault& fault) {
-    return RowOf(fault.kind).damages_files || RowOf(fault.kind).is_beyond_model;
-  });
-}
-
 // A repair may need any machine too, and begins whenever the corruption is found.
 bool MayRepair(const Plan& plan) {
   return plan.settings.repair != 0 && plan.settings.spares != 0 && MayLoseFiles(plan);
-}
-
-// Corruption may be found late, and so may a removal.
-bool MayStopMember(const Plan& plan) {
-  return MayLoseFiles(plan) || std::ranges::any_of(plan.faults, [](const Fault& fault) {
-           return RowOf(fault.kind).in_company && fault.kind != FaultKind::kTransfer &&
-                  fault.kind != FaultKind::kPrefer;
-         });
 }
 
 // Whether a leader may compact entries that a healthy follower is about to receive. That follower then
@@ -241,95 +227,6 @@ void World::CheckProgress() {
   }
   liveness_.End();
   Retarget(HealthyNodes(/*only_members=*/false));
-}
-
-// Otherwise nodes that take themselves for corrupt could excuse the loss of the quorum.
-void World::CheckFilesAreKept() const {
-  const auto has_given_up = [](const auto& node) {
-    return node->repairs() || node->has_lost_files();
-  };
-  if (!MayLoseFiles(plan_) && std::ranges::any_of(nodes_, has_given_up)) {
-    throw Violation("storage-errors",
-                    "a node has given up its intact files:\n" + PostMortem(*this));
-  }
-}
-
-void World::CheckAtRest() {
-  const std::size_t terms = judge_.terms_led();
-  const std::size_t configurations = judge_.configurations().size();
-  users_.EndWatches();
-  RunUntil(now() + RestTime(plan_.settings) + Microseconds(plan_.settings.election_timeout_us));
-  CheckServicesAtRest();
-  CheckRetention();
-  CheckQuietAtRest();
-  if (!MayStopMember(plan_) && (Leader() == NodeId() || judge_.terms_led() != terms ||
-                                judge_.configurations().size() != configurations)) {
-    throw Violation("stable-leader",
-                    "the leader or the configuration changed at rest:\n" + PostMortem(*this));
-  }
-}
-
-void World::CheckRetention() {
-  const Settings& settings = plan_.settings;
-  const Duration timeout = Microseconds(settings.election_timeout_us);
-  const Duration age = Microseconds(settings.history_age_us);
-  // To wait for a longer one would take much of a run's time.
-  const bool expires = age != Duration() && age <= timeout * 4;
-  const Revision newest = judge_.reference().store().revision();
-  const auto excess = [&]() -> std::string {
-    const NodeId leader = Leader();
-    if (leader == NodeId()) {
-      return "";
-    }
-    const kv::Machine& machine = node(leader).replica().machine();
-    const kv::History& history = machine.store().history();
-    const std::uint64_t bytes_max = node(leader).config().history_bytes;
-    if (history.is_sweeping()) {
-      return "an unfinished compaction";
-    }
-    if (!history.keeps_history() || history.compacted() >= newest ||
-        machine.auth().HasAlarm(kv::Alarm::Type::kCorrupt)) {
-      return "";
-    }
-    return expires ? absl::StrCat("revisions older than ", settings.history_age_us / 1000, " ms")
-           : bytes_max != 0 && history.past_bytes() > bytes_max
-               ? absl::StrCat(history.past_bytes(), " bytes, and the limit is ", bytes_max)
-               : "";
-  };
-  // A proposal that was lost is repeated after a second. A compaction may need an entry for each change.
-  const SimTime limit = now() + Seconds(2) + timeout * 10 +
-                        Milliseconds(25) * std::ssize(judge_.reference().store().changes());
-  for (std::string found = excess(); !found.empty() && MajorityIsLeft(); found = excess()) {
-    if (now() > limit) {
-      throw Violation("retention", "at rest, the history has " + found);
-    }
-    RunUntil(now() + timeout);
-  }
-}
-
-void World::CheckQuietAtRest() {
-  const Duration span = Microseconds(2 * plan_.settings.election_timeout_us);
-  const std::uint64_t messages = network_.sent();
-  const Index committed = judge_.canonical().last_index();
-  const Reference& reference = judge_.reference();
-  const Revision revision = reference.revision();
-  const std::size_t expiries = reference.expiries().size();
-  RunUntil(now() + span);
-  // Each heartbeat, health check and entry is a few round trips with each node.
-  const auto heartbeats = static_cast<std::uint64_t>(
-      2 + span.ns * 8 / 7 / Microseconds(plan_.settings.heartbeat_interval_us).ns);
-  const std::uint64_t health_checks = plan_.settings.node_tasks != 0 ? 10 * nodes_.size() : 0;
-  const std::uint64_t entries = judge_.canonical().last_index().value - committed.value;
-  const std::uint64_t allowed = 2 * nodes_.size() * (heartbeats + health_checks + 3 * entries);
-  if (network_.sent() - messages > allowed) {
-    throw Violation("idleness",
-                    absl::StrCat("at rest, the nodes sent ", network_.sent() - messages,
-                                 " messages in two election timeouts, but need at most ", allowed));
-  }
-  if (reference.revision() != revision && reference.expiries().size() == expiries) {
-    throw Violation("idleness", "at rest, a key changed although no lease expired",
-                    {RevisionEvidence(reference.revision())});
-  }
 }
 
 bool World::Settled() const {

@@ -9,7 +9,6 @@
 #include "sim/disk/vfs.h"
 #include "sim/history/linearizability.h"
 #include "sim/history/linearizability_proof.h"
-#include "sim/machine/node_services.h"
 #include "sim/trace/describe.h"
 #include "sim/workload/actions.h"
 #include "sim/world/liveness.h"
@@ -154,23 +153,6 @@ void World::CheckHistory() {
   }
   if (report->verdict == history::Verdict::kGaveUp) {
     probes_.Count(Probe::kHistoryTooHardToCheck);
-  }
-}
-
-// Every user has finished, and all connections have had the time to end.
-void World::CheckServicesAtRest() {
-  // A write outlives its client until its forwarding times out.
-  const SimTime limit =
-      now() + SettlingBound() + Microseconds(plan_.settings.disk_stall_timeout_us);
-  for (const std::unique_ptr<SimNode>& node : nodes_) {
-    while (node->running() && !node->services().Leftovers().empty()) {
-      if (now() > limit) {
-        throw Violation("resource-bounds", "the services of node " +
-                                               std::to_string(node->id().value) + " still hold " +
-                                               node->services().Leftovers());
-      }
-      RunUntil(now() + Microseconds(plan_.settings.election_timeout_us));
-    }
   }
 }
 

@@ -390,8 +390,7 @@ class RefusalChecker : public Checker {
             may_forward && !(waits && std::holds_alternative<kv::RenewLease>(*command)) &&
             (held(state_.leader_changed) || context_.settings.tells_losses != 0 ||
              was_relayed(RefusalKind()) ||
-             raft.now() >= pending.arrived + raft.config().disk_stall_timeout +
-                               raft.config().election_timeout * 2);
+             raft.now() >= pending.arrived + ForwardingTimeout(raft.config()));
         return raft.now() >= pending.request.deadline || may_lose_response ||
                (!is_read && held(state_.installed)) || (administers && held(state_.transferred));
       }

@@ -30,12 +30,16 @@ class SpinChecker : public Checker {
     const bool is_range = read != nullptr && read->range.has_value();
     const std::uint64_t repeats =
         ++repeats_[is_range ? std::pair(read->range->keys.key, read->range->limit) : Range()];
-    // Other requests are not told apart, and a paused node may get those of all frames together. Without any frame, a
-    // test submits the requests itself.
-    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : causes.first)) {
+    // All other requests count as equal. Without any frame, a test submits the requests itself.
+    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : backlog_max_)) {
       Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
                         " times while no client sent anything and no entry was applied");
     }
+  }
+
+  void Paused(const SimNode& node) override { paused_at_ = node.machine().world.calls.frames(); }
+  void Resumed(const SimNode& node) override {
+    backlog_max_ += node.machine().world.calls.frames() - paused_at_;
   }
 
  private:
@@ -46,6 +50,8 @@ class SpinChecker : public Checker {
 
   std::pair<std::uint64_t, Index> causes_;
   SimTime since_;
+  std::uint64_t paused_at_ = 0;    // the number of frames then
+  std::uint64_t backlog_max_ = 0;  // the frames sent during its pauses, which arrive together
   std::map<Range, std::uint64_t> repeats_;
 };
 

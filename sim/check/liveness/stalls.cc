@@ -6,10 +6,15 @@
 #include <optional>
 #include <set>
 #include <span>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
+#include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "core/kv/codec.h"
+#include "server/node/base/event_log.h"
 #include "sim/check/checker.h"
 #include "sim/machine/rpc_network.h"
 #include "sim/machine/rpc_port.h"
@@ -257,9 +262,86 @@ class WriteTimeoutChecker : public Checker {
   State state_;
 };
 
-// A member ends the watches that it cannot serve, so that their clients move: those that require a leader after three
-// election timeouts without one, and all once its log is stalled.
-class WatchEndChecker : public Checker {
+// A follower that has applied its leader's whole log holds no write for longer than the timeout of forwarding, whatever
+// the write's deadline: either the write or its response was lost.
+class LostWriteChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { arrivals_.clear(); }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    if (request.forwards && std::holds_alternative<kv::Transact>(request.body)) {
+      arrivals_[request.id] = std::max(RaftOf(node).now(), node.LocalTime());
+    }
+  }
+  void Answers(const SimNode&, const Reply& reply) override { arrivals_.erase(reply.id); }
+
+  // A write that the leader has refused may be forwarded again.
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
+    if (reply != nullptr && reply->refusal != 0) {
+      since_ = RaftOf(node).now();
+    }
+  }
+  void ConnectionRefused(const SimNode& node, NodeId) override { since_ = RaftOf(node).now(); }
+
+  void Rested(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    const std::pair leadership(raft.leader(), raft.current_term());
+    if (std::exchange(leadership_, leadership) != leadership) {
+      since_ = raft.now();
+    }
+    if (arrivals_.empty() || raft.leader() == NodeId() || raft.role() == Role::kLeader) {
+      return;
+    }
+    const auto& [id, arrival] = *arrivals_.begin();
+    const Duration waited = raft.now() - std::max(arrival, since_);
+    if (waited > ForwardingTimeout(raft.config()) + raft.config().election_timeout &&
+        HasAppliedLogOfLeader(node)) {
+      Fail("progress", node, "has held write ", id.value, " for ", waited.ns / 1'000'000,
+           " ms, although it has applied all entries of its leader");
+    }
+  }
+
+ private:
+  bool HasAppliedLogOfLeader(const SimNode& node) const {
+    const SimNode& leader = *context_.nodes[RaftOf(node).leader().value - 1];
+    return leader.running() && RaftOf(leader).current_term() == RaftOf(node).current_term() &&
+           RaftOf(leader).log().last_index() == node.replica().machine().applied_index();
+  }
+
+  std::map<RequestId, Instant> arrivals_;
+  std::pair<NodeId, Term> leadership_;
+  Instant since_;  // the last reason to forward a write again
+};
+
+// In the liveness phase, a healthy member logs no warning, except about a peer that is not healthy.
+class WarningChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Warns(const SimNode& node, std::string_view event,
+             const std::vector<server::Field>& fields) override {
+    const LivenessPhase& liveness = context_.liveness;
+    const Duration timeout = Microseconds(context_.settings.election_timeout_us);
+    if (!liveness.Covers(node.now() - timeout) || !liveness.IsTarget(node.id())) {
+      return;
+    }
+    std::string text(event);
+    for (const server::Field& field : fields) {
+      if (field.name() == "peer" && !liveness.IsTarget({std::stoull(field.value())})) {
+        return;
+      }
+      absl::StrAppend(&text, " ", field.name(), "=", field.value());
+    }
+    Fail("health-report", node, "is healthy, but logged the warning: ", text);
+  }
+};
+
+// A member that cannot serve logs why, and ends its watches so that their clients move: those that require a leader
+// after three election timeouts without one, and all once its log is stalled.
+class OutageChecker : public Checker {
  public:
   using Checker::Checker;
 
@@ -270,6 +352,9 @@ class WatchEndChecker : public Checker {
   void LogStored(const SimNode&, WriteId) override {
     state_.is_writing = false;
     state_.stalled = {};
+  }
+  void Warns(const SimNode&, std::string_view event, const std::vector<server::Field>&) override {
+    state_.events.emplace(event);
   }
 
   void Rested(const SimNode& node) override {
@@ -286,6 +371,14 @@ class WatchEndChecker : public Checker {
         (!is_stalled && state_.leaderless <= raft.config().election_timeout * 3 + interval * 6)) {
       return;
     }
+    const bool lacks_quorum =
+        state_.leaderless > raft.config().election_timeout * 10 + interval * 6;
+    if (is_stalled ? !state_.events.contains("disk-stalled")
+                   : lacks_quorum && !state_.events.contains("no-majority") &&
+                         !state_.events.contains("no-member")) {
+      Fail("health-report", node, "has not logged that it has ",
+           is_stalled ? "a stalled log" : "no leader");
+    }
     const RpcPort* const port =
         node.machine().world.calls.PortAt(node.addresses().client.ToString());
     if (port != nullptr && port->HasWatchStream(/*requires_leader=*/!is_stalled)) {
@@ -301,6 +394,7 @@ class WatchEndChecker : public Checker {
     Duration leaderless = {};
     Duration stalled = {};
     bool is_writing = false;
+    std::set<std::string> events = {};  // of its warnings
   };
 
   State state_;
@@ -310,11 +404,13 @@ class WatchEndChecker : public Checker {
 
 void Checkers::AddStallCheckers() {
   if (context_.settings.node_tasks != 0) {
-    AddToEach<WatchEndChecker>();
+    AddToEach<OutageChecker>();
   }
   AddToEach<BacklogChecker>();
   AddToEach<StalledLogChecker>();
   AddToEach<WriteTimeoutChecker>();
+  AddToEach<LostWriteChecker>();
+  AddToEach<WarningChecker>();
 }
 
 }  // namespace lockstep::sim

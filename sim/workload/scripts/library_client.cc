@@ -206,6 +206,10 @@ std::vector<CallStart> LibraryClient::Begin() const {
 }
 
 bool LibraryClient::IsHealthy(const std::vector<CallStart>& starts) const {
+  return !connections_->is_flaky && IsClusterHealthy(starts);
+}
+
+bool LibraryClient::IsClusterHealthy(const std::vector<CallStart>& starts) const {
   for (std::size_t i = 0; i < starts.size(); ++i) {
     const bool has_moved =
         user_.node(starts[i].member).addresses().client.ToString() != connections_->endpoints[i];
@@ -213,7 +217,7 @@ bool LibraryClient::IsHealthy(const std::vector<CallStart>& starts) const {
       return false;
     }
   }
-  return !connections_->is_flaky && !connections_->is_disconnected && !user_.HasTinyLimits();
+  return !connections_->is_disconnected && !user_.HasTinyLimits();
 }
 
 void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
@@ -234,7 +238,13 @@ void LibraryClient::CheckProgress(const std::vector<CallStart>& starts,
   const bool is_explained =
       (error->kind == kNoSpace && user_.MayLackSpace()) ||
       (error->kind == kInvalid ? excuses.may_be_invalid : gives_up || lacks_route);
-  Require(user_, is_explained || !IsHealthy(starts), "progress",
+  // Lost responses excuse the loss of a session only in a call that is long enough for it to expire.
+  const Duration took = user_.world.scheduler.now() - starts.front().time;
+  const bool is_healthy =
+      error->kind == kUnknownSession && took < client_->options().session_time_to_live / 8
+          ? IsClusterHealthy(starts)
+          : IsHealthy(starts);
+  Require(user_, is_explained || !is_healthy, "progress",
           absl::StrCat(what, " has failed in a healthy cluster as ", std::string(Name(error->kind)),
                        ": ", error->text));
 }

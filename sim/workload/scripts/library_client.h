@@ -76,6 +76,8 @@ class LibraryClient {
  private:
   class Connections;
 
+  // As IsHealthy(), but whether or not its connections lose responses.
+  bool IsClusterHealthy(const std::vector<CallStart>& starts) const;
   story::Call RecordBegin(const char* action, std::string_view subject);
   void RecordEnd(const story::Call& call, const char* action,
                  const std::optional<net::Error>& error, Revision revision);

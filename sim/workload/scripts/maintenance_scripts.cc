@@ -51,6 +51,12 @@ void AskStatus(User& user) {
                    lacks_leader == (status.leader() == 0) &&
                    status.dbsizeinuse() <= status.dbsize(),
                kStatusProperty, called.start, "the status contradicts itself or the log", status);
+  user.Require(
+      !user.MustProgress(called.start) ||
+          (status.leader() == user.node(called.start.member).replica().node().leader().value &&
+           status.raftterm() == status.header().raft_term() && status.dbsizeinuse() > 0 &&
+           (status.errors().empty() || user.MayLackSpace())),
+      kStatusProperty, called.start, "the status is not that of a healthy member", status);
 }
 
 void AskAlarms(User& user) {
