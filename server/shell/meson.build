@@ -115,6 +115,7 @@ server_src = files(
   'os/line_writer.cc',
   'os/notify.cc',
   'os/port_watch.cc',
+  'os/memory_purger.cc',
   'os/process_stats.cc',
   'rpc/certificates.cc',
   'rpc/node_transport.cc',

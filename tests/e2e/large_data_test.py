@@ -14,6 +14,7 @@ import subprocess
 import sys
 from contextlib import closing
 from pathlib import Path
+from unittest import mock
 
 from kv_calls import ALL_KEYS, Calls, put
 from nodes import TIMING, Nodes, run_tests
@@ -56,6 +57,16 @@ def data_beyond_the_ceiling_survives_a_crash_and_gives_its_space_back(programs):
         call('Compact', revision=call('Put', key=b'last').header.revision)
         state = Path(nodes.folder, '1', 'state.db')
         nodes.wait('state.db shrinks', lambda: state.stat().st_size < 200 * MIB, seconds=90)
+
+
+def freed_memory_is_released_near_the_ceiling(programs):
+    # The allocator then releases nothing by itself.
+    with mock.patch.dict(os.environ, MALLOC_CONF='dirty_decay_ms:-1'), Nodes(1, programs) as nodes:
+        nodes.start(1, [1], timing=FLAGS)
+        call = Calls(nodes)
+        fill(call, 150)
+        assert len(call('DeleteRange', **ALL_KEYS, prev_kv=True).prev_kvs) == 150
+        nodes.wait('the memory is released', lambda: anonymous_memory(nodes.running[1]) < 96 * MIB)
 
 
 def a_list_may_exceed_256_mib(programs):
@@ -136,7 +147,8 @@ def recovery_copies_more_than_one_batch(programs):
 def main():
     tests = {test.__name__: test for test in (
         data_beyond_the_ceiling_survives_a_crash_and_gives_its_space_back, a_list_may_exceed_256_mib,
-        the_scrub_finds_corruption_and_peers_repair_it, recovery_copies_more_than_one_batch)}
+        freed_memory_is_released_near_the_ceiling, the_scrub_finds_corruption_and_peers_repair_it,
+        recovery_copies_more_than_one_batch)}
     programs = os.path.abspath(sys.argv[1])
     return run_tests({name: functools.partial(tests[name], programs) for name in sys.argv[2:] or tests})
 

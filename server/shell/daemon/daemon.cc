@@ -43,6 +43,7 @@
 #include "server/shell/os/listener.h"
 #include "server/shell/os/mailbox.h"
 #include "server/shell/os/memory_limit.h"
+#include "server/shell/os/memory_purger.h"
 #include "server/shell/os/notify.h"
 #include "server/shell/os/system_host.h"
 #include "server/shell/rpc/certificates.h"
@@ -230,6 +231,7 @@ int Run(Settings settings, NodeLog* log, Mailbox<Ending>* endings, Output* outpu
     settings.memory_bytes_max = MemoryLimit();
   }
   ApplyMemoryCeiling(&settings);
+  const std::unique_ptr<PeriodicTask> purger = StartMemoryPurger(settings.memory_bytes_max);
   if (settings.etcd) {
     LogFlags(*settings.etcd, log);
   }
