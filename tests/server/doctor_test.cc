@@ -107,6 +107,13 @@ TEST(DoctorTest, ClientPortsAndPeerLinksAreToldApart) {
   EXPECT_EQ(cluster.Found(), "member-partitioned:2 client-port-unreachable:3 member-partitioned:4");
 }
 
+TEST(DoctorTest, ASilentMemberWithAStalledDiskIsNotReportedAsPartitioned) {
+  Surveyed cluster(5);
+  cluster.peer(2).set_silence_ns(Seconds(3).ns);
+  cluster.node(2).set_disk_stalled(true);
+  EXPECT_EQ(cluster.Found(), "disk-stalled:2");
+}
+
 TEST(DoctorTest, ABrokenLinkBetweenFollowersIsReportedUnlessOneIsCutOff) {
   Surveyed cluster(5);
   cluster.node(3).mutable_members(1)->clear_reached_at();

@@ -100,8 +100,10 @@ class Availability {
     });
   }
 
+  // A member with a stalled disk is silent for another reason: it cannot store a new term.
   bool IsCutOff(std::uint64_t id) const {
-    return std::find(unreachable_.begin(), unreachable_.end(), id) != unreachable_.end();
+    return std::find(unreachable_.begin(), unreachable_.end(), id) != unreachable_.end() &&
+           (latest_.Of(id) == nullptr || !latest_.Of(id)->disk_stalled());
   }
 
   std::string DescribeSilence(const v1::Member& member) const {
@@ -150,6 +152,9 @@ class Availability {
     const bool responded = latest_.Of(id) != nullptr;
     if (!IsReachedByPeers(member)) {
       unreachable_.push_back(id);
+      if (!IsCutOff(id)) {
+        return;  // CheckMembers() reports its disk
+      }
       if (responded) {
         found_.push_back(
             {&findings::kMemberPartitioned, id,
