@@ -141,15 +141,16 @@ def a_follower_with_a_stalled_checkpoint_refuses_the_writes_of_its_clients(progr
 
 def a_follower_with_slow_syncs_gets_no_snapshot(programs):
     flags = ['--entries-retained', '2', '--checkpoint-entries', '5', '--election-timeout-ms', '3000']
-    with Nodes(3, programs) as nodes:
-        # Each of these syncs outlasts the retransmission timeout.
-        leader = start_with_slow_follower(nodes, 'delay_exit=2500000:when=5..8', '1/log.db-entries', flags)
-        snapshots = nodes.log(1).count('event=snapshot-installed')
-        for number in range(PUTS):
-            put(nodes, leader, f'other{number}')
-        nodes.put('k', 'last')
-        nodes.wait('node 1 has caught up', lambda: nodes.get(1, 'k') == 'last')
-        assert nodes.log(1).count('event=snapshot-installed') == snapshots
+    # All syncs are slow; or a few outlast the retransmission timeout.
+    for delay in ('delay_exit=100000', 'delay_exit=2500000:when=5..8'):
+        with Nodes(3, programs) as nodes:
+            leader = start_with_slow_follower(nodes, delay, '1/log.db-entries', flags)
+            snapshots = nodes.log(1).count('event=snapshot-installed')
+            for number in range(PUTS):
+                put(nodes, leader, f'other{number}')
+            nodes.put('k', 'last')
+            nodes.wait('node 1 has caught up', lambda nodes=nodes: nodes.get(1, 'k') == 'last')
+            assert nodes.log(1).count('event=snapshot-installed') == snapshots, delay
 
 
 def main():
