@@ -19,6 +19,7 @@ void Replica::Impl::Proceed() {
   forwarding_.Proceed(node_, requests_);
   ProposeOwn();
   Apply();
+  requests_.TermApplied(node_.log().TermAt(applied()).value_or(Term()));
   watches_.Proceed(machine_, node_.now());
   ReleaseHeld();
   reads_.AskAgain(node_, requests_);

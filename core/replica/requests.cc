@@ -9,6 +9,8 @@
 namespace lockstep {
 namespace {
 
+constexpr char kOverwritten[] = "the entry was overwritten by a new leader";
+
 // Of the entry that a request waits for; null if it waits for none.
 const raft::LogPosition* PositionOf(const Awaited& awaited) {
   if (const auto* entry = std::get_if<AwaitsEntry>(&awaited)) {
@@ -41,6 +43,7 @@ void Requests::Accept(RequestId id, Instant deadline, Awaited awaited) {
     while (after != waiters_.begin() && std::prev(after)->position.index > index) {
       --after;
     }
+    oldest_term_ = std::min(oldest_term_, position->term);
     waiters_.insert(after, {*position, id, deadline, is_command});
   }
   if (is_command) {
@@ -172,7 +175,7 @@ void Requests::EntryApplied(const raft::Entry& entry, std::optional<kv::CommandR
     const Waiter waiter = waiters_.front();
     ForgetCommand(waiters_.begin());
     if (waiter.position.term != entry.term) {
-      Refuse(waiter.request, RefusalKind::kDropped, "the entry was overwritten by a new leader");
+      Refuse(waiter.request, RefusalKind::kDropped, kOverwritten);
     } else if (!waiter.is_command) {
       waiters_.pop_front();
       await_leaving_joint_.insert(waiter.request);
@@ -183,6 +186,19 @@ void Requests::EntryApplied(const raft::Entry& entry, std::optional<kv::CommandR
         return;
       }
       Answer(waiter.request, *result);
+    }
+  }
+}
+
+void Requests::TermApplied(Term term) {
+  if (term <= oldest_term_) {
+    return;
+  }
+  oldest_term_ = term;
+  for (const Waiter& waiter : Waiters(waiters_)) {
+    if (waiter.position.term < term) {
+      ForgetCommand(FindWaiter(waiter.position.index, waiter.request));
+      Refuse(waiter.request, RefusalKind::kDropped, kOverwritten);
     }
   }
 }

@@ -99,6 +99,9 @@ class Requests {
   }
   // Answers the commands that wait for `entry`, which was applied with `result`.
   void EntryApplied(const raft::Entry& entry, std::optional<kv::CommandResult> result);
+  // Refuses the requests that wait for a later entry of an earlier term than `term`, which an applied entry has.
+  // Terms do not decrease along a log, so those entries cannot be committed.
+  void TermApplied(Term term);
   // Answers the changes of members whose entries are applied. REQUIRES: `now` is not joint.
   void MembershipApplied(const raft::MembershipAt& now);
   // The state is now that of a snapshot, up to `applied`: the entries before will never be seen.
@@ -142,6 +145,7 @@ class Requests {
   Waiters waiters_;           // for entries that are not applied; by index, rising
   std::size_t commands_ = 0;  // of waiters_
   RequestId last_command_;    // the highest so far: later ones need not be looked for
+  Term oldest_term_;          // no waiter has an earlier one
   std::map<RequestId, Pending> pending_;
   absl::btree_set<Deadline> deadlines_;
   std::set<RequestId> await_leaving_joint_;  // changes of members whose entries are applied

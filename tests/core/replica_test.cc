@@ -192,6 +192,23 @@ TEST(ReplicaTest, AnOverwrittenWriteIsCertainlyNotDone) {
   EXPECT_EQ(std::get<Refusal>(replicas.replies().at(lost)).kind, RefusalKind::kDropped);
 }
 
+TEST(ReplicaTest, WritesBeyondTheLogOfAnIdleNewLeaderAreDropped) {
+  Replicas replicas(3);
+  const std::uint64_t old_leader = replicas.Leader();
+  replicas.Cut(old_leader);
+  std::vector<RequestId> lost(5);
+  for (RequestId& id : lost) {
+    id = replicas.Submit(old_leader, PutCommand("k", "lost"), Seconds(60));
+  }
+  ASSERT_NE(replicas.Leader(), old_leader);
+  replicas.Heal();
+  replicas.Run(Seconds(2));
+  for (const RequestId id : lost) {
+    ASSERT_EQ(replicas.replies().count(id), 1U);
+    EXPECT_EQ(std::get<Refusal>(replicas.replies().at(id)).kind, RefusalKind::kDropped);
+  }
+}
+
 TEST(ReplicaTest, AWriteWhoseDeadlinePassesIsUnknown) {
   Replicas replicas(3);
   const std::uint64_t leader = replicas.Leader();
