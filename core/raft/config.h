@@ -68,14 +68,14 @@ struct Config {
   // snapshots go out in a second, to all followers together.
   std::uint64_t snapshot_part_bytes = 1 << 20;
   std::uint64_t snapshot_bytes_per_second = 32 << 20;
-  // What a snapshot is read from is kept for `snapshot_kept` after its last use, so that a follower
-  // that was away goes on where it was. Meanwhile the leader also keeps the log that follows the
-  // snapshot, until its whole log has more than `snapshot_log_bytes_max` and more than went out of
-  // the snapshot: then followers get a newer one. So a snapshot ends if it goes out faster than the
-  // log grows, and the log has at most that much more than the data. What a live follower lacks is
-  // kept up to `snapshot_log_bytes_max`, too.
+  // A snapshot's view stays open for `snapshot_kept` after its last use, so that a follower can resume
+  // the transfer. While a follower needs it, the leader also keeps the log that follows the snapshot,
+  // up to `snapshot_log_bytes_max` plus the bytes of the snapshot that it has sent, of which at most
+  // `snapshot_log_growth_max` count. Beyond that, followers get a newer snapshot. The entries that a
+  // live follower lacks are kept up to `snapshot_log_bytes_max`, too.
   Duration snapshot_kept = Milliseconds(60'000);
   std::uint64_t snapshot_log_bytes_max = 512 << 20;
+  std::uint64_t snapshot_log_growth_max = std::uint64_t{1} << 40;
 };
 
 // While no more than this has passed on one clock, less than `span` has passed in true time and on

@@ -9,6 +9,7 @@
 #ifndef LOCKSTEP_CORE_RAFT_NODE_H_
 #define LOCKSTEP_CORE_RAFT_NODE_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -235,10 +236,10 @@ class Node {
   const ReceivedParts& received() const { return receiver_.received(); }
   // Parts that were handed out to be stored.
   std::size_t parts_storing() const { return receiver_.storing(); }
-  // How many bytes the log may hold while it is kept for a follower that is sent a snapshot:
-  // snapshot_log_bytes_max, and as many as went out of that snapshot.
+  // How many bytes the log may hold while it is kept for a follower that is sent a snapshot.
   std::uint64_t log_bytes_max() const {
-    return config_.snapshot_log_bytes_max + view_.bytes_sent();
+    return config_.snapshot_log_bytes_max +
+           std::min(view_.bytes_sent(), config_.snapshot_log_growth_max);
   }
   // The entries after this one stay in the log for followers that are sent a snapshot.
   std::optional<Index> keeps_log_after() const {

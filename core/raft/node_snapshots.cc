@@ -86,6 +86,7 @@ void Node::CompactLog() {
     keeps_for_snapshot &= sender != nullptr && std::ranges::any_of(sender->peers, needs_log);
     if (keeps_for_snapshot) {
       to = view_.keeps_log_after();
+      defers_compaction_ = true;
     } else {
       // What follows the snapshot is about to be gone: it would be of no use.
       if (const auto* leader = std::get_if<Leader>(&role_)) {

@@ -96,6 +96,10 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
 
   config->audits = settings.auth != 0 && random.Child(1).Chance(1, 2);
 
+  if (random.Child(4).Chance(1, 2)) {
+    raft.snapshot_log_growth_max = 2'000;
+  }
+
   raft.fast_failover &= random.Child(2).Chance(3, 4);
   raft.early_election &= random.Child(3).Chance(3, 4);
 

@@ -463,8 +463,6 @@ TEST_F(PartsScenario, WhatIsWrittenMeanwhileFollowsTheSnapshotWithoutAHole) {
   EXPECT_EQ(cluster_.node(1).log().base().index, included) << "what follows the snapshot is gone";
   FinishSnapshot(1);
   EXPECT_EQ(cluster_.OffsetsWanted(1, 3), (std::vector<std::uint64_t>{0, 1, 2, 3}));
-  EXPECT_TRUE(cluster_.view_is_open(1)) << "another follower may need the same";
-  cluster_.Run(Seconds(61));
   EXPECT_GT(cluster_.node(1).log().base().index, included) << "the log is kept for nobody";
   EXPECT_FALSE(cluster_.view_is_open(1));
 }

@@ -43,6 +43,11 @@ TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
   EXPECT_EQ(WithCeiling(128 * kMiB, given).core.cache_bytes, 100 * kMiB);
 }
 
+TEST(MemoryCeilingTest, BoundsTheLogBesideASnapshot) {
+  const raft::Config config = WithCeiling(256 * kMiB).core.raft;
+  EXPECT_EQ(config.snapshot_log_bytes_max + config.snapshot_log_growth_max, 64 * kMiB);
+}
+
 TEST(MemoryCeilingTest, BoundsTheAppendsInFlight) {
   EXPECT_EQ(WithCeiling(256 * kMiB).core.raft.appends_in_flight_max, 16U);
   EXPECT_EQ(WithCeiling(4096 * kMiB).core.raft.appends_in_flight_max, 64U);

@@ -17,6 +17,7 @@ void ApplyMemoryCeiling(Settings* settings) {
   share("cache-bytes", 16, &core.cache_bytes);
   share("answers-bytes-max", 8, &settings->answers_bytes_max);
   share("snapshot-log-bytes-max", 8, &core.raft.snapshot_log_bytes_max);
+  core.raft.snapshot_log_growth_max = ceiling / 8;
   share("entries-retained-bytes", 32, &core.raft.entries_retained_bytes);
   share("queued-peer-bytes-max", 32, &settings->queued_peer_bytes_max);
   share("uncommitted-bytes-max", 32, &core.raft.uncommitted_bytes_max);

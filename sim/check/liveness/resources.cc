@@ -55,15 +55,14 @@ void CheckCovered(const SimNode& node, Index checkpoint, bool is_after_timer) {
     base = base.Next();
   }
   const std::uint64_t covered = checkpoint > base ? checkpoint.value - base.value : 0;
-  const auto lacks_first_entry = [&](const auto& member) {
+  const bool has_view = raft.keeps_log_after() == raft.log().base().index;
+  const auto needs_log = [&](const auto& member) {
     const raft::Progress* const progress = raft.progress(member.first);
-    return progress != nullptr && progress->match_index() <= base;
+    return progress != nullptr && progress->match_index() < (has_view ? checkpoint : base.Next());
   };
   const bool may_keep_more =
-      raft.keeps_log_after() == raft.log().base().index ||
-      (raft.role() == Role::kLeader &&
-       (!is_after_timer ||
-        std::ranges::any_of(raft.membership().membership.members, lacks_first_entry)));
+      is_after_timer ? std::ranges::any_of(raft.membership().membership.members, needs_log)
+                     : has_view || raft.role() == Role::kLeader;
   if (covered <= config.entries_retained || !may_keep_more) {
     return Bound(node, "log entries that its checkpoint already covers", covered,
                  config.entries_retained);

@@ -52,10 +52,11 @@ class SnapshotSenderChecker : public Checker {
            " open, but must close it ", config.snapshot_kept.ns / 1'000'000,
            " ms after its last use");
     }
-    if (raft.log_bytes_max() > config.snapshot_log_bytes_max + state_.bytes) {
+    const std::uint64_t growth = std::min(state_.bytes, config.snapshot_log_growth_max);
+    if (raft.log_bytes_max() > config.snapshot_log_bytes_max + growth) {
       Fail("resource-bounds", node, "allows its log ", raft.log_bytes_max(),
-           " bytes, but the limit is ", config.snapshot_log_bytes_max, " plus the ", state_.bytes,
-           " bytes of snapshot that it has sent");
+           " bytes, but the limit is ", config.snapshot_log_bytes_max, " plus ", growth,
+           " for the chunks of the snapshot that it has sent");
     }
   }
 
