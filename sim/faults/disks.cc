@@ -2,7 +2,12 @@
 // again after `lasts`.
 
 #include <algorithm>
+#include <cstddef>
+#include <iterator>
+#include <map>
 #include <memory>
+#include <string>
+#include <utility>
 
 #include "core/assert.h"
 #include "sim/base/pick.h"
@@ -33,6 +38,39 @@ void RotPage(Strike& strike) {
                        .nth = 1 + strike.Count() / (8 * page_bytes),
                        .wrong_bit = strike.Count() % (8 * page_bytes),
                        .bytes = page_bytes});
+}
+
+// Most of a write-ahead log is outdated, so corruption at a random offset rarely reaches a reader. The layout is that
+// of https://www.sqlite.org/fileformat2.html#walformat.
+void CorruptPage(Strike& strike) {
+  constexpr std::size_t kWalHeaderBytes = 32;
+  constexpr std::size_t kFrameHeaderBytes = 24;
+  Disk& disk = strike.node().disk();
+  if (!strike.node().running() || !disk.Exists("state.db-wal")) {
+    return;
+  }
+  const auto page_bytes = static_cast<std::size_t>(strike.at.plan.settings.page_bytes);
+  std::map<std::size_t, std::pair<const char*, std::size_t>> pages;  // by number: file and offset
+  for (std::size_t page = disk.Content("state.db").size() / page_bytes; page > 0; --page) {
+    pages[page] = {"state.db", (page - 1) * page_bytes};
+  }
+  const std::string wal = disk.Content("state.db-wal");
+  // A current frame has the salts of the header.
+  for (std::size_t frame = kWalHeaderBytes; frame + kFrameHeaderBytes + page_bytes <= wal.size() &&
+                                            wal.compare(frame + 8, 8, wal, 16, 8) == 0;
+       frame += kFrameHeaderBytes + page_bytes) {
+    std::size_t page = 0;
+    for (const char byte : wal.substr(frame, 4)) {
+      page = page << 8 | static_cast<unsigned char>(byte);
+    }
+    pages[page] = {"state.db-wal", frame + kFrameHeaderBytes};
+  }
+  if (!pages.empty()) {
+    const auto place = static_cast<std::ptrdiff_t>(strike.Count() % pages.size());
+    const auto [file, offset] = std::next(pages.begin(), place)->second;
+    disk.Corrupt(file, offset, Corruption::kGarbage);
+    strike.at.probes.Count(Probe::kBitRotted);
+  }
 }
 
 void LimitRoom(Strike& strike, std::uint64_t bytes) {
@@ -272,6 +310,16 @@ std::vector<FaultRow> DiskFaults() {
                strike.at.probes.Count(Probe::kBitRotted);
              }
            }},
+      {.kind = FaultKind::kGarbagePage,
+       .name = "garbage-page",
+       .help = "While the node runs, the first sector of the n-th page of `state.db` gets random "
+               "bytes.",
+       .node = true,
+       .amount = {"page", 0, kMany,
+                  [](Random& random, const Settings&) { return random.Between(0, 999); }},
+       .harms_node = true,
+       .damages_files = true,
+       .begin = CorruptPage},
       CorruptionRow<Corruption::kGarbage>(
           FaultKind::kGarbageSector, "garbage-sector",
           "A crash; the sector of the n-th most recent write gets random bytes."),

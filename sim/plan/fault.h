@@ -89,6 +89,7 @@ enum class FaultKind : std::uint8_t {
   kStateStall,
   kWallClockStep,
   kClientWallClockStep,
+  kGarbagePage,
 };
 
 // The node that leads when the fault begins, the first in id order if several think they do.

@@ -147,7 +147,7 @@ struct Settings {
   std::int64_t buggify = 0;  // a bit for each BuggifyPoint
   std::int64_t attempt_timeout_us = 1'000'000;
   std::int64_t patience_us = 5'000'000;
-  std::int64_t reads_wait = 0;          // 0 or 1: reads have no deadline at the node
+  std::int64_t reads_wait = 0;          // 1: reads have no deadline at the node; 2: nor writes
   std::int64_t session_permille = 800;  // of the clients work within a session
   std::int64_t session_ttl_us = 60'000'000;
   std::int64_t session_owner_bytes = 0;

@@ -107,7 +107,7 @@ class Teller : public NodeListener, public NetworkListener {
 
   // ---- The end of the faults, and of the run
 
-  void Healed() { Tell({.kind = Kind::kHeal, .text = "all faults end"}); }
+  void Healed() { Tell({.kind = Kind::kHeal, .text = "faults end, except lasting ones"}); }
   void Clean();
   void Violated(const std::string& property, const std::string& text,
                 const std::vector<Evidence>& evidence);

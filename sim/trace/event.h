@@ -65,7 +65,7 @@ enum class Kind : std::uint8_t {
   // ---- Faults: number: counts faults as they begin; what: the kind's name in plans
   kFault,     // node, peer, group, client: as far as the kind has them
   kFaultEnd,  // the same
-  kHeal,      // all faults end
+  kHeal,      // faults end, except lasting ones
   // ---- The end
   kVerdict,  // what: "clean" or the property that is broken; evidence; totals
 };

@@ -362,8 +362,8 @@ net::CallResult Clients::Attempt(Client& client, Task& task, const Rpc& rpc, Nod
           : 0;
   const Instant end = client.process->Now() + Microseconds(settings().attempt_timeout_us +
                                                            more * settings().election_timeout_us);
-  const bool has_deadline = settings().reads_wait == 0 || task.operation == nullptr ||
-                            RowOf(task.operation->action).writes;
+  const bool has_deadline = task.operation == nullptr ||
+                            settings().reads_wait < (RowOf(task.operation->action).writes ? 2 : 1);
   const net::CallParameters parameters{.deadline = has_deadline ? end : end + Seconds(3600)};
   const std::string request = rpc.request.SerializeAsString();
 

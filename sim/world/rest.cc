@@ -36,6 +36,11 @@ void World::CheckServicesAtRest() {
   const SimTime limit =
       now() + SettlingBound() + Microseconds(plan_.settings.disk_stall_timeout_us);
   for (const std::unique_ptr<SimNode>& node : nodes_) {
+    // Outside the cluster, a write without a deadline waits for a leader for ever.
+    if (plan_.settings.reads_wait == 2 &&
+        (node->is_another() || judge_.committed_membership().Find(node->id()) == nullptr)) {
+      continue;
+    }
     while (node->running() && !node->services().Leftovers().empty()) {
       if (now() > limit) {
         throw Violation("resource-bounds", "the services of node " +

@@ -95,6 +95,7 @@ TEST(FaultsTest, TheClusterLivesThroughEachKind) {
       {FaultKind::kDiskStall, Probe::kDiskStalled},
       {FaultKind::kDiskShort, Probe::kNodeShortOfSpace},
       {FaultKind::kBitRot, Probe::kBitRotted},
+      {FaultKind::kGarbagePage, Probe::kBitRotted},
       {FaultKind::kWriteBackError, Probe::kNodeStoppedByIoError},
       {FaultKind::kGarbageSector, Probe::kNodeStoppedByDamage},
       {FaultKind::kZeroedSector, Probe::kNodeStoppedByDamage},

@@ -99,7 +99,7 @@ TEST(PlanTest, WithinTheFaultModelAMajorityKeepsItsFiles) {
           fault.kind == FaultKind::kTruncatedFile || fault.kind == FaultKind::kBitRot ||
           fault.kind == FaultKind::kReadRot || fault.kind == FaultKind::kPageRot ||
           fault.kind == FaultKind::kWipe || fault.kind == FaultKind::kStartAnew ||
-          fault.kind == FaultKind::kAlterMemory) {
+          fault.kind == FaultKind::kAlterMemory || fault.kind == FaultKind::kGarbagePage) {
         damaged.insert(fault.node);
         EXPECT_NE(fault.node, kWhoeverLeads);
       }

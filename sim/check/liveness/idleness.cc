@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <variant>
@@ -37,9 +38,11 @@ class SpinChecker : public Checker {
     }
   }
 
-  void Paused(const SimNode& node) override { paused_at_ = node.machine().world.calls.frames(); }
+  void Paused(const SimNode& node) override {
+    paused_at_ = paused_at_.value_or(node.machine().world.calls.frames());  // pauses nest
+  }
   void Resumed(const SimNode& node) override {
-    backlog_max_ += node.machine().world.calls.frames() - paused_at_;
+    backlog_max_ += node.machine().world.calls.frames() - std::exchange(paused_at_, {}).value_or(0);
   }
 
  private:
@@ -50,7 +53,7 @@ class SpinChecker : public Checker {
 
   std::pair<std::uint64_t, Index> causes_;
   SimTime since_;
-  std::uint64_t paused_at_ = 0;    // the number of frames then
+  std::optional<std::uint64_t> paused_at_;  // the number of frames then
   std::uint64_t backlog_max_ = 0;  // the frames sent during its pauses, which arrive together
   std::map<Range, std::uint64_t> repeats_;
 };

@@ -289,7 +289,9 @@ class LostWriteChecker : public Checker {
   void Rested(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
     const std::pair leadership(raft.leader(), raft.current_term());
-    if (std::exchange(leadership_, leadership) != leadership) {
+    // Followers forward from cluster version 4 on.
+    if (std::exchange(leadership_, leadership) != leadership ||
+        node.replica().machine().rules() < raft::kRulesWithHistory) {
       since_ = raft.now();
     }
     if (arrivals_.empty() || raft.leader() == NodeId() || raft.role() == Role::kLeader) {
@@ -314,6 +316,44 @@ class LostWriteChecker : public Checker {
   std::map<RequestId, Instant> arrivals_;
   std::pair<NodeId, Term> leadership_;
   Instant since_;  // the last reason to forward a write again
+};
+
+// A write that a leader has appended ends once that node has applied an entry of a later term: it is then applied, or
+// can never be committed.
+class DeposedWriteChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { terms_.clear(); }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    const std::optional<kv::Command> command =
+        RaftOf(node).role() == Role::kLeader ? CommandOf(request) : std::nullopt;
+    payload_ = command ? kv::EncodeCommand(*command, request.credentials) : Bytes();
+    index_ = RaftOf(node).log().last_index().Next();
+  }
+  void RequestHandled(const SimNode& node, RequestId id) override {
+    const raft::Log& log = RaftOf(node).log();
+    if (payload_.size() > 0 && log.last_index() == index_ &&
+        log.At(index_).payload.view() == payload_.view()) {
+      terms_[id] = log.last().term;
+    }
+  }
+  void Answers(const SimNode&, const Reply& reply) override { terms_.erase(reply.id); }
+
+  void Rested(const SimNode& node) override {
+    const Index applied = node.replica().machine().applied_index();
+    if (!terms_.empty() && RaftOf(node).log().TermAt(applied) > terms_.begin()->second) {
+      Fail("progress", node, "still holds write ", terms_.begin()->first.value, " of term ",
+           terms_.begin()->second.value, ", but has applied an entry of a later term");
+    }
+  }
+
+ private:
+  // Of the last request, if it is appended immediately.
+  Bytes payload_;
+  Index index_;
+  std::map<RequestId, Term> terms_;  // of the pending writes that were appended
 };
 
 // In the liveness phase, a healthy member logs no warning, except about a peer that is not healthy.
@@ -410,6 +450,7 @@ void Checkers::AddStallCheckers() {
   AddToEach<StalledLogChecker>();
   AddToEach<WriteTimeoutChecker>();
   AddToEach<LostWriteChecker>();
+  AddToEach<DeposedWriteChecker>();
   AddToEach<WarningChecker>();
 }
 

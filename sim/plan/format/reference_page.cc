@@ -61,7 +61,8 @@ constexpr char kFaults[] = R"(
 All fields of a fault are required. `node=leader` is the node that leads at that moment, `group` is a list of nodes, and
 `for` is how long the fault lasts or the node stays down. With `when=PROBE` the fault waits until that [probe](#probes) is
 next counted; with `where=PROBE` it also strikes the node that counts it. With `for=forever`, a `crash`, `pause`, `isolate`,
-`one-way`, `cut-link`, `disk-stall` or `slow-disk` [outlasts the fault phase](simulator/model.md#phases-of-a-run).
+`one-way`, `cut-link` or `disk-stall` [outlasts the fault phase](simulator/model.md#phases-of-a-run), and a `slow-disk` lasts until
+a leader has committed an entry. A fault of the leader has no effect while there is none.
 
 A drill runs real offline commands and starts on a machine of its own. A power cut, a kill, an I/O error or a full disk
 interrupts up to two attempts, and the operator repeats the command. The fault's number seeds these draws.

@@ -95,14 +95,6 @@ void LoseVolumes(Random random, Draft& plan) {
   }
 }
 
-// A backup reads all of state.db, so it is often the first to find corruption.
-void RotBesideBackups(Random& random, Draft& plan) {
-  for (std::int64_t left = Pick(random, {5, 20, 50}); left > 0; --left) {
-    const std::int64_t at_us = plan.settings.fault_phase_us - random.Between(1, 1000);
-    plan.Add(FaultKind::kBitRot, at_us, plan.victims.front()).amount = random.Between(0, 999'999);
-  }
-}
-
 }  // namespace
 
 void DrawMembership(Random random, Draft& plan) {
@@ -133,7 +125,9 @@ void DrawMembership(Random random, Draft& plan) {
   if (Random backups = random.Child(kBackups); settings.node_tasks != 0 && backups.Chance(1, 4)) {
     settings.backup_interval_us = settings.election_timeout_us * Pick(backups, {3, 10});
     if (!tries_alone && !plan.victims.empty() && backups.Chance(1, 2)) {
-      RotBesideBackups(backups, plan);
+      // A backup reads all of state.db, so it is often the first to find corruption.
+      plan.Add(FaultKind::kGarbagePage, settings.fault_phase_us - 1, plan.victims.front()).amount =
+          backups.Between(0, 999);
     }
   }
   if (Random moves = random.Child(kMoves); !tries_alone && moves.Chance(1, 10)) {
