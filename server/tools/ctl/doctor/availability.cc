@@ -260,7 +260,7 @@ class Availability {
   // Followers need each other only once the leader changes, so nothing else shows a broken link between them.
   void CheckPeerLinks(const v1::StatusResponse& status) {
     const std::uint64_t id = status.node_id();
-    if (!LeaderResponded() || status.leader_id() != leader_ || IsCutOff(id)) {
+    if (!LeaderResponded() || id == leader_ || status.leader_id() != leader_ || IsCutOff(id)) {
       return;
     }
     std::vector<std::uint64_t> peers;
