@@ -97,7 +97,7 @@ void DrawLimits(const Settings& settings, Random random, ReplicaConfig* config) 
   config->audits = settings.auth != 0 && random.Child(1).Chance(1, 2);
 
   if (random.Child(4).Chance(1, 2)) {
-    raft.snapshot_log_growth_max = 2'000;
+    raft.snapshot_log_growth_max = 200;
   }
 
   raft.fast_failover &= random.Child(2).Chance(3, 4);

@@ -41,8 +41,10 @@ class SnapshotScenario : public testing::Test {
   }
   Progress::State StateOf3() { return cluster_.node(1).progress({3})->state(); }
 
-  explicit SnapshotScenario(std::uint64_t log_bytes_max = 1 << 20)
-      : cluster_(3, [log_bytes_max](Config& config) {
+  explicit SnapshotScenario(std::uint64_t log_bytes_max = 1 << 20,
+                            std::uint64_t log_growth_max = 1 << 20)
+      : cluster_(3, [log_bytes_max, log_growth_max](Config& config) {
+          config.snapshot_log_growth_max = log_growth_max;
           config.entries_retained = 0;
           config.snapshot_log_bytes_max = log_bytes_max;
         }) {}
@@ -464,6 +466,22 @@ TEST_F(PartsScenario, WhatIsWrittenMeanwhileFollowsTheSnapshotWithoutAHole) {
   FinishSnapshot(1);
   EXPECT_EQ(cluster_.OffsetsWanted(1, 3), (std::vector<std::uint64_t>{0, 1, 2, 3}));
   EXPECT_GT(cluster_.node(1).log().base().index, included) << "the log is kept for nobody";
+  EXPECT_FALSE(cluster_.view_is_open(1));
+}
+
+class BoundedLogScenario : public SnapshotScenario {
+ protected:
+  BoundedLogScenario() : SnapshotScenario(/*log_bytes_max=*/0, /*log_growth_max=*/0) {}
+};
+
+TEST_F(BoundedLogScenario, SentPartsDoNotRaiseTheLimitOfTheLog) {
+  cluster_.SplitSnapshots(4);
+  LeaveServer3Behind();
+  cluster_.SendSnapshot(1, 3);
+  cluster_.Propose(1, "x");
+  cluster_.Run(Milliseconds(150));
+  ASSERT_TRUE(cluster_.view_is_open(1));
+  cluster_.Checkpoint(1);
   EXPECT_FALSE(cluster_.view_is_open(1));
 }
 

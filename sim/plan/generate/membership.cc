@@ -124,11 +124,6 @@ void DrawMembership(Random random, Draft& plan) {
   }
   if (Random backups = random.Child(kBackups); settings.node_tasks != 0 && backups.Chance(1, 4)) {
     settings.backup_interval_us = settings.election_timeout_us * Pick(backups, {3, 10});
-    if (!tries_alone && !plan.victims.empty() && backups.Chance(1, 2)) {
-      // A backup reads all of state.db, so it is often the first to find corruption.
-      plan.Add(FaultKind::kGarbagePage, settings.fault_phase_us - 1, plan.victims.front()).amount =
-          backups.Between(0, 999);
-    }
   }
   if (Random moves = random.Child(kMoves); !tries_alone && moves.Chance(1, 10)) {
     settings.node_tasks = 1;

@@ -344,6 +344,23 @@ void SlowDownAllDisks(Random random, Draft& plan) {
   }
 }
 
+// Leaves some runs with backups with one fault: state.db is corrupted after the last write. In a busy cluster, a
+// checkpoint would overwrite the page or find the corruption before a backup does.
+void CorruptIdleMember(Random random, Draft& plan) {
+  const Settings& settings = plan.settings;
+  if (settings.backup_interval_us == 0 || plan.victims.empty() || !random.Chance(1, 3)) {
+    return;
+  }
+  std::erase_if(plan.operations, [&](const PlannedOperation& each) {
+    return each.at > SimTime{} + Microseconds(settings.fault_phase_us / 2);
+  });
+  plan.faults.clear();
+  for (int i = 0; i < 3; ++i) {
+    plan.Add(kGarbagePage, settings.fault_phase_us - 1, plan.victims.front()).amount =
+        random.Between(0, 999);
+  }
+}
+
 // Gives some runs in which faults narrow links a queue with room for a few messages only. Senders
 // then lose appends by their own doing, and must begin again where the hole is.
 void ShortenQueues(Random random, Draft& plan) {
@@ -426,6 +443,7 @@ void AddScenarios(const Random& seed, Draft& plan) {
   LetFaultsLast(seed.Child(kLastingFaults), plan);
   SlowDownAllDisks(seed.Child(kLastingFaults).Child(2), plan);
   AddUsers(seed.Child(kUsers), plan);
+  CorruptIdleMember(seed.Child(kLastingFaults).Child(3), plan);
   ShrinkBounds(seed.Child(kBounds), plan);
   ShortenQueues(seed.Child(kLastingFaults).Child(1), plan);
 }
