@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_format.h"
 #include "core/assert.h"
+#include "storage/invalid_header.h"
 #include "storage/status.h"
 
 namespace lockstep::storage {
@@ -50,7 +51,7 @@ std::string Explain(int code) {
     case SQLITE_LOCKED:
       return ": in use by another process or connection: stop the other process, or check data-dir";
     case SQLITE_NOTADB:
-      return ": not a Lockstep database, or its header is corrupt";
+      return kInvalidHeader;
     default:
       return "";
   }

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/node/runtime/promise.h"
+#include "storage/invalid_header.h"
 #include "storage/status.h"
 
 namespace lockstep::server {
@@ -35,6 +36,9 @@ std::uint64_t WalBytes(const ServiceContext& node) {
 
 // Corruption stops the node, so that its next start repairs it.
 absl::Status StopIfCorrupt(const ServiceContext& node, absl::Status status) {
+  if (storage::IsInvalidHeader(status)) {
+    status = absl::DataLossError(status.message());
+  }
   if (absl::IsDataLoss(status)) {
     node.dispatcher->ReportCorruption(status);
     return absl::DataLossError(
