@@ -43,6 +43,7 @@ class Cluster:
     def start(self) -> None:
         for node in (1, 2, 3):
             self.nodes.start(node, [1, 2, 3], timing=[*TIMING, '--cluster-name', self.name])
+        self.nodes.leader()  # all are listening then
         self.nodes.put('started', self.name)
 
     def folder(self, node: int) -> str:
@@ -146,7 +147,7 @@ class Tests:
             self.restore(new)
             for node in (1, 2, 3):
                 nodes.start(node, [1, 2, 3], timing=[*TIMING, '--cluster-name', 'new'])
-            nodes.wait('a leader', lambda: nodes.ctl(1, 'get', 'started')['ok'])
+            nodes.leader()
             for node in (1, 2, 3):
                 assert new.keys(node) == then
             # History, leases and revisions go on.

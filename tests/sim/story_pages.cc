@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/faults/faults.h"
 #include "sim/plan/generate/draw.h"
 #include "sim/report/html/page.h"
 #include "sim/trace/event.h"
@@ -90,7 +91,9 @@ int main(int argc, char** argv) {
     return 2;
   }
   const std::string folder = argv[1];
-  const Plan plan = lockstep::sim::DrawBenchmarkPlan(1, /*operations_per_second=*/20);
+  Plan plan = lockstep::sim::DrawBenchmarkPlan(1, /*operations_per_second=*/20);
+  // So that all nodes end with the same log.
+  std::erase_if(plan.faults, [](const auto& fault) { return RowOf(fault.kind).damages_files; });
   std::vector<story::Event> events = Told(plan);
   Write(folder + "/healthy.html", plan, events);
 

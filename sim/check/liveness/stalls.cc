@@ -285,6 +285,9 @@ class LostWriteChecker : public Checker {
     }
   }
   void ConnectionRefused(const SimNode& node, NodeId) override { since_ = RaftOf(node).now(); }
+  // Time that passes at once gives a write that was not sent yet no chance to time out.
+  void ClockChanged(const SimNode&) override { leadership_ = {}; }
+  void Resumed(const SimNode&) override { leadership_ = {}; }
 
   void Rested(const SimNode& node) override {
     const raft::Node& raft = RaftOf(node);
@@ -292,7 +295,7 @@ class LostWriteChecker : public Checker {
     // Followers forward from cluster version 4 on.
     if (std::exchange(leadership_, leadership) != leadership ||
         node.replica().machine().rules() < raft::kRulesWithHistory) {
-      since_ = raft.now();
+      since_ = std::max(raft.now(), node.LocalTime());
     }
     if (arrivals_.empty() || raft.leader() == NodeId() || raft.role() == Role::kLeader) {
       return;
@@ -449,7 +452,11 @@ void Checkers::AddStallCheckers() {
   AddToEach<BacklogChecker>();
   AddToEach<StalledLogChecker>();
   AddToEach<WriteTimeoutChecker>();
-  AddToEach<LostWriteChecker>();
+  // In other plans, a follower may hold a write behind its checkpoint, or while it confirms a permission.
+  if (context_.settings.backlog_bytes_max >= Settings().backlog_bytes_max &&
+      context_.settings.auth == 0) {
+    AddToEach<LostWriteChecker>();
+  }
   AddToEach<DeposedWriteChecker>();
   AddToEach<WarningChecker>();
 }
