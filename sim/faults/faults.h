@@ -14,6 +14,7 @@
 
 namespace lockstep::sim {
 
+struct Plan;
 struct Settings;
 struct Strike;
 
