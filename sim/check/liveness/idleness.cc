@@ -9,6 +9,7 @@
 
 #include "sim/check/checker.h"
 #include "sim/machine/rpc_network.h"
+#include "sim/machine/rpc_port.h"
 
 namespace lockstep::sim {
 namespace {
@@ -26,13 +27,16 @@ class SpinChecker : public Checker {
         node.now() > since_ + node.config().raft.election_timeout * 10) {
       since_ = node.now();
       repeats_.clear();
+      const RpcPort* const port =
+          node.machine().world.calls.PortAt(node.addresses().client.ToString());
+      open_calls_ = port == nullptr ? 0 : port->open_calls();
     }
     const auto* const read = std::get_if<Read>(&request.body);
     const bool is_range = read != nullptr && read->range.has_value();
     const std::uint64_t repeats =
         ++repeats_[is_range ? std::pair(read->range->keys.key, read->range->limit) : Range()];
     // All other requests count as equal. Without any frame, a test submits the requests itself.
-    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : backlog_max_)) {
+    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : open_calls_ + backlog_max_)) {
       Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
                         " times while no client sent anything and no entry was applied");
     }
@@ -53,8 +57,9 @@ class SpinChecker : public Checker {
 
   std::pair<std::uint64_t, Index> causes_;
   SimTime since_;
+  std::uint64_t open_calls_ = 0;            // then; their requests may leave the queue together
   std::optional<std::uint64_t> paused_at_;  // the number of frames then
-  std::uint64_t backlog_max_ = 0;  // the frames sent during its pauses, which arrive together
+  std::uint64_t backlog_max_ = 0;           // estimates the frames that its pauses have delayed
   std::map<Range, std::uint64_t> repeats_;
 };
 
