@@ -24,6 +24,8 @@ Checkers::Checkers(const CheckContext& context, Judge& judge) : context_(context
   AddConfigurationCheckers();
   AddMemberChangeCheckers();
   AddStallCheckers();
+  AddWriteCheckers();
+  AddOutageCheckers();
   AddResourceCheckers();
   AddIdlenessCheckers();
 }

@@ -86,6 +86,8 @@ class Checkers {
   void AddConfigurationCheckers();
   void AddMemberChangeCheckers();
   void AddStallCheckers();
+  void AddWriteCheckers();
+  void AddOutageCheckers();
   void AddResourceCheckers();
   void AddIdlenessCheckers();
 

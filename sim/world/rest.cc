@@ -32,15 +32,8 @@ void World::CheckAtRest() {
 
 // Every user has finished, and all connections have had the time to end.
 void World::CheckServicesAtRest() {
-  // A write outlives its client until its forwarding times out.
-  const SimTime limit =
-      now() + SettlingBound() + Microseconds(plan_.settings.disk_stall_timeout_us);
+  const SimTime limit = now() + SettlingBound();
   for (const std::unique_ptr<SimNode>& node : nodes_) {
-    // Outside the cluster, a write without a deadline waits for a leader for ever.
-    if (plan_.settings.reads_wait == 2 &&
-        (node->is_another() || judge_.committed_membership().Find(node->id()) == nullptr)) {
-      continue;
-    }
     while (node->running() && !node->services().Leftovers().empty()) {
       if (now() > limit) {
         throw Violation("resource-bounds", "the services of node " +

@@ -130,16 +130,12 @@ TEST_F(RequestSchedulerTest, AMembershipChangeWaitsInsteadOfBeingRefused) {
   EXPECT_EQ(StartWaiting(), Clients{5});
 }
 
-TEST_F(RequestSchedulerTest, CancelsAbandonedReadsAndStuckRequests) {
+TEST_F(RequestSchedulerTest, CancelsStuckRequests) {
   using Ids = std::vector<RequestId>;
-  CancelToken token;
-  std::shared_ptr<void> client = token.Attach();
   const Instant start = Instant() + Seconds(100);
   for (const RequestBody& body : {Get(), Write()}) {
-    Dispatcher::ClientRequest request{.body = body,
-                                      .deadline = Instant::Never(),
-                                      .cancellation = token,
-                                      .stuck_timeout = Seconds(7)};
+    Dispatcher::ClientRequest request{
+        .body = body, .deadline = Instant::Never(), .stuck_timeout = Seconds(7)};
     started_.push_back(scheduler().Start(request, start));
   }
   const auto canceled = [&](Duration after, bool is_stuck) {
@@ -148,9 +144,25 @@ TEST_F(RequestSchedulerTest, CancelsAbandonedReadsAndStuckRequests) {
   EXPECT_EQ(canceled(Seconds(5), true), Ids());
   EXPECT_EQ(canceled(Seconds(60), false), Ids());
   EXPECT_EQ(canceled(Seconds(61), true), Ids()) << "stuck for 6 s in total";
-  client.reset();
-  EXPECT_EQ(canceled(Seconds(61), true), Ids{started_[0].id});
   EXPECT_EQ(canceled(Seconds(62), true), (Ids{started_[0].id, started_[1].id}));
+}
+
+TEST_F(RequestSchedulerTest, CancelsAnAbandonedWriteOnlyIfItMayBeStuck) {
+  using Ids = std::vector<RequestId>;
+  CancelToken token;
+  std::shared_ptr<void> client = token.Attach();
+  for (const RequestBody& body : {Get(), Write()}) {
+    Dispatcher::ClientRequest request{
+        .body = body, .deadline = Instant::Never(), .cancellation = token};
+    started_.push_back(scheduler().Start(request, Instant()));
+  }
+  const auto canceled = [&](bool is_stuck) {
+    return scheduler().FindCanceled(Instant(), [is_stuck](RequestId) { return is_stuck; });
+  };
+  EXPECT_EQ(canceled(true), Ids());
+  client.reset();
+  EXPECT_EQ(canceled(false), Ids{started_[0].id});
+  EXPECT_EQ(canceled(true), (Ids{started_[0].id, started_[1].id}));
 }
 
 TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndStopNobody) {

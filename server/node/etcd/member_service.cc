@@ -51,7 +51,8 @@ void Encode(const ServiceContext& node, const Membership& membership,
   for (const auto& [id, member] : membership.members) {
     pb::Member& added = *out->Add();
     added.set_id(id.value);
-    added.add_peerurls(UrlOf(node.directory->PeerAddressOf(id), node.settings->peers_use_tls()));
+    added.add_peerurls(
+        UrlOf(node.directory->PeerAddressOf(id, member), node.settings->peers_use_tls()));
     EncodeContact(node, id, member, &added);
     // Who is to be a voter is none of those that somebody has to promote.
     added.set_islearner(member.learner && !member.promote);
@@ -165,7 +166,7 @@ absl::StatusOr<std::string> AddressIn(const ServiceContext& node, const Membersh
     valid.push_back(*parsed);
   }
   for (const auto& [id, member] : members.members) {
-    const std::string taken = node.directory->PeerAddressOf(id);
+    const std::string taken = node.directory->PeerAddressOf(id, member);
     if (id != of && std::any_of(valid.begin(), valid.end(), [&taken](const Url& url) {
           return url.address.ToString() == taken;
         })) {

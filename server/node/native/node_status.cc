@@ -148,7 +148,7 @@ void AddMembers(const ServiceContext& node, const raft::Membership& membership,
     v1::Member& added = *members->Add();
     net::EncodeMember(id, member, &added);
     // The directory also knows what this node's configuration says.
-    added.set_peer_address(node.directory->PeerAddressOf(id));
+    added.set_peer_address(node.directory->PeerAddressOf(id, member));
     added.set_client_address(node.directory->ClientAddressOf(id));
     const auto link = std::find_if(links.begin(), links.end(),
                                    [id = id](const auto& each) { return each.peer == id; });

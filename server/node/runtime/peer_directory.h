@@ -63,6 +63,10 @@ class PeerDirectory {
   std::string ClientAddressOf(NodeId node) const;
   // Where other members are to reach it; empty if that is not known.
   std::string PeerAddressOf(NodeId node) const;
+  // Its address in a given configuration, which need not be the latest. If that has none, as above.
+  std::string PeerAddressOf(NodeId node, const raft::Member& member) const {
+    return member.peer_address.empty() ? PeerAddressOf(node) : member.peer_address;
+  }
 
  private:
   // More than any cluster has: nobody can make this node dial without end.

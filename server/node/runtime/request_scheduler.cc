@@ -134,11 +134,9 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
   total_.response_bytes += cost.response_bytes;
   total_.log_bytes += cost.log_bytes;
   last_id_ = last_id_.Next();
-  const bool is_read = std::holds_alternative<Read>(request.body);
   in_flight_.emplace_hint(
       in_flight_.end(), last_id_,
-      InFlight{std::move(request.done), &lane, cost,
-               is_read ? std::move(request.cancellation) : CancelToken(),
+      InFlight{std::move(request.done), &lane, cost, std::move(request.cancellation),
                request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
                now});
   return {last_id_,         request.deadline,         std::move(request.body),
@@ -215,7 +213,10 @@ std::vector<RequestId> RequestScheduler::FindCanceled(
       request.stuck_at = request.stuck_at + (now - request.sampled_at);
     }
     request.sampled_at = now;
-    if (request.cancellation.is_canceled() || now >= request.stuck_at) {
+    // A write that waits for its turn in the log keeps its share of it: that is the backpressure.
+    const bool is_abandoned =
+        request.cancellation.is_canceled() && (request.cost.log_bytes == 0 || may_be_stuck(id));
+    if (is_abandoned || now >= request.stuck_at) {
       canceled.push_back(id);
     }
   }

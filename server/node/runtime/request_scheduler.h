@@ -45,8 +45,8 @@ class RequestScheduler {
   // The waiting requests whose deadline is not after `now`.
   std::vector<ClientRequest> TakeExpired(Instant now);
   std::vector<ClientRequest> TakeWaitingIf(absl::FunctionRef<bool(const ClientRequest&)> is_taken);
-  // The reads in flight whose clients have left, and the requests that have been stuck for their stuck_timeout in total.
-  // The time since the previous call counts for each request that `may_be_stuck` now.
+  // The requests in flight that have been stuck for their stuck_timeout in total, and those whose clients have left: a
+  // write only if it `may_be_stuck`. The time since the previous call counts for each request that may be stuck now.
   std::vector<RequestId> FindCanceled(Instant now, absl::FunctionRef<bool(RequestId)> may_be_stuck);
 
   struct Finished {
@@ -82,8 +82,8 @@ class RequestScheduler {
     ReplyCallback done;
     Lane* lane = nullptr;
     Cost cost;
-    CancelToken cancellation;  // of a read
-    Instant stuck_at;          // when it times out if it is stuck from `sampled_at` on
+    CancelToken cancellation;
+    Instant stuck_at;  // when it times out if it is stuck from `sampled_at` on
     Instant sampled_at;
   };
 

@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <string>
 #include <utility>
 #include <variant>
@@ -29,24 +28,17 @@ class SpinChecker : public Checker {
       repeats_.clear();
       const RpcPort* const port =
           node.machine().world.calls.PortAt(node.addresses().client.ToString());
-      open_calls_ = port == nullptr ? 0 : port->open_calls();
+      backlog_ = node.driver().admission().requests + (port == nullptr ? 0 : port->open_calls());
     }
     const auto* const read = std::get_if<Read>(&request.body);
     const bool is_range = read != nullptr && read->range.has_value();
     const std::uint64_t repeats =
         ++repeats_[is_range ? std::pair(read->range->keys.key, read->range->limit) : Range()];
     // All other requests count as equal. Without any frame, a test submits the requests itself.
-    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : open_calls_ + backlog_max_)) {
+    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : backlog_)) {
       Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
                         " times while no client sent anything and no entry was applied");
     }
-  }
-
-  void Paused(const SimNode& node) override {
-    paused_at_ = paused_at_.value_or(node.machine().world.calls.frames());  // pauses nest
-  }
-  void Resumed(const SimNode& node) override {
-    backlog_max_ += node.machine().world.calls.frames() - std::exchange(paused_at_, {}).value_or(0);
   }
 
  private:
@@ -57,9 +49,8 @@ class SpinChecker : public Checker {
 
   std::pair<std::uint64_t, Index> causes_;
   SimTime since_;
-  std::uint64_t open_calls_ = 0;            // then; their requests may leave the queue together
-  std::optional<std::uint64_t> paused_at_;  // the number of frames then
-  std::uint64_t backlog_max_ = 0;           // estimates the frames that its pauses have delayed
+  std::uint64_t backlog_ =
+      0;  // open calls and queued requests then, which may be submitted together
   std::map<Range, std::uint64_t> repeats_;
 };
 

@@ -60,9 +60,11 @@ void CheckCovered(const SimNode& node, Index checkpoint, bool is_after_timer) {
     const raft::Progress* const progress = raft.progress(member.first);
     return progress != nullptr && progress->match_index() < (has_view ? checkpoint : base.Next());
   };
+  // The same step may have appended the removal of such a follower after the timer.
   const bool may_keep_more =
-      is_after_timer ? std::ranges::any_of(raft.membership().membership.members, needs_log)
-                     : has_view || raft.role() == Role::kLeader;
+      is_after_timer && raft.membership().index <= raft.commit_index()
+          ? std::ranges::any_of(raft.membership().membership.members, needs_log)
+          : has_view || raft.role() == Role::kLeader;
   if (covered <= config.entries_retained || !may_keep_more) {
     return Bound(node, "log entries that its checkpoint already covers", covered,
                  config.entries_retained);

@@ -209,6 +209,11 @@ void WatchGuardedKeys(User& user, AuthJudge& judge) {
                                  static_cast<std::uint64_t>(event.kv().mod_revision())) {
         made = made.Previous();
       }
+      // The leases that an entry lets expire are revoked before its command is executed.
+      if (made > first && reference.SenderAt(made).found_revision.value >=
+                              static_cast<std::uint64_t>(event.kv().mod_revision())) {
+        made = made.Previous();
+      }
       if (judge.AnySince(made, [&](const PlainAuth& auth) { return !is_denied(auth); })) {
         continue;
       }

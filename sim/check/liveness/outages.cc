@@ -1,0 +1,113 @@
+// A member reports an outage if it has one, and only then.
+
+#include <algorithm>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "server/node/base/event_log.h"
+#include "sim/check/checker.h"
+#include "sim/machine/rpc_network.h"
+#include "sim/machine/rpc_port.h"
+
+namespace lockstep::sim {
+namespace {
+
+// In the liveness phase, a healthy member logs no warning, except about a peer that is not healthy.
+class WarningChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Warns(const SimNode& node, std::string_view event,
+             const std::vector<server::Field>& fields) override {
+    const LivenessPhase& liveness = context_.liveness;
+    const Duration timeout = Microseconds(context_.settings.election_timeout_us);
+    if (!liveness.Covers(node.now() - timeout) || !liveness.IsTarget(node.id())) {
+      return;
+    }
+    std::string text(event);
+    for (const server::Field& field : fields) {
+      if (field.name() == "peer" && !liveness.IsTarget({std::stoull(field.value())})) {
+        return;
+      }
+      absl::StrAppend(&text, " ", field.name(), "=", field.value());
+    }
+    Fail("health-report", node, "is healthy, but logged the warning: ", text);
+  }
+};
+
+// A member that cannot serve logs why, and ends its watches so that their clients move: those that require a leader
+// after three election timeouts without one, and all once its log is stalled.
+class OutageChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override { state_ = {.last_step = RaftOf(node).now()}; }
+  void ClockChanged(const SimNode&) override { state_.leaderless = state_.stalled = {}; }
+  void Resumed(const SimNode& node) override { ClockChanged(node); }
+  void LogWaits(const SimNode&, std::span<const raft::Write>) override { state_.is_writing = true; }
+  void LogStored(const SimNode&, WriteId) override {
+    state_.is_writing = false;
+    state_.stalled = {};
+  }
+  void Warns(const SimNode&, std::string_view event, const std::vector<server::Field>&) override {
+    state_.events.emplace(event);
+  }
+
+  void Rested(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    // The health monitor's interval. A longer step is a fault of the plan, which delays the monitor too.
+    const Duration interval = Microseconds(context_.settings.election_timeout_us / 2);
+    const Duration step =
+        std::min(interval, raft.now() - std::exchange(state_.last_step, raft.now()));
+    state_.leaderless = raft.leader() == NodeId() ? state_.leaderless + step : Duration();
+    state_.stalled =
+        state_.is_writing && raft.role() != Role::kLeader ? state_.stalled + step : Duration();
+    const bool is_stalled = state_.stalled > raft.config().disk_stall_timeout + interval * 5;
+    if (node.is_stopping() ||
+        (!is_stalled && state_.leaderless <= raft.config().election_timeout * 3 + interval * 6)) {
+      return;
+    }
+    const bool lacks_quorum =
+        state_.leaderless > raft.config().election_timeout * 10 + interval * 6;
+    if (is_stalled ? !state_.events.contains("disk-stalled")
+                   : lacks_quorum && !state_.events.contains("no-majority") &&
+                         !state_.events.contains("no-member")) {
+      Fail("health-report", node, "has not logged that it has ",
+           is_stalled ? "a stalled log" : "no leader");
+    }
+    const RpcPort* const port =
+        node.machine().world.calls.PortAt(node.addresses().client.ToString());
+    if (port != nullptr && port->HasWatchStream(/*requires_leader=*/!is_stalled)) {
+      Fail("progress", node, "keeps a watch stream open, but has had ",
+           is_stalled ? "a stalled log" : "no leader", " for ",
+           (is_stalled ? state_.stalled : state_.leaderless).ns / 1'000'000, " ms");
+    }
+  }
+
+ private:
+  struct State {
+    Instant last_step;
+    Duration leaderless = {};
+    Duration stalled = {};
+    bool is_writing = false;
+    std::set<std::string> events = {};  // of its warnings
+  };
+
+  State state_;
+};
+
+}  // namespace
+
+void Checkers::AddOutageCheckers() {
+  if (context_.settings.node_tasks != 0) {
+    AddToEach<OutageChecker>();
+  }
+  AddToEach<WarningChecker>();
+}
+
+}  // namespace lockstep::sim

@@ -1,0 +1,168 @@
+// A write waits while it can still succeed, and no longer.
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+#include <variant>
+
+#include "core/kv/codec.h"
+#include "sim/check/checker.h"
+
+namespace lockstep::sim {
+namespace {
+
+// A write does not time out at a member that is applying committed entries, however long it has waited for its turn.
+class WriteTimeoutChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { state_ = {}; }
+
+  void RequestArrives(const SimNode&, const Request& request) override {
+    if (!std::holds_alternative<Read>(request.body)) {
+      state_.writes.insert(request.id);
+    }
+  }
+  void Answers(const SimNode&, const Reply& reply) override { state_.writes.erase(reply.id); }
+
+  void EffectsTaken(const SimNode& node, const Effects&) override {
+    const Index applied = node.replica().machine().applied_index();
+    if (std::exchange(state_.applied, applied) != applied) {
+      state_.applied_at = state_.last_step;
+    }
+    state_.last_step = RaftOf(node).now();
+    state_.is_progressing =
+        RaftOf(node).leader() != NodeId() && node.replica().is_applying() &&
+        state_.last_step < state_.applied_at + node.config().raft.election_timeout;
+  }
+
+  void RequestCanceled(const SimNode& node, RequestId id) override {
+    if (state_.is_progressing && state_.writes.contains(id)) {
+      Fail("progress", node, "timed out write ", id.value, ", but is applying committed entries");
+    }
+  }
+
+ private:
+  struct State {
+    std::set<RequestId> writes;
+    Index applied;
+    Instant applied_at;  // at the earliest
+    Instant last_step;
+    bool is_progressing = false;
+  };
+
+  State state_;
+};
+
+// A follower that has applied its leader's whole log holds no write for longer than the timeout of forwarding, whatever
+// the write's deadline: either the write or its response was lost.
+class LostWriteChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { arrivals_.clear(); }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    if (request.forwards && std::holds_alternative<kv::Transact>(request.body)) {
+      arrivals_[request.id] = std::max(RaftOf(node).now(), node.LocalTime());
+    }
+  }
+  void Answers(const SimNode&, const Reply& reply) override { arrivals_.erase(reply.id); }
+
+  // A write that the leader has refused may be forwarded again.
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    const auto* const reply = std::get_if<raft::ForwardReply>(&message.body);
+    if (reply != nullptr && reply->refusal != 0) {
+      since_ = RaftOf(node).now();
+    }
+  }
+  void ConnectionRefused(const SimNode& node, NodeId) override { since_ = RaftOf(node).now(); }
+  // Time that passes at once gives a write that was not sent yet no chance to time out.
+  void ClockChanged(const SimNode&) override { leadership_ = {}; }
+  void Resumed(const SimNode&) override { leadership_ = {}; }
+
+  void Rested(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    const std::pair leadership(raft.leader(), raft.current_term());
+    // Followers forward from cluster version 4 on.
+    if (std::exchange(leadership_, leadership) != leadership ||
+        node.replica().machine().rules() < raft::kRulesWithHistory) {
+      since_ = std::max(raft.now(), node.LocalTime());
+    }
+    if (arrivals_.empty() || raft.leader() == NodeId() || raft.role() == Role::kLeader) {
+      return;
+    }
+    const auto& [id, arrival] = *arrivals_.begin();
+    const Duration waited = raft.now() - std::max(arrival, since_);
+    if (waited > ForwardingTimeout(raft.config()) + raft.config().election_timeout &&
+        HasAppliedLogOfLeader(node)) {
+      Fail("progress", node, "has held write ", id.value, " for ", waited.ns / 1'000'000,
+           " ms, although it has applied all entries of its leader");
+    }
+  }
+
+ private:
+  bool HasAppliedLogOfLeader(const SimNode& node) const {
+    const SimNode& leader = *context_.nodes[RaftOf(node).leader().value - 1];
+    return leader.running() && RaftOf(leader).current_term() == RaftOf(node).current_term() &&
+           RaftOf(leader).log().last_index() == node.replica().machine().applied_index();
+  }
+
+  std::map<RequestId, Instant> arrivals_;
+  std::pair<NodeId, Term> leadership_;
+  Instant since_;  // the last reason to forward a write again
+};
+
+// A write that a leader has appended ends once that node has applied an entry of a later term: it is then applied, or
+// can never be committed.
+class DeposedWriteChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode&) override { terms_.clear(); }
+
+  void RequestArrives(const SimNode& node, const Request& request) override {
+    const std::optional<kv::Command> command =
+        RaftOf(node).role() == Role::kLeader ? CommandOf(request) : std::nullopt;
+    payload_ = command ? kv::EncodeCommand(*command, request.credentials) : Bytes();
+    index_ = RaftOf(node).log().last_index().Next();
+  }
+  void RequestHandled(const SimNode& node, RequestId id) override {
+    const raft::Log& log = RaftOf(node).log();
+    if (payload_.size() > 0 && log.last_index() == index_ &&
+        log.At(index_).payload.view() == payload_.view()) {
+      terms_[id] = log.last().term;
+    }
+  }
+  void Answers(const SimNode&, const Reply& reply) override { terms_.erase(reply.id); }
+
+  void Rested(const SimNode& node) override {
+    const Index applied = node.replica().machine().applied_index();
+    if (!terms_.empty() && RaftOf(node).log().TermAt(applied) > terms_.begin()->second) {
+      Fail("progress", node, "still holds write ", terms_.begin()->first.value, " of term ",
+           terms_.begin()->second.value, ", but has applied an entry of a later term");
+    }
+  }
+
+ private:
+  // Of the last request, if it is appended immediately.
+  Bytes payload_;
+  Index index_;
+  std::map<RequestId, Term> terms_;  // of the pending writes that were appended
+};
+
+}  // namespace
+
+void Checkers::AddWriteCheckers() {
+  AddToEach<WriteTimeoutChecker>();
+  // In other plans, a follower may hold a write behind its checkpoint, or while it confirms a permission.
+  if (context_.settings.backlog_bytes_max >= Settings().backlog_bytes_max &&
+      context_.settings.auth == 0) {
+    AddToEach<LostWriteChecker>();
+  }
+  AddToEach<DeposedWriteChecker>();
+}
+
+}  // namespace lockstep::sim
