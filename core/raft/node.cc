@@ -140,6 +140,10 @@ void Node::Advance(Instant now) {
     return;
   }
   if (!MayCampaign()) {
+    // A voter forgets its leader by campaigning. Clients rely on that to move to another member.
+    if (leader() != NodeId()) {
+      BecomeFollower(current_term(), NodeId(), "the leader is silent");
+    }
     KnockAtMembers();
     RestartElectionTimer();
     return;

@@ -51,6 +51,18 @@ TEST_F(LearnerScenario, ItNeverAsksForVotes) {
   }
 }
 
+TEST_F(LearnerScenario, ItForgetsASilentLeader) {
+  cluster_.Isolate(4);
+  EXPECT_EQ(cluster_.node(4).leader(), NodeId{1});
+  cluster_.Run(cluster_.node(4).config().election_timeout * 2);
+  EXPECT_EQ(cluster_.node(4).leader(), NodeId());
+  cluster_.Heal();
+  const Index index = cluster_.Propose(1, "x")->index;
+  cluster_.Run(Seconds(2));
+  EXPECT_EQ(cluster_.node(4).leader(), NodeId{1});
+  EXPECT_EQ(cluster_.node(4).commit_index(), index);
+}
+
 // etcd: LearnerPromotion.
 TEST_F(LearnerScenario, OnceItIsPromotedItsVoteCountsAndItMayLead) {
   ASSERT_EQ(cluster_.Change(1, {.standings = {{{4}, Standing::kVoter}}}), "");

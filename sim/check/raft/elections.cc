@@ -250,11 +250,14 @@ class CampaignChecker : public Checker {
   bool led_ = false;  // before the message
 };
 
-bool MayWait(const raft::Node& raft) {
+bool MayVote(const raft::Node& raft) {
   const NodeId id = raft.config().id;
-  const bool may_vote = raft.membership().membership.IsVoter(id) ||
-                        raft.committed_membership().membership.IsVoter(id);
-  return !may_vote || raft.installing() || !raft.WhyItWaits().empty();
+  return raft.membership().membership.IsVoter(id) ||
+         raft.committed_membership().membership.IsVoter(id);
+}
+
+bool MayWait(const raft::Node& raft) {
+  return !MayVote(raft) || raft.installing() || !raft.WhyItWaits().empty();
 }
 
 bool HoldsData(const raft::Log& log) {
@@ -335,9 +338,41 @@ class ElectionTimerChecker : public Checker {
   State state_;
 };
 
+// A learner never campaigns, but forgets a silent leader as soon as a voter would.
+class SilentLeaderChecker : public Checker {
+ public:
+  using Checker::Checker;
+
+  void Started(const SimNode& node) override { since_ = RaftOf(node).now(); }
+
+  void BeforeInput(const SimNode& node, Instant) override {
+    since_ = MayVote(RaftOf(node)) ? std::max(RaftOf(node).now(), node.LocalTime()) : since_;
+  }
+
+  void MessageHandled(const SimNode& node, const raft::Message& message) override {
+    if (RaftOf(node).leader() == message.from ||
+        std::holds_alternative<raft::RequestVote>(message.body)) {
+      since_ = RaftOf(node).now();
+    }
+  }
+
+  void DidWhatWasDue(const SimNode& node) override {
+    const raft::Node& raft = RaftOf(node);
+    if (raft.role() == Role::kFollower && raft.leader() != NodeId() && !raft.expelled() &&
+        !MayReachBacklog() && raft.now() > since_ + raft.config().election_timeout * 3) {
+      Fail("campaigning", node, "still follows node ", raft.leader(),
+           ", but has not heard from it for three election timeouts");
+    }
+  }
+
+ private:
+  Instant since_;
+};
+
 }  // namespace
 
 void Checkers::AddElectionCheckers() {
+  AddToEach<SilentLeaderChecker>();
   AddToEach<VoteChecker>();
   AddToEach<CampaignChecker>();
   AddToEach<ElectionTimerChecker>();
