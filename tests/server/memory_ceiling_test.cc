@@ -33,6 +33,12 @@ TEST(MemoryCeilingTest, TheSharesFitUnderIt) {
   }
 }
 
+TEST(MemoryCeilingTest, FourCopiesOfAFollowersBacklogFitInAQuarter) {
+  for (const std::uint64_t ceiling : {256 * kMiB, 1024 * kMiB, 65'536 * kMiB}) {
+    EXPECT_LE(4 * (2 * WithCeiling(ceiling).core.backlog_bytes_max), ceiling / 4);
+  }
+}
+
 TEST(MemoryCeilingTest, RaisesNoDefaultAndLowersNoSetting) {
   EXPECT_EQ(WithCeiling(65'536 * kMiB).core.cache_bytes, ReplicaConfig().cache_bytes);
   EXPECT_EQ(WithCeiling(128 * kMiB).core.cache_bytes, 8 * kMiB);
