@@ -98,21 +98,22 @@ void MultiStepCall::Ask(RequestBody body, Next next, Next if_left) {
 }
 
 void MultiStepCall::AskToRead(Read read, Next next) {
-  // A replica lets each of them wait for a leader, so that there are few.
+  // A replica lets each of them wait for a leader, so that there are few. With a stalled disk, it does not.
   constexpr int kRepeatsMax = 100;
   RequestBody body = read;
-  Try(std::move(body), [this, read = std::move(read),
-                        next = std::move(next)](const ReplyResult& reply) {
-    const auto* const refusal = std::get_if<Refusal>(&reply);
-    if (refusal != nullptr && refusal->kind == RefusalKind::kNotLeader && repeats_ < kRepeatsMax) {
-      ++repeats_;
-      AskToRead(read, next);
-    } else if (const std::optional<absl::Status> error = ErrorOf(reply)) {
-      Fail(*error);
-    } else {
-      next(reply);
-    }
-  });
+  Try(std::move(body),
+      [this, read = std::move(read), next = std::move(next)](const ReplyResult& reply) {
+        const auto* const refusal = std::get_if<Refusal>(&reply);
+        if (refusal != nullptr && refusal->kind == RefusalKind::kNotLeader &&
+            !refusal->is_disk_stalled && repeats_ < kRepeatsMax) {
+          ++repeats_;
+          AskToRead(read, next);
+        } else if (const std::optional<absl::Status> error = ErrorOf(reply)) {
+          Fail(*error);
+        } else {
+          next(reply);
+        }
+      });
 }
 
 void MultiStepCall::Try(RequestBody body, Next next, Next if_left) {
