@@ -35,6 +35,9 @@ class Process final : public net::Environment {
   std::unique_ptr<net::Monitor> NewMonitor() override;
   std::unique_ptr<net::Task> Spawn(const char* name, std::function<void()> function) override;
 
+  // Now() stands still at this reading after the clock has stepped back.
+  Instant latest_reading() const { return latest_; }
+
   // What UnixTime() shows beyond the true time.
   Duration wall_clock_error;
 

@@ -43,6 +43,8 @@ class SalvageDrill : public DrillMachine {
     const bool is_in_value = FlipBit();
     const std::string corrupt = disk().Content(state_path_);
     const absl::Status without_flag = server::PlanRecovery(files(), options_).status();
+    // Otherwise an interruption may bring back a write-ahead log that has an intact copy of the page.
+    CutPower(CrashMode::kKeepAll);
     options_.salvage = true;
     if (const absl::Status status = Recover(); !status.ok()) {
       if ((is_in_value && options_.state_machine == nullptr) || without_flag.ok() ||

@@ -153,6 +153,7 @@ class Machine {
   // Counts the processes that have ended.
   std::uint32_t life() const { return life_; }
   Process& process() { return *process_; }
+  const Process& process() const { return *process_; }
   SimLauncher& launcher() { return *launcher_; }
   NodeServices& services() { return *services_; }
   const NodeServices& services() const { return *services_; }

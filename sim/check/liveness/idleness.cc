@@ -1,5 +1,6 @@
 // A node does no work that nobody has asked for.
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -22,8 +23,7 @@ class SpinChecker : public Checker {
   void RequestArrives(const SimNode& node, const Request& request) override {
     const std::pair causes(node.machine().world.calls.frames(),
                            node.replica().machine().applied_index());
-    if (std::exchange(causes_, causes) != causes ||
-        node.now() > since_ + node.config().raft.election_timeout * 10) {
+    if (std::exchange(causes_, causes) != causes || node.now() > since_ + Window(node)) {
       since_ = node.now();
       repeats_.clear();
       const RpcPort* const port =
@@ -47,10 +47,16 @@ class SpinChecker : public Checker {
   // A stalled client has up to 24 equal lists in flight, and each may read its keys three times.
   static constexpr std::uint64_t kRepeatsMax = 150;
 
+  // Timers repeat some requests: a backup that is due looks for a quorum eight times in each interval.
+  Duration Window(const SimNode& node) const {
+    const Duration timeout = node.config().raft.election_timeout;
+    const Duration backups = Microseconds(context_.settings.backup_interval_us);
+    return (backups == Duration() ? timeout : std::min(timeout, backups)) * 10;
+  }
+
   std::pair<std::uint64_t, Index> causes_;
   SimTime since_;
-  std::uint64_t backlog_ =
-      0;  // open calls and queued requests then, which may be submitted together
+  std::uint64_t backlog_ = 0;  // open calls and queued requests then: they may start together
   std::map<Range, std::uint64_t> repeats_;
 };
 

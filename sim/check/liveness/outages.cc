@@ -59,6 +59,9 @@ class OutageChecker : public Checker {
   }
 
   void Rested(const SimNode& node) override {
+    if (node.LocalTime() < node.machine().process().latest_reading()) {
+      ClockChanged(node);  // perhaps before the replica started
+    }
     const raft::Node& raft = RaftOf(node);
     // The health monitor's interval. A longer step is a fault of the plan, which delays the monitor too.
     const Duration interval = Microseconds(context_.settings.election_timeout_us / 2);

@@ -373,9 +373,12 @@ void Import(User& user) {
     if (source.IsHealthy(source_starts)) {
       const bool is_refused =
           !options.overwrite && absl::StrContains(result.error->text, "--overwrite");
+      // With so little history, each write to the source may compact the revision that is being compared.
+      const bool is_outpaced = user.settings().history_bytes != 0 &&
+                               absl::StrContains(result.error->text, "still differ");
       target.CheckProgress(target_starts, result.error, "an import",
                            {.gives_up = console.request() != ScriptedConsole::Request::kNone,
-                            .may_be_invalid = is_refused});
+                            .may_be_invalid = is_refused || is_outpaced});
     }
   }
   target.Shutdown();

@@ -84,7 +84,9 @@ class WatchStream {
       if (pb::WatchResponse response; User::Read(
               *stream_, std::min(end, user_.process.Now() + user_.election_timeout()), &response)) {
         Check(response);
-        user_.process.Sleep(pause);
+        // Beside a stalled client, a slow one can exhaust a tiny budget for large events, and delay the others.
+        user_.process.Sleep(user_.has_faults() || user_.settings().own_limits < 2 ? pause
+                                                                                  : Duration());
       }
       SendSomething();
     }
