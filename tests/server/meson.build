@@ -30,7 +30,7 @@ if with_grpc
     'server' : ['bootstrap_protocol_test.cc', 'config_test.cc', 'ctl_commands_test.cc', 'ctl_options_test.cc',
       'doctor_test.cc', 'etcd_codec_test.cc', 'etcd_program_test.cc', 'health_pages_test.cc',
       'inconsistency_test.cc', 'join_test.cc', 'memory_ceiling_test.cc', 'lapsed_settings_test.cc', 'listener_test.cc', 'log_test.cc',
-      'node_test.cc', 'node_transport_test.cc',
+      'node_test.cc', 'node_transport_test.cc', 'page_renderer_test.cc',
       'peers/directory_test.cc', 'transaction_text_test.cc', 'trouble_test.cc'],
     'recover' : ['recover_test.cc'],
     'etcd files' : ['bolt_test.cc', 'restore_test.cc'],

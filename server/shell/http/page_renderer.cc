@@ -21,24 +21,35 @@ std::chrono::nanoseconds ThreadCpuTime() {
 
 std::string_view PathOf(std::string_view target) { return target.substr(0, target.find('?')); }
 
+// Whether the page needs a linearizable read.
+bool MayWait(std::string_view target) {
+  return target.starts_with("/readyz") ||
+         (PathOf(target) == "/health" &&
+          target.find("serializable=true") == std::string_view::npos);
+}
+
 }  // namespace
 
 PageRenderer::PageRenderer(Pages pages, std::function<void(std::uint64_t)> wake)
-    : pages_(std::move(pages)), wake_(std::move(wake)), thread_([this] { Loop(); }) {}
+    : pages_(std::move(pages)),
+      wake_(std::move(wake)),
+      waiting_thread_([this] { Loop(/*may_wait=*/true); }),
+      prompt_thread_([this] { Loop(/*may_wait=*/false); }) {}
 
 PageRenderer::~PageRenderer() {
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     stopping_ = true;
   }
-  changed_.notify_one();
-  thread_.join();
+  changed_.notify_all();
+  waiting_thread_.join();
+  prompt_thread_.join();
 }
 
 void PageRenderer::Submit(std::uint64_t id, std::string target) {
   const std::lock_guard<std::mutex> lock(mutex_);
   requests_.emplace(id, Request{.target = std::move(target)});
-  changed_.notify_one();
+  changed_.notify_all();
 }
 
 std::shared_ptr<const Page> PageRenderer::Find(std::uint64_t id) {
@@ -51,27 +62,28 @@ void PageRenderer::Remove(std::uint64_t id) {
   requests_.erase(id);
 }
 
-const PageRenderer::Request* PageRenderer::Next(const std::string& last) const {
+const PageRenderer::Request* PageRenderer::Next(const std::string& last, bool may_wait) const {
   const auto turn = [last = PathOf(last)](const Request& request) {
     const std::string_view path = PathOf(request.target);
     return std::pair(path <= last, path);
   };
   const Request* next = nullptr;
   for (const auto& [id, request] : requests_) {
-    if (!request.is_started && (next == nullptr || turn(request) < turn(*next))) {
+    if (!request.is_started && MayWait(request.target) == may_wait &&
+        (next == nullptr || turn(request) < turn(*next))) {
       next = &request;
     }
   }
   return next;
 }
 
-void PageRenderer::Loop() {
+void PageRenderer::Loop(bool may_wait) {
   pthread_setname_np(pthread_self(), "pages-render");
   std::string target;
   std::unique_lock<std::mutex> lock(mutex_);
   while (!stopping_) {
     const std::chrono::nanoseconds began = ThreadCpuTime();
-    const Request* const next = Next(target);
+    const Request* const next = Next(target, may_wait);
     if (next == nullptr) {
       changed_.wait(lock);
       continue;
@@ -85,7 +97,7 @@ void PageRenderer::Loop() {
         pages_(target).value_or(Page{"text/plain", "not found\n", 404}));
     lock.lock();
     for (auto& [id, request] : requests_) {
-      if (request.is_started && request.page == nullptr) {
+      if (request.is_started && request.target == target && request.page == nullptr) {
         request.page = page;
         wake_(id);
       }

@@ -1,5 +1,5 @@
-// Renders pages on a thread of its own, since a health check may wait for the cluster. Anybody may request
-// them, so rendering takes at most a quarter of a core.
+// Renders pages on two threads: one for the health checks that may wait for the cluster, and one for liveness
+// probes, metrics and all others. Anybody may request them, so each thread takes at most a quarter of a core.
 
 #ifndef LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
 #define LOCKSTEP_SERVER_SHELL_HTTP_PAGE_RENDERER_H_
@@ -41,9 +41,10 @@ class PageRenderer {
     std::shared_ptr<const Page> page = nullptr;
   };
 
-  void Loop();
-  // Returns the oldest waiting request for the path whose turn is after `last`, or null. REQUIRES: mutex_ is held.
-  const Request* Next(const std::string& last) const;
+  void Loop(bool may_wait);
+  // Returns a thread's oldest waiting request for the path whose turn is after `last`, or null.
+  // REQUIRES: mutex_ is held.
+  const Request* Next(const std::string& last, bool may_wait) const;
 
   const Pages pages_;
   const std::function<void(std::uint64_t)> wake_;
@@ -51,7 +52,8 @@ class PageRenderer {
   std::condition_variable changed_;
   std::map<std::uint64_t, Request> requests_;  // guarded by mutex_
   bool stopping_ = false;                      // guarded by mutex_
-  std::thread thread_;
+  std::thread waiting_thread_;
+  std::thread prompt_thread_;
 };
 
 }  // namespace lockstep::server
