@@ -201,7 +201,9 @@ void RpcPort::Cancel(std::uint64_t id) { calls_.erase(id); }
 bool RpcPort::HasWatchStream(bool requires_leader) const {
   return std::ranges::any_of(calls_, [requires_leader](const auto& each) {
     const ServerCall& call = *each.second;
-    return !call.finished() && call.method->first == "/etcdserverpb.Watch/Watch" &&
+    return !call.finished() &&
+           (call.method->first == "/etcdserverpb.Watch/Watch" ||
+            call.method->first == "/etcdserverpb.Lease/LeaseKeepAlive") &&
            (!requires_leader || call.Header("hasleader") == "true");
   });
 }

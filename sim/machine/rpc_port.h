@@ -42,7 +42,7 @@ class RpcPort final : public server::rpc::CallReturn {
   NodeId machine() const { return options_.machine; }
   const server::rpc::Methods& methods() const { return options_.methods; }
   std::size_t open_calls() const { return calls_.size(); }
-  // Whether a watch stream is open; with `requires_leader`, one that has that header.
+  // Whether a watch or keep-alive stream is open; with `requires_leader`, one that has that header.
   bool HasWatchStream(bool requires_leader) const;
   // The Range calls that a service still works on although their clients have left.
   std::set<std::uint64_t> AbandonedReads() const;

@@ -79,8 +79,10 @@ void LeaderGuard::Guard(rpc::Methods* methods) {
       continue;
     }
     // Not the calls that only write: one that is in flight may still take effect, and must not look refused.
+    // A renewal that does so is harmless, and its lease would expire before it times out.
     const bool needs_entries = path.ends_with("/Watch") || path.ends_with("/Lock") ||
-                               path.ends_with("/Campaign") || path.ends_with("/Observe");
+                               path.ends_with("/Campaign") || path.ends_with("/Observe") ||
+                               path.ends_with("/LeaseKeepAlive");
     method.open = [this, needs_entries, open = std::move(method.open)](
                       rpc::Client* client) -> std::unique_ptr<rpc::Exchange> {
       const Guarded::Needs needs{.leader = client->Header("hasleader") == "true",

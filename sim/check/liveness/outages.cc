@@ -86,7 +86,7 @@ class OutageChecker : public Checker {
     const RpcPort* const port =
         node.machine().world.calls.PortAt(node.addresses().client.ToString());
     if (port != nullptr && port->HasWatchStream(/*requires_leader=*/!is_stalled)) {
-      Fail("progress", node, "keeps a watch stream open, but has had ",
+      Fail("progress", node, "keeps a watch or keep-alive stream open, but has had ",
            is_stalled ? "a stalled log" : "no leader", " for ",
            (is_stalled ? state_.stalled : state_.leaderless).ns / 1'000'000, " ms");
     }
