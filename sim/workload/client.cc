@@ -463,9 +463,14 @@ void Clients::CheckProgress(const Client& client, const Task& task,
       settings().tiny_thresholds >=
           (task.record.has_value() ? 2 : 1) ||  // a range may need a page for each key
       std::cmp_less(settings().pending_requests_max, kCoreDefaults.limits.pending_requests_max);
+  // A script may queue a hundred entries at once.
+  const bool replicates_singly =
+      settings().appends_in_flight_max == 1 &&
+      (settings().append_entries_max == 1 || settings().append_bytes_max == 1);
   // Less than a heartbeat interval in most plans, so that a wait for any timer is noticed.
-  const Duration bound =
-      has_tiny_limits ? timeout * 2 : std::max(timeout / 5, Network::kPerfectDelayMax * 40);
+  const Duration bound = has_tiny_limits || replicates_singly
+                             ? timeout * 2
+                             : std::max(timeout / 5, Network::kPerfectDelayMax * 40);
   if (!world_.liveness.Covers(task.begun) || (failed == nullptr && now() <= task.begun + bound)) {
     return;
   }

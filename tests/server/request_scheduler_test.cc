@@ -139,7 +139,8 @@ TEST_F(RequestSchedulerTest, CancelsStuckRequests) {
     started_.push_back(scheduler().Start(request, start));
   }
   const auto canceled = [&](Duration after, bool is_stuck) {
-    return scheduler().FindCanceled(start + after, [is_stuck](RequestId) { return is_stuck; });
+    return scheduler().FindCanceled(start + after, std::nullopt,
+                                    [is_stuck](RequestId) { return is_stuck; });
   };
   EXPECT_EQ(canceled(Seconds(5), true), Ids());
   EXPECT_EQ(canceled(Seconds(60), false), Ids());
@@ -147,22 +148,24 @@ TEST_F(RequestSchedulerTest, CancelsStuckRequests) {
   EXPECT_EQ(canceled(Seconds(62), true), (Ids{started_[0].id, started_[1].id}));
 }
 
-TEST_F(RequestSchedulerTest, CancelsAnAbandonedWriteOnlyIfItMayBeStuck) {
+TEST_F(RequestSchedulerTest, CancelsAnAbandonedWriteOnlyOnceItIsLost) {
   using Ids = std::vector<RequestId>;
   CancelToken token;
   std::shared_ptr<void> client = token.Attach();
-  for (const RequestBody& body : {Get(), Write()}) {
+  for (const RequestBody& body : {Get(), Write(), RequestBody(raft::MembershipChange())}) {
     Dispatcher::ClientRequest request{
         .body = body, .deadline = Instant::Never(), .cancellation = token};
     started_.push_back(scheduler().Start(request, Instant()));
   }
-  const auto canceled = [&](bool is_stuck) {
-    return scheduler().FindCanceled(Instant(), [is_stuck](RequestId) { return is_stuck; });
+  const auto canceled = [&](std::optional<Duration> lost_after) {
+    return scheduler().FindCanceled(Instant() + Seconds(2), lost_after,
+                                    [](RequestId) { return true; });
   };
-  EXPECT_EQ(canceled(true), Ids());
+  EXPECT_EQ(canceled(Duration()), Ids());
   client.reset();
-  EXPECT_EQ(canceled(false), Ids{started_[0].id});
-  EXPECT_EQ(canceled(true), (Ids{started_[0].id, started_[1].id}));
+  EXPECT_EQ(canceled(std::nullopt), Ids{started_[0].id});
+  EXPECT_EQ(canceled(Seconds(3)), Ids{started_[0].id});
+  EXPECT_EQ(canceled(Seconds(2)), (Ids{started_[0].id, started_[1].id, started_[2].id}));
 }
 
 TEST_F(RequestSchedulerTest, StalledClientsAreBoundedAndStopNobody) {

@@ -45,6 +45,20 @@ std::size_t PayloadBytes(const ReplyResult& answer) {
   return bytes;
 }
 
+// How long a write in flight takes to be neither in the leader's log nor on its way there; nullopt if that is not
+// known. A follower forgets a silent leader within two election timeouts.
+std::optional<Duration> WritesAreLostAfter(const Replica& replica) {
+  const raft::Node& node = replica.node();
+  if (node.leader() == NodeId()) {
+    return Duration();
+  }
+  if (node.role() == raft::Role::kLeader ||
+      replica.machine().applied_index() < node.log().last_index()) {
+    return std::nullopt;
+  }
+  return node.config().election_timeout * 2;
+}
+
 }  // namespace
 
 Dispatcher::Dispatcher(const AdmissionLimits& limits, net::Environment* environment)
@@ -254,7 +268,8 @@ std::vector<RequestId> Dispatcher::TakeCanceled(const Replica& replica, Instant 
            Refusal{.kind = RefusalKind::kNotLeader, .leader = {}, .text = "there is no leader"});
     }
   }
-  return scheduler_->FindCanceled(now, [&replica](RequestId id) { return replica.MayBeStuck(id); });
+  return scheduler_->FindCanceled(now, WritesAreLostAfter(replica),
+                                  [&replica](RequestId id) { return replica.MayBeStuck(id); });
 }
 
 bool Dispatcher::has_waiting_requests() const { return scheduler_->has_waiting(); }

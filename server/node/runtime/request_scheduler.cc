@@ -136,7 +136,8 @@ Request RequestScheduler::Start(ClientRequest& request, Instant now) {
   last_id_ = last_id_.Next();
   in_flight_.emplace_hint(
       in_flight_.end(), last_id_,
-      InFlight{std::move(request.done), &lane, cost, std::move(request.cancellation),
+      InFlight{std::move(request.done), &lane, cost, std::holds_alternative<Read>(request.body),
+               now, std::move(request.cancellation),
                request.stuck_timeout == Duration() ? Instant::Never() : now + request.stuck_timeout,
                now});
   return {last_id_,         request.deadline,         std::move(request.body),
@@ -206,16 +207,18 @@ std::vector<RequestScheduler::ClientRequest> RequestScheduler::TakeWaitingIf(
 }
 
 std::vector<RequestId> RequestScheduler::FindCanceled(
-    Instant now, absl::FunctionRef<bool(RequestId)> may_be_stuck) {
+    Instant now, std::optional<Duration> lost_after,
+    absl::FunctionRef<bool(RequestId)> may_be_stuck) {
   std::vector<RequestId> canceled;
   for (auto& [id, request] : in_flight_) {
     if (request.stuck_at != Instant::Never() && !may_be_stuck(id)) {
       request.stuck_at = request.stuck_at + (now - request.sampled_at);
     }
     request.sampled_at = now;
-    // A write that waits for its turn in the log keeps its share of it: that is the backpressure.
+    // A write keeps its share of the log while its bytes may be there or on their way: that is the backpressure.
     const bool is_abandoned =
-        request.cancellation.is_canceled() && (request.cost.log_bytes == 0 || may_be_stuck(id));
+        request.cancellation.is_canceled() &&
+        (request.is_read || (lost_after.has_value() && now >= request.started + *lost_after));
     if (is_abandoned || now >= request.stuck_at) {
       canceled.push_back(id);
     }

@@ -46,8 +46,10 @@ class RequestScheduler {
   std::vector<ClientRequest> TakeExpired(Instant now);
   std::vector<ClientRequest> TakeWaitingIf(absl::FunctionRef<bool(const ClientRequest&)> is_taken);
   // The requests in flight that have been stuck for their stuck_timeout in total, and those whose clients have left: a
-  // write only if it `may_be_stuck`. The time since the previous call counts for each request that may be stuck now.
-  std::vector<RequestId> FindCanceled(Instant now, absl::FunctionRef<bool(RequestId)> may_be_stuck);
+  // write only `lost_after` its start, if that is set. The time since the previous call counts for each request that
+  // `may_be_stuck` now.
+  std::vector<RequestId> FindCanceled(Instant now, std::optional<Duration> lost_after,
+                                      absl::FunctionRef<bool(RequestId)> may_be_stuck);
 
   struct Finished {
     ReplyCallback done;
@@ -82,6 +84,8 @@ class RequestScheduler {
     ReplyCallback done;
     Lane* lane = nullptr;
     Cost cost;
+    bool is_read = false;
+    Instant started;
     CancelToken cancellation;
     Instant stuck_at;  // when it times out if it is stuck from `sampled_at` on
     Instant sampled_at;

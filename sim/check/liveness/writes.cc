@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 #include <optional>
-#include <set>
 #include <utility>
 #include <variant>
 
@@ -14,15 +13,17 @@ namespace lockstep::sim {
 namespace {
 
 // A write does not time out at a member that is applying committed entries, however long it has waited for its turn.
+// Nor does it give up its share of the log as soon as its client leaves.
 class WriteTimeoutChecker : public Checker {
  public:
   using Checker::Checker;
 
   void Started(const SimNode&) override { state_ = {}; }
+  void ClockChanged(const SimNode&) override { state_.has_changed_clock = true; }
 
-  void RequestArrives(const SimNode&, const Request& request) override {
+  void RequestArrives(const SimNode& node, const Request& request) override {
     if (!std::holds_alternative<Read>(request.body)) {
-      state_.writes.insert(request.id);
+      state_.writes[request.id] = node.LocalTime();
     }
   }
   void Answers(const SimNode&, const Reply& reply) override { state_.writes.erase(reply.id); }
@@ -39,18 +40,29 @@ class WriteTimeoutChecker : public Checker {
   }
 
   void RequestCanceled(const SimNode& node, RequestId id) override {
-    if (state_.is_progressing && state_.writes.contains(id)) {
+    const auto write = state_.writes.find(id);
+    if (write == state_.writes.end()) {
+      return;
+    }
+    if (state_.is_progressing) {
       Fail("progress", node, "timed out write ", id.value, ", but is applying committed entries");
+    }
+    // Otherwise clients that leave could fill the leader's log, and others would be refused.
+    if (RaftOf(node).leader() != NodeId() && !state_.has_changed_clock &&
+        node.LocalTime() < write->second + node.config().raft.election_timeout) {
+      Fail("resource-bounds", node, "released write ", id.value,
+           ", which may be on its way to the log");
     }
   }
 
  private:
   struct State {
-    std::set<RequestId> writes;
+    std::map<RequestId, Instant> writes;  // and their arrivals
     Index applied;
     Instant applied_at;  // at the earliest
     Instant last_step;
     bool is_progressing = false;
+    bool has_changed_clock = false;
   };
 
   State state_;
