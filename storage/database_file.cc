@@ -312,12 +312,17 @@ absl::Status SwitchToWal(const Connection& connection) {
 }  // namespace
 
 absl::Status CheckTree(const Connection& connection) {
-  LOCKSTEP_ASSIGN_OR_RETURN(const std::string answer,
-                            connection.QueryText("PRAGMA quick_check(1)"));
-  if (answer != "ok") {
-    return absl::DataLossError(absl::StrFormat("%s: corrupt: %s", connection.path(), answer));
+  constexpr char kCheck[] = "PRAGMA quick_check(1)";
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string finding, connection.QueryText(kCheck));
+  if (finding == "ok") {
+    return absl::OkStatus();
   }
-  return absl::OkStatus();
+  // SQLite reports a failed read as a finding, not always with its code. Only one that repeats is corruption.
+  LOCKSTEP_ASSIGN_OR_RETURN(const std::string repeated, connection.QueryText(kCheck));
+  return repeated == finding
+             ? absl::DataLossError(absl::StrFormat("%s: corrupt: %s", connection.path(), finding))
+             : absl::InternalError(
+                   absl::StrFormat("%s: read error: %s", connection.path(), finding));
 }
 
 absl::StatusOr<bool> HasContent(const std::string& path, const std::string& vfs) {
