@@ -374,8 +374,9 @@ void Import(User& user) {
       const bool is_refused =
           !options.overwrite && absl::StrContains(result.error->text, "--overwrite");
       // With so little history, each write to the source may compact the revision that is being compared.
-      const bool is_outpaced = user.settings().history_bytes != 0 &&
-                               absl::StrContains(result.error->text, "still differ");
+      const bool is_outpaced =
+          (user.settings().history_bytes != 0 || user.settings().data_bytes_max != 0) &&
+          absl::StrContains(result.error->text, "still differ");
       target.CheckProgress(target_starts, result.error, "an import",
                            {.gives_up = console.request() != ScriptedConsole::Request::kNone,
                             .may_be_invalid = is_refused || is_outpaced});
