@@ -82,6 +82,13 @@ def a_follower_with_a_stalled_log_sends_its_clients_away(programs):
                 assert json.loads(watch.readline())['result']['created']
                 for number in range(40):
                     put(nodes, leader, f'other{number}')
+                # It is in flight when the stall is detected, and must not wait for its own timeout.
+                try:
+                    with post(nodes, 1, 'lease/keepalive', {'ID': 7}) as response:
+                        refusal = response.read()
+                except urllib.error.HTTPError as error:
+                    refusal = error.read()
+                assert b'disk is stalled' in refusal, refusal
                 assert 'disk is stalled' in watch.readline().decode()
             for path in ('kv/range', 'kv/put'):
                 try:
