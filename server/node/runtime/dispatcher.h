@@ -96,7 +96,7 @@ class Dispatcher {
     std::uint64_t client = 1;  // ClientOf(); the node itself is one client
     // Its sender has flow control, which holds back further requests while this one waits.
     bool is_paced = false;
-    // Once its client has left, a queued request is dropped, a read is stopped, and a stuck write is no longer awaited.
+    // Once its client has left, a queued request is dropped, a read is stopped, and a lost write is no longer awaited.
     CancelToken cancellation = {};
     // Unless this is 0, the request fails before its deadline if it is stuck for this long, so that its client tries
     // another member: in the queue of a member without a leader, or as Replica::MayBeStuck() says.
