@@ -4,6 +4,7 @@
 #ifndef LOCKSTEP_SIM_CHECK_CHECKER_H_
 #define LOCKSTEP_SIM_CHECK_CHECKER_H_
 
+#include <cstddef>
 #include <memory>
 #include <vector>
 
@@ -20,6 +21,7 @@ namespace lockstep::sim {
 
 struct CheckContext {
   const Settings& settings;
+  std::size_t planned_operations;
   const Judge& judge;
   const Quiet& quiet;
   const LivenessPhase& liveness;

@@ -74,7 +74,8 @@ World::World(const Plan& plan, Trace& trace)
         Surroundings{scheduler_, network_, trace_, probes_, quiet_, calls_},
         std::vector<NodeListener*>{&story_, &identities_}));
   }
-  checkers_.emplace(CheckContext{plan.settings, judge_, quiet_, liveness_, probes_, nodes_},
+  checkers_.emplace(CheckContext{plan.settings, plan.operations.size(), judge_, quiet_, liveness_,
+                                 probes_, nodes_},
                     judge_);
   for (const std::unique_ptr<SimNode>& node : nodes_) {
     for (NodeListener* const listener : std::initializer_list<NodeListener*>{

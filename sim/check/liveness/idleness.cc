@@ -9,7 +9,6 @@
 
 #include "sim/check/checker.h"
 #include "sim/machine/rpc_network.h"
-#include "sim/machine/rpc_port.h"
 
 namespace lockstep::sim {
 namespace {
@@ -26,16 +25,14 @@ class SpinChecker : public Checker {
     if (std::exchange(causes_, causes) != causes || node.now() > since_ + Window(node)) {
       since_ = node.now();
       repeats_.clear();
-      const RpcPort* const port =
-          node.machine().world.calls.PortAt(node.addresses().client.ToString());
-      backlog_ = node.driver().admission().requests + (port == nullptr ? 0 : port->open_calls());
     }
     const auto* const read = std::get_if<Read>(&request.body);
     const bool is_range = read != nullptr && read->range.has_value();
     const std::uint64_t repeats =
         ++repeats_[is_range ? std::pair(read->range->keys.key, read->range->limit) : Range()];
-    // All other requests count as equal. Without any frame, a test submits the requests itself.
-    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : backlog_)) {
+    // All other requests count as equal, and those of all operations may have been queued.
+    // Without any frame, a test submits the requests itself.
+    if (causes.first > 0 && repeats > kRepeatsMax + (is_range ? 0 : context_.planned_operations)) {
       Fail<kAtResponse>("idleness", node, "submitted the same request ", repeats,
                         " times while no client sent anything and no entry was applied");
     }
@@ -56,7 +53,6 @@ class SpinChecker : public Checker {
 
   std::pair<std::uint64_t, Index> causes_;
   SimTime since_;
-  std::uint64_t backlog_ = 0;  // open calls and queued requests then: they may start together
   std::map<Range, std::uint64_t> repeats_;
 };
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <limits>
 #include <map>
 #include <optional>
 #include <set>
@@ -42,9 +43,23 @@ void CheckUncommitted(const SimNode& node, const raft::Node& raft, std::uint64_t
   }
 }
 
+// The lowest match index of a leader's followers; the highest possible index if it has none.
+Index LowestMatchIndex(const raft::Node& raft) {
+  Index lowest{std::numeric_limits<std::uint64_t>::max()};
+  if (raft.role() == Role::kLeader) {
+    for (const auto& [id, member] : raft.membership().membership.members) {
+      if (const raft::Progress* const progress = raft.progress(id)) {
+        lowest = std::min(lowest, progress->match_index());
+      }
+    }
+  }
+  return lowest;
+}
+
 // What the checkpoint covers is only kept for followers: for those that lag, and for those that are sent a
-// snapshot. A leader removes it at its first timer after they have caught up.
-void CheckCovered(const SimNode& node, Index checkpoint, bool is_after_timer) {
+// snapshot. A leader removes it at its first timer after they have caught up. `match_at_timer` is LowestMatchIndex()
+// when the timer expired, or nullopt after any other input.
+void CheckCovered(const SimNode& node, Index checkpoint, std::optional<Index> match_at_timer) {
   const raft::Node& raft = RaftOf(node);
   const raft::Config& config = raft.config();
   Index base = raft.log().base().index;
@@ -56,15 +71,9 @@ void CheckCovered(const SimNode& node, Index checkpoint, bool is_after_timer) {
   }
   const std::uint64_t covered = checkpoint > base ? checkpoint.value - base.value : 0;
   const bool has_view = raft.keeps_log_after() == raft.log().base().index;
-  const auto needs_log = [&](const auto& member) {
-    const raft::Progress* const progress = raft.progress(member.first);
-    return progress != nullptr && progress->match_index() < (has_view ? checkpoint : base.Next());
-  };
-  // The same step may have appended the removal of such a follower after the timer.
-  const bool may_keep_more =
-      is_after_timer && raft.membership().index <= raft.commit_index()
-          ? std::ranges::any_of(raft.membership().membership.members, needs_log)
-          : has_view || raft.role() == Role::kLeader;
+  const bool may_keep_more = match_at_timer.has_value()
+                                 ? *match_at_timer < (has_view ? checkpoint : base.Next())
+                                 : has_view || raft.role() == Role::kLeader;
   if (covered <= config.entries_retained || !may_keep_more) {
     return Bound(node, "log entries that its checkpoint already covers", covered,
                  config.entries_retained);
@@ -95,7 +104,7 @@ void CheckLimits(const SimNode& node, Index checkpoint, bool is_starting) {
   if (node.driver().storing_state() != nullptr) {
     return;
   }
-  CheckCovered(node, checkpoint, /*is_after_timer=*/false);
+  CheckCovered(node, checkpoint, std::nullopt);
   if (is_starting || replica.machine().is_applying()) {
     return;  // BoundedWorkChecker checks that one begins after this entry
   }
@@ -149,9 +158,15 @@ class SizeChecker : public Checker {
     }
   }
 
+  void BeforeInput(const SimNode& node, Instant) override {
+    state_.match_before_input = LowestMatchIndex(RaftOf(node));
+  }
+
   void DidWhatWasDue(const SimNode& node) override {
     if (IsInCluster(node) && !node.crash_is_due() && node.driver().storing_state() == nullptr) {
-      CheckCovered(node, judge_.Checkpointed(node.id()), /*is_after_timer=*/true);
+      // The same step may have added or removed a follower.
+      CheckCovered(node, judge_.Checkpointed(node.id()),
+                   std::min(state_.match_before_input, LowestMatchIndex(RaftOf(node))));
     }
   }
 
@@ -254,6 +269,7 @@ class SizeChecker : public Checker {
     std::size_t requests_max = 0;  // that waited at a time
     std::set<WatchStreamId> watch_streams = {};
     Revision compacted = {};  // that was checked last
+    Index match_before_input = {};
   };
 
   State state_;
