@@ -198,14 +198,20 @@ void RpcPort::Acknowledge(std::uint64_t id, std::size_t bytes) {
 
 void RpcPort::Cancel(std::uint64_t id) { calls_.erase(id); }
 
-bool RpcPort::HasWatchStream(bool requires_leader) const {
-  return std::ranges::any_of(calls_, [requires_leader](const auto& each) {
-    const ServerCall& call = *each.second;
-    return !call.finished() &&
-           (call.method->first == "/etcdserverpb.Watch/Watch" ||
-            call.method->first == "/etcdserverpb.Lease/LeaseKeepAlive") &&
-           (!requires_leader || call.Header("hasleader") == "true");
-  });
+std::string RpcPort::FindWaitingCall(bool requires_leader) const {
+  static constexpr std::array kMethods = {"/Watch", "/LeaseKeepAlive", "/Lock", "/Campaign",
+                                          "/Observe"};
+  for (const auto& [id, call] : calls_) {
+    if (call->finished() || (requires_leader && call->Header("hasleader") != "true")) {
+      continue;
+    }
+    const std::string& path = call->method->first;
+    if (std::ranges::any_of(kMethods, [&](const char* name) { return path.ends_with(name); }) &&
+        !path.starts_with("/grpc.health.")) {
+      return path;
+    }
+  }
+  return "";
 }
 
 std::set<std::uint64_t> RpcPort::AbandonedReads() const {

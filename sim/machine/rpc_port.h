@@ -42,8 +42,9 @@ class RpcPort final : public server::rpc::CallReturn {
   NodeId machine() const { return options_.machine; }
   const server::rpc::Methods& methods() const { return options_.methods; }
   std::size_t open_calls() const { return calls_.size(); }
-  // Whether a watch or keep-alive stream is open; with `requires_leader`, one that has that header.
-  bool HasWatchStream(bool requires_leader) const;
+  // Returns the method of an open call that may wait for entries without a deadline, such as a watch; empty if there is
+  // none. With `requires_leader`, only calls with that header count.
+  std::string FindWaitingCall(bool requires_leader) const;
   // The Range calls that a service still works on although their clients have left.
   std::set<std::uint64_t> AbandonedReads() const;
   // When the Range of a stalled client, which has no deadline, last timed out.

@@ -60,6 +60,7 @@ enum class ClientAction : std::uint8_t {
   kRevokeAny,
   kDeleteAny,
   kStalledClient,
+  kIdleKeepAlive,
 };
 
 // A client that is busy starts it when it is free.

@@ -94,6 +94,12 @@ std::vector<ActionRow> ApiActions() {
                "snapshots, and reads no response.",
        .script = ReadNothing,
        .lasts = true},
+      {.action = ClientAction::kIdleKeepAlive,
+       .name = "idle-keep-alive",
+       .help = "Until the liveness phase has ended, holds a keep-alive stream open, as a client "
+               "does between renewals.",
+       .script = HoldKeepAliveStream,
+       .lasts = true},
       {.action = ClientAction::kApplication,
        .name = "application",
        .help = "The application's `action=NAME`. `variant=N` seeds what it draws.",

@@ -40,7 +40,7 @@ class WarningChecker : public Checker {
   }
 };
 
-// A member that cannot serve logs why, and ends its watches so that their clients move: those that require a leader
+// A member that cannot serve logs why, and ends its streams so that their clients move: those that require a leader
 // after three election timeouts without one, and all once its log is stalled.
 class OutageChecker : public Checker {
  public:
@@ -85,8 +85,10 @@ class OutageChecker : public Checker {
     }
     const RpcPort* const port =
         node.machine().world.calls.PortAt(node.addresses().client.ToString());
-    if (port != nullptr && port->HasWatchStream(/*requires_leader=*/!is_stalled)) {
-      Fail("progress", node, "keeps a watch or keep-alive stream open, but has had ",
+    const std::string method =
+        port == nullptr ? "" : port->FindWaitingCall(/*requires_leader=*/!is_stalled);
+    if (!method.empty()) {
+      Fail("progress", node, "keeps a call of ", method, " open, but has had ",
            is_stalled ? "a stalled log" : "no leader", " for ",
            (is_stalled ? state_.stalled : state_.leaderless).ns / 1'000'000, " ms");
     }

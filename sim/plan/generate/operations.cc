@@ -193,6 +193,9 @@ void AddOperations(const Random& seed, std::int64_t per_second, Draft& plan) {
   scatter(kAdvanceRevision, store.Child(4), {0, 0, 2, 8});
   scatter(kRevokeAny, seed.Child(kInterference), {0, 0, 4, 16});
   scatter(kInspect, seed.Child(kInspections), {0, 10, 50});
+  if (settings.node_tasks != 0) {  // the health monitor ends streams
+    scatter(kIdleKeepAlive, store.Child(6), {0, 1, 3});
+  }
   if (Random large = store.Child(5); large.Chance(1, 512)) {
     scatter(kLargeRevision, large, {1});          // it makes a run ten times as slow
     plan.settings.snapshot_part_bytes = 1 << 20;  // a chunk for each row would be slower still

@@ -183,6 +183,20 @@ std::int64_t GrantLease(User& user, std::int64_t id, std::int64_t ttl) {
   return response.id();
 }
 
+void HoldKeepAliveStream(User& user) {
+  for (;; user.process.Sleep(user.election_timeout() * 2)) {
+    const CallStart start = user.Begin(user.DrawMember());
+    const std::unique_ptr<net::CallStream> stream =
+        user.Open(start.member, "/etcdserverpb.Lease/LeaseKeepAlive");
+    for (pb::LeaseKeepAliveResponse response; !stream->status().has_value();) {
+      user.Require(!User::Read(*stream, user.Deadline(), &response), kLeaseProperty, start,
+                   "a keep-alive response has no request", response);
+    }
+    const net::CallStatus& status = stream->status().value();
+    user.CheckUnavailable(start, status, Classify(status), pb::LeaseKeepAliveRequest());
+  }
+}
+
 void UseLease(User& user) {
   switch (user.random.Below(8)) {
     case 0:

@@ -23,6 +23,8 @@ void WatchUntilTheEnd(User& user);
 void ReadNothing(User& user);
 // One call of the Lease service.
 void UseLease(User& user);
+// Holds an idle keep-alive stream, and opens another one when it ends, until its process is killed.
+void HoldKeepAliveStream(User& user);
 // Waits for a lock, holds it and releases it; or gives up.
 void TakeLock(User& user);
 // The same for an election, with proclamations.
