@@ -338,6 +338,7 @@ class Replica::Impl {
   bool HasBacklog() const { return checkpoints_.backlog_bytes() > config_.backlog_bytes_max; }
 
   bool CheckpointStalls(Instant now) const {
+    now = std::max(now, node_.now());  // the clock may have stepped back
     return now - std::min(now, has_backlog_since_) >= config_.raft.disk_stall_timeout;
   }
 

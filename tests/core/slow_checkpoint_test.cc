@@ -73,6 +73,8 @@ TEST_F(SlowCheckpointTest, AFollowerAcknowledgesNothingBeyondTwiceTheBacklog) {
   EXPECT_TRUE(std::get<Refusal>(cluster_.Ask(follower_, Read{.keys = {"c"}})).is_disk_stalled);
   const auto status = [this] { return cluster_.replica(follower_).GetStatus(cluster_.now()); };
   EXPECT_TRUE(status().is_disk_stalled && status().is_checkpoint_stalled);
+  EXPECT_TRUE(cluster_.replica(follower_).GetStatus(Instant()).is_checkpoint_stalled)
+      << "after the clock has stepped back";
   cluster_.FinishCheckpoints(follower_);
   cluster_.Run(Seconds(2));
   EXPECT_FALSE(status().is_disk_stalled || status().is_checkpoint_stalled);
