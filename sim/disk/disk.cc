@@ -29,6 +29,11 @@ ByteSpan Spared(std::string_view name, const Inode& file) {
           std::max(std::min(spared.begin, size), std::min(spared.end, size))};
 }
 
+std::string_view StemOf(std::string_view path) {
+  path.remove_prefix(path.rfind('/') + 1);  // npos + 1 is 0
+  return path.substr(0, path.find('-'));
+}
+
 }  // namespace
 
 Disk::~Disk() { CORE_ASSERT(open_handles_ == 0); }
@@ -267,10 +272,9 @@ void Disk::Evict(Inode& file) {
 }
 
 // What rots in a write-ahead log may be in the database when it is noticed.
-void Disk::MarkRotten(std::string_view file) {
-  file.remove_prefix(file.rfind('/') + 1);  // npos + 1 is 0
-  rotten_.emplace(file.substr(0, file.find('-')));
-}
+void Disk::MarkRotten(std::string_view file) { rotten_.emplace(StemOf(file)); }
+
+bool Disk::MayBeCorrupt(std::string_view path) const { return rotten_.contains(StemOf(path)); }
 
 std::vector<std::string> Disk::List() const {
   std::vector<std::string> names;

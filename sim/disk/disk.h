@@ -153,8 +153,9 @@ class Disk {
   // cut took what a lying sync had promised.
   bool Explains(std::string_view text) const;
 
-  // Whether bits of this file, or of this database's files, were changed.
-  bool MayBeCorrupt(std::string_view name) const { return rotten_.contains(name); }
+  // Whether bits of this file were changed, or of one whose name is equal up to the first '-': its
+  // write-ahead log, or another backup.
+  bool MayBeCorrupt(std::string_view path) const;
 
   // Whether an operation of this process was made to fail.
   bool has_failed() const { return counters_.injected_errors > errors_at_start_; }
