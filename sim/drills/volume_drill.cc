@@ -300,7 +300,22 @@ class VolumeDrill : public Deployment {
     } else if (!LeavesQuorum(lost)) {
       CheckResumesWithoutSurvivors(lost);
     }
+    CheckRejectedNodesStayDown(lost);
     return false;
+  }
+
+  // Nodes that were rejected during their bootstrap do not finish it when their supervisor restarts them.
+  void CheckRejectedNodesStayDown(const Subset& lost) {
+    const auto was_rejected = [this](std::size_t i) {
+      const std::optional<server::StartFailure>& exit = Node(i).last_exit();
+      return exit && exit->code == server::ExitCode::kExpelled &&
+             Node(i).disk().Exists(kVolumeState);
+    };
+    if (!uses_chart_ && std::ranges::all_of(lost, was_rejected)) {
+      Note("stop the others");
+      Kill(AllBut(lost));
+      Observe(lost, /*may_bootstrap=*/false);
+    }
   }
 
   // The operator prefers the second cluster. Nodes without a leader cannot keep it down once they are stopped.

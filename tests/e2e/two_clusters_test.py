@@ -132,18 +132,38 @@ def misplaced_directory(programs, _):
             each['node_id'] for each in nodes.ctl(1, 'member', 'list').get('members', [])] == [1, 2, 4])
 
 
+def lose_two_volumes(nodes, members):
+    for node in members:
+        nodes.start(node, members)
+    for value in 'abcd':  # meanwhile the members' incarnations are committed
+        nodes.put('k', value)
+        nodes.wait('the write', lambda value=value: all(nodes.get(node, 'k') == value for node in members))
+    for node in (1, 2):
+        nodes.stop(node)
+        shutil.rmtree(os.path.join(nodes.folder, str(node)))
+
+
+def rejected_node_stays_down(programs, _):
+    """The survivor returns during the bootstrap of an empty node, and is down again when that node restarts."""
+    members = [1, 2, 3]
+    with Nodes(3, programs) as nodes:
+        lose_two_volumes(nodes, members)
+        nodes.stop(3)
+        nodes.start(1, members)
+        nodes.wait('its files', lambda: os.path.exists(os.path.join(nodes.folder, '1', 'members')))
+        nodes.start(3, members)
+        assert nodes.running[1].wait(30) == 7, nodes.log(1)
+        nodes.stop(3)
+        nodes.start(1, members)
+        assert nodes.running[1].wait(30) == 7, nodes.log(1)
+        assert 'rejected this node at an earlier start' in nodes.log(1), nodes.log(1)
+
+
 def emptied_majority(programs, _):
     """Two of three volumes are lost. The empty nodes find the survivor before they create anything."""
     members = [1, 2, 3]
     with Nodes(3, programs) as nodes:
-        for node in members:
-            nodes.start(node, members)
-        for value in 'abcd':  # meanwhile the members' incarnations are committed
-            nodes.put('k', value)
-            nodes.wait('the write', lambda value=value: all(nodes.get(node, 'k') == value for node in members))
-        for node in (1, 2):
-            nodes.stop(node)
-            shutil.rmtree(os.path.join(nodes.folder, str(node)))
+        lose_two_volumes(nodes, members)
         for node in (1, 2):
             nodes.start(node, members)
         for node in (1, 2):
@@ -156,7 +176,8 @@ def main():
     programs = sys.argv[1]
     old = sys.argv[2] if len(sys.argv) > 2 else None
     return run_tests({test.__name__: lambda test=test: test(programs, old)
-                      for test in (tried_alone, founded_meanwhile, misplaced_directory, emptied_majority)})
+                      for test in (tried_alone, founded_meanwhile, misplaced_directory, emptied_majority,
+                                   rejected_node_stays_down)})
 
 
 if __name__ == '__main__':

@@ -22,6 +22,22 @@ namespace lockstep::server {
 namespace {
 
 constexpr Duration kQueryTimeout = Seconds(1);
+// The content of the file `diverged` if the node was rejected before its bootstrap had finished.
+constexpr char kRejectedBootstrap[] =
+    "only an unfinished bootstrap, which its cluster has rejected";
+
+bool RejoinsAutomatically(const Settings& settings) {
+  return settings.auto_join && settings.repair;
+}
+
+std::optional<MemberFile> MemberFileOf(FileSystem& files, const std::filesystem::path& directory) {
+  return ParseMemberFile(ReadFile(files, directory / kMemberFileName).value_or(""));
+}
+
+StartFailure ReportExpulsion(Launcher& launcher, const Settings& settings, const std::string& why) {
+  launcher.log().Write(LogLevel::kError, "expelled", {Field("reason", why)});
+  return {ExitCode::kExpelled, DescribeExpulsion(settings, why)};
+}
 
 // Nullopt without a response. Unusable certificates count as that: the start reports them.
 std::optional<v1::StatusResponse> QueryPeer(Launcher& launcher, const Settings& settings,
@@ -95,8 +111,7 @@ std::optional<StartFailure> CheckNotCopy(Launcher& launcher, const Settings& set
                                          const Address& configured) {
   FileSystem& files = launcher.host().files;
   const std::filesystem::path directory = settings.data_dir;
-  const std::optional<MemberFile> known =
-      ParseMemberFile(ReadFile(files, directory / kMemberFileName).value_or(""));
+  const std::optional<MemberFile> known = MemberFileOf(files, directory);
   const raft::Member* const self = known && known->cluster == settings.cluster_id()
                                        ? known->membership.Find(known->node)
                                        : nullptr;
@@ -184,9 +199,13 @@ absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusRespons
 }
 
 absl::Status RecordExpulsion(FileSystem& files, const Settings& settings) {
-  return settings.auto_join && settings.repair
-             ? MarkDiverged(files, settings.data_dir, "the data of a former member")
-             : absl::OkStatus();
+  if (RejoinsAutomatically(settings)) {
+    return MarkDiverged(files, settings.data_dir, "the data of a former member");
+  }
+  const std::optional<MemberFile> known = MemberFileOf(files, settings.data_dir);
+  const bool has_bootstrapped = known && known->membership.origin != Origin();
+  return has_bootstrapped ? absl::OkStatus()
+                          : MarkDiverged(files, settings.data_dir, kRejectedBootstrap);
 }
 
 std::string DescribeExpulsion(const Settings& settings, const std::string& why) {
@@ -228,6 +247,11 @@ std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings) {
 std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Settings& settings) {
   FileSystem& files = launcher.host().files;
   const std::filesystem::path directory = settings.data_dir;
+  if (!RejoinsAutomatically(settings) &&
+      ReadDivergence(files, directory).value_or(std::nullopt) == kRejectedBootstrap) {
+    return ReportExpulsion(launcher, settings,
+                           "the cluster rejected this node at an earlier start");
+  }
   const bool has_initial_list = settings.etcd ? !settings.etcd->joins : !settings.members.empty();
   if (!has_initial_list || settings.expects_data || settings.allow_empty_cluster ||
       MayExist(files, directory / "log.db") || RecordDecides(files, directory).value_or(true)) {
@@ -255,8 +279,7 @@ std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Setting
     } else if (ClusterId{status->cluster_id()} == cluster) {
       const std::string why = absl::StrCat(
           "node ", status->node_id(), " says that this node has lost the data it had as a member");
-      launcher.log().Write(LogLevel::kError, "expelled", {Field("reason", why)});
-      return StartFailure{ExitCode::kExpelled, DescribeExpulsion(settings, why)};
+      return ReportExpulsion(launcher, settings, why);
     }
   }
   return backups.empty() ? std::nullopt

@@ -41,7 +41,8 @@ absl::Status ChoosePredecessor(const Settings& settings, const v1::StatusRespons
                                v1::JoinClusterRequest* request);
 
 // Rule 2, for a node that its cluster no longer accepts. With auto-join the directory may be an outdated volume of the
-// member at this address, so the next start attempts a repair.
+// member at this address, so the next start attempts a repair. Without it, a node that has not finished its bootstrap
+// never starts again: after a restart, a majority of such nodes would elect a leader and serve an empty cluster.
 absl::Status RecordExpulsion(FileSystem& files, const Settings& settings);
 
 // Returns `why`, followed by the steps that make the node a member again.
@@ -50,7 +51,7 @@ std::string DescribeExpulsion(const Settings& settings, const std::string& why);
 // Rule 3: why backup-dir rules out an empty cluster. Empty if it does not.
 std::string WhyNoEmptyCluster(FileSystem& files, const Settings& settings);
 
-// Rule 3, before a start with a static member list or etcd's flags. If there is no data, this queries the other
+// Rule 3, before a start. With a static member list or etcd's flags and no data, this queries the other
 // members, and blocks for up to a second for each that does not respond.
 std::optional<StartFailure> CheckNoLostCluster(Launcher& launcher, const Settings& settings);
 
