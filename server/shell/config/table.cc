@@ -191,7 +191,8 @@ std::vector<Setting> MakeSettings() {
              "Time after which an unacknowledged snapshot chunk is considered lost. Extended "
              "automatically on slow links."),
       Number("disk-stall-timeout-ms", "Timing", kMilliseconds, 10, kHour, &R::disk_stall_timeout,
-             "Time that a disk write may stall before the node gives up leadership. At least "
+             "Time that a disk write may stall before the node gives up leadership and ends its "
+             "streams. At least "
              "election-timeout-ms."),
       Number("shutdown-timeout-ms", "Timing", kMilliseconds, 0, kHour, &S::shutdown_timeout,
              "Maximum time that a graceful shutdown waits for requests in flight and the final "
