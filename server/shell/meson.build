@@ -50,6 +50,7 @@ rpc_src = files(
   'rpc/socket.cc',
   'rpc/tls.cc',
   'rpc/tls_context.cc',
+  'rpc/upload_queue.cc',
 )
 if grouped
   rpc_src = custom_target('rpc_groups', input : rpc_src, kwargs : few_in_groups)

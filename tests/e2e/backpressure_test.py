@@ -8,6 +8,7 @@ import contextlib
 import functools
 import os
 import re
+import signal
 import socket
 import sys
 import threading
@@ -116,6 +117,20 @@ def flow_control_paces_a_burst_larger_than_the_ceiling(programs):
         assert memory.growth < 128 * MIB
 
 
+def large_writes_of_many_connections_take_turns(programs):
+    with Nodes(1, programs) as nodes:
+        nodes.start(1, [1], timing=[*TIMING, '--memory-bytes-max', '128MiB'])
+        calls = [Calls(nodes) for _ in range(200)]
+        with MemoryPeak(nodes.running[1]) as memory:
+            nodes.running[1].send_signal(signal.SIGSTOP)  # so that all requests arrive together
+            try:
+                puts = [begin(call, 'Put', key=b'k', value=value_of(number)) for number, call in enumerate(calls)]
+            finally:
+                nodes.running[1].send_signal(signal.SIGCONT)
+            assert len({ETCD.PutResponse.FromString(each.result()).header.revision for each in puts}) == 200
+        assert memory.growth < 128 * MIB
+
+
 def a_range_beyond_the_ceiling_is_streamed_from_one_revision(programs):
     with Nodes(1, programs) as nodes:
         nodes.start(1, [1], timing=[*TIMING, '--memory-bytes-max', '128MiB'])
@@ -190,7 +205,7 @@ def large_responses_of_commands_are_not_copied(programs):
 def main():
     tests = {test.__name__: test for test in (
         bursts_wait_for_capacity, flow_control_paces_a_burst_larger_than_the_ceiling,
-        a_range_beyond_the_ceiling_is_streamed_from_one_revision,
+        large_writes_of_many_connections_take_turns, a_range_beyond_the_ceiling_is_streamed_from_one_revision,
         watchers_share_a_large_revision, large_responses_of_commands_are_not_copied)}
     programs = os.path.abspath(sys.argv[1])
     return run_tests({name: functools.partial(tests[name], programs) for name in sys.argv[2:] or tests})

@@ -12,7 +12,7 @@ test('driver', driver_test, protocol : 'gtest', timeout : 300, suite : 'tsan')
 if with_grpc
   # gRPC's wire protocol, in memory.
   rpc_test_src = files('rpc/anonymous_test.cc', 'rpc/http2_client.cc', 'rpc/http2_connection_test.cc',
-    'rpc/http2_floods_test.cc', 'rpc/port_test.cc', 'rpc/wire_test.cc')
+    'rpc/http2_floods_test.cc', 'rpc/port_test.cc', 'rpc/upload_queue_test.cc', 'rpc/wire_test.cc')
   if grouped_tests
     rpc_test_src = custom_target('rpc_test_groups', input : rpc_test_src, kwargs : named_groups['rpc'])
   endif

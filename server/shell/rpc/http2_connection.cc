@@ -91,6 +91,7 @@ Http2Connection::~Http2Connection() {
   }
   streams_.clear();
   surroundings_.busy_connections -= serving_ > 0 ? 1 : 0;
+  surroundings_.serving_bytes -= serving_bytes_;
   nghttp2_session_del(session_);
 }
 
@@ -545,6 +546,7 @@ void Http2Connection::Serve(Stream& stream) {
   surroundings_.busy_connections += serving_++ == 0 ? 1 : 0;
   stream.call->request_bytes = stream.call->request.size();
   serving_bytes_ += stream.call->request_bytes;
+  surroundings_.serving_bytes += stream.call->request_bytes;
   // The stream may be gone before the call is back.
   const Method& method = *stream.method;
   stream.call->counted.emplace(method.counts);

@@ -58,6 +58,7 @@ struct Surroundings {
 
   ServedLimits served = {};
   std::size_t busy_connections = 0;  // that have calls being served
+  std::size_t serving_bytes = 0;     // the size of those calls' requests
 
   // Calls and exchanges that are open, all together. A connection always may have some.
   std::size_t streams_max = 100'000;
@@ -99,6 +100,8 @@ class Http2Connection {
   bool is_paused() const { return checked_ != 0; }
   // Receive() has stored bytes, and takes them when it is called again, also without new ones.
   bool has_input() const { return !input_.empty() && !is_paused(); }
+  // The announced size of the large requests that have not arrived completely.
+  std::size_t large_request_bytes() const { return large_request_bytes_; }
   // An estimate of its memory. Takes time for each stream.
   std::size_t CountBytes() const;
 

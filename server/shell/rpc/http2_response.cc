@@ -74,6 +74,7 @@ void Http2Connection::Answer(std::unique_ptr<Call> call) {
   } else {
     surroundings_.busy_connections -= --serving_ == 0 ? 1 : 0;
     serving_bytes_ -= call->request_bytes;
+    surroundings_.serving_bytes -= call->request_bytes;
   }
   if (Stream* const stream = Find(call->origin.stream)) {
     stream->answered = true;

@@ -43,7 +43,7 @@ constexpr Duration kRelaySilence = Seconds(10);
 // Of a client that was told the last thing and does not end; and what it may still have sent.
 constexpr Duration kPartingMax = Seconds(2);
 constexpr std::size_t kPartingBytesMax = 1 << 20;
-// While the port drains, or a SAN verification is pending.
+// While the port drains, or a SAN verification or an upload is pending.
 constexpr Duration kPollTick = Milliseconds(20);
 // Anonymous connections get at least this much of each turn.
 constexpr Duration kAnonymousSliceMin = Milliseconds(1);
@@ -113,6 +113,7 @@ struct Port::Connection {
 
   std::string unsent;
   bool verifying = false;      // it is in verifying_
+  bool awaits_upload = false;  // it is queued in uploads_
   bool touched = false;        // it is in touched_ or anonymous_turns_
   bool is_accounted = false;   // it is in anonymous_memory_
   std::int64_t tls_bytes = 0;  // that OpenSSL has kept from its reads
@@ -268,8 +269,10 @@ void Port::Loop() {
     }
     ServeAnonymous();
     options_.after_turn();  // writing may have made room for calls that waited
-    const Duration rest =
-        draining_ || !verifying_.empty() ? kPollTick : std::max(next_tick_ - now_, Duration{0});
+    StartUploadTurns();
+    const Duration rest = draining_ || uploads_.has_waiting() || !verifying_.empty()
+                              ? kPollTick
+                              : std::max(next_tick_ - now_, Duration{0});
     const int wait = unread_.empty() && touched_.empty() && anonymous_turns_.empty() && MaySleep()
                          ? static_cast<int>(rest.ns / Milliseconds(1).ns) + 1
                          : 0;
@@ -409,6 +412,10 @@ void Port::Read(Connection& connection) {
     Hear(connection, {});
     return;
   }
+  if (AwaitsUploadTurn(connection)) {
+    Touch(connection);  // Write() stops polling for input
+    return;
+  }
   const std::int64_t tls_bytes_before = TlsBytesOfThread();
   const ssize_t read = connection.socket.Read(input_.data(), input_.size());
   connection.tls_bytes += TlsBytesOfThread() - tls_bytes_before;
@@ -432,9 +439,28 @@ void Port::Read(Connection& connection) {
   connection.heard = now_;
   if (connection.http2 != nullptr) {
     Hear(connection, bytes);
+    uploads_.OnRead(connection.id, bytes.size(), connection.http2->large_request_bytes() > 0);
   } else {
     connection.first.append(bytes);
     Admit(connection);
+  }
+}
+
+bool Port::AwaitsUploadTurn(Connection& connection) {
+  if (!connection.awaits_upload && connection.http2 != nullptr && !IsAnonymous(connection)) {
+    connection.awaits_upload =
+        !uploads_.TryRead(connection.id, connection.http2->large_request_bytes(),
+                          surroundings_.receiving_bytes + surroundings_.serving_bytes);
+  }
+  return connection.awaits_upload;
+}
+
+void Port::StartUploadTurns() {
+  for (const std::uint64_t id : uploads_.StartTurns(surroundings_.serving_bytes, now_)) {
+    if (const auto found = connections_.find(id); found != connections_.end()) {
+      found->second->awaits_upload = false;
+      unread_.push_back(id);
+    }
   }
 }
 
@@ -577,7 +603,7 @@ void Port::Write(Connection& connection) {
   }
   const bool to_write = !connection.unsent.empty() || connection.socket.waits_to_write();
   Watch(connection.socket.descriptor(), connection.id, &connection.watched,
-        EPOLLIN | (to_write ? EPOLLOUT : 0U));
+        (connection.awaits_upload ? 0U : EPOLLIN) | (to_write ? EPOLLOUT : 0U));
 }
 
 void Port::Watch(int descriptor, std::uint64_t id, std::uint32_t* watched, std::uint32_t events) {
@@ -715,6 +741,9 @@ void Port::Tick() {
       continue;
     }
     connection->http2->Tick(now_);
+    if (connection->awaits_upload) {
+      connection->heard = now_;  // the response to a ping would not be read
+    }
     if (connection->asked > connection->heard) {
       // Synchronous clients of gRPC's C core, such as Python's, rarely read between calls.
       const Duration grace =

@@ -27,6 +27,7 @@
 #include "server/shell/rpc/http2_connection.h"
 #include "server/shell/rpc/san_verifier.h"
 #include "server/shell/rpc/socket.h"
+#include "server/shell/rpc/upload_queue.h"
 
 namespace lockstep::server::rpc {
 
@@ -37,6 +38,8 @@ struct PortOptions {
   std::size_t message_bytes_max = 4 << 20;
   // All requests together that are being received. One always may be.
   std::size_t receiving_bytes_max = 256 << 20;
+  // Once requests that are being received or served exceed this, large ones are read in turn (upload_queue.h).
+  std::size_t upload_budget_bytes = SIZE_MAX;
   // Bytes of a request that a client may send before any were taken in.
   std::uint32_t stream_window = 1 << 20;
   // The same for all requests of a connection.
@@ -118,6 +121,9 @@ class Port final : public CallReturn {
   void Open(int descriptor, bool is_plaintext);
   void OnReady(std::uint64_t id, std::uint32_t events);
   void Read(Connection& connection);
+  // Returns whether the connection must wait for a turn in uploads_, and queues it if necessary.
+  bool AwaitsUploadTurn(Connection& connection);
+  void StartUploadTurns();
   // Calls Begin() if the client passes SAN verification. Nothing is read while that is pending.
   void Admit(Connection& connection);
   // Finds out what the client speaks by its first bytes.
@@ -172,6 +178,7 @@ class Port final : public CallReturn {
   std::vector<std::uint64_t> unread_;  // hold bytes that the system does not tell of
   std::deque<std::uint64_t> anonymous_turns_;
   AnonymousMemory anonymous_memory_;
+  UploadQueue uploads_{options_.upload_budget_bytes};
   SanVerifier san_verifier_;
   std::vector<std::uint64_t> verifying_;  // wait for san_verifier_
   std::string scratch_;
