@@ -377,9 +377,12 @@ void Import(User& user) {
       const bool is_outpaced =
           (user.settings().history_bytes != 0 || user.settings().data_bytes_max != 0) &&
           absl::StrContains(result.error->text, "still differ");
+      // `grant` reuses lease IDs with other TTLs, and the target may have the copy of an earlier import.
+      const bool has_other_ttl = HasAction(world.plan, ClientAction::kGrantLease) &&
+                                 absl::StrContains(result.error->text, "already has lease");
       target.CheckProgress(target_starts, result.error, "an import",
                            {.gives_up = console.request() != ScriptedConsole::Request::kNone,
-                            .may_be_invalid = is_refused || is_outpaced});
+                            .may_be_invalid = is_refused || is_outpaced || has_other_ttl});
     }
   }
   target.Shutdown();
