@@ -473,7 +473,10 @@ absl::StatusOr<PartOutcome> StateStore::Impl::StorePart(const raft::SnapshotPart
     TryForgetParts().IgnoreError();
   }
   LOCKSTEP_RETURN_IF_ERROR(Remember(outcome.status()));
-  LOCKSTEP_RETURN_IF_ERROR(Remember(MoveWal()));
+  // Corruption at the end of the write-ahead log looks like a torn write. The Raft log can replace a checkpoint that
+  // is lost in this way, but does not even record the snapshot yet.
+  LOCKSTEP_RETURN_IF_ERROR(Remember(
+      outcome->installed != nullptr ? RestartWal(Connection::WalFile::kTruncated) : MoveWal()));
   return outcome;
 }
 

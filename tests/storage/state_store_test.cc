@@ -67,6 +67,7 @@ class StateFile {
   }
 
   StateStore& store() { return *store_; }
+  std::uintmax_t wal_bytes() const { return folder_.SizeOf("state.db-wal"); }
 
  private:
   static void Check(const absl::Status& status) {
@@ -106,6 +107,13 @@ RC_GTEST_PROP(StateStoreTest, HoldsWhatPlainMapsWouldAcrossReopenings,
   }
   RC_ASSERT(file.ReadImage() == model.image());
   RC_ASSERT(file.Reopen() == model.image());
+}
+
+TEST(StateStoreTest, AnInstalledSnapshotDoesNotDependOnTheWriteAheadLog) {
+  Random random(1);
+  StateFile file;
+  file.Install(StateModel().DrawImage(random));
+  EXPECT_EQ(file.wal_bytes(), 0U);
 }
 
 TEST(StateStoreTest, ARowThatIsRemovedButNotStoredIsAnErrorAndEndsTheStore) {
