@@ -139,26 +139,21 @@ void Node::Advance(Instant now) {
   if (now_ < election_deadline_) {
     return;
   }
+  // A snapshot is about to replace the log that it would campaign with; a stalled disk could not store what it leads;
+  // and until its term is durable, the election of that term has not had its chance.
+  const bool must_wait = receiver_.installing() || DiskStalls() || !HardStateIsDurable();
+  if (MayCampaign() && !must_wait) {
+    BecomePreCandidate();
+    return;
+  }
+  // Like a candidate, it reports that it has no leader. Clients rely on that to move to another member.
+  if (leader() != NodeId()) {
+    BecomeFollower(current_term(), NodeId(), "the leader is silent");
+  }
   if (!MayCampaign()) {
-    // A voter forgets its leader by campaigning. Clients rely on that to move to another member.
-    if (leader() != NodeId()) {
-      BecomeFollower(current_term(), NodeId(), "the leader is silent");
-    }
     KnockAtMembers();
-    RestartElectionTimer();
-    return;
   }
-  if (receiver_.installing() || DiskStalls()) {
-    // What it would campaign with is about to be replaced; or it could not store what it leads.
-    RestartElectionTimer();
-    return;
-  }
-  if (!HardStateIsDurable()) {
-    // The election of this term has not had its chance yet.
-    RestartElectionTimer();
-    return;
-  }
-  BecomePreCandidate();
+  RestartElectionTimer();
 }
 
 void Node::Receive(const Message& message, Instant now) {

@@ -338,16 +338,12 @@ class ElectionTimerChecker : public Checker {
   State state_;
 };
 
-// A learner never campaigns, but forgets a silent leader as soon as a voter would.
+// A follower stops naming a silent leader at its election timeout, even if it cannot campaign.
 class SilentLeaderChecker : public Checker {
  public:
   using Checker::Checker;
 
   void Started(const SimNode& node) override { since_ = RaftOf(node).now(); }
-
-  void BeforeInput(const SimNode& node, Instant) override {
-    since_ = MayVote(RaftOf(node)) ? std::max(RaftOf(node).now(), node.LocalTime()) : since_;
-  }
 
   void MessageHandled(const SimNode& node, const raft::Message& message) override {
     if (RaftOf(node).leader() == message.from ||
