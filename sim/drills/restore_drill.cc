@@ -12,10 +12,12 @@
 #include <variant>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "core/buggify.h"
 #include "core/kv/machine.h"
 #include "core/kv/requests.h"
 #include "core/kv/tables.h"
@@ -501,6 +503,10 @@ bool RehearseRestore(const std::string& snapshot, Revision at_least, const Setti
   if (judge.HasSeenAlteredData() || judge.promises_are_void()) {
     return false;
   }
+  // A script calls this within an event of the cluster, whose buggify points would make the restored node step down.
+  const absl::Cleanup resume = [outer = std::exchange(current_buggifier, nullptr)] {
+    current_buggifier = outer;
+  };
   RestoreDrill(snapshot, settings, judge, random).Run(at_least);
   return true;
 }

@@ -101,8 +101,9 @@ std::vector<kv::CommandResult> LoneNode::Ask(const std::vector<kv::Command>& com
       if (asked == under_way.end() ||
           (result == nullptr &&
            (refusal == nullptr || refusal->kind != RefusalKind::kOverloaded))) {
-        throw failure_("the only voter must execute request " + std::to_string(reply.id.value) +
-                       ", but refused it or responded twice");
+        throw failure_(
+            "the only voter must execute request " + std::to_string(reply.id.value) +
+            (refusal != nullptr ? ", but refused it: " + refusal->text : ", but responded twice"));
       }
       const std::size_t position = asked->second;
       under_way.erase(asked);
