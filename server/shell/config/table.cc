@@ -192,8 +192,7 @@ std::vector<Setting> MakeSettings() {
              "automatically on slow links."),
       Number("disk-stall-timeout-ms", "Timing", kMilliseconds, 10, kHour, &R::disk_stall_timeout,
              "Time that a disk write may stall before the node gives up leadership and ends its "
-             "streams. At least "
-             "election-timeout-ms."),
+             "streams. At least election-timeout-ms."),
       Number("shutdown-timeout-ms", "Timing", kMilliseconds, 0, kHour, &S::shutdown_timeout,
              "Maximum time that a graceful shutdown waits for requests in flight and the final "
              "checkpoint."),
