@@ -78,8 +78,8 @@ std::string FirstSymptom(const World& world) {
     return "there is no leader";
   }
   const Index committed = world.judge().canonical().last_index();
-  for (const auto& [id, member] : world.judge().committed_membership().members) {
-    if (id.value > world.node_count() || !world.node(id).running()) {
+  for (const NodeId id : world.HealthyNodes(/*only_members=*/false)) {
+    if (world.judge().committed_membership().Find(id) == nullptr || !world.node(id).running()) {
       continue;
     }
     if (const Index applied = world.node(id).replica().machine().applied_index();

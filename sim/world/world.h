@@ -99,6 +99,8 @@ class World {
   const ProbeCounts& probes() const { return probes_; }
   // The faults that struck somebody, in order.
   std::vector<FaultKind> faults_begun() const { return nemesis_.Begun(); }
+  // The nodes without a lasting fault.
+  std::vector<NodeId> HealthyNodes(bool only_members) const;
   story::Teller& story() { return story_; }
 
   // The running node that leads, of several that think so the one of the latest term; 0 if none.
@@ -114,7 +116,6 @@ class World {
   void EndLastingFaults();
   // Runs the liveness phase until its load has ended, or the plan causes another fault.
   void CheckProgress();
-  std::vector<NodeId> HealthyNodes(bool only_members) const;
   void Retarget(std::vector<NodeId> targets);
   bool MajorityIsLeftWithout(const std::set<NodeId>& excluded) const;
   bool HasLatestVersionIfPossible() const;

@@ -119,6 +119,8 @@ class WatchStream {
       }
       if (user_.has_faults()) {
         SendSomething();
+      } else if (user_.world.judge.committed_membership().Find(start_.member) == nullptr) {
+        break;  // the client synchronizes its endpoints with the member list
       }
     }
     if (const std::optional<net::CallStatus>& status = stream_->status()) {
