@@ -307,6 +307,9 @@ void Node::Handle(NodeId from, const RequestVote& request, Term term) {
     if (granted) {
       SendNow(from, term, RequestVoteReply{.pre_vote = true, .granted = true});
     } else {
+      blocks_election_ |= !history_.MayVote(config_.id) && term > current_term() &&
+                          request.last_log.index > commit_index_ && !IsUpToDate(request.last_log) &&
+                          !log_.Holds(request.last_log);
       SendWhenDurable(from, RequestVoteReply{.pre_vote = true, .granted = false});
     }
     return;
@@ -447,6 +450,7 @@ Node::Follower& Node::FollowLeader(NodeId leader) {
           .text = {}});
   }
   heard_ = Heard{.leader = leader, .at = now_};
+  blocks_election_ = false;
   hurries_until_.reset();
   RestartElectionTimer();
   return follower;
@@ -512,6 +516,7 @@ void Node::BecomeLeader() {
   leader.time_at_election = log_.last_time();
   leader.may_prefer_another = now_ + config_.election_timeout * 2;
   role_ = std::move(leader);
+  blocks_election_ = false;
   election_deadline_ = Instant::Never();
   NoteLeader(config_.id);
   TrackMembers();

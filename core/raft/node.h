@@ -467,6 +467,9 @@ class Node {
   MembershipHistory history_;  // what is committed, and all since
   Term origin_since_;          // in which it first saw a committed origin; 0: it has seen none
   bool expelled_ = false;
+  // This learner has refused a candidate whose log promotes it in an entry that a later leader has replaced. The
+  // candidate may need its vote, so the learner campaigns itself, and steps down after its first commit.
+  bool blocks_election_ = false;
   NodeId conflicting_leader_;  // its log contradicts this one; 0: none is known
   // The leader last heard from, of whatever term, and when. 0: this node does not remember, and may
   // have heard from any.

@@ -407,7 +407,8 @@ std::string Node::WhyItWaits() const { return WhyNotFounded(history_, log_); }
 // vote of which the others cannot do without until it is committed (§4.2.2). They may go by any
 // configuration since the last one that is known to be committed here.
 bool Node::MayCampaign() const {
-  return history_.MayVote(config_.id) && WhyNotFounded(history_, log_).empty();
+  return (history_.MayVote(config_.id) || blocks_election_) &&
+         WhyNotFounded(history_, log_).empty();
 }
 
 void Node::CampaignIfAlone() {

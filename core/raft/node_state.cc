@@ -31,7 +31,7 @@ void Node::TellState(StateSink& sink) const {
   sink.Number(membership().index.value);  // the entry is in the log, or committed
   sink.Number(committed_membership().index.value);
   sink.Text(EncodeMembership(committed_membership().membership));
-  sink.Number(expelled_ ? 1 : 0);
+  sink.Number((expelled_ ? 1U : 0U) | (blocks_election_ ? 2U : 0U));
   sink.Number(origin_since_.value);
   sink.Number(DiskStalls() ? 1 : 0);
   sink.Number((short_of_space_ ? 1U : 0U) | (disk_is_short_ ? 2U : 0U));

@@ -483,6 +483,37 @@ TEST(RemovalTest, WhoWasAVoterOnlyInBetweenMayHaveToLead) {
   EXPECT_EQ(ToText(cluster.node(2).committed_membership().membership), "voter 2, learner 1");
 }
 
+// Node 1 needs the learner's vote, which a newer log denies it. Node 3 is behind both, and node 2 is down.
+TEST_F(ChangeTest, LearnerEndsAnElectionThatItsReplacedPromotionBlocks) {
+  cluster_.Elect(1);
+  cluster_.Run(Milliseconds(300));
+  cluster_.AddServer(4, {9});
+  Change(1, {.add = NewMember{.incarnation = {9}, .promote = false}});
+  cluster_.Run(Seconds(2));
+  cluster_.Isolate(1);
+  Change(1, {.standings = {{{4}, Standing::kVoter}}});
+  cluster_.Drop([](const Message& message) {
+    return message.to == NodeId{3} && std::holds_alternative<AppendEntries>(message.body);
+  });
+  cluster_.Elect(2);
+  cluster_.Run(Milliseconds(300));
+  ASSERT_GT(cluster_.node(4).log().last().term, cluster_.node(1).log().last().term);
+  ASSERT_LT(cluster_.node(3).log().last_index(), cluster_.node(1).log().last_index());
+  cluster_.Stop(2);
+  cluster_.Deliver();
+  cluster_.Drop({});
+  cluster_.Heal();
+
+  cluster_.Run(Seconds(10));
+  const std::uint64_t leader = cluster_.Leader();
+  ASSERT_TRUE(leader == 1 || leader == 3) << leader;
+  EXPECT_EQ(MembersOf(1), "voters 1 2 3, learner 4");
+
+  cluster_.Isolate(4);
+  cluster_.Run(Seconds(10));
+  EXPECT_EQ(cluster_.node(4).role(), Role::kFollower);
+}
+
 TEST_F(ChangeTest, ALearnerThatCatchesUpIsPromotedAndMayReplaceAnother) {
   cluster_.Elect(1);
   cluster_.Run(Milliseconds(300));
